@@ -3,18 +3,23 @@
 import { type Address, formatAddress } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
 
-/** Known or typed addresses are dialed again this often while not connected, so that two stateful
- *  firewalls that drop everything unasked let the pair through to each other. */
+/**
+ * The interval at which an address without a connection is dialed again. Because both nodes keep
+ * dialing, they can connect even if both have firewalls that drop unsolicited datagrams.
+ */
 const REDIAL_INTERVAL_MS = 5_000;
 
-/** More addresses than any cluster has; the one added longest ago makes room. */
+/** The capacity of the address book. When the book is full, the oldest address is evicted. */
 const MAX_ADDRESSES = 256;
 
-/** Addresses worth dialing: typed, remembered, heard. Hints only; a node is believed after it
- *  was met. */
+/**
+ * The addresses to dial, from `--peers`, from previous runs and from past connections. An address
+ * is only a hint, because a peer is trusted only after a handshake.
+ */
 export class AddressBook {
   readonly #entries = new Map<string, { readonly address: Address; dialedMs: MonotonicMs }>();
 
+  /** Adds an address, unless it is already known. */
   add(address: Address): void {
     const key = formatAddress(address);
     if (this.#entries.has(key)) return;
@@ -23,14 +28,17 @@ export class AddressBook {
     if (this.#entries.size > MAX_ADDRESSES && !oldest.done) this.#entries.delete(oldest.value);
   }
 
-  /** Those to dial now: never, or not for a while, and nobody is met there. */
+  /**
+   * Returns the addresses that have no connection and have not been dialed recently, and marks them
+   * as dialed.
+   */
   takeDue(isConnected: (address: Address) => boolean, nowMs: MonotonicMs): Address[] {
-    const takeDue: Address[] = [];
+    const due: Address[] = [];
     for (const entry of this.#entries.values()) {
       if (nowMs - entry.dialedMs < REDIAL_INTERVAL_MS || isConnected(entry.address)) continue;
       entry.dialedMs = nowMs;
-      takeDue.push(entry.address);
+      due.push(entry.address);
     }
-    return takeDue;
+    return due;
   }
 }

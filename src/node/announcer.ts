@@ -1,6 +1,6 @@
 /**
- * When a node asks who is there, and when it says that it leads. Steady state needs neither: both
- * are hints.
+ * Decides when a node sends discovery queries, and when a leader announces itself. Both only help
+ * nodes and clients to find each other. A connected cluster does not depend on them.
  */
 
 import type { MonotonicMs } from "../base/types.ts";
@@ -8,14 +8,23 @@ import type { Discovery } from "../discovery/discovery.ts";
 import type { Core } from "../raft/core.ts";
 import { Peers } from "./peers.ts";
 
-/** A new leader says so in a burst: one lost datagram hides nobody. */
+/**
+ * The delays of a new leader's first announcements. There are several, in case a datagram is lost.
+ */
 const ANNOUNCE_BURST_DELAYS_MS = [0, 100, 400] as const;
-/** ... and this often while it holds a quorum. */
+/** The interval between a leader's announcements after the initial burst. */
 const ANNOUNCE_INTERVAL_MS = 3_000;
-/** While somebody is missing everybody is asked this often. */
+/** The interval between discovery queries while a member or the leader is missing. */
 const QUERY_INTERVAL_MS = 1_000;
+/**
+ * The interval at which a node that is connected to all members checks whether one has gone
+ * missing.
+ */
 const MISSING_PEER_CHECK_INTERVAL_MS = 5_000;
-/** An election is over by then, unless nobody is where he was. */
+/**
+ * The delay between the loss of the leader and a discovery query. An election normally finishes
+ * sooner, unless the addresses of the members have changed.
+ */
 const LEADERLESS_QUERY_DELAY_MS = 50;
 
 /** The dependencies of `Announcer`. */
@@ -27,6 +36,7 @@ export interface AnnouncerDependencies {
   readonly core: () => Pick<Core, "role" | "leader"> | undefined;
 }
 
+/** Schedules the discovery queries and the leader announcements of one node. */
 export class Announcer {
   readonly #deps: AnnouncerDependencies;
   #queryAtMs: MonotonicMs = 0;
@@ -36,7 +46,10 @@ export class Announcer {
     this.#deps = deps;
   }
 
-  /** This node leads, another one does, or nobody. */
+  /**
+   * Starts announcing if this node has become the leader, and stops otherwise. If there is no
+   * leader, schedules a discovery query.
+   */
   handleLeaderChange(nowMs: MonotonicMs): void {
     if (this.#deps.discovery() === null) return;
     const core = this.#deps.core();
@@ -46,7 +59,10 @@ export class Announcer {
       this.#queryAtMs = Math.min(this.#queryAtMs, nowMs + LEADERLESS_QUERY_DELAY_MS);
   }
 
-  /** Call in every turn. */
+  /**
+   * Sends the announcement or query that is due. Call this method in every iteration of the event
+   * loop.
+   */
   tick(nowMs: MonotonicMs): void {
     const discovery = this.#deps.discovery();
     if (discovery === null) return;

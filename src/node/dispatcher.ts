@@ -1,4 +1,4 @@
-/** Passes each incoming datagram, frame, hello and announcement to the component that handles it. */
+/** Passes each incoming datagram, frame and discovered address to the component that handles it. */
 
 import type { Address } from "../base/hosts.ts";
 import type { BootstrapRecord, MonotonicMs } from "../base/types.ts";
@@ -49,7 +49,7 @@ export interface DispatcherDependencies {
 /** Handles network input immediately, and schedules an iteration of the event loop to act on it. */
 export class Dispatcher {
   readonly #deps: DispatcherDependencies;
-  /** Beacons that lead to a question. */
+  /** The per-host limit on the handshakes that discovery beacons can trigger. */
   readonly #dialLimiter = new HostRateLimiter();
   readonly #messageTrace = new MessageTrace();
 
@@ -57,7 +57,10 @@ export class Dispatcher {
     this.#deps = deps;
   }
 
-  /** A datagram of the data socket: discovery's, or sealed. */
+  /**
+   * Passes a datagram to discovery if it is a discovery message, and otherwise to the encrypted
+   * transport.
+   */
   handleDatagram(datagram: Uint8Array, from: Address): void {
     const { shutdown, socket, endpoint, scheduler } = this.#deps;
     if (shutdown.isClosed) return;
@@ -68,7 +71,7 @@ export class Dispatcher {
     scheduler.schedule();
   }
 
-  /** What was in a datagram. */
+  /** Routes a frame that the transport has decrypted and decoded. */
   handleFrame(connection: Connection, frame: Frame, nowMs: MonotonicMs): void {
     const { router, outgoing, bootstrapper, peers, endpoint, options } = this.#deps;
     const { remote } = connection;
@@ -82,7 +85,7 @@ export class Dispatcher {
       peers.handleShutdown(remote.identity, nowMs);
       this.#deps.maintenance.checkSoon();
       endpoint.disconnect(connection);
-      // Nothing is signed any more with a process that has gone.
+      // Update the bootstrap state now, so that a stopped process is not included in a new cluster.
       return this.#deps.startReplica(bootstrapper.advance());
     }
     const replica = this.#deps.replica();
@@ -94,7 +97,12 @@ export class Dispatcher {
     replica?.takeFrame(connection, remote.identity, frame, nowMs);
   }
 
-  /** A node was met, or what a met one says of itself has changed. */
+  /**
+   * Handles a hello, which a peer sends to describe itself when it connects and whenever its state
+   * changes.
+   *
+   * @param isNew - True if the connection has just been established.
+   */
   handleHello(connection: Connection, hello: NodeHello, isNew: boolean): void {
     const { peers, endpoint, bootstrapper, scheduler } = this.#deps;
     if (peers.hasShutDown(hello.bootId)) return endpoint.disconnect(connection);
@@ -108,7 +116,7 @@ export class Dispatcher {
     scheduler.schedule();
   }
 
-  /** Somebody says where a node is. */
+  /** Connects to a node that discovery has found, if its cluster name and key match this node's. */
   handleDiscovered({ beacon, address }: DiscoveredNode): void {
     const { options, peers, endpoint, shutdown, scheduler } = this.#deps;
     const { key } = options;
@@ -116,13 +124,16 @@ export class Dispatcher {
     if (beacon.cluster !== key.cluster || !hasKeyTag(key, beacon.keyTag)) return;
     const nowMs = this.#deps.clock.monotonicMs();
     if (peers.isInContact(beacon.id, beacon.bootId, nowMs)) return;
-    // Once, and not for ever new ones: anybody can make a beacon.
+    // Beacons are not authenticated, so limit the rate of handshakes and make only one attempt.
     if (!this.#dialLimiter.tryConsume(address.host, nowMs)) return;
     endpoint.dial(address, nowMs, 1);
     scheduler.schedule();
   }
 
-  /** One that was typed or is remembered: dialed until somebody is met there. */
+  /**
+   * Adds an address from `--peers` or from a previous run. The node keeps dialing the address until
+   * a peer responds there.
+   */
   handleAddress(address: Address): void {
     this.#deps.peers.addAddress(address);
     this.#deps.maintenance.checkSoon();

@@ -40,11 +40,15 @@ export class EventLoop {
     this.#deps = deps;
   }
 
+  /**
+   * Runs one iteration: advances the Raft core, sends its messages, starts the disk write, and sets
+   * the timer for the next iteration.
+   */
   runIteration(): void {
     const { endpoint, scheduler, pauses, maintenance, announcer, emit } = this.#deps;
     const nowMs = this.#deps.clock.monotonicMs();
 
-    // Time has passed: for those who fell silent, and for what waits.
+    // Let the transport handle its timeouts and retransmissions.
     endpoint.tick(nowMs);
 
     let replica = this.#deps.replica();
@@ -54,8 +58,8 @@ export class EventLoop {
     replica ??= this.#deps.replica();
     announcer.tick(nowMs);
 
-    // Everything that was sent since the last turn leaves, in as few datagrams as possible. Only
-    // then comes what nobody else waits for.
+    // Send all queued frames, in as few datagrams as possible. This comes before the local disk
+    // write, so that the followers write in parallel with the leader (thesis §10.2.1).
     endpoint.flush(nowMs);
     if (replica !== null) this.#writeAndCatchUp(replica, nowMs);
 
@@ -64,24 +68,28 @@ export class EventLoop {
     if (text !== null) emit({ type: "notice", topic: "paused", text });
   }
 
-  /** The core has taken in what arrived. Now it answers, until it has nothing more to say. */
+  /** Fires the replica's timers, and then processes the core's output until there is none left. */
   #advanceCore(replica: Replica, nowMs: MonotonicMs): void {
     replica.tick(nowMs);
     while (this.#processReady(replica, nowMs) || replica.appends.release(nowMs));
   }
 
-  /** One answer of the core, in this order. What depends on a write is not in it: the core holds
-   *  that back until the write has ended. */
+  /**
+   * Performs one batch of the Raft core's output. The batch never contains a message that depends
+   * on an unfinished write, because the core withholds such messages until the write completes.
+   *
+   * @returns True if entries were sent, in which case the core may have more output.
+   */
   #processReady(replica: Replica, nowMs: MonotonicMs): boolean {
     const ready = replica.core.takeReady();
-    // What is written. Entries follow at the end of the turn, all in one batch.
+    // First, start the writes. Log entries are written in one batch at the end of the iteration.
     if (ready.hardState !== null) replica.writeHardState(ready.hardState);
     if (ready.internalEntry !== null) replica.appendOfCore(ready.internalEntry);
-    // What is sent.
+    // Second, queue the messages for the other members.
     for (const message of ready.messages) replica.send(message);
     for (const action of ready.sends) replica.sendEntries(action, nowMs);
-    for (const order of ready.snapshots) replica.sendHead(order);
-    // Who is told: people, then whoever waits for an entry or for a read.
+    for (const action of ready.snapshots) replica.sendHead(action);
+    // Finally, report events, and respond to the clients that wait for a commit or a read.
     for (const event of ready.events) {
       replica.leaderChanged(event, nowMs);
       this.#deps.onCoreEvent(event, nowMs);
@@ -91,8 +99,10 @@ export class EventLoop {
     return ready.sends.length > 0;
   }
 
-  /** Behind the flush: others wait for what that sends, and nobody for this disk alone, nor for old
-   *  entries. */
+  /**
+   * Starts the local log write, and sends committed entries to lagging followers. Both run after
+   * the main flush, because they are less urgent than the messages on which a commit depends.
+   */
   #writeAndCatchUp(replica: Replica, nowMs: MonotonicMs): void {
     const { endpoint, scheduler } = this.#deps;
     replica.writeRecords(nowMs);
@@ -100,11 +110,13 @@ export class EventLoop {
       this.#sendCatchUp(replica, nowMs);
       endpoint.flush(nowMs);
     }
-    // Parts of old entries, a few a turn; whatever arrived meanwhile goes first.
+    // Send only a few chunks of catch-up data per iteration, so that new input is handled in
+    // between.
     if (endpoint.flushBackground(nowMs)) scheduler.schedule();
     replica.log.releaseReadBuffers();
   }
 
+  /** Sends committed entries to lagging followers, up to the byte limit for one iteration. */
   #sendCatchUp(replica: Replica, nowMs: MonotonicMs): void {
     for (let bytes = 0; replica.owesOld;) {
       bytes += replica.sendOld(nowMs);

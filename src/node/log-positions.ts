@@ -3,7 +3,29 @@
 import type { Incarnation, LogIndex, NodeId, NodeIdentity, Term } from "../base/types.ts";
 import type { RaftMessage } from "../raft/messages.ts";
 
-/** How much of the log the sender was seen to hold. */
+/** The last known term and log index of one incarnation of a peer. */
+export interface LogPosition {
+  readonly incarnation: Incarnation;
+  term: Term;
+  lastIndex: LogIndex;
+}
+
+/** Updates the stored term and log index of a peer from a Raft message that the peer has sent. */
+export function recordLogPosition(
+  positions: Map<NodeId, LogPosition>,
+  { id, incarnation }: NodeIdentity,
+  message: RaftMessage,
+): void {
+  const previous = positions.get(id);
+  const position =
+    previous?.incarnation === incarnation ? previous : { incarnation, term: 0, lastIndex: 0 };
+  // A PreVote request carries the term of the proposed election, not the sender's current term.
+  if (message.type !== "preVote") position.term = Math.max(position.term, message.term);
+  position.lastIndex = Math.max(position.lastIndex, lastIndexIn(message));
+  positions.set(id, position);
+}
+
+/** Returns the highest log index that a message shows its sender to have, or 0 if it shows none. */
 function lastIndexIn(message: RaftMessage): LogIndex {
   switch (message.type) {
     case "append":
@@ -21,26 +43,4 @@ function lastIndexIn(message: RaftMessage): LogIndex {
     default:
       return 0;
   }
-}
-
-/** What a data directory was last known to hold: shown to people when it is silent. */
-export interface LogPosition {
-  readonly incarnation: Incarnation;
-  term: Term;
-  lastIndex: LogIndex;
-}
-
-/** Takes from a message what its sender holds. */
-export function recordLogPosition(
-  positions: Map<NodeId, LogPosition>,
-  { id, incarnation }: NodeIdentity,
-  message: RaftMessage,
-): void {
-  const previous = positions.get(id);
-  const position =
-    previous?.incarnation === incarnation ? previous : { incarnation, term: 0, lastIndex: 0 };
-  // A pre-vote names the term that its sender would campaign in, not one that it is in.
-  if (message.type !== "preVote") position.term = Math.max(position.term, message.term);
-  position.lastIndex = Math.max(position.lastIndex, lastIndexIn(message));
-  positions.set(id, position);
 }

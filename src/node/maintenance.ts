@@ -14,9 +14,12 @@ import type { OutgoingRequests } from "./outgoing-requests.ts";
 import { KEEP_ALIVE_INTERVAL_MS, type Peers } from "./peers.ts";
 import type { RequestRouter } from "./request-router.ts";
 
-/** How often a node checks its peers and its directory for problems while something is changing. */
+/**
+ * The interval at which a node checks its peers and its data directory while the cluster is
+ * changing.
+ */
 const CHECK_INTERVAL_MS = 100;
-/** How often it checks while the cluster is steady (see `#isSteady`). */
+/** The interval between checks while the cluster is steady (see `#isSteady`). */
 const STEADY_CHECK_INTERVAL_MS = 1_000;
 
 /** The dependencies of `Maintenance`. */
@@ -37,7 +40,10 @@ export interface MaintenanceDependencies {
   readonly emit: Emit;
 }
 
-/** Runs a check ten times a second, or once a second while the cluster is steady. */
+/**
+ * Performs the node's periodic check ten times a second, or once a second while the cluster is
+ * steady.
+ */
 export class Maintenance {
   readonly #deps: MaintenanceDependencies;
   #lastCheckMs: MonotonicMs = -Infinity;
@@ -49,7 +55,9 @@ export class Maintenance {
     this.#deps = deps;
   }
 
-  /** Runs the check if it is due. Call in every iteration of the event loop. */
+  /**
+   * Runs the periodic check if it is due. Call this method in every iteration of the event loop.
+   */
   tick(nowMs: MonotonicMs): void {
     if (nowMs >= this.#nextCheckMs(nowMs)) this.#check(nowMs);
   }
@@ -59,7 +67,7 @@ export class Maintenance {
     return this.#nextCheckMs(nowMs) + (this.#wasSteady ? MAINTENANCE_SLACK_MS : 0);
   }
 
-  /** Makes the next iteration of the event loop run the check. */
+  /** Makes the next iteration of the event loop run the periodic check. */
   checkSoon(): void {
     this.#lastCheckMs = -Infinity;
   }
@@ -74,12 +82,15 @@ export class Maintenance {
     return this.#lastCheckMs + intervalMs;
   }
 
-  /** Reports whether a check is unlikely to find anything. Cheap enough for every iteration. */
+  /**
+   * Reports whether the periodic check is unlikely to find a problem. This method is cheap enough
+   * to call in every iteration.
+   */
   #isSteady(nowMs: MonotonicMs): boolean {
     const { outgoing, endpoint } = this.#deps;
     if (!this.#wasSteady || outgoing.hasPending) return false;
-    for (const { unansweredSinceMs: unansweredMs } of endpoint.nodes())
-      if (nowMs - unansweredMs >= UNRESPONSIVE_TIMEOUT_MS) return false;
+    for (const { unansweredSinceMs } of endpoint.nodes())
+      if (nowMs - unansweredSinceMs >= UNRESPONSIVE_TIMEOUT_MS) return false;
     return true;
   }
 

@@ -57,6 +57,7 @@ export interface NodeResources {
 export class RaftNode implements RunningNode {
   /** The receiver of all network input. */
   readonly dispatcher: Dispatcher;
+  /** The loop that acts on the input and drives the replica. */
   readonly loop: EventLoop;
   readonly #options: NodeOptions;
   readonly #resources: NodeResources;
@@ -105,8 +106,8 @@ export class RaftNode implements RunningNode {
       transmit: (datagram, address, plaintext) => socket.send(datagram, address, plaintext),
       onHello: (connection, hello, isNew) => this.dispatcher.handleHello(connection, hello, isNew),
       onFrame: (connection, frame, nowMs) => this.dispatcher.handleFrame(connection, frame, nowMs),
-      onDuplicateId: (hello, address, again) =>
-        this.#shutdown.handleDuplicateId(hello, address, again),
+      onDuplicateId: (hello, address, isRepeated) =>
+        this.#shutdown.handleDuplicateId(hello, address, isRepeated),
     });
     const bootstrapState = new BootstrapState({
       cluster: key.cluster,
@@ -250,10 +251,12 @@ export class RaftNode implements RunningNode {
     return this.#replica;
   }
 
+  /** A promise that resolves with the reason when the node has ended. */
   get ended(): Promise<NodeEnd> {
     return this.#shutdown.ended;
   }
 
+  /** The address at which other nodes and clients can reach this node. */
   get address(): Address {
     return this.#peers.localAddress();
   }
@@ -288,10 +291,12 @@ export class RaftNode implements RunningNode {
     return this.#description.beacon(this.#shutdown.isShuttingDown || this.#shutdown.isClosed);
   }
 
+  /** Returns the current status of this node. */
   report(): NodeReport {
     return this.#description.report();
   }
 
+  /** Returns the counters and latency histograms that this process has collected. */
   stats(): NodeStats {
     const replica = this.replica;
     return {
@@ -302,6 +307,7 @@ export class RaftNode implements RunningNode {
     };
   }
 
+  /** Collects the values for a Prometheus scrape. */
   metrics(): Promise<NodeMetrics> {
     const { env, socket, self } = this.#resources;
     return collectMetrics({
@@ -317,10 +323,12 @@ export class RaftNode implements RunningNode {
     });
   }
 
+  /** Shuts the node down gracefully. */
   stop(): Promise<void> {
     return this.#shutdown.stop();
   }
 
+  /** Stops the node immediately, as if it had crashed. */
   kill(): void {
     void this.#shutdown.close({ type: "killed" });
   }

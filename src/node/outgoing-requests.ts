@@ -1,5 +1,8 @@
-/** Requests that this node sends to another: a read index asked of the leader, a client's request
- *  passed on. Each is sent once; the asker's own retries cover loss. */
+/**
+ * Tracks the requests that this node sends to other nodes, such as ReadIndex requests and forwarded
+ * client requests. Each request is sent only once, because the original client retries after a
+ * loss.
+ */
 
 import type { MonotonicMs } from "../base/types.ts";
 import {
@@ -13,10 +16,13 @@ import type { Endpoint } from "../transport/endpoint.ts";
 import type { Connection } from "../transport/types.ts";
 import type { Caller } from "./events.ts";
 
-/** Under way at once; more are refused. */
+/** The maximum number of requests in flight to other nodes. */
 const MAX_PENDING_REQUESTS = 10_000;
 
-/** Is told what came back; null: nothing in time. */
+/**
+ * Receives the response to a request, or null if the request timed out or the response is
+ * malformed.
+ */
 export type ResponseHandler = (response: Response | null, nowMs: MonotonicMs) => void;
 
 interface PendingRequest {
@@ -25,6 +31,7 @@ interface PendingRequest {
   readonly deadlineMs: MonotonicMs;
 }
 
+/** Sends requests to other nodes and matches the responses to them. */
 export class OutgoingRequests {
   readonly #endpoint: Endpoint;
   readonly #pending = new Map<number, PendingRequest>();
@@ -39,8 +46,12 @@ export class OutgoingRequests {
     return this.#pending.size > 0;
   }
 
-  /** Returns false if too many requests are in flight. `caller` is the client whose administrative
-   *  request is being forwarded. */
+  /**
+   * Sends a request, and calls `onResponse` when the response arrives or the deadline passes.
+   *
+   * @param caller - The client whose administrative request is being forwarded, if any.
+   * @returns False if too many requests are in flight. In that case nothing is sent.
+   */
   send(
     to: Connection,
     request: Request,
@@ -57,7 +68,10 @@ export class OutgoingRequests {
     return true;
   }
 
-  /** A response came in. Only the node that was asked may answer. */
+  /**
+   * Completes a pending request. Ignores the response unless it comes from the node that received
+   * the request.
+   */
   handleResponse(from: Connection, requestId: number, body: Uint8Array, nowMs: MonotonicMs): void {
     const pending = this.#pending.get(requestId);
     if (pending === undefined || pending.to !== from) return;
@@ -66,10 +80,10 @@ export class OutgoingRequests {
     pending.onResponse(typeof response === "string" ? null : response, nowMs);
   }
 
-  /** Gives up what has waited too long. Call about ten times a second. */
+  /** Fails the requests whose deadline has passed. Call this method about ten times a second. */
   tick(nowMs: MonotonicMs): void {
-    for (const [requestId, { onResponse, deadlineMs: untilMs }] of this.#pending) {
-      if (nowMs < untilMs) continue;
+    for (const [requestId, { onResponse, deadlineMs }] of this.#pending) {
+      if (nowMs < deadlineMs) continue;
       this.#pending.delete(requestId);
       onResponse(null, nowMs);
     }

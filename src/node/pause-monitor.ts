@@ -2,42 +2,56 @@
 
 import type { MonotonicMs } from "../base/types.ts";
 
-/** The processor time used until then is looked up no more often than this. */
+/** The minimum interval between two routine readings of the process's CPU time. */
 const CPU_SAMPLE_INTERVAL_MS = 100;
-/** A machine that is always overloaded is told so now and then, and each time that it gets
- *  worse. */
+/**
+ * The interval after which a pause is reported even if it is no longer than the last reported
+ * pause. This limits the warnings on a machine that is permanently overloaded.
+ */
 const REPEAT_INTERVAL_MS = 60_000;
-/** A start is work for machine and disk, and others count on a node only when it has taken part for
- *  so long. */
+/**
+ * The time after a node becomes a member, or restarts, during which pauses are not reported.
+ * Startup loads the machine, and the cluster does not rely on the node yet.
+ */
 const STARTUP_GRACE_MS = 5_000;
 
-/** How long this process kept others waiting, and why: the one place that knows. A turn is due when
- *  something has arrived or a time is up. */
+/**
+ * Measures pauses of the event loop. A pause lasts from the moment when an iteration is due until
+ * that iteration ends. The node sends nothing during a pause, not even heartbeats.
+ */
 export class PauseMonitor {
-  /** Since the start. */
+  /** The longest pause since the node started. */
   longestMs = 0;
   readonly #thresholdMs: number;
   readonly #cpuTimeMs: () => number;
   #dueMs: MonotonicMs = Infinity;
-  #sample = { atMs: -Infinity, processorMs: 0 };
-  /** null: no turn yet. */
+  #sample = { atMs: -Infinity, cpuTimeMs: 0 };
+  /**
+   * The end of the startup period in which pauses are not reported. Null before the first
+   * iteration.
+   */
   #graceEndMs: MonotonicMs | null = null;
   #lastReport = { atMs: -Infinity, pauseMs: 0 };
 
-  /** `thresholdMs`: a pause of this length is worth a sentence. `cpuTimeMs`: what this process has
-   *  used so far. */
+  /**
+   * @param thresholdMs - The shortest pause that is reported.
+   * @param cpuTimeMs - Returns the CPU time that this process has used so far.
+   */
   constructor(thresholdMs: number, cpuTimeMs: () => number) {
     this.#thresholdMs = thresholdMs;
     this.#cpuTimeMs = cpuTimeMs;
   }
 
-  /** A turn is wanted, since then. */
+  /** Records that an iteration of the event loop has been due since `sinceMs`. */
   recordDue(sinceMs: MonotonicMs): void {
     if (sinceMs < this.#dueMs) this.#dueMs = sinceMs;
   }
 
-  /** The turn that began at `startMs` is over. Returns what there is to say about the pause, if
-   *  anybody counts on this node. */
+  /**
+   * Records that an iteration of the event loop has finished.
+   *
+   * @returns A warning that explains the pause, or null if the pause is not worth reporting.
+   */
   recordIteration(startMs: MonotonicMs, endMs: MonotonicMs, isMember: boolean): string | null {
     const pauseMs = endMs - this.#dueMs;
     this.#dueMs = Infinity;
@@ -46,8 +60,8 @@ export class PauseMonitor {
     const isLong = pauseMs >= this.#thresholdMs;
     if (!isLong && endMs - this.#sample.atMs < CPU_SAMPLE_INTERVAL_MS) return null;
     const cpuTimeMs = this.#cpuTimeMs();
-    const isBusy = cpuTimeMs - this.#sample.processorMs >= pauseMs / 2;
-    this.#sample = { atMs: endMs, processorMs: cpuTimeMs };
+    const isBusy = cpuTimeMs - this.#sample.cpuTimeMs >= pauseMs / 2;
+    this.#sample = { atMs: endMs, cpuTimeMs };
     const isWorthReporting =
       pauseMs > this.#lastReport.pauseMs || endMs - this.#lastReport.atMs >= REPEAT_INTERVAL_MS;
     if (!isLong || endMs < this.#graceEndMs || !isWorthReporting) return null;
@@ -58,6 +72,9 @@ export class PauseMonitor {
   }
 }
 
+/**
+ * Names the likely cause of a pause, given where the time was spent and whether the CPU was in use.
+ */
 function formatCause(isInIteration: boolean, isBusy: boolean): string {
   if (isInIteration)
     return isBusy ? "It was busy processing its log." : "It was waiting for the disk or for a CPU.";

@@ -1,4 +1,7 @@
-/** The peers of this node: where they were met, what they last said, and who of them leads. */
+/**
+ * Tracks the other nodes: their addresses, their latest hellos, and which connection belongs to
+ * which member.
+ */
 
 import { type Address, isLoopback, externalAddress, isSameAddress } from "../base/hosts.ts";
 import type {
@@ -25,34 +28,37 @@ import type { DataDirectory } from "./data-directory.ts";
 import type { LogPosition } from "./log-positions.ts";
 import { advertisedDataDir, type NodeOptions } from "./types.ts";
 
-/** Firewalls forget a silent pair after 30 s: met nodes hear from us at least this often. */
+/**
+ * The longest interval between two messages to a connected node. Stateful firewalls typically drop
+ * a UDP flow after 30 s without traffic.
+ */
 export const KEEP_ALIVE_INTERVAL_MS = 8_000;
 
-/** Silent for longer than two keep-alives: dialed again. */
+/** The time without contact after which the address of a connected node is dialed again. */
 const REDIAL_AFTER_SILENCE_MS = 2 * KEEP_ALIVE_INTERVAL_MS;
 
-/** Whoever lives answers a hello sooner. */
+/** The time within which a running node is expected to acknowledge a hello. */
 const RESPONSE_TIMEOUT_MS = 250;
 
-/** Processes that said goodbye and may still have datagrams under way. */
+/** The number of stopped processes to remember, so that their delayed datagrams can be ignored. */
 const MAX_STOPPED_PROCESSES = 64;
 
-/** What this node remembers of a peer after the connection is gone. */
+/** The information about a peer that this node retains even after the connection has closed. */
 export interface KnownPeer {
   readonly hello: NodeHello;
   readonly address: Address;
   lastContactMs: MonotonicMs;
-  /** It said goodbye and was not met again since. */
+  /** Whether the peer has announced its shutdown and has not connected again since. */
   stopped: boolean;
 }
 
-/** What is known of a node, whether it is here or gone. */
+/** The current connection to a node, if any, and the last known state of that node. */
 interface PeerStatus {
   readonly connection: Connection | undefined;
   readonly known: KnownPeer | undefined;
-  /** null: never in this process. */
+  /** The time of the last contact, or null if there has been none since this process started. */
   readonly lastContactMs: MonotonicMs | null;
-  /** It said goodbye. */
+  /** Whether the node has announced its shutdown. */
   readonly stopped: boolean;
 }
 
@@ -73,12 +79,19 @@ export interface PeersDependencies {
   readonly core: () => Pick<Core, "leader" | "term" | "configuration"> | undefined;
 }
 
+/**
+ * The table of peers. It maps members, which are identified by node ID and incarnation (the ID of a
+ * data directory), to the transport's connections.
+ */
 export class Peers {
-  /** What each node last said, also after its connection is gone. */
+  /** The latest hello and address of each node. Entries remain after a connection closes. */
   readonly known = new Map<NodeId, KnownPeer>();
-  /** What each was last known to hold: shown to people when it is silent. */
+  /**
+   * The last known term and log index of each peer, which `raft status` shows if the peer is
+   * unreachable.
+   */
   readonly logPositions = new Map<NodeId, LogPosition>();
-  /** Since when this node has known the leader. */
+  /** The time at which this node learned of the current leader, or null if there is no leader. */
   leaderSinceMs: MonotonicMs | null = null;
   readonly #addressBook = new AddressBook();
   readonly #stoppedProcesses = new Set<BootId>();
@@ -88,17 +101,21 @@ export class Peers {
     this.#deps = deps;
   }
 
+  /** Adds an address that this node will dial whenever no peer is connected there. */
   addAddress(address: Address): void {
     this.#addressBook.add(address);
   }
 
+  /** Records a peer's hello and address, and whether the peer belongs to a successor cluster. */
   handleHello(hello: NodeHello, address: Address, nowMs: MonotonicMs): void {
     const { id, bootstrapRecord, userHost, dataDir } = hello;
     const { directory } = this.#deps;
-    const local = directory.identity.bootstrapRecord;
+    const localRecord = directory.identity.bootstrapRecord;
     const incarnation = this.#memberIncarnation(id);
     const isSuccessor =
-      local !== null && bootstrapRecord !== null && isSuccessorOf(bootstrapRecord, local);
+      localRecord !== null &&
+      bootstrapRecord !== null &&
+      isSuccessorOf(bootstrapRecord, localRecord);
     if (!isSuccessor) directory.rememberSuccessorMember(id, null);
     else if (incarnation !== null) {
       const clusterId = clusterIdOf(bootstrapRecord);
@@ -106,7 +123,8 @@ export class Peers {
     }
     if (this.#hasOtherIncarnation(hello)) return;
     this.known.set(hello.id, { hello, address, lastContactMs: nowMs, stopped: false });
-    // Another cluster of this name is not looked for on the next network.
+    // Do not save the address of a different cluster with the same name, because this node should
+    // not dial it after a restart.
     if (!this.isForeign(hello)) directory.rememberAddress(hello.id, address);
     this.#addressBook.add(address);
   }
@@ -118,24 +136,33 @@ export class Peers {
     );
   }
 
-  /** That process said goodbye just now; its connection, which knows when, is dropped. */
+  /**
+   * Records that a peer's process has announced its shutdown. The time of the last contact is saved
+   * here, because the caller is about to close the connection.
+   */
   handleShutdown({ id, bootId }: NodeIdentity, nowMs: MonotonicMs): void {
     this.#stoppedProcesses.add(bootId);
     const oldest = this.#stoppedProcesses.values().next();
     if (this.#stoppedProcesses.size > MAX_STOPPED_PROCESSES && !oldest.done)
       this.#stoppedProcesses.delete(oldest.value);
     const known = this.known.get(id);
-    if (known?.hello.bootId === bootId)
-      Object.assign(known, { lastContactMs: nowMs, stopped: true });
+    if (known?.hello.bootId !== bootId) return;
+    known.lastContactMs = nowMs;
+    known.stopped = true;
   }
 
-  /** True for a process that said goodbye: a hello that its goodbye has overtaken is no
-   *  return. */
+  /**
+   * Reports whether a process has announced its shutdown. A delayed hello from such a process must
+   * not be mistaken for a reconnect.
+   */
   hasShutDown(bootId: BootId): boolean {
     return this.#stoppedProcesses.has(bootId);
   }
 
-  /** A process under a member's id with other data does not take that member's place in memory. */
+  /**
+   * Reports whether a hello uses the ID of a known member but a different data directory. Such a
+   * hello must not replace the stored information about the member.
+   */
   #hasOtherIncarnation(hello: NodeHello): boolean {
     const memberIncarnation = this.#memberIncarnation(hello.id);
     return (
@@ -145,7 +172,7 @@ export class Peers {
     );
   }
 
-  /** Keeps the memories as fresh as the connections. */
+  /** Copies the time of the last contact from each connection to the table of known peers. */
   refresh(): void {
     for (const { remote, lastContactMs } of this.#deps.endpoint.nodes()) {
       const known = this.known.get(remote.identity.id);
@@ -154,17 +181,23 @@ export class Peers {
     }
   }
 
-  /** Known addresses where nobody is met, each at most every few seconds, for ever. */
+  /**
+   * Returns the known addresses that have no responsive connection. Each address is returned at
+   * most once every few seconds, and is retried indefinitely.
+   */
   takeAddressesToDial(nowMs: MonotonicMs): readonly Address[] {
-    const connection = this.#deps.endpoint
+    const responsive = this.#deps.endpoint
       .nodes()
       .filter(({ lastContactMs }) => nowMs - lastContactMs < REDIAL_AFTER_SILENCE_MS);
     const isConnected = (address: Address): boolean =>
-      connection.some(({ remote }) => isSameAddress(remote.address, address));
+      responsive.some(({ remote }) => isSameAddress(remote.address, address));
     return this.#addressBook.takeDue(isConnected, nowMs);
   }
 
-  /** The live connection to that very (id, incarnation); null: to whoever counts for that id. */
+  /**
+   * Returns the connection to the node with the given ID and incarnation, if any. If `incarnation`
+   * is null, any incarnation matches.
+   */
   connectionTo(id: NodeId, incarnation: Incarnation | null): Connection | undefined {
     if (incarnation === null) return this.#deps.endpoint.nodeConnection(id);
     return this.#deps.endpoint.nodeConnection(
@@ -173,19 +206,33 @@ export class Peers {
     );
   }
 
-  /** Who is met under that id and is no second cluster's, as far as this node has one itself. */
+  /**
+   * Returns the connection to the node with the given ID, ignoring nodes that are known to belong
+   * to a different cluster.
+   */
   connectionOf(id: NodeId): Connection | undefined {
     return this.#deps.endpoint.nodeConnection(id, (_, hello) => !this.isForeign(hello));
   }
 
-  /** Of a second cluster under this one's name, such as the one on whose log it was founded. */
+  /**
+   * Reports whether a hello comes from a different cluster with the same name, such as the cluster
+   * from which this one was recovered.
+   */
   isForeign({ bootstrapRecord }: NodeHello): boolean {
-    const local = this.#deps.directory.identity.bootstrapRecord;
-    return local !== null && bootstrapRecord !== null && !isSameRecord(local, bootstrapRecord);
+    const localRecord = this.#deps.directory.identity.bootstrapRecord;
+    return (
+      localRecord !== null &&
+      bootstrapRecord !== null &&
+      !isSameRecord(localRecord, bootstrapRecord)
+    );
   }
 
-  /** The data directory of the process that lives under that id: a member's own while it is heard,
-   *  else whoever has said something just now, for one that crashed may be followed at once. */
+  /**
+   * Returns the incarnation of the running process that uses a node ID, or null if there is none.
+   *
+   * The member's own incarnation is preferred while it is reachable. Any other incarnation counts
+   * only if it has responded very recently, because a crashed process can be replaced immediately.
+   */
   liveIncarnation(id: NodeId, nowMs: MonotonicMs): Incarnation | null {
     const memberIncarnation = this.#memberIncarnation(id);
     const candidates = this.#deps.endpoint.nodes().flatMap(({ remote, lastContactMs }) => {
@@ -194,21 +241,25 @@ export class Peers {
       const withinMs =
         incarnation === memberIncarnation ? ACTIVE_PEER_TIMEOUT_MS : RESPONSE_TIMEOUT_MS;
       const isLive = nowMs - lastContactMs < withinMs && !this.isForeign(remote.hello);
-      return isLive ? [{ incarnation, lastContactMs: lastContactMs }] : [];
+      return isLive ? [{ incarnation, lastContactMs }] : [];
     });
-    const local = candidates.find(({ incarnation }) => incarnation === memberIncarnation);
+    const member = candidates.find(({ incarnation }) => incarnation === memberIncarnation);
     const [latest] = candidates.toSorted((a, b) => b.lastContactMs - a.lastContactMs);
-    return (local ?? latest)?.incarnation ?? null;
+    return (member ?? latest)?.incarnation ?? null;
   }
 
-  /** True for a member that did not crash just now. */
+  /**
+   * Reports whether a member has responded so recently that it is almost certainly still running.
+   */
   hasJustResponded(id: NodeId, nowMs: MonotonicMs): boolean {
     const { connection } = this.statusOf(id);
     return connection !== undefined && nowMs - connection.lastContactMs < RESPONSE_TIMEOUT_MS;
   }
 
-  /** True for a process that is heard. One that was met and fell silent may have another address by
-   *  now. */
+  /**
+   * Reports whether this node has had recent contact with the given process. A connection alone is
+   * not enough, because an unresponsive peer may have changed its address.
+   */
   isInContact(id: NodeId, bootId: BootId, nowMs: MonotonicMs): boolean {
     const connection = this.#deps.endpoint.nodeConnection(id);
     if (connection?.remote.kind !== "node" || connection.remote.identity.bootId !== bootId)
@@ -216,8 +267,10 @@ export class Peers {
     return nowMs - connection.lastContactMs < UNRESPONSIVE_TIMEOUT_MS;
   }
 
-  /** True while somebody is worth asking for: a founder, a configured member that is not met, or
-   *  the leader. Those who were met may all have got other addresses. */
+  /**
+   * Reports whether discovery should search for peers. This is the case before the bootstrap, while
+   * there is no leader, and while any member is not connected.
+   */
   isAnyPeerMissing(): boolean {
     const core = this.#deps.core();
     if (core === undefined || core.leader === null) return true;
@@ -227,35 +280,50 @@ export class Peers {
     );
   }
 
-  /** False when every other member is gone: there is nobody to hand over to. */
+  /** Reports whether any other member is connected, and could therefore take over as the leader. */
   isAnyMemberConnected(): boolean {
     const members = this.#deps.core()?.configuration.members ?? [];
     return members.some(({ id, incarnation }) => this.connectionTo(id, incarnation) !== undefined);
   }
 
+  /**
+   * Returns the connection to the leader, or undefined if the leader is unknown or not connected.
+   */
   leaderConnection(): Connection | undefined {
     const leader = this.#deps.core()?.leader ?? null;
     return leader === null ? undefined : this.#connectionInCluster(leader);
   }
 
-  /** Who is met under that id in this cluster: a second one of its name may have the same ids, and
-   *  would take what is passed on to its node. */
+  /**
+   * Returns the connection to a node of this cluster. The cluster ID is compared because another
+   * cluster with the same name may use the same node IDs, and would accept forwarded requests.
+   */
   #connectionInCluster(id: NodeId): Connection | undefined {
-    const local = this.#deps.directory.clusterId;
-    return this.#deps.endpoint.nodeConnection(id, (_, { clusterId }) => clusterId === local);
+    const localClusterId = this.#deps.directory.clusterId;
+    return this.#deps.endpoint.nodeConnection(
+      id,
+      (_, { clusterId }) => clusterId === localClusterId,
+    );
   }
 
+  /** Returns the ID, term and address of the leader for a client, or null if no leader is known. */
   leaderHint(): LeaderHint | null {
     const core = this.#deps.core();
     if (core === undefined || core.leader === null) return null;
-    const local = core.leader === this.#deps.options.id;
-    const address = local ? this.localAddress() : addressOf(this.#connectionInCluster(core.leader));
+    const isSelf = core.leader === this.#deps.options.id;
+    const address = isSelf
+      ? this.localAddress()
+      : addressOf(this.#connectionInCluster(core.leader));
     return { id: core.leader, term: core.term, address };
   }
 
-  /** Not with a client's key, which is for sending and reading. An open cluster is operated only
-   *  from machines that run one of its members, and a node from its own. Whoever is no member yet
-   *  goes by what others say of themselves. */
+  /**
+   * Reports whether a connection may send administrative requests.
+   *
+   * In a cluster with a key, this requires the cluster key instead of a client key. A cluster
+   * without authentication accepts such requests only from the local machine and from machines that
+   * run a member. A node that has no configuration yet trusts the peers that claim to be members.
+   */
   isAdmin({ remote }: Connection): boolean {
     if (remote.kind === "client" && !remote.hasNodeKey) return false;
     const { host } = remote.address;
@@ -268,7 +336,10 @@ export class Peers {
     return memberConnections.some((connection) => connection?.remote.address.host === host);
   }
 
-  /** Of a member's own data directory: another process under its id says nothing about it. */
+  /**
+   * Returns the status of a node. For a member, processes that use its ID with a different data
+   * directory are ignored.
+   */
   statusOf(id: NodeId): PeerStatus {
     const incarnation = this.#memberIncarnation(id);
     const connection = this.connectionTo(id, incarnation);
@@ -277,41 +348,53 @@ export class Peers {
     const known = isOther ? undefined : entry;
     const lastContactMs = connection?.lastContactMs ?? known?.lastContactMs ?? null;
     const stopped = connection === undefined && known?.stopped === true;
-    return { connection, known, lastContactMs: lastContactMs, stopped };
+    return { connection, known, lastContactMs, stopped };
   }
 
-  /** A node as people know it, from what was heard last. */
+  /** Returns the user, host, address and data directory by which messages identify a node. */
   nameOf(id: NodeId): PeerName {
     if (id === this.#deps.options.id) {
       const { userHost, options } = this.#deps;
       return { id, userHost, address: this.localAddress(), dataDir: advertisedDataDir(options) };
     }
-    const { known: memory } = this.statusOf(id);
-    if (memory === undefined)
+    const { known } = this.statusOf(id);
+    if (known === undefined)
       return { id, userHost: null, address: this.#rememberedAddress(id), dataDir: null };
-    const { userHost, addresses, dataDir } = memory.hello;
-    return { id, userHost, address: externalAddress(memory.address, addresses), dataDir };
+    const { userHost, addresses, dataDir } = known.hello;
+    return { id, userHost, address: externalAddress(known.address, addresses), dataDir };
   }
 
-  /** Where others find a node that this one met before its start, perhaps on this very machine. */
+  /**
+   * Returns the address that a node had before this node restarted. A loopback address is replaced
+   * with an address that other machines can use.
+   */
   #rememberedAddress(id: NodeId): Address | null {
-    const connection = this.#deps.directory.rememberedAddress(id);
-    if (connection === null) return null;
+    const address = this.#deps.directory.rememberedAddress(id);
+    if (address === null) return null;
     return externalAddress(
-      connection,
-      this.#deps.localHosts().map((host) => ({ host, port: connection.port })),
+      address,
+      this.#deps.localHosts().map((host) => ({ host, port: address.port })),
     );
   }
 
-  /** The data directory that the cluster knows under that id; null: it is no member's. */
+  /**
+   * Returns the incarnation that the configuration lists for an ID, or null if no member has the
+   * ID.
+   */
   #memberIncarnation(id: NodeId): Incarnation | null {
     const members = this.#deps.core()?.configuration.members ?? [];
     return members.find((member) => member.id === id)?.incarnation ?? null;
   }
 
-  /** The lowest id that nobody is known to have. `record`: how the cluster was founded that has
-   *  this node's; null: none was. One that was recovered names a single founder, though the others
-   *  were let in again: so those count too that this node was told of, or knew as members. */
+  /**
+   * Returns the lowest node ID that is not known to be in use.
+   *
+   * The bootstrap record of a recovered cluster lists only one member, although the others have
+   * usually rejoined. The configured initial voters and the last known members therefore count as
+   * well.
+   *
+   * @param record - The bootstrap record of the cluster in which this node's ID is taken, if any.
+   */
   findFreeId(record: BootstrapRecord | null): NodeId {
     const { options } = this.#deps;
     const members = this.#deps.core()?.configuration.members ?? [];
@@ -327,14 +410,15 @@ export class Peers {
     return id;
   }
 
+  /** Returns the address at which other nodes can reach this node. */
   localAddress(): Address {
-    const { socket, localHosts: ownHosts } = this.#deps;
+    const { socket, localHosts } = this.#deps;
     const { host, port } = socket.address;
-    return { host: host === "0.0.0.0" ? (ownHosts()[0] ?? "127.0.0.1") : host, port };
+    return { host: host === "0.0.0.0" ? (localHosts()[0] ?? "127.0.0.1") : host, port };
   }
 }
 
-/** Where others reach a node that is met; null: it is not. */
+/** Returns the address at which other machines can reach a peer, or null if it is not connected. */
 function addressOf(node: Connection | undefined): Address | null {
   const remote = node?.remote;
   return remote?.kind === "node" ? externalAddress(remote.address, remote.hello.addresses) : null;

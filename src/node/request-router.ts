@@ -1,5 +1,7 @@
-/** Answers clients: each request goes to the part of the node that knows, or on to the leader (one
- *  hop). */
+/**
+ * Routes each request to the local component that handles it, or forwards it to the leader. A
+ * request is forwarded at most once.
+ */
 
 import { splitUserHost } from "../base/hosts.ts";
 import type { ClusterId, MonotonicMs, NodeId, NodeIdentity } from "../base/types.ts";
@@ -16,7 +18,7 @@ import {
   type Response,
 } from "../protocol/requests.ts";
 import { memberOf } from "../raft/membership.ts";
-import type { Member as ConfiguredMember, MembershipChange } from "../raft/types.ts";
+import type { Member, MembershipChange } from "../raft/types.ts";
 import type { Endpoint } from "../transport/endpoint.ts";
 import type { Connection } from "../transport/types.ts";
 import { AdminAudit } from "./admin-audit.ts";
@@ -32,23 +34,28 @@ import { type Respond, rejection } from "./responses.ts";
 import type { SelfDescription } from "./self-description.ts";
 import type { Shutdown } from "./shutdown.ts";
 
-/** A request passed on to the leader is given up after this; its client then says "unknown". */
+/** The time for which a node waits for the leader's response to a forwarded request. */
 const FORWARD_TIMEOUT_MS = 5_000;
 
-/** Another node's view that was not answered by then is not passed on. */
+/** The time for which a node waits for a status report that it requested on behalf of a client. */
 const PEER_STATUS_TIMEOUT_MS = 1_000;
 
-/** Clients that are told of a new leader, each with a small datagram; more find it by asking. */
+/**
+ * The maximum number of clients that are notified of a new leader. The remaining clients find the
+ * leader by querying.
+ */
 const MAX_NOTIFIED_CLIENTS = 1_000;
 
-/** What a client's key is enough for, of what the leader does. */
+/** The request types that the leader accepts from clients without administrative permission. */
 const NON_ADMIN_REQUESTS: ReadonlySet<Request["type"]> = new Set([
   "append",
   "lockedAppend",
   "leases",
 ]);
 
-/** A client numbers its questions from 1. */
+/**
+ * The request ID of a response that no client has requested. Clients number their requests from 1.
+ */
 const UNSOLICITED_REQUEST_ID = 0;
 
 /** The dependencies of `RequestRouter`. */
@@ -70,6 +77,7 @@ export interface RequestRouterDependencies {
   readonly emit: Emit;
 }
 
+/** Decodes requests, checks their permissions, and passes them to the replica or to the leader. */
 export class RequestRouter {
   /** The number of rejections of clients' append requests, by error code. The rejection of a
    *  forwarded request is counted only on the node that the client sent it to. */
@@ -82,13 +90,15 @@ export class RequestRouter {
     this.#audit = new AdminAudit(deps.emit, () => deps.clock.monotonicMs());
   }
 
-  /** Reports the rejected requests that their clients have given up. Call periodically. */
+  /**
+   * Logs the rejected administrative requests that their clients no longer retry. Call this method
+   * periodically.
+   */
   tick(): void {
     this.#audit.tick();
   }
 
-  /** Takes one request frame. Answers now or later, at most once. `replica`: null before founding,
-   *  or outside. */
+  /** Handles one request frame. Sends at most one response, either immediately or later. */
   handleRequest(
     from: Connection,
     frame: Extract<Frame, { type: "request" }>,
@@ -117,31 +127,35 @@ export class RequestRouter {
     if (request.type === "caller") return this.#audit.handleCaller(from, request);
     const caller = isAdminRequest(request) ? this.#audit.callerOf(from, requestId) : undefined;
     const policy = request.type === "retention" ? replica?.log.state.summary.retention : undefined;
-    // If an earlier copy of the request has taken effect, the previous policy is no longer known.
+    // If an earlier attempt of this request has taken effect, the previous retention policy is no
+    // longer known.
     const isPrevious = request.type === "retention" && policy?.index === request.replacesIndex;
     const previousPolicy = isPrevious ? policy.policy : undefined;
-    const answer = this.#audit.observe(from, caller, request, sendResponse, previousPolicy);
+    const respond = this.#audit.observe(from, caller, request, sendResponse, previousPolicy);
     switch (request.type) {
       case "status":
         if (request.targetId !== null)
-          return this.#forwardStatusRequest(request.targetId, answer, nowMs);
-        return answer({ type: "status", report: this.#deps.description.report() });
+          return this.#forwardStatusRequest(request.targetId, respond, nowMs);
+        return respond({ type: "status", report: this.#deps.description.report() });
       case "leader":
-        return answer(this.#leaderResponse());
+        return respond(this.#leaderResponse());
       case "stop":
-        return this.#handleStop(from, request, answer);
+        return this.#handleStop(from, request, respond);
       case "resume":
-        return answer(this.#handleResume(from, request.successors, nowMs));
+        return respond(this.#handleResume(from, request.successors, nowMs));
       default: {
-        // The leader reports the outcome of a forwarded request.
+        // Bypass the audit log when forwarding, because the leader logs the outcome of the request.
         const forward = (): void => this.#forward(request, caller, hops, sendResponse, nowMs);
-        return this.#routeToReplica(replica, from, request, forward, answer, nowMs);
+        return this.#routeToReplica(replica, from, request, forward, respond, nowMs);
       }
     }
   }
 
-  /** Tells the clients who leads now, as an answer to a question that nobody asked. Whoever waits
-   *  for a leader that died goes on at once; a lost datagram is made up for by its own asking. */
+  /**
+   * Sends the identity of the current leader to the connected clients, so that a client that is
+   * waiting for a failed leader can continue immediately. If this notification is lost, the client
+   * finds the leader by querying.
+   */
   notifyClientsOfLeader(): void {
     const body = encodeResponse(this.#leaderResponse());
     const clients = this.#deps.endpoint
@@ -155,6 +169,10 @@ export class RequestRouter {
       });
   }
 
+  /**
+   * Handles a request that needs the log. Any member serves reads, but only the leader serves
+   * writes.
+   */
   #routeToReplica(
     replica: Replica | null,
     from: Connection,
@@ -202,8 +220,10 @@ export class RequestRouter {
     }
   }
 
-  /** Hands a request to the leader for a client that cannot reach it. No answer means unknown, and
-   *  none is given. */
+  /**
+   * Forwards a request to the leader on behalf of a client. If the leader does not respond, the
+   * client gets no response either, because the outcome is unknown.
+   */
   #forward(
     request: Request,
     caller: Caller | undefined,
@@ -219,7 +239,9 @@ export class RequestRouter {
       respond(rejection("busy", "the node is already forwarding too many requests to the leader"));
   }
 
-  /** Asks another node for its own view, for a client that cannot reach it. */
+  /**
+   * Requests the status report of another node on behalf of a client that cannot reach that node.
+   */
   #forwardStatusRequest(id: NodeId, respond: Respond, nowMs: MonotonicMs): void {
     const { peers, outgoing } = this.#deps;
     const node = peers.connectionOf(id);
@@ -264,7 +286,7 @@ export class RequestRouter {
     if (term !== replica.core.term)
       return rejection("outdated", "the leader changed while the request was in flight");
     const transfer = replica.core.transferLeadership(to, nowMs);
-    // It may be under way by an earlier copy.
+    // Also report success if an earlier attempt of this request has already started the transfer.
     const isRequestedTarget = transfer.to !== null && (to === null || to === transfer.to);
     if (!isRequestedTarget) return rejection("bad request", transfer.reason);
     return {
@@ -274,6 +296,10 @@ export class RequestRouter {
     };
   }
 
+  /**
+   * Proposes a membership change, unless the change has already been made. If the request has no
+   * incarnation, uses the incarnation of the running node with the requested ID.
+   */
   #handleMembershipChange(
     replica: Replica,
     requested: MembershipChange,
@@ -290,7 +316,7 @@ export class RequestRouter {
       const isSelf = id === self.id;
       const incarnation = isSelf ? self.incarnation : peers.liveIncarnation(id, nowMs);
       if (incarnation === null) {
-        // Whoever lives answers that within a moment, and then the question comes again.
+        // Send a hello to all peers. A running node acknowledges it in time for the client's retry.
         endpoint.helloChanged(nowMs);
         const remote = peers.connectionTo(id, null)?.remote;
         const isForeign = remote?.kind === "node" && peers.isForeign(remote.hello);
@@ -302,22 +328,25 @@ export class RequestRouter {
       change = { ...change, incarnation };
     }
     const isSame = !("incarnation" in change) || change.incarnation === current?.incarnation;
-    // Typed again, or a copy: it becomes a voter by itself, or is one.
+    // The request is a repetition if the member is already a voter or will become one
+    // automatically.
     if (isSame && isVoterOrJoining(change.type, current?.role))
       return respond({ type: "done", text: "", configuration });
-    // What was meant for other members is refused for that: its first copy may have been done.
+    // A request for an older configuration skips this check and is rejected as outdated, because an
+    // earlier attempt may have replaced the member already.
     if (change.type === "replace" && isSame && configurationIndex === configuration.index) {
       const record = directory.identity.bootstrapRecord;
       const isInitialMember = record !== null && incarnationIn(record, id) === current?.incarnation;
       const isRunning = id === self.id || peers.hasJustResponded(id, nowMs);
       if (!isInitialMember && isRunning) return respond({ type: "done", text: "", configuration });
-      // Another process under that id may be met in a moment.
+      // Let the client retry, because the replacement node may be about to connect.
       const text = `there is nothing to replace: node ${id} is already a member with its current data directory`;
       return respond(rejection("busy", text));
     }
     replica.offerConfiguration(change, configurationIndex, respond);
   }
 
+  /** Returns the rejection for a connection that lacks administrative permission. */
   #forbidden({ remote }: Connection): Response {
     const { host } = splitUserHost(this.#deps.userHost);
     const hasClientKey = remote.kind === "client" && !remote.hasNodeKey;
@@ -330,16 +359,23 @@ export class RequestRouter {
   }
 }
 
-/** Whether a member of that role has, or will have by itself, the vote that is asked for. */
+/**
+ * Reports whether a change asks for a vote that a member in `role` already has or will get
+ * automatically.
+ */
 function isVoterOrJoining(
   type: MembershipChange["type"],
-  role: ConfiguredMember["role"] | undefined,
+  role: Member["role"] | undefined,
 ): boolean {
   if (type === "replace") return role === "joining";
   return (type === "add" || type === "promote") && (role === "joining" || role === "voter");
 }
 
-/** Nobody passes on who wants to read; the bytes of records would be gone before they leave. */
+/**
+ * Returns a handler that relays the response to a forwarded request. It drops a response that
+ * contains records, because reads are never forwarded and the records' buffer is about to be
+ * reused.
+ */
 function relayTo(respond: Respond): ResponseHandler {
   return (response) => {
     if (response !== null && response.type !== "records") respond(response);

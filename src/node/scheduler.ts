@@ -4,34 +4,43 @@ import type { MonotonicMs } from "../base/types.ts";
 import { afterPendingIo, type Clock } from "../os/clock.ts";
 import { PauseMonitor } from "./pause-monitor.ts";
 
-/** Far less than the silence after which a leader is given up. */
+/**
+ * The time without an iteration after which the process may have been suspended. The value is far
+ * below the election timeout.
+ */
 const SUSPENSION_THRESHOLD_MS = 50;
-/** A timer that is earlier than necessary by this much is set again. This spares an idle follower
- *  the wakeups for election deadlines that heartbeats have long since moved. */
+/**
+ * The timer is set again if it would fire at least this much before the deadline. This spares an
+ * idle follower the wakeups for election deadlines that heartbeats have since postponed.
+ */
 const MAX_TIMER_EARLY_MS = 100;
 
-/** Asked for by whatever comes in, and due at the smallest deadline of all parts: a node has this
- *  one timer. */
+/**
+ * Schedules an iteration of the event loop when input arrives or a deadline is reached. All
+ * components share one timer, which is set to the earliest of their deadlines.
+ */
 export class LoopScheduler {
   readonly #pauses: PauseMonitor;
   readonly #clock: Clock;
   readonly #runIteration: () => void;
   #isScheduled = false;
   #isStopped = false;
-  /** When the timer ends; Infinity: it is not set. */
+  /** The time at which the timer fires, or Infinity if the timer is not set. */
   #timerDueMs: MonotonicMs = Infinity;
   #cancelTimer: () => void = () => {};
-  /** When the last turn ended. */
   #lastIterationEndMs: MonotonicMs = 0;
 
-  /** `run`: one turn. */
+  /** @param run - Runs one iteration of the event loop. */
   constructor(clock: Clock, pauses: PauseMonitor, run: () => void) {
     this.#clock = clock;
     this.#pauses = pauses;
     this.#runIteration = run;
   }
 
-  /** One more, after everything that has already arrived. */
+  /**
+   * Schedules an iteration to run after all input that has already arrived. Does nothing if an
+   * iteration is already scheduled.
+   */
   schedule(): void {
     if (this.#isScheduled || this.#isStopped) return;
     this.#isScheduled = true;
@@ -43,7 +52,8 @@ export class LoopScheduler {
       this.#lastIterationEndMs = this.#clock.monotonicMs();
     };
     this.#clock.defer(() => {
-      // The process may have been stopped: a disk's answer comes before what waits in the sockets.
+      // After a suspension, disk callbacks run before the sockets are read. Defer once more, so
+      // that waiting heartbeats are handled before the election timeout is checked.
       if (this.#clock.monotonicMs() - this.#lastIterationEndMs >= SUSPENSION_THRESHOLD_MS)
         this.#clock.defer(run);
       else run();
@@ -53,7 +63,8 @@ export class LoopScheduler {
   /** Schedules an iteration for `deadlineMs` at the latest. Deadlines move into the future with
    *  every datagram, so a timer that is only slightly early is left as it is. */
   scheduleBy(deadlineMs: MonotonicMs, nowMs: MonotonicMs): void {
-    // Some say 0 for "as soon as possible": nobody has waited since then.
+    // A deadline of 0 means "as soon as possible". Raise it to now, so that it is not measured as a
+    // long pause.
     const dueMs = Math.max(deadlineMs, nowMs);
     const earlyMs = dueMs - this.#timerDueMs;
     if (this.#isStopped || (earlyMs >= 0 && earlyMs < MAX_TIMER_EARLY_MS)) return;
@@ -66,7 +77,7 @@ export class LoopScheduler {
     });
   }
 
-  /** There are no more. */
+  /** Cancels the timer and prevents all further iterations. */
   stop(): void {
     this.#isStopped = true;
     this.#cancelTimer();

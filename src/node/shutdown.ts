@@ -1,5 +1,7 @@
-/** How a node ends: by order, because its id is another's, or by what breaks in it. Whoever leads
- *  hands over first. */
+/**
+ * Shuts a node down: on request, after a node ID conflict, or after an error. On a graceful
+ * shutdown, a leader first transfers its leadership.
+ */
 
 import { InvariantError } from "../base/assert.ts";
 import type { Address } from "../base/hosts.ts";
@@ -22,13 +24,16 @@ import type { LoopScheduler } from "./scheduler.ts";
 import type { SelfDescription } from "./self-description.ts";
 import { StartError, type NodeOptions } from "./types.ts";
 
-/** A fresh node whose id another one keeps ends after this: all founders have met both by then. */
+/**
+ * The delay before a node that has no data exits because of a node ID conflict. The delay gives all
+ * initial members time to connect to both processes.
+ */
 export const ID_CONFLICT_EXIT_DELAY_MS = 1_000;
 
-/** A handover on stop may take this long; then the node goes without. */
+/** The time that a stopping leader waits for a leadership transfer before it shuts down anyway. */
 const TRANSFER_TIMEOUT_MS = 1_500;
 
-/** How often a leader that hands over looks whether another leads. */
+/** The interval at which a stopping leader checks whether another node has become the leader. */
 const TRANSFER_POLL_INTERVAL_MS = 5;
 
 /** The dependencies of `Shutdown`. */
@@ -50,10 +55,16 @@ export interface ShutdownDependencies {
   readonly emit: Emit;
 }
 
+/** Performs the shutdown of a node and records its progress. */
 export class Shutdown {
+  /**
+   * A promise that resolves with the reason once the node has released its resources. It never
+   * rejects.
+   */
   readonly ended: Promise<NodeEnd>;
-  /** It takes no more requests, and says goodbye. */
+  /** Whether a graceful shutdown has begun. From then on the node rejects reads and writes. */
   isShuttingDown = false;
+  /** Whether the node has stopped handling input and has begun to release its resources. */
   isClosed = false;
   readonly #deps: ShutdownDependencies;
   #resolveEnded: (end: NodeEnd) => void = () => {};
@@ -65,7 +76,10 @@ export class Shutdown {
     });
   }
 
-  /** By whoever runs this node. */
+  /**
+   * Shuts the node down gracefully: transfers leadership if necessary, notifies all peers and
+   * clients, and releases the data directory.
+   */
   async stop(): Promise<void> {
     const { beforeStop } = this.#deps.options;
     if (beforeStop !== undefined) await beforeStop();
@@ -81,7 +95,7 @@ export class Shutdown {
     }
   }
 
-  /** By an operator elsewhere. */
+  /** Handles `raft stop`. Sends the queued response first, and then stops or kills the node. */
   handleStopRequest(
     { by, kill, asLeader }: Extract<Request, { type: "stop" }>,
     address: Address,
@@ -92,14 +106,21 @@ export class Shutdown {
     clock.defer(() => void (kill ? this.close({ type: "killed" }) : this.stop()));
   }
 
-  /** By what was thrown in it. */
+  /** Stops the node immediately because of an uncaught error. */
   fail(error: unknown): Promise<void> {
     return this.close(errorToNodeEnd(error, this.#deps.options.dataDir));
   }
 
-  /** By another process that claims its id, unless this one keeps it. Of two fresh ones the loser
-   *  stays for a moment: the other founders may be signing with it, and those who meet it must hear
-   *  its goodbye. `isRepeated`: the claim was heard before. */
+  /**
+   * Handles another process that uses this node's ID, and shuts this node down if it loses the
+   * conflict.
+   *
+   * If neither process has a bootstrap record, the loser waits briefly before it exits. The other
+   * initial members may be bootstrapping with the loser, and those that connect to it must receive
+   * its shutdown notice.
+   *
+   * @param isRepeated - True if the conflict with this process has been handled before.
+   */
   handleDuplicateId(remote: NodeHello, address: Address, isRepeated: boolean): void {
     const { clock, description } = this.#deps;
     const outcome = resolveIdConflict(description.hello(), remote);
@@ -151,8 +172,11 @@ export class Shutdown {
     await this.close({ type: "stopped" });
   }
 
-  /** Orders a transfer and waits for it. The new leader, or null when nobody could take over in
-   *  time. */
+  /**
+   * Transfers leadership to another voter and waits for the result (thesis §3.10).
+   *
+   * @returns The ID of the new leader, or null if no node took over in time.
+   */
   async transferLeadership(core: Core): Promise<NodeId | null> {
     const { clock, peers, scheduler } = this.#deps;
     const startedMs = clock.monotonicMs();
@@ -161,15 +185,18 @@ export class Shutdown {
     while (clock.monotonicMs() - startedMs < TRANSFER_TIMEOUT_MS) {
       if (this.isClosed || !peers.isAnyMemberConnected()) return null;
       if (core.role !== "leader" && core.leader !== null) return core.leader;
-      // The one that was under way, or this one, may have gone to a node that died.
+      // Start another transfer if the previous one has timed out, because its target may have
+      // crashed.
       if (core.transferLeadership(null, clock.monotonicMs()).ok) scheduler.schedule();
       await sleep(clock, TRANSFER_POLL_INTERVAL_MS);
     }
     return null;
   }
 
-  /** Whoever hears it counts on this process no longer. Clients, too: the answer to whoever ordered
-   *  a stop may be lost. */
+  /**
+   * Sends a shutdown notice on every connection. Clients receive the notice too, because the
+   * response to their stop request may be lost.
+   */
   #notifyPeers(reason: string): void {
     const { endpoint, clock } = this.#deps;
     for (const connection of endpoint.connections())
@@ -178,7 +205,10 @@ export class Shutdown {
     this.#deps.discovery()?.announce();
   }
 
-  /** Lets go of everything, at once. */
+  /**
+   * Stops the event loop and releases the sockets, the log and the data directory, without
+   * notifying any peer.
+   */
   async close(end: NodeEnd): Promise<void> {
     if (this.isClosed) return;
     this.isClosed = true;
@@ -188,7 +218,8 @@ export class Shutdown {
       await this.#deps.discovery()?.close();
       await socket.close();
       this.#deps.log()?.close();
-      // Others may have just signed with this node: what it is stays on its disk.
+      // Preserve the identity file even after an ID conflict, because other nodes may have just
+      // accepted a bootstrap record that lists this node.
       if (end.type === "stopped" || end.type === "id in use") directory.close();
       this.#resolveEnded(end);
     } catch (error) {
@@ -199,7 +230,7 @@ export class Shutdown {
   }
 }
 
-/** The end of a node in which `error` was thrown: its disk's, or a bug of ours. */
+/** Classifies an uncaught error as a disk problem or a bug, and formats its message. */
 export function errorToNodeEnd(error: unknown, dataDir: string): NodeEnd {
   if (error instanceof StartError) return { type: "disk", text: error.message };
   if (error instanceof DiskFailure) {

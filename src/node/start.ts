@@ -1,5 +1,4 @@
-/** Starting a node: opens the data directory and the sockets, refuses with a sentence, and sets the
- *  loop going. */
+/** Starts a node: locks its data directory, opens its sockets and starts its event loop. */
 
 import { formatAddress, DISCOVERY_PORT, isLoopback } from "../base/hosts.ts";
 import { formatNodes } from "../base/lists.ts";
@@ -14,22 +13,31 @@ import type { Emit } from "./events.ts";
 import { RaftNode } from "./node.ts";
 import { commandSuggestionsFor, type NodeOptions, type RunningNode } from "./types.ts";
 
+/** The interval at which a node checks whether its network address is available. */
 const NETWORK_CHECK_INTERVAL_MS = 10_000;
 
-/** Starts a node on this machine. It runs until `stop`, `kill`, or its end; `ended` says which.
- *  Throws StartError when the directory, the port or the id cannot be had. */
+/**
+ * Starts a node on this machine. The node runs until it is stopped or killed, or until it fails.
+ *
+ * @throws {StartError} If the data directory or the UDP port cannot be used.
+ */
 export function startNode(options: NodeOptions): Promise<RunningNode> {
   return startNodeIn(systemEnvironment, options);
 }
 
-/** The same in any environment. */
+/**
+ * Starts a node like `startNode`, but in the given environment. The simulator uses this function to
+ * supply its own clock, disk and network.
+ *
+ * @param createEnvironment - Creates the environment, which must run all callbacks through `enter`.
+ */
 export async function startNodeIn(
   createEnvironment: (enter: CallbackRunner) => NodeEnvironment,
   options: NodeOptions,
 ): Promise<RaftNode> {
   let running: RaftNode | null = null;
   const env = createEnvironment((run) => (running === null ? run() : running.enter(run)));
-  const { clock, discovery, userHost, storage: data } = env;
+  const { clock, discovery, userHost, storage } = env;
   const bootId = randomId(discovery.entropy);
   const emit: Emit = (event) => options.onEvent(event, clock.wallMs());
   const directory = openDataDirectory({
@@ -40,7 +48,7 @@ export async function startNodeIn(
     clock,
     userHost,
     hints: commandSuggestionsFor(options),
-    storage: data,
+    storage,
   });
   let { uncleanShutdown } = directory;
   try {
@@ -61,9 +69,15 @@ export async function startNodeIn(
     const { id, version, key, dataDir } = options;
     const { existingState, networkDisk, clusterId } = directory;
     const predecessor = directory.identity.bootstrapRecord?.predecessor ?? null;
-    // Without a network a node that listens on all interfaces is still not confined to loopback.
+    // If the machine has no network link, a node that listens on all interfaces reports 0.0.0.0,
+    // because the node is not restricted to loopback.
     const reportedAddress = isLoopback(address.host) ? socket.address : address;
-    const details = {
+    emit({
+      type: "started",
+      cluster: key.cluster,
+      auth: key.auth,
+      clusterId,
+      predecessor,
       version,
       id,
       address: reportedAddress,
@@ -71,20 +85,12 @@ export async function startNodeIn(
       existingState,
       unavailablePort,
       networkDisk,
-    };
-    emit({
-      type: "started",
-      cluster: key.cluster,
-      auth: key.auth,
-      clusterId,
-      predecessor,
-      ...details,
     });
     if (uncleanShutdown !== null) emit({ type: "unclean shutdown", ...uncleanShutdown });
     uncleanShutdown = null;
     warnIfInitialVotersDiffer(options, directory, emit);
-    if (data.syncProblem !== null)
-      emit({ type: "notice", topic: "unsafe sync", text: data.syncProblem });
+    if (storage.syncProblem !== null)
+      emit({ type: "notice", topic: "unsafe sync", text: storage.syncProblem });
     const discoveryOptions: DiscoveryOptions = {
       host: socket.address.host,
       peers: options.peers,
@@ -104,7 +110,8 @@ export async function startNodeIn(
     void watchNetwork({ ended: node.ended, clock, emit }, dataSocket.listen, networkUpText);
     return node;
   } catch (error) {
-    // Taking the lock has removed the evidence, so the next start could not report it.
+    // Report the unclean shutdown now. Taking the lock has replaced the old lock file, so the next
+    // start could not detect it.
     if (uncleanShutdown !== null) emit({ type: "unclean shutdown", ...uncleanShutdown });
     running?.kill();
     await running?.ended;
@@ -113,16 +120,19 @@ export async function startNodeIn(
   }
 }
 
-/** Until when something is tried again, by which clock, and who is told how it goes. */
+/** The dependencies of `watchNetwork`. */
 interface NetworkWatchDependencies {
   readonly ended: Promise<unknown>;
   readonly clock: Clock;
   readonly emit: Emit;
 }
 
-/** What others may take from a node, and give back: an address, a port. No node ends for want of
- *  it: `tryListen` runs at once and every 10 s, does what is missing, and returns what is in the way,
- *  or null. That is said once, and `networkUpText` when it is over. */
+/**
+ * Checks the network immediately and then every 10 s until the node ends, and emits a notice
+ * whenever the network goes down or comes up. A missing network never stops a node.
+ *
+ * @param tryListen - Binds the socket if necessary. Returns a description of the problem, or null.
+ */
 async function watchNetwork(
   { ended, clock, emit }: NetworkWatchDependencies,
   tryListen: () => Promise<string | null>,
@@ -147,8 +157,10 @@ async function watchNetwork(
   await check();
 }
 
-/** Founders that are typed after the founding change nothing, and a person who typed them should
- *  know. */
+/**
+ * Warns that `--size` or `--voters` has no effect, if the user specified voters that differ from
+ * those with which the cluster was bootstrapped.
+ */
 function warnIfInitialVotersDiffer(
   options: NodeOptions,
   directory: DataDirectory,
