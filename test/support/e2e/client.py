@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Appends an entry to a cluster and reads it back: a client made from WIRE.md and CLIENT.md alone.
+"""Appends an entry and reads it back. This client was written from WIRE.md and CLIENT.md alone.
 
     python3 client.py ENTRY CLUSTER|FILE.key HOST:PORT...
 """
@@ -10,15 +10,21 @@ from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey, X
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-ASK, COOKIE, OPEN, ACCEPT, DATA = (b"rF\3" + bytes([kind]) for kind in range(1, 6))
-AGAIN = {0, 1, 2, 3, 4, 5, 10, 11, 18}  # refused with one of these: say the same again
-NUMBERS = dict(zip(range(0xCA, 0xD4), "fdBHIQbhiq"))  # MessagePack's, in struct's letters
-LENGTHS = {0xC4: 1, 0xC5: 2, 0xC6: 4, 0xD9: 1, 0xDA: 2, 0xDB: 4, 0xDC: 2, 0xDD: 4}
-counters, requests = itertools.count(1), itertools.count(1)
+# The first four bytes of each message type: magic, version and type.
+COOKIE_REQUEST, COOKIE_REPLY, INITIATION, RESPONSE, DATA = (
+    b"rF\3" + bytes([message_type]) for message_type in range(1, 6)
+)
+# The rejection codes after which the client sends the same request again.
+RETRYABLE_CODES = {0, 1, 2, 3, 4, 5, 10, 11, 18}
+# The `struct` format character for each MessagePack number type.
+NUMBER_FORMATS = dict(zip(range(0xCA, 0xD4), "fdBHIQbhiq"))
+# The size of the length field for each MessagePack binary, string and array type.
+LENGTH_SIZES = {0xC4: 1, 0xC5: 2, 0xC6: 4, 0xD9: 1, 0xDA: 2, 0xDB: 4, 0xDC: 2, 0xDD: 4}
+counters, request_ids = itertools.count(1), itertools.count(1)
 
 
 def pack(value):
-    """None, a number from 0, up to 15 values, or bytes, as MessagePack."""
+    """Encodes None, a non-negative integer, a list of up to 15 values, or bytes as MessagePack."""
     if value is None:
         return b"\xc0"
     if isinstance(value, int):
@@ -29,33 +35,33 @@ def pack(value):
     return bytes([kind]) + len(value).to_bytes(size, "big") + value
 
 
-def unpack(data, at=0):
-    """The value that begins there, and where it ends."""
-    kind, at = data[at], at + 1
+def unpack(data, offset=0):
+    """Decodes the MessagePack value at `offset`. Returns it and the offset of its end."""
+    kind, offset = data[offset], offset + 1
     if kind < 0x80 or kind >= 0xE0:
-        return (kind if kind < 0x80 else kind - 256), at
+        return (kind if kind < 0x80 else kind - 256), offset
     if kind in (0xC0, 0xC2, 0xC3):
-        return {0xC0: None, 0xC2: False, 0xC3: True}[kind], at
-    if kind in NUMBERS:
-        number = struct.Struct(">" + NUMBERS[kind])
-        return number.unpack_from(data, at)[0], at + number.size
-    if kind in LENGTHS:
-        end = at + LENGTHS[kind]
-        length, at = int.from_bytes(data[at:end], "big"), end
+        return {0xC0: None, 0xC2: False, 0xC3: True}[kind], offset
+    if kind in NUMBER_FORMATS:
+        number = struct.Struct(">" + NUMBER_FORMATS[kind])
+        return number.unpack_from(data, offset)[0], offset + number.size
+    if kind in LENGTH_SIZES:
+        end = offset + LENGTH_SIZES[kind]
+        length, offset = int.from_bytes(data[offset:end], "big"), end
     else:
         length = kind & (0x1F if kind >= 0xA0 else 0x0F)
     if kind < 0xA0 or kind in (0xDC, 0xDD):
         values = []
         for _ in range(length):
-            value, at = unpack(data, at)
+            value, offset = unpack(data, offset)
             values.append(value)
-        return values, at
-    value = data[at : at + length]
-    return (value if kind in (0xC4, 0xC5, 0xC6) else value.decode()), at + length
+        return values, offset
+    value = data[offset : offset + length]
+    return (value if kind in (0xC4, 0xC5, 0xC6) else value.decode()), offset + length
 
 
-def derive(secret, info, size=32):
-    """H: HKDF-SHA256."""
+def kdf(secret, info, size=32):
+    """Derives `size` bytes with HKDF-SHA256. This is the function KDF in WIRE.md."""
     key, block, derived = hmac.digest(b"raft wire 3", secret, "sha256"), b"", b""
     while len(derived) < size:
         block = hmac.digest(key, block + info + bytes([len(derived) // 32 + 1]), "sha256")
@@ -64,119 +70,124 @@ def derive(secret, info, size=32):
 
 
 def read_keys(cluster):
-    """The client key and the nodes' public key."""
+    """Returns the client key and the nodes' static public key for a key file or cluster name."""
     if cluster.endswith(".key"):
         lines = [line.split() for line in open(cluster) if line.strip() and line[0] != "#"]
         fields = {line[0]: line[1] for line in lines}
         if "client" in fields:
-            client, nodes = (bytes.fromhex(fields[name]) for name in ("client", "nodes"))
-            return client, X25519PublicKey.from_public_bytes(nodes)
+            client, static = (bytes.fromhex(fields[name]) for name in ("client", "nodes"))
+            return client, X25519PublicKey.from_public_bytes(static)
         secret = bytes.fromhex(fields["secret"])
     else:
-        secret = derive(cluster.encode(), b"open cluster")
-    nodes = X25519PrivateKey.from_private_bytes(derive(secret, b"nodes"))
-    return derive(secret, b"client"), nodes.public_key()
+        secret = kdf(cluster.encode(), b"open cluster")
+    static = X25519PrivateKey.from_private_bytes(kdf(secret, b"nodes"))
+    return kdf(secret, b"client"), static.public_key()
 
 
-class Node:
-    """A node that was met at an address."""
+class Session:
+    """A secure session with the node at one address."""
 
     def __init__(self, address, keys):
-        self.address, (self.key, self.nodes) = address, keys
+        self.address, (self.client_key, self.static_public) = address, keys
         self.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-        for seconds in (0.1, 0.2, 0.4, 0.8, 1.6):
-            if self.meet(seconds):
+        for timeout in (0.1, 0.2, 0.4, 0.8, 1.6):
+            if self.handshake(timeout):
                 return
-        raise TimeoutError(f"{address} does not answer")
+        raise TimeoutError(f"{address} does not respond")
 
-    def meet(self, seconds):
-        """ASK, COOKIE, OPEN, ACCEPT: whether all four came through."""
-        self.id, pair = os.urandom(4), X25519PrivateKey.generate()
-        public = pair.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)
-        ask = ASK + self.id + bytes(48)
-        self.socket.sendto(ask + derive(self.key, ask, 16), self.address)
-        answer = self.receive(COOKIE + self.id, seconds)
-        if answer is None or answer[56:] != derive(self.key, answer[:56], 16):
+    def handshake(self, timeout):
+        """Runs the four-message handshake once. Returns True if it succeeded."""
+        self.local_index, ephemeral = os.urandom(4), X25519PrivateKey.generate()
+        public = ephemeral.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)
+        request = COOKIE_REQUEST + self.local_index + bytes(48)
+        self.socket.sendto(request + kdf(self.client_key, request, 16), self.address)
+
+        reply = self.receive(COOKIE_REPLY + self.local_index, timeout)
+        if reply is None or reply[56:] != kdf(self.client_key, reply[:56], 16):
             return False
-        asked, cookie = answer[8:40], answer[40:56]
-        shared = pair.exchange(X25519PublicKey.from_public_bytes(asked)) + pair.exchange(self.nodes)
-        keys = derive(shared + self.key, asked + cookie + self.id + public, 64)
-        self.out, self.back, self.peer = AESGCM(keys[:32]), AESGCM(keys[32:]), cookie[:4]
+        remote_public, cookie = reply[8:40], reply[40:56]
+        ee = ephemeral.exchange(X25519PublicKey.from_public_bytes(remote_public))
+        es = ephemeral.exchange(self.static_public)
+        transcript = remote_public + cookie + self.local_index + public
+        keys = kdf(ee + es + self.client_key, transcript, 64)
+        self.send_cipher, self.receive_cipher = AESGCM(keys[:32]), AESGCM(keys[32:])
+        self.remote_index = cookie[:4]
+
         counter = next(counters).to_bytes(8, "big")
-        head = OPEN + self.peer + counter + self.id + public
-        head += derive(self.key, cookie + head, 16)
-        self.say(head, [os.urandom(16), 65536, None])
-        answer = self.receive(ACCEPT + self.id, seconds)
-        return answer is not None and self.opened(answer) is not None
+        header = INITIATION + self.remote_index + counter + self.local_index + public
+        header += kdf(self.client_key, cookie + header, 16)
+        self.send(header, [os.urandom(16), 65536, None])
+        response = self.receive(RESPONSE + self.local_index, timeout)
+        return response is not None and self.decrypt(response) is not None
 
-    def say(self, head, body):
-        """Seals a body behind its head, in which the counter stands at 8."""
-        sealed = self.out.encrypt(bytes(4) + head[8:16], pack(body), head)
-        self.socket.sendto(head + sealed, self.address)
+    def send(self, header, payload):
+        """Encrypts and sends a payload. The nonce is the counter in bytes 8 to 15 of the header."""
+        ciphertext = self.send_cipher.encrypt(bytes(4) + header[8:16], pack(payload), header)
+        self.socket.sendto(header + ciphertext, self.address)
 
-    def opened(self, datagram):
-        """What is in a sealed datagram, or None."""
+    def decrypt(self, datagram):
+        """Returns the decoded payload of a datagram, or None if authentication fails."""
         try:
-            sealed, head = datagram[16:], datagram[:16]
-            return unpack(self.back.decrypt(bytes(4) + head[8:], sealed, head))[0]
+            header, ciphertext = datagram[:16], datagram[16:]
+            return unpack(self.receive_cipher.decrypt(bytes(4) + header[8:], ciphertext, header))[0]
         except InvalidTag:
             return None
 
-    def receive(self, head, seconds):
-        """The next datagram that begins so, or None."""
-        end = time.monotonic() + seconds
-        while (left := end - time.monotonic()) > 0:
-            self.socket.settimeout(left)
+    def receive(self, prefix, timeout):
+        """Returns the next datagram that starts with `prefix`, or None after `timeout` seconds."""
+        deadline = time.monotonic() + timeout
+        while (remaining := deadline - time.monotonic()) > 0:
+            self.socket.settimeout(remaining)
             try:
                 datagram = self.socket.recv(65535)
             except socket.timeout:
                 break
-            if datagram.startswith(head):
+            if datagram.startswith(prefix):
                 return datagram
         return None
 
-    def ask(self, request):
-        """The answer to a request, or None when nothing comes back within a second."""
-        number = next(requests)
-        head = DATA + self.peer + next(counters).to_bytes(8, "big")
-        self.say(head, [0, None, [3, number, 0, pack(request)]])
-        end = time.monotonic() + 1
-        while datagram := self.receive(DATA + self.id, end - time.monotonic()):
-            for frame in (self.opened(datagram) or [])[2:]:
-                if frame[:2] == [4, number]:
+    def call(self, request):
+        """Sends a request once. Returns the response, or None if none arrives within a second."""
+        request_id = next(request_ids)
+        header = DATA + self.remote_index + next(counters).to_bytes(8, "big")
+        self.send(header, [0, None, [3, request_id, 0, pack(request)]])
+        deadline = time.monotonic() + 1
+        while datagram := self.receive(DATA + self.local_index, deadline - time.monotonic()):
+            for frame in (self.decrypt(datagram) or [])[2:]:
+                if frame[:2] == [4, request_id]:
                     return unpack(frame[2])[0]
         return None
 
 
-def ask(addresses, keys, request):
-    """Says it to one node after the other, until one has done it."""
+def call_cluster(addresses, keys, request):
+    """Sends a request to one node after another, following leader hints, until it succeeds."""
     leader = None
     for address in itertools.islice(itertools.cycle(addresses), 100):
         try:
-            answer = Node(leader or address, keys).ask(request)
+            response = Session(leader or address, keys).call(request)
         except TimeoutError as error:
             print(error, file=sys.stderr)
-            answer = None
+            response = None
         leader = None
-        if answer is not None and answer[0] != 6:
-            return answer
-        if answer is not None:
-            code, text, hint = answer[1:4]
-            if code not in AGAIN:
-                sys.exit(f"refused with {code}: {text}")
+        if response is not None and response[0] != 6:
+            return response
+        if response is not None:
+            code, text, hint = response[1:4]
+            if code not in RETRYABLE_CODES:
+                sys.exit(f"rejected with code {code}: {text}")
             if hint and hint[2]:
                 leader = tuple(hint[2])
             else:
                 time.sleep(0.1)
-    sys.exit("no node has done it")
+    sys.exit("no node completed the request")
 
 
 def main(entry, cluster, *addresses):
     keys = read_keys(cluster)
     nodes = [(host, int(port)) for host, port in (address.rsplit(":", 1) for address in addresses)]
     payloads = b"\xdd" + (1).to_bytes(4, "big") + pack(entry.encode())
-    index = ask(nodes, keys, [0, os.urandom(16), 1, 1, 0, None, payloads])[1]
-    records = ask(nodes, keys, [1, index, 1000, 0, 0])[1]
+    index = call_cluster(nodes, keys, [0, os.urandom(16), 1, 1, 0, None, payloads])[1]
+    records = call_cluster(nodes, keys, [1, index, 1000, 0, 0])[1]
     first, _term, _kind, _time, _client, _sequence, entries = unpack(records, 8)[0]
     print(index, entries[index - first].decode())
 
