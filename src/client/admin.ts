@@ -33,7 +33,8 @@ import {
   JOIN_OPTION_RULES,
 } from "./options.ts";
 import type { RpcClient } from "./rpc.ts";
-import { isComplete, diagnoseJoining, mergeStatus } from "./status.ts";
+import { diagnoseJoining } from "./status-diagnostics.ts";
+import { isComplete, mergeStatus } from "./status.ts";
 import type { ClusterStatus, RetentionInfo, LeaderInfo } from "./types.ts";
 import {
   checkArgument,

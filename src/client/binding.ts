@@ -14,9 +14,9 @@ import { formatTwoClusters } from "../diagnostics/request-failures.ts";
 import type { Response } from "../protocol/requests.ts";
 import { whichIsSuccessor } from "../storage/directory/successor.ts";
 import type { NodeConnection } from "../transport/types.ts";
+import type { ClientNetwork } from "./environment.ts";
 import { RaftError } from "./errors.ts";
 import { isUnresponsive } from "./failure-detector.ts";
-import type { ClientNetwork } from "./network.ts";
 
 /** The time that the client's own cluster has to respond after another cluster appears. */
 const REPLACEMENT_GRACE_MS = 500;

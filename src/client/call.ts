@@ -14,33 +14,33 @@ import {
 } from "../protocol/requests.ts";
 
 /** safe: none of its copies is in the log or can enter it any more (exit code 4); unknown: 5. */
-export type CallOutcome = "safe" | "unknown";
+export type CallOutcome = "not applied" | "unknown";
 
 export type Rejection = Extract<Response, { type: "rejected" }>;
 
 /** elsewhere: whoever says so takes no entries now, and another node may already lead; after:
  *  repeat this copy, as the situation may change; stop: repeating would change nothing. */
-export const REJECTION_ACTIONS: Readonly<Record<RejectionCode, "elsewhere" | "after" | "stop">> = {
-  "not leader": "elsewhere",
-  "no leader": "elsewhere",
-  "not bootstrapped": "elsewhere",
-  "not member": "elsewhere",
-  transferring: "elsewhere",
-  stopping: "elsewhere",
-  busy: "after",
-  "out of order": "after",
-  "disk full": "after",
-  unknown: "after",
-  corrupt: "after",
-  "session expired": "stop",
-  "last index mismatch": "stop",
-  "too large": "stop",
-  "configuration changed": "stop",
-  outdated: "stop",
-  forbidden: "stop",
-  trimmed: "stop",
-  "bad request": "stop",
-  "lock lost": "stop",
+export const REJECTION_ACTIONS: Readonly<Record<RejectionCode, "redirect" | "retry" | "fail">> = {
+  "not leader": "redirect",
+  "no leader": "redirect",
+  "not bootstrapped": "redirect",
+  "not member": "redirect",
+  transferring: "redirect",
+  stopping: "redirect",
+  busy: "retry",
+  "out of order": "retry",
+  "disk full": "retry",
+  unknown: "retry",
+  corrupt: "retry",
+  "session expired": "fail",
+  "last index mismatch": "fail",
+  "too large": "fail",
+  "configuration changed": "fail",
+  outdated: "fail",
+  forbidden: "fail",
+  trimmed: "fail",
+  "bad request": "fail",
+  "lock lost": "fail",
 };
 
 /** What each request is answered with, unless it is refused. */
@@ -159,12 +159,12 @@ export abstract class Call<R extends Request = Request> {
 
   /** Whether that refusal of one copy ends it, whatever becomes of the others. */
   isFinalRejection({ code }: Rejection): boolean {
-    return REJECTION_ACTIONS[code] === "stop";
+    return REJECTION_ACTIONS[code] === "fail";
   }
 
   get outcome(): CallOutcome {
     return this.#canNeverApply || (this.openAttemptIds.length === 0 && !this.isPinned)
-      ? "safe"
+      ? "not applied"
       : "unknown";
   }
 }

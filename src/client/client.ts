@@ -10,10 +10,11 @@ import type { ReadRequest } from "../protocol/requests.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import { unauthenticatedKey } from "../transport/key.ts";
 import { AdminClient } from "./admin.ts";
+import { groupByCluster } from "./discovered-clusters.ts";
+import type { ClientNetwork, ClientEnvironment } from "./environment.ts";
 import { RaftError } from "./errors.ts";
 import { delayReason, rejectionOf } from "./failures.ts";
-import { groupByCluster } from "./leader-tracker.ts";
-import { type ClientNetwork, type ClientEnvironment, systemEnvironment } from "./network.ts";
+import { systemEnvironment } from "./network.ts";
 import {
   type ClientOptions,
   type FollowOptions,
@@ -24,9 +25,11 @@ import {
   READ_OPTION_RULES,
 } from "./options.ts";
 import { PointReads } from "./point-reads.ts";
-import { entriesOf, FOLLOW_POLL_MS, readLog, readRecords, type RecordsResponse } from "./reader.ts";
+import type { RecordsResponse } from "./read-cursor.ts";
+import { entriesOf, FOLLOW_POLL_MS, readLog, readRecords } from "./reader.ts";
 import { RpcClient } from "./rpc.ts";
-import { type Entry, Session, SessionGroup } from "./session.ts";
+import { SessionGroup } from "./session-group.ts";
+import { type Entry, Session } from "./session.ts";
 import { Survey } from "./survey.ts";
 import type { DiscoveredCluster, LogEntry, LogPage, AppendResult } from "./types.ts";
 import { checkArgument, checkOptions, orValue, required, RULES } from "./validation.ts";

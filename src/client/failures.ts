@@ -13,8 +13,8 @@ import { formatDiskFull, formatTrimmedRead } from "../diagnostics/request-failur
 import { formatHourAndMinute } from "../os/clock.ts";
 import type { RejectionCode, Request } from "../protocol/requests.ts";
 import { majorityOf } from "../raft/membership.ts";
-import { isUnresponsive } from "./failure-detector.ts";
 import { type Call, type Rejection, REJECTION_ACTIONS, type CallTarget } from "./call.ts";
+import { groupByCluster } from "./discovered-clusters.ts";
 import {
   reworded,
   RaftError,
@@ -24,9 +24,13 @@ import {
   type RaftErrorDetails,
   type RaftErrorOptions,
 } from "./errors.ts";
-import { type LeaderTracker, groupByCluster } from "./leader-tracker.ts";
+import { isUnresponsive } from "./failure-detector.ts";
+import type { LeaderTracker } from "./leader-tracker.ts";
 import type { Submission } from "./send-queue.ts";
-import { diagnoseDisks, lacksDiskQuorum, mergeStatus, peerNameOfRow } from "./status.ts";
+import { diagnoseDisks } from "./status-diagnostics.ts";
+import { lacksDiskQuorum } from "./status-quorum.ts";
+import { peerNameOfRow } from "./status-rows.ts";
+import { mergeStatus } from "./status.ts";
 import type { ClusterStatus } from "./types.ts";
 
 /**
@@ -77,7 +81,7 @@ type Append = Pick<Submission, "payloads" | "requestId">;
 
 /** The client's view of the cluster at the moment when a call fails. */
 export interface FailureContext {
-  readonly finder: LeaderTracker;
+  readonly tracker: LeaderTracker;
   /** The time for which the call has been waiting. */
   readonly waitedMs: number;
   readonly nowMs: MonotonicMs;
@@ -90,12 +94,12 @@ export interface FailureContext {
  * @param advice - The advice to use if the call has no request ID.
  */
 export function unreachableError(
-  { finder, waitedMs }: FailureContext,
+  { tracker, waitedMs }: FailureContext,
   name: string | null = null,
   advice = SAFE_TO_RETRY,
 ): RaftError {
-  const { key } = finder;
-  const report = finder.discoveryReport();
+  const { key } = tracker;
+  const report = tracker.discoveryReport();
   const details = {
     cluster: key.cluster,
     hasNodeKey: key.node !== null,
@@ -295,7 +299,7 @@ export function progressUnknownError(heading: string, cause: RaftError, advice: 
  * otherwise.
  */
 function connectivityError(context: FailureContext, name: string | null = null): RaftError | null {
-  const conflict = context.finder.binding.conflict(context.nowMs);
+  const conflict = context.tracker.binding.conflict(context.nowMs);
   return (
     conflict ?? (responsiveNodeIds(context).length === 0 ? unreachableError(context, name) : null)
   );
@@ -325,9 +329,9 @@ export function delayReason(id: NodeId | null, context: FailureContext): RaftErr
   if (responsive.length === 0)
     return new RaftError(
       "NO_RESPONSE",
-      `no node of cluster "${context.finder.key.cluster}" has responded yet`,
+      `no node of cluster "${context.tracker.key.cluster}" has responded yet`,
     );
-  const targetId = id ?? context.finder.leader?.id ?? null;
+  const targetId = id ?? context.tracker.leader?.id ?? null;
   if (targetId !== null && responsive.includes(targetId)) return null;
   return id === null
     ? diagnoseTimeout(null, context)
@@ -339,10 +343,10 @@ export function delayReason(id: NodeId | null, context: FailureContext): RaftErr
  * or may be down.
  */
 function formatUnresponsiveNode(id: NodeId, context: FailureContext): string {
-  const { finder } = context;
-  const node = finder.connection(id);
-  if (node !== undefined && finder.binding.isForeign(node))
-    return `node ${id} belongs to a different cluster that is also named "${finder.key.cluster}"`;
+  const { tracker } = context;
+  const node = tracker.connection(id);
+  if (node !== undefined && tracker.binding.isForeign(node))
+    return `node ${id} belongs to a different cluster that is also named "${tracker.key.cluster}"`;
   if (responsiveNodeIds(context).includes(id))
     return `node ${id} is reachable, but did not respond to the request in time`;
   const members = memberIdsIfNonMember(id, context);
@@ -373,10 +377,12 @@ function memberIdsIfNonMember(id: NodeId, context: FailureContext): readonly Nod
 
 /** Returns the status of the cluster according to the latest reports of the responsive nodes. */
 function statusOf(context: FailureContext): ClusterStatus {
-  const { finder } = context;
+  const { tracker } = context;
   const ids = responsiveNodeIds(context);
-  const responsive = finder.reportsSince(-Infinity).filter(({ report }) => ids.includes(report.id));
-  return mergeStatus(responsive, finder.key);
+  const responsive = tracker
+    .reportsSince(-Infinity)
+    .filter(({ report }) => ids.includes(report.id));
+  return mergeStatus(responsive, tracker.key);
 }
 
 /**
@@ -391,8 +397,8 @@ function unacknowledgedError(
   details: { readonly requestId: string | null; readonly advice: string },
   context: FailureContext,
 ): RaftError {
-  const { finder, nowMs, waitedMs } = context;
-  const conflict = finder.binding.conflict(nowMs);
+  const { tracker, nowMs, waitedMs } = context;
+  const conflict = tracker.binding.conflict(nowMs);
   const sent = `outcome unknown: ${subject} sent to node ${call.nodeId}, which`;
   if (conflict?.code === "CLUSTER_REPLACED") {
     const advice =
@@ -403,14 +409,14 @@ function unacknowledgedError(
   const errorWith = (how: string): RaftError => outcomeUnknownError(`${sent} ${how}`, details);
   const time = formatLatency(Math.max(1, waitedMs));
   if (waitedMs < MIN_DISCOVERY_MS) return errorWith(`did not respond within ${time}`);
-  const recipient = finder.connection(call.nodeId ?? 0);
+  const recipient = tracker.connection(call.nodeId ?? 0);
   if (recipient === undefined || isUnresponsive(recipient, nowMs))
     return errorWith(`stopped responding (waited ${time})`);
   if (call.lastRejection?.code === "out of order")
     return errorWith(`cannot continue because ${SESSION_GAP_REASON}\n${RETRY_IN_ORDER_ADVICE}`);
   // If the client knows a leader, a rejection from before it found that leader does not explain the
   // delay.
-  const isExplained = finder.leader === null || lacksDiskQuorum(statusOf(context));
+  const isExplained = tracker.leader === null || lacksDiskQuorum(statusOf(context));
   const incomplete = `did not complete the request within ${time}`;
   if (!isExplained) return errorWith(incomplete);
   const reason = diagnoseTimeout(call.lastRejection, context);
@@ -432,9 +438,9 @@ export function outcomeUnknownError(
  * Returns the sorted IDs of the nodes that responded during or shortly before the failed call and
  * have not stopped responding since.
  */
-function responsiveNodeIds({ finder, nowMs, waitedMs }: FailureContext): readonly NodeId[] {
+function responsiveNodeIds({ tracker, nowMs, waitedMs }: FailureContext): readonly NodeId[] {
   const sinceMs = nowMs - Math.max(waitedMs, RECENT_CONTACT_MS);
-  const responsive = finder
+  const responsive = tracker
     .nodes()
     .filter(({ lastContactMs: lastHeardMs }) => lastHeardMs >= sinceMs);
   const responding = responsive.filter(
@@ -448,8 +454,8 @@ function responsiveNodeIds({ finder, nowMs, waitedMs }: FailureContext): readonl
  * no leader, may not be bootstrapped yet, or may be busy. The returned error has no advice.
  */
 function diagnoseTimeout(rejection: Rejection | null, context: FailureContext): RaftError {
-  const { finder } = context;
-  const { cluster } = finder.key;
+  const { tracker } = context;
+  const { cluster } = tracker.key;
   const status = statusOf(context);
   if (rejection?.code === "disk full" || lacksDiskQuorum(status)) return diskFullError(context);
   if (rejection !== null && explainsFailure(rejection))
@@ -460,7 +466,7 @@ function diagnoseTimeout(rejection: Rejection | null, context: FailureContext): 
   const waited = formatLatency(context.waitedMs);
   const members = status.reports.filter(({ state }) => state === "member");
   const isLeaderDenied = members.some(({ leader }) => leader === null);
-  const leader = members[0]?.leader ?? finder.leader?.id ?? null;
+  const leader = members[0]?.leader ?? tracker.leader?.id ?? null;
   if (rejection === null && !isLeaderDenied && leader !== null)
     return new RaftError(
       "NO_RESPONSE",
@@ -501,7 +507,7 @@ function diagnoseTimeout(rejection: Rejection | null, context: FailureContext): 
  * reports of the nodes give a better explanation.
  */
 function explainsFailure({ code }: Rejection): boolean {
-  return REJECTION_ACTIONS[code] !== "elsewhere" && code !== "unknown" && code !== "out of order";
+  return REJECTION_ACTIONS[code] !== "redirect" && code !== "unknown" && code !== "out of order";
 }
 
 function diskFullError(context: FailureContext): RaftError {

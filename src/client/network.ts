@@ -2,74 +2,26 @@
  *  socket and the network beneath are this machine's or a simulation's. */
 
 import { type Address, DISCOVERY_PORT } from "../base/hosts.ts";
-import type { MonotonicMs } from "../base/types.ts";
 import type { DiscoveredNode } from "../discovery/discovered-nodes.ts";
 import {
   Discovery,
   type DiscoveryOptions,
-  type DiscoveryReport,
   type DiscoveryEnvironment,
   systemDiscovery,
 } from "../discovery/discovery.ts";
-import { afterPendingIo, type Clock, type Entropy, systemClock } from "../os/clock.ts";
+import { type Clock, systemClock } from "../os/clock.ts";
 import { datagramSizeLimits } from "../os/host.ts";
-import type { Frame } from "../protocol/frames.ts";
 import { Endpoint } from "../transport/endpoint.ts";
-import type { ClusterKey } from "../transport/key.ts";
-import type { Connection, NodeConnection } from "../transport/types.ts";
 import {
   type OpenUdpResult,
   openUdpSocket,
   type UdpSocketOptions,
 } from "../transport/udp-socket.ts";
+import { EndpointDriver } from "./endpoint-driver.ts";
+import type { NetworkListener, ClientNetwork, ClientEnvironment } from "./environment.ts";
 import { RaftError, SAFE_TO_RETRY } from "./errors.ts";
 import { KeyReloader } from "./key-reloader.ts";
 import type { ClientOptions } from "./options.ts";
-
-// ---------------------------------------------------------------------------------------------
-// What a client needs of its environment: time, entropy, and a wire with discovery behind it. The
-// simulator and the tests bring their own.
-
-export interface NetworkListener {
-  /** A node was met, is reached another way, or what it says of itself changed. */
-  readonly onConnected: (connection: Connection) => void;
-  /** Byte strings in the frame alias a datagram. `nowMs`: when it was taken in. */
-  readonly onFrame: (connection: Connection, frame: Frame, nowMs: MonotonicMs) => void;
-  readonly onDiscovered: (hint: DiscoveredNode) => void;
-  /** The wire has switched to a key from `ClientOptions.reloadKey`. */
-  readonly onKeyChanged: (key: ClusterKey) => void;
-  /** One that was typed or is remembered; comes with the first `query` or after it. */
-  readonly onAddress: (address: Address) => void;
-}
-
-export interface ClientNetwork {
-  nodes(): readonly NodeConnection[];
-  /** Tries to meet a node there; repeating it is harmless. */
-  dial(address: Address, maxAttempts?: number): void;
-  /** Drops the connection and dials its address again, to obtain the node's current hello. */
-  reconnect(connection: Connection): void;
-  /** Leaves at the end of this turn, with everything else for the same node. */
-  send(connection: Connection, frame: Frame): void;
-  /** Whether that request is larger than a datagram and has not arrived whole, as far as is
-   *  known. */
-  isSending(connection: Connection, requestId: number): boolean;
-  /** Asks the network for nodes; they come as hints. */
-  query(): void;
-  report(): DiscoveryReport;
-  close(): Promise<void>;
-}
-
-export interface ClientEnvironment {
-  readonly clock: Clock;
-  readonly entropy: Entropy;
-  readonly openNetwork: (
-    options: ClientOptions,
-    listener: NetworkListener,
-  ) => Promise<ClientNetwork>;
-}
-
-// ---------------------------------------------------------------------------------------------
-// The real one.
 
 /** What the wire needs of its environment. Its entropy is discovery's. */
 interface NetworkDependencies {
@@ -181,58 +133,4 @@ async function openNetwork(
       await Promise.all([discovery.close(), socket.close()]);
     },
   };
-}
-
-/** Flushes once per turn and keeps the endpoint's timers. */
-class EndpointDriver {
-  readonly #endpoint: Endpoint;
-  readonly #clock: Clock;
-  #isFlushScheduled = false;
-  #isWaitingForInput = false;
-  #isStopped = false;
-  #timerDueMs: MonotonicMs = Infinity;
-  #cancelTimer: () => void = () => undefined;
-
-  constructor(endpoint: Endpoint, clock: Clock) {
-    this.#endpoint = endpoint;
-    this.#clock = clock;
-  }
-
-  scheduleFlush(): void {
-    if (this.#isFlushScheduled || this.#isStopped) return;
-    this.#isFlushScheduled = true;
-    queueMicrotask(() => this.#flush());
-  }
-
-  /** Once everything that has already arrived was taken in: one acknowledgement does for all. */
-  scheduleFlushAfterInput(): void {
-    if (this.#isWaitingForInput) return;
-    this.#isWaitingForInput = true;
-    this.#clock.defer(() => {
-      this.#isWaitingForInput = false;
-      this.scheduleFlush();
-    });
-  }
-
-  stop(): void {
-    this.#isStopped = true;
-    this.#cancelTimer();
-  }
-
-  #flush(): void {
-    this.#isFlushScheduled = false;
-    if (this.#isStopped) return;
-    const nowMs = this.#clock.monotonicMs();
-    if (nowMs >= this.#endpoint.nextDeadlineMs()) this.#endpoint.tick(nowMs);
-    this.#endpoint.flush(nowMs);
-    const dueMs = this.#endpoint.nextDeadlineMs();
-    // One that is set for earlier stays: deadlines move into the future with every answer.
-    if (dueMs >= this.#timerDueMs) return;
-    this.#cancelTimer();
-    this.#timerDueMs = dueMs;
-    this.#cancelTimer = afterPendingIo(this.#clock, Math.max(0, dueMs - nowMs), () => {
-      this.#timerDueMs = Infinity;
-      this.scheduleFlushAfterInput();
-    });
-  }
 }

@@ -16,6 +16,9 @@ import {
   type Rules,
 } from "./validation.ts";
 
+/** The default timeout of an append, in the library, the command line and the HTTP gateway. */
+export const DEFAULT_SEND_TIMEOUT_MS = 5_000;
+
 /** The options of `RaftClient.connect`. */
 export interface ClientOptions {
   /** The cluster's name and key, from `parseKeyFile`, `generateKey` or `unauthenticatedKey`. */

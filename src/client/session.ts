@@ -8,28 +8,28 @@
  *  entered the log move to a fresh session. The others stay, and unknown-calls.ts fills the gap
  *  before them. */
 
-import { createHash } from "node:crypto";
-import type { LogIndex, MonotonicMs } from "../base/types.ts";
-import { entriesText } from "../diagnostics/format.ts";
-import type { Entropy } from "../os/clock.ts";
-import { type AppendRequest, encodeRequest } from "../protocol/requests.ts";
-import { freeMemory } from "../transport/buffer-pool.ts";
-import { toHex } from "../transport/bytes.ts";
-import { type ResponseTo, Call, type Rejection, REJECTION_ACTIONS } from "./call.ts";
+import type { MonotonicMs } from "../base/types.ts";
+import {
+  type ClusterSession,
+  createClusterSession,
+  type AppendedResponse,
+  type AppendResultHandler,
+  AppendCall,
+  firstDeadlineMs,
+} from "./append-call.ts";
+import { type Rejection, REJECTION_ACTIONS } from "./call.ts";
 import { RaftError } from "./errors.ts";
-import { notAppendedError, appendError } from "./failures.ts";
+import { appendError } from "./failures.ts";
 import { type SendOptions, SEND_OPTION_RULES } from "./options.ts";
-import type { RpcClient } from "./rpc.ts";
+import { parseRequestId } from "./request-id.ts";
 import { validateEntries, needsOwnRequest, SendQueue, type Submission } from "./send-queue.ts";
+import { SessionGroup } from "./session-group.ts";
 import type { AppendResult } from "./types.ts";
-import { createAppendRequest, UnknownCalls } from "./unknown-calls.ts";
+import { createAppendRequest } from "./unknown-calls.ts";
 import { checkArgument, checkOptions, RULES } from "./validation.ts";
 
-/** The default timeout of an append, in the library, the command line and the HTTP gateway. */
-export const DEFAULT_SEND_TIMEOUT_MS = 5_000;
 const UTF8 = new TextEncoder();
 const NO_OPTIONS: SendOptions = {};
-
 /** Requests of one session under way at once, in the order of their sequences. */
 const MAX_SESSION_REQUESTS = 4;
 /** Requests under way at once, most of them sessions of their own. */
@@ -226,10 +226,10 @@ export class Session {
       return this.#dropFirstSubmission(request);
     // In a session that was forgotten or has a gap, and nothing of this request is open.
     const isExpired = code === "session expired" && number === null;
-    const canMove = isExpired || REJECTION_ACTIONS[code] !== "stop";
+    const canMove = isExpired || REJECTION_ACTIONS[code] !== "fail";
     // What was printed stands for copies that this process knows nothing of.
     const isGeneratedId = name !== null && parseRequestId(name).sessionStartIndex !== 0;
-    if (!canMove || verdict !== "safe" || isGeneratedId) {
+    if (!canMove || verdict !== "not applied" || isGeneratedId) {
       for (const submission of request.submissions) this.#reject(request, submission);
     } else if (isExpired) {
       this.#group.rpc.tracker.handleSessionExpired(session.sessionStartIndex);
@@ -237,7 +237,7 @@ export class Session {
     }
     // These two refusals mean that its sequence numbers are in use, so it leaves no gap.
     const isSequenceInUse = code === "bad request" || (code === "session expired" && !isExpired);
-    this.#abandon(request, verdict === "safe" && !isSequenceInUse);
+    this.#abandon(request, verdict === "not applied" && !isSequenceInUse);
   }
 
   /** Continues a merged request without its first call, which a retry has appended separately. The
@@ -261,7 +261,7 @@ export class Session {
     const pending = request.submissions.filter(({ isSettled: settled }) => !settled);
     if (pending.length > 0 && request.outcome === "unknown") return firstDeadlineMs(pending);
     // Those that were told "safe to retry" must not be added by this client any more.
-    this.#abandon(request, request.outcome === "safe");
+    this.#abandon(request, request.outcome === "not applied");
   }
 
   /** Removes a request from its session, which then takes nothing new. If a request leaves a gap
@@ -276,7 +276,7 @@ export class Session {
       .filter((other) => other.session === session);
     const firstMoving = leavesGap
       ? 0
-      : later.findIndex(({ outcome: verdict }) => verdict === "safe");
+      : later.findIndex(({ outcome: verdict }) => verdict === "not applied");
     const moving = [request, ...(firstMoving < 0 ? [] : later.slice(firstMoving))];
     for (const moved of moving) {
       this.#group.rpc.cancel(moved);
@@ -331,254 +331,10 @@ function toPayloads(entries: Entry | readonly Entry[]): readonly Uint8Array[] {
   return entries.map((entry) => (typeof entry === "string" ? UTF8.encode(entry) : entry));
 }
 
-// ---------------------------------------------------------------------------------------------
-// One request for entries on its way into the log, and the calls whose entries are in it.
-
-/** A session as the cluster knows it: a row in its table. A `Session` uses one after the other, for
- *  each gap ends one, and a request with --request-id or --if-last is one by itself. As a
- *  RequestId it is the name of its next request. */
-interface ClusterSession extends SessionPosition {
-  firstSequence: number;
-  /** 0: it begins with the first copy of its first request. */
-  sessionStartIndex: LogIndex;
-  /** Requests under way. */
-  requestsInFlight: number;
-  /** Something in it ended without an answer: it takes nothing new. */
-  isRetired: boolean;
-  /** The cluster did: nothing in it has failed, so all of it moves to the next one, in order. */
-  isExpired: boolean;
-}
-
-/** `name`: its caller's own, or one that was printed. */
-function createClusterSession(entropy: Entropy, name: string | null = null): ClusterSession {
-  const initialState = { requestsInFlight: 0, isRetired: false, isExpired: false };
-  if (name !== null) return { ...parseRequestId(name), ...initialState };
-  return {
-    clientId: generateClientId(entropy),
-    firstSequence: 1,
-    sessionStartIndex: 0,
-    ...initialState,
-  };
-}
-
-type AppendedResponse = ResponseTo<AppendRequest>;
-
-/** What becomes of it; a returned deadline lets it go on. */
-type AppendResultHandler = (
-  request: AppendCall,
-  response: AppendedResponse | null,
-  nowMs: MonotonicMs,
-) => MonotonicMs | void;
-
-class AppendCall extends Call<AppendRequest> {
-  readonly session: ClusterSession;
-  readonly submissions: readonly Submission[];
-  readonly #ended: AppendResultHandler;
-  readonly #unknownCalls: UnknownCalls;
-
-  constructor(
-    request: AppendRequest,
-    session: ClusterSession,
-    submissions: readonly Submission[],
-    onResult: AppendResultHandler,
-    unknownCalls: UnknownCalls,
-  ) {
-    super(request, "leader", firstDeadlineMs(submissions));
-    this.session = session;
-    this.submissions = submissions;
-    this.#ended = onResult;
-    this.#unknownCalls = unknownCalls;
-  }
-
-  /** As its caller wrote it; null: it has none. */
-  get name(): string | null {
-    return this.submissions[0]?.requestId ?? null;
-  }
-
-  /** The session is born with the first copy: by that a leader tells one that was forgotten from a
-   *  new one, and no late copy of a call enters the log a second time. */
-  override encode(sessionStart: LogIndex | null): Uint8Array | null {
-    const { session, request } = this;
-    session.sessionStartIndex ||= sessionStart ?? 0;
-    const { sessionStartIndex } = session;
-    if (sessionStartIndex === 0) return null;
-    const body = encodeRequest(
-      request.sessionStartIndex === sessionStartIndex ? request : { ...request, sessionStartIndex },
-    );
-    // The body has them.
-    freeMemory(request.payloads);
-    return body;
-  }
-
-  /** A session of this client may be forgotten before it began, where the first node that was met
-   *  is far behind: then it begins anew, once no other copy is open. */
-  override isFinalRejection(rejection: Rejection): boolean {
-    const isOwnSessionExpired = rejection.code === "session expired" && this.name === null;
-    return super.isFinalRejection(rejection) && (!isOwnSessionExpired || this.outcome === "safe");
-  }
-
-  override expire(nowMs: MonotonicMs): void {
-    super.expire(nowMs);
-    for (const submission of this.submissions) submission.deadlineMs = this.deadlineMs;
-  }
-
-  override recordRejection(attemptId: number, rejection: Rejection): void {
-    super.recordRejection(attemptId, rejection);
-    if (rejection.code !== "out of order" || rejection.number === null) return;
-    const position = this.positionOf(this.submissions[0]!);
-    this.#unknownCalls.maybeFillGap(position, rejection.number, this.deadlineMs);
-  }
-
-  handleResult(response: AppendedResponse | null, nowMs: MonotonicMs): MonotonicMs | void {
-    return this.#ended(this, response, nowMs);
-  }
-
-  /** Under which the entries of one of its calls can be repeated. */
-  requestIdOf(submission: Submission): string {
-    return submission.requestId ?? formatRequestId(this.positionOf(submission));
-  }
-
-  /** Returns the position of one of its calls in the session. */
-  positionOf(submission: Submission): SessionPosition {
-    let { firstSequence } = this.request;
-    for (const earlier of this.submissions) {
-      if (earlier === submission) break;
-      firstSequence += earlier.payloads.length;
-    }
-    return {
-      clientId: this.session.clientId,
-      firstSequence,
-      sessionStartIndex: this.session.sessionStartIndex,
-    };
-  }
-}
-
 function entriesOf(submissions: readonly Submission[]): readonly Uint8Array[] {
   const [first] = submissions;
   if (submissions.length === 1 && first !== undefined) return first.payloads;
   const entries: Uint8Array[] = [];
   for (const { payloads } of submissions) for (const payload of payloads) entries.push(payload);
   return entries;
-}
-
-function firstDeadlineMs(submissions: readonly Submission[]): MonotonicMs {
-  let firstMs = Infinity;
-  for (const { deadlineMs, isSettled: settled } of submissions)
-    if (!settled) firstMs = Math.min(firstMs, deadlineMs);
-  return firstMs;
-}
-
-// ---------------------------------------------------------------------------------------------
-// What all sessions of a client share.
-
-/** Further calls are refused, and safe to repeat. */
-const MAX_PENDING_ENTRIES = 100_000;
-/** 64 MiB of entries, and at most 10 bytes around each. */
-const MAX_PENDING_BYTES = 65 << 20;
-
-export class SessionGroup {
-  readonly rpc: RpcClient;
-  readonly entropy: Entropy;
-  /** Of one call, ms. */
-  readonly timeoutMs: number;
-  readonly unknownCalls: UnknownCalls;
-  /** Those that are not closed. */
-  readonly openSessions = new Set<Session>();
-  #deferred: (() => void)[] = [];
-  /** Held for the callers: what waits and what is under way, until its call is answered. */
-  #pendingEntries = 0;
-  #pendingBytes = 0;
-
-  constructor(calls: RpcClient, entropy: Entropy, timeoutMs = DEFAULT_SEND_TIMEOUT_MS) {
-    this.rpc = calls;
-    this.entropy = entropy;
-    this.unknownCalls = new UnknownCalls(calls);
-    this.timeoutMs = timeoutMs;
-  }
-
-  /** Calls `run` once after everything that has already arrived was taken in, in the order of the
-   *  asking. What all sessions gathered leaves together, and one order to the clock serves them
-   *  all. */
-  defer(run: () => void): void {
-    if (this.#deferred.push(run) > 1) return;
-    this.rpc.clock.defer(() => {
-      const pending = this.#deferred;
-      this.#deferred = [];
-      for (const callback of pending) callback();
-    });
-  }
-
-  /** Throws when there is no room; otherwise it is counted until its release. */
-  reserve(submission: Submission): void {
-    const { payloads, bytes } = submission;
-    const entries = this.#pendingEntries + payloads.length;
-    if (entries > MAX_PENDING_ENTRIES || this.#pendingBytes + bytes > MAX_PENDING_BYTES)
-      throw notAppendedError(
-        new RaftError(
-          "QUEUE_FULL",
-          `this client's send queue is full (${entriesText(this.#pendingEntries)} not acknowledged yet)`,
-        ),
-        submission,
-      );
-    this.#pendingEntries = entries;
-    this.#pendingBytes += bytes;
-  }
-
-  release({ payloads, bytes }: Submission): void {
-    this.#pendingEntries -= payloads.length;
-    this.#pendingBytes -= bytes;
-  }
-}
-
-// ---------------------------------------------------------------------------------------------
-// Names.
-
-/** The name of one request, the same in every process that repeats it: who sent it, its place in
- *  that client's order, and when the client was born.
- *
- *      9f2c81d07a6b5c4d-1-2s        16 hex digits of the client id, then sequence and bornAt in base 36 */
-interface SessionPosition {
-  /** 32 hex digits. */
-  readonly clientId: string;
-  readonly firstSequence: number;
-  /** 0: a name that a user chose, remembered while its client is among the last 65,536. Each call
-   *  gives it a `sessionStartIndex` of its own before it leaves. */
-  readonly sessionStartIndex: LogIndex;
-}
-
-/** 64 random bits are enough for a client id and short enough to be typed; the rest of it is
- *  zero. */
-const CLIENT_ID_HEX_DIGITS = 16;
-const GENERATED_ID_PATTERN = new RegExp(
-  `^([0-9a-f]{${CLIENT_ID_HEX_DIGITS}})-([0-9a-z]{1,11})-([0-9a-z]{1,11})$`,
-);
-
-/** A client id for a new session. */
-export function generateClientId(entropy: Entropy): string {
-  return toHex(entropy(CLIENT_ID_HEX_DIGITS / 2)).padEnd(32, "0");
-}
-
-/** What a person copies to finish a request without adding it twice. */
-export function formatRequestId({
-  clientId,
-  firstSequence,
-  sessionStartIndex,
-}: SessionPosition): string {
-  return `${clientId.slice(0, CLIENT_ID_HEX_DIGITS)}-${firstSequence.toString(36)}-${sessionStartIndex.toString(36)}`;
-}
-
-/** Reads a printed request id; any other text is a user's own name and is hashed to a client id. */
-export function parseRequestId(text: string): SessionPosition {
-  const match = GENERATED_ID_PATTERN.exec(text);
-  const firstSequence = Number.parseInt(match?.[2] ?? "", 36);
-  const sessionStartIndex = Number.parseInt(match?.[3] ?? "", 36);
-  if (match !== null && isPositiveInteger(firstSequence) && isPositiveInteger(sessionStartIndex)) {
-    return { clientId: (match[1] ?? "").padEnd(32, "0"), firstSequence, sessionStartIndex };
-  }
-  const clientId = createHash("sha256").update(text).digest("hex").slice(0, 32);
-  return { clientId, firstSequence: 1, sessionStartIndex: 0 };
-}
-
-function isPositiveInteger(value: number): boolean {
-  return Number.isSafeInteger(value) && value >= 1;
 }

@@ -19,7 +19,7 @@ import {
   type Response,
 } from "../protocol/requests.ts";
 import type { NodeConnection } from "../transport/types.ts";
-import type { ClientEnvironment, ClientNetwork } from "./network.ts";
+import type { ClientEnvironment, ClientNetwork } from "./environment.ts";
 import type { ClientOptions } from "./options.ts";
 
 const DISCOVERY_ROUNDS = 3;

@@ -2,7 +2,7 @@
 
 import { Counter, Gauge, Histogram as PrometheusHistogram, Registry } from "prom-client";
 import type { Histogram } from "../base/histogram.ts";
-import { lagOf } from "../client/status.ts";
+import { lagOf } from "../client/status-rows.ts";
 import type { NodeMetrics } from "../node/types.ts";
 import type { NodeReport, RejectionCode } from "../protocol/requests.ts";
 import type { NodeSnapshot } from "./own-node.ts";

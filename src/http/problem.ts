@@ -3,7 +3,7 @@
 
 import { RaftError, diskFullOf, isClusterReplaced, type RaftErrorCode } from "../client/errors.ts";
 import { failureJson } from "../client/json.ts";
-import { parseRequestId } from "../client/session.ts";
+import { parseRequestId } from "../client/request-id.ts";
 import { asParagraph, sizeText } from "../diagnostics/format.ts";
 
 /** Whoever was told to come back later does so after this, seconds. */

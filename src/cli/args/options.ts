@@ -8,7 +8,7 @@ import { DISCOVERY_PORT, defaultPort } from "../../base/hosts.ts";
 import { MAX_ENTRY_BYTES, MAX_MEMBERS, MAX_NODE_ID } from "../../base/limits.ts";
 import { formatDurationArgument } from "../../base/text.ts";
 import { ENTRY_BYTES_LEAST } from "../../bench/entries.ts";
-import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/session.ts";
+import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
 import { LOOPBACK_DATAGRAM_BYTES, NETWORK_DATAGRAM_BYTES } from "../../os/host.ts";
 import { DEFAULT_TTL_MS, MAX_TTL_MS } from "../../protocol/leases.ts";

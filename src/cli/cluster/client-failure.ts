@@ -6,7 +6,7 @@
 import type { NodeId } from "../../base/types.ts";
 import { RaftError, isClusterReplaced } from "../../client/errors.ts";
 import { failureJson } from "../../client/json.ts";
-import { diagnoseCluster } from "../../client/status.ts";
+import { diagnoseCluster } from "../../client/status-diagnostics.ts";
 import type { Hints } from "../../diagnostics/command-suggestions.ts";
 import type { Fact } from "../../diagnostics/diagnostics.ts";
 import { asParagraph, dayAndTime, entriesText, shellQuote } from "../../diagnostics/format.ts";

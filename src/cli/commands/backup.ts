@@ -3,7 +3,7 @@
 import type { LogIndex, NodeId } from "../../base/types.ts";
 import type { RaftClient } from "../../client/client.ts";
 import { RaftError, isRaftError } from "../../client/errors.ts";
-import type { RecordsResponse } from "../../client/reader.ts";
+import type { RecordsResponse } from "../../client/read-cursor.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import { corruptionText, UNSUPPORTED_FORMAT_ADVICE } from "../../diagnostics/directory-errors.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";

@@ -3,7 +3,7 @@
 
 import { once } from "node:events";
 import { type Address, formatAddress, isLoopback } from "../../base/hosts.ts";
-import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/session.ts";
+import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import {
   type Gateway,

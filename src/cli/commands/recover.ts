@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { type Address, isLoopback, parseAddress } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import { RaftError } from "../../client/errors.ts";
-import { diagnoseCluster } from "../../client/status.ts";
+import { diagnoseCluster } from "../../client/status-diagnostics.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import { corruptionText, isElsewhere } from "../../diagnostics/directory-errors.ts";
 import {

@@ -3,8 +3,7 @@
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import { parseInteger } from "../../base/text.ts";
 import { RaftError, isClusterReplaced, isRaftError } from "../../client/errors.ts";
-import type { SendOptions } from "../../client/options.ts";
-import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/session.ts";
+import { type SendOptions, DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
 import type { AppendResult } from "../../client/types.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";

@@ -4,7 +4,8 @@
 import { formatNodes } from "../../base/lists.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
 import { RaftError, isRaftError } from "../../client/errors.ts";
-import { peerNameOfRow, diagnoseCluster } from "../../client/status.ts";
+import { diagnoseCluster } from "../../client/status-diagnostics.ts";
+import { peerNameOfRow } from "../../client/status-rows.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import type { Hints } from "../../diagnostics/command-suggestions.ts";
 import type { Fact } from "../../diagnostics/diagnostics.ts";

@@ -5,7 +5,8 @@
 
 import type { LogIndex } from "../../base/types.ts";
 import type { LogOptions } from "../../client/options.ts";
-import { readLog, type RecordsResponse } from "../../client/reader.ts";
+import type { RecordsResponse } from "../../client/read-cursor.ts";
+import { readLog } from "../../client/reader.ts";
 import type { LogPage } from "../../client/types.ts";
 import { corruptionText } from "../../diagnostics/directory-errors.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";

@@ -4,7 +4,8 @@
 import { formatAddress, isLoopback } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import { publicRole } from "../../client/json.ts";
-import { awaitedSuccessor, canStore, diagnoseCluster } from "../../client/status.ts";
+import { awaitedSuccessor, diagnoseCluster } from "../../client/status-diagnostics.ts";
+import { canStore } from "../../client/status-quorum.ts";
 import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
 import type { Hints } from "../../diagnostics/command-suggestions.ts";
 import { commandVoice, type Fact, sentenceOf } from "../../diagnostics/diagnostics.ts";

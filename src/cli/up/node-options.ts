@@ -4,7 +4,7 @@ import { type Address, formatAddress, isLoopback } from "../../base/hosts.ts";
 import { MAX_MEMBERS } from "../../base/limits.ts";
 import { shellQuote, parseDuration } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
-import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/session.ts";
+import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
 import type { Hints } from "../../diagnostics/command-suggestions.ts";
 import { DEFAULT_TIMINGS, type NodeOptions, formatTimingFlags } from "../../node/types.ts";
 import { isSameFile } from "../../os/file-system.ts";

@@ -8,7 +8,7 @@ import type { CommandContext, RaftCommand } from "../../../src/cli/command.ts";
 import { UsageError } from "../../../src/cli/exit-codes.ts";
 import type { HostEnvironment } from "../../../src/cli/host/paths.ts";
 import { createNarrator } from "../../../src/cli/output/event-messages.ts";
-import { emptyRow } from "../../../src/client/status.ts";
+import { emptyRow } from "../../../src/client/status-rows.ts";
 import type { ClusterStatus, AppendResult, NodeStatus } from "../../../src/client/types.ts";
 import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
 import type { PeerName } from "../../../src/diagnostics/format.ts";

@@ -6,12 +6,12 @@ import type { Address } from "../../../src/base/hosts.ts";
 import { seededRandom } from "../../../src/base/random.ts";
 import type { Rejection } from "../../../src/client/call.ts";
 import { RaftClient } from "../../../src/client/client.ts";
-import { RaftError } from "../../../src/client/errors.ts";
 import type {
   ClientNetwork,
   ClientEnvironment,
   NetworkListener,
-} from "../../../src/client/network.ts";
+} from "../../../src/client/environment.ts";
+import { RaftError } from "../../../src/client/errors.ts";
 import type { Beacon } from "../../../src/discovery/beacon.ts";
 import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
 import { AppendQueue } from "../../../src/node/replica/append-queue.ts";

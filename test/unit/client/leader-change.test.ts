@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { RaftClient } from "../../../src/client/client.ts";
-import type { ClientEnvironment } from "../../../src/client/network.ts";
+import type { ClientEnvironment } from "../../../src/client/environment.ts";
 import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
 import { connectedWith, FakeCluster, KEY } from "../../support/client/fake-cluster.ts";
 

@@ -1,7 +1,7 @@
 /** Requests under a name of the user's own, against scripted nodes on virtual time. */
 
 import { describe, expect, it } from "vitest";
-import { parseRequestId } from "../../../src/client/session.ts";
+import { parseRequestId } from "../../../src/client/request-id.ts";
 import {
   connect,
   connected,

@@ -5,17 +5,22 @@ import { describe, expect, it } from "vitest";
 import type { Address } from "../../../src/base/hosts.ts";
 import { ClusterBinding } from "../../../src/client/binding.ts";
 import { Call, type Rejection } from "../../../src/client/call.ts";
-import { LeaderTracker, groupByCluster } from "../../../src/client/leader-tracker.ts";
-import type { ClientNetwork } from "../../../src/client/network.ts";
-import { generateClientId, parseRequestId, formatRequestId } from "../../../src/client/session.ts";
+import { groupByCluster } from "../../../src/client/discovered-clusters.ts";
+import type { ClientNetwork } from "../../../src/client/environment.ts";
+import { LeaderTracker } from "../../../src/client/leader-tracker.ts";
+import {
+  generateClientId,
+  parseRequestId,
+  formatRequestId,
+} from "../../../src/client/request-id.ts";
 import type { Beacon } from "../../../src/discovery/beacon.ts";
 import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
 import { systemEntropy } from "../../../src/os/clock.ts";
 import type { AppendRequest } from "../../../src/protocol/requests.ts";
 import { WIRE_VERSION } from "../../../src/transport/datagram.ts";
 import { keyTagOf, generateKey, unauthenticatedKey } from "../../../src/transport/key.ts";
-import { SIMILAR_NAMES } from "../../support/similar-names.ts";
 import { hintOf, refusal } from "../../support/client/fake-cluster.ts";
+import { SIMILAR_NAMES } from "../../support/similar-names.ts";
 
 describe("request ids", () => {
   it("a printed one comes back as it was, in any process", () => {
@@ -61,14 +66,14 @@ describe("what may be said of a request", () => {
   const busy = refusal("busy");
   const last = (number: number): Rejection => refusal("last index mismatch", "", { number });
   it.each([
-    ["no copy was sent", 0, [], busy, "safe"],
+    ["no copy was sent", 0, [], busy, "not applied"],
     ["a copy is open", 1, [], busy, "unknown"],
-    ["its copy was refused", 1, [1], refusal("not leader"), "safe"],
+    ["its copy was refused", 1, [1], refusal("not leader"), "not applied"],
     ["the node cannot say", 1, [1], refusal("unknown"), "unknown"],
     ["one of two copies is open", 2, [2], busy, "unknown"],
-    ["both copies were refused", 2, [1, 2], busy, "safe"],
+    ["both copies were refused", 2, [1, 2], busy, "not applied"],
     ["one refusal came twice", 2, [1, 1], busy, "unknown"],
-    ["a later entry is committed behind --if-last", 2, [2], last(9), "safe"],
+    ["a later entry is committed behind --if-last", 2, [2], last(9), "not applied"],
     ["--if-last names an entry that may still come", 2, [2], last(7), "unknown"],
     [
       "the session was forgotten while a copy is open",

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { FollowOptions, LogOptions } from "../../../src/client/options.ts";
-import { ReadCursor, type RecordsResponse } from "../../../src/client/reader.ts";
+import { ReadCursor, type RecordsResponse } from "../../../src/client/read-cursor.ts";
 import type { LogEntry } from "../../../src/client/types.ts";
 import { encodePayloads, encodeRecord, RECORD_KIND } from "../../../src/protocol/record.ts";
 import {

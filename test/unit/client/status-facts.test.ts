@@ -1,7 +1,8 @@
 /** What is amiss in a cluster, as its nodes show it together. */
 
 import { expect, it } from "vitest";
-import { peerNameOfRow, diagnoseCluster } from "../../../src/client/status.ts";
+import { diagnoseCluster } from "../../../src/client/status-diagnostics.ts";
+import { peerNameOfRow } from "../../../src/client/status-rows.ts";
 import type { ClusterStatus, NodeStatus } from "../../../src/client/types.ts";
 import { at, row, status } from "../../support/cli/cli-fixture.ts";
 

@@ -1,13 +1,9 @@
 /** How the reports of nodes become one table. */
 
 import { describe, expect, it } from "vitest";
-import {
-  type ReceivedReport,
-  isComplete,
-  diagnoseJoining,
-  mergeStatus,
-  diagnoseCluster,
-} from "../../../src/client/status.ts";
+import { diagnoseJoining, diagnoseCluster } from "../../../src/client/status-diagnostics.ts";
+import type { ReceivedReport } from "../../../src/client/status-reports.ts";
+import { isComplete, mergeStatus } from "../../../src/client/status.ts";
 import type { ClusterStatus } from "../../../src/client/types.ts";
 import type { NodeReport, PeerReport } from "../../../src/protocol/requests.ts";
 import {

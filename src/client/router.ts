@@ -1,0 +1,98 @@
+/** Chooses the node that receives the next attempt of a call. */
+
+import type { MonotonicMs } from "../base/types.ts";
+import type { NodeConnection } from "../transport/types.ts";
+import { isSuperseded } from "./binding.ts";
+import type { Call } from "./call.ts";
+import { type FailureDetector, SUSPICION_MS } from "./failure-detector.ts";
+import type { LeaderTracker, NodeFilter } from "./leader-tracker.ts";
+
+/** After this many attempts without a response, a call alternates between sending to the leader
+ *  directly and asking another node to forward the request. */
+const MAX_DIRECT_ATTEMPTS = 3;
+
+/** The next hop of a request. */
+export interface RequestRoute {
+  readonly to: NodeConnection;
+  /** 1 if the receiving node should forward the request to the leader, and 0 otherwise. */
+  readonly hops: number;
+}
+
+/** Routes the calls of one client, and steers them away from nodes that have failed. */
+export class Router {
+  /** The node that most recently served a call for any node. Later such calls try this node first,
+   *  so that a reader gets consecutive pages from the same node. */
+  preferredNode: NodeConnection | null = null;
+  readonly #tracker: LeaderTracker;
+  readonly #detector: FailureDetector;
+
+  constructor(tracker: LeaderTracker, detector: FailureDetector) {
+    this.#tracker = tracker;
+    this.#detector = detector;
+  }
+
+  /** Returns the route for the next attempt of `call`, or null if the call must wait for one. */
+  route(call: Call, nowMs: MonotonicMs): RequestRoute | null {
+    const { target } = call;
+    if (target === "leader") return this.#routeToLeader(call, nowMs);
+    const isEligible = this.#eligibleNodes(call, nowMs);
+    const to =
+      target === "any"
+        ? this.#chooseAnyNode(call, isEligible)
+        : this.#tracker.connection(target, isEligible);
+    return to === undefined ? null : { to, hops: 0 };
+  }
+
+  /** Starts with the preferred node, and moves to the next node after each failed attempt. */
+  #chooseAnyNode(call: Call, isEligible: NodeFilter | undefined): NodeConnection | undefined {
+    const nodes = this.#tracker.nodes(isEligible);
+    const preferredPosition = nodes.findIndex((node) => node === this.preferredNode);
+    const position = Math.max(0, preferredPosition) + call.rejections + call.unansweredAttempts;
+    return nodes[position % Math.max(1, nodes.length)];
+  }
+
+  /** Routes directly to the leader if it responds, and otherwise through a node that forwards. */
+  #routeToLeader(call: Call, nowMs: MonotonicMs): RequestRoute | null {
+    const tracker = this.#tracker;
+    const { leader } = tracker;
+    if (leader === null) return null;
+    const direct = tracker.connection(leader.id, tracker.isOwn);
+    const avoidsLeader = this.#shouldAvoidLeader(call, direct, nowMs);
+    if (direct !== undefined && !avoidsLeader) return { to: direct, hops: 0 };
+
+    if (leader.address !== null) tracker.dial(leader.address);
+    const forwarders = tracker
+      .nodes(tracker.isOwn)
+      .filter((node) => node !== direct && this.#detector.isAvailable(node, nowMs));
+    // Try the forwarders in rotation, because some of them may be unable to reach the leader too.
+    const position = call.rejections + ((call.unansweredAttempts + 1) >> 1);
+    const forwarder = forwarders[position % Math.max(1, forwarders.length)];
+    if (forwarder === undefined) return direct === undefined ? null : { to: direct, hops: 0 };
+
+    // Give the handshake with a new leader time to finish before using a forwarder.
+    const isConnecting =
+      leader.address !== null && nowMs - tracker.leaderSinceMs < SUSPICION_MS.suspect;
+    return isConnecting && !avoidsLeader ? null : { to: forwarder, hops: 1 };
+  }
+
+  #shouldAvoidLeader(call: Call, leader: NodeConnection | undefined, nowMs: MonotonicMs): boolean {
+    if (call.unansweredAttempts >= MAX_DIRECT_ATTEMPTS) return call.unansweredAttempts % 2 === 1;
+    // If the leader became unresponsive during this call, the first retransmissions still go to the
+    // leader directly, because a forwarded request puts load on two nodes.
+    const asOfMs = call.unansweredAttempts === 0 ? nowMs : call.startedMs;
+    return leader !== undefined && !this.#detector.isAvailable(leader, asOfMs);
+  }
+
+  /**
+   * Returns a filter for the nodes that may serve `call`, or undefined if every node may.
+   *
+   * The first successful read binds the client to a cluster permanently. An unbound client therefore
+   * gives discovery time to find a current cluster before it reads from a superseded one.
+   */
+  #eligibleNodes({ request, startedMs }: Call, nowMs: MonotonicMs): NodeFilter | undefined {
+    if (request.type !== "read") return undefined;
+    const { binding } = this.#tracker;
+    const isDiscovering = binding.clusterId === null && nowMs - startedMs < SUSPICION_MS.missing;
+    return (node) => !binding.isForeign(node) && !(isDiscovering && isSuperseded(node));
+  }
+}

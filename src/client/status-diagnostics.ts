@@ -1,0 +1,225 @@
+/** Diagnoses the problems of a cluster from its status. `raft status` prints these diagnostics below
+ *  its table. Performs no I/O. */
+
+import type { ClusterId, NodeId } from "../base/types.ts";
+import type { Fact, JoiningFact } from "../diagnostics/diagnostics.ts";
+import { fillingDisk, fullDisks } from "../diagnostics/findings.ts";
+import type { NodeReport } from "../protocol/requests.ts";
+import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
+import { countEntriesBetween } from "../storage/directory/successor.ts";
+import { mayVote, isDependable, brokenLinks, intendedVoterCount } from "./status-quorum.ts";
+import { MEMBER_CONTACT_TIMEOUT_MS, NON_MEMBER_CONTACT_TIMEOUT_MS } from "./status-reports.ts";
+import { STALL_THRESHOLD_MS, SUPERSEDED_REASON, peerNameOfRow } from "./status-rows.ts";
+import type { ClusterStatus, NodeStatus } from "./types.ts";
+
+/** `suspended`: nodes that are suspended on this machine, each with how it is woken. */
+export function diagnoseCluster(
+  status: ClusterStatus,
+  suspended: ReadonlyMap<NodeId, string> = new Map(),
+): readonly Fact[] {
+  const { bootstrapped: isBootstrapped, nodes: rows, disagreement, waitingFor } = status;
+  if (!isBootstrapped) {
+    const outside = rows.filter(({ role }) => role === "non-member").map(({ id }) => id);
+    const initialVoters = rows.map(({ id }) => id).filter((id) => !outside.includes(id));
+    // Whoever is no founder waits longer.
+    if (disagreement !== null) return [{ type: "other founders", said: disagreement }];
+    return [
+      ...(waitingFor.length === 0 ? [] : [{ type: "not founded", ids: waitingFor } as const]),
+      ...outside.map((id): Fact => ({ type: "not a founder", id, initialVoters })),
+      ...nodeWarnings(status),
+    ];
+  }
+  const diagnostics = [
+    ...diagnoseDataLoss(status),
+    ...rows.flatMap((row) => diagnoseNode(row, status, suspended)),
+  ];
+  const successor = awaitedSuccessor(status);
+  if (successor !== null && !status.reports.some(({ clusterId }) => clusterId === successor))
+    diagnostics.unshift({ type: "successor missing", successor });
+  diagnostics.push(
+    ...rows.flatMap((row) => diagnoseStorage(row, status)),
+    ...diagnoseDisks(status),
+  );
+  for (const ids of status.leader === null ? [] : brokenLinks(rows.filter(mayVote), status.reports))
+    diagnostics.push({ type: "broken link", ids });
+  const intended = intendedVoterCount(status.voters, status.reports);
+  if (intended > status.voters)
+    diagnostics.push({ type: "fewer voters", voters: status.voters, meant: intended });
+  return [...diagnostics, ...nodeWarnings(status)];
+}
+
+/** Returns the successor cluster for which the nodes of a leaderless cluster wait, or null. */
+export function awaitedSuccessor({ leader, reports }: ClusterStatus): ClusterId | null {
+  if (leader !== null) return null;
+  return reports.flatMap((report) => report.awaitedSuccessor ?? [])[0] ?? null;
+}
+
+/** Explains why a member is stalled or corrupt, unless another fact already does. */
+function diagnoseStorage(
+  row: NodeStatus,
+  { leader, reports, nodes: rows, voters }: ClusterStatus,
+): readonly Fact[] {
+  const { id, stalledMs, diskFull, cutOff, votingDisabledReason: mute } = row;
+  const healthOfNode = (node: NodeId | null): NodeReport["health"] =>
+    reports.find((report) => report.id === node && report.state === "member")?.health;
+  const own = healthOfNode(id);
+  const peer = peerNameOfRow(row);
+  // Deleting entries is the last resort, so it is not suggested while another copy may exist.
+  const mayHaveCopy = rows.some(
+    (other) =>
+      other !== row && other.member !== "none" && !other.corrupt && other.stalledMs === null,
+  );
+  const intactFrom = mayHaveCopy ? null : (own?.intactFrom ?? null);
+  const diagnostics: Fact[] = [];
+  if (row.corrupt && own?.corrupt === true)
+    diagnostics.push({ type: "corrupt log", id, intactFrom, hasLeader: leader !== null });
+  if (row.corrupt && own?.corruptHeader === true) {
+    const isReplaceable = leader !== null && rows.filter(isDependable).length >= majorityOf(voters);
+    diagnostics.push({ type: "corrupt header", peer, isReplaceable });
+  }
+  if (stalledMs === null || diskFull) return diagnostics;
+  if ((own?.writePendingMs ?? 0) >= STALL_THRESHOLD_MS)
+    return [...diagnostics, { type: "stalled", peer, stalledMs, cause: "disk" }];
+  if (cutOff !== null || mute !== null) return diagnostics;
+  const cause = rows.some((other) => other.id === leader && other.corrupt)
+    ? "leader's log"
+    : "unknown";
+  return [...diagnostics, { type: "stalled", peer, stalledMs, cause }];
+}
+
+/** Returns how a member gets its vote back. Without a leader there is no advice, because neither
+ *  remedy can be carried out and the member's data may be needed. The same holds if too few other
+ *  members vote, because an election would then leave the cluster without a leader. */
+function voteRemedy(
+  { id, votingDisabledReason: mute }: NodeStatus,
+  { leader, reports, nodes: rows, voters }: ClusterStatus,
+): Pick<Extract<Fact, { type: "does not vote" }>, "remedy"> {
+  const health = reports.find(
+    (report) => report.id === id && report.votingDisabledReason !== null,
+  )?.health;
+  if (leader === null || mute === SUPERSEDED_REASON || health === undefined) return {};
+  if (rows.filter(mayVote).length < majorityOf(voters)) return {};
+  return { remedy: health.diverged ? "replace" : "new term" };
+}
+
+/** Members without room on their disks; or, while all have some, the one that is full first. */
+export function diagnoseDisks({ nodes: rows }: ClusterStatus): readonly Fact[] {
+  const members = rows.filter(({ member }) => member !== "none");
+  const usages = members.flatMap((row) => {
+    return row.disk === null ? [] : { ...row.disk, peer: peerNameOfRow(row), isFull: row.diskFull };
+  });
+  const full = fullDisks(usages.filter(({ isFull }) => isFull));
+  return full.length > 0 ? full : fillingDisk(usages);
+}
+
+/** What several nodes say alike is told once. */
+function nodeWarnings({ reports }: ClusterStatus): readonly Fact[] {
+  const proposals = new Map(
+    reports.flatMap(({ id, warnings: all }) => all.map((text) => [text, id])),
+  );
+  return [...proposals].map(([text, id]) => ({ type: "trouble", id, text }));
+}
+
+function diagnoseNode(
+  row: NodeStatus,
+  status: ClusterStatus,
+  suspended: ReadonlyMap<NodeId, string>,
+): readonly Fact[] {
+  const { nodes: rows, votersWithoutData: lost, leader, reports } = status;
+  const { id, member, role, votingDisabledReason: mute, lostData, cutOff } = row;
+  const peer = peerNameOfRow(row);
+  if (member !== "none" && role === "unreachable") {
+    // Whoever waits under its id says what to do.
+    if (rows.some((other) => other.id === id && other.member === "none")) return [];
+    if (row.successor !== undefined && leader !== null) {
+      const { clusterId: successor, userHost, dataDir } = row.successor;
+      return [{ type: "moved to successor", peer: { ...peer, userHost, dataDir }, successor }];
+    }
+    const { stopped, lastContactWallMs: sinceMs, lastContactMs } = row;
+    const silence = { sinceMs, silentMs: lastContactMs ?? 0, stopped };
+    return [{ type: "silent", peer, ...silence, suspended: suspended.get(id) ?? null, left: null }];
+  }
+  if (lost.includes(id)) return [];
+  if (member === "none")
+    return isForeign(row, leader, reports) ? [] : [diagnoseNonMember(row, rows)];
+  if (mute !== null) {
+    const remedy = voteRemedy(row, status);
+    return [{ type: "does not vote", peer, reason: mute, lostData, ...remedy }];
+  }
+  if (leader === null) return [];
+  if (cutOff !== null)
+    return [{ type: "cut off", id, leader, heardBy: cutOff.filter((other) => other !== leader) }];
+  const leaderReport = reports.find((report) => report.id === leader);
+  const diagnostic =
+    member !== "joining" || leaderReport === undefined ? null : diagnoseJoining(id, leaderReport);
+  return diagnostic === null ? [] : [diagnostic];
+}
+
+/** How far that member is, as its leader knows; null: it is not joining. */
+export function diagnoseJoining(
+  id: NodeId,
+  { id: leader, configuration, peers, firstIndex, commitIndex, predecessor: parent }: NodeReport,
+): JoiningFact | null {
+  if (configuration === null || memberOf(configuration, id)?.role !== "joining") return null;
+  const peerReport = new Map(peers.filter((peer) => peer.member).map((peer) => [peer.id, peer]));
+  const isSilent = (of: NodeId, forMs: number): boolean =>
+    of !== leader && (peerReport.get(of)?.lastContactMs ?? Infinity) >= forMs;
+  const storedIndex = Math.min(peerReport.get(id)?.matchIndex ?? 0, commitIndex);
+  const voters = votersOf(configuration).map((voter) => voter.id);
+  // A vote that raises the majority is given while all others answer.
+  const raisesQuorum = majorityOf(voters.length + 1) > majorityOf(voters.length);
+  const missing = isSilent(
+    id,
+    storedIndex === 0 ? NON_MEMBER_CONTACT_TIMEOUT_MS : MEMBER_CONTACT_TIMEOUT_MS,
+  )
+    ? [id]
+    : voters.filter((voter) => raisesQuorum && isSilent(voter, MEMBER_CONTACT_TIMEOUT_MS));
+  const entries = Math.max(0, countEntriesBetween(parent, firstIndex - 1, storedIndex));
+  const of = countEntriesBetween(parent, firstIndex - 1, commitIndex);
+  return { type: "joining", id, entries, of, missing };
+}
+
+/** It belongs to another cluster, such as the one on whose log this one was founded: it says itself
+ *  what to do. */
+function isForeign(
+  { id }: NodeStatus,
+  leader: NodeId | null,
+  reports: readonly NodeReport[],
+): boolean {
+  const own = reports.find((report) => report.id === leader)?.clusterId ?? null;
+  const theirs = reports.find((report) => report.id === id)?.clusterId ?? null;
+  return own !== null && theirs !== null && own !== theirs;
+}
+
+function diagnoseNonMember(row: NodeStatus, rows: readonly NodeStatus[]): Fact {
+  const { id } = row;
+  const members = rows.filter((other) => other.member !== "none");
+  const own = members.find((other) => other.id === id);
+  if (own?.reachable === true) return { type: "second node", peer: peerNameOfRow(row) };
+  if (own !== undefined) return { type: "fenced", id, createdAtMs: null };
+  const ids = members.map((other) => other.id);
+  return { type: "outside", id, members: ids };
+}
+
+/** Too few voters still have their data: what would help, and who holds most of the rest. */
+function diagnoseDataLoss({
+  votersWithoutData: lost,
+  voters,
+  nodes: rows,
+}: ClusterStatus): readonly Fact[] {
+  if (lost.length === 0) return [];
+  // They have a term: members' logs are there.
+  const copies = rows.filter(({ member, id, term }) => {
+    return member === "none" && lost.includes(id) && term !== null;
+  });
+  const [copy] = copies.toSorted((a, b) => (b.lastIndex ?? 0) - (a.lastIndex ?? 0));
+  if (copy !== undefined) return [{ type: "copied", id: copy.id, lost }];
+  const best = rows
+    .filter(({ member, role }) => member !== "none" && role !== "unreachable")
+    .map(({ id, lastIndex, commitIndex }) => {
+      return { id, entries: lastIndex ?? 0, knowsCommitted: (commitIndex ?? 0) > 0 };
+    })
+    .toSorted((a, b) => b.entries - a.entries)[0];
+  const needed = majorityOf(voters) - (voters - lost.length);
+  return [{ type: "data gone", ids: lost, needed, best: best ?? null }];
+}

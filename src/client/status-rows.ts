@@ -1,0 +1,238 @@
+/** Builds the status of a single node, which is one row of `raft status`. Performs no I/O. */
+
+import { splitUserHost } from "../base/hosts.ts";
+import type { LogIndex, NodeId } from "../base/types.ts";
+import type { PeerName } from "../diagnostics/format.ts";
+import type { NodeReport, PeerReport } from "../protocol/requests.ts";
+import type { Member } from "../raft/types.ts";
+import { countEntriesBetween } from "../storage/directory/successor.ts";
+import {
+  type ReceivedReport,
+  MEMBER_CONTACT_TIMEOUT_MS,
+  latestPeerReport,
+} from "./status-reports.ts";
+import type { NodeStatus } from "./types.ts";
+
+/** A member that stores nothing for this long is stalled. A busy disk takes far less for a sync. */
+export const STALL_THRESHOLD_MS = 3_000;
+export const SUPERSEDED_REASON =
+  "it has discovered a recovered or restored cluster that replaces this one";
+
+export interface MergeContext {
+  readonly heard: readonly ReceivedReport[];
+  readonly reports: readonly NodeReport[];
+  readonly leader: NodeReport | null;
+  /** Whoever was heard so lately is there. */
+  readonly aliveMs: number;
+}
+
+export function memberRow({ id, incarnation, role }: Member, context: MergeContext): NodeStatus {
+  const isOwn = ({ report }: ReceivedReport) =>
+    report.id === id && report.incarnation === incarnation;
+  const own = context.heard.find(isOwn);
+  return own === undefined ? unreachableRow(id, role, context) : reachableRow(own, role, context);
+}
+
+export function reachableRow(
+  { report, rttMs }: ReceivedReport,
+  member: NodeStatus["member"],
+  { leader, reports, aliveMs: timeoutMs }: MergeContext,
+): NodeStatus {
+  const peerReport = leader?.peers.find(
+    ({ id, incarnation }) => id === report.id && incarnation === report.incarnation,
+  );
+  const isLeader = leader?.id === report.id;
+  const isBootstrapped = report.state === "member";
+  const isRemoved = member === "none" && isBootstrapped && report.role !== "leader";
+  const role = isRemoved ? "non-member" : report.state === "member" ? report.role : report.state;
+  const isMember = member !== "none" && isBootstrapped;
+  const cutOff = isMember && leader !== null && isCutOff(report, leader, timeoutMs);
+  const { term, lastIndex, commitIndex, firstIndex } = report;
+  const {
+    address,
+    uptimeMs,
+    version,
+    votingDisabledReason: mute,
+    lostData,
+    networkDisk,
+    disk,
+    dataDir,
+  } = report;
+  const own = {
+    address,
+    uptimeMs,
+    version,
+    votingDisabledReason: mute,
+    lostData,
+    networkDisk,
+    disk,
+    dataDir,
+  };
+  return {
+    ...emptyRow(report.id, member, role),
+    ...own,
+    ...(isBootstrapped && { term, lastIndex, commitIndex, firstIndex }),
+    lag: isLeader || leader === null || !isMember ? null : lagOf(leader, commitIndex),
+    lastContactMs: isLeader ? null : (peerReport?.lastContactMs ?? null),
+    lastContactWallMs: peerReport?.lastContactWallMs ?? null,
+    reachable: true,
+    cutOff: cutOff ? nodesInContactWith(report.id, reports) : null,
+    rttMs: isLeader ? null : (peerReport?.rttMs ?? rttMs),
+    fsyncMs: report.syncMs,
+    longestPauseMs: report.longestPauseMs,
+    host: hostOf(report.userHost),
+    diskFull: !report.acceptsEntries,
+    ...(isMember && healthOf(report, leader, timeoutMs)),
+  };
+}
+
+/** Combines a member's own account of its health with the leader's view of its progress. */
+function healthOf(
+  { id, health, votingDisabledReason: mute, uptimeMs }: NodeReport,
+  leader: NodeReport | null,
+  timeoutMs: number,
+): Pick<NodeStatus, "stalledMs" | "corrupt" | "votingDisabledReason"> {
+  const leaderStalledMs =
+    leader?.health?.stalledPeers.find((peer) => peer.id === id)?.stalledMs ?? 0;
+  // The leader also counts the time before the member was restarted.
+  const stalledMs = Math.max(Math.min(leaderStalledMs, uptimeMs), health?.writePendingMs ?? 0);
+  return {
+    stalledMs: stalledMs < Math.max(STALL_THRESHOLD_MS, timeoutMs) ? null : Math.round(stalledMs),
+    corrupt: health !== undefined && (health.corrupt || health.corruptHeader),
+    votingDisabledReason:
+      mute ?? (leader !== null && health?.superseded === true ? SUPERSEDED_REASON : null),
+  };
+}
+
+/** Counts the committed entries after `index`. In a restored cluster only retained entries count,
+ *  because index gaps before the start of the log may be unknown. */
+export function lagOf(
+  { predecessor: parent, firstIndex, commitIndex }: NodeReport,
+  index: LogIndex,
+): number {
+  const after = parent === null ? index : Math.max(index, firstIndex - 1);
+  return Math.max(0, countEntriesBetween(parent, after, commitIndex));
+}
+
+/** True when one of the two has not heard the other lately, though that one leads long enough. */
+function isCutOff(member: NodeReport, leader: NodeReport, timeoutMs: number): boolean {
+  const silentMs = ({ peers }: NodeReport, id: NodeId): number => {
+    const peerReport = peers.find((peer) => peer.id === id && peer.member);
+    return peerReport === undefined ? 0 : (peerReport.lastContactMs ?? Infinity);
+  };
+  const noContactMs = Math.max(silentMs(leader, member.id), silentMs(member, leader.id));
+  return (
+    Math.min(leader.leaderSinceMs ?? 0, noContactMs) >=
+    Math.max(MEMBER_CONTACT_TIMEOUT_MS, timeoutMs)
+  );
+}
+
+/** Who has heard that member lately. */
+function nodesInContactWith(id: NodeId, reports: readonly NodeReport[]): NodeId[] {
+  const isInContact = (peer: PeerReport): boolean =>
+    peer.id === id && peer.member && (peer.lastContactMs ?? Infinity) < MEMBER_CONTACT_TIMEOUT_MS;
+  return reports.filter(({ peers }) => peers.some(isInContact)).map((report) => report.id);
+}
+
+/** What it held as the leader knows it. When it was there last, and whether it said goodbye, as
+ *  whoever heard from it last knows: a new leader was a follower, and those seldom hear each
+ *  other. */
+function unreachableRow(
+  id: NodeId,
+  member: NodeStatus["member"],
+  { reports, leader, aliveMs: timeoutMs }: MergeContext,
+): NodeStatus {
+  const latest = latestPeerReport(id, reports);
+  const peerReport = latestPeerReport(id, leader === null ? reports : [leader]) ?? latest;
+  // 0: this leader has never heard from it.
+  const lastIndex = peerReport?.matchIndex || null;
+  const stopped = latest?.stopped ?? false;
+  return {
+    ...emptyRow(id, member, "unreachable"),
+    term: peerReport?.term ?? null,
+    lastIndex,
+    commitIndex: lastIndex,
+    lag: leader === null || lastIndex === null ? null : lagOf(leader, lastIndex),
+    lastContactMs: latest?.lastContactMs ?? null,
+    lastContactWallMs: latest?.lastContactWallMs ?? null,
+    reachable: !stopped && (peerReport?.lastContactMs ?? Infinity) < timeoutMs,
+    stopped,
+    successor: peerReport?.successor ?? latest?.successor,
+    dataDir: peerReport?.dataDir ?? latest?.dataDir ?? null,
+    address: peerReport?.address ?? latest?.address ?? null,
+    host: hostOf(peerReport?.userHost ?? latest?.userHost ?? null),
+  };
+}
+
+export function initialMemberRow(id: NodeId, context: MergeContext): NodeStatus {
+  const own = context.heard.find(({ report }) => report.id === id);
+  const peerReport = latestPeerReport(id, context.reports);
+  if (own !== undefined)
+    return {
+      ...reachableRow(own, "none", context),
+      lastContactMs: peerReport?.lastContactMs ?? null,
+      rttMs: peerReport?.rttMs ?? null,
+    };
+  if (peerReport === null || peerReport.lastContactMs === null)
+    return emptyRow(id, "none", "unheard");
+  const there = peerReport.lastContactMs < MEMBER_CONTACT_TIMEOUT_MS;
+  const role = there ? "waiting" : "unreachable";
+  return { ...unreachableRow(id, "none", context), reachable: there, role };
+}
+
+export function nonMemberRow(peer: PeerReport): NodeStatus {
+  return {
+    ...emptyRow(peer.id, "none", "non-member"),
+    reachable: true,
+    dataDir: peer.dataDir,
+    lastContactMs: peer.lastContactMs,
+    rttMs: peer.rttMs,
+    address: peer.address,
+    host: hostOf(peer.userHost),
+  };
+}
+
+export function emptyRow(
+  id: NodeId,
+  member: NodeStatus["member"],
+  role: NodeStatus["role"],
+): NodeStatus {
+  return {
+    id,
+    member,
+    role,
+    term: null,
+    lastIndex: null,
+    commitIndex: null,
+    lag: null,
+    lastContactMs: null,
+    lastContactWallMs: null,
+    reachable: false,
+    cutOff: null,
+    stopped: false,
+    rttMs: null,
+    fsyncMs: null,
+    longestPauseMs: null,
+    address: null,
+    host: null,
+    uptimeMs: null,
+    version: null,
+    firstIndex: null,
+    votingDisabledReason: null,
+    lostData: false,
+    networkDisk: false,
+    diskFull: false,
+    stalledMs: null,
+    corrupt: false,
+    disk: null,
+    dataDir: null,
+  };
+}
+
+function hostOf(userHost: string | null): string | null {
+  return userHost === null ? null : splitUserHost(userHost).host;
+}
+
+export function peerNameOfRow({ id, host, address, dataDir }: NodeStatus): PeerName {
+  return { id, userHost: host, address, dataDir };
+}
