@@ -89,8 +89,8 @@ export function formatSudoAdvice(error: unknown, context: CommandContext): strin
 }
 
 /** Returns the current command line, quoted so that the user can paste it into a shell. */
-export function formatCommandLine({ executable, argv: typed }: CommandContext): string {
-  return [executable, ...typed.map(shellQuote)].join(" ");
+export function formatCommandLine({ executable, argv }: CommandContext): string {
+  return [executable, ...argv.map(shellQuote)].join(" ");
 }
 
 /** The description of a command's `--json` output in its help. */

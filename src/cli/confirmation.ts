@@ -2,7 +2,7 @@
 
 import { advice } from "../diagnostics/format.ts";
 import { type CommandContext, formatCommandLine } from "./command.ts";
-import { CommandError, UsageError } from "./exit-codes.ts";
+import { CommandError, EXIT, UsageError } from "./exit-codes.ts";
 
 /**
  * Shows `question` and returns the line that the user enters, or null at the end of the input.
@@ -14,12 +14,12 @@ export async function promptUser(
   question: string,
   context: CommandContext,
 ): Promise<string | null> {
-  const { terminal, argv: typed, signal } = context;
+  const { terminal, argv, signal } = context;
   if (!terminal.inputIsTerminal) {
-    const optionsEnd = typed.includes("--") ? typed.indexOf("--") : typed.length;
+    const optionsEnd = argv.includes("--") ? argv.indexOf("--") : argv.length;
     const retryCommand = formatCommandLine({
       ...context,
-      argv: typed.toSpliced(optionsEnd, 0, "--yes"),
+      argv: argv.toSpliced(optionsEnd, 0, "--yes"),
     });
     const problem = "confirmation is required, but standard input is not a terminal";
     throw new UsageError(
@@ -28,7 +28,9 @@ export async function promptUser(
     );
   }
   const interrupted = new Promise<never>((_, reject) => {
-    signal.addEventListener("abort", () => reject(new CommandError("", 130)), { once: true });
+    signal.addEventListener("abort", () => reject(new CommandError("", EXIT.interrupted)), {
+      once: true,
+    });
   });
   return Promise.race([terminal.ask(question), interrupted]);
 }

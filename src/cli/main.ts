@@ -17,7 +17,7 @@ import { ArgumentReader } from "./args/argument-reader.ts";
 import { inspectOptions, runStrictly } from "./args/parser.ts";
 import { didYouMean, suggestCommand, suggestTopic } from "./args/suggestions.ts";
 import { formatSudoAdvice, type CommandContext, type RaftCommand } from "./command.ts";
-import { CommandError, UsageError, type ExitCode } from "./exit-codes.ts";
+import { CommandError, EXIT, UsageError, type ExitCode } from "./exit-codes.ts";
 import { formatGuide, GUIDE_NAMES, GUIDES } from "./help/guides.ts";
 import { formatCommandHelp, formatMainHelp } from "./help/usage.ts";
 import { type HostEnvironment, formatExecutable } from "./host/paths.ts";
@@ -69,7 +69,7 @@ const context: CommandContext = {
 
 let receivedSignal: TerminationSignal | null = null;
 onTerminationSignal((signal) => {
-  if (receivedSignal !== null && signalInterceptor === null) exit(130);
+  if (receivedSignal !== null && signalInterceptor === null) exit(EXIT.interrupted);
   receivedSignal = signal;
   if (signalInterceptor === null) interruption.abort();
   else signalInterceptor(signal);
@@ -94,7 +94,7 @@ function exit(code: number): never {
   const isInterrupted = code === 0 && receivedSignal === "SIGINT" && signalInterceptor === null;
   const signalExitCodes = [
     128 + constants.signals[receivedSignal ?? "SIGINT"],
-    ...(signalInterceptor ? [] : [130]),
+    ...(signalInterceptor ? [] : [EXIT.interrupted]),
   ];
   if (receivedSignal !== null && (signalExitCodes.includes(code) || isInterrupted))
     exitBySignal(receivedSignal);
@@ -152,7 +152,11 @@ async function runCommand(
     // period.
     if (command.handlesShutdown !== true)
       outcomes.push(
-        exitCodeAfterAbort(interruption.signal, 130, hasSideEffects ? INTERRUPT_GRACE_MS : 0),
+        exitCodeAfterAbort(
+          interruption.signal,
+          EXIT.interrupted,
+          hasSideEffects ? INTERRUPT_GRACE_MS : 0,
+        ),
       );
     // A read-only command has nothing left to do once its standard output is closed.
     if (!hasSideEffects) outcomes.push(exitCodeAfterAbort(outputLoss.signal, 0));
@@ -181,7 +185,7 @@ function reportLostOutput(exitCode: number, lost: ResultsLost | undefined): numb
   const message = `cannot write to standard output: ${lost.reason}\n${outcome} is incomplete.`;
   terminal.say(labeled("error", message));
   if (exitCode !== 0) return exitCode;
-  return hasSucceeded ? 5 : 4;
+  return hasSucceeded ? EXIT.outcomeUnknown : EXIT.notApplied;
 }
 
 /** Prints the error that ended a command, as text or as JSON, and returns the exit code. */
@@ -189,24 +193,30 @@ function reportError(error: unknown, invocation: string, argv: readonly string[]
   const failure = error instanceof CommandError ? error : toCommandError(error, argv);
   const { message, details, exitCode } = failure;
   if (failureInterceptor !== null)
-    failureInterceptor(failure, exitCode === 1 && error instanceof Error ? error.stack : undefined);
+    failureInterceptor(
+      failure,
+      exitCode === EXIT.internalError && error instanceof Error ? error.stack : undefined,
+    );
   else if (wantsJson(argv))
     void terminal.out(`${JSON.stringify({ error: message, ...details })}\n`);
   else if (failure instanceof UsageError) {
     for (const problem of failure.problems) terminal.say(labeled("error", problem));
     if (failure.suggestsHelp) terminal.say(`Run '${invocation} --help' for usage.`);
   } else if (message !== "") terminal.say(labeled("error", message));
-  return interruption.signal.aborted ? 130 : exitCode;
+  return interruption.signal.aborted ? EXIT.interrupted : exitCode;
 }
 
 /** Converts an error that no command has handled. Anything other than a disk failure is a bug. */
 function toCommandError(error: unknown, argv: readonly string[]): CommandError {
-  if (interruption.signal.aborted) return new CommandError("", 130);
+  if (interruption.signal.aborted) return new CommandError("", EXIT.interrupted);
   if (error instanceof DiskFailure) {
     const prefix = error.owner === null ? "cannot access " : "";
     const message = `${prefix}${error.message}${formatSudoAdvice(error, context)}`;
-    if (isDiskFull(error)) return new CommandError(message, 4);
-    return new CommandError(message, BAD_PATH_ERROR_CODES.has(error.code) ? 2 : 7);
+    if (isDiskFull(error)) return new CommandError(message, EXIT.notApplied);
+    return new CommandError(
+      message,
+      BAD_PATH_ERROR_CODES.has(error.code) ? EXIT.usage : EXIT.corrupt,
+    );
   }
   const stack = error instanceof Error ? (error.stack ?? error.message) : String(error);
   const wantsStack = argv.some((argument) => /^(--verbose$|-[a-z]*v)/.test(argument));
@@ -215,7 +225,7 @@ function toCommandError(error: unknown, argv: readonly string[]): CommandError {
     ? stack
     : "To see the stack trace, run the command again with --verbose.";
   const report = `This is a bug in raft ${version}. Please report it.`;
-  return new CommandError(`internal error: ${first}\n${report}\n${details}`, 1);
+  return new CommandError(`internal error: ${first}\n${report}\n${details}`, EXIT.internalError);
 }
 
 function wantsJson(argv: readonly string[]): boolean {

@@ -107,13 +107,13 @@ export async function moveConsumer(
     userHost: userAtHost(),
     ttlMs: DEFAULT_TTL_MS,
   };
-  const { acquired: isYours, lease } = await client.acquire(name, "consumer", options);
+  const { acquired, lease } = await client.acquire(name, "consumer", options);
   const nextIndex = (lease.offset ?? 0) + 1;
   try {
     if (nextIndex < from) await client.saveOffset(name, lease.token, from - 1);
     return { type: "moved", nextIndex: Math.max(nextIndex, from) };
   } finally {
-    if (isYours) await client.release(name, lease.token);
+    if (acquired) await client.release(name, lease.token);
   }
 }
 

@@ -32,8 +32,8 @@ export function runWithLock(
   const request = { kind: "lock", ttlMs, shouldWait, retryTimeoutMs } as const;
   return supervisor.untilInterrupted(async () => {
     for (;;) {
-      const { acquired: isYours, lease } = await supervisor.acquire(name, request);
-      if (!isYours) return { type: "lock busy", lease };
+      const { acquired, lease } = await supervisor.acquire(name, request);
+      if (!acquired) return { type: "lock busy", lease };
       onEvent({ type: "lock acquired", lease });
       const heldLease = new HeldLease(supervisor, lease);
       const result = await heldLease.runCommand({ input: null, environment: {} });

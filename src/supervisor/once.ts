@@ -19,13 +19,13 @@ const LEADER_WAIT_TIMEOUT_MS = 600_000;
 export function runOnce(supervisor: Supervisor, key: string): Promise<SupervisorOutcome> {
   const { client, clock, onEvent } = supervisor.dependencies;
   return supervisor.untilInterrupted(async () => {
-    const { acquired: isYours, lease } = await supervisor.acquire(key, {
+    const { acquired, lease } = await supervisor.acquire(key, {
       kind: "once",
       ttlMs: DEFAULT_TTL_MS,
       shouldWait: false,
       retryTimeoutMs: LEADER_WAIT_TIMEOUT_MS,
     });
-    if (!isYours) return { type: "job skipped", lease };
+    if (!acquired) return { type: "job skipped", lease };
     onEvent({ type: "job started", lease });
     const startMs = clock.monotonicMs();
     // The renewals only show other users that the job is alive. The job continues if they fail.

@@ -52,16 +52,16 @@ export function inspectOptions(
   command: CommandSyntax,
   executable: string,
 ): OptionInspection {
-  const { programAfter: programFor, freeText } = command.positionals;
+  const { programAfter, freeText } = command.positionals;
   const options = { ...command.args, ...HELP_OPTION };
   const rawArgs = [...argv];
   const problems: string[] = [];
   const seen = new Set<string>();
-  let [wantsHelp, hasUnknown, positionalCount, index] = [false, false, 0, 0];
+  let [wantsHelp, hasUnknownOption, positionalCount, index] = [false, false, 0, 0];
   for (; index < argv.length && argv[index] !== "--"; index++) {
     const text = argv[index] ?? "";
     if (!/^-./s.test(text) || (freeText !== undefined && NEGATIVE_NUMBER.test(text))) {
-      if (programFor !== undefined && positionalCount === 1) break;
+      if (programAfter !== undefined && positionalCount === 1) break;
       positionalCount++;
       rawArgs[index] = escapeLiteral(text);
       continue;
@@ -69,28 +69,28 @@ export function inspectOptions(
     const used = parseOptionNames(text, options);
     if (used === null) {
       problems.push(formatUnknownOption(text, command, executable));
-      hasUnknown = true;
+      hasUnknownOption = true;
       rawArgs[index] = escapeLiteral(text);
     }
-    for (const { name, spelling: shown, hasValue } of used ?? []) {
+    for (const { name, spelling, hasValue } of used ?? []) {
       const { type, valueHint = "VALUE" } = command.args[name] ?? {};
       if (name === "help") wantsHelp = true;
-      if (type === "boolean" && hasValue) problems.push(`option ${shown} does not take a value`);
+      if (type === "boolean" && hasValue) problems.push(`option ${spelling} does not take a value`);
       if (type !== "string") continue;
       const next = hasValue ? "" : argv[++index];
       if (next === "--help" || next === "-h") wantsHelp = true;
-      // Treat a negative number as the option's value, so that the error is about its range.
+      // Treat a negative number as the option's value, not as another option.
       if (next === undefined || /^-\D/.test(next)) {
-        problems.push(`option ${shown} requires a value: ${shown} ${valueHint}`);
+        problems.push(`option ${spelling} requires a value: ${spelling} ${valueHint}`);
         if (next !== undefined) rawArgs[index] = escapeLiteral(next);
       } else if (seen.has(name)) problems.push(`option --${name} is given more than once`);
       seen.add(name);
     }
   }
   // Without this check, `once -- backup.sh full` would use "backup.sh" as the key.
-  if (argv[index] === "--" && programFor !== undefined && positionalCount === 0) {
-    const usage = `${executable} ${command.name} ${programFor} -- COMMAND...`;
-    problems.push(`missing ${programFor} before "--"\n${advice("Usage:", usage)}`);
+  if (argv[index] === "--" && programAfter !== undefined && positionalCount === 0) {
+    const usage = `${executable} ${command.name} ${programAfter} -- COMMAND...`;
+    problems.push(`missing ${programAfter} before "--"\n${advice("Usage:", usage)}`);
   }
   if (argv[index] !== "--")
     rawArgs.splice(index, Infinity, ...argv.slice(index).map(escapeLiteral));
@@ -99,7 +99,7 @@ export function inspectOptions(
     ownArguments: argv.slice(0, index),
     rawArgs,
     problems,
-    hasUnknownOption: hasUnknown,
+    hasUnknownOption,
   };
 }
 
@@ -110,7 +110,7 @@ export function inspectOptions(
  */
 export async function runStrictly<T>(
   command: CommandSyntax,
-  { rawArgs, problems, hasUnknownOption: hasUnknown }: OptionInspection,
+  { rawArgs, problems, hasUnknownOption }: OptionInspection,
   executable: string,
   run: (args: ParsedArguments) => T | Promise<T>,
 ): Promise<T> {
@@ -120,7 +120,7 @@ export async function runStrictly<T>(
       args._ = args._.map((argument) =>
         argument.startsWith(LITERAL_PREFIX) ? argument.slice(1) : argument,
       );
-      const problem = hasUnknown ? null : checkPositionals(args, command, executable);
+      const problem = hasUnknownOption ? null : checkPositionals(args, command, executable);
       const allProblems = new Set(problem === null ? problems : [...problems, problem]);
       if (allProblems.size > 0) throw new UsageError([...allProblems]);
     },
@@ -152,11 +152,9 @@ function parseOptionNames(
   options: CommandSyntax["args"],
 ): readonly UsedOption[] | null {
   if (text.startsWith("--")) {
-    const [shown = ""] = text.split("=");
-    const name = shown.slice(2);
-    return Object.hasOwn(options, name)
-      ? [{ name, spelling: shown, hasValue: shown !== text }]
-      : null;
+    const [spelling = ""] = text.split("=");
+    const name = spelling.slice(2);
+    return Object.hasOwn(options, name) ? [{ name, spelling, hasValue: spelling !== text }] : null;
   }
   const used: UsedOption[] = [];
   for (let index = 1; index < text.length; index++) {
@@ -189,33 +187,26 @@ function checkPositionals(
   command: CommandSyntax,
   executable: string,
 ): string | null {
-  const { _: words = [] } = args;
-  const {
-    usage: hint,
-    min,
-    max,
-    choices: firstOf,
-    freeText,
-    suggestFor: meantBy,
-  } = command.positionals;
-  const [first] = words;
-  const usage = advice("Usage:", `${executable} ${command.name} ${hint}`);
-  if (firstOf !== undefined && first !== undefined && !firstOf.includes(first)) {
+  const { _: positionals = [] } = args;
+  const { usage: argumentSyntax, min, max, choices, freeText, suggestFor } = command.positionals;
+  const [first] = positionals;
+  const usage = advice("Usage:", `${executable} ${command.name} ${argumentSyntax}`);
+  if (choices !== undefined && first !== undefined && !choices.includes(first)) {
     const suggestions = suggestSubcommand(first, command, executable);
     const next =
-      suggestions.length > 0 ? didYouMean(suggestions) : `\nExpected ${formatList(firstOf, "or")}.`;
+      suggestions.length > 0 ? didYouMean(suggestions) : `\nExpected ${formatList(choices, "or")}.`;
     return `unknown subcommand ${quoted(first)} for '${executable} ${command.name}'${next}`;
   }
   if (freeText !== undefined && args[freeText.alternativeOption] !== undefined) {
     if (first === undefined) return null;
     return `cannot use --${freeText.alternativeOption} together with an entry on the command line (${quoted(first)})`;
   }
-  if (words.length < min) {
+  if (positionals.length < min) {
     if (freeText === undefined) return `missing argument\n${usage}`;
     return `no entry to append\n${usage}\n${freeText.missingAdvice}`;
   }
-  const extra = words[max];
+  const extra = positionals[max];
   if (extra === undefined) return null;
-  const guesses = meantBy?.(extra) ?? null;
+  const guesses = suggestFor?.(extra) ?? null;
   return `unexpected argument ${quoted(extra)}${didYouMean(guesses === null ? [] : [guesses])}`;
 }

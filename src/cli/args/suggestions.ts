@@ -139,11 +139,11 @@ export function suggestTopic(word: string, known: readonly string[]): readonly s
 /** Returns the command lines that the user may have meant by an unknown subcommand. */
 export function suggestSubcommand(
   word: string,
-  { name, positionals: words }: CommandSyntax,
+  { name, positionals }: CommandSyntax,
   executable: string,
 ): readonly string[] {
   const guesses = lookUp(COMMAND_GUESSES, `${name} ${word}`);
-  const typos = nearestWords(word, words.choices ?? []).map((match) => `${name} ${match}`);
+  const typos = nearestWords(word, positionals.choices ?? []).map((match) => `${name} ${match}`);
   return (guesses.length > 0 ? guesses : typos).map((line) => `${executable} ${line}`);
 }
 

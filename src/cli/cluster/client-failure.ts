@@ -119,10 +119,10 @@ export function summarizeLocalNodes(
     const used = lastUsedMs === null ? "" : ` and was last used ${dayAndTime(lastUsedMs)}`;
     const contents =
       entries === null ? "" : `\nIts data directory${where} has ${entriesText(entries)}${used}.`;
-    const start = (sharedHints ?? hints).up(node);
+    const startCommand = (sharedHints ?? hints).up(node);
     return {
       text: `${name} on this machine, but is not running${contents}`,
-      startCommand: start,
+      startCommand,
       isSuspended: false,
     };
   });

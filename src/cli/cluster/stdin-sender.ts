@@ -114,10 +114,11 @@ export class StdinSender {
     const problem = await Promise.race([this.#sendAll(), this.#waitForInterrupt()]).finally(cancel);
     terminal.progress("");
     if (this.#failure !== null) throw this.#toCommandError(this.#failure.error);
-    if (problem !== null) throw new CommandError(`${problem}\n${this.#formatProgress(false)}`, 2);
+    if (problem !== null)
+      throw new CommandError(`${problem}\n${this.#formatProgress(false)}`, EXIT.usage);
     if (signal.aborted) {
       terminal.say(`Interrupted. ${this.#formatProgress(this.#linesSent > this.#linesAppended)}`);
-      return 130;
+      return EXIT.interrupted;
     }
     if (this.#skippedLines > 0)
       terminal.say(`Skipped ${entriesText(this.#skippedLines)} ${SKIPPED_EXPLANATION}`);
@@ -209,7 +210,7 @@ export class StdinSender {
     const sent = client
       .send(entries, { timeoutMs, signal: this.#abortController.signal, requestId })
       .then(
-        (receipt) => ({ receipt }),
+        (result) => ({ result }),
         (error: unknown) => ({ error }),
       );
     const previousBatch = this.#recentBatches.at(-1);
@@ -221,7 +222,7 @@ export class StdinSender {
   }
 
   async #handleOutcome(
-    outcome: { readonly receipt: AppendResult } | { readonly error: unknown },
+    outcome: { readonly result: AppendResult } | { readonly error: unknown },
     lines: number,
   ): Promise<void> {
     this.#batchesInFlight -= 1;
@@ -237,18 +238,18 @@ export class StdinSender {
     } else if (this.#failure !== null) {
       this.#isOutcomeUnknown = true;
     } else {
-      await this.#handleAcknowledgment(outcome.receipt);
+      await this.#handleAcknowledgment(outcome.result);
     }
   }
 
-  async #handleAcknowledgment(receipt: AppendResult): Promise<void> {
+  async #handleAcknowledgment(result: AppendResult): Promise<void> {
     const { terminal } = this.#context;
     const acknowledged = this.#acknowledged;
-    if (acknowledged.entries === 0) acknowledged.firstIndex = receipt.index;
-    acknowledged.entries += receipt.count;
-    acknowledged.lastIndex = receipt.index + receipt.count - 1;
+    if (acknowledged.entries === 0) acknowledged.firstIndex = result.index;
+    acknowledged.entries += result.count;
+    acknowledged.lastIndex = result.index + result.count - 1;
     const isQuiet = this.#args.isEnabled("quiet");
-    if (!isQuiet) await terminal.out(receiptText(receipt, this.#args.isEnabled("json")));
+    if (!isQuiet) await terminal.out(receiptText(result, this.#args.isEnabled("json")));
     if (isQuiet || !terminal.outIsTerminal)
       terminal.progress(`Appended ${entriesText(acknowledged.entries)} so far`);
   }

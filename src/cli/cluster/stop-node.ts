@@ -6,7 +6,7 @@ import type { ClusterStatus } from "../../client/types.ts";
 import { suspendedText } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { CommandContext } from "../command.ts";
-import { CommandError } from "../exit-codes.ts";
+import { CommandError, EXIT } from "../exit-codes.ts";
 import {
   waitForNodeExit,
   readLockState,
@@ -40,40 +40,43 @@ interface StopNodeOptions {
 export async function stopNode(
   target: NodeId | "leader",
   kill: boolean,
-  { session: { client, timeoutMs }, status: before, localNodes: here, context }: StopNodeOptions,
+  { session: { client, timeoutMs }, status, localNodes, context }: StopNodeOptions,
 ): Promise<NodeId> {
   // Compare incarnations, because the node that responds under this ID may not be the local one. It
   // may belong to a restored cluster, for example.
-  const identities = here
+  const identities = localNodes
     .filter((node) => node.id === target)
     .flatMap((node) => readLocalIdentity(node.directory) ?? []);
-  const isResponding = (before?.reports ?? []).some(
+  const isResponding = (status?.reports ?? []).some(
     ({ id, incarnation }) =>
       id === target &&
       (identities.length === 0 ||
         identities.some((identity) => identity.incarnation === incarnation)),
   );
-  const unresponsiveNode = isResponding ? undefined : here.find((node) => node.id === target);
+  const unresponsiveNode = isResponding ? undefined : localNodes.find((node) => node.id === target);
   if (unresponsiveNode !== undefined) {
     const suspended = kill ? null : suspendedText(unresponsiveNode.lock?.holder ?? null);
     if (suspended !== null)
-      throw new CommandError(`cannot stop node ${target} gracefully because it is ${suspended}`, 4);
+      throw new CommandError(
+        `cannot stop node ${target} gracefully because it is ${suspended}`,
+        EXIT.notApplied,
+      );
     signalNode(unresponsiveNode, kill);
   } else if (target !== "leader") {
     await client.stopNode(target, { kill }).catch((error: unknown) => {
       // A second cluster with the same name may have been discovered since the status was fetched.
       const isConflict = isRaftError(error, "AMBIGUOUS_CLUSTER");
-      const local = here.find((node) => node.id === target);
+      const local = localNodes.find((node) => node.id === target);
       if (!isConflict || local === undefined) throw error;
       signalNode(local, kill);
     });
   }
   const id = target === "leader" ? (await client.stopLeader({ kill })).id : target;
-  const node = here.find((candidate) => candidate.id === id);
+  const node = localNodes.find((candidate) => candidate.id === id);
   if (node === undefined || (await waitForNodeExit(node, timeoutMs, context.signal))) return id;
   const pid = readLockState(node.directory)?.holder?.pid ?? null;
   const heading = `node ${id} was asked to stop, but its process is still running`;
   const message =
     pid === null ? heading : advice(`${heading}\nTo kill the process:`, `kill -9 ${pid}`);
-  throw new CommandError(message, 4);
+  throw new CommandError(message, EXIT.notApplied);
 }

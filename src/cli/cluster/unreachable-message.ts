@@ -99,7 +99,7 @@ function formatNextSteps(
   // If a diagnostic identifies the cause, it has its own advice, and starting a node or specifying
   // an address would not help.
   const isCauseKnown = facts.some(({ type }) => type !== "problem");
-  const stopped = localNodes.flatMap(({ startCommand: start }) => start ?? []);
+  const stopped = localNodes.flatMap(({ startCommand }) => startCommand ?? []);
   const startCommands = [...new Set(stopped)];
   const nodes = stopped.length > 1 ? "these nodes" : "this node";
   const where = startCommands.length > 1 ? ", each in its own terminal" : "";

@@ -76,22 +76,22 @@ export async function withClient<Code extends number = ExitCode>(
   context: CommandContext,
   task: (session: ClientSession) => Promise<Code>,
   {
-    defaultTimeoutMs: usualTimeoutMs = CLIENT_TIMEOUT_MS,
-    targetNodeId: wanted = null,
-    isForAllClusters: ofAllClusters = false,
-    candidateClusters: running,
-    reportsLongWait: saysWait = !ofAllClusters,
+    defaultTimeoutMs = CLIENT_TIMEOUT_MS,
+    targetNodeId = null,
+    isForAllClusters = false,
+    candidateClusters,
+    reportsLongWait = !isForAllClusters,
     clusterId,
   }: WithClientOptions = {},
 ): Promise<Code> {
-  const timeoutMs = args.read("timeout", parseTimeout, usualTimeoutMs);
+  const timeoutMs = args.read("timeout", parseTimeout, defaultTimeoutMs);
   const peers = args.read("peers", parsePeers, []);
   const multicastPort = args.multicastPort();
   const target = readTarget(
     args,
     context,
-    running ?? (ofAllClusters ? [] : undefined),
-    ofAllClusters,
+    candidateClusters ?? (isForAllClusters ? [] : undefined),
+    isForAllClusters,
   );
   const { cluster, key, keyPath } = target;
   const client = await RaftClient.connect({
@@ -101,7 +101,7 @@ export async function withClient<Code extends number = ExitCode>(
     peers,
     knownAddresses: savedPeerAddresses(
       listDefaultNodes(context.machine),
-      ofAllClusters ? null : cluster,
+      isForAllClusters ? null : cluster,
     ),
     timeoutMs,
     multicastPort,
@@ -112,9 +112,11 @@ export async function withClient<Code extends number = ExitCode>(
     timingFlags: () => formatTimingFlags(client.timings ?? DEFAULT_TIMINGS),
   });
   const explain = (error: unknown, includeAdvice = true): unknown =>
-    explainClientError(error, context, { ...target, hints }, wanted, includeAdvice);
-  const timeoutGiven = args.text("timeout") !== null;
-  const cancelWaitNotice = saysWait ? scheduleWaitNotice(client, wanted, hints, context) : () => {};
+    explainClientError(error, context, { ...target, hints }, targetNodeId, includeAdvice);
+  const isTimeoutSpecified = args.text("timeout") !== null;
+  const cancelWaitNotice = reportsLongWait
+    ? scheduleWaitNotice(client, targetNodeId, hints, context)
+    : () => {};
   try {
     const { auth } = key;
     return await task({
@@ -124,7 +126,7 @@ export async function withClient<Code extends number = ExitCode>(
       keyPath,
       hints,
       timeoutMs,
-      isTimeoutSpecified: timeoutGiven,
+      isTimeoutSpecified,
       explain,
     });
   } catch (error) {
@@ -141,7 +143,7 @@ export async function withClient<Code extends number = ExitCode>(
  */
 function scheduleWaitNotice(
   client: RaftClient,
-  wanted: NodeId | null,
+  targetNodeId: NodeId | null,
   hints: Hints,
   { clock, terminal }: CommandContext,
 ): () => void {
@@ -151,7 +153,7 @@ function scheduleWaitNotice(
   const report = async (): Promise<void> => {
     await sleep(clock, WAIT_NOTICE_DELAY_MS, cancellation.signal);
     if (cancellation.signal.aborted) return;
-    const reason = await client.diagnoseDelay(wanted, clock.monotonicMs() - startMs);
+    const reason = await client.diagnoseDelay(targetNodeId, clock.monotonicMs() - startMs);
     if (reason === null) return report();
     if (!cancellation.signal.aborted)
       terminal.say(asParagraph(`still waiting: ${formatErrorSummary(reason, hints)}`));

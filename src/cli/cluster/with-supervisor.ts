@@ -10,7 +10,7 @@ import { Supervisor } from "../../supervisor/supervisor.ts";
 import type { RunOptions, SupervisorOutcome } from "../../supervisor/types.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
-import { CommandError, UsageError } from "../exit-codes.ts";
+import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
 import { silenceTeller } from "../output/availability.ts";
 import {
   formatLeaseEvent,
@@ -55,7 +55,7 @@ export async function withSupervisor(
     if (inheritedLock(cluster, machine.environment) === program.name)
       throw new CommandError(
         `cannot acquire "${program.name}": this command was started by another raft command that already holds that lock\nWaiting for the lock would cause a deadlock. Use a different name for the inner command.`,
-        8,
+        EXIT.rejected,
       );
     // These variables make raft commands inside the program use the same cluster and key.
     const environment = (): RunOptions["environment"] => ({
@@ -89,17 +89,17 @@ export async function withSupervisor(
 /** Checks that `program` can be supervised on this platform, and returns its file name. */
 function checkProgram(
   { name, argv: [file] }: SupervisedProgram,
-  { executable, argv: typed, machine }: CommandContext,
+  { executable, argv, machine }: CommandContext,
 ): string {
   if (file === undefined)
     throw new UsageError(
-      `missing the command to run\n${advice('Add it after "--":', `${executable} ${typed[0]} ${shellQuote(name)} -- COMMAND`)}`,
+      `missing the command to run\n${advice('Add it after "--":', `${executable} ${argv[0]} ${shellQuote(name)} -- COMMAND`)}`,
     );
   if (!isLeaseName(name)) throw new UsageError(LEASE_NAME_RULE);
   if (machine.platform === "win32")
     throw new CommandError(
-      `"${typed[0]}" is not supported on Windows\nOn Windows, raft has no reliable way to supervise and stop the command.`,
-      8,
+      `"${argv[0]}" is not supported on Windows\nOn Windows, raft has no reliable way to supervise and stop the command.`,
+      EXIT.rejected,
     );
   return file;
 }

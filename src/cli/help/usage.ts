@@ -71,7 +71,7 @@ export function formatMainHelp(
 
 /** Returns the text of `raft COMMAND --help`. */
 export function formatCommandHelp(executable: string, command: RaftCommand): string {
-  const { name, positionals: words, summary, notes = [], examples, args, json } = command;
+  const { name, positionals, summary, notes = [], examples, args, json } = command;
   const flags = Object.entries(args);
   const options = flags.map(([flag, definition]): Pair => [
     formatFlagSyntax(flag, definition),
@@ -79,7 +79,7 @@ export function formatCommandHelp(executable: string, command: RaftCommand): str
   ]);
   const hasTime = flags.some(([, { valueHint }]) => valueHint === "TIME");
   return [
-    `Usage: ${executable} ${name} ${flags.length > 0 ? "[options] " : ""}${words.usage}`.trimEnd(),
+    `Usage: ${executable} ${name} ${flags.length > 0 ? "[options] " : ""}${positionals.usage}`.trimEnd(),
     ...[`${summary}.`, ...notes].flatMap((text) => ["", ...wrap(text, 0)]),
     ...formatSection("Options", formatTwoColumns([...options, ["-h, --help", "Show this help"]])),
     ...(hasTime
@@ -145,8 +145,8 @@ function formatTwoColumns(lines: readonly Pair[], minWidth = 0): readonly string
 /** Places `second` to the right of `first`, or below it if one of its words would not fit. */
 function formatBeside(first: string, second: string): readonly string[] {
   const prefix = `  ${first}  `;
-  const words = protectCommands(second).split(" ");
-  if (words.some(({ length }) => prefix.length + length > COLUMNS))
+  const positionals = protectCommands(second).split(" ");
+  if (positionals.some(({ length }) => prefix.length + length > COLUMNS))
     return formatBelow(first, second);
   const [firstLine = "", ...rest] = wrap(second, prefix.length);
   return [prefix + firstLine.trimStart(), ...rest];

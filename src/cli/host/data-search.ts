@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { UNSUPPORTED_FORMAT_ADVICE } from "../../diagnostics/directory-errors.ts";
 import { isDirectory, listDirectories } from "../../os/file-system.ts";
 import { DEFAULT_CLUSTER } from "../args/options.ts";
-import { CommandError } from "../exit-codes.ts";
+import { CommandError, EXIT } from "../exit-codes.ts";
 import {
   tryInspect,
   readLocalNode,
@@ -36,19 +36,22 @@ export function findNodesWithData(
   for (const { directory } of nodes) {
     const need = tryInspect(directory)?.unsupportedReason ?? null;
     if (need !== null)
-      throw new CommandError(`cannot read ${directory}: ${need}\n${UNSUPPORTED_FORMAT_ADVICE}`, 8);
+      throw new CommandError(
+        `cannot read ${directory}: ${need}\n${UNSUPPORTED_FORMAT_ADVICE}`,
+        EXIT.rejected,
+      );
   }
   if (nodes.length > 0) return nodes;
   const searchedDirectory = absolute ?? defaultSearchDirectory(machine, cluster);
   if (searchedDirectory !== null) checkTreeAccess(searchedDirectory, 2);
   if (absolute !== null && !isDirectory(absolute))
-    throw new CommandError(`directory "${path}" does not exist`, 2);
+    throw new CommandError(`directory "${path}" does not exist`, EXIT.usage);
   const ofCluster = cluster === null ? "" : ` of cluster "${cluster}"`;
   const location =
     path === null
       ? "on this machine\nIf the data is not in the default location, specify its directory."
       : `in ${path}`;
-  throw new CommandError(`no node data or backup${ofCluster} was found ${location}`, 2);
+  throw new CommandError(`no node data or backup${ofCluster} was found ${location}`, EXIT.usage);
 }
 
 /**

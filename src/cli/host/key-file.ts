@@ -12,7 +12,7 @@ import {
 import { parseKeyFile } from "../../transport/key-file.ts";
 import type { ClusterKey } from "../../transport/key.ts";
 import { parseClusterName } from "../args/values.ts";
-import { CommandError, UsageError } from "../exit-codes.ts";
+import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
 import {
   absolutePath,
   configurationDirectory,
@@ -47,14 +47,14 @@ export function findKey(specifiedPath: string | null, machine: HostEnvironment):
   if (specifiedPath !== null) {
     const path = absolutePath(machine, specifiedPath);
     const key = readKeyFile(path, machine);
-    if (key === null) throw new CommandError(`the key file ${path} does not exist`, 2);
+    if (key === null) throw new CommandError(`the key file ${path} does not exist`, EXIT.usage);
     return { key, path };
   }
   for (const path of defaultKeyPaths(machine)) {
     if (!isDirectory(dirname(path))) continue;
     const untrustedOwner = untrustedOwnerOf(path);
     if (untrustedOwner !== null)
-      throw new CommandError(formatUntrustedKeyFile(path, untrustedOwner), 8);
+      throw new CommandError(formatUntrustedKeyFile(path, untrustedOwner), EXIT.rejected);
     const key = readKeyFile(path, machine);
     if (key !== null) return { key, path };
   }
@@ -106,11 +106,11 @@ function readKeyFile(path: string, machine: HostEnvironment): ClusterKey | null 
         `refusing to use the key file ${path}: every user of this machine has access to it\nTo restrict it to its owner:`,
         `chmod 600 ${shellQuote(path)}`,
       ),
-      8,
+      EXIT.rejected,
     );
   }
   const parsed = parseKeyFile(new TextDecoder().decode(file.bytes));
-  if (!parsed.ok) throw new CommandError(`invalid key file ${path}: ${parsed.reason}`, 2);
+  if (!parsed.ok) throw new CommandError(`invalid key file ${path}: ${parsed.reason}`, EXIT.usage);
   return parsed.key;
 }
 

@@ -39,7 +39,7 @@ import {
 } from "../../storage/directory/lock.ts";
 import { inspect, type Inspection } from "../../storage/offline/inspect.ts";
 import { parseClusterName, parseNodeId } from "../args/values.ts";
-import { CommandError } from "../exit-codes.ts";
+import { CommandError, EXIT } from "../exit-codes.ts";
 import {
   findStateDirectory,
   platformPath,
@@ -244,7 +244,7 @@ export function signalNode({ id, directory }: LocalNode, kill: boolean): void {
     throw new CommandError(
       `${prefix} its process cannot be identified, so no signal was sent\n` +
         "If the node runs in a container, run this command in that container or on its host.",
-      4,
+      EXIT.notApplied,
     );
   }
   try {
@@ -255,7 +255,7 @@ export function signalNode({ id, directory }: LocalNode, kill: boolean): void {
     throw new CommandError(
       `${prefix} its process belongs to another user\n` +
         advice("To stop it as root:", `sudo kill ${kill ? "-9 " : ""}${pid}`),
-      4,
+      EXIT.notApplied,
     );
   }
 }
@@ -317,7 +317,7 @@ export function lockDataDirectory(directory: string, clock: Clock): DirectoryLoc
     holder === null ? "" : ` on ${holder.host}, since ${formatHourAndMinute(holder.sinceMs)}`;
   throw new CommandError(
     `data directory ${directory} is in use by ${holderName}${holderDetails}\nStop that process, or wait until it has exited, and try again.`,
-    8,
+    EXIT.rejected,
   );
 }
 
@@ -334,7 +334,7 @@ export function directoryInUseError(
   const hints = new Hints(executable, clusterFlag(cluster));
   return new CommandError(
     heldSentence(lock?.holder ?? null, { path, cluster, id, hints }, node),
-    8,
+    EXIT.rejected,
   );
 }
 
@@ -347,7 +347,7 @@ export function nodeRunningError(
 ): CommandError {
   const { directory: path, lock, cluster, id } = node;
   const subject = { path, cluster, id, hints: new Hints(executable, clusterFlag(cluster)) };
-  return new CommandError(heldSentence(lock?.holder ?? null, subject, node, action), 8);
+  return new CommandError(heldSentence(lock?.holder ?? null, subject, node, action), EXIT.rejected);
 }
 
 /**

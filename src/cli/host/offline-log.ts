@@ -15,7 +15,7 @@ import { openOfflineDisk } from "../../os/file-system.ts";
 import type { ReadRequest } from "../../protocol/requests.ts";
 import { OfflineLog } from "../../storage/offline/backup.ts";
 import type { CommandContext } from "../command.ts";
-import { CommandError, UsageError } from "../exit-codes.ts";
+import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
 import { findNodesWithData } from "./data-search.ts";
 import { nodeRunningError } from "./local-nodes.ts";
 
@@ -60,11 +60,11 @@ export function openOfflineLog(
   const log = withCorruptionReport(directory, () =>
     OfflineLog.open(openOfflineDisk(directory), from),
   );
-  if (log === null) throw new CommandError(`the log in ${directory} has no entries`, 2);
+  if (log === null) throw new CommandError(`the log in ${directory} has no entries`, EXIT.usage);
   if ((from ?? log.firstIndex) < log.firstIndex)
     throw new CommandError(
       `cannot read from index ${from}: the log in ${directory} starts at index ${log.firstIndex}\nTo read from the oldest available entry, omit --from.`,
-      8,
+      EXIT.rejected,
     );
   return { log, directory };
 }
@@ -85,7 +85,10 @@ function corruptionError(
   nextStep?: string,
 ): CommandError {
   const corruption = corruptionText(directory, damage, damage.message);
-  return new CommandError(nextStep === undefined ? corruption : `${corruption}\n${nextStep}`, 7);
+  return new CommandError(
+    nextStep === undefined ? corruption : `${corruption}\n${nextStep}`,
+    EXIT.corrupt,
+  );
 }
 
 /**

@@ -7,7 +7,7 @@ import { shellQuote } from "../../base/text.ts";
 import { posix, win32 } from "node:path";
 import type { NodeId } from "../../base/types.ts";
 import { orNull } from "../../os/disk.ts";
-import { CommandError } from "../exit-codes.ts";
+import { CommandError, EXIT } from "../exit-codes.ts";
 
 /** The properties of the machine and the process that determine the default paths. */
 export interface HostEnvironment {
@@ -58,7 +58,7 @@ const NO_HOME_MESSAGE =
  */
 export function stateDirectory(machine: HostEnvironment): string {
   const directory = findStateDirectory(machine);
-  if (directory === null) throw new CommandError(NO_HOME_MESSAGE, 2);
+  if (directory === null) throw new CommandError(NO_HOME_MESSAGE, EXIT.usage);
   return directory;
 }
 

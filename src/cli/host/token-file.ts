@@ -2,7 +2,7 @@
 
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import { CommandError } from "../exit-codes.ts";
+import { CommandError, EXIT } from "../exit-codes.ts";
 import { readUserFile } from "./key-file.ts";
 import { absolutePath, type HostEnvironment } from "./paths.ts";
 
@@ -37,5 +37,5 @@ export function readTokenFile(args: ArgumentReader, machine: HostEnvironment): T
     file === null
       ? `the HTTP token file ${path} does not exist\n${advice("To create it with a random token:", command)}`
       : `the HTTP token file ${path} does not contain a valid token\nThe file must contain one line of printable ASCII characters without spaces.\n${advice("To overwrite it with a random token:", command)}`;
-  throw new CommandError(message, 2);
+  throw new CommandError(message, EXIT.usage);
 }

@@ -12,7 +12,7 @@ import { formatHourAndMinute } from "../../os/clock.ts";
 import type { ExecutableLookupError } from "../../os/posix/launch.ts";
 import { formatLease, type Lease } from "../../protocol/leases.ts";
 import type { LeaseEvent, ProcessEvent, SupervisorOutcome } from "../../supervisor/types.ts";
-import { CommandError, type ExitCode } from "../exit-codes.ts";
+import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
 import { formatClientError } from "./client-errors.ts";
 
 /** Returns the message for a progress report about a lease. */
@@ -87,18 +87,18 @@ export function reportOutcome(
     case "exited":
       return outcome.exitCode;
     case "interrupted":
-      if (outcome.signal === null) throw new CommandError("", 130);
+      if (outcome.signal === null) throw new CommandError("", EXIT.interrupted);
       return 128 + outcome.signal;
     case "start failed":
       throw new CommandError(`cannot run ${file}: ${outcome.reason}`, outcome.exitCode as ExitCode);
     case "lock busy":
       throw new CommandError(
         `cannot acquire ${formatLock(outcome.lease)}, which ${formatHolder(outcome.lease)}`,
-        124,
+        EXIT.lockHeld,
       );
     case "lock lost":
       // The message has already been printed for the "lock lost" event.
-      throw new CommandError("", 125);
+      throw new CommandError("", EXIT.lockFailed);
     case "job skipped": {
       const { name, holder, done, token } = outcome.lease;
       const verb = done === null ? "started" : "run";
@@ -110,14 +110,14 @@ export function reportOutcome(
     case "job outcome unknown":
       throw new CommandError(
         `the outcome of job "${outcome.key}" is unknown\nThe job's command, "${file}", may still be running on this machine. The job remains listed as unfinished, and raft will not retry it.`,
-        125,
+        EXIT.lockFailed,
       );
     case "start index trimmed": {
       const { name, from, firstIndex } = outcome;
       const command = `${formatMoveCommand(name, firstIndex, hints)} -- COMMAND`;
       throw new CommandError(
         `cannot create consumer "${name}" at index ${from}: entries before index ${firstIndex} have been trimmed\n${advice("To start at the oldest available entry:", command)}`,
-        8,
+        EXIT.rejected,
       );
     }
     case "unprocessed entries trimmed": {
@@ -127,7 +127,7 @@ export function reportOutcome(
         `consumer "${name}" cannot continue: entries before index ${firstIndex} have been trimmed\n` +
           `It has only processed the log up to index ${offset}. ` +
           advice("To skip the trimmed entries, run this and then restart the consumer:", command),
-        8,
+        EXIT.rejected,
       );
     }
   }
@@ -135,10 +135,11 @@ export function reportOutcome(
 
 /** Returns the error for a program that is missing (exit code 127) or not executable (126). */
 export function lookupFailure({ file, code }: ExecutableLookupError): CommandError {
-  if (code === "NOT_FOUND") return new CommandError(`cannot run ${file}: command not found`, 127);
+  if (code === "NOT_FOUND")
+    return new CommandError(`cannot run ${file}: command not found`, EXIT.commandNotFound);
   return new CommandError(
     `cannot run ${file}: it is a directory or is not executable\nIf it is a script, make it executable with chmod +x.`,
-    126,
+    EXIT.cannotExecute,
   );
 }
 
@@ -148,7 +149,7 @@ export function unknownConsumerError(name: string, consumers: readonly string[])
     consumers.length === 0
       ? "The cluster has no consumers."
       : `Existing consumers: ${formatList(consumers.map((other) => `"${other}"`))}.`;
-  return new CommandError(`there is no consumer named "${name}"\n${existing}`, 8);
+  return new CommandError(`there is no consumer named "${name}"\n${existing}`, EXIT.rejected);
 }
 
 /** Returns the command line that makes a consumer continue at index `from`. */
