@@ -332,7 +332,7 @@ export class DataDirectory {
     const halfReserveBytes = diskReserveBytes(this.#space.diskBytes) / 2;
     const minFreeBytes = {
       entries: Math.max(halfReserveBytes, 2 * minSegmentBytes),
-      own: minSegmentBytes,
+      internal: minSegmentBytes,
       deletion: -Infinity,
     };
     if (freeBytes < minFreeBytes[unsupportedReason]) return false;
@@ -439,7 +439,7 @@ export class DataDirectory {
     }
     return [
       corruptionText(path, { file, offset }, reason),
-      problem === "damaged"
+      problem === "corrupt"
         ? "The node cannot start. Nothing was changed."
         : "The node cannot start, because it might vote twice in the same term. Nothing was changed.",
       rejoinAdvice(hints.wipe(id), hints.up(id), hints.command(`members replace ${id}`)),

@@ -1,4 +1,7 @@
-/** Opens a store. */
+/**
+ * Creates or opens the log and the hard state (term and vote) of a data directory. A node does this
+ * before it sends its first message. This file is the entry point of the storage layer.
+ */
 
 import type { BootstrapRecord, LogIndex, Term } from "../base/types.ts";
 import { DiskFailure, CorruptionError, UnsupportedFormatError } from "../os/disk.ts";
@@ -21,47 +24,65 @@ import { createLog, recoverLog } from "./log/recovery.ts";
 import { LogStore } from "./log/store.ts";
 import type { LogOptions } from "./types.ts";
 
+/** The options of `createStore` and `openStore`. */
 export interface StoreOptions extends LogOptions {
   readonly bootstrapRecord: BootstrapRecord;
-  /** This directory is one of its founders. */
+  /**
+   * Whether this node is an initial member. Only an initial member appends the first entry of a
+   * restored or recovered cluster.
+   */
   readonly isInitialMember?: boolean;
 }
 
-/** A directory that is open. */
+/** The log and the hard state of an open data directory. */
 export interface OpenedStore {
   readonly ok: true;
   readonly log: LogStore;
+  /** The file in which the node persists its term and vote. */
   readonly hardStates: HardStateStore;
+  /** The term and vote that were found on disk. */
   readonly hardState: HardState;
-  /** The last index ever held, when damage was found, by this start or an earlier one; else 0:
-   *  neither vote nor campaign before commitIndex passes it. */
+  /**
+   * The index that must be committed before this node may vote or campaign, or 0 if there is none.
+   * It is the last index that the log had when corruption was found, at this start or an earlier
+   * one.
+   */
   readonly voteFromCommitIndex: LogIndex;
   /** Log messages about anything that was repaired, discarded or found corrupt. */
   readonly notes: readonly string[];
 }
 
-/** Why a directory was not opened.
- *  - damaged: exit code 7, with file and offset
- *  - wiped: no hard state, so votes may be forgotten: the node can never vote under this identity
- *  - refused: the operating system said no (full, no permission, dead disk), or another release
- *    wrote it */
+/**
+ * The reason why a data directory could not be opened.
+ *
+ * - `corrupt`: The data is corrupt beyond repair at `offset` in `file`.
+ * - `wiped`: The hard state is lost. The node may have forgotten a vote, so it must never vote
+ *   again under its current identity.
+ * - `refused`: The operating system reported an error, such as a full disk or a missing permission,
+ *   or the data requires another release.
+ */
 export interface StoreProblem {
   readonly ok: false;
-  readonly problem: "damaged" | "wiped" | "refused";
+  readonly problem: "corrupt" | "wiped" | "refused";
   readonly reason: string;
   readonly file: string;
   readonly offset: number;
 }
 
-/** Makes an empty log and the hard state of term 0. May be repeated after a crash in the middle;
- *  refuses (problem "damaged") a directory that has a log with entries but no hard state. */
+/**
+ * Creates an empty log and a hard state with term 0, unless the directory already has a hard state.
+ * It is safe to call this function again after a crash.
+ *
+ * @returns A `corrupt` problem if the directory has log entries but no hard state.
+ */
 export function createStore(options: StoreOptions): StoreProblem | { readonly ok: true } {
   return catchProblems(() => {
     const { disk } = options;
-    // Written last.
+    // The hard state is written last, so its presence shows that the store is complete.
     if (disk.exists(HARD_STATE_FILE)) return { ok: true };
     const leftover = listSegmentNames(disk);
-    // It was being made, or the hard state is gone; only then it holds nothing.
+    // Segments without a hard state come from an interrupted creation only if the log is empty.
+    // Otherwise the hard state has been lost.
     if (leftover.length > 0) {
       const { segments, scan } = findLog(options);
       for (const segment of segments) segment.close();
@@ -80,8 +101,10 @@ export function createStore(options: StoreOptions): StoreProblem | { readonly ok
   });
 }
 
-/** Opens the directory, recovering from whatever stop there was. Blocks while it reads and
- *  syncs. */
+/**
+ * Opens the log and the hard state, and recovers from a crash if necessary. Blocks while it reads
+ * and syncs files.
+ */
 export function openStore(options: StoreOptions): OpenedStore | StoreProblem {
   return catchProblems(() => {
     const [newest, ...otherSlots] = loadSlots(options.disk);
@@ -114,7 +137,7 @@ function openLog(
 ): Pick<OpenedStore, "log" | "voteFromCommitIndex" | "notes"> {
   const { start, isCorrupt, repairedHeaders, notes } = recoverLog(options);
   const lostEntries = CorruptionMarker.begin(options.disk, isCorrupt, start.lastIndex);
-  // Read before the log may forget it.
+  // Read the marker now, because the log may clear it as soon as the log is in use.
   const voteFromCommitIndex = lostEntries.index;
   const predecessorIndex = options.bootstrapRecord.predecessor?.index ?? 0;
   const log = new LogStore({
@@ -139,13 +162,14 @@ function missingHardState(): StoreProblem {
   };
 }
 
+/** Runs `open` and converts corruption and disk failures to a `StoreProblem`. */
 function catchProblems<T>(open: () => T): T | StoreProblem {
   try {
     return open();
   } catch (thrown) {
     if (thrown instanceof CorruptionError) {
       const { message, file, offset } = thrown;
-      const problem = thrown instanceof UnsupportedFormatError ? "refused" : "damaged";
+      const problem = thrown instanceof UnsupportedFormatError ? "refused" : "corrupt";
       return { ok: false, problem, reason: message, file, offset };
     }
     if (thrown instanceof DiskFailure) {

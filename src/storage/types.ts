@@ -1,50 +1,67 @@
-/** The disk as the node sees it: one log, one hard state, one identity; and the files beneath. */
+/** The options, limits and result types that the log shares with its callers. */
 
 import type { ClusterId, Incarnation, LogIndex, MonotonicMs, WallMs } from "../base/types.ts";
 import type { Disk, DiskError } from "../os/disk.ts";
 import { MAX_SESSIONS } from "../state/session-table.ts";
 
+/** Consecutive records that were read from the log. */
 export interface LogRead {
-  /** Whole records, contiguous, ready for the wire. An alias of memory that may be used again
-   *  after the second sync from now: who needs it beyond this turn copies it. */
+  /**
+   * The encoded records, ready to be sent. The memory is reused, so a caller that needs the bytes
+   * after the current event loop iteration must copy them.
+   */
   readonly bytes: Uint8Array;
   readonly firstIndex: LogIndex;
   readonly lastIndex: LogIndex;
-  /** Chain of the entry before firstIndex. */
+  /** The chained checksum of the record before `firstIndex`. */
   readonly prevChecksum: number;
 }
 
-/** A part of the log that is written to no more: the log can begin with any of them. */
+/**
+ * A segment that no longer receives records. Retention can delete it, together with all earlier
+ * segments.
+ */
 export interface ClosedSegment {
   readonly firstIndex: LogIndex;
   readonly lastIndex: LogIndex;
-  /** The last user entry in it or before it, or 0 if there is none. */
+  /**
+   * The index of the last client entry in this segment or an earlier one, or 0 if there is none.
+   */
   readonly lastClientIndex: LogIndex;
-  /** Of its records. */
+  /** The total size of the records in this segment, without headers and unused space. */
   readonly recordBytes: number;
-  /** The largest time in it or before it. */
+  /** The highest record timestamp in this segment or an earlier one. */
   readonly newestTimeMs: WallMs;
 }
 
-/** Why a range cannot be read: damage waits to be repaired. */
+/** A range of entries that are corrupt on this node's disk. Both bounds are inclusive. */
 export interface CorruptRange {
   readonly from: LogIndex;
   readonly to: LogIndex;
 }
 
+/** The size limits of a log. Production code uses `LOG_LIMITS`, and tests use smaller values. */
 export interface LogLimits {
-  /** Of a short log; the segments of a longer one grow with it, up to the larger. */
+  /** The size of a segment while the log is short. */
   readonly minSegmentBytes: number;
+  /** The size up to which new segments grow as the log gets longer. */
   readonly maxSegmentBytes: number;
-  /** Durable records that stay in memory, and of what pieces it is made. */
+  /**
+   * The size of the in-memory cache of recent records. Records that are not durable yet can exceed
+   * it.
+   */
   readonly maxCacheBytes: number;
+  /** The size of the pages in which the cache allocates and evicts memory. */
   readonly cachePageBytes: number;
-  /** Clients remembered. */
+  /** The capacity of the table of client sessions. */
   readonly maxSessions: number;
-  /** Where a new log begins; those of tests may be as if older entries were gone. */
+  /**
+   * The first index of a new log (default 1). Tests use it to simulate a log that has been trimmed.
+   */
   readonly firstIndex?: LogIndex;
 }
 
+/** The limits that a node uses in production. */
 export const LOG_LIMITS: LogLimits = {
   minSegmentBytes: 4_194_304,
   maxSegmentBytes: 33_554_432,
@@ -53,22 +70,37 @@ export const LOG_LIMITS: LogLimits = {
   maxSessions: MAX_SESSIONS,
 };
 
-/** What a segment is needed for: *own* is what the cluster says to itself, which may be what cures
- *  a full disk, with all in front of it; and a deletion makes room. */
-export type SpacePurpose = "entries" | "own" | "deletion";
+/**
+ * The reason for which the log needs disk space. The node reserves some space for the last two.
+ *
+ * - `entries`: Client entries.
+ * - `internal`: A repair, a header copy, or an internal entry and all entries before it. An
+ *   internal entry such as a trim may be the remedy for a full disk.
+ * - `deletion`: A segment header that allows older segments to be deleted.
+ */
+export type SpacePurpose = "entries" | "internal" | "deletion";
 
-/** What a log is opened with. */
+/** The options with which a log is opened. */
 export interface LogOptions {
   readonly disk: Disk;
+  /**
+   * The ID of the cluster that started the log. A restored or recovered cluster inherits this ID.
+   */
   readonly clusterId: ClusterId;
-  /** This directory's; keeps other directories' batches from being taken for its own. */
+  /**
+   * The incarnation (random ID) of the data directory when its log was created. It seeds the batch
+   * checksums, so that batches from another directory are not accepted.
+   */
   readonly incarnation: Incarnation;
   readonly limits: LogLimits;
+  /** The time at which the log is opened. */
   readonly nowMs: MonotonicMs;
-  /** Times the syncs, for `syncs` only; without it that stays empty. */
+  /** The clock that measures the duration of syncs. Without a clock, `syncLatency` stays empty. */
   readonly clock?: () => MonotonicMs;
-  /** Whether a segment may take so many bytes of the disk. Without it all may be taken. */
+  /**
+   * Reports whether the log may use `bytes` more bytes of disk space. By default there is no limit.
+   */
   readonly canAllocate?: (bytes: number, purpose: SpacePurpose) => boolean;
-  /** Called once when a write or a sync failed: the node must stop, nothing is tried again. */
+  /** Called once if a disk operation fails. The log does not retry, and the node must stop. */
   readonly onFatal: (error: DiskError) => void;
 }

@@ -1,5 +1,10 @@
-/** The log's recent records in memory: pages that only grow, so a view that was handed out does not
- *  change before the page is used again, two syncs after it fell out of memory. */
+/**
+ * Holds the most recent records of the log in memory, including all records that are not durable
+ * yet.
+ *
+ * Records are stored in append-only pages, so a read can return a view instead of a copy. The view
+ * stays unchanged until the page is reused, which happens no earlier than two syncs after the read.
+ */
 
 import { partitionPoint } from "../../base/lists.ts";
 import type { LogIndex } from "../../base/types.ts";
@@ -12,34 +17,42 @@ import {
 } from "../../protocol/record.ts";
 import type { LogLimits, LogRead } from "../types.ts";
 
-/** Pages kept to be used again. */
+/** The number of evicted pages that the cache retains for reuse. */
 const MAX_FREE_PAGES = 8;
 
 interface Page {
   readonly bytes: Uint8Array;
   usedBytes: number;
-  /** Nothing more is appended: records behind were truncated, and views of them may still be in
-   *  use. */
+  /**
+   * Whether the page was truncated. Such a page takes no new records, because views of the removed
+   * records may still be in use.
+   */
   isClosed: boolean;
+  /** The chained checksum of the record before the page's first record. */
   readonly checksumBefore: number;
+  /** The first index of each record. A position in this array is called a row. */
   readonly firstIndexes: number[];
+  /** The offset of each record in `bytes`. */
   readonly offsets: number[];
 }
 
-/** A run of whole records as it lies in memory. */
+/** Consecutive records in the cache, as one view per page. */
 export interface CachedRecords {
   readonly views: readonly Uint8Array[];
+  /** The total length of the views. */
   readonly bytes: number;
   readonly lastIndex: LogIndex;
   readonly lastChecksum: number;
 }
 
+/** The cache of recent records, from which the writer and most reads are served. */
 export class LogCache {
   private pages: Page[] = [];
-  /** Memory of pages that fell out: spent since the last sync, and free since the one before. */
+  /** The buffers of the pages that the latest `evict` call removed. They may still be in use. */
   private evictedBuffers: Uint8Array[] = [];
+  /** The buffers of pages that were evicted earlier and can now be reused. */
   private freeBuffers: Uint8Array[] = [];
-  /** Bytes of all records held. */
+  /** The total size of the cached records. */
   bytes = 0;
   private lastIndex: LogIndex;
   private lastChecksum: number;
@@ -57,24 +70,24 @@ export class LogCache {
     this.pageBytes = limits.cachePageBytes;
   }
 
-  /** The first index held; lastIndex + 1 when empty. */
+  /** The first cached index, or the next index to be appended if the cache is empty. */
   get firstIndex(): LogIndex {
     return this.pages[0]?.firstIndexes[0] ?? this.lastIndex + 1;
   }
 
-  /** Copies whole records that follow; `headers` describe them. */
+  /** Copies complete records to the end of the cache. `headers` are their decoded headers. */
   append(records: Uint8Array, headers: readonly RecordHeader[]): void {
     let from = 0;
-    let at = 0;
-    while (at < headers.length) {
-      const page = this.pageFor(headers[at]?.bytes ?? 0);
+    let i = 0;
+    while (i < headers.length) {
+      const page = this.pageFor(headers[i]?.bytes ?? 0);
       let to = from;
-      for (let header = headers[at]; header !== undefined; header = headers[at]) {
+      for (let header = headers[i]; header !== undefined; header = headers[i]) {
         if (page.usedBytes + (to - from) + header.bytes > page.bytes.length) break;
         page.firstIndexes.push(header.firstIndex);
         page.offsets.push(page.usedBytes + (to - from));
         to += header.bytes;
-        at += 1;
+        i += 1;
         this.lastIndex = header.lastIndex;
         this.lastChecksum = header.checksum;
       }
@@ -85,7 +98,7 @@ export class LogCache {
     }
   }
 
-  /** Makes the record that follows, in place: its bytes are copied here and nowhere before. */
+  /** Encodes a new record directly at the end of the cache, and returns its header. */
   appendNew(fields: RecordFields, payloads: Uint8Array): RecordHeader {
     const page = this.pageFor(PAYLOADS_OFFSET + payloads.length);
     const offset = page.usedBytes;
@@ -107,8 +120,8 @@ export class LogCache {
       current.usedBytes + recordBytes <= current.bytes.length
     )
       return current;
-    const used = recordBytes <= this.pageBytes ? this.freeBuffers.pop() : undefined;
-    const bytes = used ?? new Uint8Array(Math.max(this.pageBytes, recordBytes));
+    const reused = recordBytes <= this.pageBytes ? this.freeBuffers.pop() : undefined;
+    const bytes = reused ?? new Uint8Array(Math.max(this.pageBytes, recordBytes));
     const page = {
       bytes,
       usedBytes: 0,
@@ -121,7 +134,11 @@ export class LogCache {
     return page;
   }
 
-  /** Drops every record from `index` on, which begins one; the caller knows what is last then. */
+  /**
+   * Removes the records from `index` on, which must be the first index of a record.
+   *
+   * @param lastChecksum - The chained checksum of the record before `index`.
+   */
   truncate(index: LogIndex, lastChecksum: number): void {
     let page = this.pages.at(-1);
     while (page !== undefined && (page.firstIndexes[0] ?? 0) >= index) {
@@ -132,9 +149,9 @@ export class LogCache {
     if (page !== undefined) {
       const row = partitionPoint(page.firstIndexes, (first) => first < index);
       if (row < page.firstIndexes.length) {
-        const used = page.offsets[row] ?? 0;
-        this.bytes -= page.usedBytes - used;
-        page.usedBytes = used;
+        const usedBytes = page.offsets[row] ?? 0;
+        this.bytes -= page.usedBytes - usedBytes;
+        page.usedBytes = usedBytes;
         page.isClosed = true;
         page.firstIndexes.length = row;
         page.offsets.length = row;
@@ -144,14 +161,19 @@ export class LogCache {
     this.lastChecksum = lastChecksum;
   }
 
-  /** Forgets old pages beyond the bound, never what is not durable yet. Call after every sync.
+  /**
+   * Evicts the oldest durable pages until the cache is within its size limit. Call this after every
+   * sync.
    *
-   *  A fresh page costs more than what is copied into it, because the kernel clears it first, so
-   *  the memory is used again, from the second sync on. A view is queued by an arrival and has been
-   *  sent or copied at the end of the turn that this arrival asks for. Only an arrival refills a
-   *  page, too: to do so before that turn, a whole sync would have to begin and end between two
-   *  arrivals that share it. A sync need not begin in a turn: the second batch of a job begins in
-   *  the completion of the first. */
+   * Page buffers are reused because new memory costs more than the copy into it. A buffer becomes
+   * free only at the next call, one sync later, because a view of it may still be waiting to be
+   * sent.
+   *
+   * One sync of delay is enough. A view is queued while the node handles a datagram, and is sent or
+   * copied by the end of the loop iteration that the datagram schedules. To refill the page before
+   * then, a whole sync would have to start and finish between two datagrams of that same iteration.
+   * No delay would not be enough, because syncs also start and finish outside of iterations.
+   */
   evict(durableIndex: LogIndex): void {
     this.freeBuffers.push(
       ...this.evictedBuffers.slice(0, MAX_FREE_PAGES - this.freeBuffers.length),
@@ -166,12 +188,14 @@ export class LogCache {
     }
   }
 
-  /** Whole records from the one that contains `index`, within one page; null when it is not
-   *  held. */
+  /**
+   * Returns a view of complete records from one page, starting with the record that contains
+   * `index`. Returns null if that record is not cached.
+   */
   read(index: LogIndex, maxBytes: number): LogRead | null {
-    const at = this.find(index);
-    if (at === null) return null;
-    const { page, row } = at;
+    const found = this.find(index);
+    if (found === null) return null;
+    const { page, row } = found;
     const from = page.offsets[row] ?? 0;
     let end = row + 1;
     while (end < page.offsets.length && recordEnd(page, end) - from <= maxBytes) end += 1;
@@ -183,30 +207,34 @@ export class LogCache {
     };
   }
 
-  /** The chain and the last index of the record that contains `index`; undefined when it is not
-   *  held. */
+  /**
+   * Returns the checksum and last index of the record that contains `index`, or undefined if it is
+   * not cached.
+   */
   checksumAt(
     index: LogIndex,
   ): { readonly checksum: number; readonly lastIndex: LogIndex } | undefined {
-    const at = this.find(index);
-    if (at === null) return undefined;
+    const found = this.find(index);
+    if (found === null) return undefined;
     return {
-      checksum: checksumOfRow(at.page, at.row),
-      lastIndex: this.lastIndexOfRow(at.page, at.row),
+      checksum: checksumOfRow(found.page, found.row),
+      lastIndex: this.lastIndexOfRow(found.page, found.row),
     };
   }
 
-  /** Views of the records `from`..`to` (both ends of records), as many as fit into `maxBytes`;
-   *  null when nothing fits. */
+  /**
+   * Returns as many records between `from` and `to` as fit in `maxBytes`, or null if not even one
+   * fits. Both bounds must be record boundaries.
+   */
   collect(from: LogIndex, to: LogIndex, maxBytes: number): CachedRecords | null {
     const views: Uint8Array[] = [];
     let bytes = 0;
     let next = from;
     let checksum = 0;
     while (next <= to) {
-      const at = this.find(next);
-      if (at === null) break;
-      const { page, row } = at;
+      const found = this.find(next);
+      if (found === null) break;
+      const { page, row } = found;
       const start = page.offsets[row] ?? 0;
       let end = row;
       while (end < page.offsets.length && (page.firstIndexes[end] ?? 0) <= to) {
@@ -225,16 +253,18 @@ export class LogCache {
       : { views, bytes, lastIndex: next - 1, lastChecksum: checksum };
   }
 
-  /** Bytes of the record that contains `index`; 0 when it is not held. */
+  /** Returns the size of the record that contains `index`, or 0 if it is not cached. */
   recordBytes(index: LogIndex): number {
-    const at = this.find(index);
-    return at === null ? 0 : recordEnd(at.page, at.row) - (at.page.offsets[at.row] ?? 0);
+    const found = this.find(index);
+    return found === null
+      ? 0
+      : recordEnd(found.page, found.row) - (found.page.offsets[found.row] ?? 0);
   }
 
   private find(index: LogIndex): { readonly page: Page; readonly row: number } | null {
     if (index > this.lastIndex || index < this.firstIndex) return null;
-    const at = partitionPoint(this.pages, (page) => (page.firstIndexes[0] ?? 0) <= index);
-    const page = this.pages[at - 1];
+    const i = partitionPoint(this.pages, (page) => (page.firstIndexes[0] ?? 0) <= index);
+    const page = this.pages[i - 1];
     if (page === undefined) return null;
     return { page, row: partitionPoint(page.firstIndexes, (first) => first <= index) - 1 };
   }

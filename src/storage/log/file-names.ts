@@ -1,8 +1,11 @@
-/** File names. */
+/**
+ * Builds and parses the names of the files that make up a log. The names are part of the disk
+ * format.
+ */
 
 import type { Disk } from "../../os/disk.ts";
 
-/** "0000000003.log": a segment's name by its segmentNumber number. */
+/** Returns the file name of a segment, such as "0000000003.log". */
 export function segmentName(segmentNumber: number): string {
   return `${String(segmentNumber).padStart(10, "0")}.log`;
 }
@@ -17,17 +20,17 @@ export function parseHeaderCopyName(name: string): number | null {
   return /^\.\d{10}\.header$/.test(name) ? Number(name.slice(1, 11)) : null;
 }
 
-/** The segmentNumber number in a segment's name; null for any other file. */
+/** Returns the segment number in the name of a segment file, or null for any other file. */
 export function parseSegmentName(name: string): number | null {
   return /^\d{10}\.log$/.test(name) ? Number(name.slice(0, 10)) : null;
 }
 
-/** A file under this name is not ready yet; recovery removes it. */
+/** Returns the temporary name of a segment that is not ready yet. Recovery deletes such files. */
 export function preparingName(segmentNumber: number): string {
   return `${segmentName(segmentNumber).slice(0, 10)}.preparing`;
 }
 
-/** The files of a directory that are segments by their names, oldest first. */
+/** Returns the names of all segment files in a directory, oldest first. */
 export function listSegmentNames(disk: Disk): readonly string[] {
   return disk.list().filter((name) => parseSegmentName(name) !== null);
 }

@@ -1,4 +1,9 @@
-/** Finds the segments. */
+/**
+ * Determines which files of a directory make up the log. Changes no file.
+ *
+ * The search reads every segment header, finds the newest segment whose first write completed, and
+ * follows the `previousSegment` links back from that segment.
+ */
 
 import type { LogIndex } from "../../base/types.ts";
 import { CorruptionError, UnsupportedFormatError } from "../../os/disk.ts";
@@ -9,22 +14,32 @@ import { parseSegmentName, segmentName } from "./file-names.ts";
 import { readSegmentHeader, SegmentFile, hasUnsupportedHeader } from "./segment-file.ts";
 import type { SegmentScan } from "./segment-scan.ts";
 
-/** Why a segment that should be there is damaged. */
+/** The reason that is reported if a required segment has been overwritten with zeros. */
 export const ONLY_ZEROS_REASON = "the file contains only zeros";
-/** Why a file of a backup is damaged that would be unfinished in a node's directory. */
+/**
+ * The reason that is reported for a partly written segment in a backup, whose files must all be
+ * complete.
+ */
 export const INCOMPLETE_FILE_REASON = "the file is incomplete";
 
+/** The options that are needed to read a log without opening it for writing. */
 export type ScanOptions = Pick<LogOptions, "disk" | "clusterId" | "incarnation" | "limits">;
 
-/** What a file with the name of a segment is: *blank* is full of zeros, *torn* was used, but the
- *  write that begins it never finished. A head that was good once is damage, if the log needs
- *  it. */
+/**
+ * The result of inspecting one segment file. A "blank" file is preallocated and contains only
+ * zeros. In a "torn" file, a crash interrupted the first write. A `CorruptionError` is thrown only
+ * if the log needs that file.
+ */
 type FileState = SegmentFile | CorruptionError | "blank" | "torn";
 
-/** By segmentNumber, sorted. */
+/** The state of every segment file in a directory, keyed by segment number in ascending order. */
 type SegmentFiles = Map<number, FileState>;
 
-/** Reads every head. Throws DiskError. */
+/**
+ * Reads the header of every segment file in the directory.
+ *
+ * @throws {DiskFailure} If the disk fails.
+ */
 export function scanDirectory(options: ScanOptions): SegmentFiles {
   const segmentNumbers = options.disk.list().flatMap((name) => parseSegmentName(name) ?? []);
   const newest = segmentNumbers.at(-1);
@@ -36,9 +51,13 @@ export function scanDirectory(options: ScanOptions): SegmentFiles {
   );
 }
 
-/** A segment by its head. Without a valid one it is a prepared file, or one whose first write was
- *  cut off. Anything valid behind that first write says that it was not: then the head itself is
- *  damaged. Throws DiskError. */
+/**
+ * Classifies a segment file by its header. A file without a valid header is normally blank or torn.
+ * However, if the file contains a valid later batch, the header was once durable and is now
+ * corrupt.
+ *
+ * @throws {DiskFailure} If the disk fails.
+ */
 export function classifyFile(
   { disk, clusterId, incarnation, limits }: ScanOptions,
   segmentNumber: number,
@@ -64,27 +83,36 @@ export function classifyFile(
     if (hasUnsupportedHeader(file)) return new UnsupportedFormatError(header, name, 8);
     const bytes = file.readSync(0, size);
     const isBlank = endOfNonZeroBytes(bytes, 0) === 0;
-    // The segments of a backup are as large as what is in them.
+    // Only a node's segments have a minimum size. The segments of a backup are not preallocated.
     const isTruncated = incarnation !== BACKUP_INCARNATION && size < limits.minSegmentBytes;
     if (isTruncated) return corruption(isBlank ? ONLY_ZEROS_REASON : "the file is truncated", size);
-    const at = findBatchHeader(bytes, 0, seed);
-    if (at >= 0) return corruption(`${header}, although valid data follows at byte ${at}`, 0);
+    const batchOffset = findBatchHeader(bytes, 0, seed);
+    if (batchOffset >= 0)
+      return corruption(`${header}, although valid data follows at byte ${batchOffset}`, 0);
     return isBlank ? "blank" : "torn";
   } finally {
     file.close();
   }
 }
 
-/** Hears of what no crash leaves behind. A start ends with it; whoever only reads takes what is
- *  left. */
+/**
+ * Receives corruption that a crash cannot explain. A starting node throws the error. An offline
+ * reader can record the error and continue with the intact part of the log.
+ */
 type CorruptionHandler = (corruption: CorruptionError) => void;
 
 const throwCorruption: CorruptionHandler = (corruption) => {
   throw corruption;
 };
 
-/** The last segment whose first batch is good. The one behind it, without a batch or a head, was
- *  being begun when the node died; what it was to replace still counts. */
+/**
+ * Finds and scans the newest segment that has a valid first batch. A newer segment without a valid
+ * first batch was interrupted by a crash. It is ignored, and the entries that it would have
+ * replaced remain in the log.
+ *
+ * @param notes - Receives a log message for each interrupted segment.
+ * @throws {CorruptionError} If no segment is usable, or if `onCorruption` throws.
+ */
 export function findLastSegment(
   files: SegmentFiles,
   notes: string[],
@@ -105,7 +133,8 @@ export function findLastSegment(
     if (size < last.header.segmentBytes)
       onCorruption(new CorruptionError("the file is truncated", last.name, size));
     if (hasFirstBatch) {
-      // All but an installed snapshot was begun after everything before it was durable.
+      // A segment is started only after all earlier entries are durable, so the header of the
+      // interrupted segment shows how far the log reached. An installed snapshot is the exception.
       if (
         unfinished !== null &&
         unfinished.header.previousSegment !== 0 &&
@@ -136,15 +165,21 @@ export function findLastSegment(
   throw new CorruptionError("no log segment has a valid header", ".", 0);
 }
 
-/** Prepared or torn, and newer than `last`. */
+/** Returns the numbers of the blank and torn files that are newer than the segment `last`. */
 function unusedFilesAfter(files: SegmentFiles, last: number): readonly number[] {
-  const unused = [...files].filter(([at, state]) => at > last && typeof state === "string");
+  const unused = [...files].filter(
+    ([segmentNumber, state]) => segmentNumber > last && typeof state === "string",
+  );
   return unused.map(([segmentNumber]) => segmentNumber);
 }
 
-/** A segment gets its name only after the first write to the one before it was synced. So behind
- *  the last one that was begun there is one file at most, the next by its number, prepared or cut
- *  off; where there are more, the first of them was lost. */
+/**
+ * Checks that no segment after `last` has been lost.
+ *
+ * A new segment file gets its final name only after the first write to the previous segment has
+ * been synced. A crash can therefore leave at most one blank or torn file, with the number
+ * `last + 1`. A file with a higher number proves that segment `last + 1` once held data.
+ */
 function checkNoSegmentLost(
   files: SegmentFiles,
   last: number,
@@ -167,9 +202,14 @@ function describeLoss(files: SegmentFiles, segmentNumber: number): string {
   return files.get(segmentNumber) === "blank" ? ONLY_ZEROS_REASON : "the segment header is missing";
 }
 
-/** The log is what the last segment reaches through the numbers of the ones before. From its first
- *  index on a segment replaces what the one before holds. Whatever is not reached was replaced or
- *  given up. */
+/**
+ * Returns the segments of the log, oldest first, by following the `previousSegment` links from
+ * `last`. Each segment overrides its predecessor from its own first index on. A file that no link
+ * reaches was truncated or trimmed.
+ *
+ * @param from - The first index that the caller needs. Earlier segments are omitted.
+ * @throws {CorruptionError} If a linked segment is missing or has a corrupt header.
+ */
 export function followSegmentLinks(
   files: SegmentFiles,
   last: SegmentFile,
@@ -177,14 +217,14 @@ export function followSegmentLinks(
 ): SegmentFile[] {
   const linked = [last];
   const start = Math.max(from, last.header.logStart);
-  // One that was written anew, because others had let go what was damaged in it, has none before.
+  // A segment that a repair rebuilt from another member's snapshot has no previous segment.
   for (let next = last; next.firstIndex > start && next.header.previousSegment !== 0;) {
-    const { previousSegment: previous } = next.header;
-    const segment = files.get(previous);
+    const { previousSegment } = next.header;
+    const segment = files.get(previousSegment);
     if (segment instanceof CorruptionError) throw segment;
     if (segment === undefined || typeof segment === "string") {
-      const reason = `${describeLoss(files, previous)}, but log segment ${next.name} depends on it`;
-      throw new CorruptionError(reason, segmentName(previous), 0);
+      const reason = `${describeLoss(files, previousSegment)}, but log segment ${next.name} depends on it`;
+      throw new CorruptionError(reason, segmentName(previousSegment), 0);
     }
     segment.endBefore(next.firstIndex, next.header.checksumBefore);
     linked.unshift(segment);
@@ -193,9 +233,16 @@ export function followSegmentLinks(
   return linked;
 }
 
-/** The log as a start finds it, short of what is derived: its segments, oldest first, and what the
- *  last one holds. Changes nothing. Segments in front of the one with `from` are not looked for,
- *  and with `onCorruption` the log may end before what is damaged. Throws StorageDamage, or DiskError. */
+/**
+ * Finds the log in a data directory or backup, without changing any file or computing the
+ * replicated state.
+ *
+ * @param from - The first index that the caller needs. Earlier segments are omitted.
+ * @param onCorruption - If this handler does not throw, the log may end before the corrupt part.
+ * @returns The segments, oldest first, and the scan of the last segment.
+ * @throws {CorruptionError} If the log is corrupt.
+ * @throws {DiskFailure} If the disk fails.
+ */
 export function findLog(
   options: ScanOptions,
   from: LogIndex = 1,
@@ -209,7 +256,7 @@ export function findLog(
     onCorruption(new CorruptionError(INCOMPLETE_FILE_REASON, last.name, scan.endOffset));
   if (isBackup && unfinished !== undefined)
     onCorruption(new CorruptionError(INCOMPLETE_FILE_REASON, segmentName(unfinished), 0));
-  // Whoever keeps a backup may delete its oldest files.
+  // Start at the oldest file of a backup, because the operator may have deleted earlier files.
   const [oldest] = isBackup ? files.values() : [];
   const oldestIndex = oldest instanceof SegmentFile ? oldest.firstIndex : 1;
   return { segments: followSegmentLinks(files, last, Math.max(from, oldestIndex)), scan };

@@ -58,7 +58,8 @@ export function restoreUnreadableHeaders({
 }
 
 /**
- * Repairs the part of a header that `restoreUnreadableHeaders` does not read.
+ * Verifies a whole segment header, including the sessions and leases that
+ * `restoreUnreadableHeaders` skips, and repairs it from its copy if necessary.
  *
  * @returns Whether the header was corrupt and has been repaired.
  * @throws {DiskFailure} If the disk fails.
@@ -85,18 +86,18 @@ export function isHeaderRepairable(
 
 /** Writes the copy of a verified header, unless an identical copy exists or the disk is full. */
 export function maybeWriteHeaderCopy(
-  { disk, canAllocate: canAllocate }: Pick<LogOptions, "disk" | "canAllocate">,
-  { header: head, seed }: SegmentFile,
+  { disk, canAllocate }: Pick<LogOptions, "disk" | "canAllocate">,
+  { header: { segmentNumber }, seed }: SegmentFile,
   header: Uint8Array,
 ): void {
-  const existing = readCopy(disk, head.segmentNumber, seed);
+  const existing = readCopy(disk, segmentNumber, seed);
   if (existing !== null && Buffer.compare(existing, header) === 0) return;
-  removeHeaderCopy(disk, head.segmentNumber);
+  removeHeaderCopy(disk, segmentNumber);
   const bytes = new Uint8Array(header.length + CHECKSUM_BYTES);
-  if (canAllocate?.(bytes.length, "own") === false) return;
+  if (canAllocate?.(bytes.length, "internal") === false) return;
   bytes.set(header);
   writeU32(bytes, header.length, crc32(header, seed));
-  const name = headerCopyName(head.segmentNumber);
+  const name = headerCopyName(segmentNumber);
   try {
     withFile(disk.open(name, true), (file) => file.writeSync(0, bytes));
   } catch (thrown) {
@@ -111,6 +112,10 @@ export function removeHeaderCopy(disk: Disk, segmentNumber: number): void {
   if (disk.exists(name)) disk.remove(name);
 }
 
+/**
+ * Overwrites a segment's header with its copy. Returns the header, or null if there is no intact,
+ * matching copy.
+ */
 export function restoreHeader(disk: Disk, segment: SegmentFile): Uint8Array | null {
   const header = readCopy(disk, segment.header.segmentNumber, segment.seed);
   if (header === null || !isHeaderOf(header, segment.header)) return null;

@@ -1,4 +1,7 @@
-/** The header scrubber. */
+/**
+ * Verifies the segment headers of a running node in the background. Writes the spare copy of each
+ * header (header-copies.ts), and repairs a corrupt header from that copy.
+ */
 
 import type { MonotonicMs } from "../../base/types.ts";
 import { toDiskError } from "../../os/disk.ts";
@@ -9,25 +12,31 @@ import { isHeaderOf } from "./segment-header.ts";
 import type { SegmentList } from "./segment-list.ts";
 import type { LogWriter } from "./writer.ts";
 
-/** The pause after a check if some headers have not been checked since the start. */
+/** The pause between two header checks while some headers have never been checked. */
 const FIRST_CHECK_INTERVAL_MS = 50;
-/** The pause after any other check. */
+/** The pause between two header checks once every header has been checked. */
 const CHECK_INTERVAL_MS = 1_000;
-/** Each pause is repeated for every this many bytes of the header, which can have 4 MiB. */
+/**
+ * The header size that earns one pause. A larger header, up to 4 MiB, is followed by a
+ * proportionally longer pause.
+ */
 const BYTES_PER_INTERVAL = 65_536;
 
-/** Checks the headers of an open log in rotation, and whenever one is needed. */
+/** Checks the segment headers of an open log in rotation, and also before the log uses a header. */
 export class HeaderScrubber {
   /** The number of headers that were repaired since the log was opened. */
   repaired = 0;
-  /** The number of headers that were found corrupt together with their copy since then. */
+  /**
+   * The number of times since the log was opened that both a header and its copy were found
+   * corrupt.
+   */
   unrepairable = 0;
   readonly #options: Pick<LogOptions, "disk" | "canAllocate">;
   readonly #segments: SegmentList;
   readonly #writer: LogWriter;
   /** The segments whose header and copy are both unusable. */
   readonly #corrupt = new Set<SegmentFile>();
-  /** The segments that may have no copy yet, the most urgent one last. */
+  /** The segments whose header may have no copy yet. `tick` checks the last element first. */
   #unchecked: SegmentFile[];
   #rotation = 0;
   #nextCheckMs: MonotonicMs = 0;
@@ -59,19 +68,19 @@ export class HeaderScrubber {
     this.#nextCheckMs = 0;
   }
 
-  /** Returns when `tick` is due. */
+  /** Returns the time at which `tick` must be called next. */
   nextDeadlineMs(): MonotonicMs {
     return this.#writer.isStopped ? Infinity : this.#nextCheckMs;
   }
 
   /** Checks one header and its copy, and repairs whichever is corrupt. */
   tick(nowMs: MonotonicMs): void {
-    const { all, active: current } = this.#segments;
+    const { all, active } = this.#segments;
     const segment = this.#unchecked.pop() ?? all[this.#rotation++ % all.length]!;
     const intervalMs = this.#unchecked.length > 0 ? FIRST_CHECK_INTERVAL_MS : CHECK_INTERVAL_MS;
     this.#nextCheckMs =
       nowMs + intervalMs * Math.ceil(segment.header.headerBytes / BYTES_PER_INTERVAL);
-    if (!all.includes(segment) || (segment === current && this.#writer.isWritingHeader)) return;
+    if (!all.includes(segment) || (segment === active && this.#writer.isWritingHeader)) return;
     const header = this.read(segment);
     if (header !== null)
       this.#catchDiskError(segment, () => maybeWriteHeaderCopy(this.#options, segment, header));

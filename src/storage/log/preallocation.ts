@@ -1,6 +1,11 @@
-/** Keeps the next segment ready: zero-filled, synced and named in the directory before it is
- *  needed, so that changing to it costs nothing. A full disk shows here, long before an entry is at
- *  risk, and one that would leave too little for others counts as full. */
+/**
+ * Prepares the next segment file in the background, so that the writer can switch to it without
+ * delay.
+ *
+ * The file is filled with zeros, synced and given its final name before it is needed. A full disk
+ * is therefore detected here, before any entry is at risk. The disk also counts as full if the new
+ * file would leave too little free space.
+ */
 
 import type { MonotonicMs } from "../../base/types.ts";
 import {
@@ -12,18 +17,25 @@ import {
 } from "../../os/disk.ts";
 import { preparingName, segmentName } from "./file-names.ts";
 
+/** The number of zero bytes per write. Each write is followed by a sync. */
 const CHUNK_BYTES = 262_144;
-/** The same where writing has overtaken filling, and the room cannot be had without zeros: each
- *  chunk costs a sync. */
+/**
+ * The larger write size that is used if preallocation has fallen behind the log. It needs fewer
+ * syncs.
+ */
 const LATE_CHUNK_BYTES = 2_097_152;
 const ZEROS = new Uint8Array(LATE_CHUNK_BYTES);
-/** Between two chunks, while there is time: the log's flushes wait for the disk behind each. */
+/** The pause between two writes of zeros. It leaves the disk free for the log's own syncs. */
 const CHUNK_PAUSE_MS = 4;
-/** Of a segment: so far filling stays ahead of what is used of the one before. */
+/**
+ * The fraction of a segment by which zero-filling tries to stay ahead of the use of the active
+ * segment.
+ */
 const LEAD_FRACTION = 0.25;
-/** How long to wait before trying again on a full disk. */
+/** The delay before preallocation is tried again on a full disk. */
 const DISK_FULL_RETRY_MS = 1_000;
 
+/** A segment file that contains only zeros. */
 export interface PreparedSegment {
   readonly segmentNumber: number;
   readonly bytes: number;
@@ -31,15 +43,16 @@ export interface PreparedSegment {
 }
 
 interface PreallocatorEvents {
-  /** Whether so many bytes may be taken from the disk now. */
+  /** Reports whether the log may use `bytes` more bytes of disk space. */
   readonly canAllocate: (bytes: number) => boolean;
-  /** A segment is ready, or the disk is full: look again. */
+  /** Called when a segment file becomes ready or the disk turns out to be full. */
   readonly onChange: () => void;
   readonly onFatal: (error: DiskError) => void;
 }
 
+/** Prepares at most one segment file ahead of the active segment. */
 export class Preallocator {
-  /** True while the disk is full. */
+  /** Whether preallocation has failed for lack of space and has not succeeded since. */
   isDiskFull = false;
   private readonly disk: Disk;
   private readonly events: PreallocatorEvents;
@@ -47,16 +60,22 @@ export class Preallocator {
   private ready: PreparedSegment | null;
   private preparing: PreparedSegment | null = null;
   private filledBytes = 0;
-  /** Before filling goes on, or a full disk is tried again; `untilMs` is null until the next tick
-   *  has said what time it is. */
+  /**
+   * The current pause before the next write of zeros or the next attempt on a full disk. `untilMs`
+   * is null until the next `tick` supplies the time.
+   */
   private pause: { readonly ms: number; untilMs: MonotonicMs | null } | null = null;
-  /** How much of the segment in use is used, 0 to 1. */
+  /** The fraction of the active segment that holds data, from 0 to 1. */
   private usedFraction = 0;
   private wantedBytes = 0;
   private isClosed = false;
 
-  /** `ready`: one left by the process before; `nextSegmentNumber`: the number after every one in use or
-   *  ready. */
+  /**
+   * Creates a preallocator, which is idle until `request` is called.
+   *
+   * @param nextSegmentNumber - A number higher than that of any segment in use, and of `ready`.
+   * @param ready - An unused segment file from before the restart, if there is one.
+   */
   constructor(
     disk: Disk,
     nextSegmentNumber: number,
@@ -69,12 +88,17 @@ export class Preallocator {
     this.events = events;
   }
 
+  /** Whether a prepared file is available to `take`. */
   get isReady(): boolean {
     return this.ready !== null;
   }
 
-  /** Starts preparing one of at least `bytes`, unless one is ready or under way. `usedFraction`: of
-   *  the segment in use, 0 to 1; what is prepared is kept ahead of it. */
+  /**
+   * Starts to prepare a file of `bytes` bytes, unless a file is ready or in preparation.
+   *
+   * @param usedFraction - The fraction of the active segment that holds data. It determines the
+   *   pace.
+   */
   request(bytes: number, usedFraction: number): void {
     this.wantedBytes = bytes;
     this.usedFraction = usedFraction;
@@ -84,9 +108,12 @@ export class Preallocator {
     this.begin();
   }
 
-  /** The ready segment if it has room for `bytes`; one that is too small is replaced by a larger
-   *  one under the same number: a gap in front of a ready segment would mean that a used one was
-   *  lost. */
+  /**
+   * Returns the prepared file, or null if none is ready or the file is smaller than `bytes`.
+   *
+   * A file that is too small is deleted, and its replacement reuses the segment number. Recovery
+   * would take a skipped number as proof of a lost segment.
+   */
   take(bytes: number): PreparedSegment | null {
     const ready = this.ready;
     if (ready === null) return null;
@@ -98,16 +125,19 @@ export class Preallocator {
     return null;
   }
 
+  /** Continues the preallocation if the current pause has ended. */
   tick(nowMs: MonotonicMs): void {
     if (this.pause === null || this.isClosed) return;
     this.pause.untilMs ??= nowMs + this.pause.ms;
     if (nowMs >= this.pause.untilMs) this.resume();
   }
 
+  /** Returns the time at which `tick` must be called next, or Infinity if nothing is scheduled. */
   nextDeadlineMs(): MonotonicMs {
     return this.pause === null ? Number.POSITIVE_INFINITY : (this.pause.untilMs ?? 0);
   }
 
+  /** Stops the preallocation and closes the files. */
   close(): void {
     this.isClosed = true;
     this.ready?.file.close();
@@ -126,17 +156,21 @@ export class Preallocator {
     this.catchDiskError(null, () => {
       const segmentNumber = this.nextSegmentNumber;
       const file = this.disk.open(preparingName(segmentNumber), true);
-      this.preparing = { segmentNumber: segmentNumber, bytes: this.wantedBytes, file };
+      this.preparing = { segmentNumber, bytes: this.wantedBytes, file };
       this.filledBytes = 0;
       this.fill(this.preparing);
     });
   }
 
-  /** Writes zeros a chunk at a time, off the loop: entries go on meanwhile. */
+  /**
+   * Writes the next chunk of zeros asynchronously, so that the log can take entries in the
+   * meantime.
+   */
   private fill(segment: PreparedSegment): void {
     const isOvertaken = this.filledBytes / segment.bytes < this.usedFraction;
-    // The disk need not write everything twice when it has the most to do. A sync takes longer
-    // where no zeros were written, so only then.
+    // Under heavy load, reserve the space without writing zeros, so that the disk does not write
+    // every block twice. Do this only when behind, because syncs are slower in space that was never
+    // written.
     if (isOvertaken && this.usedFraction > LEAD_FRACTION && segment.file.allocate(segment.bytes))
       this.filledBytes = segment.bytes;
     const from = this.filledBytes;
@@ -151,11 +185,14 @@ export class Preallocator {
     });
   }
 
-  /** True when the segment in use may be full before this one is ready. */
+  /** Reports whether the active segment may fill up before the new file is ready. */
   private isLate({ bytes }: PreparedSegment): boolean {
     return this.filledBytes / bytes < this.usedFraction + LEAD_FRACTION;
   }
 
+  /**
+   * Gives the zero-filled file its final name, and marks it as ready once the directory is synced.
+   */
   private publish(segment: PreparedSegment): void {
     this.disk.rename(preparingName(segment.segmentNumber), segmentName(segment.segmentNumber));
     this.disk.syncDirectoryAsync((error) => {
@@ -198,22 +235,28 @@ export class Preallocator {
   }
 }
 
-/** A segment full of zeros that has no name yet, blocking: the first one of a directory and the one
- *  that recovery begins. Throws DiskError. */
+/**
+ * Creates a zero-filled segment file under its temporary name, and blocks until the zeros are
+ * written. Recovery and the creation of a log use this function.
+ *
+ * @throws {DiskFailure} If the disk is full or fails.
+ */
 export function preallocateSync(disk: Disk, segmentNumber: number, bytes: number): PreparedSegment {
   const file = disk.open(preparingName(segmentNumber), true);
   for (let from = 0; from < bytes; from += CHUNK_BYTES) {
     file.writeSync(from, ZEROS.subarray(0, Math.min(CHUNK_BYTES, bytes - from)));
   }
-  return { segmentNumber: segmentNumber, bytes, file };
+  return { segmentNumber, bytes, file };
 }
 
-/** Names what `preallocateSync` made, after its head and first batch were written and synced: a segment
- *  that is there and empty says that the one before it was begun for good. Throws DiskError. */
-export function publishSync(
-  disk: Disk,
-  { segmentNumber: segmentNumber, file }: PreparedSegment,
-): DiskFile {
+/**
+ * Gives a file from `preallocateSync` its final name. The caller must first sync the header and the
+ * first batch, because recovery takes a blank segment file as proof that the previous segment was
+ * durable.
+ *
+ * @throws {DiskFailure} If the disk fails.
+ */
+export function publishSync(disk: Disk, { segmentNumber, file }: PreparedSegment): DiskFile {
   file.close();
   disk.rename(preparingName(segmentNumber), segmentName(segmentNumber));
   disk.syncDirectory();

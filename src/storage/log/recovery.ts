@@ -1,8 +1,10 @@
-/** Opening a data directory's log and hard state: what a node does before its first message.
+/**
+ * Recovers the log after a shutdown or crash, and creates the first segment of a new log.
+ * ../FORMAT.md states the rules of recovery.
  *
- *  The log is found again after a stop of any kind. A batch at the end that does not verify and has
- *  nothing valid behind it is torn: never acknowledged, cut, reported. Everything else that does
- *  not verify is damage. */
+ * An invalid batch at the very end of the log is a torn write. The node never acknowledged it, so
+ * recovery discards it. Any other invalid data is corruption.
+ */
 
 import { assert } from "../../base/assert.ts";
 import type { Disk } from "../../os/disk.ts";
@@ -21,7 +23,10 @@ import { formatCorruption, type SegmentScan } from "./segment-scan.ts";
 import { type ReplayedState, replayState } from "./state-replay.ts";
 import type { LogStart } from "./store.ts";
 
-/** The segment that a directory begins with: it gets its name after all of it is durable. */
+/**
+ * The number of the first segment of a new log. This file gets its final name only after it is
+ * durable.
+ */
 const FIRST_SEGMENT_NUMBER = 1;
 
 /** The result of `recoverLog`. */
@@ -36,14 +41,20 @@ export interface RecoveredLog {
   readonly notes: readonly string[];
 }
 
-/** Opens the log of a directory. Throws StorageDamage, or DiskError. */
+/**
+ * Finds the segments of the log, replays the state, makes the end of the log durable, and deletes
+ * obsolete files.
+ *
+ * @throws {CorruptionError} If the log has corruption that other members cannot repair.
+ * @throws {DiskFailure} If the disk fails.
+ */
 export function recoverLog(options: LogOptions): RecoveredLog {
   const notes: string[] = [];
   const restored = [...restoreUnreadableHeaders(options)];
   const files = scanDirectory(options);
   const { last, scan } = findLastSegment(files, notes);
   const segments = followSegmentLinks(files, last);
-  const replayed = segments.findLast(({ header: head }) => head.snapshot !== null) ?? last;
+  const replayed = segments.findLast(({ header }) => header.snapshot !== null) ?? last;
   if (maybeRestoreHeader(options.disk, replayed)) restored.push(replayed.name);
   for (const name of restored)
     notes.push(`repaired a corrupt header in log segment ${name} from its spare copy`);
@@ -58,9 +69,9 @@ export function recoverLog(options: LogOptions): RecoveredLog {
   }
   for (const range of corruptRanges) notes.push(`log ${formatCorruption(range)}`);
   const end = { lastIndex: scan.lastIndex, lastChecksum: scan.lastChecksum };
-  // A seal says that what is before it was synced. One that begins a segment may be in the page
-  // cache only, and the head with it: the sync of both may have failed. The first segment of all is
-  // finished elsewhere.
+  // An empty batch proves that the data before it was synced, unless it is the first batch of a
+  // segment. That batch shares a sync with the header, so both may exist only in the page cache.
+  // Segment 1 is an exception, because it was synced before it got its name.
   const isUnproven =
     scan.lastBatch?.header.isFirst === true && last.header.segmentNumber !== FIRST_SEGMENT_NUMBER;
   const endsWithSyncMarker = scan.lastBatch?.header.length === 0 && !isUnproven;
@@ -80,7 +91,7 @@ export function recoverLog(options: LogOptions): RecoveredLog {
           segments: rewriteLastBatch(options, segmentNumber, blank, segments, scan, replay),
           nextBatch: scan.nextBatch + 2,
           prepared: null,
-          // An empty batch that begins a segment proves nothing about itself.
+          // The new segment has only its first batch, which does not prove that it was synced.
           endsWithSyncMarker: false,
         };
   removeUnusedFiles(options.disk, start.segments, start.prepared);
@@ -96,23 +107,28 @@ export function recoverLog(options: LogOptions): RecoveredLog {
   };
 }
 
-/** One that was prepared. */
+/** Opens a preallocated segment file that was left unused before the restart. */
 function openBlank(disk: Disk, segmentNumber: number): PreparedSegment {
   disk.syncDirectory();
   const file = disk.open(segmentName(segmentNumber), false);
-  return { segmentNumber: segmentNumber, bytes: file.size(), file };
+  return { segmentNumber, bytes: file.size(), file };
 }
 
-/** Begins a new segment with a copy of the last unsealed batch, synced before the node says a word:
- *  what was read may have been in the page cache only. Leaves torn bytes behind in a segment that
- *  nobody reads to its end. */
+/**
+ * Starts a new segment with a synced copy of the last batch, and returns the resulting list of
+ * segments.
+ *
+ * Without a sync marker after it, the last batch may exist only in the page cache, and the node
+ * must not acknowledge it in that state. Any torn bytes stay in the old segment, after the last
+ * entry that counts.
+ */
 function rewriteLastBatch(
   options: LogOptions,
   segmentNumber: number,
   blank: PreparedSegment | null,
   segments: readonly SegmentFile[],
   scan: SegmentScan,
-  { state: derived, isStateKnown: isStateKnown }: ReplayedState,
+  { state, isStateKnown }: ReplayedState,
 ): readonly SegmentFile[] {
   const last = segments.at(-1);
   const base = segments[0];
@@ -122,23 +138,19 @@ function rewriteLastBatch(
     checksumBefore: scan.lastChecksum,
     length: 0,
   };
-  const {
-    firstIndex,
-    checksumBefore: checksumBefore,
-    length,
-  } = scan.lastBatch?.header ?? emptyBatch;
+  const { firstIndex, checksumBefore, length } = scan.lastBatch?.header ?? emptyBatch;
   const recordsOffset = (scan.lastBatch?.offset ?? 0) + BATCH_HEADER_BYTES;
   const earlier = segments.filter((segment) => segment.firstIndex < firstIndex);
   const header = {
     clusterId: options.clusterId,
     firstIndex,
-    termBefore: termAtIndex(derived.termRuns, firstIndex - 1, base.header.termBefore),
+    termBefore: termAtIndex(state.termRuns, firstIndex - 1, base.header.termBefore),
     checksumBefore,
     firstBatch: scan.nextBatch + 1,
     logStart: base.firstIndex,
     firstEntry: last.header.firstEntry,
     previousSegment: earlier.at(-1)?.header.segmentNumber ?? 0,
-    snapshot: isStateKnown ? derived.snapshotBefore(firstIndex, historyStart(earlier)) : null,
+    snapshot: isStateKnown ? state.snapshotBefore(firstIndex, historyStart(earlier)) : null,
   };
   const records = last.open().readSync(recordsOffset, length);
   const segment = createSegmentSync(options, header, records, segmentNumber, blank);
@@ -149,9 +161,13 @@ function rewriteLastBatch(
   return [...earlier, segment];
 }
 
-/** Durable on return. `blank`: taken if it is large enough, for a full disk must not keep a node
- *  from recovering; one that is too small gives its number away, as with the preallocator. Throws
- *  DiskError. */
+/**
+ * Writes a segment with one batch, and blocks until it is durable.
+ *
+ * @param blank - A preallocated file to use if it is large enough, so that a node can recover on a
+ *   full disk. A file that is too small is replaced under the same number.
+ * @throws {DiskFailure} If the disk is full or fails.
+ */
 function createSegmentSync(
   { disk, incarnation, limits }: LogOptions,
   fields: Omit<SegmentHeader, "segmentBytes" | "segmentNumber" | "headerBytes">,
@@ -162,7 +178,7 @@ function createSegmentSync(
   const headerBytes = encodeSegmentHeader({
     ...fields,
     segmentBytes: 0,
-    segmentNumber: segmentNumber,
+    segmentNumber,
   }).length;
   const minBytes = headerBytes + 2 * BATCH_HEADER_BYTES + records.length;
   const isReady = blank !== null && blank.bytes >= minBytes;
@@ -176,10 +192,10 @@ function createSegmentSync(
   const header = {
     ...fields,
     segmentBytes: prepared.bytes,
-    segmentNumber: segmentNumber,
-    headerBytes: headerBytes,
+    segmentNumber,
+    headerBytes,
   };
-  const { firstIndex, checksumBefore: checksumBefore, firstBatch: number } = header;
+  const { firstIndex, checksumBefore, firstBatch: number } = header;
   const seed = batchSeed(header.clusterId, incarnation, segmentNumber);
   const batch = { isFirst: true, length: records.length, number, firstIndex, checksumBefore };
   const first = [encodeSegmentHeader(header), encodeBatchHeader(batch, seed), records];
@@ -188,7 +204,10 @@ function createSegmentSync(
   return new SegmentFile(disk, header, seed, isReady ? blank.file : publishSync(disk, prepared));
 }
 
-/** Removes what is replaced, torn, or was being prepared; only once what counts is durable. */
+/**
+ * Deletes obsolete segments, their header copies and temporary files. The log must be durable
+ * first.
+ */
 function removeUnusedFiles(
   disk: Disk,
   segments: readonly SegmentFile[],
@@ -203,7 +222,11 @@ function removeUnusedFiles(
   for (const name of unused) disk.remove(name);
 }
 
-/** The first segment of a new directory: no entry yet. Throws DiskError. */
+/**
+ * Creates the first segment of a new log, without any entries.
+ *
+ * @throws {DiskFailure} If the disk is full or fails.
+ */
 export function createLog(options: LogOptions, initialState: SegmentHeader["snapshot"]): void {
   const { clusterId } = options;
   const { firstIndex = 1 } = options.limits;

@@ -1,5 +1,9 @@
-/** The segments on disk: each, open or not, knows where its batches go and has a sparse index to
- *  find old records again; those that make up the log now are a list. */
+/**
+ * Reads one segment file.
+ *
+ * Each segment has a sparse in-memory index from log indexes to file offsets. A read starts at the
+ * nearest indexed position and verifies each record from there on.
+ */
 
 import { buggify } from "../../base/buggify.ts";
 import { partitionPoint } from "../../base/lists.ts";
@@ -29,19 +33,27 @@ import {
 import { type SegmentCorruption, type SegmentScan, scanSegment } from "./segment-scan.ts";
 import { runToCompletion, STEP_BYTES, type Steps } from "./steps.ts";
 
-/** About this many bytes lie between two places that the index knows. */
+/** The approximate distance between two positions in the index of an open segment file. */
 const INDEX_INTERVAL_BYTES = 32_768;
-/** The same, while the file is closed. */
+/** The approximate distance between two positions in the index of a closed file. */
 const CLOSED_INDEX_INTERVAL_BYTES = 1_048_576;
-/** What is read of a head at first; hardly ever is more in front of the sessions. */
+/**
+ * The size of the first read of a segment header. It almost always covers everything before the
+ * session table.
+ */
 const FIRST_READ_BYTES = 4_096;
-/** Read from the file in one step, where all of it is looked at. */
+/** The number of bytes that one step of a full scan reads from the file. */
 const SCAN_READ_BYTES = 524_288;
-/** What a disk loses at once. */
+/** The size of a disk block, which is the unit in which a disk loses data. */
 export const BLOCK_BYTES = 4_096;
 
-/** Reads a segment's head. A string is the reason why it cannot be read. Only the newest file may
- *  lack a part of it, its first write having been cut off: that one's is read whole. */
+/**
+ * Reads and verifies the header of a segment file.
+ *
+ * @param isNewest - Whether to verify the sessions and leases too. Only in the newest file can a
+ *   crash have left the header partly written.
+ * @returns The header, or a message that explains why it is invalid.
+ */
 export function readSegmentHeader(file: DiskFile, isNewest: boolean): BriefHeader | string {
   const start = file.readSync(0, FIRST_READ_BYTES);
   const size = segmentHeaderBytes(start);
@@ -57,24 +69,33 @@ export function hasUnsupportedHeader(file: DiskFile): boolean {
   return size > 0 && isUnsupportedHeader(file.readSync(0, size));
 }
 
+/** One segment of the log. The file is opened on demand. */
 export class SegmentFile {
   readonly header: BriefHeader;
   readonly name: string;
-  /** Where the next batch goes, while this is the segment in use; else where the last one ended, or
-   *  the file. */
+  /**
+   * The file offset for the next batch. In an older segment, the end of the last batch or of the
+   * file.
+   */
   endOffset: number;
-  /** The first index that a later segment holds: from there on this one does not count. */
+  /**
+   * The first index of the next segment. Any entries from that index on in this file are obsolete.
+   */
   untilIndex: LogIndex = Number.MAX_SAFE_INTEGER;
+  /** The chained checksum of the record before `untilIndex`. */
   untilChecksum = 0;
-  /** Damage known here; empty when none, or not looked at yet. */
+  /** The corrupt ranges that the latest scan found. Empty if the segment has not been scanned. */
   corruptRanges: readonly SegmentCorruption[] = [];
+  /** The seed of this segment's batch checksums. */
   readonly seed: number;
   private readonly disk: Disk;
   private file: DiskFile | null;
-  /** The sparse index: where records begin, sorted. It is in memory only. What an earlier process
-   *  wrote becomes known as it is read. */
+  /**
+   * The sparse index of record positions, sorted. It is not stored on disk, so after a restart the
+   * reads fill it again.
+   */
   private positions: RecordPosition[] = [];
-  /** Where the last read ended: the next one often goes on there. */
+  /** The position after the last read. A sequential reader continues there. */
   private lastReadEnd: RecordPosition | null = null;
 
   constructor(disk: Disk, header: BriefHeader, seed: number, file: DiskFile | null) {
@@ -86,34 +107,45 @@ export class SegmentFile {
     this.endOffset = header.headerBytes;
   }
 
+  /** The index of the segment's first entry. */
   get firstIndex(): LogIndex {
     return this.header.firstIndex;
   }
 
+  /** Reads the encoded header from disk without verifying it. */
   readHeaderBytes(): Uint8Array {
     const { headerBytes } = this.header;
     return this.readAt(0, headerBytes, new Uint8Array(headerBytes));
   }
 
-  /** Verifies the whole header on disk, including the sessions and locks. */
+  /** Verifies the whole header on disk, including the sessions and leases. */
   isHeaderIntact(): boolean {
     return isHeaderOf(this.readHeaderBytes(), this.header);
   }
 
-  /** The head with its sessions, from the disk. Throws StorageDamage, or DiskError. */
+  /**
+   * Reads the header from disk, including the sessions and leases.
+   *
+   * @throws {CorruptionError} If the header is corrupt.
+   * @throws {DiskFailure} If the disk fails.
+   */
   readFullHeader(): SegmentHeader {
     const header = decodeSegmentHeader(this.readHeaderBytes());
     if (typeof header === "string") throw new CorruptionError(header, this.name, 0);
     return header;
   }
 
+  /** Returns the file, and opens it first if necessary. */
   open(): DiskFile {
     this.file ??= this.disk.open(this.name, false);
     return this.file;
   }
 
-  /** What the disk refuses of a segment that is written to no more is damage, and no reason to end:
-   *  others have copies. So it is given as zeros. */
+  /**
+   * Reads from the file. In a segment that no longer receives records, an unreadable block is
+   * returned as zeros. The block then counts as corruption that other members can repair, and the
+   * node keeps running.
+   */
   private readonly readAt: ReadAt = (position, length, into) => {
     const file = this.open();
     try {
@@ -125,7 +157,10 @@ export class SegmentFile {
     }
   };
 
-  /** Until it is read again. Few places are remembered: they would grow with the log. */
+  /**
+   * Closes the file until the next read. Also thins out the index, so that memory use stays small
+   * in a long log.
+   */
   close(): void {
     this.file?.close();
     this.file = null;
@@ -134,25 +169,35 @@ export class SegmentFile {
     for (const position of known) this.addToIndex(position, CLOSED_INDEX_INTERVAL_BYTES);
   }
 
-  /** The same with another file, of which nothing is known yet. */
+  /**
+   * Returns the object for this segment after a repair has replaced its file. The corrupt ranges
+   * carry over until the new file has been scanned.
+   */
   afterRewrite(header: BriefHeader, bytes: number): SegmentFile {
-    const renewed = new SegmentFile(this.disk, header, this.seed, null);
-    renewed.endOffset = bytes;
+    const rewritten = new SegmentFile(this.disk, header, this.seed, null);
+    rewritten.endOffset = bytes;
     const { firstIndex: from, checksumBefore } = header;
-    // It may begin later now.
-    renewed.corruptRanges = this.corruptRanges
+    // Clip the corrupt ranges, because a segment that was rebuilt from a snapshot starts at a later
+    // index.
+    rewritten.corruptRanges = this.corruptRanges
       .filter((range) => range.to >= from)
       .map((range) => (range.from < from ? { ...range, from, checksumBefore } : range));
-    renewed.endBefore(this.untilIndex, this.untilChecksum);
-    return renewed;
+    rewritten.endBefore(this.untilIndex, this.untilChecksum);
+    return rewritten;
   }
 
-  /** Gives the room behind the last batch back to the disk, once the next segment is durable. */
+  /**
+   * Shrinks the file to the end of its last batch. Call this only after the next segment is
+   * durable.
+   */
   releaseUnusedSpace(): void {
     this.open().truncateAsync(this.endOffset);
   }
 
-  /** Notes where a record begins, unless the index knows a place close before it. */
+  /**
+   * Adds a record position to the index, unless an indexed position lies less than `intervalBytes`
+   * before it.
+   */
   addToIndex(position: RecordPosition, intervalBytes = INDEX_INTERVAL_BYTES): void {
     const at = this.countPositionsUpTo(position.firstIndex);
     const before = this.positions[at - 1];
@@ -160,7 +205,7 @@ export class SegmentFile {
       this.positions.splice(at, 0, position);
   }
 
-  /** A later segment has replaced the entries from `index` on: nobody asks for them here again. */
+  /** Marks the entries from `index` on as obsolete, because a later segment replaces them. */
   endBefore(index: LogIndex, checksumBefore: number): void {
     this.untilIndex = index;
     this.untilChecksum = checksumBefore;
@@ -171,7 +216,10 @@ export class SegmentFile {
       );
   }
 
-  /** Reads and verifies everything; afterwards the index, the gaps and the end are known. */
+  /**
+   * Verifies the whole file synchronously, and updates the index, the corrupt ranges and
+   * `endOffset`.
+   */
   scan(): SegmentScan {
     this.endOffset = this.open().size();
     const scan = runToCompletion(this.scanInSteps());
@@ -179,19 +227,22 @@ export class SegmentFile {
     return scan;
   }
 
-  /** The same, while a node goes on reading and writing here. */
+  /**
+   * Verifies the whole file in steps, and updates the index and the corrupt ranges. The node can
+   * read and append between the steps.
+   */
   *scanInSteps(): Steps<SegmentScan> {
     const isLast = this.untilIndex === Number.MAX_SAFE_INTEGER;
     const size = isLast ? this.endOffset : this.open().size();
-    // Not zeroed first.
-    const memory = new Uint8Array(Buffer.allocUnsafeSlow(size).buffer);
+    // Skip the zeroing of the buffer, because the reads overwrite it.
+    const buffer = new Uint8Array(Buffer.allocUnsafeSlow(size).buffer);
     let end = 0;
     for (let from = 0; from < size; from += SCAN_READ_BYTES) {
       if (from > 0) yield;
-      const chunk = memory.subarray(from, from + SCAN_READ_BYTES);
+      const chunk = buffer.subarray(from, from + SCAN_READ_BYTES);
       end += this.readAt(from, chunk.length, chunk).length;
     }
-    const bytes = memory.subarray(0, end);
+    const bytes = buffer.subarray(0, end);
     const scan = yield* scanSegment({
       ...this.header,
       name: this.name,
@@ -206,12 +257,15 @@ export class SegmentFile {
     return scan;
   }
 
-  /** Whole records from the one that contains `index`, verified, in `memory`; null when they cannot
-   *  be read, or are too far from what the index knows: `find` changes that. */
-  read(index: LogIndex, maxBytes: number, memory: ReadBufferPool): LogRead | null {
+  /**
+   * Reads and verifies complete records, starting with the record that contains `index`.
+   *
+   * @returns Null if that record is corrupt or too far from any indexed position. Call `seek` then.
+   */
+  read(index: LogIndex, maxBytes: number, buffers: ReadBufferPool): LogRead | null {
     if (this.isCorruptAt(index)) return null;
     const start = this.positionBefore(index);
-    const cursor = new RecordCursor(this.readAt, start, this.seed, memory);
+    const cursor = new RecordCursor(this.readAt, start, this.seed, buffers);
     const records: StoredRecord[] = [];
     let size = 0;
     let skippedBytes = 0;
@@ -243,47 +297,55 @@ export class SegmentFile {
     if (first === undefined || last === undefined) return null;
     if (this.lastReadEnd !== null) this.addToIndex(this.lastReadEnd);
     return {
-      bytes: joinRecords(records, size, memory),
+      bytes: joinRecords(records, size, buffers),
       firstIndex: first.header.firstIndex,
       lastIndex: last.header.lastIndex,
       prevChecksum,
     };
   }
 
-  /** Afterwards `read` gives the record that contains `index`, or damage is known to hide it. */
-  *seek(index: LogIndex, memory: ReadBufferPool): Steps<void> {
+  /**
+   * Extends the index step by step, until `read` can return the record at `index` or that record is
+   * known to be corrupt.
+   */
+  *seek(index: LogIndex, buffers: ReadBufferPool): Steps<void> {
     for (let nearest = -1; this.positionBefore(index).offset > nearest;) {
       if (nearest >= 0) yield;
       nearest = this.positionBefore(index).offset;
-      if (this.read(index, 0, memory) !== null) return;
+      if (this.read(index, 0, buffers) !== null) return;
     }
-    // Damage is in the way. Only the whole segment tells its bounds.
+    // The cursor stopped at corrupt data. Only a full scan can find the bounds of the corrupt
+    // range.
     yield* this.scanInSteps();
   }
 
+  /** Returns the known corrupt range that contains `index`, if any. */
   corruptRangeAt(index: LogIndex): SegmentCorruption | undefined {
     return this.corruptRanges.find((range) => index >= range.from && index <= range.to);
   }
 
+  /** Reports whether the entry at `index` is known to be corrupt. */
   isCorruptAt(index: LogIndex): boolean {
     return this.corruptRangeAt(index) !== undefined;
   }
 
-  /** The nearest known place from which `index` can be reached. */
+  /** Returns the nearest known record position at or before `index`. */
   private positionBefore(index: LogIndex): RecordPosition {
     const known = this.positions[this.countPositionsUpTo(index) - 1] ?? this.firstPosition();
-    const { lastReadEnd: readOn } = this;
+    const { lastReadEnd } = this;
     const isNearer =
-      readOn !== null && readOn.firstIndex <= index && readOn.firstIndex > known.firstIndex;
-    return isNearer ? readOn : known;
+      lastReadEnd !== null &&
+      lastReadEnd.firstIndex <= index &&
+      lastReadEnd.firstIndex > known.firstIndex;
+    return isNearer ? lastReadEnd : known;
   }
 
-  /** How many places lie at or before `index`. */
+  /** Returns the number of indexed positions at or before `index`. */
   private countPositionsUpTo(index: LogIndex): number {
     return partitionPoint(this.positions, (position) => position.firstIndex <= index);
   }
 
-  /** Right behind the head, in front of the first batch. */
+  /** Returns the position between the segment header and the first batch. */
   private firstPosition(): RecordPosition {
     const { firstIndex, headerBytes, checksumBefore } = this.header;
     return {
@@ -295,8 +357,12 @@ export class SegmentFile {
   }
 }
 
-/** Those that the disk refuses are zeros. Throws where it refuses the head as well: it has
- *  failed. */
+/**
+ * Reads block by block and substitutes zeros for each unreadable block.
+ *
+ * @throws {DiskFailure} If all requested blocks and the start of the file are unreadable, which
+ *   means that the whole disk has failed.
+ */
 function readBlocks(file: DiskFile, position: number, into: Uint8Array): Uint8Array {
   const end = Math.min(position + into.length, file.size());
   let allFailed = true;
@@ -317,36 +383,43 @@ function readBlocks(file: DiskFile, position: number, into: Uint8Array): Uint8Ar
 
 function toBriefHeader(header: BriefHeader): BriefHeader {
   if (header.snapshot === null) return header;
-  const { summary, termRuns: runs, configurations } = header.snapshot;
-  return { ...header, snapshot: { summary, termRuns: runs, configurations } };
+  const { summary, termRuns, configurations } = header.snapshot;
+  return { ...header, snapshot: { summary, termRuns, configurations } };
 }
 
-/** The index that a whole segment gives. A reader cannot walk over a gap or a lost seal: behind
- *  one there is a place of its own. What a repair wrote has no room for the gaps that it left. */
+/**
+ * Builds the sparse index from a full scan.
+ *
+ * A cursor cannot cross corrupt bytes, so the first record after them always gets a position. Such
+ * a record shows as a jump in the file offset, or in a repaired file as a jump in the log index.
+ */
 function buildIndex(scan: SegmentScan, firstIndex: LogIndex): RecordPosition[] {
   const positions: RecordPosition[] = [];
   let end = 0;
   let nextIndex = firstIndex;
-  for (const { header: head, offset, checksumBefore, batchEnd } of scan.records) {
-    const followsCorruption = offset > end + BATCH_HEADER_BYTES || head.firstIndex !== nextIndex;
+  for (const { header, offset, checksumBefore, batchEnd } of scan.records) {
+    const followsCorruption = offset > end + BATCH_HEADER_BYTES || header.firstIndex !== nextIndex;
     if (followsCorruption || offset - (positions.at(-1)?.offset ?? 0) >= INDEX_INTERVAL_BYTES)
       positions.push({
-        firstIndex: head.firstIndex,
+        firstIndex: header.firstIndex,
         offset,
         checksumBefore,
         batchEnd,
       });
-    end = offset + head.bytes;
-    nextIndex = head.lastIndex + 1;
+    end = offset + header.bytes;
+    nextIndex = header.lastIndex + 1;
   }
   return positions;
 }
 
-/** The records' bytes as one: a view where they lie side by side in one window, else a copy. */
+/**
+ * Returns the records as one byte array. Copies them only if they are not adjacent in one read
+ * buffer.
+ */
 function joinRecords(
   records: readonly StoredRecord[],
   size: number,
-  memory: ReadBufferPool,
+  buffers: ReadBufferPool,
 ): Uint8Array {
   const first = records[0]?.bytes;
   const last = records.at(-1)?.bytes;
@@ -354,7 +427,7 @@ function joinRecords(
     const bytes = last.byteOffset + last.length - first.byteOffset;
     if (bytes === size) return new Uint8Array(first.buffer, first.byteOffset, size);
   }
-  const bytes = memory.borrow(size).subarray(0, size);
+  const bytes = buffers.borrow(size).subarray(0, size);
   let offset = 0;
   for (const record of records) {
     bytes.set(record.bytes, offset);

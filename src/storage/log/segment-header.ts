@@ -1,34 +1,16 @@
-/** The bytes of a segment: its head, and the heads of the batches behind it.
+/**
+ * Encodes and decodes segment headers. ../FORMAT.md lists the offset of every field.
  *
- *  The head of a segment is also the snapshot record: everything that is derived from the log
- *  before it.
+ *     | fixed fields (200 bytes) | terms | configurations | sessions | leases | CRC-32 |
+ *     |<----------------- brief header ----------------->|
  *
- *       0  magic 8            8  format 4         12  head bytes 4 (all of this)
- *      16  segment bytes 8   24  segmentNumber 8       32  cluster id 16
- *      48  first index 8     56  term before 8    64  chain before 4
- *      68  derived 4 (0: nothing is; else the CRC of all in front of the sessions but these 4 bytes)
- *      72  first batch 8     80  log start 8      88  last user index 8  96  forgotten at 8
- *     104  runs 4           108  configurations 4    112  sessions 4
- *     116  previous 8 (segmentNumber number of the segment before; 0: none)
- *     124  first entry 8    132  newest trim: index 8, first entry 8
- *     148  newest keep: index 8, bytes 8, age 8 (2^53 - 1: no bound)
- *     172  record bytes 8   180  newest time 8
- *     188  names' bytes 4   192  highest token that was given up 8
- *     200  runs: (first index 8, term 8)*
- *          configurations: (index 8, length 4, members)*      the first: in force before these
- *          sessions: (client id 16, last sequence 8, last index 8)*
- *          names: (length 2, row)*                            protocol/leases.ts
- *          crc 4 over everything before it
+ * A header is also the Raft snapshot (§7), because it contains the replicated state before the
+ * segment's first entry. After a restart, the node therefore replays only the last segment.
  *
- *  Runs and configurations are those that began in the segment before this one, so a restart reads
- *  all heads and only the records behind the last. Of the older heads it reads what is in front of
- *  the sessions: these and the names may be 4 MiB. A head without derived values (0) is written
- *  while damage hides what would be in it; a restart then replays from an earlier head.
- *
- *  Log start is the first index of the oldest segment that is kept, first entry the first that
- *  anybody may read: it lies in that segment. A trim that is not known to be committed has raised
- *  neither. The format (format.ts) is that of the log in front: what no executable can go on behind
- *  shows in the newest head, and where the first 20 bytes and the last 4 stand never changes. */
+ * A header lists only the terms and configurations since the previous snapshot, so recovery needs
+ * every header. From the older headers it reads only the brief part, which has a checksum of its
+ * own, because the sessions and leases can take up to 4 MiB.
+ */
 
 import { readId, writeId } from "../../base/ids.ts";
 import type { ClusterId, LogIndex, Term } from "../../base/types.ts";
@@ -42,43 +24,74 @@ import { MAX_SESSIONS, SESSION_ROW_BYTES } from "../../state/session-table.ts";
 import type { LogSummary } from "../../state/summary.ts";
 
 const MAGIC = new TextEncoder().encode("RAFTSEG1");
+/** The size of the fields that precede the variable-length lists of a segment header. */
 const FIXED_BYTES = 200;
+/**
+ * The offset of the checksum over the brief header. A stored value of 0 means that the header has
+ * no snapshot.
+ */
 const BRIEF_CHECKSUM_OFFSET = 68;
+/** The stored value for a retention limit that is not set. */
 const NO_LIMIT = Number.MAX_SAFE_INTEGER;
-/** Magic, format, length and checksum: they stand where they are in the heads of all releases. */
+/**
+ * The size of the magic, format, length and final CRC, whose positions are the same in all
+ * releases.
+ */
 const MIN_HEADER_BYTES = 20;
 const BAD_CHECKSUM = "checksum mismatch in the segment header";
-/** No head is larger, and a frame has room for it. */
+/** The size limit of a segment header. A snapshot of this size still fits in one network frame. */
 const MAX_HEADER_BYTES = 4_194_304;
 
+/** The decoded header of a segment file. */
 export interface SegmentHeader {
+  /**
+   * The size of the file when the segment was started. The file shrinks when the segment is closed.
+   */
   readonly segmentBytes: number;
+  /**
+   * The number in the file name. Each new segment has a higher number than all earlier segments.
+   */
   readonly segmentNumber: number;
   readonly clusterId: ClusterId;
+  /**
+   * The index of the segment's first entry. Entries from this index on in earlier segments are
+   * obsolete.
+   */
   readonly firstIndex: LogIndex;
+  /** The term of the entry before `firstIndex`. */
   readonly termBefore: Term;
+  /** The chained checksum of the record before `firstIndex`. */
   readonly checksumBefore: number;
+  /** The sequence number of the segment's first batch. */
   readonly firstBatch: number;
-  /** The first index of the retained log once this head is durable. */
+  /** The first index of the oldest segment that the log retains once this header is durable. */
   readonly logStart: LogIndex;
-  /** Entries below are gone, by committed records; in a log that began late, where it did. */
+  /** The first index that clients can read. Only a committed trim entry or a snapshot raises it. */
   readonly firstEntry: LogIndex;
-  /** The segmentNumber number of the segment that holds the entries before; 0 for none. The log is what
-   *  the last segment reaches by these, so a file that was given up can never come back between
-   *  them. */
+  /**
+   * The number of the segment that holds the preceding entries, or 0 if there is none. Recovery
+   * follows these links, so a deleted file that reappears after a power failure is not mistaken for
+   * part of the log.
+   */
   readonly previousSegment: number;
+  /**
+   * The replicated state before `firstIndex`. Null if corruption made the state unknown when the
+   * header was written. Recovery then replays the log from an earlier snapshot.
+   */
   readonly snapshot: StateSnapshot | null;
-  /** Length of the head itself. */
+  /** The size of the encoded header, including its CRC. */
   readonly headerBytes: number;
 }
 
-/** What stays in memory of a head: sessions and names of one are as large as those of the whole
- *  log. */
+/**
+ * A segment header without the sessions and leases. Only this part stays in memory, because each
+ * header contains a complete copy of both tables.
+ */
 export type BriefHeader = Omit<SegmentHeader, "snapshot"> & {
   readonly snapshot: Omit<StateSnapshot, "sessions" | "leases"> | null;
 };
 
-/** Makes a head's bytes; `headerBytes` is computed. */
+/** Encodes a segment header and computes its length and checksums. */
 export function encodeSegmentHeader(header: Omit<SegmentHeader, "headerBytes">): Uint8Array {
   const snapshot = header.snapshot;
   const members = (snapshot?.configurations ?? []).map((entry) => encodeMembers(entry.members));
@@ -113,8 +126,8 @@ export function encodeSegmentHeader(header: Omit<SegmentHeader, "headerBytes">):
     writeU64(bytes, offset + 8, run.term);
     offset += 16;
   }
-  for (const [at, payload] of members.entries()) {
-    writeU64(bytes, offset, snapshot?.configurations[at]?.index ?? 0);
+  for (const [i, payload] of members.entries()) {
+    writeU64(bytes, offset, snapshot?.configurations[i]?.index ?? 0);
     writeU32(bytes, offset + 8, payload.length);
     bytes.set(payload, offset + 12);
     offset += 12 + payload.length;
@@ -126,14 +139,14 @@ export function encodeSegmentHeader(header: Omit<SegmentHeader, "headerBytes">):
   return bytes;
 }
 
-function writeSummary(bytes: Uint8Array, { trim, retention: keep, ...summary }: LogSummary): void {
+function writeSummary(bytes: Uint8Array, { trim, retention, ...summary }: LogSummary): void {
   writeU64(bytes, 88, summary.lastClientIndex);
   writeU64(bytes, 96, summary.evictedUpTo);
   writeU64(bytes, 132, trim.index);
   writeU64(bytes, 140, trim.firstEntry);
-  writeU64(bytes, 148, keep.index);
-  writeU64(bytes, 156, keep.policy.bytes ?? NO_LIMIT);
-  writeU64(bytes, 164, keep.policy.ageMs ?? NO_LIMIT);
+  writeU64(bytes, 148, retention.index);
+  writeU64(bytes, 156, retention.policy.bytes ?? NO_LIMIT);
+  writeU64(bytes, 164, retention.policy.ageMs ?? NO_LIMIT);
   writeU64(bytes, 172, summary.recordBytes);
   writeU64(bytes, 180, summary.newestTimeMs);
 }
@@ -157,14 +170,21 @@ function readSummary(bytes: Uint8Array): LogSummary {
   };
 }
 
-/** The length that a head's first 16 bytes announce; 0 when they are no head's. */
+/**
+ * Returns the length that a segment header declares in its first 16 bytes, or 0 if those bytes are
+ * invalid.
+ */
 export function segmentHeaderBytes(bytes: Uint8Array): number {
   if (bytes.length < 16 || Buffer.compare(bytes.subarray(0, 8), MAGIC) !== 0) return 0;
   const size = readU32(bytes, 12);
   return size < MIN_HEADER_BYTES || size > MAX_HEADER_BYTES ? 0 : size;
 }
 
-/** Reads a head, on disk or from another member; a string is the reason why it is none. */
+/**
+ * Verifies and decodes a complete segment header, from a file or from another member's snapshot.
+ *
+ * @returns The header, or a message that explains why the bytes are invalid.
+ */
 export function decodeSegmentHeader(bytes: Uint8Array): SegmentHeader | string {
   const size = segmentHeaderBytes(bytes);
   if (size === 0) return "invalid segment header";
@@ -203,25 +223,38 @@ export function isHeaderOf(bytes: Uint8Array, header: BriefHeader): boolean {
   );
 }
 
-/** How many of a head's bytes `decodeBriefHeader` needs; `start`: the first 200 at least. */
+/**
+ * Returns the number of bytes that `decodeBriefHeader` needs.
+ *
+ * @param start - At least the first 200 bytes of the header.
+ */
 export function briefHeaderBytes(start: Uint8Array): number {
   const size = segmentHeaderBytes(start);
-  const at = sessionsOffset(start, size);
+  const briefEnd = sessionsOffset(start, size);
   const isBrief =
     isSupportedFormat(readU32(start, 8)) && readU32(start, BRIEF_CHECKSUM_OFFSET) !== 0;
-  return isBrief && at >= FIXED_BYTES ? at : size;
+  return isBrief && briefEnd >= FIXED_BYTES ? briefEnd : size;
 }
 
-/** Reads a head without sessions and names, from `briefHeaderBytes` of it. */
+/**
+ * Verifies and decodes a segment header without its sessions and leases.
+ *
+ * @param bytes - At least the first `briefHeaderBytes` bytes of the header.
+ * @returns The header, or a message that explains why the bytes are invalid.
+ */
 export function decodeBriefHeader(bytes: Uint8Array): BriefHeader | string {
   const size = segmentHeaderBytes(bytes);
-  const at = briefHeaderBytes(bytes);
-  if (size === at) return decodeSegmentHeader(bytes);
-  if (at > bytes.length) return "truncated segment header";
-  if (readU32(bytes, BRIEF_CHECKSUM_OFFSET) !== briefChecksum(bytes, at)) return BAD_CHECKSUM;
+  const briefEnd = briefHeaderBytes(bytes);
+  if (size === briefEnd) return decodeSegmentHeader(bytes);
+  if (briefEnd > bytes.length) return "truncated segment header";
+  if (readU32(bytes, BRIEF_CHECKSUM_OFFSET) !== briefChecksum(bytes, briefEnd)) return BAD_CHECKSUM;
   return decodeFields(bytes, size);
 }
 
+/**
+ * Computes the CRC of the bytes before `end`, skipping its own field. Never returns 0, which means
+ * "no snapshot".
+ */
 function briefChecksum(bytes: Uint8Array, end: number): number {
   const prefixChecksum = crc32(bytes.subarray(0, BRIEF_CHECKSUM_OFFSET), 0);
   return Math.max(crc32(bytes.subarray(BRIEF_CHECKSUM_OFFSET + 4, end), prefixChecksum), 1);
@@ -269,7 +302,7 @@ function decodeBriefSnapshot(bytes: Uint8Array, size: number): BriefHeader["snap
     termRuns.push({ firstIndex: readU64(bytes, offset), term: readU64(bytes, offset + 8) });
     offset += 16;
   }
-  for (let left = readU32(bytes, 108); left > 0; left -= 1) {
+  for (let remaining = readU32(bytes, 108); remaining > 0; remaining -= 1) {
     if (offset + 12 > end) return "truncated list of configurations in the segment header";
     const length = readU32(bytes, offset + 8);
     if (offset + 12 + length > end) return "truncated list of configurations in the segment header";

@@ -1,4 +1,7 @@
-/** The segment list. */
+/**
+ * Maintains the ordered list of the segments that make up a log, and limits how many of their files
+ * are open.
+ */
 
 import { assert } from "../../base/assert.ts";
 import { partitionPoint } from "../../base/lists.ts";
@@ -6,50 +9,62 @@ import type { LogIndex } from "../../base/types.ts";
 import type { SegmentFile } from "./segment-file.ts";
 import type { BriefHeader } from "./segment-header.ts";
 
-/** Files of old segments that stay open. */
+/** The number of recently read segment files that stay open. */
 const MAX_OPEN_FILES = 8;
 
-/** Where the terms and configurations begin that the head of a segment behind `earlier` has to tell: a
- *  head that was written while damage hid them tells none, so the next one tells its share too. */
+/**
+ * Returns the index from which the header of a new segment must list terms and configurations. That
+ * is the start of the latest `earlier` segment with a snapshot, because a header without a snapshot
+ * lists none.
+ */
 export function historyStart(earlier: readonly SegmentFile[]): LogIndex {
-  return earlier.findLast(({ header: head }) => head.snapshot !== null)?.firstIndex ?? 0;
+  return earlier.findLast(({ header }) => header.snapshot !== null)?.firstIndex ?? 0;
 }
 
-/** The segments that make up the log now, oldest first; the last one is written to. */
+/** The segments of a log, oldest first. The last one, the active segment, receives new records. */
 export class SegmentList {
   private segments: SegmentFile[];
-  /** Least recently read first. */
+  /** The segments whose files may be open, least recently read first. */
   private readonly recentlyRead: SegmentFile[] = [];
 
   constructor(segments: readonly SegmentFile[]) {
     this.segments = [...segments];
   }
 
+  /** All segments, oldest first. */
   get all(): readonly SegmentFile[] {
     return this.segments;
   }
 
+  /** The oldest segment. Its header is the snapshot that the leader sends to a lagging follower. */
   get first(): SegmentFile {
     const first = this.segments[0];
     assert(first !== undefined, "the log has no segments");
     return first;
   }
 
+  /** The segment that receives new records. */
   get active(): SegmentFile {
     const active = this.segments.at(-1);
     assert(active !== undefined, "the log has no segments");
     return active;
   }
 
-  /** The one that holds `index`, if the log does. */
+  /**
+   * Returns the segment that covers `index`, or undefined if the index precedes the first segment.
+   */
   containing(index: LogIndex): SegmentFile | undefined {
     return this.segments[
       partitionPoint(this.segments, ({ firstIndex }) => firstIndex <= index) - 1
     ];
   }
 
-  /** Makes `segment` the one in use; gives back those that it replaces, to be deleted once it is
-   *  durable. */
+  /**
+   * Makes `segment` the active segment.
+   *
+   * @returns The segments that it replaces completely. The caller deletes them once `segment` is
+   *   durable.
+   */
   activate(segment: SegmentFile): readonly SegmentFile[] {
     const isReplaced = (old: SegmentFile): boolean => {
       return old.firstIndex >= segment.firstIndex || segment.header.previousSegment === 0;
@@ -63,7 +78,9 @@ export class SegmentList {
     return replaced;
   }
 
-  /** One is written anew, under its name. */
+  /**
+   * Replaces `old` in the list after a repair has rewritten its file, and returns the new segment.
+   */
   replaceRewritten(old: SegmentFile, header: BriefHeader, bytes: number): SegmentFile {
     old.close();
     const rewritten = old.afterRewrite(header, bytes);
@@ -71,7 +88,9 @@ export class SegmentList {
     return rewritten;
   }
 
-  /** Takes out those in front of the one that the log begins with, to be deleted. */
+  /**
+   * Removes and returns the segments that start before `logStart`. The caller deletes their files.
+   */
   trim(logStart: LogIndex): readonly SegmentFile[] {
     return this.segments.splice(
       0,
@@ -79,17 +98,20 @@ export class SegmentList {
     );
   }
 
-  /** Notes that a segment was read: few files stay open, the others are opened again when somebody
-   *  reads them. */
+  /**
+   * Marks a segment as recently read. If too many files are open, closes the least recently read
+   * file.
+   */
   markRead(segment: SegmentFile): void {
-    const at = this.recentlyRead.indexOf(segment);
-    if (at >= 0) this.recentlyRead.splice(at, 1);
+    const position = this.recentlyRead.indexOf(segment);
+    if (position >= 0) this.recentlyRead.splice(position, 1);
     this.recentlyRead.push(segment);
     if (this.recentlyRead.length <= MAX_OPEN_FILES) return;
     const oldest = this.recentlyRead.shift();
     if (oldest !== this.active) oldest?.close();
   }
 
+  /** Closes the files of all segments. */
   close(): void {
     for (const segment of this.segments) segment.close();
   }

@@ -1,5 +1,7 @@
-/** Reads a whole segment and says what of it is good, torn, or damaged. Recovery, whoever meets
- *  damage, repair and `raft verify` all see a segment through this one function. */
+/**
+ * Verifies a whole segment and classifies its contents as intact, torn or corrupt. Recovery, reads
+ * that encounter corruption, repair and `raft verify` all use `scanSegment`, so they always agree.
+ */
 
 import { buggify } from "../../base/buggify.ts";
 import type { LogIndex } from "../../base/types.ts";
@@ -24,13 +26,17 @@ import {
 import type { BriefHeader } from "./segment-header.ts";
 import { STEP_BYTES, type Steps } from "./steps.ts";
 
-/** What the head and the segment behind say about this one. */
+/** The header and contents of the segment to scan. */
 interface ScanInput extends BriefHeader {
-  /** The file, for messages. */
+  /** The file name, for error messages. */
   readonly name: string;
   readonly bytes: Uint8Array;
+  /** The seed of the segment's batch checksums. */
   readonly seed: number;
-  /** The segment behind begins with `index` + 1 after `checksum`; null for the last segment. */
+  /**
+   * The last index before the next segment, and the checksum at that index. Null for the last
+   * segment.
+   */
   readonly until: { readonly index: LogIndex; readonly checksum: number } | null;
 }
 
@@ -38,46 +44,66 @@ interface ScannedRecord {
   readonly header: RecordHeader;
   readonly offset: number;
   readonly checksumBefore: number;
-  /** Where its batch ends. */
+  /** The file offset at which the record's batch ends. */
   readonly batchEnd: number;
 }
 
-/** Entries from..to are missing; both chains are known, so any member's bytes can be tried. */
+/**
+ * A corrupt range of entries in one segment, with inclusive bounds. The chained checksums on both
+ * sides are known, so records from any member can be verified as a replacement.
+ */
 export interface SegmentCorruption {
   readonly from: LogIndex;
   readonly to: LogIndex;
   readonly checksumBefore: number;
   readonly checksumAfter: number;
+  /** The file offset at which verification failed. */
   readonly offset: number;
   readonly reason: string;
 }
 
-/** What a person is told of it. */
+/** Returns a message such as "entries 5 to 7 are corrupt (checksum mismatch)". */
 export function formatCorruption({ from, to, reason }: SegmentCorruption): string {
   const entries = from === to ? `entry ${from} is` : `entries ${from} to ${to} are`;
   return `${entries} corrupt (${reason})`;
 }
 
+/** The result of `scanSegment`. */
 export interface SegmentScan {
+  /** The intact records, in log order. */
   readonly records: readonly ScannedRecord[];
   readonly corruptRanges: readonly SegmentCorruption[];
-  /** The last good batch or seal if nothing is missing behind it; else null: whatever lies in front
-   *  of something missing was synced, a valid header behind both says so. */
+  /**
+   * The last intact batch, which may not have been synced yet. Null if there is none after the last
+   * corrupt part, because the batches before corruption are known to have been synced.
+   */
   readonly lastBatch: { readonly header: BatchHeader; readonly offset: number } | null;
-  /** The number of the next batch; above the head's `firstBatch` if any was ever written. */
+  /**
+   * The sequence number of the next batch. It exceeds the header's `firstBatch` if the segment has
+   * any batch.
+   */
   readonly nextBatch: number;
-  /** Where the next batch goes. */
+  /** The file offset for the next batch. */
   readonly endOffset: number;
   readonly lastIndex: LogIndex;
   readonly lastChecksum: number;
-  /** A batch at the end that was never acknowledged; null when zeros follow. */
+  /**
+   * The location of an interrupted, unacknowledged write at the end. Null if only zeros follow the
+   * last batch.
+   */
   readonly torn: { readonly offset: number; readonly bytes: number } | null;
-  /** Lost seals and the like: no entry is missing. */
+  /** Log messages about corruption that affects no entries, such as a corrupt sync marker. */
   readonly notes: readonly string[];
 }
 
-/** Goes from record to record, through all batches. What does not verify is a gap if anything valid
- *  was written after it, else it is torn, and so is its batch. */
+/**
+ * Verifies every batch header and record of a segment.
+ *
+ * Invalid data is corrupt if a valid batch or another segment follows it, because that proves that
+ * the data had been synced. Otherwise it is a torn write, and its whole batch is discarded.
+ *
+ * @throws {UnsupportedFormatError} If an intact record requires a newer release.
+ */
 export function* scanSegment(input: ScanInput): Steps<SegmentScan> {
   const { bytes, seed, until } = input;
   const untilIndex = until?.index ?? Infinity;
@@ -113,23 +139,24 @@ export function* scanSegment(input: ScanInput): Steps<SegmentScan> {
       }
       reason = header;
     } else {
-      const head = readBatchHeader(bytes, offset, seed);
-      const isNext = head?.number === number && head.firstIndex === index;
-      if (isNext && head.checksumBefore === checksum) {
+      const header = readBatchHeader(bytes, offset, seed);
+      const isNext = header?.number === number && header.firstIndex === index;
+      if (isNext && header.checksumBefore === checksum) {
         previousBatch = lastBatch;
-        lastBatch = { header: head, offset };
+        lastBatch = { header, offset };
         number += 1;
         offset += BATCH_HEADER_BYTES;
-        batchEnd = offset + head.length;
+        batchEnd = offset + header.length;
         continue;
       }
-      reason = head === null ? "invalid batch header" : "batch out of sequence";
+      reason = header === null ? "invalid batch header" : "batch out of sequence";
     }
     const after = { number: isInBatch ? number - 1 : number, firstIndex: index };
     const nextOffset = findBatchHeader(bytes, offset, seed, after);
     const next = nextOffset < 0 ? null : readBatchHeader(bytes, nextOffset, seed);
     if (next === null && until === null) {
-      // Never acknowledged: nothing of that batch counts.
+      // Discard the whole torn batch, including its intact records, because it was never
+      // acknowledged.
       if (isInBatch && lastBatch !== null) {
         ({ offset } = lastBatch);
         ({ number, firstIndex: index, checksumBefore: checksum } = lastBatch.header);
@@ -173,7 +200,10 @@ export function* scanSegment(input: ScanInput): Steps<SegmentScan> {
   };
 }
 
-/** In front of the next valid batch, or of the next segment. */
+/**
+ * Returns the end of a corrupt range, which is the entry before the next valid batch or the next
+ * segment.
+ */
 function endOfCorruption(
   next: BatchHeader | null,
   until: ScanInput["until"],
@@ -182,8 +212,12 @@ function endOfCorruption(
   return { index: next.firstIndex - 1, checksum: next.checksumBefore };
 }
 
-/** The record that follows in a batch. A string is the reason why there is none. Throws
- *  StorageDamage where it is whole, and another release wrote it. */
+/**
+ * Verifies the record at `offset` against the expected index and the previous record's checksum.
+ *
+ * @returns The record's header, or a message that explains why the record is invalid.
+ * @throws {UnsupportedFormatError} If the record is intact but requires a newer release.
+ */
 function verifyRecordAt(
   { bytes, name }: ScanInput,
   offset: number,
@@ -201,16 +235,19 @@ function verifyRecordAt(
   if (typeof header === "string")
     throw new UnsupportedFormatError(unknownFormatReason(header), name, offset);
   if (header.firstIndex !== index) return `expected index ${index}, but found ${header.firstIndex}`;
-  const decision =
+  const command =
     header.kind === RECORD_KIND.format && readControlCommand(header.kind, bytes, offset);
-  if (typeof decision === "string")
+  if (typeof command === "string")
     throw raisesToUnsupportedFormat(header.kind, bytes, offset)
-      ? new UnsupportedFormatError(decision, name, offset)
-      : new CorruptionError(decision, name, offset);
+      ? new UnsupportedFormatError(command, name, offset)
+      : new CorruptionError(command, name, offset);
   return header;
 }
 
-/** What is not zero behind the last good batch was being written when the node died. */
+/**
+ * Returns the range of non-zero bytes after the last intact batch, which an interrupted write left
+ * there.
+ */
 function findTornWrite(bytes: Uint8Array, offset: number): SegmentScan["torn"] {
   const end = endOfNonZeroBytes(bytes, offset);
   return end === offset ? null : { offset, bytes: end - offset };

@@ -1,4 +1,7 @@
-/** Rebuilds the state. */
+/**
+ * Computes the replicated state at startup from the segment headers and the records after the
+ * latest snapshot.
+ */
 
 import { CorruptionError } from "../../os/disk.ts";
 import { readControlCommand, NO_COMMAND, RECORD_KIND } from "../../protocol/record.ts";
@@ -7,13 +10,19 @@ import { termAtIndex } from "../../state/terms.ts";
 import type { SegmentFile } from "./segment-file.ts";
 import type { SegmentScan } from "./segment-scan.ts";
 
+/** The result of `replayState`. */
 export interface ReplayedState {
   readonly state: ReplicatedState;
+  /** Whether every record after the snapshot was intact. If false, `state` is incomplete. */
   readonly isStateKnown: boolean;
 }
 
-/** From the last head that carries derived values: that is the last segment's, unless damage was
- *  being waited out. */
+/**
+ * Loads the latest snapshot and applies the records after it. That snapshot is in the last segment,
+ * unless the last segment was started while the log was corrupt.
+ *
+ * @throws {CorruptionError} If there is no snapshot, or if the headers contradict each other.
+ */
 export function replayState(
   segments: readonly SegmentFile[],
   last: SegmentFile,
@@ -21,8 +30,8 @@ export function replayState(
   maxSessions: number,
 ): ReplayedState {
   const from = segments.findLastIndex((segment) => segment.header.snapshot !== null);
-  const head = segments[from]?.readFullHeader().snapshot;
-  if (head === undefined || head === null)
+  const latest = segments[from]?.readFullHeader().snapshot;
+  if (latest === undefined || latest === null)
     throw new CorruptionError(
       "no segment header contains a snapshot of the earlier state",
       last.name,
@@ -31,34 +40,36 @@ export function replayState(
   const earlier = segments.slice(0, from).flatMap((segment) => segment.header.snapshot ?? []);
   const base = segments[0]?.firstIndex ?? 1;
   const baseTerm = segments[0]?.header.termBefore ?? 0;
-  const snapshots = [...earlier, head];
+  const snapshots = [...earlier, latest];
   const termRuns = snapshots
     .flatMap((entry) => entry.termRuns)
     .filter((run) => run.firstIndex >= base);
-  // A term that began before the log does is told by heads that are gone.
+  // If the first entry's term began in a deleted segment, no remaining header lists that term, so
+  // add it.
   const continuesBaseTerm = baseTerm > 0 && from > 0 && termRuns[0]?.firstIndex !== base;
   if (continuesBaseTerm) termRuns.unshift({ firstIndex: base, term: baseTerm });
-  // The first head may be another member's: then the next one tells of older members again.
+  // Sort the configurations and remove duplicates. If a repair took the first header from another
+  // member, the second header can list older configurations again.
   const recorded = snapshots
     .flatMap((entry) => entry.configurations)
     .toSorted((a, b) => a.index - b.index);
   const unique = recorded.filter(
-    ({ index }, at) => recorded.findIndex((other) => other.index === index) === at,
+    ({ index }, i) => recorded.findIndex((other) => other.index === index) === i,
   );
   const activeAtBase = unique.findLastIndex((entry) => entry.index < base);
   const configurations = unique.slice(Math.max(0, activeAtBase));
-  const state = new ReplicatedState({ ...head, termRuns, configurations }, maxSessions);
+  const state = new ReplicatedState({ ...latest, termRuns, configurations }, maxSessions);
   let isStateKnown = true;
   for (const segment of segments.slice(from)) {
     const scan = segment === last ? lastScan : segment.scan();
     if (scan.corruptRanges.length > 0) isStateKnown = false;
     for (const { header: record, offset } of scan.records) {
       const isCommand = record.kind !== RECORD_KIND.user && record.kind !== RECORD_KIND.noop;
-      const decision = isCommand
+      const command = isCommand
         ? readControlCommand(record.kind, segment.open().readSync(offset, record.bytes), 0)
         : NO_COMMAND;
-      if (typeof decision === "string") throw new CorruptionError(decision, segment.name, offset);
-      state.apply(record, decision);
+      if (typeof command === "string") throw new CorruptionError(command, segment.name, offset);
+      state.apply(record, command);
     }
     if (segment !== last) segment.close();
   }
@@ -70,25 +81,29 @@ export function replayState(
       last.name,
       0,
     );
-  return { state, isStateKnown: isStateKnown };
+  return { state, isStateKnown };
 }
 
-/** What only a bug can have written, of this version or an earlier one. The simulator looks for
- *  this text. */
+/**
+ * The start of the error message for inconsistent segment headers, which only a bug can cause. The
+ * simulator searches for this text.
+ */
 export const CONTRADICTION_REASON = "segment headers contradict each other";
 
-/** Each head names the term of the entry in front of it, and all of them tell where terms begin:
- *  that must agree, or a node would vote by a wrong last term. A head that was written while damage
- *  hid entries names a guess. */
+/**
+ * Checks that each header's `termBefore` agrees with the terms listed in all headers. Otherwise the
+ * node could vote based on a wrong last term. Headers without a snapshot are skipped, because their
+ * `termBefore` is only a guess.
+ */
 function checkHeaderTerms(
   segments: readonly SegmentFile[],
   termRuns: ReplicatedState["termRuns"],
 ): void {
   const baseTerm = segments[0]?.header.termBefore ?? 0;
-  for (const { header: head, name } of segments) {
-    const recorded = termAtIndex(termRuns, head.firstIndex - 1, baseTerm);
-    if (head.snapshot === null || recorded === head.termBefore) continue;
-    const entry = `entry ${head.firstIndex - 1} has term ${head.termBefore}`;
+  for (const { header, name } of segments) {
+    const recorded = termAtIndex(termRuns, header.firstIndex - 1, baseTerm);
+    if (header.snapshot === null || recorded === header.termBefore) continue;
+    const entry = `entry ${header.firstIndex - 1} has term ${header.termBefore}`;
     const reason = `${CONTRADICTION_REASON}: ${entry} in this header, but term ${recorded} in earlier ones`;
     throw new CorruptionError(reason, name, 0);
   }

@@ -1,5 +1,13 @@
-/** Makes the log durable: one job at a time in as many batches as segments ask for, one write and
- *  one sync in flight, a seal when nothing follows, and new segments. */
+/**
+ * Writes appended records to the segment files and syncs them.
+ *
+ * One flush runs at a time. It writes one batch, waits for the sync, and repeats this until all its
+ * records are durable. The writer never overwrites records. To truncate the log, trim it or install
+ * a snapshot, the writer starts a new segment whose header describes the change.
+ *
+ * When the log becomes idle, the writer appends a sync marker, which is an empty batch. The marker
+ * proves to recovery that the previous batch was synced.
+ */
 
 import { buggify } from "../../base/buggify.ts";
 import { Histogram, LATENCY_BOUNDS_MS } from "../../base/histogram.ts";
@@ -15,87 +23,118 @@ import { SegmentFile } from "./segment-file.ts";
 import { encodeSegmentHeader, type SegmentHeader } from "./segment-header.ts";
 import { type SegmentList, historyStart } from "./segment-list.ts";
 
-/** A batch without records follows the last one after this time. */
+/**
+ * The idle time after which the writer appends an empty batch as proof that the last batch was
+ * synced.
+ */
 const SYNC_MARKER_DELAY_MS = 100;
 
-/** Written in the loop at once. What has collected behind a slow sync goes in several batches. */
+/**
+ * The size limit of a batch, because writing a batch blocks the event loop. A larger backlog is
+ * split into several batches.
+ */
 const MAX_BATCH_BYTES = 4_194_304;
-/** A batch up to this size is copied behind its header and written at once. */
+/**
+ * The size up to which a batch's header and records are copied into one buffer to save system
+ * calls.
+ */
 const MAX_COALESCED_BYTES = 16_384;
 
-/** The next segment is this part of the log, so that room written ahead stays small beside it. */
+/**
+ * The ratio of the log's size to the next segment's size. It keeps the preallocated space small
+ * relative to the log.
+ */
 const LOG_TO_SEGMENT_RATIO = 8;
-/** A segment is so many times its head at least. */
+/** The desired minimum ratio of a segment's size to the size of its header. */
 const SEGMENT_TO_HEADER_RATIO = 8;
 
-/** And where writing goes on. */
+/** The options of a log, together with the position at which the writer continues. */
 export interface WriterStart extends LogOptions {
-  /** A ready segment left by the process before. */
+  /** An unused, preallocated segment file from before the restart, if there is one. */
   readonly prepared: PreparedSegment | null;
   readonly nextSegmentNumber: number;
   readonly nextBatch: number;
-  /** The last batch on the disk is a seal. */
+  /** Whether the last batch on disk is a sync marker (an empty batch). */
   readonly endsWithSyncMarker: boolean;
   readonly lastIndex: LogIndex;
   readonly lastChecksum: number;
 }
 
-/** What the writer needs from the log that it writes. */
+/**
+ * The callbacks through which the writer reads the log's records and state, and reports its
+ * progress.
+ */
 export interface WriterSource {
+  /** Returns the cache, which holds every record that is not durable yet. */
   cache(): LogCache;
   baseIndex(): LogIndex;
   lastInternalIndex(): LogIndex;
+  /** Returns the snapshot and the preceding term for a new segment that starts at `firstIndex`. */
   stateBefore(firstIndex: LogIndex, from: LogIndex): Pick<SegmentHeader, "snapshot" | "termBefore">;
+  /**
+   * Called when the header of a new active segment is durable and the obsolete segments are
+   * deleted.
+   */
   onSegmentDurable(): void;
+  /** Called when the entries up to `index` are durable. */
   onSynced(index: LogIndex): void;
 }
 
+/** One call of `flush` that has not completed yet. */
 interface FlushJob {
   lastIndex: LogIndex;
-  /** It began after a snapshot was installed and is not done before that is on the disk. */
+  /** Whether this flush must write an installed snapshot before it can complete. */
   includesSnapshot: boolean;
   readonly id: WriteId;
   readonly onDurable: (id: WriteId) => void;
 }
 
-/** One write on its way to the disk. */
+/** A batch that has been written and whose sync has not returned yet. */
 interface InflightWrite {
   lastIndex: LogIndex;
   readonly isSyncMarker: boolean;
   readonly startsSegment: boolean;
 }
 
+/** Makes the records of one log durable, with at most one sync in flight. */
 export class LogWriter {
-  /** How long they took, ms. */
+  /** The durations of the syncs, in milliseconds. */
   readonly syncLatency = new Histogram(LATENCY_BOUNDS_MS);
-  /** The last entry given to the disk. */
+  /** The last index that has been written to a file, though not necessarily synced. */
   writtenIndex: LogIndex;
+  /** The total size of the records that have been written since the log was opened. */
   writtenBytes = 0;
-  /** A snapshot was installed and is not on the disk yet. */
+  /** Whether a snapshot has been installed in memory but not yet written. */
   isInstalling = false;
-  /** It replaced one that a job waits to write: that job will not tell of it. */
+  /**
+   * Whether a second snapshot replaced the one that the current flush was to write. That flush does
+   * not report the second snapshot as durable, so another flush must follow even if it has nothing
+   * to write.
+   */
   private needsExtraFlush = false;
-  /** The log was closed, or the disk has failed. */
+  /** Whether the log has been closed or the disk has failed. */
   isStopped = false;
   private readonly options: WriterStart;
   private readonly source: WriterSource;
   private readonly segments: SegmentList;
   private readonly preallocator: Preallocator;
-  /** Deleted once the segment that replaced them is durable. */
+  /** The obsolete segments, which are deleted once the new active segment is durable. */
   private replaced: SegmentFile[] = [];
   private writtenChecksum: number;
-  /** The next batch begins a new segment. */
+  /** Whether the next batch must start a new segment, because of a truncation or a snapshot. */
   private mustStartSegment = false;
-  /** Entries below are to go. */
+  /** The first readable index that the next segment header will record. */
   private firstEntry: LogIndex;
-  /** A new segment is to say so, though nobody may write. */
+  /**
+   * Whether a new segment must be started to record a trim, even if there are no records to write.
+   */
   private isLogStartPending = false;
   private job: FlushJob | null = null;
   private inflight: InflightWrite | null = null;
   private isStepping = false;
   private nextBatch: number;
   private nextSegmentBytes: number;
-  /** Nothing follows the last seal. */
+  /** Whether the last written batch is a sync marker (an empty batch). */
   private endsWithSyncMarker: boolean;
   private syncMarkerDueMs: MonotonicMs;
   private lastTickMs: MonotonicMs;
@@ -119,11 +158,12 @@ export class LogWriter {
       onChange: () => this.step(),
       onFatal: (error: DiskError) => this.fail(error),
     };
-    const { disk, nextSegmentNumber: nextSegmentNumber, prepared } = options;
+    const { disk, nextSegmentNumber, prepared } = options;
     this.preallocator = new Preallocator(disk, nextSegmentNumber, prepared, events);
     this.preallocator.request(this.nextSegmentBytes, 0);
   }
 
+  /** Whether a flush is in progress. */
   get isFlushing(): boolean {
     return this.job !== null;
   }
@@ -133,17 +173,24 @@ export class LogWriter {
     return this.inflight?.startsSegment === true;
   }
 
+  /**
+   * Whether the log can take new client entries. False if the disk is full or the writer has
+   * stopped.
+   */
   get acceptsEntries(): boolean {
     return !this.preallocator.isDiskFull && !this.isStopped;
   }
 
   private get spacePurpose(): SpacePurpose {
     if (this.isInstalling || this.isLogStartPending) return "deletion";
-    return this.source.lastInternalIndex() > this.writtenIndex ? "own" : "entries";
+    return this.source.lastInternalIndex() > this.writtenIndex ? "internal" : "entries";
   }
 
-  /** Begins a job for everything up to `lastIndex`; false when there is nothing to do or one is
-   *  under way. */
+  /**
+   * Starts to write and sync the entries up to `lastIndex`. See `LogStore.flush`.
+   *
+   * @returns False if there is nothing to write or another flush is in progress.
+   */
   flush(lastIndex: LogIndex, onStart: () => WriteId, onDurable: (id: WriteId) => void): boolean {
     if (this.isStopped || this.job !== null) return false;
     if (this.writtenIndex >= lastIndex && !this.isInstalling && !this.needsExtraFlush) return false;
@@ -153,8 +200,10 @@ export class LogWriter {
     return true;
   }
 
-  /** Entries from `index` on are gone from the log. What is on the disk is replaced by the next
-   *  segment. */
+  /**
+   * Discards the entries from `index` on. If any of them has been written, the next batch starts a
+   * new segment that overrides them.
+   */
   truncate(index: LogIndex, lastChecksum: number): void {
     this.limitPendingWrites(index - 1);
     if (index > this.writtenIndex) return;
@@ -165,34 +214,48 @@ export class LogWriter {
     this.mustStartSegment = true;
   }
 
-  /** Entries below `firstEntry`, which are committed and durable, go: once a new segment says so,
-   *  which begins with the next batch, or at once where nothing is to be written. */
+  /**
+   * Trims the entries before `firstEntry`, which must be committed and durable. The trim takes
+   * effect when the header of the next segment is durable.
+   */
   trim(firstEntry: LogIndex): void {
     if (firstEntry <= this.firstEntry) return;
     this.firstEntry = firstEntry;
     this.persistLogStart();
   }
 
-  /** Whether no start goes on in that segment any more, nor behind it with entries that are gone.
-   *  Where one would, the next segment begins. */
+  /**
+   * Reports whether a repair may replace the file of `segment`, and starts a new active segment if
+   * that is needed first. A repair must wait while the segment is active or a truncation is not
+   * durable, because recovery could otherwise continue the log in or after the wrong data.
+   */
   ensureClosed(segment: SegmentFile): boolean {
     const isLast = (): boolean => segment === this.segments.active || this.mustStartSegment;
     if (isLast()) this.persistLogStart();
     return !isLast() && this.inflight?.startsSegment !== true;
   }
 
-  /** Whether a damaged segment can be written anew beside the old one, which then goes. */
+  /**
+   * Reports whether the disk has space for a second copy of a segment, which a repair needs
+   * temporarily.
+   */
   hasSpaceToRepair({ endOffset }: SegmentFile): boolean {
-    return this.options.canAllocate?.(endOffset, "own") ?? true;
+    return this.options.canAllocate?.(endOffset, "internal") ?? true;
   }
 
-  /** The log can begin later than the head of the segment in use says. */
+  /**
+   * Starts a new segment as soon as possible, so that its header records the current start of the
+   * log.
+   */
   persistLogStart(): void {
     this.isLogStartPending = true;
     this.step();
   }
 
-  /** The log is empty behind `baseIndex`; the next segment replaces everything. */
+  /**
+   * Resets the writer after a snapshot up to `baseIndex` was installed. The next segment replaces
+   * all others.
+   */
   install(baseIndex: LogIndex, baseChecksum: number): void {
     this.needsExtraFlush ||= this.job?.includesSnapshot === true;
     this.limitPendingWrites(baseIndex);
@@ -203,21 +266,28 @@ export class LogWriter {
     this.isInstalling = true;
   }
 
+  /**
+   * Keeps the current flush and the current sync from reporting entries after `lastIndex` as
+   * durable.
+   */
   private limitPendingWrites(lastIndex: LogIndex): void {
     if (this.job !== null) this.job.lastIndex = Math.min(this.job.lastIndex, lastIndex);
     if (this.inflight !== null)
       this.inflight.lastIndex = Math.min(this.inflight.lastIndex, lastIndex);
   }
 
-  /** Does what can be done now: the next batch of the job, or its end. Called again by every
-   *  completion. */
+  /**
+   * Writes the next batch or completes the flush, unless a sync is in flight. Runs again whenever a
+   * sync returns or a preallocated segment becomes ready.
+   */
   private step(): void {
     if (this.isStepping) return;
     this.isStepping = true;
     try {
       while (this.inflight === null && !this.isStopped) {
         const { job } = this;
-        // A snapshot waits for a job, which says when it is durable.
+        // Write an installed snapshot only within a flush, because the flush reports that the
+        // snapshot is durable.
         if (job === null && (!this.isLogStartPending || this.isInstalling)) break;
         if (job !== null && this.writtenIndex >= job.lastIndex && !job.includesSnapshot)
           this.finishJob(job);
@@ -237,38 +307,46 @@ export class LogWriter {
     this.isStepping = true;
   }
 
-  /** Writes one batch of the records up to `lastIndex`; false when it has to wait for a segment. */
+  /**
+   * Writes one batch of the records up to `lastIndex`. Returns false if the writer must wait for a
+   * new segment.
+   */
   private writeBatch(lastIndex: LogIndex): boolean {
-    const { active: current } = this.segments;
-    const free = current.header.segmentBytes - current.endOffset - 2 * BATCH_HEADER_BYTES;
+    const { active } = this.segments;
+    const freeBytes = active.header.segmentBytes - active.endOffset - 2 * BATCH_HEADER_BYTES;
     const isSmall = buggify("small batch");
     const maxBytes = isSmall
       ? this.source.cache().recordBytes(this.writtenIndex + 1)
       : MAX_BATCH_BYTES;
-    const capacity = Math.min(free, maxBytes);
-    // On a full disk the next segment may not come for long: what fits goes on here.
-    const isTrimmed = this.isLogStartPending && this.preallocator.isReady;
+    const capacity = Math.min(freeBytes, maxBytes);
+    // Switch segments for a trim only if the next file is ready. On a full disk that can take long,
+    // and the records that fit in the active segment should not wait.
+    const canRecordTrim = this.isLogStartPending && this.preallocator.isReady;
     const records =
-      this.mustStartSegment || isTrimmed || buggify("early segment")
+      this.mustStartSegment || canRecordTrim || buggify("early segment")
         ? null
         : this.source.cache().collect(this.writtenIndex + 1, lastIndex, capacity);
     if (records !== null) {
-      this.writeAndSync(current, records, null);
+      this.writeAndSync(active, records, null);
       return true;
     }
     return this.startSegment(lastIndex);
   }
 
+  /**
+   * Writes the header and the first batch of a new segment. Returns false if no preallocated file
+   * is ready.
+   */
   private startSegment(lastIndex: LogIndex): boolean {
     const { source, options } = this;
     const firstIndex = this.writtenIndex + 1;
     const earlier = this.isInstalling
       ? []
       : this.segments.all.filter((old) => old.firstIndex < firstIndex);
-    // Whoever begins with a segment goes by what its head says of those in front of it: of entries
-    // that are committed, as all below the first one are.
-    const start = earlier.findLast(
-      ({ header: head }) => head.snapshot !== null && head.firstIndex <= this.firstEntry,
+    // The header of the first segment serves as the snapshot, so it must describe only committed
+    // entries. That holds for any segment that starts at or before `firstEntry`.
+    const oldestRetained = earlier.findLast(
+      ({ header }) => header.snapshot !== null && header.firstIndex <= this.firstEntry,
     );
     const fields = {
       segmentBytes: 0,
@@ -277,7 +355,7 @@ export class LogWriter {
       firstIndex,
       checksumBefore: this.writtenChecksum,
       firstBatch: this.nextBatch,
-      logStart: start?.firstIndex ?? source.baseIndex() + 1,
+      logStart: oldestRetained?.firstIndex ?? source.baseIndex() + 1,
       firstEntry: this.firstEntry,
       previousSegment: earlier.at(-1)?.header.segmentNumber ?? 0,
       ...source.stateBefore(firstIndex, historyStart(earlier)),
@@ -291,12 +369,12 @@ export class LogWriter {
       this.preallocator.request(Math.max(bytes, minBytes), 1);
       return false;
     }
-    const { segmentNumber: segmentNumber, bytes: segmentBytes } = prepared;
+    const { segmentNumber, bytes: segmentBytes } = prepared;
     const header: SegmentHeader = {
       ...fields,
       segmentBytes,
-      segmentNumber: segmentNumber,
-      headerBytes: headerBytes,
+      segmentNumber,
+      headerBytes,
     };
     const seed = batchSeed(options.clusterId, options.incarnation, segmentNumber);
     const segment = new SegmentFile(options.disk, header, seed, prepared.file);
@@ -314,13 +392,12 @@ export class LogWriter {
   }
 
   private computeNextSegmentBytes(): number {
-    const { minSegmentBytes: minSegmentBytes, maxSegmentBytes: maxSegmentBytes } =
-      this.options.limits;
-    const { all, active: current } = this.segments;
+    const { minSegmentBytes, maxSegmentBytes } = this.options.limits;
+    const { all, active } = this.segments;
     const logBytes = all.reduce((sum, { endOffset }) => sum + endOffset, 0);
     const wanted = Math.max(
       logBytes / LOG_TO_SEGMENT_RATIO,
-      current.header.headerBytes * SEGMENT_TO_HEADER_RATIO,
+      active.header.headerBytes * SEGMENT_TO_HEADER_RATIO,
     );
     const rounded = Math.floor(wanted / minSegmentBytes) * minSegmentBytes;
     return Math.min(Math.max(rounded, minSegmentBytes), maxSegmentBytes);
@@ -346,7 +423,13 @@ export class LogWriter {
     });
   }
 
-  /** [Head,] batch header and records. `records` null: a seal, or a head with nothing behind it yet. */
+  /**
+   * Writes one batch without syncing it.
+   *
+   * @param records - The records, or null for an empty batch.
+   * @param header - The encoded segment header if this is the segment's first batch, otherwise
+   *   null.
+   */
   private write(
     segment: SegmentFile,
     records: CachedRecords | null,
@@ -394,19 +477,18 @@ export class LogWriter {
     } catch (thrown) {
       this.fail(toDiskError(thrown, "log"));
     }
-    const { active: current } = this.segments;
-    // Only now: a start takes a later file for proof that this one's first write was synced
-    // (checkBehind in recovery.ts).
-    this.preallocator.request(
-      this.nextSegmentBytes,
-      current.endOffset / current.header.segmentBytes,
-    );
+    const { active } = this.segments;
+    // Preallocate the next file only after the sync, because recovery takes that file as proof that
+    // the first write to the active segment was durable (`checkNoSegmentLost`).
+    this.preallocator.request(this.nextSegmentBytes, active.endOffset / active.header.segmentBytes);
     this.source.onSynced(inflight.lastIndex);
     this.step();
   }
 
-  /** What the segment in use has replaced goes, what its head lets go, and what the one before it
-   *  left free. */
+  /**
+   * Deletes the segments that the new active segment has replaced or trimmed, and shrinks the
+   * previous segment's file.
+   */
   private deleteObsoleteSegments(): void {
     this.segments.all.at(-2)?.releaseUnusedSpace();
     this.replaced.push(...this.segments.trim(this.segments.active.header.logStart));
@@ -420,14 +502,14 @@ export class LogWriter {
   }
 
   // -------------------------------------------------------------------------------------------
-  // Time.
 
+  /** Continues the preallocation, and writes the sync marker if it is due. */
   tick(nowMs: MonotonicMs): void {
     this.lastTickMs = nowMs;
     if (this.isStopped) return;
     this.preallocator.tick(nowMs);
-    // A job without a write in flight waits for a segment. On a full disk that may last, and a
-    // start finds no room to copy what is not sealed.
+    // Write the marker even if a flush is waiting for a new segment. On a full disk that wait can
+    // be long, and after a crash recovery would have no space to copy a batch that lacks a marker.
     if (nowMs < this.syncMarkerDueMs || this.inflight !== null || this.mustStartSegment) return;
     this.syncMarkerDueMs = Number.POSITIVE_INFINITY;
     try {
@@ -437,6 +519,7 @@ export class LogWriter {
     }
   }
 
+  /** Returns the time at which `tick` must be called next, or Infinity if nothing is scheduled. */
   nextDeadlineMs(): MonotonicMs {
     if (this.isStopped) return Number.POSITIVE_INFINITY;
     const waiting = this.inflight !== null || this.mustStartSegment;
@@ -447,10 +530,11 @@ export class LogWriter {
   }
 
   // -------------------------------------------------------------------------------------------
-  // The end.
 
-  /** A failed write or sync is never tried again: what is in the page cache may be gone from the
-   *  disk. */
+  /**
+   * Stops the writer and reports a fatal error. A failed write or sync is never retried, because
+   * the kernel may already have dropped the unwritten data from the page cache.
+   */
   fail(error: DiskError): void {
     if (this.isStopped) return;
     this.isStopped = true;
@@ -458,6 +542,7 @@ export class LogWriter {
     this.options.onFatal(error);
   }
 
+  /** Writes a final sync marker if the writer is idle, and closes all files. */
   close(): void {
     if (
       !this.isStopped &&
@@ -472,19 +557,25 @@ export class LogWriter {
     for (const segment of this.replaced) segment.close();
   }
 
-  /** The last seal of an orderly stop, so that the next start has nothing to copy. */
+  /**
+   * Writes and syncs an empty batch at shutdown, so that the next start need not copy the last
+   * batch.
+   */
   private writeSyncMarkerSync(): void {
-    const { active: current } = this.segments;
+    const { active } = this.segments;
     try {
-      this.write(current, null, null);
-      current.open().fsyncSync();
+      this.write(active, null, null);
+      active.open().fsyncSync();
     } catch (thrown) {
-      this.options.onFatal(toDiskError(thrown, current.name));
+      this.options.onFatal(toDiskError(thrown, active.name));
     }
   }
 }
 
-/** One after the other; what is small in one write, which costs less than a second one. */
+/**
+ * Writes `parts` consecutively at `position`. Small parts are joined first, because a copy is
+ * cheaper than a second write.
+ */
 function writeParts(
   file: DiskFile,
   position: number,

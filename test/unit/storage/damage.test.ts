@@ -38,7 +38,7 @@ describe("a stopped log", () => {
       const disk = origin.copy();
       disk.remove(name);
       const files = disk.list();
-      expect(tryOpen(disk)).toMatchObject({ problem: "damaged" });
+      expect(tryOpen(disk)).toMatchObject({ problem: "corrupt" });
       expect(disk.list()).toEqual(files);
     }
   });

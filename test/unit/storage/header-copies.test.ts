@@ -120,7 +120,7 @@ describe("a corrupt segment header", () => {
     expect(log.readSnapshot()).toBeNull();
     expect(log.isSnapshotCorrupt).toBe(true);
     log.close();
-    expect(tryOpen(disk)).toMatchObject({ problem: "damaged", file: names[0] });
+    expect(tryOpen(disk)).toMatchObject({ problem: "corrupt", file: names[0] });
   });
 
   it("is not replaced by the copy of another segment", async () => {
@@ -129,7 +129,7 @@ describe("a corrupt segment header", () => {
     disk.rename(copyOf(names[2]!), copyOf(names[1]!));
     disk.flipBit(names[1]!, 800);
     const before = contentsOf(disk, names[1]!);
-    expect(tryOpen(disk)).toMatchObject({ problem: "damaged", file: names[1] });
+    expect(tryOpen(disk)).toMatchObject({ problem: "corrupt", file: names[1] });
     expect(contentsOf(disk, names[1]!).equals(before)).toBe(true);
   });
 });

@@ -305,7 +305,7 @@ describe("a log that is recovered", () => {
       predecessor: { ...founding.predecessor!, index: 32, checksum: 1 },
     };
     expect(openStore({ ...optionsOf(disk, identity), bootstrapRecord: longer })).toMatchObject({
-      problem: "damaged",
+      problem: "corrupt",
       reason: "the log ends at index 31, but entries up to 32 had been synced to disk",
     });
   });

@@ -91,7 +91,7 @@ it.each<[string, string, readonly ((log: InUse) => void)[]]>([
     const log = await inUse();
     expect(tryOpen(log.disk.copy())).toMatchObject({ ok: true, voteFromCommitIndex: 0 });
     for (const change of spoil) change(log);
-    expect(tryOpen(log.disk)).toMatchObject({ problem: "damaged", file: log.name, reason });
+    expect(tryOpen(log.disk)).toMatchObject({ problem: "corrupt", file: log.name, reason });
   },
 );
 
@@ -120,10 +120,10 @@ it("heads that contradict each other about terms are damage: no node votes by a 
   // As if the second term had begun behind this head; as if the first had begun with entry 2.
   rewrite(told.termRuns.map((run, at) => (at === 1 ? { ...run, term: 1 } : run)));
   const both = "entry 2 has term 2 in this header, but term 1 in earlier ones";
-  expect(reasonNow()).toEqual(["damaged", `segment headers contradict each other: ${both}`]);
+  expect(reasonNow()).toEqual(["corrupt", `segment headers contradict each other: ${both}`]);
   rewrite(told.termRuns.map((run, at) => (at === 0 ? { ...run, firstIndex: 2 } : run)));
   const none = "none records the term of entry 1";
-  expect(reasonNow()).toEqual(["damaged", `segment headers contradict each other: ${none}`]);
+  expect(reasonNow()).toEqual(["corrupt", `segment headers contradict each other: ${none}`]);
   rewrite(told.termRuns);
   expect(reasonNow()).toBe("none");
 });
@@ -203,7 +203,7 @@ it("is refused when it holds entries, for then it was finished once", async () =
   disk.remove(HARD_STATE_FILE);
   expect(createStore(options(disk))).toMatchObject({
     ok: false,
-    problem: "damaged",
+    problem: "corrupt",
     reason: "the log has entries, but the file that stores the term and vote is missing",
   });
 });
