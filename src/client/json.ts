@@ -41,7 +41,7 @@ export function entryJson(entry: LogEntry, withKind: boolean): Record<string, un
   if (withKind) json["kind"] = KIND_NAMES[kind];
   if (kind === "configuration") json["members"] = entry.configuration?.members ?? [];
   else if (kind === "trim") json["firstEntry"] = entry.firstEntry;
-  else if (kind === "keep") json["retention"] = entry.keep;
+  else if (kind === "keep") json["retention"] = entry.retention;
   else if (kind === "format") json["format"] = entry.format;
   else if (kind === "entry") {
     const text = decodeUtf8(bytes);

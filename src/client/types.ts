@@ -46,7 +46,7 @@ export interface LogEntry {
   /** The index before which all entries were deleted. Set only if `kind` is "trim". */
   readonly firstEntry?: LogIndex;
   /** The new retention policy. Set only if `kind` is "retention". */
-  readonly keep?: RetentionPolicy;
+  readonly retention?: RetentionPolicy;
   /**
    * The change to a lock, consumer or job. Set only if `kind` is "acquire", "release", "done" or
    * "offset".

@@ -68,7 +68,7 @@ function entryBody(entry: LogEntry): string {
     case "trim":
       return `(trim: entries before index ${entry.firstEntry} are deleted)`;
     case "keep":
-      return `(retention policy: ${retentionText(entry.keep ?? { bytes: null, ageMs: null })})`;
+      return `(retention policy: ${retentionText(entry.retention ?? { bytes: null, ageMs: null })})`;
     case "acquire":
     case "release":
     case "done":
