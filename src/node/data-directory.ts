@@ -369,7 +369,7 @@ export class DataDirectory {
   #unlock(isClean: boolean): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#store?.hardStates.close();
+    this.#store?.hardStateStore.close();
     if (isClean) this.#lock.release();
     else this.#lock.abandon();
   }

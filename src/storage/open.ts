@@ -39,7 +39,7 @@ export interface OpenedStore {
   readonly ok: true;
   readonly log: LogStore;
   /** The file in which the node persists its term and vote. */
-  readonly hardStates: HardStateStore;
+  readonly hardStateStore: HardStateStore;
   /** The term and vote that were found on disk. */
   readonly hardState: HardState;
   /**
@@ -47,7 +47,7 @@ export interface OpenedStore {
    * It is the last index that the log had when corruption was found, at this start or an earlier
    * one.
    */
-  readonly voteFromCommitIndex: LogIndex;
+  readonly minCommitIndexToVote: LogIndex;
   /** Log messages about anything that was repaired, discarded or found corrupt. */
   readonly notes: readonly string[];
 }
@@ -109,16 +109,16 @@ export function openStore(options: StoreOptions): OpenedStore | StoreProblem {
   return catchProblems(() => {
     const [newest, ...otherSlots] = loadSlots(options.disk);
     if (newest === undefined) return missingHardState();
-    const { log, voteFromCommitIndex, notes } = openLog(options, newest.hardState.term);
+    const { log, minCommitIndexToVote, notes } = openLog(options, newest.hardState.term);
     const lastTerm = log.lastTerm;
-    const hardStates = openHardState(options.disk, lastTerm, options.onFatal);
-    if (hardStates === null) return missingHardState();
+    const hardStateStore = openHardState(options.disk, lastTerm, options.onFatal);
+    if (hardStateStore === null) return missingHardState();
     return {
       ok: true,
       log,
-      hardStates,
-      hardState: hardStates.current,
-      voteFromCommitIndex,
+      hardStateStore,
+      hardState: hardStateStore.current,
+      minCommitIndexToVote,
       notes:
         otherSlots.length > 0
           ? notes
@@ -134,11 +134,11 @@ export function openStore(options: StoreOptions): OpenedStore | StoreProblem {
 function openLog(
   options: StoreOptions,
   term: Term,
-): Pick<OpenedStore, "log" | "voteFromCommitIndex" | "notes"> {
+): Pick<OpenedStore, "log" | "minCommitIndexToVote" | "notes"> {
   const { start, isCorrupt, repairedHeaders, notes } = recoverLog(options);
   const lostEntries = CorruptionMarker.begin(options.disk, isCorrupt, start.lastIndex);
   // Read the marker now, because the log may clear it as soon as the log is in use.
-  const voteFromCommitIndex = lostEntries.index;
+  const minCommitIndexToVote = lostEntries.index;
   const predecessorIndex = options.bootstrapRecord.predecessor?.index ?? 0;
   const log = new LogStore({
     ...start,
@@ -149,7 +149,7 @@ function openLog(
   const { newestTimeMs } = start.state.summary;
   if (options.isInitialMember === true)
     maybeAppendSuccessorRecord(log, options.bootstrapRecord, term, newestTimeMs);
-  return { log, voteFromCommitIndex, notes };
+  return { log, minCommitIndexToVote, notes };
 }
 
 function missingHardState(): StoreProblem {

@@ -30,7 +30,7 @@ const FOUNDER = { cluster: "raft", id: 7, incarnation: "7".repeat(32), nowMs: 5 
 
 /** Returns the directory of a stopped member with several segments. */
 async function stoppedNode(): Promise<MemoryDisk> {
-  const { disk, log, hardStates } = begun(LIMITS);
+  const { disk, log, hardStateStore: hardStates } = begun(LIMITS);
   writeIdentity(disk, MEMBER);
   for (const entry of ENTRIES) await written(log, 1, [entry]);
   log.close();

@@ -146,7 +146,7 @@ export class Replica {
     this.#handOver = new LeadershipTransfer(self.id, timings.electionMaxMs);
     this.log = log;
     const damaged = log.isStateKnown ? "known members" : "unknown members";
-    this.#damage = store.voteFromCommitIndex === 0 ? "none" : damaged;
+    this.#damage = store.minCommitIndexToVote === 0 ? "none" : damaged;
     this.#damageTerm = store.hardState.term;
     this.core = new Core({
       self,
@@ -157,7 +157,7 @@ export class Replica {
       lastIndex: log.lastIndex,
       configurations: [...log.state.configurations],
       commitIndex: log.baseIndex,
-      minCommitIndexToVote: store.voteFromCommitIndex,
+      minCommitIndexToVote: store.minCommitIndexToVote,
       isMembershipKnown: log.isStateKnown,
       timings,
       limits: DEFAULT_LIMITS,
@@ -368,7 +368,7 @@ export class Replica {
     this.#secondMs = nowMs + SECOND_MS;
     this.#clusterClock.update(nowMs);
     this.#diskQuorum.update(nowMs);
-    this.#store.hardStates.scrub();
+    this.#store.hardStateStore.scrub();
     for (const { id } of this.core.configuration.members)
       this.#send(this.#connectionTo(id), this.#resourceReport());
     if (this.core.role !== "leader") return;
@@ -470,7 +470,7 @@ export class Replica {
   /** Term and vote start towards the disk. */
   writeHardState({ writeId, hardState }: NonNullable<Ready["hardState"]>): void {
     const { clock, scheduler } = this.#deps;
-    this.#store.hardStates.write(hardState, () => {
+    this.#store.hardStateStore.write(hardState, () => {
       this.core.reportHardStateWriteDone(writeId, clock.monotonicMs());
       scheduler.schedule();
     });

@@ -629,13 +629,13 @@ export function recover(
   const store = openStore({ ...options, onFatal });
   if (!store.ok) return store;
   store.log.close();
-  store.hardStates.close();
+  store.hardStateStore.close();
   const log = OfflineLog.open(disk, undefined, limits);
   assert(log !== null, "the log is empty after it was opened");
   // What the note says is told below, with all that the start has found.
   if (log.corruption !== null && log.corruption.file !== CORRUPTION_MARKER_FILE)
     throw log.corruption;
-  if (store.voteFromCommitIndex > 0) {
+  if (store.minCommitIndexToVote > 0) {
     const reason = [MISSING, ...store.notes].join("; ");
     throw new CorruptionError(reason, CORRUPTION_MARKER_FILE, 0);
   }

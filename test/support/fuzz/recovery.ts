@@ -25,7 +25,7 @@ const TERM = 90;
 /** A directory at rest with several segments, terms and configurations, and the chain behind each
  *  acknowledged entry. */
 async function directory() {
-  const { disk, log, hardStates } = begunAsMember();
+  const { disk, log, hardStateStore: hardStates } = begunAsMember();
   hardStates.write({ term: TERM, votedFor: null }, () => {});
   const chains = new Map<number, number>();
   const change = { kind: RECORD_KIND.configuration };
@@ -76,7 +76,7 @@ export async function recover(directories: number, seed?: number): Promise<void>
       verifyDisk(disk);
       const store = tryOpen(disk);
       if (!store.ok) return;
-      const { log, hardStates, hardState, notes } = store;
+      const { log, hardStateStore: hardStates, hardState, notes } = store;
       expect(hardState.term).toBe(TERM);
       const isLost = ([index, chain]: readonly [number, number]): boolean =>
         log.checksumAt(index)?.checksum !== chain &&

@@ -236,7 +236,7 @@ export function texts(log: LogStore): string[] {
 
 /** A stopped log with one batch for each entry. */
 export async function sealedLog(entries: readonly string[], limits = SMALL): Promise<MemoryDisk> {
-  const { disk, log, hardStates } = begun(limits);
+  const { disk, log, hardStateStore: hardStates } = begun(limits);
   for (const text of entries) await written(log, 1, [text]);
   log.close();
   hardStates.close();

@@ -341,10 +341,10 @@ export class Model {
 /** What was acknowledged is there; what else is there was once the log; nothing is called damage.
  *  All records, with those in front of the log's base. */
 export function foundBy(
-  { log, voteFromCommitIndex }: OpenedStore,
+  { log, minCommitIndexToVote }: OpenedStore,
   { logs, ackedIndex, gone }: Promised,
 ): Kept[] {
-  expect([log.repair.corruptRanges, voteFromCommitIndex]).toEqual([[], 0]);
+  expect([log.repair.corruptRanges, minCommitIndexToVote]).toEqual([[], 0]);
   expect(log.lastIndex).toBeGreaterThanOrEqual(ackedIndex);
   expect(log.firstEntry).toBeGreaterThanOrEqual(gone[0]);
   expect(log.firstEntry).toBeLessThanOrEqual(gone[1]);

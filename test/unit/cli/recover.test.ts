@@ -61,7 +61,7 @@ async function recover(
   const directory = runsElsewhere ? join(folder, "moved") : join(folder, "raft", "raft", "1");
   const disk = openRealDisk(directory, true);
   create(disk, LOG_LIMITS);
-  const { log, hardStates } = open(disk, LOG_LIMITS);
+  const { log, hardStateStore: hardStates } = open(disk, LOG_LIMITS);
   appendText(log, 1, ["one"]);
   await written(log, 1, ["two"]);
   log.close();

@@ -328,7 +328,7 @@ describe("damage in a backup", () => {
 describe("a stopped node's log", () => {
   /** With its identity, in several segments. */
   async function stopped(): Promise<{ disk: MemoryDisk; all: readonly string[]; old: Uint8Array }> {
-    const { disk, log, hardStates } = begunAsMember();
+    const { disk, log, hardStateStore: hardStates } = begunAsMember();
     let old: Uint8Array = new Uint8Array(0);
     for (let at = 1; at <= 60; at++) {
       const record = appendText(log, 1, [`entry ${at} `.padEnd(1_000, ".")]);

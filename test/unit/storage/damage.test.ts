@@ -51,10 +51,10 @@ describe("damage", () => {
     disk.flipBit(last, 1_000 * 8);
     for (let start = 0; start < 3; start += 1) {
       const store = open(disk);
-      expect(store.voteFromCommitIndex).toBe(40 + start);
+      expect(store.minCommitIndexToVote).toBe(40 + start);
       await written(store.log, 1, [`more ${start}`], { sequence: 41 + start });
       store.log.close();
-      store.hardStates.close();
+      store.hardStateStore.close();
     }
   });
 });
@@ -110,7 +110,7 @@ it.each([
   const store = open(disk);
   ({ log } = store);
   const index = before.length + 1;
-  expect([log.lastIndex, store.voteFromCommitIndex]).toEqual([index, index]);
+  expect([log.lastIndex, store.minCommitIndexToVote]).toEqual([index, index]);
   await written(log, 1, ["acknowledged"]);
   disk.crash();
   ({ log } = open(disk));
@@ -266,8 +266,8 @@ describe("a truncation", () => {
     // Begins a new segment with a copy of entry 6.
     open(disk).log.close();
     flipInside(disk, right);
-    const { log, voteFromCommitIndex } = open(disk);
-    expect([log.isStateKnown, voteFromCommitIndex, log.repair.corruptRanges]).toEqual([
+    const { log, minCommitIndexToVote } = open(disk);
+    expect([log.isStateKnown, minCommitIndexToVote, log.repair.corruptRanges]).toEqual([
       true,
       0,
       [],

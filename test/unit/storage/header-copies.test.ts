@@ -77,7 +77,7 @@ describe("a corrupt segment header", () => {
       const started = open(copy);
       scrub(started.log);
       expect(headerOf(copy, name).equals(header), `byte ${byte}`).toBe(true);
-      expect([started.log.lastIndex, started.voteFromCommitIndex]).toEqual([ENTRIES.length, 0]);
+      expect([started.log.lastIndex, started.minCommitIndexToVote]).toEqual([ENTRIES.length, 0]);
     }
   });
 
@@ -182,7 +182,7 @@ describe("the copy of a header", () => {
 
 describe("HardStateStore.scrub", () => {
   it.each([[[0]], [[4_096]], [[0, 4_096]]])("rewrites the corrupt slots at %j", (offsets) => {
-    const { disk, hardStates } = begun();
+    const { disk, hardStateStore: hardStates } = begun();
     const before = loadSlots(disk);
     for (const offset of offsets) disk.flipBit(HARD_STATE_FILE, (offset + 20) * 8);
     hardStates.scrub();

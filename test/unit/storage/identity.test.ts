@@ -399,6 +399,6 @@ async function memberDisk(): Promise<MemoryDisk> {
   const store = open(disk);
   await written(store.log, 3, ["a", "b"]);
   store.log.close();
-  store.hardStates.close();
+  store.hardStateStore.close();
   return disk;
 }

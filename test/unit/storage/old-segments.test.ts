@@ -33,7 +33,7 @@ const PIECE = 57_000;
 /** A log of so many full segments and the beginning of another; `middle`: a record of the
  *  second. */
 async function fullSegments(): Promise<{ disk: MemoryDisk; middle: Uint8Array; bytes: number }> {
-  const { disk, log, hardStates } = begun(LIMITS);
+  const { disk, log, hardStateStore: hardStates } = begun(LIMITS);
   let middle: Uint8Array = new Uint8Array(0);
   let bytes = 0;
   for (let at = 0; bytes < 3.2 * LIMITS.maxSegmentBytes; at++) {

@@ -42,7 +42,7 @@ class Life {
   play(fullAt = Infinity): LogStore | null {
     try {
       const onFatal = ({ message }: DiskError): void => void this.errors.push(message);
-      const { log, hardStates } = open(this.disk, undefined, { onFatal });
+      const { log, hardStateStore: hardStates } = open(this.disk, undefined, { onFatal });
       let old: Uint8Array = new Uint8Array(0);
       for (let at = 1; at <= ENTRIES && this.errors.length === 0; at++) {
         const record = appendText(log, 1, ["x".repeat(this.entryBytes)]);

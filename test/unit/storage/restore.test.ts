@@ -53,7 +53,7 @@ const START = { cluster: "raft", nowMs: 9, freshIncarnation: "9".repeat(32) };
 
 /** A stopped member with 31 entries, of which its cluster had let 9 go, and was to keep little. */
 async function parent(): Promise<{ disk: MemoryDisk; entries: readonly string[] }> {
-  const { disk, log, hardStates } = begunAsMember();
+  const { disk, log, hardStateStore: hardStates } = begunAsMember();
   appendText(log, 3, [""], { kind: RECORD_KIND.noop });
   for (let at = 2; at <= 29; at++) appendText(log, 3, [`entry ${at}`]);
   log.append(nextRecord(log, 3, [encodeTrim(10)], { kind: RECORD_KIND.trim }));

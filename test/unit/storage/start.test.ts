@@ -89,7 +89,7 @@ it.each<[string, string, readonly ((log: InUse) => void)[]]>([
   "a segment in use that %s is damaged: although a later log segment exists",
   async (_, reason, spoil) => {
     const log = await inUse();
-    expect(tryOpen(log.disk.copy())).toMatchObject({ ok: true, voteFromCommitIndex: 0 });
+    expect(tryOpen(log.disk.copy())).toMatchObject({ ok: true, minCommitIndexToVote: 0 });
     for (const change of spoil) change(log);
     expect(tryOpen(log.disk)).toMatchObject({ problem: "corrupt", file: log.name, reason });
   },
