@@ -76,7 +76,7 @@ const frames = {
    * its own log to detect divergence.
    */
   logChecksum: [2, { index: uint, term: uint, checksum: u32 }],
-  /** An encoded request (see requests.ts). `hops` is the number of times it has been forwarded. */
+  /** An encoded request (see requests.ts). `hops` is how often it may still be forwarded. */
   request: [REQUEST_CODE, { requestId: uint, hops: integer(0, MAX_HOPS), body }],
   response: [RESPONSE_CODE, { requestId: uint, body }],
   /**
