@@ -5,7 +5,7 @@ import { version } from "../package.json";
 import { DISCOVERY_PORT } from "./base/hosts.ts";
 import { startNode as start } from "./node/start.ts";
 import { DEFAULT_TIMINGS, type NodeOptions, type RunningNode } from "./node/types.ts";
-import { systemEntropy } from "./os/clock.ts";
+import { systemEntropy } from "./os/entropy.ts";
 import { generateKey as generateKeyFrom, type ClusterKey } from "./transport/key.ts";
 
 export { RaftClient } from "./client/client.ts";
@@ -42,7 +42,7 @@ export type { Address } from "./base/hosts.ts";
 export type { HeldLock, LeaseChange, LeaseKind, Lease } from "./protocol/leases.ts";
 export type { ClusterId, RetentionPolicy, LogIndex, NodeId, Term, WallMs } from "./base/types.ts";
 export type { Configuration, Member } from "./raft/types.ts";
-export type { NodeReport, PeerReport } from "./protocol/requests.ts";
+export type { NodeReport, PeerReport } from "./protocol/status-report.ts";
 export { type LeaseAction, LeaseDeadlines } from "./supervisor/lease-deadlines.ts";
 export { DEFAULT_TIMINGS, StartError, type NodeOptions, type RunningNode } from "./node/types.ts";
 export type { Fact } from "./diagnostics/diagnostics.ts";

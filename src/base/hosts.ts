@@ -1,6 +1,5 @@
 /** What a node is called and where it is, as text that several folders read. */
 
-import { MAX_NODE_ID } from "./limits.ts";
 import type { NodeId } from "./types.ts";
 
 /** The UDP port that all nodes of a network share for finding each other. */
@@ -75,34 +74,4 @@ export function externalAddress(met: Address, own: readonly Address[]): Address 
 export function splitUserHost(userHost: string): { readonly user: string; readonly host: string } {
   const at = userHost.lastIndexOf("@");
   return { user: userHost.slice(0, Math.max(0, at)), host: userHost.slice(at + 1) };
-}
-
-// ---------------------------------------------------------------------------------------------
-// Peers as a person types them.
-
-/** A `--peers` element: HOST, HOST:PORT or ID=HOST:PORT. */
-export interface PeerSpec {
-  readonly id: NodeId | null;
-  readonly host: string;
-  /** null: 7401 to 7409. */
-  readonly port: number | null;
-}
-
-/** What one may be. */
-export const PEER_SYNTAX =
-  "HOST, HOST:PORT or ID=HOST:PORT (where HOST is an IPv4 address or a host name)";
-const PEER = /^(?:(\d+)=)?([a-z0-9_](?:[a-z0-9_.-]{0,251}[a-z0-9_.])?)(?::(\d+))?$/i;
-
-/** Reads one; ID=HOST stands for the id's own port. null: it is none. */
-export function parsePeer(text: string): PeerSpec | null {
-  const [, idText, host = "", portText] = PEER.exec(text.trim()) ?? [];
-  const id = idText === undefined ? null : Number(idText);
-  const port = portText === undefined ? null : Number(portText);
-  const isHost = /^[\d.]*$/.test(host) ? isIpv4(host) : true;
-  if (!isHost || !isUpTo(id, MAX_NODE_ID) || !isUpTo(port, 65_535)) return null;
-  return { id, host, port: port ?? (id === null ? null : defaultPort(id)) };
-}
-
-function isUpTo(value: number | null, most: number): boolean {
-  return value === null || (value >= 1 && value <= most);
 }

@@ -2,6 +2,11 @@
  *  obeys what it is told; and what people type, as values. */
 
 /** Control characters, and those that turn the direction of text or end a line. */
+
+/** Text that somebody else chose, such as the name of a machine or an entry, for a terminal, which
+ *  obeys what it is told; and what people type, as values. */
+
+/** Control characters, and those that turn the direction of text or end a line. */
 const HARMFUL = /[\p{Cc}\u2028\u2029\u202a-\u202e\u2066-\u2069]/gu;
 const ESCAPES: Readonly<Record<string, string>> = { "\n": "\\n", "\t": "\\t", "\r": "\\r" };
 
@@ -43,53 +48,4 @@ function codeOf(character: string): number {
 
 function hex(code: number, digits: number): string {
   return code.toString(16).padStart(digits, "0");
-}
-
-// ---------------------------------------------------------------------------------------------
-// Numbers and times as people type them: after a flag, or in the address of a request.
-
-const DURATION_MS_MAX = 24 * 3_600_000;
-
-/** What came of reading one text: a value, or the rule that it breaks. */
-export type Parsed<T> =
-  | { readonly ok: true; readonly value: T }
-  | { readonly ok: false; readonly rule: string };
-
-export function parseFailure(rule: string): { readonly ok: false; readonly rule: string } {
-  return { ok: false, rule };
-}
-
-/** Parses an integer in a range. `what` is the subject of the error message: "a port". */
-export function parseInteger(text: string, what: string, min: number, max: number): Parsed<number> {
-  const number = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
-  if (number >= min && number <= max) return { ok: true, value: number };
-  return parseFailure(
-    max === Number.MAX_SAFE_INTEGER
-      ? `${what} must be an integer of at least ${min}`
-      : `${what} must be an integer from ${min} to ${max}`,
-  );
-}
-
-/** `500ms`, `5s`, `1.5s`, or a number of milliseconds. Up to a day. */
-export function parseDuration(text: string, minMs = 1, maxMs = DURATION_MS_MAX): Parsed<number> {
-  const match = /^(\d{1,12}(?:\.\d{1,6})?)(ms|s)?$/.exec(text);
-  if (match === null)
-    return parseFailure("expected a duration in seconds or milliseconds, such as 5s or 500ms");
-  const spanMs = Math.round(Number(match[1]) * (match[2] === "s" ? 1_000 : 1));
-  if (spanMs >= minMs && spanMs <= maxMs) return { ok: true, value: spanMs };
-  return parseFailure(
-    `the duration must be from ${formatDurationArgument(minMs)} to ${formatDurationArgument(maxMs)}`,
-  );
-}
-
-/** Formats a duration as {@link parseDuration} accepts it: "5s" or "250ms". */
-export function formatDurationArgument(spanMs: number): string {
-  return spanMs % 1_000 === 0 ? `${spanMs / 1_000}s` : `${spanMs}ms`;
-}
-
-/** Parses a timeout as {@link parseDuration} does, but rejects a number below 100 without a unit,
- *  because the user probably meant seconds. */
-export function parseTimeout(text: string): Parsed<number> {
-  if (!/^[1-9]\d?$/.test(text)) return parseDuration(text);
-  return parseFailure(`add a unit, either ${text}s for seconds or ${text}ms for milliseconds`);
 }

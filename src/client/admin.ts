@@ -11,7 +11,8 @@ import type { RetentionPolicy, LogIndex, MonotonicMs, NodeId, Term } from "../ba
 import { commandVoice, sentenceOf } from "../diagnostics/diagnostics.ts";
 import { formatMemberExists } from "../diagnostics/request-failures.ts";
 import { sleep } from "../os/clock.ts";
-import type { LeaderHint, NodeReport, RejectionCode } from "../protocol/requests.ts";
+import type { LeaderHint, RejectionCode } from "../protocol/responses.ts";
+import type { NodeReport } from "../protocol/status-report.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { Configuration, MembershipChange } from "../raft/types.ts";
 import { indexGaps } from "../storage/directory/successor.ts";

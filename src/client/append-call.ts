@@ -1,8 +1,9 @@
 /** Defines the call that appends a batch of entries, and the session to which the call belongs. */
 
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
-import type { Entropy } from "../os/clock.ts";
-import { type AppendRequest, encodeRequest } from "../protocol/requests.ts";
+import type { Entropy } from "../os/entropy.ts";
+import { encodeRequest } from "../protocol/request-codec.ts";
+import type { AppendRequest } from "../protocol/requests.ts";
 import { freeMemory } from "../transport/buffer-pool.ts";
 import { type ResponseTo, Call, type Rejection } from "./call.ts";
 import {

@@ -11,7 +11,7 @@
 import type { ClusterId, MonotonicMs } from "../base/types.ts";
 import { type PeerName, peerText, shortId } from "../diagnostics/format.ts";
 import { formatTwoClusters } from "../diagnostics/request-failures.ts";
-import type { Response } from "../protocol/requests.ts";
+import type { Response } from "../protocol/responses.ts";
 import { whichIsSuccessor } from "../storage/directory/successor.ts";
 import type { NodeConnection } from "../transport/types.ts";
 import type { ClientNetwork } from "./environment.ts";

@@ -6,12 +6,9 @@
  *  open. */
 
 import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
-import {
-  encodeRequest,
-  type RejectionCode,
-  type Request,
-  type Response,
-} from "../protocol/requests.ts";
+import { encodeRequest } from "../protocol/request-codec.ts";
+import type { Request } from "../protocol/requests.ts";
+import type { RejectionCode, Response } from "../protocol/responses.ts";
 
 /** safe: none of its copies is in the log or can enter it any more (exit code 4); unknown: 5. */
 export type CallOutcome = "not applied" | "unknown";

@@ -8,7 +8,7 @@ import { type Address, isLoopback } from "../base/hosts.ts";
 import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 import type { DiscoveredNode } from "../discovery/discovered-nodes.ts";
 import { MAX_UNICAST_ADDRESSES, type DiscoveryReport } from "../discovery/discovery.ts";
-import type { LeaderHint, Response } from "../protocol/requests.ts";
+import type { LeaderHint, Response } from "../protocol/responses.ts";
 import { hasKeyTag, type ClusterKey } from "../transport/key.ts";
 import type { Connection, NodeConnection } from "../transport/types.ts";
 import { type ClusterBinding, isSuperseded } from "./binding.ts";

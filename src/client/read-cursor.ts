@@ -1,16 +1,15 @@
 /** Verifies the records that a node returns, and decodes them into pages of entries. */
 
 import type { LogIndex, Term } from "../base/types.ts";
+import { decodeControlCommand, NO_COMMAND } from "../protocol/control-command.ts";
 import {
-  decodeControlCommand,
   forEachPayload,
   startsSuccessorCluster,
-  NO_COMMAND,
   verifyRecords,
   RECORD_KIND,
   type RecordHeader,
 } from "../protocol/record.ts";
-import type { Response } from "../protocol/requests.ts";
+import type { Response } from "../protocol/responses.ts";
 import { RaftError } from "./errors.ts";
 import type { LogEntry, LogPage } from "./types.ts";
 

@@ -12,7 +12,7 @@
 
 import { createHash } from "node:crypto";
 import type { LogIndex } from "../base/types.ts";
-import type { Entropy } from "../os/clock.ts";
+import type { Entropy } from "../os/entropy.ts";
 import { toHex } from "../transport/bytes.ts";
 
 /** The name of one request, the same in every process that repeats it: who sent it, its place in

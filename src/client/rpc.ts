@@ -23,14 +23,8 @@ import type { MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import { readU32 } from "../protocol/bytes.ts";
 import { MAX_DATAGRAM_BYTES, type Frame } from "../protocol/frames.ts";
-import {
-  callerFrame,
-  decodeResponse,
-  isAdminRequest,
-  encodeRequest,
-  type ReadRequest,
-  type Request,
-} from "../protocol/requests.ts";
+import { callerFrame, decodeResponse, encodeRequest } from "../protocol/request-codec.ts";
+import { isAdminRequest, type ReadRequest, type Request } from "../protocol/requests.ts";
 import { freeMemory, acquireBuffer } from "../transport/buffer-pool.ts";
 import { MAX_INITIAL_WINDOW_BYTES } from "../transport/flow-control.ts";
 import { type Connection, isNode, type NodeConnection, type Remote } from "../transport/types.ts";

@@ -1,7 +1,7 @@
 /** Holds the state that all sessions of one client share, including their memory limit. */
 
 import { entriesText } from "../diagnostics/format.ts";
-import type { Entropy } from "../os/clock.ts";
+import type { Entropy } from "../os/entropy.ts";
 import { RaftError } from "./errors.ts";
 import { notAppendedError } from "./failures.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "./options.ts";

@@ -4,7 +4,7 @@
 import type { ClusterId, NodeId } from "../base/types.ts";
 import type { Fact, JoiningFact } from "../diagnostics/diagnostics.ts";
 import { fillingDisk, fullDisks } from "../diagnostics/findings.ts";
-import type { NodeReport } from "../protocol/requests.ts";
+import type { NodeReport } from "../protocol/status-report.ts";
 import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
 import { countEntriesBetween } from "../storage/directory/successor.ts";
 import { mayVote, isDependable, brokenLinks, intendedVoterCount } from "./status-quorum.ts";

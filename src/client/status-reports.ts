@@ -2,7 +2,7 @@
  *  leader. Performs no I/O. */
 
 import type { MonotonicMs, NodeId } from "../base/types.ts";
-import type { NodeReport, PeerReport } from "../protocol/requests.ts";
+import type { NodeReport, PeerReport } from "../protocol/status-report.ts";
 
 /** A node's report and what this client measured of it. */
 export interface ReceivedReport {

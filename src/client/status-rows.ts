@@ -3,7 +3,7 @@
 import { splitUserHost } from "../base/hosts.ts";
 import type { LogIndex, NodeId } from "../base/types.ts";
 import type { PeerName } from "../diagnostics/format.ts";
-import type { NodeReport, PeerReport } from "../protocol/requests.ts";
+import type { NodeReport, PeerReport } from "../protocol/status-report.ts";
 import type { Member } from "../raft/types.ts";
 import { countEntriesBetween } from "../storage/directory/successor.ts";
 import {

@@ -5,7 +5,7 @@
  *  wait outside. Before founding: one row per founder. Pure. */
 
 import { foundersSaid } from "../diagnostics/findings.ts";
-import type { NodeReport, PeerReport } from "../protocol/requests.ts";
+import type { NodeReport, PeerReport } from "../protocol/status-report.ts";
 import { majorityOf } from "../raft/membership.ts";
 import type { ClusterKey } from "../transport/key.ts";
 import { mayVote, isDependable, countConnected, intendedVoterCount } from "./status-quorum.ts";

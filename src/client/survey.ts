@@ -9,15 +9,10 @@
 import type { ClusterId } from "../base/types.ts";
 import { type Clock, sleep } from "../os/clock.ts";
 import type { NodeHello } from "../protocol/hello.ts";
-import {
-  callerFrame,
-  decodeResponse,
-  encodeRequest,
-  isAdminRequest,
-  type NodeReport,
-  type Request,
-  type Response,
-} from "../protocol/requests.ts";
+import { callerFrame, decodeResponse, encodeRequest } from "../protocol/request-codec.ts";
+import { isAdminRequest, type Request } from "../protocol/requests.ts";
+import type { Response } from "../protocol/responses.ts";
+import type { NodeReport } from "../protocol/status-report.ts";
 import type { NodeConnection } from "../transport/types.ts";
 import type { ClientEnvironment, ClientNetwork } from "./environment.ts";
 import type { ClientOptions } from "./options.ts";

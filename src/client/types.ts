@@ -5,7 +5,7 @@ import type { RetentionPolicy, LogIndex, NodeId, Term, WallMs } from "../base/ty
 import type { Fact, FoundersSaid } from "../diagnostics/diagnostics.ts";
 import type { RelativeVersion } from "../discovery/beacon.ts";
 import type { LeaseChange } from "../protocol/leases.ts";
-import type { NodeReport, SuccessorNode } from "../protocol/requests.ts";
+import type { NodeReport, SuccessorNode } from "../protocol/status-report.ts";
 import type { Configuration, Member } from "../raft/types.ts";
 
 /** The result of a successful append. */

@@ -6,8 +6,8 @@
  * options are ignored, and an option that is `undefined` counts as omitted.
  */
 
-import { parsePeer } from "../base/hosts.ts";
 import { isClusterName, MAX_NODE_ID } from "../base/limits.ts";
+import { parsePeer } from "../base/peer-spec.ts";
 import { printableJson } from "../base/text.ts";
 import { isLeaseName } from "../protocol/leases.ts";
 import { RaftError } from "./errors.ts";

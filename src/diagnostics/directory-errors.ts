@@ -3,7 +3,7 @@
 import type { NodeId } from "../base/types.ts";
 import { formatHourAndMinute } from "../os/clock.ts";
 import { DiskFailure } from "../os/disk.ts";
-import { isSuspended, machineBootId } from "../os/file-system.ts";
+import { isSuspended, machineBootId } from "../os/process.ts";
 import type { IdentityProblem } from "../storage/directory/identity.ts";
 import type { LockHolder } from "../storage/directory/lock.ts";
 import { clusterFlag, Hints } from "./command-suggestions.ts";

@@ -8,7 +8,7 @@
 
 import { type Address, formatAddress, isIpv4 } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
-import { type Entropy, randomId, systemEntropy } from "../os/clock.ts";
+import { type Entropy, randomId, systemEntropy } from "../os/entropy.ts";
 import {
   type Beacon,
   decodeDiscovery,

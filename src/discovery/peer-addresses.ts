@@ -1,6 +1,7 @@
 /** Converts the values of `--peers` into addresses to query. */
 
-import { type Address, parsePeer, PEER_SYNTAX, type PeerSpec, defaultPort } from "../base/hosts.ts";
+import { type Address, defaultPort } from "../base/hosts.ts";
+import { parsePeer, PEER_SYNTAX, type PeerSpec } from "../base/peer-spec.ts";
 
 /** The node IDs whose default ports are tried if a `--peers` value has no port. */
 const BARE_HOST_IDS = [1, 2, 3, 4, 5, 6, 7, 8, 9] as const;

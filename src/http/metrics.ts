@@ -4,7 +4,8 @@ import { Counter, Gauge, Histogram as PrometheusHistogram, Registry } from "prom
 import type { Histogram } from "../base/histogram.ts";
 import { lagOf } from "../client/status-rows.ts";
 import type { NodeMetrics } from "../node/types.ts";
-import type { NodeReport, RejectionCode } from "../protocol/requests.ts";
+import type { RejectionCode } from "../protocol/responses.ts";
+import type { NodeReport } from "../protocol/status-report.ts";
 import type { NodeSnapshot } from "./own-node.ts";
 
 /** The media type of the text that {@link formatMetrics} returns. */

@@ -3,7 +3,7 @@
 import { formatAddress } from "../base/hosts.ts";
 import type { NodeId } from "../base/types.ts";
 import type { NodeMetrics, NodeStats } from "../node/types.ts";
-import type { NodeReport } from "../protocol/requests.ts";
+import type { NodeReport } from "../protocol/status-report.ts";
 
 /** The state of a node at one moment. It travels as JSON, so its histograms have no methods. */
 export interface NodeSnapshot {

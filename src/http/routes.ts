@@ -3,13 +3,8 @@
 
 import { type Context, Hono, type HonoRequest } from "hono";
 import { formatList } from "../base/lists.ts";
-import {
-  type Parsed,
-  parseTimeout,
-  parseInteger,
-  printableJson,
-  parseFailure,
-} from "../base/text.ts";
+import { type Parsed, parseTimeout, parseInteger, parseFailure } from "../base/parse.ts";
+import { printableJson } from "../base/text.ts";
 import type { LogIndex } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import { leaderJson, statusJson } from "../client/json.ts";

@@ -11,10 +11,9 @@ import {
   type AdminRequest,
   type CallerRequest,
   isAdminRequest,
-  type RejectionCode,
   type Request,
-  type Response,
 } from "../protocol/requests.ts";
+import type { RejectionCode, Response } from "../protocol/responses.ts";
 import type { Connection } from "../transport/types.ts";
 import type { AdminOutcome, Caller, NodeEvent } from "./events.ts";
 import type { Respond } from "./responses.ts";

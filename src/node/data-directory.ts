@@ -16,7 +16,7 @@ import {
   unusableSentence,
 } from "../diagnostics/directory-errors.ts";
 import { advice } from "../diagnostics/format.ts";
-import { type Clock, type Entropy, randomId } from "../os/clock.ts";
+import type { Clock } from "../os/clock.ts";
 import {
   type Disk,
   type DiskError,
@@ -25,20 +25,20 @@ import {
   isDiskFull,
   toDiskError,
 } from "../os/disk.ts";
+import { type Entropy, randomId } from "../os/entropy.ts";
+import { clusterIdOf, logIdOf } from "../storage/directory/cluster-id.ts";
+import { IDENTITY_FILE } from "../storage/directory/files.ts";
 import {
-  clusterIdOf,
-  IDENTITY_FILE,
   tryReadIdentity,
-  logIdOf,
   openIdentity,
   readIdentity,
   type SuccessorMember,
-  wipeDisk,
   writeIdentity,
   writeIdentityAsync,
   type Identity,
 } from "../storage/directory/identity.ts";
 import type { acquireLock, DirectoryLock, LockHolder } from "../storage/directory/lock.ts";
+import { wipeDisk } from "../storage/directory/wipe.ts";
 import { listSegmentNames } from "../storage/log/file-names.ts";
 import { inspectDisk } from "../storage/offline/inspect.ts";
 import {

@@ -7,14 +7,11 @@ import type { Address } from "../base/hosts.ts";
 import type { CallbackRunner } from "../base/types.ts";
 import { type DiscoveryEnvironment, systemDiscovery } from "../discovery/discovery.ts";
 import { type Clock, systemClock } from "../os/clock.ts";
-import {
-  hasFullSync,
-  isNetworkDisk,
-  queryDiskSpace,
-  machineBootId,
-  openRealDisk,
-} from "../os/file-system.ts";
+import { queryDiskSpace } from "../os/disk-space.ts";
+import { isNetworkDisk } from "../os/file-system.ts";
 import { datagramSizeLimits, localHosts, cpuTimeMs, userAtHost } from "../os/host.ts";
+import { machineBootId } from "../os/process.ts";
+import { hasFullSync, openRealDisk } from "../os/real-disk.ts";
 import { acquireLock } from "../storage/directory/lock.ts";
 import { LOG_LIMITS } from "../storage/types.ts";
 import {

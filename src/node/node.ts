@@ -13,7 +13,7 @@ import type { BootstrapRecord, MonotonicMs, NodeIdentity } from "../base/types.t
 import type { Fact } from "../diagnostics/diagnostics.ts";
 import type { Beacon } from "../discovery/beacon.ts";
 import type { Discovery } from "../discovery/discovery.ts";
-import type { NodeReport } from "../protocol/requests.ts";
+import type { NodeReport } from "../protocol/status-report.ts";
 import type { CoreEvent } from "../raft/ready.ts";
 import { Endpoint } from "../transport/endpoint.ts";
 import type { UdpSocket } from "../transport/types.ts";

@@ -5,13 +5,9 @@
  */
 
 import type { MonotonicMs } from "../base/types.ts";
-import {
-  callerFrame,
-  decodeResponse,
-  encodeRequest,
-  type Request,
-  type Response,
-} from "../protocol/requests.ts";
+import { callerFrame, decodeResponse, encodeRequest } from "../protocol/request-codec.ts";
+import type { Request } from "../protocol/requests.ts";
+import type { Response } from "../protocol/responses.ts";
 import type { Endpoint } from "../transport/endpoint.ts";
 import type { Connection } from "../transport/types.ts";
 import type { Caller } from "./events.ts";

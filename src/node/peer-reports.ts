@@ -3,7 +3,7 @@
 import { externalAddress } from "../base/hosts.ts";
 import type { MonotonicMs, NodeIdentity } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
-import type { PeerReport } from "../protocol/requests.ts";
+import type { PeerReport } from "../protocol/status-report.ts";
 import type { CoreStatus } from "../raft/status.ts";
 import type { Member } from "../raft/types.ts";
 import type { Endpoint } from "../transport/endpoint.ts";

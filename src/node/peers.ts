@@ -14,9 +14,10 @@ import type {
 } from "../base/types.ts";
 import type { PeerName } from "../diagnostics/format.ts";
 import type { NodeHello } from "../protocol/hello.ts";
-import type { LeaderHint, SuccessorNode } from "../protocol/requests.ts";
+import type { LeaderHint } from "../protocol/responses.ts";
+import type { SuccessorNode } from "../protocol/status-report.ts";
 import type { Core } from "../raft/core.ts";
-import { clusterIdOf } from "../storage/directory/identity.ts";
+import { clusterIdOf } from "../storage/directory/cluster-id.ts";
 import { isSuccessorOf } from "../storage/directory/successor.ts";
 import { ACTIVE_PEER_TIMEOUT_MS } from "../transport/connection-table.ts";
 import type { Endpoint } from "../transport/endpoint.ts";

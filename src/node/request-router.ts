@@ -8,15 +8,9 @@ import type { ClusterId, MonotonicMs, NodeId, NodeIdentity } from "../base/types
 import { shortId } from "../diagnostics/format.ts";
 import type { Clock } from "../os/clock.ts";
 import type { Frame } from "../protocol/frames.ts";
-import {
-  decodeRequest,
-  encodeResponse,
-  isAdminRequest,
-  packedPage,
-  type RejectionCode,
-  type Request,
-  type Response,
-} from "../protocol/requests.ts";
+import { decodeRequest, encodeResponse, packedPage } from "../protocol/request-codec.ts";
+import { isAdminRequest, type Request } from "../protocol/requests.ts";
+import type { RejectionCode, Response } from "../protocol/responses.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { Member, MembershipChange } from "../raft/types.ts";
 import type { Endpoint } from "../transport/endpoint.ts";

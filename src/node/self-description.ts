@@ -13,7 +13,7 @@ import {
   type NodeReport,
   MAX_TEXT_CHARACTERS,
   MAX_WARNINGS,
-} from "../protocol/requests.ts";
+} from "../protocol/status-report.ts";
 import { votersOf } from "../raft/membership.ts";
 import { WIRE_VERSION } from "../transport/datagram.ts";
 import type { Endpoint } from "../transport/endpoint.ts";

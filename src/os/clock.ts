@@ -1,7 +1,6 @@
 /** The only place that reads a clock, sets a timer or asks the operating system for randomness.
  *  Everything else is given the time and the numbers: so a simulation repeats a run. */
 
-import { randomBytes } from "node:crypto";
 import type { MonotonicMs, WallMs } from "../base/types.ts";
 
 export interface Clock {
@@ -61,14 +60,4 @@ export function formatTimeOfDay(wallMs: WallMs): string {
 /** "14:05" */
 export function formatHourAndMinute(wallMs: WallMs): string {
   return formatTimeOfDay(wallMs).slice(0, 5);
-}
-
-/** `count` unpredictable bytes. */
-export type Entropy = (count: number) => Uint8Array;
-
-export const systemEntropy: Entropy = (count) => new Uint8Array(randomBytes(count));
-
-/** 16 fresh bytes as 32 hex digits: an incarnation, a boot id, a client id. */
-export function randomId(entropy: Entropy): string {
-  return Array.from(entropy(16), (byte) => byte.toString(16).padStart(2, "0")).join("");
 }

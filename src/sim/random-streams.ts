@@ -2,7 +2,7 @@
  *  others as they were; and the fingerprint of a run. */
 
 import { type Random, seededRandom } from "../base/random.ts";
-import type { Entropy } from "../os/clock.ts";
+import type { Entropy } from "../os/entropy.ts";
 
 /** The stream of a concern: the same (seed, name) gives the same numbers for ever. */
 export function stream(seed: number, name: string): Random {

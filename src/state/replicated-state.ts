@@ -10,13 +10,8 @@ import { assert } from "../base/assert.ts";
 import { buggify } from "../base/buggify.ts";
 import { partitionPoint } from "../base/lists.ts";
 import type { LogIndex } from "../base/types.ts";
-import {
-  type ControlCommand,
-  readControlCommand,
-  RECORD_KIND,
-  type RecordHeader,
-  recordHeadersOf,
-} from "../protocol/record.ts";
+import { type ControlCommand, readControlCommand } from "../protocol/control-command.ts";
+import { RECORD_KIND, type RecordHeader, recordHeadersOf } from "../protocol/record.ts";
 import type { Configuration, TermRun } from "../raft/types.ts";
 import { type LeaseSnapshot, LeaseTable } from "./lease-table.ts";
 import { type ClientSession, MAX_SESSIONS, SessionTable } from "./session-table.ts";

@@ -1,11 +1,8 @@
 /** The fixed-size part of the replicated state, and how each record changes it. */
 
 import type { LogIndex, WallMs } from "../base/types.ts";
-import {
-  type ControlCommand,
-  startsSuccessorCluster,
-  type RecordHeader,
-} from "../protocol/record.ts";
+import type { ControlCommand } from "../protocol/control-command.ts";
+import { startsSuccessorCluster, type RecordHeader } from "../protocol/record.ts";
 import { applyTrim, INITIAL_RETENTION, type RetentionState, type TrimState } from "./retention.ts";
 import type { SessionUndo } from "./session-table.ts";
 

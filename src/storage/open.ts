@@ -6,9 +6,10 @@
 import type { BootstrapRecord, LogIndex, Term } from "../base/types.ts";
 import { DiskFailure, CorruptionError, UnsupportedFormatError } from "../os/disk.ts";
 import type { HardState } from "../raft/types.ts";
+import { initialStateOf } from "./directory/cluster-id.ts";
+import { CorruptionMarker } from "./directory/corruption-marker.ts";
 import {
   createHardState,
-  CorruptionMarker,
   HARD_STATE_FILE,
   type HardStateStore,
   NO_VALID_SLOT_REASON,
@@ -16,7 +17,6 @@ import {
   openHardState,
   loadSlots,
 } from "./directory/hard-state.ts";
-import { initialStateOf } from "./directory/identity.ts";
 import { maybeAppendSuccessorRecord } from "./directory/successor.ts";
 import { listSegmentNames } from "./log/file-names.ts";
 import { findLog } from "./log/find-segments.ts";

@@ -12,7 +12,6 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { constants } from "node:os";
 import { type Clock, sleep } from "../os/clock.ts";
-import { isSuspended } from "../os/file-system.ts";
 import { type Launch, prepareLaunch, toByteString } from "../os/posix/launch.ts";
 import { IS_LINUX } from "../os/posix/libc.ts";
 import {
@@ -23,6 +22,7 @@ import {
 } from "../os/posix/process-tree.ts";
 import { catchSignals, sendSignal } from "../os/posix/signals.ts";
 import { keepTerminalSettingsOnExit } from "../os/posix/spawn.ts";
+import { isSuspended } from "../os/process.ts";
 import type {
   ProcessEvent,
   ReceivedSignal,

@@ -2,7 +2,8 @@
 
 import type { LogIndex } from "../base/types.ts";
 import type { LogEntry } from "../client/types.ts";
-import { randomId, sleep, systemEntropy } from "../os/clock.ts";
+import { sleep } from "../os/clock.ts";
+import { randomId, systemEntropy } from "../os/entropy.ts";
 import { userAtHost } from "../os/host.ts";
 import { type Lease, DEFAULT_TTL_MS } from "../protocol/leases.ts";
 import { firstIndexAfterTrim, ignoreRaftError, isNameConflict } from "./client-errors.ts";

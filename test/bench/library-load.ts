@@ -3,7 +3,8 @@
 import { EntryForm, runName } from "../../src/bench/entries.ts";
 import { Load, type LoadFigures, type LoadPhase, type LoadTarget } from "../../src/bench/load.ts";
 import type { LogIndex } from "../../src/index.ts";
-import { systemClock, systemEntropy } from "../../src/os/clock.ts";
+import { systemClock } from "../../src/os/clock.ts";
+import { systemEntropy } from "../../src/os/entropy.ts";
 
 const READ_TIMEOUT_MS = 30_000;
 /** What `start` begins is ended by whoever began it, or after a day. */

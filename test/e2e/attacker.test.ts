@@ -3,7 +3,7 @@
 import { afterEach, expect, it } from "vitest";
 import { decodeDiscovery, encodeBeacon } from "../../src/discovery/beacon.ts";
 import type { RaftClient } from "../../src/index.ts";
-import { randomId, systemEntropy } from "../../src/os/clock.ts";
+import { randomId, systemEntropy } from "../../src/os/entropy.ts";
 import { MESSAGE_TYPE } from "../../src/transport/datagram.ts";
 import { beaconAt, Ear, flood, Relay } from "../support/e2e/attacker.ts";
 import { cluster, Flow, sleep, until, type World } from "../support/e2e/cluster-fixture.ts";

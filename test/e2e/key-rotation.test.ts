@@ -3,7 +3,8 @@ import { execSync } from "node:child_process";
 import * as fs from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { lockOwnerPid, openRealDisk } from "../../src/os/file-system.ts";
+import { lockOwnerPid } from "../../src/os/process.ts";
+import { openRealDisk } from "../../src/os/real-disk.ts";
 import { freePorts } from "../bench/free-ports.ts";
 import { refused, until, world } from "../support/e2e/cluster-fixture.ts";
 

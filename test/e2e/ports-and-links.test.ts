@@ -1,6 +1,6 @@
 /** Which port a node takes, and what it says while its machine has no network. */
 import { describe, expect, it } from "vitest";
-import { openRealDisk } from "../../src/os/file-system.ts";
+import { openRealDisk } from "../../src/os/real-disk.ts";
 import { readIdentity, writeIdentity } from "../../src/storage/directory/identity.ts";
 import type { Running } from "../support/e2e/cluster-fixture.ts";
 import { lan, noLanReason } from "../support/e2e/lan-fixture.ts";

@@ -5,16 +5,16 @@ import { describe, expect, it } from "vitest";
 import { decode } from "../../src/base/schema.ts";
 import { decodeDiscovery } from "../../src/discovery/beacon.ts";
 import { peerInfoSchema } from "../../src/protocol/hello.ts";
-import { decodeRequest, decodeResponse } from "../../src/protocol/requests.ts";
+import { decodeRequest, decodeResponse } from "../../src/protocol/request-codec.ts";
 import { readIdentity } from "../../src/storage/directory/identity.ts";
 import { encodeBatchHeader, readBatchHeader } from "../../src/storage/log/batch-header.ts";
 import { decodeBody, decodeLargeFrame } from "../../src/transport/codec.ts";
-import { MemoryDisk } from "../support/storage/fake-disk.ts";
 import { Rolls } from "../support/fuzz/bytes.ts";
+import { WireFuzz } from "../support/fuzz/datagram-fuzzer.ts";
 import { hostileValue, packHostile } from "../support/fuzz/malformed-msgpack.ts";
 import { askLiars } from "../support/fuzz/malformed-responses.ts";
 import { recover } from "../support/fuzz/recovery.ts";
-import { WireFuzz } from "../support/fuzz/datagram-fuzzer.ts";
+import { MemoryDisk } from "../support/storage/fake-disk.ts";
 
 const decoders = {
   decodeBody,

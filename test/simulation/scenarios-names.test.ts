@@ -4,7 +4,7 @@
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
 import type { AcquireResult } from "../../src/client/leases.ts";
-import type { Response } from "../../src/protocol/requests.ts";
+import type { Response } from "../../src/protocol/responses.ts";
 import { Stage } from "../support/simulator/scenario-fixture.ts";
 
 const ANA = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };

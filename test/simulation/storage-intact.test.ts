@@ -6,12 +6,15 @@ import { endOfNonZeroBytes } from "../../src/protocol/bytes.ts";
 import {
   CORRUPTION_MARKER_FILE,
   CorruptionMarker,
-} from "../../src/storage/directory/hard-state.ts";
+} from "../../src/storage/directory/corruption-marker.ts";
 import { openIdentity, writeIdentity } from "../../src/storage/directory/identity.ts";
 import { listSegmentNames } from "../../src/storage/log/file-names.ts";
 import { runToCompletion } from "../../src/storage/log/steps.ts";
-import { BackupWriter, OfflineLog, recover, restore } from "../../src/storage/offline/backup.ts";
-import { verifyDisk } from "../../src/storage/offline/inspect.ts";
+import { BackupWriter } from "../../src/storage/offline/backup.ts";
+import { OfflineLog } from "../../src/storage/offline/offline-log.ts";
+import { recover, restore } from "../../src/storage/offline/restore.ts";
+import { verifyDisk } from "../../src/storage/offline/verify.ts";
+import { MemoryDisk } from "../support/storage/fake-disk.ts";
 import {
   begun,
   contentsOf,
@@ -22,7 +25,6 @@ import {
   textsIn,
   written,
 } from "../support/storage/log-fixture.ts";
-import { MemoryDisk } from "../support/storage/fake-disk.ts";
 
 const LIMITS = { ...SMALL, minSegmentBytes: 1_024, maxSegmentBytes: 1_024 };
 const ENTRIES = Array.from({ length: 14 }, (_, at) => `entry ${at + 1}`);

@@ -1,7 +1,8 @@
 /** Gives a command validated access to its options and positional arguments. */
 
 import { DISCOVERY_PORT } from "../../base/hosts.ts";
-import { type Parsed, parseInteger, quoted } from "../../base/text.ts";
+import { type Parsed, parseInteger } from "../../base/parse.ts";
+import { quoted } from "../../base/text.ts";
 import { UsageError } from "../exit-codes.ts";
 import { FLAGS, FLAG_VARIABLES, MULTICAST_PORT_VARIABLE, LOOPBACK_VARIABLE } from "./options.ts";
 

@@ -6,7 +6,7 @@
 import type { ArgDef } from "citty";
 import { DISCOVERY_PORT, defaultPort } from "../../base/hosts.ts";
 import { MAX_ENTRY_BYTES, MAX_MEMBERS, MAX_NODE_ID } from "../../base/limits.ts";
-import { formatDurationArgument } from "../../base/text.ts";
+import { formatDurationArgument } from "../../base/parse.ts";
 import { ENTRY_BYTES_LEAST } from "../../bench/entries.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";

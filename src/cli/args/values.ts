@@ -1,9 +1,11 @@
 /** Parsers for the values of options and positional arguments. */
 
-import { type Address, parseAddress, parsePeer, PEER_SYNTAX } from "../../base/hosts.ts";
+import { type Address, parseAddress } from "../../base/hosts.ts";
 import { MAX_MEMBERS, MAX_NODE_ID } from "../../base/limits.ts";
 import { formatList } from "../../base/lists.ts";
-import { type Parsed, parseInteger, quoted, parseFailure } from "../../base/text.ts";
+import { type Parsed, parseInteger, parseFailure } from "../../base/parse.ts";
+import { parsePeer, PEER_SYNTAX } from "../../base/peer-spec.ts";
+import { quoted } from "../../base/text.ts";
 import type { LogIndex, NodeId } from "../../base/types.ts";
 import { validateClusterName } from "../../transport/key.ts";
 

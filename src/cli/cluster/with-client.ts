@@ -1,6 +1,6 @@
 /** Opens a client for the duration of one command, configured from the command's options. */
 
-import { parseTimeout } from "../../base/text.ts";
+import { parseTimeout } from "../../base/parse.ts";
 import type { NodeId } from "../../base/types.ts";
 import { RaftClient } from "../../client/client.ts";
 import type { Hints } from "../../diagnostics/command-suggestions.ts";

@@ -8,12 +8,13 @@ import type { ClusterStatus } from "../../client/types.ts";
 import { corruptionText, UNSUPPORTED_FORMAT_ADVICE } from "../../diagnostics/directory-errors.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
 import { advice, shellQuote, shortId, sizeText } from "../../diagnostics/format.ts";
-import { randomId, systemEntropy } from "../../os/clock.ts";
 import { DiskFailure, isDiskFull, CorruptionError, UnsupportedFormatError } from "../../os/disk.ts";
-import { makeDirectory, maybeRemoveDirectory, openOfflineDisk } from "../../os/file-system.ts";
-import { maybeWriteClusterName } from "../../storage/backup-name.ts";
-import { clusterIdOf } from "../../storage/directory/identity.ts";
+import { randomId, systemEntropy } from "../../os/entropy.ts";
+import { makeDirectory, maybeRemoveDirectory } from "../../os/file-system.ts";
+import { openOfflineDisk } from "../../os/real-disk.ts";
+import { clusterIdOf } from "../../storage/directory/cluster-id.ts";
 import { countEntriesBetween } from "../../storage/directory/successor.ts";
+import { maybeWriteClusterName } from "../../storage/offline/backup-name.ts";
 import {
   BackupWriter,
   ConcurrentBackup,

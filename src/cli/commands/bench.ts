@@ -7,7 +7,7 @@ import { Load, type LoadFigures } from "../../bench/load.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { capitalized, countText, entriesText, sizeText } from "../../diagnostics/format.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
-import { systemEntropy } from "../../os/clock.ts";
+import { systemEntropy } from "../../os/entropy.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { BENCH, CLIENT_TIMEOUT_MS, ENTRY_TIMEOUT_FLAG, pickFlags } from "../args/options.ts";
 import { parseSeconds } from "../args/values.ts";

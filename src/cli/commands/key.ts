@@ -2,15 +2,10 @@
 
 import { groupBy, formatList, formatNodes } from "../../base/lists.ts";
 import { advice, labeled, shellQuote } from "../../diagnostics/format.ts";
-import { systemEntropy } from "../../os/clock.ts";
 import { DiskFailure } from "../../os/disk.ts";
-import {
-  fileSize,
-  fileIdentity,
-  rewriteKeyFile,
-  untrustedOwnerOf,
-  writeNewFile,
-} from "../../os/file-system.ts";
+import { systemEntropy } from "../../os/entropy.ts";
+import { fileSize, fileIdentity, untrustedOwnerOf, writeNewFile } from "../../os/file-system.ts";
+import { rewriteKeyFile } from "../../os/key-file.ts";
 import { parseKeyFile, formatKeyFile } from "../../transport/key-file.ts";
 import {
   toClientKey,

@@ -2,7 +2,7 @@
  *  on, without a pause. */
 
 import { formatAddress } from "../../base/hosts.ts";
-import { parseTimeout } from "../../base/text.ts";
+import { parseTimeout } from "../../base/parse.ts";
 import { leaderJson } from "../../client/json.ts";
 import type { LeaderInfo } from "../../client/types.ts";
 import { CLIENT_TIMEOUT_MS, customFlag, FLAGS } from "../args/options.ts";

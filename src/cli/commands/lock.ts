@@ -1,7 +1,7 @@
 /** `raft lock`, `raft once` and `raft consume`: a command runs on one machine at a time, once for a
  *  key, or for every entry. Without a command each lists what there is. */
 
-import { parseDuration } from "../../base/text.ts";
+import { parseDuration } from "../../base/parse.ts";
 import type { BootstrapRecord, LogIndex, WallMs } from "../../base/types.ts";
 import { publicLeaseKind } from "../../client/json.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";

@@ -17,15 +17,17 @@ import {
   shortId,
 } from "../../diagnostics/format.ts";
 import { awaitedSuccessorOf } from "../../node/bootstrap/successors.ts";
-import { randomId, systemEntropy } from "../../os/clock.ts";
-import { openRealDisk } from "../../os/file-system.ts";
+import { randomId, systemEntropy } from "../../os/entropy.ts";
 import { connectedInterfaces, ipv4Interfaces } from "../../os/host.ts";
-import type { NodeReport } from "../../protocol/requests.ts";
+import { openRealDisk } from "../../os/real-disk.ts";
+import type { NodeReport } from "../../protocol/status-report.ts";
 import { majorityOf } from "../../raft/membership.ts";
-import { clusterIdOf, logIdOf, type Identity } from "../../storage/directory/identity.ts";
+import { clusterIdOf, logIdOf } from "../../storage/directory/cluster-id.ts";
+import type { Identity } from "../../storage/directory/identity.ts";
 import { successorStartIndex } from "../../storage/directory/successor.ts";
-import { recover } from "../../storage/offline/backup.ts";
-import { type Inspection, verifyDirectory } from "../../storage/offline/inspect.ts";
+import type { Inspection } from "../../storage/offline/inspect.ts";
+import { recover } from "../../storage/offline/restore.ts";
+import { verifyDirectory } from "../../storage/offline/verify.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { stopNode } from "../cluster/stop-node.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "../cluster/with-client.ts";

@@ -12,22 +12,18 @@ import {
   shellQuote,
   shortId,
 } from "../../diagnostics/format.ts";
-import { randomId, systemEntropy } from "../../os/clock.ts";
 import { type Disk, orNull } from "../../os/disk.ts";
-import { openOfflineDisk, openRealDisk } from "../../os/file-system.ts";
+import { randomId, systemEntropy } from "../../os/entropy.ts";
 import { connectedInterfaces } from "../../os/host.ts";
-import { readClusterName } from "../../storage/backup-name.ts";
-import {
-  clusterIdOf,
-  finishWipe,
-  hasNoNodeData,
-  findUnrelatedFile,
-  wipeDisk,
-  type Identity,
-} from "../../storage/directory/identity.ts";
+import { openOfflineDisk, openRealDisk } from "../../os/real-disk.ts";
+import { clusterIdOf } from "../../storage/directory/cluster-id.ts";
+import { findUnrelatedFile } from "../../storage/directory/files.ts";
+import type { Identity } from "../../storage/directory/identity.ts";
+import { finishWipe, hasNoNodeData, wipeDisk } from "../../storage/directory/wipe.ts";
 import { parseSegmentName } from "../../storage/log/file-names.ts";
-import { restore } from "../../storage/offline/backup.ts";
-import { type FileReport, verifyDirectory } from "../../storage/offline/inspect.ts";
+import { readClusterName } from "../../storage/offline/backup-name.ts";
+import { restore } from "../../storage/offline/restore.ts";
+import { type FileReport, verifyDirectory } from "../../storage/offline/verify.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { DEFAULT_CLUSTER, customFlag, FLAGS } from "../args/options.ts";
 import { parseClusterName, parseNodeId } from "../args/values.ts";

@@ -1,6 +1,6 @@
 /** `raft retention`: shows or sets the retention policy. It asks before it deletes any entries. */
 
-import { parseFailure, type Parsed } from "../../base/text.ts";
+import { parseFailure, type Parsed } from "../../base/parse.ts";
 import type { RetentionPolicy } from "../../base/types.ts";
 import { DAY_MS, HOUR_MS } from "../../diagnostics/durations.ts";
 import { ageText, labeled, sizeText } from "../../diagnostics/format.ts";

@@ -1,7 +1,7 @@
 /** `raft send`: adds entries, each argument one, or one a line from standard input. */
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
-import { parseInteger } from "../../base/text.ts";
+import { parseInteger } from "../../base/parse.ts";
 import { RaftError, isClusterReplaced, isRaftError } from "../../client/errors.ts";
 import { type SendOptions, DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
 import type { AppendResult } from "../../client/types.ts";

@@ -6,12 +6,12 @@ import type { NodeId } from "../../base/types.ts";
 import { clusterFlag, Hints } from "../../diagnostics/command-suggestions.ts";
 import { rejoinAdvice } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
-import { CORRUPTION_MARKER_FILE } from "../../storage/directory/hard-state.ts";
+import { CORRUPTION_MARKER_FILE } from "../../storage/directory/corruption-marker.ts";
 import {
   type DirectoryReport,
   type FileReport,
   verifyDirectory,
-} from "../../storage/offline/inspect.ts";
+} from "../../storage/offline/verify.ts";
 import { customFlag } from "../args/options.ts";
 import { readSpecifiedCluster, TARGET_FLAGS } from "../cluster/target.ts";
 import type { RaftCommand } from "../command.ts";

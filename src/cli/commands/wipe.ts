@@ -7,7 +7,7 @@ import { clusterFlag } from "../../diagnostics/command-suggestions.ts";
 import { advice, dayAndTime, entriesText } from "../../diagnostics/format.ts";
 import { awaitedSuccessorOf } from "../../node/bootstrap/successors.ts";
 import { checkAccess } from "../../os/file-system.ts";
-import { wipeDirectory } from "../../storage/directory/identity.ts";
+import { wipeDirectory } from "../../storage/directory/wipe.ts";
 import { DEFAULT_CLUSTER, customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeIdOr } from "../args/values.ts";
 import { chooseOnlyCluster, readSpecifiedCluster, TARGET_FLAGS } from "../cluster/target.ts";

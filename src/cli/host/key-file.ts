@@ -3,12 +3,12 @@
 import { dirname } from "node:path";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import {
-  canChangeMode,
   isDirectory,
   listDirectories,
   readSmallFile,
   untrustedOwnerOf,
 } from "../../os/file-system.ts";
+import { canChangeMode } from "../../os/key-file.ts";
 import { parseKeyFile } from "../../transport/key-file.ts";
 import type { ClusterKey } from "../../transport/key.ts";
 import { parseClusterName } from "../args/values.ts";

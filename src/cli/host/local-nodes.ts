@@ -16,27 +16,19 @@ import {
 import { advice } from "../../diagnostics/format.ts";
 import { type Clock, sleep, systemClock, formatHourAndMinute } from "../../os/clock.ts";
 import { orNull, toDiskError } from "../../os/disk.ts";
-import {
-  checkAccess,
-  isReadable,
-  isSameFile,
-  listDirectories,
-  machineBootId,
-  openRealDisk,
-} from "../../os/file-system.ts";
+import { checkAccess, isReadable, isSameFile, listDirectories } from "../../os/file-system.ts";
 import { userAtHost } from "../../os/host.ts";
-import {
-  IDENTITY_FILE,
-  tryReadIdentity,
-  hasNoNodeData,
-  type Identity,
-} from "../../storage/directory/identity.ts";
+import { machineBootId } from "../../os/process.ts";
+import { openRealDisk } from "../../os/real-disk.ts";
+import { IDENTITY_FILE } from "../../storage/directory/files.ts";
+import { tryReadIdentity, type Identity } from "../../storage/directory/identity.ts";
 import {
   acquireLock,
   type DirectoryLock,
   lockHolder,
   type LockHolder,
 } from "../../storage/directory/lock.ts";
+import { hasNoNodeData } from "../../storage/directory/wipe.ts";
 import { inspect, type Inspection } from "../../storage/offline/inspect.ts";
 import { parseClusterName, parseNodeId } from "../args/values.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";

@@ -12,7 +12,7 @@
 
 import { type ConsolaReporter, createConsola, LogLevels, type LogObject } from "consola/core";
 import { formatList } from "../../base/lists.ts";
-import { type Parsed, parseFailure } from "../../base/text.ts";
+import { type Parsed, parseFailure } from "../../base/parse.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import { formatTimeOfDay } from "../../os/clock.ts";

@@ -8,9 +8,9 @@ import { isSuperseded as isNodeSuperseded } from "../../client/binding.ts";
 import type { SurveyedNode } from "../../client/survey.ts";
 import { clusterFlag, type Hints } from "../../diagnostics/command-suggestions.ts";
 import { hostText, type PeerName, shellQuote, shortId } from "../../diagnostics/format.ts";
-import type { NodeReport } from "../../protocol/requests.ts";
+import type { NodeReport } from "../../protocol/status-report.ts";
 import { votersOf } from "../../raft/membership.ts";
-import { clusterIdOf, logIdOf } from "../../storage/directory/identity.ts";
+import { clusterIdOf, logIdOf } from "../../storage/directory/cluster-id.ts";
 import { isSuccessorOf } from "../../storage/directory/successor.ts";
 import { type Column, left, renderTable, right } from "./table.ts";
 

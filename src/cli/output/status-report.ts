@@ -6,7 +6,7 @@ import { statusJson } from "../../client/json.ts";
 import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
 import { brokenAtWords, labeled } from "../../diagnostics/format.ts";
 import { connectedInterfaces, userAtHost } from "../../os/host.ts";
-import { clusterIdOf } from "../../storage/directory/identity.ts";
+import { clusterIdOf } from "../../storage/directory/cluster-id.ts";
 import type { ClientSession } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
 import {

@@ -2,7 +2,8 @@
 
 import { type Address, formatAddress, isLoopback } from "../../base/hosts.ts";
 import { MAX_MEMBERS } from "../../base/limits.ts";
-import { shellQuote, parseDuration } from "../../base/text.ts";
+import { parseDuration } from "../../base/parse.ts";
+import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
 import type { Hints } from "../../diagnostics/command-suggestions.ts";

@@ -9,10 +9,10 @@ import {
   fileIdentity,
   isPublicExecutable,
   isSameFile,
-  openRealDisk,
   realPath,
 } from "../../os/file-system.ts";
-import { findUnrelatedFile } from "../../storage/directory/identity.ts";
+import { openRealDisk } from "../../os/real-disk.ts";
+import { findUnrelatedFile } from "../../storage/directory/files.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import {
   type FlagDefinition,

@@ -4,7 +4,7 @@
 import { assert } from "../../base/assert.ts";
 import { MAX_MEMBERS } from "../../base/limits.ts";
 import type { BootstrapRecord, Incarnation, NodeId } from "../../base/types.ts";
-import { canonicalBootstrapText } from "../../storage/directory/identity.ts";
+import { canonicalBootstrapText } from "../../storage/directory/cluster-id.ts";
 
 /** One founder as the record names it. */
 export type InitialMember = BootstrapRecord["initialMembers"][number];

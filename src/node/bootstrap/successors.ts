@@ -13,11 +13,11 @@
  * started again; unless its leader dies in the very moment in which the child is first heard.
  */
 
-import { type ValueOf } from "../../base/schema.ts";
-import { type successorCluster, MAX_SUCCESSOR_CLUSTERS } from "../../protocol/schemas.ts";
+import type { ValueOf } from "../../base/schema.ts";
 import type { ClusterId, BootstrapRecord } from "../../base/types.ts";
 import type { NodeHello } from "../../protocol/hello.ts";
-import { clusterIdOf } from "../../storage/directory/identity.ts";
+import { type successorCluster, MAX_SUCCESSOR_CLUSTERS } from "../../protocol/schemas.ts";
+import { clusterIdOf } from "../../storage/directory/cluster-id.ts";
 import { isSuccessorOf } from "../../storage/directory/successor.ts";
 import { isSameRecord } from "./bootstrap-record.ts";
 

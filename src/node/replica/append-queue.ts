@@ -34,7 +34,8 @@ import {
   RECORD_KIND,
   type RecordHeader,
 } from "../../protocol/record.ts";
-import type { AppendRequest, Response } from "../../protocol/requests.ts";
+import type { AppendRequest } from "../../protocol/requests.ts";
+import type { Response } from "../../protocol/responses.ts";
 import type { Core } from "../../raft/core.ts";
 import { checkSequence } from "../../state/duplicate-detection.ts";
 import type { LogStore } from "../../storage/log/store.ts";

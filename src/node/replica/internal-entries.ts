@@ -2,7 +2,7 @@
 
 import type { LogIndex } from "../../base/types.ts";
 import type { RecordKind } from "../../protocol/record.ts";
-import type { Response } from "../../protocol/requests.ts";
+import type { Response } from "../../protocol/responses.ts";
 import { rejection } from "../responses.ts";
 
 /**

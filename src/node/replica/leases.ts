@@ -23,7 +23,7 @@ import {
   UNKNOWN_OUTCOME,
 } from "../../protocol/leases.ts";
 import { RECORD_KIND } from "../../protocol/record.ts";
-import type { Response } from "../../protocol/requests.ts";
+import type { Response } from "../../protocol/responses.ts";
 import type { Core } from "../../raft/core.ts";
 import type { RaftTimings } from "../../raft/types.ts";
 import type { LogStore } from "../../storage/log/store.ts";

@@ -11,7 +11,8 @@
 import { buggify } from "../../base/buggify.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import { forEachPayload, readRecordHeader, RECORD_KIND } from "../../protocol/record.ts";
-import type { ReadRequest, Response } from "../../protocol/requests.ts";
+import type { ReadRequest } from "../../protocol/requests.ts";
+import type { Response } from "../../protocol/responses.ts";
 import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { LogRead } from "../../storage/types.ts";

@@ -6,13 +6,13 @@ import { buggify } from "../../base/buggify.ts";
 import type { Address } from "../../base/hosts.ts";
 import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../../base/types.ts";
 import type { Fact } from "../../diagnostics/diagnostics.ts";
-import { MAINTENANCE_SLACK_MS, type Clock, type Entropy } from "../../os/clock.ts";
+import { MAINTENANCE_SLACK_MS, type Clock } from "../../os/clock.ts";
+import type { Entropy } from "../../os/entropy.ts";
+import { encodeFormat, encodeMembers } from "../../protocol/control-command.ts";
 import { CURRENT_FORMAT, versionToFormat } from "../../protocol/format.ts";
 import type { Frame } from "../../protocol/frames.ts";
 import type { LeaseRequest } from "../../protocol/leases.ts";
 import {
-  encodeFormat,
-  encodeMembers,
   encodePayloads,
   encodeRecord,
   NO_CLIENT,
@@ -20,7 +20,8 @@ import {
   RECORD_KIND,
   type RecordKind,
 } from "../../protocol/record.ts";
-import type { RetentionRequest, NodeHealth } from "../../protocol/requests.ts";
+import type { RetentionRequest } from "../../protocol/requests.ts";
+import type { NodeHealth } from "../../protocol/status-report.ts";
 import { Core } from "../../raft/core.ts";
 import { votersOf } from "../../raft/membership.ts";
 import type { RaftMessage } from "../../raft/messages.ts";

@@ -6,13 +6,9 @@
 import { buggify } from "../../base/buggify.ts";
 import type { Address } from "../../base/hosts.ts";
 import type { LogIndex, MonotonicMs, NodeIdentity, Term } from "../../base/types.ts";
+import { readControlCommand } from "../../protocol/control-command.ts";
 import type { Frame } from "../../protocol/frames.ts";
-import {
-  readControlCommand,
-  termOf,
-  verifyRecords,
-  type RecordHeader,
-} from "../../protocol/record.ts";
+import { termOf, verifyRecords, type RecordHeader } from "../../protocol/record.ts";
 import type { Core } from "../../raft/core.ts";
 import type { AppendEntries, RecordMetadata } from "../../raft/messages.ts";
 import type { SendAction } from "../../raft/ready.ts";

@@ -8,13 +8,10 @@
 
 import type { RetentionPolicy, LogIndex, MonotonicMs, WallMs } from "../../base/types.ts";
 import type { Fact } from "../../diagnostics/diagnostics.ts";
-import {
-  encodeRetention,
-  encodeTrim,
-  RECORD_KIND,
-  type RecordKind,
-} from "../../protocol/record.ts";
-import type { RetentionRequest, Response } from "../../protocol/requests.ts";
+import { encodeRetention, encodeTrim } from "../../protocol/control-command.ts";
+import { RECORD_KIND, type RecordKind } from "../../protocol/record.ts";
+import type { RetentionRequest } from "../../protocol/requests.ts";
+import type { Response } from "../../protocol/responses.ts";
 import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { ClusterClock } from "./cluster-clock.ts";

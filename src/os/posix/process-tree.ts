@@ -6,7 +6,7 @@
 import { ptr } from "bun:ffi";
 import { readdirSync } from "node:fs";
 import { constants } from "node:os";
-import { processStat } from "../file-system.ts";
+import { processStat } from "../process.ts";
 import { IS_LINUX, libc, prctl } from "./libc.ts";
 
 const [PR_SET_PDEATHSIG, PR_SET_NAME, PR_SET_CHILD_SUBREAPER] = [1, 15, 36];

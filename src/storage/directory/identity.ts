@@ -5,7 +5,6 @@
  *  nobody can tell whether the original lives. So a copy keeps its log and is somebody else from
  *  its first start on, under a new incarnation, until the members give it the original's place. */
 
-import { createHash } from "node:crypto";
 import { DISCOVERY_PORT, defaultPort } from "../../base/hosts.ts";
 import { MAX_MEMBERS } from "../../base/limits.ts";
 import {
@@ -27,9 +26,8 @@ import {
   jsonKey,
   toJsonValue,
 } from "../../base/schema.ts";
-import type { ClusterId, BootstrapRecord, Incarnation, NodeId, WallMs } from "../../base/types.ts";
+import type { Incarnation, NodeId, WallMs } from "../../base/types.ts";
 import { type Disk, type DiskError, UnsupportedFormatError } from "../../os/disk.ts";
-import { openRealDisk } from "../../os/file-system.ts";
 import { textChecksum } from "../../protocol/bytes.ts";
 import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "../../protocol/format.ts";
 import {
@@ -37,22 +35,11 @@ import {
   MAX_SUCCESSOR_CLUSTERS,
   bootstrapRecord,
 } from "../../protocol/schemas.ts";
-import type { Member } from "../../raft/types.ts";
-import { NO_LEASES } from "../../state/lease-table.ts";
-import type { StateSnapshot } from "../../state/replicated-state.ts";
-import { INITIAL_RETENTION } from "../../state/retention.ts";
-import { parseSegmentName, parseHeaderCopyName } from "../log/file-names.ts";
-import {
-  CORRUPTION_MARKER_FILE,
-  HARD_STATE_FILE,
-  openReplacement,
-  replaceFile,
-} from "./hard-state.ts";
-import { removeLock } from "./lock.ts";
+import { IDENTITY_FILE, syncFiles, isRaftStateFile, findUnrelatedFile } from "./files.ts";
+import { HARD_STATE_FILE } from "./hard-state.ts";
+import { openReplacement, replaceFile } from "./replace-file.ts";
+import { wipeDisk, finishWipe } from "./wipe.ts";
 
-export const IDENTITY_FILE = "identity";
-/** While this file is there a wipe has begun and not ended. */
-const WIPING_FILE = "wiping";
 const IDENTITY_BYTES_MAX = 262_144;
 
 /** Texts by names that are free; in files only. */
@@ -173,16 +160,6 @@ export function openIdentity(
   return { ok: true, identity: booted, fresh: false };
 }
 
-/** Whoever copied these files may have left them in the page cache. Throws DiskError. */
-export function syncFiles(disk: Disk): void {
-  for (const name of disk.list().filter(isOurs)) {
-    const file = disk.open(name, false);
-    file.fsyncSync();
-    file.close();
-  }
-  disk.syncDirectory();
-}
-
 /** Of a directory that was never a member's. */
 export function freshIdentity(wanted: IdentityWanted): Identity {
   return {
@@ -287,132 +264,4 @@ function parseFile(
   if (!isSupportedFormat(format))
     return new UnsupportedFormatError(unsupportedFormatReason(format), IDENTITY_FILE, 0);
   return fromJson(identityFile, bytes) ?? "a field of the identity file is missing or invalid";
-}
-
-export function isRaftStateFile(name: string): boolean {
-  return parseSegmentName(name) !== null || name === HARD_STATE_FILE;
-}
-
-/** The files that this program makes, the lock's apart. Others' files in the directory are never
- *  touched. */
-function isOurs(name: string): boolean {
-  const plain = [IDENTITY_FILE, HARD_STATE_FILE, CORRUPTION_MARKER_FILE];
-  return (
-    plain.includes(name.replace(/\.new$/, "")) ||
-    /^\d{10}\.(log|preparing|log\.healing)$/.test(name)
-  );
-}
-
-/** Of the lock, what is in the root of a disk, and this program with its key. */
-const MAY_BE_THERE = /^lock|^\.|^lost\+found$|^System Volume Information$|^raft(\.exe|\.key)?$/;
-
-/** A file of somebody else's, where nothing of a node may begin. Throws DiskError. */
-export function findUnrelatedFile(disk: Disk): string | undefined {
-  return disk.list().find((name) => !isOurs(name) && !MAY_BE_THERE.test(name));
-}
-
-/** Makes a directory fresh: the next start gives it a new incarnation. The caller holds the lock,
- *  whose file goes too, or knows that nobody runs here. A wipe that is cut off is finished by the
- *  next start. Throws DiskError. */
-export function wipeDirectory(directory: string): void {
-  wipeDisk(openRealDisk(directory, false));
-  removeLock(directory);
-}
-
-/** True when a directory holds nothing of a node, at most the lock's files. Throws DiskError. */
-export function hasNoNodeData(directory: string): boolean {
-  const names = openRealDisk(directory, false).list();
-  return !names.some((name) => isOurs(name) || name === WIPING_FILE);
-}
-
-/** The same through an open disk. */
-export function wipeDisk(disk: Disk): void {
-  beginWipe(disk);
-  for (const name of disk.list())
-    if (isOurs(name) || parseHeaderCopyName(name) !== null) disk.remove(name);
-  disk.syncDirectory();
-  endWipe(disk);
-}
-
-/** From now on whatever is in the directory goes at the next start, until `endWipe`: also what is
- *  being made there and means nothing before it is whole. Durable on return. */
-export function beginWipe(disk: Disk): void {
-  const marker = disk.open(WIPING_FILE, true);
-  marker.fsyncSync();
-  marker.close();
-  disk.syncDirectory();
-}
-
-/** One that was cut off. */
-export function finishWipe(disk: Disk): void {
-  if (disk.exists(WIPING_FILE)) wipeDisk(disk);
-}
-
-export function endWipe(disk: Disk): void {
-  disk.remove(WIPING_FILE);
-  disk.syncDirectory();
-}
-
-// ---------------------------------------------------------------------------------------------
-// The founding record, and the cluster id that follows from it.
-
-/** The canonical text of a founding record; `printf ... | sha256sum` gives the cluster id:
- *
- *      raft founding 1\n
- *      NAME\n
- *      ID INCARNATION\n            one line a founder, sorted by id
- *      parent none\n               or: parent CLUSTERID INDEX TERM CHAIN\n   (decimal numbers)
- *
- *  An INDEX of each earlier founding on that log, oldest first, stands in front of the last one. */
-export function canonicalBootstrapText(record: BootstrapRecord): string {
-  const founders = [...record.initialMembers].sort((a, b) => a.id - b.id);
-  const lines = founders.map((founder) => `${founder.id} ${founder.incarnation}\n`).join("");
-  const from = record.predecessor;
-  const parent =
-    from === null
-      ? "none"
-      : [from.clusterId, ...from.earlierIndexes, from.index, from.term, from.checksum].join(" ");
-  return `raft founding 1\n${record.cluster}\n${lines}parent ${parent}\n`;
-}
-
-/** Each hello and each beacon says one. */
-const clusterIds = new WeakMap<BootstrapRecord, ClusterId>();
-
-/** The first 16 bytes of SHA-256 over name and record, as hex. */
-export function clusterIdOf(record: BootstrapRecord): ClusterId {
-  const hash = () =>
-    createHash("sha256").update(canonicalBootstrapText(record)).digest("hex").slice(0, 32);
-  if (!clusterIds.has(record)) clusterIds.set(record, hash());
-  return clusterIds.get(record)!;
-}
-
-/** The cluster that began a log, which seeds its checksums: this one, unless it was founded on the
- *  log of another. */
-export function logIdOf(record: BootstrapRecord): ClusterId {
-  return record.predecessor?.clusterId ?? clusterIdOf(record);
-}
-
-/** What lies before the first entry. */
-export function initialStateOf(record: BootstrapRecord): StateSnapshot {
-  // The configuration that a founding record puts in force: every founder a voter.
-  const founders = record.initialMembers.toSorted((a, b) => a.id - b.id);
-  const members = founders.map(({ id, incarnation }): Member => ({
-    id,
-    incarnation,
-    role: "voter",
-  }));
-  return {
-    summary: {
-      lastClientIndex: 0,
-      evictedUpTo: 0,
-      ...INITIAL_RETENTION,
-      recordBytes: 0,
-      newestTimeMs: 0,
-      format: FIRST_FORMAT,
-    },
-    termRuns: [],
-    configurations: [{ index: 0, members }],
-    sessions: new Uint8Array(0),
-    leases: NO_LEASES,
-  };
 }

@@ -20,15 +20,14 @@ import { type Disk, DiskFailure, isDiskFull, orNull } from "../../os/disk.ts";
 import {
   checkAccess,
   fileIdentity,
-  lockOwnerPid,
-  machineBootId,
   makeDirectory,
   maybeRemoveDirectory,
-  openRealDisk,
   readSmallFile,
   removeFile,
   writeFileAtomically,
 } from "../../os/file-system.ts";
+import { lockOwnerPid, machineBootId } from "../../os/process.ts";
+import { openRealDisk } from "../../os/real-disk.ts";
 
 const LOCK_FILE = "lock";
 const HOLDER_FILE = "lock.holder";

@@ -10,15 +10,10 @@
 
 import type { BootstrapRecord, LogIndex, Term, WallMs } from "../../base/types.ts";
 import { CorruptionError } from "../../os/disk.ts";
-import {
-  encodeMembers,
-  encodePayloads,
-  encodeRecord,
-  NO_CLIENT,
-  RECORD_KIND,
-} from "../../protocol/record.ts";
+import { encodeMembers } from "../../protocol/control-command.ts";
+import { encodePayloads, encodeRecord, NO_CLIENT, RECORD_KIND } from "../../protocol/record.ts";
 import type { LogStore } from "../log/store.ts";
-import { initialStateOf, logIdOf } from "./identity.ts";
+import { initialStateOf, logIdOf } from "./cluster-id.ts";
 
 /** The child's first term is so far above the parent's last. */
 const TERMS = 1_000;

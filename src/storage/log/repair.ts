@@ -13,7 +13,7 @@
 import type { ClusterId, LogIndex } from "../../base/types.ts";
 import { type Disk, type DiskFile, isDiskFull, toDiskError } from "../../os/disk.ts";
 import { readRecordHeader, verifyRecords } from "../../protocol/record.ts";
-import { replaceFile } from "../directory/hard-state.ts";
+import { replaceFile } from "../directory/replace-file.ts";
 import type { CorruptRange } from "../types.ts";
 import { encodeBatchHeader } from "./batch-header.ts";
 import type { DiskReader } from "./disk-reader.ts";

@@ -15,9 +15,9 @@
 import { readId, writeId } from "../../base/ids.ts";
 import type { ClusterId, LogIndex, Term } from "../../base/types.ts";
 import { crc32, readU32, readU64, writeU32, writeU64 } from "../../protocol/bytes.ts";
+import { decodeMembers, encodeMembers } from "../../protocol/control-command.ts";
 import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "../../protocol/format.ts";
 import { decodeLeases, encodeLeases } from "../../protocol/leases.ts";
-import { decodeMembers, encodeMembers } from "../../protocol/record.ts";
 import type { Configuration, TermRun } from "../../raft/types.ts";
 import type { StateSnapshot } from "../../state/replicated-state.ts";
 import { MAX_SESSIONS, SESSION_ROW_BYTES } from "../../state/session-table.ts";

@@ -7,15 +7,14 @@ import { buggify } from "../../base/buggify.ts";
 import type { LogIndex } from "../../base/types.ts";
 import { CorruptionError, UnsupportedFormatError } from "../../os/disk.ts";
 import { endOfNonZeroBytes, readU32 } from "../../protocol/bytes.ts";
+import { readControlCommand, raisesToUnsupportedFormat } from "../../protocol/control-command.ts";
 import { unknownFormatReason } from "../../protocol/format.ts";
 import {
   computeChecksum,
-  readControlCommand,
   readRecordHeader,
   RECORD_KIND,
   recordBytesAt,
   type RecordHeader,
-  raisesToUnsupportedFormat,
 } from "../../protocol/record.ts";
 import {
   BATCH_HEADER_BYTES,

@@ -4,7 +4,8 @@
  */
 
 import { CorruptionError } from "../../os/disk.ts";
-import { readControlCommand, NO_COMMAND, RECORD_KIND } from "../../protocol/record.ts";
+import { readControlCommand, NO_COMMAND } from "../../protocol/control-command.ts";
+import { RECORD_KIND } from "../../protocol/record.ts";
 import { ReplicatedState } from "../../state/replicated-state.ts";
 import { termAtIndex } from "../../state/terms.ts";
 import type { SegmentFile } from "./segment-file.ts";

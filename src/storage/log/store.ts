@@ -11,12 +11,8 @@ import { buggify } from "../../base/buggify.ts";
 import type { Histogram } from "../../base/histogram.ts";
 import type { ClusterId, LogIndex, MonotonicMs, Term } from "../../base/types.ts";
 import { toDiskError } from "../../os/disk.ts";
-import {
-  NO_COMMAND,
-  readRecordHeader,
-  type RecordFields,
-  recordHeadersOf,
-} from "../../protocol/record.ts";
+import { NO_COMMAND } from "../../protocol/control-command.ts";
+import { readRecordHeader, type RecordFields, recordHeadersOf } from "../../protocol/record.ts";
 import type { WriteId } from "../../raft/types.ts";
 import { decodeCommand, ReplicatedState } from "../../state/replicated-state.ts";
 import { termAtIndex } from "../../state/terms.ts";

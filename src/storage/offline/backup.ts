@@ -1,55 +1,21 @@
 /** Logs that no node writes to, a stopped node's or a backup: how they are read, how a backup
  *  grows, and how a new cluster is founded on one. */
 
-import { assert } from "../../base/assert.ts";
-import type {
-  ClusterId,
-  BootstrapRecord,
-  Incarnation,
-  LogIndex,
-  NodeId,
-  Term,
-  WallMs,
-} from "../../base/types.ts";
+import type { BootstrapRecord, LogIndex, Term } from "../../base/types.ts";
 import {
   type Disk,
-  type DiskError,
   DiskFailure,
   type DiskFile,
   orNull,
   CorruptionError,
   UnsupportedFormatError,
 } from "../../os/disk.ts";
+import { readControlCommand, raisesToUnsupportedFormat } from "../../protocol/control-command.ts";
 import type { Lease } from "../../protocol/leases.ts";
-import {
-  readControlCommand,
-  recordHeadersOf,
-  startsSuccessorCluster,
-  verifyRecords,
-  raisesToUnsupportedFormat,
-} from "../../protocol/record.ts";
-import { MAX_EARLIER_INDEXES } from "../../protocol/schemas.ts";
-import { ReplicatedState, type StateSnapshot } from "../../state/replicated-state.ts";
+import { recordHeadersOf, verifyRecords } from "../../protocol/record.ts";
+import { ReplicatedState } from "../../state/replicated-state.ts";
 import { sessionsBefore } from "../../state/session-table.ts";
-import { CLUSTER_NAME_FILE } from "../backup-name.ts";
-import {
-  createHardState,
-  CORRUPTION_MARKER_FILE,
-  HARD_STATE_FILE,
-  readCorruptionMarker,
-} from "../directory/hard-state.ts";
-import {
-  beginWipe,
-  endWipe,
-  initialStateOf,
-  freshIdentity,
-  IDENTITY_FILE,
-  tryReadIdentity,
-  logIdOf,
-  syncFiles,
-  writeIdentity,
-  type Identity,
-} from "../directory/identity.ts";
+import { initialStateOf, logIdOf } from "../directory/cluster-id.ts";
 import {
   BACKUP_INCARNATION,
   BATCH_HEADER_BYTES,
@@ -58,161 +24,14 @@ import {
 } from "../log/batch-header.ts";
 import { preparingName, listSegmentNames, segmentName } from "../log/file-names.ts";
 import { findLog, INCOMPLETE_FILE_REASON } from "../log/find-segments.ts";
-import { ReadBufferPool } from "../log/read-buffers.ts";
-import { readSegmentHeader, type SegmentFile } from "../log/segment-file.ts";
+import { readSegmentHeader } from "../log/segment-file.ts";
 import { encodeSegmentHeader, type SegmentHeader } from "../log/segment-header.ts";
 import { SegmentList } from "../log/segment-list.ts";
 import { formatCorruption } from "../log/segment-scan.ts";
 import { replayState } from "../log/state-replay.ts";
-import { runToCompletion } from "../log/steps.ts";
-import { openStore, type StoreProblem } from "../open.ts";
-import { type LogOptions, LOG_LIMITS, type LogLimits, type LogRead } from "../types.ts";
-
-// ---------------------------------------------------------------------------------------------
-// The log of a directory that no node writes to: a stopped node's, or a backup. Nothing in it is
-// changed.
-//
-// A backup is a data directory without an identity: closed segments, which any tool may copy.
-
-const CORRUPT_HEADER = "the segment header is corrupt";
-const MISSING = "the log lost entries to corruption and has not been repaired yet";
-
-/** Returns an error if a node's log had entries after `lastIndex` before corruption was found, and
- *  null otherwise. */
-export function findMissingEntries(disk: Disk, lastIndex: LogIndex): CorruptionError | null {
-  // A note that cannot be read may have named any index.
-  if ((readCorruptionMarker(disk) ?? Infinity) <= lastIndex) return null;
-  const reason = `${MISSING}; to restore only the remaining entries, use a copy of the directory without this marker file`;
-  return new CorruptionError(reason, CORRUPTION_MARKER_FILE, 0);
-}
-
-/** Reports whether a directory has the files of a backup, even if none of them can be read. */
-export function isBackupDirectory(disk: Disk): boolean {
-  const isNode = disk.exists(IDENTITY_FILE) || disk.exists(HARD_STATE_FILE);
-  return !isNode && listSegmentNames(disk).length > 0;
-}
-
-/** The reason why the segments of a directory without an owner cannot be read. */
-export function ownerlessReason(disk: Disk): string {
-  return isBackupDirectory(disk)
-    ? CORRUPT_HEADER
-    : "the file cannot be checked or read without a valid identity file";
-}
-
-/** What the checksums of a log's batches are seeded with. */
-export type LogOwner = Pick<LogOptions, "clusterId" | "incarnation">;
-
-/** Whose log lies there; null: there is none, or nobody can tell. */
-export function logOwnerOf(
-  disk: Disk,
-  identity: Identity | null = tryReadIdentity(disk),
-): LogOwner | null {
-  if (identity !== null) {
-    const { bootstrapRecord: founding, logIncarnation: incarnation } = identity;
-    return founding === null ? null : { clusterId: logIdOf(founding), incarnation };
-  }
-  // A node's that has lost its identity is no backup.
-  if (disk.exists(IDENTITY_FILE) || disk.exists(HARD_STATE_FILE)) return null;
-  for (const name of listSegmentNames(disk)) {
-    const file = disk.open(name, false);
-    const head = readSegmentHeader(file, false);
-    file.close();
-    if (typeof head !== "string")
-      return { clusterId: head.clusterId, incarnation: BACKUP_INCARNATION };
-  }
-  return null;
-}
-
-export class OfflineLog {
-  readonly clusterId: ClusterId;
-  readonly firstIndex: LogIndex;
-  /** The last entries of a node may never have been committed. */
-  readonly lastIndex: LogIndex;
-  /** Why there may have been more behind it; null: there was not. */
-  readonly corruption: CorruptionError | null;
-  readonly #segments: SegmentList;
-  /** No turn ends here, so what was read stays as it is. */
-  readonly #memory = new ReadBufferPool();
-  /** The last segment whose header was verified in full. */
-  #verified: SegmentFile | null = null;
-
-  private constructor(
-    clusterId: ClusterId,
-    segments: SegmentList,
-    lastIndex: LogIndex,
-    damage: CorruptionError | null,
-  ) {
-    this.clusterId = clusterId;
-    this.corruption = damage;
-    this.#segments = segments;
-    this.firstIndex = Math.max(segments.first.firstIndex, segments.active.header.firstEntry);
-    this.lastIndex = lastIndex;
-  }
-
-  /** Null: there is none, or no entry in it. With `from` it may begin behind what is damaged in
-   *  front of that entry. Throws StorageDamage, or DiskError. */
-  static open(disk: Disk, from?: LogIndex, limits: LogLimits = LOG_LIMITS): OfflineLog | null {
-    const owner = logOwnerOf(disk);
-    const [oldest] = listSegmentNames(disk);
-    if (oldest === undefined) return null;
-    if (owner === null) throw new CorruptionError(ownerlessReason(disk), oldest, 0);
-    const lost: CorruptionError[] = [];
-    const note = (damage: CorruptionError): void => void lost.push(damage);
-    const { segments, scan } = findLog({ disk, ...owner, limits }, from, note);
-    const missing = findMissingEntries(disk, scan.lastIndex);
-    if (missing !== null) note(missing);
-    const list = new SegmentList(segments);
-    // `read` never reaches the last segment if that one holds no entry.
-    if (list.active.firstIndex > scan.lastIndex && !list.active.isHeaderIntact())
-      note(new CorruptionError(CORRUPT_HEADER, list.active.name, 0));
-    const log = new OfflineLog(owner.clusterId, list, scan.lastIndex, lost[0] ?? null);
-    return log.lastIndex < log.firstIndex && log.corruption === null ? null : log;
-  }
-
-  /** Whole records from the one that contains `index`, at least one, at most `bytesMax` beyond the
-   *  first. Throws StorageDamage, or DiskError. */
-  read(index: LogIndex, bytesMax: number): LogRead {
-    const segment = this.#segments.containing(index);
-    assert(segment !== undefined, () => `entry ${index} is not in the log`);
-    if (segment !== this.#verified && !segment.isHeaderIntact())
-      throw new CorruptionError(CORRUPT_HEADER, segment.name, 0);
-    this.#verified = segment;
-    const read = (): LogRead | null => segment.read(index, bytesMax, this.#memory);
-    let found = read();
-    if (found === null && !segment.isCorruptAt(index)) {
-      runToCompletion(segment.seek(index, this.#memory));
-      found = read();
-    }
-    this.#segments.markRead(segment);
-    if (found !== null) return found;
-    const gap = segment.corruptRanges.find(({ from, to }) => from <= index && index <= to);
-    const reason = gap === undefined ? `entry ${index} cannot be read` : formatCorruption(gap);
-    throw new CorruptionError(reason, segment.name, gap?.offset ?? 0);
-  }
-
-  /** What the entries in front of the first one have left: clients, locks, readers and jobs. Throws
-   *  StorageDamage, or DiskError. */
-  stateBeforeFirstEntry(): StateSnapshot {
-    const { first } = this.#segments;
-    const derived = new ReplicatedState(first.readFullHeader().snapshot!);
-    const { firstIndex } = this.read(this.firstIndex, 0);
-    for (let next = first.firstIndex; next < firstIndex;) {
-      const { bytes, lastIndex } = this.read(next, STEP_BYTES);
-      derived.applyRecords(bytes);
-      next = lastIndex + 1;
-    }
-    const { leases: names, ...head } = derived.snapshotBefore(firstIndex, firstIndex);
-    // A backup that was cut short may know later positions, and a child has those indexes again.
-    const rows = names.rows.map((row) =>
-      (row.offset ?? 0) > this.lastIndex ? { ...row, offset: this.lastIndex } : row,
-    );
-    return { ...head, leases: { ...names, rows } };
-  }
-
-  close(): void {
-    this.#segments.close();
-  }
-}
+import { LOG_LIMITS, type LogRead } from "../types.ts";
+import { CLUSTER_NAME_FILE } from "./backup-name.ts";
+import { type LogOwner, logOwnerOf } from "./offline-log.ts";
 
 // ---------------------------------------------------------------------------------------------
 // Adds closed segments to a backup, and never changes one that is there. A restored node's log
@@ -549,139 +368,5 @@ function heldBy(disk: Disk, owner: LogOwner): Held {
     lastTerm: derived.termRuns.at(-1)?.term ?? first.header.termBefore,
     derived,
     newest: last.header,
-  };
-}
-
-// ---------------------------------------------------------------------------------------------
-// Founds a new cluster of one node on the log of another one (successor.ts): `restore` copies a log to
-// where none is, `recover` takes the one that lies there. The first start of the node then appends
-// what is the new cluster's own.
-
-/** Copied in one step. */
-const STEP_BYTES = 1 << 20;
-
-interface Founder {
-  readonly cluster: string;
-  readonly id: NodeId;
-  /** 16 random bytes as hex. */
-  readonly incarnation: Incarnation;
-  readonly nowMs: WallMs;
-}
-
-/** Rests behind each step, with the last index that is copied. Where it is cut off, the next start
- *  of a node makes the directory empty. Throws StorageDamage where the log is damaged, or
- *  DiskError. */
-export function* restore(
-  source: OfflineLog,
-  disk: Disk,
-  founder: Founder,
-): Generator<LogIndex, Identity, void> {
-  if (source.corruption !== null) throw source.corruption;
-  beginWipe(disk);
-  const owner = { clusterId: source.clusterId, incarnation: founder.incarnation };
-  // The old configuration is kept, as in `recover`, so that status knows how many voters the old
-  // cluster had. The new cluster's first record replaces it before the node starts.
-  const copy = BackupWriter.begin(disk, owner, new ReplicatedState(source.stateBeforeFirstEntry()));
-  const earlier: LogIndex[] = [];
-  for (let next = source.firstIndex; next <= source.lastIndex; next = copy.lastIndex + 1) {
-    const read = source.read(next, STEP_BYTES);
-    const problem = copy.add(read, [], source.firstIndex);
-    if (problem instanceof UnsupportedFormatError) throw problem;
-    if (problem !== null) throw new CorruptionError(problem, ".", 0);
-    const foundings = recordHeadersOf(read.bytes).filter(startsSuccessorCluster);
-    earlier.push(...foundings.map(({ firstIndex }) => firstIndex - 1));
-    yield copy.lastIndex;
-  }
-  copy.close();
-  const founding = foundingOn(source, earlier, founder);
-  createHardState(disk, { term: founding.predecessor?.term ?? 0, votedFor: null });
-  const identity = identityOf(founding, founder.incarnation, founder);
-  writeIdentity(disk, identity);
-  endWipe(disk);
-  return identity;
-}
-
-/** Of a stopped node, whose log it leaves as it is, and which has an entry. One rename decides:
- *  until then the directory is the old cluster's, as whose member it has `before`. Throws
- *  StorageDamage, or DiskError. */
-export function recover(
-  disk: Disk,
-  before: Identity,
-  born: Pick<Founder, "incarnation" | "nowMs">,
-  limits = LOG_LIMITS,
-): Identity | StoreProblem {
-  const { bootstrapRecord: founding, logIncarnation, cluster, id } = before;
-  assert(founding !== null, "cannot recover a node that was never bootstrapped");
-  const clusterId = logIdOf(founding);
-  const onFatal = ({ message }: DiskError): void => {
-    throw new CorruptionError(message, ".", 0);
-  };
-  const options = {
-    disk,
-    clusterId,
-    incarnation: logIncarnation,
-    bootstrapRecord: founding,
-    limits,
-    nowMs: 0,
-  };
-  // It may be a copy. A start makes durable only what else it reads.
-  syncFiles(disk);
-  const store = openStore({ ...options, onFatal });
-  if (!store.ok) return store;
-  store.log.close();
-  store.hardStateStore.close();
-  const log = OfflineLog.open(disk, undefined, limits);
-  assert(log !== null, "the log is empty after it was opened");
-  // What the note says is told below, with all that the start has found.
-  if (log.corruption !== null && log.corruption.file !== CORRUPTION_MARKER_FILE)
-    throw log.corruption;
-  if (store.minCommitIndexToVote > 0) {
-    const reason = [MISSING, ...store.notes].join("; ");
-    throw new CorruptionError(reason, CORRUPTION_MARKER_FILE, 0);
-  }
-  const { earlierIndexes: earlier, index } = founding.predecessor ?? {
-    earlierIndexes: [],
-    index: 0,
-  };
-  const ends = [...earlier, index].filter((end) => end > 0 && end < log.lastIndex);
-  const founder = { ...born, cluster, id };
-  const identity = identityOf(foundingOn(log, ends, founder), logIncarnation, founder);
-  log.close();
-  writeIdentity(disk, identity);
-  return identity;
-}
-
-/** `earlier`: where that log ended when other clusters were founded on it. */
-function foundingOn(
-  log: OfflineLog,
-  earlier: readonly LogIndex[],
-  { cluster, id, incarnation }: Founder,
-): BootstrapRecord {
-  const { clusterId, lastIndex: index } = log;
-  const last = recordHeadersOf(log.read(index, 0).bytes).at(-1);
-  assert(last?.lastIndex === index, "the log ends in the middle of a record");
-  const { term, checksum: chain } = last;
-  const parent = {
-    clusterId,
-    index,
-    term,
-    checksum: chain,
-    earlierIndexes: earlier.slice(-MAX_EARLIER_INDEXES),
-  };
-  return { cluster, initialMembers: [{ id, incarnation }], predecessor: parent };
-}
-
-function identityOf(
-  founding: BootstrapRecord,
-  logIncarnation: Incarnation,
-  { incarnation: freshIncarnation, ...node }: Founder,
-): Identity {
-  const fresh = freshIdentity({ ...node, freshIncarnation });
-  return {
-    ...fresh,
-    logIncarnation,
-    bootstrapRecord: founding,
-    createdAtMs: node.nowMs,
-    member: true,
   };
 }

@@ -14,7 +14,7 @@ import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
 import type { PeerName } from "../../../src/diagnostics/format.ts";
 import type { NodeEvent } from "../../../src/node/events.ts";
 import { systemClock } from "../../../src/os/clock.ts";
-import { openRealDisk } from "../../../src/os/file-system.ts";
+import { openRealDisk } from "../../../src/os/real-disk.ts";
 import { writeIdentity, type Identity } from "../../../src/storage/directory/identity.ts";
 import { FRESH_IDENTITY } from "../storage/log-fixture.ts";
 

@@ -23,18 +23,10 @@ import {
   payloadsOf,
   RECORD_KIND,
 } from "../../../src/protocol/record.ts";
-import {
-  type AppendRequest,
-  decodeRequest,
-  encodeResponse,
-  type LeaderHint,
-  type NodeReport,
-  type PeerReport,
-  type ReadRequest,
-  type RejectionCode,
-  type Request,
-  type Response,
-} from "../../../src/protocol/requests.ts";
+import { decodeRequest, encodeResponse } from "../../../src/protocol/request-codec.ts";
+import type { AppendRequest, ReadRequest, Request } from "../../../src/protocol/requests.ts";
+import type { LeaderHint, RejectionCode, Response } from "../../../src/protocol/responses.ts";
+import type { NodeReport, PeerReport } from "../../../src/protocol/status-report.ts";
 import type { Member } from "../../../src/raft/types.ts";
 import { keyTagOf, unauthenticatedKey } from "../../../src/transport/key.ts";
 import { type Connection, isNode } from "../../../src/transport/types.ts";

@@ -4,7 +4,7 @@
 import type { Address } from "../../../src/base/hosts.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
 import type { NodeHello } from "../../../src/protocol/hello.ts";
-import { decodeRequest, decodeResponse } from "../../../src/protocol/requests.ts";
+import { decodeRequest, decodeResponse } from "../../../src/protocol/request-codec.ts";
 import type { SecureSession } from "../../../src/transport/secure-session.ts";
 import type { Connection } from "../../../src/transport/types.ts";
 import {

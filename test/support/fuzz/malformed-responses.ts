@@ -10,7 +10,7 @@ import { RaftClient } from "../../../src/client/client.ts";
 import type { ClientEnvironment } from "../../../src/client/environment.ts";
 import { RaftError } from "../../../src/client/errors.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
-import { encodeResponse } from "../../../src/protocol/requests.ts";
+import { encodeResponse } from "../../../src/protocol/request-codec.ts";
 import { FakeCluster, KEY } from "../client/fake-cluster.ts";
 import { mutate, Rolls } from "./bytes.ts";
 import { EDGES, disfigure, packHostile } from "./malformed-msgpack.ts";

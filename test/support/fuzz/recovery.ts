@@ -4,10 +4,13 @@
 import * as fc from "fast-check";
 import { expect } from "vitest";
 import { endOfNonZeroBytes } from "../../../src/protocol/bytes.ts";
-import { encodeMembers, RECORD_KIND } from "../../../src/protocol/record.ts";
+import { encodeMembers } from "../../../src/protocol/control-command.ts";
+import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import { readIdentity } from "../../../src/storage/directory/identity.ts";
 import { BATCH_HEADER_BYTES } from "../../../src/storage/log/batch-header.ts";
-import { inspectDisk, verifyDisk } from "../../../src/storage/offline/inspect.ts";
+import { inspectDisk } from "../../../src/storage/offline/inspect.ts";
+import { verifyDisk } from "../../../src/storage/offline/verify.ts";
+import type { MemoryDisk } from "../storage/fake-disk.ts";
 import {
   begunAsMember,
   contentsOf,
@@ -16,7 +19,6 @@ import {
   tryOpen,
   written,
 } from "../storage/log-fixture.ts";
-import type { MemoryDisk } from "../storage/fake-disk.ts";
 import { CONFIGURATION } from "./sample-frames.ts";
 
 /** Of the vote, above all in the log. */

@@ -11,7 +11,7 @@ import { Replica, type ReplicaDependencies } from "../../../src/node/replica/rep
 import { DEFAULT_TIMINGS } from "../../../src/node/types.ts";
 import type { Frame, OutgoingFrame } from "../../../src/protocol/frames.ts";
 import { encodePayloads } from "../../../src/protocol/record.ts";
-import type { Response } from "../../../src/protocol/requests.ts";
+import type { Response } from "../../../src/protocol/responses.ts";
 import type { RaftTimings } from "../../../src/raft/types.ts";
 import { decodeLargeFrame, encodeFrame } from "../../../src/transport/codec.ts";
 import type { Connection } from "../../../src/transport/types.ts";

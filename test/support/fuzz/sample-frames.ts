@@ -5,15 +5,12 @@ import type { BootstrapRecord } from "../../../src/base/types.ts";
 import type { Beacon, Query } from "../../../src/discovery/beacon.ts";
 import type { WireFrame } from "../../../src/protocol/frames.ts";
 import type { NodeHello } from "../../../src/protocol/hello.ts";
-import {
-  encodeRequest,
-  encodeResponse,
-  type NodeReport,
-  type Request,
-  type Response,
-} from "../../../src/protocol/requests.ts";
-import type { Configuration } from "../../../src/raft/types.ts";
+import { encodeRequest, encodeResponse } from "../../../src/protocol/request-codec.ts";
+import type { Request } from "../../../src/protocol/requests.ts";
+import type { Response } from "../../../src/protocol/responses.ts";
+import type { NodeReport } from "../../../src/protocol/status-report.ts";
 import type { RaftMessage } from "../../../src/raft/messages.ts";
+import type { Configuration } from "../../../src/raft/types.ts";
 import { helloOf, hex16, introductionOf } from "../transport/transport-fixture.ts";
 import type { Rolls } from "./bytes.ts";
 

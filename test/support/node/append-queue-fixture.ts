@@ -2,7 +2,8 @@
 
 import { AppendQueue } from "../../../src/node/replica/append-queue.ts";
 import type { HeldLock } from "../../../src/protocol/leases.ts";
-import type { AppendRequest, Response } from "../../../src/protocol/requests.ts";
+import type { AppendRequest } from "../../../src/protocol/requests.ts";
+import type { Response } from "../../../src/protocol/responses.ts";
 import { FakeLeader, payloadsOf } from "./fake-leader.ts";
 
 export const A = "a".repeat(32);

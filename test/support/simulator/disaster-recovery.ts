@@ -6,12 +6,12 @@
 import type { Random } from "../../../src/base/random.ts";
 import type { NodeId } from "../../../src/base/types.ts";
 import type { Replica } from "../../../src/node/replica/replica.ts";
-import { randomId } from "../../../src/os/clock.ts";
+import { randomId } from "../../../src/os/entropy.ts";
 import { CALM } from "../../../src/sim/network.ts";
 import { Properties } from "../../../src/sim/properties.ts";
 import { between, entropyOf, pick } from "../../../src/sim/random-streams.ts";
 import { tryReadIdentity } from "../../../src/storage/directory/identity.ts";
-import { recover } from "../../../src/storage/offline/backup.ts";
+import { recover } from "../../../src/storage/offline/restore.ts";
 import type { Cluster, SimClient } from "./cluster.ts";
 import type { Machine } from "./host.ts";
 import { commandAt } from "./nemesis/operator.ts";

@@ -6,25 +6,24 @@ import { createHash } from "node:crypto";
 import { assert } from "../../../src/base/assert.ts";
 import type { Incarnation, LogIndex, NodeId, Term } from "../../../src/base/types.ts";
 import type { Replica } from "../../../src/node/replica/replica.ts";
+import { readControlCommand, NO_COMMAND } from "../../../src/protocol/control-command.ts";
 import type { LeaseChange } from "../../../src/protocol/leases.ts";
 import {
   computeChecksum,
-  readControlCommand,
   startsSuccessorCluster,
-  NO_COMMAND,
   payloadsOf,
   readRecordHeader,
   RECORD_KIND,
   type RecordHeader,
 } from "../../../src/protocol/record.ts";
-import type { Configuration, Vote } from "../../../src/raft/types.ts";
 import type { Core } from "../../../src/raft/core.ts";
+import type { Configuration, Vote } from "../../../src/raft/types.ts";
+import { IDENTITY_FILE } from "../../../src/storage/directory/files.ts";
 import {
   HARD_STATE_FILE,
   decodeSlots,
   type Slot,
 } from "../../../src/storage/directory/hard-state.ts";
-import { IDENTITY_FILE } from "../../../src/storage/directory/identity.ts";
 import {
   BATCH_HEADER_BYTES,
   batchSeed,

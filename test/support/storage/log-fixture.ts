@@ -13,8 +13,9 @@ import {
   type RecordHeader,
   type RecordKind,
 } from "../../../src/protocol/record.ts";
+import { clusterIdOf } from "../../../src/storage/directory/cluster-id.ts";
 import { HARD_STATE_FILE } from "../../../src/storage/directory/hard-state.ts";
-import { clusterIdOf, writeIdentity } from "../../../src/storage/directory/identity.ts";
+import { writeIdentity } from "../../../src/storage/directory/identity.ts";
 import { parseSegmentName } from "../../../src/storage/log/file-names.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
 import {

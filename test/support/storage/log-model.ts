@@ -5,13 +5,15 @@ import { expect } from "vitest";
 import { encode } from "../../../src/base/schema.ts";
 import type { LogIndex } from "../../../src/base/types.ts";
 import type { Disk } from "../../../src/os/disk.ts";
-import { type LeaseChange, leaseChange, type Lease } from "../../../src/protocol/leases.ts";
 import {
   type ControlCommand,
   readControlCommand,
   encodeRetention,
   encodeMembers,
   encodeTrim,
+} from "../../../src/protocol/control-command.ts";
+import { type LeaseChange, leaseChange, type Lease } from "../../../src/protocol/leases.ts";
+import {
   readRecordHeader,
   RECORD_KIND,
   type RecordHeader,
@@ -22,7 +24,7 @@ import { LeaseTable, NO_LEASES } from "../../../src/state/lease-table.ts";
 import { ReplicatedState } from "../../../src/state/replicated-state.ts";
 import type { ClientSession } from "../../../src/state/session-table.ts";
 import type { LogSummary } from "../../../src/state/summary.ts";
-import { initialStateOf } from "../../../src/storage/directory/identity.ts";
+import { initialStateOf } from "../../../src/storage/directory/cluster-id.ts";
 import {
   decodeSegmentHeader,
   encodeSegmentHeader,
@@ -30,6 +32,7 @@ import {
 import type { LogStore } from "../../../src/storage/log/store.ts";
 import type { OpenedStore } from "../../../src/storage/open.ts";
 import type { LogLimits } from "../../../src/storage/types.ts";
+import { MemoryDisk, stoppedDisk } from "./fake-disk.ts";
 import {
   CLUSTER_ID,
   create,
@@ -41,7 +44,6 @@ import {
   recordsIn,
   SMALL,
 } from "./log-fixture.ts";
-import { MemoryDisk, stoppedDisk } from "./fake-disk.ts";
 
 /** One record as the model remembers it. */
 export interface Kept {

@@ -80,7 +80,13 @@ const edges: { what: string; pattern: RegExp; files: string[] }[] = [
     pattern: /from "(node:)?fs(\/promises)?"|\bBun\.(file|write)\b/,
     // The others ask the kernel: about network interfaces, and which processes there are.
     files: [
-      "src/os/file-system.ts",
+      ...["src/os/file-system.ts", "src/os/real-disk.ts", "src/os/disk-space.ts"],
+      ...[
+        "src/os/file-errors.ts",
+        "src/os/file-ownership.ts",
+        "src/os/key-file.ts",
+        "src/os/process.ts",
+      ],
       "src/os/host.ts",
       ...["launch", "spawn", "process-tree"].map((name) => `src/os/posix/${name}.ts`),
     ],
@@ -89,7 +95,7 @@ const edges: { what: string; pattern: RegExp; files: string[] }[] = [
     what: "calls native code or SQLite",
     pattern: /from "bun:(ffi|sqlite)"/,
     files: [
-      ...["src/storage/directory/lock.ts", "src/os/file-system.ts"],
+      ...["src/storage/directory/lock.ts", "src/os/real-disk.ts", "src/os/process.ts"],
       ...[
         "src/os/signals.ts",
         ...["libc", "spawn", "process-tree"].map((name) => `src/os/posix/${name}.ts`),
@@ -110,7 +116,7 @@ const edges: { what: string; pattern: RegExp; files: string[] }[] = [
   {
     what: "draws random numbers",
     pattern: /\bMath\.random\b|\brandom(Bytes|UUID|Int|Fill)|\bgetRandomValues\b/,
-    files: ["src/os/clock.ts"],
+    files: ["src/os/entropy.ts"],
   },
 ];
 

@@ -15,7 +15,7 @@ import {
   parseVoters,
 } from "../../../src/cli/args/values.ts";
 import { ArgumentReader } from "../../../src/cli/args/argument-reader.ts";
-import { parseDuration, parseTimeout, type Parsed } from "../../../src/base/text.ts";
+import { parseDuration, parseTimeout, type Parsed } from "../../../src/base/parse.ts";
 import { nearestWord } from "../../../src/cli/args/suggestions.ts";
 import { lastWords, withoutDetach } from "../../../src/cli/commands/up.ts";
 import { parseLine } from "../../support/cli/cli-fixture.ts";

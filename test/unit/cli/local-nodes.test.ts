@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
 import { summarizeLocalNodes } from "../../../src/cli/cluster/client-failure.ts";
 import { listDefaultNodesChecked, findLocalNodes } from "../../../src/cli/host/local-nodes.ts";
-import { wipeDirectory } from "../../../src/storage/directory/identity.ts";
+import { wipeDirectory } from "../../../src/storage/directory/wipe.ts";
 import { hints, linuxMachine, makeNode } from "../../support/cli/cli-fixture.ts";
 import { FOUNDING } from "../../support/storage/log-fixture.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";

@@ -7,13 +7,10 @@ import { recoverHere } from "../../../src/cli/commands/recover.ts";
 import { lockDataDirectory } from "../../../src/cli/host/local-nodes.ts";
 import { RaftError } from "../../../src/client/errors.ts";
 import { systemClock } from "../../../src/os/clock.ts";
-import { openRealDisk } from "../../../src/os/file-system.ts";
-import type { NodeReport } from "../../../src/protocol/requests.ts";
-import {
-  clusterIdOf,
-  tryReadIdentity,
-  type Identity,
-} from "../../../src/storage/directory/identity.ts";
+import { openRealDisk } from "../../../src/os/real-disk.ts";
+import type { NodeReport } from "../../../src/protocol/status-report.ts";
+import { clusterIdOf } from "../../../src/storage/directory/cluster-id.ts";
+import { tryReadIdentity, type Identity } from "../../../src/storage/directory/identity.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
 import {
   commandContext,

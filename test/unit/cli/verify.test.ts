@@ -4,10 +4,10 @@ import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
 import { renderReport } from "../../../src/cli/commands/verify.ts";
 import { findNodesUnder } from "../../../src/cli/host/data-search.ts";
-import type { FileReport } from "../../../src/storage/offline/inspect.ts";
-import { temporaryFolder } from "../../support/temporary-directory.ts";
-import { FRESH_IDENTITY } from "../../support/storage/log-fixture.ts";
+import type { FileReport } from "../../../src/storage/offline/verify.ts";
 import { makeNode } from "../../support/cli/cli-fixture.ts";
+import { FRESH_IDENTITY } from "../../support/storage/log-fixture.ts";
+import { temporaryFolder } from "../../support/temporary-directory.ts";
 
 const folder = temporaryFolder("verify", afterAll);
 

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { RaftClient } from "../../../src/client/client.ts";
 import { isClusterReplaced } from "../../../src/client/errors.ts";
-import { clusterIdOf } from "../../../src/storage/directory/identity.ts";
+import { clusterIdOf } from "../../../src/storage/directory/cluster-id.ts";
 import {
   connect,
   connectedWith,

@@ -4,7 +4,9 @@ import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../../src/client/client.ts";
 import type { RaftError } from "../../../src/client/errors.ts";
 import type { JoiningFact } from "../../../src/diagnostics/diagnostics.ts";
-import type { NodeReport, Request, Response } from "../../../src/protocol/requests.ts";
+import type { Request } from "../../../src/protocol/requests.ts";
+import type { Response } from "../../../src/protocol/responses.ts";
+import type { NodeReport } from "../../../src/protocol/status-report.ts";
 import type { Member } from "../../../src/raft/types.ts";
 import {
   connected,

@@ -15,7 +15,7 @@ import {
 } from "../../../src/client/request-id.ts";
 import type { Beacon } from "../../../src/discovery/beacon.ts";
 import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
-import { systemEntropy } from "../../../src/os/clock.ts";
+import { systemEntropy } from "../../../src/os/entropy.ts";
 import type { AppendRequest } from "../../../src/protocol/requests.ts";
 import { WIRE_VERSION } from "../../../src/transport/datagram.ts";
 import { keyTagOf, generateKey, unauthenticatedKey } from "../../../src/transport/key.ts";

@@ -1,7 +1,7 @@
 /** What a person may type after --peers. */
 
 import { describe, expect, it } from "vitest";
-import { parsePeer } from "../../../src/base/hosts.ts";
+import { parsePeer } from "../../../src/base/peer-spec.ts";
 import { expandPeer, parsePeers, MAX_PEERS } from "../../../src/discovery/peer-addresses.ts";
 import { systemResolve } from "../../../src/discovery/resolver.ts";
 

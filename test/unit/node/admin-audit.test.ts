@@ -4,7 +4,8 @@ import { describe, expect, it } from "vitest";
 import { AdminAudit } from "../../../src/node/admin-audit.ts";
 import type { NodeEvent } from "../../../src/node/events.ts";
 import { rejection } from "../../../src/node/responses.ts";
-import type { AdminRequest, Response } from "../../../src/protocol/requests.ts";
+import type { AdminRequest } from "../../../src/protocol/requests.ts";
+import type { Response } from "../../../src/protocol/responses.ts";
 import type { Connection } from "../../../src/transport/types.ts";
 
 const address = { host: "10.0.0.7", port: 50_000 };

@@ -3,7 +3,7 @@
 import { expect, it } from "vitest";
 import type { Respond } from "../../../src/node/responses.ts";
 import { encodePayloads } from "../../../src/protocol/record.ts";
-import type { Response } from "../../../src/protocol/requests.ts";
+import type { Response } from "../../../src/protocol/responses.ts";
 import type { MembershipChange } from "../../../src/raft/types.ts";
 import { Rolls } from "../../support/fuzz/bytes.ts";
 import { MemberWorld } from "../../support/fuzz/replica-fixture.ts";

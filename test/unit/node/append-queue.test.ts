@@ -7,7 +7,7 @@ import {
 } from "../../../src/node/replica/append-queue.ts";
 import { GroupCommit } from "../../../src/node/replica/group-commit.ts";
 import { encodePayloads, NO_CLIENT } from "../../../src/protocol/record.ts";
-import type { Response } from "../../../src/protocol/requests.ts";
+import type { Response } from "../../../src/protocol/responses.ts";
 import type { Core } from "../../../src/raft/core.ts";
 import type { Role } from "../../../src/raft/types.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { mergeSuccessors, awaitedSuccessorOf } from "../../../src/node/bootstrap/successors.ts";
 import type { NodeHello } from "../../../src/protocol/hello.ts";
-import { clusterIdOf, logIdOf } from "../../../src/storage/directory/identity.ts";
+import { clusterIdOf, logIdOf } from "../../../src/storage/directory/cluster-id.ts";
 import { FOUNDING } from "../../support/storage/log-fixture.ts";
 
 type Said = Pick<NodeHello, "bootstrapRecord" | "successors">;

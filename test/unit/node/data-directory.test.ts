@@ -8,13 +8,14 @@ import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
 import { unauthenticatedKey, startNode } from "../../../src/index.ts";
 import { type DataDirectory, openDataDirectory } from "../../../src/node/data-directory.ts";
 import { errorToNodeEnd } from "../../../src/node/shutdown.ts";
-import { systemClock, systemEntropy } from "../../../src/os/clock.ts";
+import { systemClock } from "../../../src/os/clock.ts";
 import type { Disk, DiskSpace } from "../../../src/os/disk.ts";
-import { openRealDisk } from "../../../src/os/file-system.ts";
+import { systemEntropy } from "../../../src/os/entropy.ts";
+import { openRealDisk } from "../../../src/os/real-disk.ts";
 import { readIdentity, writeIdentity } from "../../../src/storage/directory/identity.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
-import { temporaryFolder } from "../../support/temporary-directory.ts";
 import { boundSocket } from "../../support/sockets.ts";
+import { MemoryDisk } from "../../support/storage/fake-disk.ts";
 import {
   appendText,
   flushed,
@@ -23,7 +24,7 @@ import {
   settled,
   SMALL,
 } from "../../support/storage/log-fixture.ts";
-import { MemoryDisk } from "../../support/storage/fake-disk.ts";
+import { temporaryFolder } from "../../support/temporary-directory.ts";
 
 function open(disk: Disk, limits = LOG_LIMITS, space: DiskSpace | null = null): DataDirectory {
   return openDataDirectory({

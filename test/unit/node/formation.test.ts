@@ -12,7 +12,7 @@ import { createBootstrapRecord } from "../../../src/node/bootstrap/bootstrap-rec
 import { BootstrapState } from "../../../src/node/bootstrap/bootstrap-state.ts";
 import { resolveIdConflict } from "../../../src/node/bootstrap/id-conflict.ts";
 import type { NodeHello } from "../../../src/protocol/hello.ts";
-import { clusterIdOf } from "../../../src/storage/directory/identity.ts";
+import { clusterIdOf } from "../../../src/storage/directory/cluster-id.ts";
 import { CLUSTER, hear, helloOf } from "../../support/node/bootstrap-fixture.ts";
 
 function recordOf(...incarnations: string[]): BootstrapRecord {

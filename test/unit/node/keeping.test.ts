@@ -8,7 +8,8 @@ import {
   Keeping,
   type KeepingDependencies,
 } from "../../../src/node/replica/retention.ts";
-import { encodeRetention, encodeTrim, RECORD_KIND } from "../../../src/protocol/record.ts";
+import { encodeRetention, encodeTrim } from "../../../src/protocol/control-command.ts";
+import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import { stub } from "../../support/stub.ts";
 
 const ALL: RetentionPolicy = { bytes: null, ageMs: null };

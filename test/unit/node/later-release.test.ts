@@ -3,8 +3,9 @@
 
 import { expect, it, vi } from "vitest";
 import type * as Format from "../../../src/protocol/format.ts";
+import { encodeFormat } from "../../../src/protocol/control-command.ts";
 import { CURRENT_FORMAT } from "../../../src/protocol/format.ts";
-import { encodeFormat, RECORD_KIND } from "../../../src/protocol/record.ts";
+import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import { Rolls } from "../../support/fuzz/bytes.ts";
 import { MemberWorld, type Part } from "../../support/fuzz/replica-fixture.ts";
 

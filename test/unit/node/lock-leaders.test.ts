@@ -4,7 +4,7 @@
 import { expect, it } from "vitest";
 import type { Replica } from "../../../src/node/replica/replica.ts";
 import type { LeaseRequest } from "../../../src/protocol/leases.ts";
-import type { Response } from "../../../src/protocol/requests.ts";
+import type { Response } from "../../../src/protocol/responses.ts";
 import { Rolls } from "../../support/fuzz/bytes.ts";
 import { MemberWorld } from "../../support/fuzz/replica-fixture.ts";
 

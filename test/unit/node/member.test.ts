@@ -3,7 +3,8 @@
 import { expect, it } from "vitest";
 import { LeadershipTransfer } from "../../../src/node/replica/leadership-transfer.ts";
 import type { Replica } from "../../../src/node/replica/replica.ts";
-import type { RetentionRequest, Response } from "../../../src/protocol/requests.ts";
+import type { RetentionRequest } from "../../../src/protocol/requests.ts";
+import type { Response } from "../../../src/protocol/responses.ts";
 import type { Core } from "../../../src/raft/core.ts";
 import { Rolls } from "../../support/fuzz/bytes.ts";
 import { MemberWorld } from "../../support/fuzz/replica-fixture.ts";

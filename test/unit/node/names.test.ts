@@ -6,6 +6,7 @@ import { encode } from "../../../src/base/schema.ts";
 import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { Names, type NamesDependencies } from "../../../src/node/replica/leases.ts";
 import { type Respond, rejection } from "../../../src/node/responses.ts";
+import { decodeControlCommand } from "../../../src/protocol/control-command.ts";
 import {
   hasUnknownOutcome,
   type LeaseRequest,
@@ -13,12 +14,8 @@ import {
   type LeaseKind,
   MAX_FINISHED_JOBS,
 } from "../../../src/protocol/leases.ts";
-import {
-  decodeControlCommand,
-  RECORD_KIND,
-  type RecordKind,
-} from "../../../src/protocol/record.ts";
-import type { Response } from "../../../src/protocol/requests.ts";
+import { RECORD_KIND, type RecordKind } from "../../../src/protocol/record.ts";
+import type { Response } from "../../../src/protocol/responses.ts";
 import { LeaseTable, NO_LEASES } from "../../../src/state/lease-table.ts";
 import { stub, type Stub } from "../../support/stub.ts";
 

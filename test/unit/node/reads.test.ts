@@ -2,7 +2,8 @@
 
 import { describe, expect, it } from "vitest";
 import { Reads } from "../../../src/node/replica/reads.ts";
-import type { ReadRequest, Response } from "../../../src/protocol/requests.ts";
+import type { ReadRequest } from "../../../src/protocol/requests.ts";
+import type { Response } from "../../../src/protocol/responses.ts";
 import { FakeLeader } from "../../support/node/fake-leader.ts";
 
 /** Before records of so many entries each, all committed. */

@@ -7,18 +7,18 @@ import {
   Replication,
   type ReplicationDependencies,
 } from "../../../src/node/replica/replication.ts";
+import { encodeMembers } from "../../../src/protocol/control-command.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
 import {
   checksumSeed,
-  encodeMembers,
   encodePayloads,
   encodeRecord,
   NO_CLIENT,
   RECORD_KIND,
 } from "../../../src/protocol/record.ts";
-import type { AppendAction } from "../../../src/raft/types.ts";
 import type { Core } from "../../../src/raft/core.ts";
 import type { RaftMessage } from "../../../src/raft/messages.ts";
+import type { AppendAction } from "../../../src/raft/types.ts";
 import {
   decodeSegmentHeader,
   encodeSegmentHeader,

@@ -13,9 +13,9 @@ import {
   decodeRequest,
   decodeResponse,
   encodeRequest,
-  type Request,
-  type Response,
-} from "../../../src/protocol/requests.ts";
+} from "../../../src/protocol/request-codec.ts";
+import type { Request } from "../../../src/protocol/requests.ts";
+import type { Response } from "../../../src/protocol/responses.ts";
 import type { Endpoint } from "../../../src/transport/endpoint.ts";
 import type { Connection } from "../../../src/transport/types.ts";
 import { stub, type Stub } from "../../support/stub.ts";

@@ -8,9 +8,11 @@ import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import { listSegmentNames } from "../../../src/storage/log/file-names.ts";
 import { readSegmentHeader } from "../../../src/storage/log/segment-file.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
-import { BackupWriter, ConcurrentBackup, OfflineLog } from "../../../src/storage/offline/backup.ts";
-import { verifyDisk } from "../../../src/storage/offline/inspect.ts";
+import { BackupWriter, ConcurrentBackup } from "../../../src/storage/offline/backup.ts";
+import { OfflineLog } from "../../../src/storage/offline/offline-log.ts";
+import { verifyDisk } from "../../../src/storage/offline/verify.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
+import { MemoryDisk } from "../../support/storage/fake-disk.ts";
 import {
   appendText,
   begun,
@@ -28,7 +30,6 @@ import {
   textsIn,
   written,
 } from "../../support/storage/log-fixture.ts";
-import { MemoryDisk } from "../../support/storage/fake-disk.ts";
 
 /** Of one read, bytes. */
 const PAGE = 700;

@@ -9,10 +9,10 @@ import { setTimeout as passed } from "node:timers/promises";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
 import type { Disk, DiskError, DiskFile } from "../../../src/os/disk.ts";
-import { openRealDisk } from "../../../src/os/file-system.ts";
+import { openRealDisk } from "../../../src/os/real-disk.ts";
 import { SimulatedDisk } from "../../../src/sim/machine.ts";
-import { settled } from "../../support/storage/log-fixture.ts";
 import { MemoryDisk } from "../../support/storage/fake-disk.ts";
+import { settled } from "../../support/storage/log-fixture.ts";
 
 /** Where a sync costs nothing, if there is such a place. */
 const FAST = existsSync("/dev/shm") ? "/dev/shm" : tmpdir();

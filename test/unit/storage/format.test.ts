@@ -8,7 +8,7 @@ import {
   versionToFormat,
   unsupportedFormatReason,
 } from "../../../src/protocol/format.ts";
-import { encodeFormat } from "../../../src/protocol/record.ts";
+import { encodeFormat } from "../../../src/protocol/control-command.ts";
 import { segmentHeaderBytes } from "../../../src/storage/log/segment-header.ts";
 import { type LogStore } from "../../../src/storage/log/store.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";

@@ -2,10 +2,12 @@
 
 import { expect, it } from "vitest";
 import { encode } from "../../../src/base/schema.ts";
+import { encodeRetention } from "../../../src/protocol/control-command.ts";
 import { leaseChange } from "../../../src/protocol/leases.ts";
-import { encodeRetention, RECORD_KIND } from "../../../src/protocol/record.ts";
+import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import type { StoreOptions } from "../../../src/storage/open.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
+import { MemoryDisk } from "../../support/storage/fake-disk.ts";
 import {
   appendText,
   begun,
@@ -22,7 +24,6 @@ import {
   texts,
   written,
 } from "../../support/storage/log-fixture.ts";
-import { MemoryDisk } from "../../support/storage/fake-disk.ts";
 
 /** What is left of the disk is kept for the cluster itself. */
 const KEPT_FREE: Partial<StoreOptions> = { canAllocate: (_, need) => need !== "entries" };

@@ -3,15 +3,17 @@
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
 import {
-  createHardState,
   CORRUPTION_MARKER_FILE,
   CorruptionMarker,
+} from "../../../src/storage/directory/corruption-marker.ts";
+import {
+  createHardState,
   openHardState,
   loadSlots,
 } from "../../../src/storage/directory/hard-state.ts";
-import { wipeDisk } from "../../../src/storage/directory/identity.ts";
-import { begun, create, open, tryOpen, written } from "../../support/storage/log-fixture.ts";
+import { wipeDisk } from "../../../src/storage/directory/wipe.ts";
 import { MemoryDisk, stoppedDisk } from "../../support/storage/fake-disk.ts";
+import { begun, create, open, tryOpen, written } from "../../support/storage/log-fixture.ts";
 
 const vote = (id: number) => ({ id, incarnation: "a".repeat(32), bootId: "b".repeat(32) });
 

@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
 import { HARD_STATE_FILE, loadSlots } from "../../../src/storage/directory/hard-state.ts";
-import { wipeDisk } from "../../../src/storage/directory/identity.ts";
+import { wipeDisk } from "../../../src/storage/directory/wipe.ts";
 import {
   listSegmentNames,
   parseSegmentName,
@@ -11,6 +11,7 @@ import {
 } from "../../../src/storage/log/file-names.ts";
 import { segmentHeaderBytes } from "../../../src/storage/log/segment-header.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
+import { type MemoryDisk, stoppedDisk } from "../../support/storage/fake-disk.ts";
 import {
   begun,
   contentsOf,
@@ -20,7 +21,6 @@ import {
   tryOpen,
   written,
 } from "../../support/storage/log-fixture.ts";
-import { type MemoryDisk, stoppedDisk } from "../../support/storage/fake-disk.ts";
 
 const ENTRIES = Array.from({ length: 20 }, (_, at) => `entry ${at}`.padEnd(2_000, "."));
 const POSITIONS = [

@@ -10,13 +10,13 @@ import { type Disk, toDiskError } from "../../../src/os/disk.ts";
 import {
   openIdentity,
   readIdentity,
-  wipeDirectory,
-  wipeDisk,
   writeIdentity,
   writeIdentityAsync,
 } from "../../../src/storage/directory/identity.ts";
+import { wipeDirectory, wipeDisk } from "../../../src/storage/directory/wipe.ts";
 import { loadSlots } from "../../../src/storage/directory/hard-state.ts";
-import { inspectDisk, verifyDisk } from "../../../src/storage/offline/inspect.ts";
+import { inspectDisk } from "../../../src/storage/offline/inspect.ts";
+import { verifyDisk } from "../../../src/storage/offline/verify.ts";
 import {
   acquireLock,
   type DirectoryLock,
@@ -24,7 +24,7 @@ import {
 } from "../../../src/storage/directory/lock.ts";
 import type { LockHolder } from "../../../src/storage/directory/lock.ts";
 import { MemoryDisk } from "../../support/storage/fake-disk.ts";
-import { openRealDisk } from "../../../src/os/file-system.ts";
+import { openRealDisk } from "../../../src/os/real-disk.ts";
 import {
   create,
   FOUNDING,

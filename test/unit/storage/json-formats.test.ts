@@ -7,20 +7,21 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { pack } from "../../../src/base/msgpack.ts";
-import { decodeResponse, encodeResponse, type NodeReport } from "../../../src/protocol/requests.ts";
-import {
-  CLUSTER_NAME_FILE,
-  maybeWriteClusterName,
-  readClusterName,
-} from "../../../src/storage/backup-name.ts";
+import { decodeResponse, encodeResponse } from "../../../src/protocol/request-codec.ts";
+import type { NodeReport } from "../../../src/protocol/status-report.ts";
 import {
   type Identity,
   readIdentity,
   writeIdentity,
 } from "../../../src/storage/directory/identity.ts";
 import { acquireLock, lockHolder } from "../../../src/storage/directory/lock.ts";
-import { temporaryFolder } from "../../support/temporary-directory.ts";
+import {
+  CLUSTER_NAME_FILE,
+  maybeWriteClusterName,
+  readClusterName,
+} from "../../../src/storage/offline/backup-name.ts";
 import { MemoryDisk } from "../../support/storage/fake-disk.ts";
+import { temporaryFolder } from "../../support/temporary-directory.ts";
 
 const id = (digit: string): string => digit.repeat(32);
 const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);

@@ -5,11 +5,10 @@ import { unpack } from "msgpackr/unpack";
 import { describe, expect, it } from "vitest";
 import { MAX_ENTRY_BYTES } from "../../../src/base/limits.ts";
 import { endOfNonZeroBytes } from "../../../src/protocol/bytes.ts";
+import { decodeMembers, encodeMembers } from "../../../src/protocol/control-command.ts";
 import {
   checksumSeed,
   checkPayloads,
-  decodeMembers,
-  encodeMembers,
   encodePayloads,
   encodeRecord,
   payloadsOf,
@@ -17,7 +16,7 @@ import {
   readRecordHeader,
   verifyRecords,
 } from "../../../src/protocol/record.ts";
-import { clusterIdOf, canonicalBootstrapText } from "../../../src/storage/directory/identity.ts";
+import { clusterIdOf, canonicalBootstrapText } from "../../../src/storage/directory/cluster-id.ts";
 import { CLIENT, CLUSTER_ID, FOUNDING } from "../../support/storage/log-fixture.ts";
 
 const FIELDS = {

@@ -4,11 +4,12 @@ import { describe, expect, it } from "vitest";
 import { encode } from "../../../src/base/schema.ts";
 import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { type Disk, CorruptionError } from "../../../src/os/disk.ts";
+import { encodeRetention, encodeTrim } from "../../../src/protocol/control-command.ts";
 import { leaseChange } from "../../../src/protocol/leases.ts";
-import { encodeRetention, encodeTrim, RECORD_KIND } from "../../../src/protocol/record.ts";
-import { CorruptionMarker } from "../../../src/storage/directory/hard-state.ts";
+import { RECORD_KIND } from "../../../src/protocol/record.ts";
+import { logIdOf } from "../../../src/storage/directory/cluster-id.ts";
+import { CorruptionMarker } from "../../../src/storage/directory/corruption-marker.ts";
 import {
-  logIdOf,
   openIdentity,
   readIdentity,
   writeIdentity,
@@ -21,15 +22,12 @@ import {
 } from "../../../src/storage/directory/successor.ts";
 import { runToCompletion } from "../../../src/storage/log/steps.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
-import {
-  BackupWriter,
-  OfflineLog,
-  PREDECESSOR_REASON,
-  recover,
-  restore,
-} from "../../../src/storage/offline/backup.ts";
+import { BackupWriter, PREDECESSOR_REASON } from "../../../src/storage/offline/backup.ts";
 import { inspectDisk } from "../../../src/storage/offline/inspect.ts";
+import { OfflineLog } from "../../../src/storage/offline/offline-log.ts";
+import { recover, restore } from "../../../src/storage/offline/restore.ts";
 import { createStore, openStore, type StoreOptions } from "../../../src/storage/open.ts";
+import { MemoryDisk } from "../../support/storage/fake-disk.ts";
 import {
   appendText,
   begunAsMember,
@@ -45,7 +43,6 @@ import {
   texts,
   written,
 } from "../../support/storage/log-fixture.ts";
-import { MemoryDisk } from "../../support/storage/fake-disk.ts";
 
 const CHILD = { cluster: "raft", id: 7, incarnation: "7".repeat(32), nowMs: 5 };
 const GAP_END = 1_000_000_000;

@@ -2,9 +2,11 @@
  *  them back to a reader. */
 
 import { describe, expect, it } from "vitest";
-import { encodeMembers, encodeTrim, RECORD_KIND } from "../../../src/protocol/record.ts";
+import { encodeMembers, encodeTrim } from "../../../src/protocol/control-command.ts";
+import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import { listSegmentNames } from "../../../src/storage/log/file-names.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
+import type { MemoryDisk } from "../../support/storage/fake-disk.ts";
 import {
   begun,
   appendText,
@@ -22,7 +24,6 @@ import {
   texts,
   written,
 } from "../../support/storage/log-fixture.ts";
-import type { MemoryDisk } from "../../support/storage/fake-disk.ts";
 
 const BIG = "x".repeat(6_000);
 

@@ -2,9 +2,11 @@
 
 import { describe, expect, it } from "vitest";
 import type { Disk } from "../../../src/os/disk.ts";
-import { IDENTITY_FILE, writeIdentity } from "../../../src/storage/directory/identity.ts";
+import { IDENTITY_FILE } from "../../../src/storage/directory/files.ts";
+import { writeIdentity } from "../../../src/storage/directory/identity.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
-import { type DirectoryReport, verifyDisk } from "../../../src/storage/offline/inspect.ts";
+import { type DirectoryReport, verifyDisk } from "../../../src/storage/offline/verify.ts";
+import type { MemoryDisk } from "../../support/storage/fake-disk.ts";
 import {
   altered,
   appendText,
@@ -16,7 +18,6 @@ import {
   SMALL,
   written,
 } from "../../support/storage/log-fixture.ts";
-import type { MemoryDisk } from "../../support/storage/fake-disk.ts";
 
 const verifyRunning = (disk: Disk): DirectoryReport => verifyDisk(disk, SMALL, true);
 

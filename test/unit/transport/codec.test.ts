@@ -1,8 +1,8 @@
 /** Frames as bytes: what was sent comes back, and nothing else passes. */
 
 import { describe, expect, it } from "vitest";
-import { decode, encode } from "../../../src/base/schema.ts";
 import { pack, type MsgpackValue } from "../../../src/base/msgpack.ts";
+import { decode, encode } from "../../../src/base/schema.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
 import { peerInfoSchema, type NodeHello } from "../../../src/protocol/hello.ts";
 import {
@@ -10,9 +10,9 @@ import {
   decodeResponse,
   encodeRequest,
   encodeResponse,
-  requests as requestKinds,
-  responses as responseKinds,
-} from "../../../src/protocol/requests.ts";
+} from "../../../src/protocol/request-codec.ts";
+import { requests as requestKinds } from "../../../src/protocol/requests.ts";
+import { responses as responseKinds } from "../../../src/protocol/responses.ts";
 import {
   decodeBodyWithSchema,
   decodeBody,

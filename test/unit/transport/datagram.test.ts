@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { encodePayloads, encodeRecord, RECORD_KIND } from "../../../src/protocol/record.ts";
-import { encodeRequest, encodeResponse } from "../../../src/protocol/requests.ts";
+import { encodeRequest, encodeResponse } from "../../../src/protocol/request-codec.ts";
 import { toHex } from "../../../src/transport/bytes.ts";
 import { deriveSessionKeys, keyPairFrom, sharedSecret } from "../../../src/transport/crypto.ts";
 import {

@@ -5,21 +5,23 @@
 
 import { readFileSync } from "node:fs";
 import { expect, it } from "vitest";
-import { encode } from "../../../src/base/schema.ts";
 import { pack } from "../../../src/base/msgpack.ts";
+import { encode } from "../../../src/base/schema.ts";
 import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../../src/discovery/beacon.ts";
 import type { Disk } from "../../../src/os/disk.ts";
-import { FIRST_FORMAT } from "../../../src/protocol/format.ts";
-import type { WireFrame } from "../../../src/protocol/frames.ts";
-import { type LeaseChange, leaseChange } from "../../../src/protocol/leases.ts";
 import {
   decodeControlCommand,
   encodeFormat,
   encodeRetention,
   encodeMembers,
+  encodeTrim,
+} from "../../../src/protocol/control-command.ts";
+import { FIRST_FORMAT } from "../../../src/protocol/format.ts";
+import type { WireFrame } from "../../../src/protocol/frames.ts";
+import { type LeaseChange, leaseChange } from "../../../src/protocol/leases.ts";
+import {
   encodePayloads,
   encodeRecord,
-  encodeTrim,
   NO_CLIENT,
   payloadsOf,
   verifyRecords,
@@ -30,16 +32,18 @@ import {
   decodeResponse,
   encodeRequest,
   encodeResponse,
-} from "../../../src/protocol/requests.ts";
+} from "../../../src/protocol/request-codec.ts";
 import {
-  createHardState,
   CORRUPTION_MARKER_FILE,
   CorruptionMarker,
+} from "../../../src/storage/directory/corruption-marker.ts";
+import { IDENTITY_FILE } from "../../../src/storage/directory/files.ts";
+import {
+  createHardState,
   HARD_STATE_FILE,
   decodeSlots,
 } from "../../../src/storage/directory/hard-state.ts";
 import {
-  IDENTITY_FILE,
   readIdentity,
   writeIdentity,
   type Identity,

@@ -9,8 +9,8 @@ import {
   encodeRequest,
   encodeResponse,
   packedPage,
-  nodeReport,
-} from "../../../src/protocol/requests.ts";
+} from "../../../src/protocol/request-codec.ts";
+import { nodeReport } from "../../../src/protocol/status-report.ts";
 import { decodeLargeFrame, encodeFrame } from "../../../src/transport/codec.ts";
 import { REPORT, requests, responses } from "../../support/fuzz/sample-frames.ts";
 

@@ -3,8 +3,8 @@
 
 import { unpack } from "msgpackr/unpack";
 import { expect, it } from "vitest";
-import { decode } from "../../../src/base/schema.ts";
 import { pack, type MsgpackValue } from "../../../src/base/msgpack.ts";
+import { decode } from "../../../src/base/schema.ts";
 import { type Beacon, decodeDiscovery, encodeBeacon } from "../../../src/discovery/beacon.ts";
 import { peerInfoSchema } from "../../../src/protocol/hello.ts";
 import {
@@ -12,7 +12,7 @@ import {
   decodeResponse,
   encodeRequest,
   encodeResponse,
-} from "../../../src/protocol/requests.ts";
+} from "../../../src/protocol/request-codec.ts";
 import { decodeBody, encodeFrame } from "../../../src/transport/codec.ts";
 import { Rolls } from "../../support/fuzz/bytes.ts";
 import {

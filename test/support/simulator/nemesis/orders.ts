@@ -3,7 +3,8 @@
 
 import type { LogIndex } from "../../../../src/base/types.ts";
 import type { Replica } from "../../../../src/node/replica/replica.ts";
-import { encodeTrim, RECORD_KIND } from "../../../../src/protocol/record.ts";
+import { encodeTrim } from "../../../../src/protocol/control-command.ts";
+import { RECORD_KIND } from "../../../../src/protocol/record.ts";
 import { between, pick } from "../../../../src/sim/random-streams.ts";
 import { budgetOf } from "./budget.ts";
 import type { Nemesis } from "./nemesis.ts";

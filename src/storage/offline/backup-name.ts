@@ -1,7 +1,7 @@
 /** Records the name of the cluster that a backup was made from, as a default for `raft restore`.
  *  The file is optional: older versions neither write nor read it. */
 
-import { type Disk, orNull } from "../os/disk.ts";
+import { type Disk, orNull } from "../../os/disk.ts";
 
 /** The file in a backup that holds the cluster name, followed by a newline. */
 export const CLUSTER_NAME_FILE = "cluster-name";

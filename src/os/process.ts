@@ -1,0 +1,53 @@
+/** Purpose. */
+
+import * as fs from "node:fs";
+import { dlopen } from "bun:ffi";
+import { orNull } from "./disk.ts";
+
+const F_GETLK = 5;
+/** The size of `struct flock` on 64-bit Linux and the offset of `l_pid`, in 32-bit words. */
+const FLOCK_WORDS = 8;
+const FLOCK_PID_WORD = 6;
+
+/** The machine's boot id where the system has one: tells machines apart where host names are
+ *  cloned. */
+export function machineBootId(): string | null {
+  return orNull(() => fs.readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim());
+}
+
+/**
+ * Asks the Linux kernel which process holds a write lock (fcntl(2)) on a file.
+ *
+ * Do not call this function for a file that this process has locked, because closing any descriptor
+ * of a file releases all of the process's locks on it.
+ *
+ * @returns The PID in the caller's PID namespace. Null if the file is not locked, or if the holder
+ *   runs on another machine or in a PID namespace that the caller cannot see.
+ */
+export function lockOwnerPid(path: string): number | null {
+  const fcntl = { args: ["i32", "i32", "ptr"], returns: "i32" } as const;
+  const libc = orNull(() => dlopen("libc.so.6", { fcntl }));
+  if (libc === null) return null;
+  // A link could lead to a file that an unrelated process has locked.
+  const fd = orNull(() => fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW));
+  // A zeroed `struct flock` asks for a lock that conflicts with reading the entire file.
+  const flock = new Int32Array(FLOCK_WORDS);
+  const isAnswered = fd !== null && libc.symbols.fcntl(fd, F_GETLK, flock) === 0;
+  if (fd !== null) fs.closeSync(fd);
+  libc.close();
+  const pid = flock[FLOCK_PID_WORD] ?? 0;
+  return isAnswered && pid > 0 ? pid : null;
+}
+
+/** True when the process is suspended (Ctrl-Z); false when it is not, or nobody can tell. */
+export function isSuspended(pid: number): boolean {
+  return processStat(pid)?.[0] === "T";
+}
+
+/** What Linux says of a process behind its name: its state, its parent's pid, and more. Null if it
+ *  is gone, and on other systems. */
+export function processStat(pid: number): readonly string[] | null {
+  const stat = orNull(() => fs.readFileSync(`/proc/${pid}/stat`, "latin1"));
+  // "4711 (its name) S 4700 ..."
+  return stat?.replace(/^.*\) /s, "").split(" ") ?? null;
+}

@@ -1,0 +1,161 @@
+/** Purpose. */
+
+import { ID_BYTES, readId, writeId } from "../base/ids.ts";
+import {
+  MAX_ENTRIES_PER_RECORD,
+  MAX_MEMBERS,
+  MAX_PAYLOADS_BYTES,
+  MAX_NODE_ID,
+} from "../base/limits.ts";
+import {
+  FALSE_BYTE,
+  NULL_BYTE,
+  numberBytes,
+  Packed,
+  packedBytes,
+  MsgpackReader,
+  TRUE_BYTE,
+  write,
+  writeNumber,
+} from "../base/msgpack.ts";
+import { bytes, decode, encode } from "../base/schema.ts";
+import {
+  APPEND_CODE,
+  requests,
+  type Request,
+  type AppendRequest,
+  type CallerRequest,
+} from "./requests.ts";
+import { APPENDED_CODE, responses, type Response } from "./responses.ts";
+
+/** Returns the frame that precedes an administrative request. Its own request ID is 0, which is
+ *  never pending, so the sender ignores the rejection from an older node. */
+export function callerFrame(caller: Omit<CallerRequest, "type">) {
+  const body = encodeRequest({ type: "caller", ...caller });
+  return { type: "request", requestId: 0, hops: 0, body } as const;
+}
+
+/** The bytes of a request, owned by the caller. */
+export function encodeRequest(request: Request): Uint8Array {
+  return request.type === "append" ? encodeAppend(request) : encode(requests, request);
+}
+
+/** The request, or why these bytes are none. Byte strings in it alias them: copy what is kept. */
+export function decodeRequest(bytes: Uint8Array): Request | string {
+  return decodeAppend(bytes) ?? decode(requests, bytes);
+}
+
+/** The bytes of a response, owned by the caller. */
+export function encodeResponse(response: Response): Uint8Array {
+  return response.type === "appended" ? encodeAppended(response) : encode(responses, response);
+}
+
+/** The same of a page of the log, whose records are copied only where the frame is made. */
+export function packedPage(page: Extract<Response, { type: "records" }>): Packed {
+  return new Packed(responses.write(page));
+}
+
+/** The response, or why these bytes are none. */
+export function decodeResponse(bytes: Uint8Array): Response | string {
+  return decodeAppended(bytes) ?? decode(responses, bytes);
+}
+
+// ---------------------------------------------------------------------------------------------
+// An append and its answer once more: there are 100,000 of them a second, and the
+// schema takes two to four times as long for each. The bytes are the same.
+
+type Appended = Extract<Response, { type: "appended" }>;
+
+/** null: the schema says what it is, or why it is nothing. */
+function decodeAppend(bytes: Uint8Array): Extract<Request, { type: "append" }> | null {
+  if (bytes[0] !== 0x97 || bytes[1] !== APPEND_CODE || bytes[2] !== 0xc4 || bytes[3] !== ID_BYTES)
+    return null;
+  const reader = new MsgpackReader(bytes, 4 + ID_BYTES);
+  const firstSequence = reader.uint();
+  const entries = reader.uint();
+  const sessionStartIndex = reader.uint();
+  const ifLast = reader.skipByte(NULL_BYTE) ? null : reader.uint();
+  const payloads = reader.bytes();
+  const areCounts =
+    firstSequence >= 1 && entries >= 1 && sessionStartIndex >= 0 && (ifLast ?? 0) >= 0;
+  if (!reader.isAtEnd || !areCounts || entries > MAX_ENTRIES_PER_RECORD) return null;
+  if (payloads === null || payloads.length > MAX_PAYLOADS_BYTES) return null;
+  const clientId = readId(bytes, 4);
+  return {
+    type: "append",
+    clientId,
+    firstSequence,
+    count: entries,
+    sessionStartIndex,
+    ifLast,
+    payloads,
+  };
+}
+
+function encodeAppend(request: AppendRequest): Uint8Array {
+  const { clientId, firstSequence, count, sessionStartIndex, ifLast, payloads } = request;
+  const numbers = numberBytes(firstSequence) + numberBytes(count) + numberBytes(sessionStartIndex);
+  const rest = packedBytes(ifLast) + packedBytes(payloads);
+  const bytes = new Uint8Array(4 + ID_BYTES + numbers + rest);
+  bytes[0] = 0x97;
+  bytes[1] = APPEND_CODE;
+  bytes[2] = 0xc4;
+  bytes[3] = ID_BYTES;
+  writeId(bytes, 4, clientId);
+  let at = writeNumber(bytes, 4 + ID_BYTES, firstSequence);
+  at = writeNumber(bytes, at, count);
+  at = writeNumber(bytes, at, sessionStartIndex);
+  at = write(bytes, at, ifLast);
+  write(bytes, at, payloads);
+  return bytes;
+}
+
+/** The same of an answer. */
+function decodeAppended(bytes: Uint8Array): Appended | null {
+  if (bytes[0] !== 0x98 || bytes[1] !== APPENDED_CODE) return null;
+  const reader = new MsgpackReader(bytes, 2);
+  const index = reader.uint();
+  const count = reader.uint();
+  const term = reader.uint();
+  const timeMs = reader.uint();
+  const duplicate = reader.skipByte(TRUE_BYTE);
+  if (!duplicate && !reader.skipByte(FALSE_BYTE)) return null;
+  const holders: number[] = [];
+  let left = reader.array();
+  if (left < 0 || left > MAX_MEMBERS) return null;
+  for (; left > 0; left--) {
+    const id = reader.uint();
+    if (id < 1 || id > MAX_NODE_ID) return null;
+    holders.push(id);
+  }
+  const commitIndex = reader.uint();
+  if (index < 1 || count < 1 || count > MAX_ENTRIES_PER_RECORD || !reader.isAtEnd) return null;
+  if (term < 0 || timeMs < 0 || commitIndex < 0) return null;
+  return {
+    type: "appended",
+    index,
+    count,
+    term,
+    timeMs,
+    duplicate,
+    persistedOn: holders,
+    commitIndex,
+  };
+}
+
+function encodeAppended(response: Appended): Uint8Array {
+  const { index, count, term, timeMs, duplicate, persistedOn: holders, commitIndex } = response;
+  const numbers = numberBytes(index) + numberBytes(count) + numberBytes(term) + numberBytes(timeMs);
+  const rest = packedBytes(holders) + numberBytes(commitIndex);
+  const bytes = new Uint8Array(3 + numbers + rest);
+  bytes[0] = 0x98;
+  bytes[1] = APPENDED_CODE;
+  let at = writeNumber(bytes, 2, index);
+  at = writeNumber(bytes, at, count);
+  at = writeNumber(bytes, at, term);
+  at = writeNumber(bytes, at, timeMs);
+  bytes[at] = duplicate ? TRUE_BYTE : FALSE_BYTE;
+  at = write(bytes, at + 1, holders);
+  writeNumber(bytes, at, commitIndex);
+  return bytes;
+}

@@ -1,0 +1,242 @@
+/** Purpose. */
+
+import { type Disk, CorruptionError, toDiskError } from "../../os/disk.ts";
+import { openOfflineDisk } from "../../os/real-disk.ts";
+import { IDENTITY_FILE } from "../directory/files.ts";
+import {
+  HARD_STATE_FILE,
+  NO_VALID_SLOT_REASON,
+  ONE_INVALID_SLOT_REASON,
+  loadSlots,
+} from "../directory/hard-state.ts";
+import { readIdentity, type Identity, type IdentityProblem } from "../directory/identity.ts";
+import { listSegmentNames, parseSegmentName, segmentName } from "../log/file-names.ts";
+import {
+  findLog,
+  INCOMPLETE_FILE_REASON,
+  scanDirectory,
+  type ScanOptions,
+  ONLY_ZEROS_REASON,
+} from "../log/find-segments.ts";
+import { isHeaderRepairable } from "../log/header-copies.ts";
+import { SegmentFile } from "../log/segment-file.ts";
+import { formatCorruption } from "../log/segment-scan.ts";
+import { LOG_LIMITS } from "../types.ts";
+import { whileFilesGo, isGone } from "./inspect.ts";
+import {
+  isBackupDirectory,
+  findMissingEntries,
+  ownerlessReason,
+  logOwnerOf,
+} from "./offline-log.ts";
+
+/** One line of `raft verify`. */
+export interface FileReport {
+  readonly file: string;
+  /** good: all of it verifies. torn: ends in a batch that was never acknowledged; a start cuts
+   *  it. replaced: it is no part of the log any more. in use: a running node writes to it, so it
+   *  was not read. */
+  readonly verdict: "intact" | "torn" | "prepared" | "replaced" | "in use" | "corrupt";
+  readonly entries: number;
+  readonly firstIndex: number | null;
+  readonly lastIndex: number | null;
+  /** What is damaged or torn, with its place in the file; null when nothing is. */
+  readonly reason: string | null;
+  readonly offset: number | null;
+  /** True if its header is corrupt and the node can repair that from its own copy. */
+  readonly isHeaderRepairable?: boolean;
+  /** The range from its first to its last corrupt entry, if only entries are corrupt. */
+  readonly corruptRange?: { readonly from: number; readonly to: number };
+}
+
+export interface DirectoryReport {
+  readonly identity: Identity | null;
+  /** It is no node's. */
+  readonly isBackup: boolean;
+  /** Why the identity cannot be used; null when it can, or is not there. */
+  readonly problem: IdentityProblem["problem"] | null;
+  readonly files: readonly FileReport[];
+  /** False: exit code 7. */
+  readonly ok: boolean;
+}
+
+/** Reads and verifies everything in a directory; `isRunning`: only the identity and the segments
+ *  that its node no longer writes to, all but the newest. Throws DiskFailure when it cannot be
+ *  read. */
+export function verifyDirectory(directory: string, isRunning = false): DirectoryReport {
+  const disk = openOfflineDisk(directory);
+  return verifyDisk(disk, LOG_LIMITS, isRunning);
+}
+
+/** The same through an open disk. */
+export function verifyDisk(disk: Disk, limits = LOG_LIMITS, isRunning = false): DirectoryReport {
+  const read = readIdentity(disk);
+  const identity = read?.ok === true ? read.identity : null;
+  const owner = logOwnerOf(disk, identity);
+  const isBackup = isBackupDirectory(disk);
+  const files: FileReport[] = [];
+  if (read?.ok === false) files.push(report(IDENTITY_FILE, "corrupt", read.reason, 0));
+  else if (read !== null && !isRunning)
+    files.push(report(IDENTITY_FILE, "intact", read.isCopy ? COPIED : null));
+  const logs = listSegmentNames(disk);
+  const votes = logs.length > 0 || disk.exists(HARD_STATE_FILE);
+  if (votes && !isBackup && !isRunning) files.push(verifyHardState(disk));
+  if (owner !== null) {
+    const options = { disk, ...owner, limits };
+    const segments = verifySegments(options, isRunning);
+    files.push(...(isBackup ? segments.map(ofBackup) : segments));
+    // A directory that was moved is not a member's, but holds a member's log.
+    const hasLog =
+      identity === null || identity.member || identity.incarnation !== owner.incarnation;
+    if (!isRunning && hasLog) addStartDamage(files, options);
+    for (const [at, file] of files.entries()) files[at] = withHeaderRepair(file, options);
+  } else if (!isRunning) {
+    const reason = ownerlessReason(disk);
+    files.push(...logs.map((name) => report(name, "corrupt", reason, 0)));
+  }
+  const problem = read?.ok === false ? read.problem : null;
+  const ok = files.every((file) => file.verdict !== "corrupt");
+  return { identity, isBackup, problem, files, ok };
+}
+
+const INCOMPLETE_WRITE =
+  "a write was interrupted and never acknowledged; the node discards it when it starts";
+const COPIED =
+  "this directory was copied or moved; a node that starts from it keeps its log, but is a non-member until you add it to the cluster again";
+
+/** Its files are whole from the moment on in which they have their names. */
+function ofBackup(file: FileReport): FileReport {
+  if (file.verdict !== "torn" && file.verdict !== "prepared") return file;
+  return { ...file, verdict: "corrupt", reason: INCOMPLETE_FILE_REASON, offset: file.offset ?? 0 };
+}
+
+function withHeaderRepair(file: FileReport, options: ScanOptions): FileReport {
+  const creation = parseSegmentName(file.file);
+  if (file.verdict !== "corrupt" || creation === null) return file;
+  if (!isHeaderRepairable(options, creation)) return file;
+  const reason = `${file.reason}; the node repairs this header from a spare copy when it runs`;
+  return { ...file, reason, isHeaderRepairable: true };
+}
+
+function verifyHardState(disk: Disk): FileReport {
+  const slots = loadSlots(disk).length;
+  if (slots === 0) return report(HARD_STATE_FILE, "corrupt", NO_VALID_SLOT_REASON, 0);
+  return report(HARD_STATE_FILE, "intact", slots === 2 ? null : ONE_INVALID_SLOT_REASON);
+}
+
+/** What no file alone shows and a start refuses: a segment that others need and is missing, a head
+ *  that was good once. */
+function addStartDamage(files: FileReport[], options: ScanOptions): void {
+  const damage = startDamage(options);
+  if (damage === null) return;
+  const at = files.findIndex(({ file }) => file === damage.file);
+  if (files[at]?.verdict === "corrupt") return;
+  const damaged = report(damage.file, "corrupt", damage.message, damage.offset);
+  if (at >= 0) files[at] = damaged;
+  else files.push(damaged);
+}
+
+/** Looks for the log as a start does, short of replaying it; null when it would be found. */
+function startDamage(options: ScanOptions): CorruptionError | null {
+  try {
+    const { segments, scan } = findLog(options);
+    for (const segment of segments) segment.close();
+    return findMissingEntries(options.disk, scan.lastIndex);
+  } catch (thrown) {
+    if (thrown instanceof CorruptionError) return thrown;
+    throw thrown;
+  }
+}
+
+function report(
+  file: string,
+  verdict: FileReport["verdict"],
+  reason: string | null = null,
+  offset: number | null = null,
+): FileReport {
+  return { file, verdict, entries: 0, firstIndex: null, lastIndex: null, reason, offset };
+}
+
+/** Newest first, because a segment says from where on the older ones no longer count. The one that
+ *  a running node writes to is the newest with a head: once the next one has a head, all of a
+ *  segment is written. */
+function verifySegments(options: ScanOptions, isRunning: boolean): readonly FileReport[] {
+  const reports: FileReport[] = [];
+  let next: SegmentFile | null = null;
+  let logStart = 0;
+  const all = whileFilesGo(options.disk, () => [...scanDirectory(options)]);
+  for (const [creation, found] of all.toReversed()) {
+    const name = segmentName(creation);
+    if (!(found instanceof SegmentFile)) {
+      // A running node names the next file when all before it have heads.
+      const isLost = isRunning || (found === "torn" && next !== null);
+      const isInUse = isRunning && reports.length === 0;
+      reports.unshift(isInUse ? report(name, "in use") : headless(name, found, isLost));
+    } else if (next === null && isRunning) {
+      reports.unshift(report(name, "in use"));
+      next = found;
+    } else if (
+      next !== null &&
+      (found.firstIndex >= next.firstIndex || found.firstIndex < logStart)
+    ) {
+      reports.unshift(report(name, "replaced"));
+    } else {
+      // Where the one between them is lost, `next` does not say where this one ends.
+      if (next !== null && next.header.previousSegment <= creation)
+        found.endBefore(next.firstIndex, next.header.checksumBefore);
+      const verified = verifySegment(found);
+      reports.unshift(verified);
+      if (verified.verdict !== "torn" || verified.entries > 0 || next !== null) next = found;
+    }
+    logStart = Math.max(logStart, next?.header.logStart ?? 0);
+    if (found instanceof SegmentFile) found.close();
+  }
+  return reports;
+}
+
+/** `isLost`: something newer says that it had a head. */
+function headless(
+  name: string,
+  found: "blank" | "torn" | CorruptionError,
+  isLost: boolean,
+): FileReport {
+  if (found instanceof CorruptionError) return report(name, "corrupt", found.message, found.offset);
+  if (isLost)
+    return report(
+      name,
+      "corrupt",
+      found === "blank" ? ONLY_ZEROS_REASON : "the segment header is missing",
+      0,
+    );
+  if (found === "blank") return report(name, "prepared");
+  return report(name, "torn", INCOMPLETE_WRITE, 0);
+}
+
+function verifySegment(segment: SegmentFile): FileReport {
+  const range = { file: segment.name, firstIndex: segment.firstIndex, lastIndex: null, entries: 0 };
+  try {
+    segment.readFullHeader();
+    const scan = segment.scan();
+    const lastIndex = Math.min(scan.lastIndex, segment.untilIndex - 1);
+    const found = { ...range, lastIndex, entries: lastIndex - segment.firstIndex + 1 };
+    const gap = scan.corruptRanges[0];
+    if (gap !== undefined) {
+      const corruptRange = { from: gap.from, to: scan.corruptRanges.at(-1)!.to };
+      const { offset } = gap;
+      return { ...found, verdict: "corrupt", reason: formatCorruption(gap), offset, corruptRange };
+    }
+    if (scan.torn === null) return { ...found, verdict: "intact", reason: null, offset: null };
+    return {
+      ...found,
+      verdict: "torn",
+      reason: INCOMPLETE_WRITE,
+      offset: scan.torn.offset,
+    };
+  } catch (thrown) {
+    // A running node has deleted it since the list was made.
+    if (isGone(thrown)) return { ...range, verdict: "replaced", reason: null, offset: null };
+    const known = thrown instanceof CorruptionError;
+    const reason = known ? thrown.message : toDiskError(thrown, segment.name).message;
+    return { ...range, verdict: "corrupt", reason, offset: known ? thrown.offset : 0 };
+  }
+}
