@@ -175,12 +175,12 @@ export class Following {
   async #readNew(): Promise<void> {
     this.#reader = new AbortController();
     const { signal } = this.#reader;
-    const onSilence = (reason: RaftError | null): void => {
+    const onUnavailable = (reason: RaftError | null): void => {
       if (reason !== null && !signal.aborted) this.#reset(reason);
     };
     try {
       // The last entry tells where the log ends now.
-      const options = { last: 1, all: true, signal, onSilence };
+      const options = { last: 1, all: true, signal, onUnavailable };
       for await (const page of this.#client.pages({ ...options, follow: true })) {
         if (signal.aborted) return;
         const all = page.entries();

@@ -180,8 +180,8 @@ class ConsumerLoop {
   async #processEntries(): Promise<void> {
     const { client, onUnavailable } = this.#dependencies;
     const from = this.offset + 1;
-    const options = { from, all: true, signal: this.#stopping, onSilence: onUnavailable };
-    for await (const page of client.pages({ ...options, follow: true }))
+    const signal = this.#stopping;
+    for await (const page of client.pages({ from, all: true, follow: true, signal, onUnavailable }))
       for (const entry of page.entries()) {
         if (entry.kind !== "entry") this.#tracker.skipTo(entry.index);
         else if (!(await this.#processEntry(entry))) return;

@@ -371,6 +371,20 @@ describe("raft consume", () => {
   const each = (holder: Supervisor) =>
     codeOf(runConsumer(holder, "mailer", { ttlMs: T, from: null }));
 
+  it("reports an unavailable cluster while it waits for entries", async () => {
+    let onUnavailable: unknown;
+    const { time, holder } = reading({
+      async *pages(options) {
+        onUnavailable = options?.onUnavailable;
+        yield pageOf([]);
+        await new Promise(() => {});
+      },
+    });
+    void each(holder);
+    await time.run(10);
+    expect(onUnavailable).toBe(holder.dependencies.onUnavailable);
+  });
+
   it("acquires the consumer again after two clusters had the name", async () => {
     const { time, count, holder } = reading({
       async *pages() {
