@@ -14,20 +14,6 @@ import type {
   NodeStatus,
 } from "./types.ts";
 
-/** The JSON name of each kind of entry. */
-const KIND_NAMES: Readonly<Record<LogEntry["kind"], string>> = {
-  entry: "entry",
-  noop: "noop",
-  configuration: "configuration",
-  trim: "trim",
-  keep: "retention",
-  format: "format",
-  acquire: "acquire",
-  release: "release",
-  done: "done",
-  offset: "offset",
-};
-
 /**
  * Returns the JSON form of an entry. The payload is in the field `entry` if it is valid UTF-8, and
  * in `base64` otherwise.
@@ -38,10 +24,10 @@ const KIND_NAMES: Readonly<Record<LogEntry["kind"], string>> = {
 export function entryJson(entry: LogEntry, withKind: boolean): Record<string, unknown> {
   const { index, term, timeMs, kind, bytes } = entry;
   const json: Record<string, unknown> = { index, term, timeMs };
-  if (withKind) json["kind"] = KIND_NAMES[kind];
+  if (withKind) json["kind"] = kind;
   if (kind === "configuration") json["members"] = entry.configuration?.members ?? [];
   else if (kind === "trim") json["firstEntry"] = entry.firstEntry;
-  else if (kind === "keep") json["retention"] = entry.retention;
+  else if (kind === "retention") json["retention"] = entry.retention;
   else if (kind === "format") json["format"] = entry.format;
   else if (kind === "entry") {
     const text = decodeUtf8(bytes);
@@ -53,7 +39,7 @@ export function entryJson(entry: LogEntry, withKind: boolean): Record<string, un
 
 /** Returns the JSON form of a change to a lock, consumer or run-once job. */
 function changeJson(change: LeaseChange): Record<string, unknown> {
-  const common = { type: KIND_NAMES[change.type], name: change.name };
+  const common = { type: change.type, name: change.name };
   switch (change.type) {
     case "acquire":
       return {

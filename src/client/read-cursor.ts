@@ -8,6 +8,7 @@ import {
   verifyRecords,
   RECORD_KIND,
   type RecordHeader,
+  type RecordKind,
 } from "../protocol/record.ts";
 import type { Response } from "../protocol/responses.ts";
 import { RaftError } from "./errors.ts";
@@ -142,13 +143,22 @@ function corruptResponseError(reason: string): RaftError {
 }
 
 /** By the number of the record's kind. */
-const ENTRY_KINDS = "entry noop configuration trim keep claim release done position format".split(
-  " ",
-);
+const ENTRY_KINDS: Readonly<Record<RecordKind, LogEntry["kind"]>> = {
+  [RECORD_KIND.user]: "entry",
+  [RECORD_KIND.noop]: "noop",
+  [RECORD_KIND.configuration]: "configuration",
+  [RECORD_KIND.trim]: "trim",
+  [RECORD_KIND.retention]: "retention",
+  [RECORD_KIND.acquire]: "acquire",
+  [RECORD_KIND.release]: "release",
+  [RECORD_KIND.done]: "done",
+  [RECORD_KIND.offset]: "offset",
+  [RECORD_KIND.format]: "format",
+};
 
 function createEntry(header: RecordHeader, index: LogIndex, bytes: Uint8Array): LogEntry {
   const { term, timeMs } = header;
-  const entry = { index, term, timeMs, kind: ENTRY_KINDS[header.kind] as LogEntry["kind"], bytes };
+  const entry = { index, term, timeMs, kind: ENTRY_KINDS[header.kind], bytes };
   if (header.kind <= RECORD_KIND.noop) return entry;
   const { members, ...decision } = decodeControlCommand(header.kind, bytes) ?? NO_COMMAND;
   return { ...entry, ...(members && { configuration: { index, members } }), ...decision };

@@ -37,7 +37,7 @@ export interface LogEntry {
    * returns only with the `all` option.
    */
   readonly kind:
-    | ("entry" | "noop" | "configuration" | "trim" | "keep" | "format")
+    | ("entry" | "noop" | "configuration" | "trim" | "retention" | "format")
     | LeaseChange["type"];
   /** The entry's payload. */
   readonly bytes: Uint8Array;

@@ -67,7 +67,7 @@ function entryBody(entry: LogEntry): string {
       return `(membership: ${membersText(entry)})`;
     case "trim":
       return `(trim: entries before index ${entry.firstEntry} are deleted)`;
-    case "keep":
+    case "retention":
       return `(retention policy: ${retentionText(entry.retention ?? { bytes: null, ageMs: null })})`;
     case "acquire":
     case "release":

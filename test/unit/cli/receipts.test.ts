@@ -114,7 +114,7 @@ describe("an entry of raft log", () => {
 
   it("shows the limits of a retention policy", () => {
     const keep = { bytes: 30e9, ageMs: null };
-    const value = entry("", { kind: "keep", retention: keep });
+    const value = entry("", { kind: "retention", retention: keep });
     expect(entryLine(value)).toBe("7  (retention policy: maximum size 30 GB)");
     expect(entryJson(value, true)).toMatchObject({ kind: "retention", retention: keep });
   });
