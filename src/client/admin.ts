@@ -32,11 +32,15 @@ import {
   type CallOptions,
   CALL_OPTION_RULES,
   JOIN_OPTION_RULES,
+  type StopOptions,
+  type LeaderOptions,
+  type SetRetentionOptions,
+  type AddMemberOptions,
 } from "./options.ts";
 import type { RpcClient } from "./rpc.ts";
 import { diagnoseJoining } from "./status-diagnostics.ts";
 import { isComplete, mergeStatus } from "./status.ts";
-import type { ClusterStatus, RetentionInfo, LeaderInfo } from "./types.ts";
+import type { ClusterStatus, RetentionInfo, LeaderInfo, TransferResult } from "./types.ts";
 import {
   checkArgument,
   checkOptions,
@@ -110,12 +114,6 @@ const LEADERLESS_ROUNDS = 4;
 
 const JOIN_CONTINUES_ADVICE =
   "The membership change was applied, and the node continues to join in the background. It is safe to repeat the request in order to keep waiting.";
-
-/** The options of `stopNode` and `stopLeader`. */
-interface StopOptions extends CallOptions {
-  /** If true, the node exits immediately, as in a crash, instead of shutting down gracefully. */
-  readonly kill?: boolean;
-}
 
 const STOP_OPTION_RULES: Rules<StopOptions> = { ...CALL_OPTION_RULES, kill: RULES.boolean };
 
@@ -202,7 +200,7 @@ export class AdminClient extends LeaseClientBase {
    * @example
    * const { id, term } = await client.leader({ wait: true, timeoutMs: 10_000 });
    */
-  async leader(options: CallOptions & { readonly wait?: boolean } = {}): Promise<LeaderInfo> {
+  async leader(options: LeaderOptions = {}): Promise<LeaderInfo> {
     checkOptions(options, { ...CALL_OPTION_RULES, wait: RULES.boolean });
     return this.#findLeader(this.deadlineMs(options), options.wait === true);
   }
@@ -337,7 +335,7 @@ export class AdminClient extends LeaseClientBase {
   async transferLeadership(
     to: NodeId | null = null,
     options: CallOptions = {},
-  ): Promise<LeaderInfo & { readonly wasAlreadyLeader: boolean }> {
+  ): Promise<TransferResult> {
     checkArgument("to", to, orValue(RULES.nodeId, null));
     checkOptions(options, CALL_OPTION_RULES);
     const deadlineMs = this.deadlineMs(options);
@@ -436,7 +434,7 @@ export class AdminClient extends LeaseClientBase {
    */
   async setRetention(
     policy: RetentionPolicy,
-    options: CallOptions & { readonly dryRun?: boolean } = {},
+    options: SetRetentionOptions = {},
   ): Promise<LogIndex> {
     checkOptions(policy, RETENTION_POLICY_RULES, "policy");
     checkOptions(options, { ...CALL_OPTION_RULES, dryRun: RULES.boolean });
@@ -499,10 +497,7 @@ export class AdminClient extends LeaseClientBase {
    * @example
    * await client.addMember(4, { onProgress: ({ entries, of }) => console.log(entries, of) });
    */
-  async addMember(
-    id: NodeId,
-    options: JoinOptions & { readonly learner?: boolean } = {},
-  ): Promise<Configuration> {
+  async addMember(id: NodeId, options: AddMemberOptions = {}): Promise<Configuration> {
     checkArgument("id", id, RULES.nodeId);
     checkOptions(options, { ...JOIN_OPTION_RULES, learner: RULES.boolean });
     const type = options.learner === true ? "addLearner" : "add";

@@ -4,15 +4,9 @@
  */
 
 import { formatAddress } from "../base/hosts.ts";
-import type { LeaseChange, LeaseKind } from "../protocol/leases.ts";
+import type { LeaseChange } from "../protocol/leases.ts";
 import { type RaftError, isClusterReplaced } from "./errors.ts";
-import type {
-  ClusterStatus,
-  LeaderInfo,
-  LogEntry,
-  UnreachableDetails,
-  NodeStatus,
-} from "./types.ts";
+import type { ClusterStatus, LeaderInfo, LogEntry, UnreachableDetails } from "./types.ts";
 
 /**
  * Returns the JSON form of an entry. The payload is in the field `entry` if it is valid UTF-8, and
@@ -44,7 +38,7 @@ function changeJson(change: LeaseChange): Record<string, unknown> {
     case "acquire":
       return {
         ...common,
-        kind: publicLeaseKind(change.kind),
+        kind: change.kind,
         holder: change.holder,
         ttlMs: change.ttlMs,
         offset: change.offset,
@@ -80,19 +74,9 @@ export function leaderJson({ id, address, term }: LeaderInfo): Record<string, un
   return { id, address: address === null ? null : formatAddress(address), term };
 }
 
-/** Returns the name by which tables and JSON show a role. */
-export function publicRole(role: NodeStatus["role"]): string {
-  return role === "unheard" ? "undiscovered" : role;
-}
-
 /** Returns the name by which JSON shows a kind of authentication. */
 export function publicAuth(auth: ClusterStatus["auth"]): "none" | "key" {
   return auth === "open" ? "none" : auth;
-}
-
-/** Returns the name by which JSON shows a kind of lease. */
-export function publicLeaseKind(kind: LeaseKind): "lock" | "once" | "consumer" {
-  return kind;
 }
 
 /** Returns the object that `raft status --json` prints and `GET /cluster` responds with. */
@@ -110,7 +94,7 @@ export function statusJson(status: ClusterStatus): Record<string, unknown> {
     nodes: status.nodes.map((node) => ({
       id: node.id,
       member: node.member,
-      role: publicRole(node.role),
+      role: node.role,
       stopped: node.stopped,
       term: node.term,
       lastIndex: node.lastIndex,

@@ -148,6 +148,30 @@ export interface PagesOptions extends FollowOptions {
   readonly follow?: boolean;
 }
 
+/** The options of `addMember`. */
+export interface AddMemberOptions extends JoinOptions {
+  /** If true, the node stays a learner, which copies the log but does not vote. */
+  readonly learner?: boolean;
+}
+
+/** The options of `leader`. */
+export interface LeaderOptions extends CallOptions {
+  /** If true, the call waits until the timeout for a leader to be elected. */
+  readonly wait?: boolean;
+}
+
+/** The options of `setRetention`. */
+export interface SetRetentionOptions extends CallOptions {
+  /** If true, the call only reports which entries the policy would retain. */
+  readonly dryRun?: boolean;
+}
+
+/** The options of `stopNode` and `stopLeader`. */
+export interface StopOptions extends CallOptions {
+  /** If true, the node exits immediately, as in a crash, instead of shutting down gracefully. */
+  readonly kill?: boolean;
+}
+
 /** The validation rules for `CallOptions`. */
 export const CALL_OPTION_RULES: Rules<CallOptions> = { timeoutMs: RULES.duration };
 

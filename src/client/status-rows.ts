@@ -174,7 +174,7 @@ export function initialMemberRow(id: NodeId, context: MergeContext): NodeStatus 
       rttMs: peerReport?.rttMs ?? null,
     };
   if (peerReport === null || peerReport.lastContactMs === null)
-    return emptyRow(id, "none", "unheard");
+    return emptyRow(id, "none", "undiscovered");
   const there = peerReport.lastContactMs < MEMBER_CONTACT_TIMEOUT_MS;
   const role = there ? "waiting" : "unreachable";
   return { ...unreachableRow(id, "none", context), reachable: there, role };

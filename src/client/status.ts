@@ -78,7 +78,7 @@ export function mergeStatus(received: readonly ReceivedReport[], key: ClusterKey
     reachableVoters: reachable.length,
     failureTolerance: canLose,
     waitingFor: initialVoters.filter((id) =>
-      rows.some((row) => row.id === id && row.role === "unheard"),
+      rows.some((row) => row.id === id && row.role === "undiscovered"),
     ),
     disagreement: proposals.length > 1 ? proposals : null,
     votersWithoutData: isQuorumLost ? withOtherData.map(({ id }) => id) : [],

@@ -112,11 +112,11 @@ export interface NodeStatus {
     | "waiting"
     | "non-member"
     | "unreachable"
-    | "unheard";
+    | "undiscovered";
   readonly term: Term | null;
   readonly lastIndex: LogIndex | null;
   readonly commitIndex: LogIndex | null;
-  /** The number of the leader's entries that the node has not stored yet. */
+  /** The number of committed entries by which the node lags behind the leader. */
   readonly lag: number | null;
   /** The time since another node last received a message from this node, in milliseconds. */
   readonly lastContactMs: number | null;
@@ -229,6 +229,12 @@ export interface LeaderInfo {
   /** The leader's UDP address, or null if it is not known. */
   readonly address: Address | null;
   readonly term: Term;
+}
+
+/** The leader after a successful leadership transfer. */
+export interface TransferResult extends LeaderInfo {
+  /** True if the requested node was already the leader, so that nothing was changed. */
+  readonly wasAlreadyLeader: boolean;
 }
 
 /** A cluster that the client has discovered on the network. */

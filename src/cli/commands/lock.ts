@@ -3,7 +3,6 @@
 
 import { parseDuration } from "../../base/parse.ts";
 import type { BootstrapRecord, LogIndex, WallMs } from "../../base/types.ts";
-import { publicLeaseKind } from "../../client/json.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
 import { advice, dayAndTime, labeled, momentOf } from "../../diagnostics/format.ts";
 import {
@@ -329,7 +328,7 @@ function leaseJson(row: Lease): object {
   const { name, kind, holder, ttlMs, token, offset: position, sinceMs, done, live } = row;
   return {
     name,
-    kind: publicLeaseKind(kind),
+    kind,
     holder,
     ttlMs,
     token,

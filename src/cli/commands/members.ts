@@ -3,7 +3,6 @@
 import { formatAddress } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import { JOIN_STALL_TIMEOUT_MS } from "../../client/admin.ts";
-import { publicRole } from "../../client/json.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import type { JoiningFact } from "../../diagnostics/diagnostics.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
@@ -150,7 +149,7 @@ function membersJson(status: ClusterStatus): string {
   const rows = status.nodes.map(({ id, member, role, stopped, address, host }) => ({
     id,
     member,
-    role: publicRole(role),
+    role,
     stopped,
     address: address === null ? null : formatAddress(address),
     host,

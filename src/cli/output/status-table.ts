@@ -3,7 +3,6 @@
 
 import { formatAddress, isLoopback } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
-import { publicRole } from "../../client/json.ts";
 import { awaitedSuccessor, diagnoseCluster } from "../../client/status-diagnostics.ts";
 import { canStore } from "../../client/status-quorum.ts";
 import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
@@ -116,7 +115,7 @@ function roleText(row: NodeStatus): string {
   if (row.stopped) return "stopped";
   const isLearning = row.member === "learner" || row.member === "joining";
   const isQuiet = row.role === "follower" || row.role === "non-member";
-  return isLearning && isQuiet ? row.member : publicRole(row.role);
+  return isLearning && isQuiet ? row.member : row.role;
 }
 
 function roleColour(row: NodeStatus): "green" | "red" | "yellow" | null {

@@ -25,7 +25,7 @@ function rendered(value: ClusterStatus): string {
 describe("statusJson", () => {
   it("uses the public names of fields, roles and authentication", () => {
     const rows = [
-      row(1, { member: "none", role: "unheard", version: null }),
+      row(1, { member: "none", role: "undiscovered", version: null }),
       row(4, { member: "none", role: "non-member", version: "1.1.0" }),
     ];
     expect(statusJson(status(rows, { bootstrapped: false, failureTolerance: 0 }))).toMatchObject({
