@@ -6,6 +6,9 @@ export const MAX_NODE_ID = 999;
 /** Members of a cluster, learners included, and so its founders too. */
 export const MAX_MEMBERS = 16;
 
+/** The smallest limit on the size of its datagrams that a node accepts, in bytes. */
+export const MIN_MTU_BYTES = 576;
+
 /** The largest entry, bytes. */
 export const MAX_ENTRY_BYTES = 1_048_576;
 

@@ -1,6 +1,7 @@
 /** The exit codes of the executable, and the errors that end a command with one of them. */
 
 import type { RaftErrorCode } from "../client/errors.ts";
+import type { StartErrorCode } from "../node/start-error.ts";
 
 /** The exit codes; see {@link EXIT_MEANINGS}. Commands that run another program pass on its exit
  *  code, and use 124 to 127 for their own failures, as timeout(1) does. */
@@ -42,8 +43,10 @@ export const EXIT = {
   interrupted: 130,
 } as const satisfies Record<string, ExitCode>;
 
+type ErrorCode = RaftErrorCode | StartErrorCode;
+
 /** The exit code for each error code of the library. */
-const EXIT_BY_ERROR_CODE: Readonly<Record<RaftErrorCode, ExitCode>> = {
+const EXIT_BY_ERROR_CODE: Readonly<Record<ErrorCode, ExitCode>> = {
   UNREACHABLE: EXIT.unreachable,
   SOCKET_FAILED: EXIT.unreachable,
   NO_LEADER: EXIT.notApplied,
@@ -77,10 +80,16 @@ const EXIT_BY_ERROR_CODE: Readonly<Record<RaftErrorCode, ExitCode>> = {
   BACKUP_MISMATCH: EXIT.rejected,
   PERMISSION_DENIED: EXIT.rejected,
   REJECTED: EXIT.rejected,
+  DATA_DIR_LOCKED: EXIT.rejected,
+  DATA_DIR_MISMATCH: EXIT.rejected,
+  DATA_DIR_UNUSABLE: EXIT.rejected,
+  UNSUPPORTED_FORMAT: EXIT.rejected,
+  PORT_UNAVAILABLE: EXIT.rejected,
+  DATA_CORRUPT: EXIT.corrupt,
 };
 
 /** Returns the exit code of a command that fails with an error of the library. */
-export function exitCodeOf(error: { readonly code: RaftErrorCode }): ExitCode {
+export function exitCodeOf(error: { readonly code: ErrorCode }): ExitCode {
   return EXIT_BY_ERROR_CODE[error.code];
 }
 

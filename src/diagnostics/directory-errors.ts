@@ -143,7 +143,12 @@ export function goneSentence(file: string, { path, cluster, id, hints }: Refused
 export function unusableSentence(path: string, error: unknown): string {
   const isInTheWay = error instanceof DiskFailure && error.code === "ENOTDIR";
   const another = isInTheWay ? "\nChoose another directory with --data-dir DIR." : "";
-  return `cannot use the data directory ${path}: ${reasonAt(path, error)}${another}`;
+  return `${formatUnusable(path, reasonAt(path, error))}${another}`;
+}
+
+/** Says why a data directory cannot be used, without advice. */
+export function formatUnusable(path: string, reason: string): string {
+  return `cannot use the data directory ${path}: ${reason}`;
 }
 
 /** Explains that the disk is full, and warns against deleting the log to free some space. */

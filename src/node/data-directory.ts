@@ -14,6 +14,8 @@ import {
   rejoinAdvice,
   UNSUPPORTED_FORMAT_ADVICE,
   unusableSentence,
+  formatUnusable,
+  reasonAt,
 } from "../diagnostics/directory-errors.ts";
 import { advice } from "../diagnostics/format.ts";
 import type { Clock } from "../os/clock.ts";
@@ -50,7 +52,7 @@ import {
 } from "../storage/open.ts";
 import type { SpacePurpose, LogLimits } from "../storage/types.ts";
 import type { ExistingState } from "./events.ts";
-import { StartError } from "./types.ts";
+import { StartError } from "./start-error.ts";
 
 /** Where data directories are. */
 export interface StorageEnvironment {
@@ -93,7 +95,13 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
     const acquired = ground.lock(path, holder);
     if (!acquired.ok) {
       const owner = tryReadIdentity(ground.openDisk(path)) ?? options;
-      throw new StartError(heldSentence(acquired.holder, options, owner), 8);
+      throw new StartError(
+        "DATA_DIR_LOCKED",
+        `data directory ${path} is in use by another process`,
+        {
+          message: heldSentence(acquired.holder, options, owner),
+        },
+      );
     }
     lock = acquired.lock;
     const disk = ground.openDisk(path);
@@ -105,7 +113,8 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
     // The operating system's refusals become sentences.
     const isOutOfSpace = hasLog && error instanceof DiskFailure && isDiskFull(error);
     const text = isOutOfSpace ? noRoomSentence(error, options) : unusableSentence(path, error);
-    throw new StartError(text, 8, error);
+    const summary = formatUnusable(path, reasonAt(path, error));
+    throw new StartError("DATA_DIR_UNUSABLE", summary, { message: text, cause: error });
   }
 }
 
@@ -114,10 +123,9 @@ function openLocked(options: DataDirectoryOptions, disk: Disk, lock: DirectoryLo
   const before = inspectDisk(disk);
   const unsupportedReason = before?.unsupportedReason ?? null;
   if (unsupportedReason !== null)
-    throw new StartError(
-      `${unusableSentence(path, unsupportedReason)}\n${UNSUPPORTED_FORMAT_ADVICE}`,
-      8,
-    );
+    throw new StartError("UNSUPPORTED_FORMAT", formatUnusable(path, unsupportedReason), {
+      message: `${unusableSentence(path, unsupportedReason)}\n${UNSUPPORTED_FORMAT_ADVICE}`,
+    });
   const opened = openIdentity(disk, {
     cluster,
     id,
@@ -125,8 +133,9 @@ function openLocked(options: DataDirectoryOptions, disk: Disk, lock: DirectoryLo
     freshIncarnation: randomId(options.entropy),
   });
   if (!opened.ok) {
-    const exitCode = opened.problem === "unreadable" ? 7 : 8;
-    throw new StartError(identitySentence(opened, options), exitCode);
+    const code = opened.problem === "unreadable" ? "DATA_CORRUPT" : "DATA_DIR_MISMATCH";
+    const message = identitySentence(opened, options);
+    throw new StartError(code, formatUnusable(path, opened.reason), { message });
   }
   const existingState: ExistingState | null =
     opened.fresh || before === null || before.identity === null
@@ -290,7 +299,10 @@ export class DataDirectory {
     if (nowMs < this.#nextCheckMs) return;
     this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
     const missingFileText = this.#describeMissingFile();
-    if (missingFileText !== null) throw new StartError(missingFileText, 7);
+    if (missingFileText !== null) {
+      const summary = formatUnusable(this.#options.path, "a file was deleted or replaced");
+      throw new StartError("DATA_CORRUPT", summary, { message: missingFileText });
+    }
     this.#queryDiskSpace();
     if (this.#isWriting) return;
     // A corrupt identity would prevent the next start, so it is written again from memory.
@@ -425,7 +437,9 @@ export class DataDirectory {
   }
 
   #toStartError(problem: StoreProblem): StartError {
-    return new StartError(this.#formatProblem(problem), problem.problem === "refused" ? 8 : 7);
+    const code = problem.problem === "refused" ? "DATA_DIR_UNUSABLE" : "DATA_CORRUPT";
+    const summary = formatUnusable(this.#options.path, problem.reason);
+    return new StartError(code, summary, { message: this.#formatProblem(problem) });
   }
 
   #formatProblem({ problem, reason, file, offset }: StoreProblem): string {

@@ -5,7 +5,8 @@ import { keyTagOf } from "../transport/key.ts";
 import type { UdpSocket } from "../transport/types.ts";
 import type { UdpSocketOptions } from "../transport/udp-socket.ts";
 import type { NodeEnvironment } from "./environment.ts";
-import { type NodeOptions, StartError } from "./types.ts";
+import { StartError } from "./start-error.ts";
+import type { NodeOptions } from "./types.ts";
 
 const NO_NETWORK_TEXT =
   "this machine has no network connection\nOther machines can reach this node as soon as a network link is up. No restart is needed.";
@@ -43,14 +44,22 @@ export async function openDataSocket(
     if (options.listen !== null && opened.code === "EADDRNOTAVAIL")
       return openDeferredSocket(env, socketOptions);
     if (opened.code !== "EADDRINUSE")
-      throw new StartError(`cannot listen on UDP port ${port} of ${host} (${opened.code})`, 8);
+      throw new StartError(
+        "PORT_UNAVAILABLE",
+        `cannot listen on UDP port ${port} of ${host} (${opened.code})`,
+      );
   }
-  throw new StartError(
+  const [summary, advice] =
     options.port === null
-      ? `all UDP ports from 7401 to 7499 are in use on ${host}\nChoose another port with --port, and allow it in the firewall.`
-      : `cannot listen on UDP port ${preferredPort} of ${host} because it is already in use (EADDRINUSE)\nChoose another port, or omit --port to let the node pick a free port from 7401 to 7499.`,
-    8,
-  );
+      ? [
+          `all UDP ports from 7401 to 7499 are in use on ${host}`,
+          "Choose another port with --port, and allow it in the firewall.",
+        ]
+      : [
+          `cannot listen on UDP port ${preferredPort} of ${host} because it is already in use (EADDRINUSE)`,
+          "Choose another port, or omit --port to let the node pick a free port from 7401 to 7499.",
+        ];
+  throw new StartError("PORT_UNAVAILABLE", summary, { message: `${summary}\n${advice}` });
 }
 
 /** This machine may get the address later, lose it, and get it back (DHCP). */
@@ -96,6 +105,6 @@ async function openOrThrow(
   socketOptions: UdpSocketOptions,
 ): Promise<UdpSocket> {
   const opened = await env.openUdpSocket(socketOptions);
-  if (!opened.ok) throw new StartError(opened.reason, 8);
+  if (!opened.ok) throw new StartError("PORT_UNAVAILABLE", opened.reason);
   return opened.socket;
 }

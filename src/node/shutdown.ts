@@ -22,7 +22,8 @@ import type { NodeEnd, Emit } from "./events.ts";
 import type { Peers } from "./peers.ts";
 import type { LoopScheduler } from "./scheduler.ts";
 import type { SelfDescription } from "./self-description.ts";
-import { StartError, type NodeOptions } from "./types.ts";
+import { StartError } from "./start-error.ts";
+import type { NodeOptions } from "./types.ts";
 
 /**
  * The delay before a node that has no data exits because of a node ID conflict. The delay gives all

@@ -109,16 +109,6 @@ export interface CorruptionCounts {
   readonly unrepaired: number;
 }
 
-/** Why a node could not start; the executable maps `exitCode`. */
-export class StartError extends Error {
-  override readonly name = "StartError";
-  readonly exitCode: 2 | 7 | 8;
-  constructor(message: string, exitCode: 2 | 7 | 8, cause?: unknown) {
-    super(message, { cause });
-    this.exitCode = exitCode;
-  }
-}
-
 /** The interval of the elections is narrow, for two that campaign at once are sorted out in the
  *  pre-vote, and begins above the silence of a leader on a busy machine (README.md). */
 export const DEFAULT_TIMINGS: RaftTimings = {

@@ -8,8 +8,9 @@ import { Hints, serviceNameOf } from "../../diagnostics/command-suggestions.ts";
 import { reasonAt, unusableSentence } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { NodeEnd, NodeEvent, NodeEventListener } from "../../node/events.ts";
+import { StartError } from "../../node/start-error.ts";
 import { startNode } from "../../node/start.ts";
-import { type NodeOptions, type RunningNode, StartError } from "../../node/types.ts";
+import type { NodeOptions, RunningNode } from "../../node/types.ts";
 import { sleep, systemClock } from "../../os/clock.ts";
 import {
   checkAccess,
@@ -29,7 +30,7 @@ import {
   type RaftCommand,
   formatCommandLine,
 } from "../command.ts";
-import { CommandError, type ExitCode } from "../exit-codes.ts";
+import { CommandError, type ExitCode, exitCodeOf } from "../exit-codes.ts";
 import {
   readInitialVoters,
   readLockState,
@@ -221,7 +222,7 @@ async function runNode(
   if (isChild) process.stdin.on("end", stop).on("error", stop).resume();
   const end = await node.ended;
   if (end.type !== "killed") await gateway?.stop();
-  return exitCodeOf(end);
+  return exitCodeOfEnd(end);
 }
 
 /** A node that cannot start says why in a sentence of its own. */
@@ -232,12 +233,12 @@ async function startOrExplain(options: NodeOptions, context: CommandContext): Pr
     if (!(error instanceof StartError)) throw error;
     throw new CommandError(
       `${error.message}${formatSudoAdvice(error.cause, context)}`,
-      error.exitCode,
+      exitCodeOf(error),
     );
   }
 }
 
-function exitCodeOf(end: NodeEnd): ExitCode {
+function exitCodeOfEnd(end: NodeEnd): ExitCode {
   switch (end.type) {
     case "stopped":
     case "killed":

@@ -1,7 +1,7 @@
 /** Everything that was typed after `raft up`, checked as a whole. */
 
 import { type Address, formatAddress, isLoopback } from "../../base/hosts.ts";
-import { MAX_MEMBERS } from "../../base/limits.ts";
+import { MAX_MEMBERS, MIN_MTU_BYTES } from "../../base/limits.ts";
 import { parseDuration } from "../../base/parse.ts";
 import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
@@ -62,7 +62,6 @@ const HEARTBEAT_MS_MAX = 5_000;
 const ELECTION_MS_MAX = 60_000;
 /** Two heartbeats may be lost before anybody campaigns. */
 const HEARTBEATS_PER_ELECTION_MIN = 3;
-const DATAGRAM_BYTES_MIN = 576;
 
 /** Flags that mean one node of several machines. */
 const OF_ONE_NODE = [
@@ -205,7 +204,7 @@ function readNodeFlags(reader: ArgumentReader) {
   const timings = readTimings(reader);
   const port = reader.readInteger("port", "a port", 1, 65_535);
   const bytes = "a datagram size in bytes";
-  const mtuBytes = reader.readInteger("mtu", bytes, DATAGRAM_BYTES_MIN, MAX_DATAGRAM_BYTES);
+  const mtuBytes = reader.readInteger("mtu", bytes, MIN_MTU_BYTES, MAX_DATAGRAM_BYTES);
   const listen = reader.text("listen");
   if (reader.isEnabled("print-systemd-unit") && reader.isEnabled("detach"))
     reader.problems.push(

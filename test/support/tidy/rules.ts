@@ -47,6 +47,7 @@ const mayImport: Record<string, string[]> = {
   ],
   sim: ["transport", "discovery", "storage", "state", "raft", "protocol", "os", "base"],
   bench: ["transport", "discovery", "storage", "state", "raft", "protocol", "os", "base"],
+  library: ["node", "client", "transport", "raft", "protocol", "os", "base"],
   supervisor: ["client", "protocol", "os", "base"],
   http: ["node", "client", "diagnostics", "transport", "protocol", "os", "base"],
   cli: [
@@ -305,7 +306,7 @@ function checkImports(path: string, text: string): string[] {
     if (!/\.(ts|json|md|yml)$/.test(specifier)) return [`${specifier} lacks its extension`];
     const to = /^src\/(\w+)\//.exec(join(dirname(path), specifier))?.[1];
     if (from === undefined || to === from) return [];
-    if (from === "cli" && specifier === "../../package.json") return [];
+    if ((from === "cli" || from === "library") && specifier === "../../package.json") return [];
     if (to === undefined) return [`${specifier} is not in a folder of src`];
     const allowed = mayImport[from]?.includes(to) || `${from} -> ${to}` in sideways;
     return allowed ? [] : [`${from} must not import ${to} (${specifier})`];

@@ -108,7 +108,7 @@ describe("the data of a running node", () => {
       expect(thrownBy(() => directory.tick(2_999))).toBeUndefined();
       const error = thrownBy(() => directory.tick(3_000));
       expect(error).toMatchObject({
-        exitCode: 7,
+        code: "DATA_CORRUPT",
         message:
           `/data/${name} was deleted or replaced while the node was running\n` +
           "The node has stopped, because it can no longer store entries safely. Start it again:\n    ./raft up --id 1 --data-dir data\n" +
