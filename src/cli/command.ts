@@ -9,7 +9,7 @@ import type { TerminationSignal } from "../os/signals.ts";
 import type { ArgumentReader } from "./args/argument-reader.ts";
 import type { FlagDefinition } from "./args/options.ts";
 import type { PositionalSyntax } from "./args/syntax.ts";
-import { CommandError, type ExitCode } from "./exit-codes.ts";
+import type { CommandError, ExitCode } from "./exit-codes.ts";
 import { type HostEnvironment, SERVICE_USER } from "./host/paths.ts";
 import type { Terminal } from "./output/terminal.ts";
 

@@ -14,7 +14,7 @@ export function isNameConflict(error: unknown): error is RaftError {
   return isRaftError(error, "AMBIGUOUS_CLUSTER");
 }
 
-/** Returns the first index of the log if `error` reports a read of trimmed entries, or else null. */
+/** Returns the log's first index if `error` reports a read of trimmed entries, or else null. */
 export function firstIndexAfterTrim(error: unknown): LogIndex | null {
   return isRaftError(error, "TRIMMED") ? error.details.firstIndex : null;
 }

@@ -108,7 +108,7 @@ export class CommandRunner {
     return this.#watchdog.start({ type: "run", launch, input, ttlMs });
   }
 
-  /** Waits for the watchdog to exit, so that an enclosing lock does not see a background process. */
+  /** Waits for the watchdog to exit, so that an enclosing lock sees no background process. */
   close(): Promise<void> {
     keepTerminalSettingsOnExit();
     return this.#watchdog.close();

@@ -17,7 +17,7 @@ const MAX_UNSAVED_AGE_MS = 2_000;
  */
 const MAX_UNSAVED_INTERNAL_ENTRIES = 1_000;
 
-/** A consumer's offset, and the processed entries that a crash would cause to be delivered again. */
+/** A consumer's offset, and the processed entries that would be delivered again after a crash. */
 export class OffsetTracker {
   /** The index up to which every entry has been processed or skipped. */
   offset: LogIndex;

@@ -83,7 +83,7 @@ export type ProcessEvent =
 
 /** The parameters of one run of a command. */
 export interface RunOptions {
-  /** The TTL that the cluster granted for the lease. With Infinity, the command is never stopped. */
+  /** The TTL that the cluster granted. If it is Infinity, the command is never stopped. */
   readonly ttlMs: number;
   /** Variables to add to the environment that the command inherits. */
   readonly environment: Readonly<Record<string, string>>;

@@ -10,7 +10,6 @@
 import { constants } from "node:os";
 import type { Clock } from "../os/clock.ts";
 import { sinceBootMs } from "../os/posix/boot-clock.ts";
-import type { Launch } from "../os/posix/launch.ts";
 import {
   adoptOrphans,
   listChildren,

@@ -4,7 +4,12 @@ import { DISCOVERY_PORT } from "../../base/hosts.ts";
 import { type Parsed, parseInteger } from "../../base/parse.ts";
 import { quoted } from "../../base/text.ts";
 import { UsageError } from "../exit-codes.ts";
-import { FLAGS, FLAG_VARIABLES, MULTICAST_PORT_VARIABLE, LOOPBACK_VARIABLE } from "./options.ts";
+import {
+  FLAG_VARIABLES,
+  type FLAGS,
+  LOOPBACK_VARIABLE,
+  MULTICAST_PORT_VARIABLE,
+} from "./options.ts";
 
 /** The result of citty's parser: options by name, and positional arguments in `_`. */
 export type ParsedArguments = Readonly<Record<string, unknown>> & {

@@ -27,11 +27,9 @@ export function parseNodeIdOr<Keyword extends string>(
     const keyword = keywords.find((candidate) => candidate === text);
     if (keyword !== undefined) return { ok: true, value: keyword };
     const id = parseNodeId(text);
-    return id.ok
-      ? id
-      : parseFailure(
-          `expected ${formatList([`a node ID from 1 to ${MAX_NODE_ID}`, ...keywords.map(quoted)], "or")}`,
-        );
+    if (id.ok) return id;
+    const choices = [`a node ID from 1 to ${MAX_NODE_ID}`, ...keywords.map(quoted)];
+    return parseFailure(`expected ${formatList(choices, "or")}`);
   };
 }
 

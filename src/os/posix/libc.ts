@@ -1,6 +1,6 @@
 /** Binds the functions of the C library that the other files in this folder call. */
 
-import { dlopen, ptr } from "bun:ffi";
+import { dlopen } from "bun:ffi";
 import { LIBC } from "../signals.ts";
 
 /** True on Linux, the only system on which raft can adopt orphans and list descendants. */
