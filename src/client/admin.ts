@@ -127,8 +127,8 @@ export class AdminClient extends LeaseClientBase {
   /** The "user@host" that a node logs when this client stops it. */
   readonly #userHost: string;
 
-  constructor(calls: RpcClient, { timeoutMs, userHost = "a client program" }: ClientOptions) {
-    super(calls, timeoutMs);
+  constructor(rpc: RpcClient, { timeoutMs, userHost = "a client program" }: ClientOptions) {
+    super(rpc, timeoutMs);
     this.#userHost = userHost;
   }
 
@@ -143,46 +143,42 @@ export class AdminClient extends LeaseClientBase {
    */
   async status(options: CallOptions = {}): Promise<ClusterStatus> {
     checkOptions(options, CALL_OPTION_RULES);
-    const { clock, tracker: finder } = this.calls;
+    const { clock, tracker } = this.rpc;
     const startedMs = this.nowMs;
     const deadlineMs = this.deadlineMs(options);
     const requested = new Set<string>();
     /**
-     * Asks node `by` for the status report of its peer `of`, or for its own report if `of` is null.
+     * Asks node `by` for the status report of its peer `targetId`, or for its own report if `targetId` is null.
      * Each `requestKey` is sent only once.
      */
-    const requestReport = (requestKey: string, by: NodeId, of: NodeId | null): void => {
+    const requestReport = (requestKey: string, viaId: NodeId, targetId: NodeId | null): void => {
       if (requested.has(requestKey)) return;
       requested.add(requestKey);
-      this.calls.request({ type: "status", targetId: of }, by, deadlineMs).then(
+      this.rpc.request({ type: "status", targetId }, viaId, deadlineMs).then(
         ({ report: { peers } }) => {
-          for (const { address } of peers) if (address !== null) finder.dial(address);
+          for (const { address } of peers) if (address !== null) tracker.dial(address);
         },
         () => undefined,
       );
     };
     for (;;) {
-      finder.discover(this.nowMs);
-      for (const { remote } of finder.nodes())
+      tracker.discover(this.nowMs);
+      for (const { remote } of tracker.nodes())
         requestReport(remote.identity.bootId, remote.identity.id, null);
       const { nowMs } = this;
-      const reports = finder.reportsSince(startedMs);
-      const sinceMs = nowMs - Math.min(...reports.map(({ atMs }) => atMs));
-      const hasAllReports = isComplete(reports) && !finder.hasDiscoveredOtherCluster();
-      if (hasAllReports || sinceMs >= STATUS_GRACE_MS || nowMs >= deadlineMs) {
-        this.calls.throwIfUnusable();
+      const reports = tracker.reportsSince(startedMs);
+      const sinceFirstReportMs = nowMs - Math.min(...reports.map(({ atMs }) => atMs));
+      const hasAllReports = isComplete(reports) && !tracker.hasDiscoveredOtherCluster();
+      if (hasAllReports || sinceFirstReportMs >= STATUS_GRACE_MS || nowMs >= deadlineMs) {
+        this.rpc.throwIfUnusable();
         if (reports.length === 0)
-          throw unreachableError(
-            this.calls.failureContext(startedMs),
-            null,
-            "It is safe to retry.",
-          );
-        return mergeStatus(reports, finder.key);
+          throw unreachableError(this.rpc.failureContext(startedMs), null, "It is safe to retry.");
+        return mergeStatus(reports, tracker.key);
       }
       // A firewall may let the client reach only the node on its own machine. The client therefore
       // asks the nodes that did respond to relay the reports of their other peers.
       const ids = reports.map(({ report }) => report.id);
-      for (const { report } of sinceMs >= STATUS_RELAY_DELAY_MS ? reports : [])
+      for (const { report } of sinceFirstReportMs >= STATUS_RELAY_DELAY_MS ? reports : [])
         for (const { id, lastContactMs } of report.peers)
           if (!ids.includes(id) && (lastContactMs ?? Infinity) <= MAX_RELAY_CONTACT_AGE_MS)
             requestReport(`${id} through ${report.id}`, report.id, id);
@@ -206,7 +202,7 @@ export class AdminClient extends LeaseClientBase {
   }
 
   async #findLeader(deadlineMs: MonotonicMs, shouldWait = true): Promise<LeaderInfo> {
-    const { calls } = this;
+    const { rpc: calls } = this;
     const startedMs = this.nowMs;
     let pollMs = shouldWait ? MIN_LEADER_POLL_INTERVAL_MS : MAX_LEADER_POLL_INTERVAL_MS;
     for (let leaderlessRounds = 0; this.nowMs < deadlineMs;) {
@@ -245,13 +241,13 @@ export class AdminClient extends LeaseClientBase {
    * leader.
    */
   #queryLeader(deadlineMs: MonotonicMs): Promise<LeaderHint | null> {
-    const { tracker: finder } = this.calls;
-    finder.discover(this.nowMs);
+    const { tracker } = this.rpc;
+    tracker.discover(this.nowMs);
     const untilMs = Math.min(deadlineMs, this.nowMs + LEADER_QUERY_TIMEOUT_MS);
     return new Promise((resolve) => {
       const hints: LeaderHint[] = [];
-      const queries = finder.nodes().map(async ({ remote: { identity } }) => {
-        const response = await this.calls
+      const queries = tracker.nodes().map(async ({ remote: { identity } }) => {
+        const response = await this.rpc
           .request({ type: "leader" }, identity.id, untilMs)
           .catch(() => null);
         const leader = response?.leader ?? null;
@@ -311,9 +307,9 @@ export class AdminClient extends LeaseClientBase {
     deadlineMs: MonotonicMs,
     asLeader: boolean,
   ): Promise<void> {
-    const { bootId } = await this.calls.request({ type: "leader" }, id, deadlineMs);
+    const { bootId } = await this.rpc.request({ type: "leader" }, id, deadlineMs);
     const request = { type: "stop", bootId, kill, by: this.#userHost, asLeader } as const;
-    await this.calls.request(request, id, deadlineMs).catch((error: unknown) => {
+    await this.rpc.request(request, id, deadlineMs).catch((error: unknown) => {
       // The rejection "outdated" means that the process has already exited, which is the requested
       // result.
       if (rejectionCodeOf(error) !== "outdated") throw error;
@@ -344,10 +340,9 @@ export class AdminClient extends LeaseClientBase {
     let failureReason = "no other voter took over before the timeout";
     let nextAttemptMs = -Infinity;
     // The leader gives up a transfer after one election timeout.
-    const electionMs =
-      this.calls.tracker.nodes()[0]?.remote.hello.timings.electionMaxMs ?? Infinity;
+    const electionMs = this.rpc.tracker.nodes()[0]?.remote.hello.timings.electionMaxMs ?? Infinity;
     let inProgressUntilMs = -Infinity;
-    for (let attempts = 0; ; await sleep(this.calls.clock, TRANSFER_POLL_INTERVAL_MS)) {
+    for (let attempts = 0; ; await sleep(this.rpc.clock, TRANSFER_POLL_INTERVAL_MS)) {
       // Repeat the request until another node is the leader, because the leader abandons a transfer
       // after one election timeout. The request names the term, so the next leader ignores it.
       if (attempts < MAX_TRANSFER_ATTEMPTS && this.nowMs >= nextAttemptMs) {
@@ -395,7 +390,7 @@ export class AdminClient extends LeaseClientBase {
     deadlineMs: MonotonicMs,
   ): Promise<RaftError | null> {
     try {
-      await this.calls.request({ type: "transfer", term, to }, "leader", deadlineMs);
+      await this.rpc.request({ type: "transfer", term, to }, "leader", deadlineMs);
     } catch (error) {
       if (!(error instanceof RaftError) || rejectionOf(error) === null) throw error;
       if (rejectionCodeOf(error) !== "outdated") return error;
@@ -414,9 +409,15 @@ export class AdminClient extends LeaseClientBase {
   async retention(options: CallOptions = {}): Promise<RetentionInfo> {
     checkOptions(options, CALL_OPTION_RULES);
     const report = await this.#leaderReport(this.deadlineMs(options));
-    const { retention: keep, firstIndex, commitIndex, disk } = report;
+    const { retention, firstIndex, commitIndex, disk } = report;
     const gaps = indexGaps(report.predecessor);
-    return { policy: keep.policy, firstIndex, lastIndex: commitIndex, gaps, bytes: disk.logBytes };
+    return {
+      policy: retention.policy,
+      firstIndex,
+      lastIndex: commitIndex,
+      gaps,
+      bytes: disk.logBytes,
+    };
   }
 
   /**
@@ -439,14 +440,10 @@ export class AdminClient extends LeaseClientBase {
     checkOptions(policy, RETENTION_POLICY_RULES, "policy");
     checkOptions(options, { ...CALL_OPTION_RULES, dryRun: RULES.boolean });
     const deadlineMs = this.deadlineMs(options);
-    const { retention: keep } = await this.#leaderReport(deadlineMs);
-    const after = options.dryRun === true ? null : keep.index;
+    const { retention } = await this.#leaderReport(deadlineMs);
+    const replacesIndex = options.dryRun === true ? null : retention.index;
     return (
-      await this.calls.request(
-        { type: "retention", replacesIndex: after, policy },
-        "leader",
-        deadlineMs,
-      )
+      await this.rpc.request({ type: "retention", replacesIndex, policy }, "leader", deadlineMs)
     ).firstEntry;
   }
 
@@ -466,8 +463,7 @@ export class AdminClient extends LeaseClientBase {
     checkArgument("firstEntry", firstEntry, RULES.index);
     checkOptions(options, CALL_OPTION_RULES);
     const deadlineMs = this.deadlineMs(options);
-    return (await this.calls.request({ type: "trim", firstEntry }, "leader", deadlineMs))
-      .firstEntry;
+    return (await this.rpc.request({ type: "trim", firstEntry }, "leader", deadlineMs)).firstEntry;
   }
 
   /**
@@ -555,7 +551,7 @@ export class AdminClient extends LeaseClientBase {
    */
   async #join(
     change: MembershipChange,
-    { timeoutMs, onProgress: onJoining, signal }: JoinOptions,
+    { timeoutMs, onProgress, signal }: JoinOptions,
   ): Promise<Configuration> {
     const { id } = change;
     let deadlineMs = this.nowMs + (timeoutMs ?? JOIN_STALL_TIMEOUT_MS);
@@ -587,8 +583,8 @@ export class AdminClient extends LeaseClientBase {
         const configuration = configurationOf(report);
         const isCommitted = report.commitIndex >= Math.max(changed.index, configuration.index);
         if (joining !== null) {
-          onJoining?.(joining);
-          const progress = sentenceOf(joining, commandVoice(this.calls.tracker.key.cluster));
+          onProgress?.(joining);
+          const progress = sentenceOf(joining, commandVoice(this.rpc.tracker.key.cluster));
           failure = new RaftError("JOIN_INCOMPLETE", progress, { advice: JOIN_CONTINUES_ADVICE });
           if (timeoutMs === undefined && joining.entries > entries)
             deadlineMs = this.nowMs + JOIN_STALL_TIMEOUT_MS;
@@ -602,7 +598,7 @@ export class AdminClient extends LeaseClientBase {
           );
         }
       }
-      await sleep(this.calls.clock, POLL_INTERVAL_MS);
+      await sleep(this.rpc.clock, POLL_INTERVAL_MS);
     }
     throw failure;
   }
@@ -616,7 +612,7 @@ export class AdminClient extends LeaseClientBase {
     const report = await this.#leaderReport(this.nowMs + LEADER_REPORT_TIMEOUT_MS);
     const hasNonMember = report.peers.some((peer) => peer.id === id && !peer.member);
     if (!hasNonMember || memberOf(configurationOf(report), id) === undefined) throw error;
-    throw new RaftError("MEMBER_EXISTS", formatMemberExists(id, this.calls.tracker.key.cluster), {
+    throw new RaftError("MEMBER_EXISTS", formatMemberExists(id, this.rpc.tracker.key.cluster), {
       details: { id },
       advice: "The membership was not changed.",
     });
@@ -635,7 +631,7 @@ export class AdminClient extends LeaseClientBase {
     for (let before = first; ;) {
       const request = { type: "members", configurationIndex: before.index, change } as const;
       try {
-        const { configuration } = await this.calls.request(request, "leader", deadlineMs);
+        const { configuration } = await this.rpc.request(request, "leader", deadlineMs);
         return configuration ?? configurationOf(await this.#leaderReport(deadlineMs));
       } catch (error) {
         if (rejectionCodeOf(error) !== "configuration changed") throw error;
@@ -644,7 +640,7 @@ export class AdminClient extends LeaseClientBase {
         // response was lost.
         if (current.index > first.index && isChangeApplied(current, change, first)) return current;
         if (deadlineMs - this.nowMs < MIN_CHANGE_RETRY_TIME_MS) throw error;
-        if (current.index === before.index) await sleep(this.calls.clock, POLL_INTERVAL_MS);
+        if (current.index === before.index) await sleep(this.rpc.clock, POLL_INTERVAL_MS);
         before = current;
       }
     }
@@ -662,7 +658,7 @@ export class AdminClient extends LeaseClientBase {
         const report = await this.#leaderReport(deadlineMs);
         const configuration = configurationOf(report);
         if (configuration.index <= report.commitIndex) return configuration;
-        await sleep(this.calls.clock, POLL_INTERVAL_MS);
+        await sleep(this.rpc.clock, POLL_INTERVAL_MS);
       } while (this.nowMs < deadlineMs);
     } catch (error) {
       if (!(error instanceof RaftError)) throw error;
@@ -680,18 +676,14 @@ export class AdminClient extends LeaseClientBase {
   async #leaderReport(deadlineMs: MonotonicMs): Promise<NodeReport> {
     for (;;) {
       const { id } = await this.#findLeader(deadlineMs);
-      const { report } = await this.calls.request(
-        { type: "status", targetId: null },
-        id,
-        deadlineMs,
-      );
+      const { report } = await this.rpc.request({ type: "status", targetId: null }, id, deadlineMs);
       if (report.role === "leader") return report;
       if (this.nowMs >= deadlineMs)
         throw new RaftError("NO_LEADER", "the leader changed too often to complete the request", {
           details: { status: null },
           advice: SAFE_TO_RETRY,
         });
-      await sleep(this.calls.clock, POLL_INTERVAL_MS);
+      await sleep(this.rpc.clock, POLL_INTERVAL_MS);
     }
   }
 }

@@ -28,7 +28,7 @@ const SUCCESSOR_GRACE_MS = 1_500;
 
 /** Holds the cluster ID of one client, and classifies its connections and responses by it. */
 export class ClusterBinding {
-  readonly #wire: ClientNetwork;
+  readonly #network: ClientNetwork;
   readonly #name: string;
   #clusterId: ClusterId | null;
   /** The time at which the client accepted the first response from its own cluster. */
@@ -41,8 +41,8 @@ export class ClusterBinding {
    *
    * @param clusterId - The cluster to bind to, or null for the first cluster that responds.
    */
-  constructor(wire: ClientNetwork, name: string, clusterId: ClusterId | null) {
-    this.#wire = wire;
+  constructor(network: ClientNetwork, name: string, clusterId: ClusterId | null) {
+    this.#network = network;
     this.#name = name;
     this.#clusterId = clusterId;
   }
@@ -81,7 +81,7 @@ export class ClusterBinding {
    */
   accept(from: NodeConnection, response: Response, nowMs: MonotonicMs): boolean {
     if (this.#isHelloOutdated(from, response)) {
-      this.#wire.reconnect(from);
+      this.#network.reconnect(from);
       return false;
     }
     if (this.isOwn(from)) {
@@ -116,7 +116,9 @@ export class ClusterBinding {
     const first = responsive.find((node) => this.isOwn(node)) ?? responsive[0];
     if (first === undefined) return null;
     if (this.isForeign(first))
-      return nowMs - this.#contestedSinceMs < REPLACEMENT_GRACE_MS ? null : this.#replaced(first);
+      return nowMs - this.#contestedSinceMs < REPLACEMENT_GRACE_MS
+        ? null
+        : this.#replacedError(first);
     const second = responsive.find((node) => clusterOf(node) !== clusterOf(first));
     if (second === undefined) return null;
     const newer = whichIsSuccessor(
@@ -138,7 +140,7 @@ export class ClusterBinding {
    * Returns the connected nodes that belong to a cluster and do not know that it has been replaced.
    */
   #activeNodes(): readonly NodeConnection[] {
-    return this.#wire.nodes().filter((node) => clusterOf(node) !== null && !isSuperseded(node));
+    return this.#network.nodes().filter((node) => clusterOf(node) !== null && !isSuperseded(node));
   }
 
   /**
@@ -160,12 +162,12 @@ export class ClusterBinding {
     );
   }
 
-  #replaced(other: NodeConnection): RaftError {
-    const [own, theirs] = [this.#clusterId, clusterOf(other)].map((id) => id && shortId(id));
+  #replacedError(other: NodeConnection): RaftError {
+    const [ownId, otherId] = [this.#clusterId, clusterOf(other)].map((id) => id && shortId(id));
     const summary =
       `cluster "${this.#name}" has been replaced by a new cluster with the same name\n` +
-      `This client was using the old cluster (ID ${own}), which no longer responds. ` +
-      `The client can reach only the new cluster (ID ${theirs}), through ${peerText(peerNameOf(other))}. ` +
+      `This client was using the old cluster (ID ${ownId}), which no longer responds. ` +
+      `The client can reach only the new cluster (ID ${otherId}), through ${peerText(peerNameOf(other))}. ` +
       "The new cluster was restored, recovered or bootstrapped again, so it may lack entries of the old one.";
     const advice =
       "Nothing was changed, and this client will not switch to the new cluster. To use the new cluster, check what its log contains, then connect a new client.";

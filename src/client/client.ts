@@ -54,7 +54,7 @@ const STATUS_REPORT_WAIT_MS = 150;
  * await client.close();
  */
 export class RaftClient extends AdminClient {
-  readonly #wire: ClientNetwork;
+  readonly #network: ClientNetwork;
   readonly #sessions: SessionGroup;
   /** The session that `send` uses. */
   readonly #defaultSession: Session;
@@ -66,16 +66,16 @@ export class RaftClient extends AdminClient {
   private constructor(
     options: ClientOptions,
     env: ClientEnvironment,
-    wire: ClientNetwork,
-    calls: RpcClient,
+    network: ClientNetwork,
+    rpc: RpcClient,
   ) {
-    super(calls, options);
-    this.#wire = wire;
-    this.#sessions = new SessionGroup(calls, env.entropy, options.timeoutMs);
+    super(rpc, options);
+    this.#network = network;
+    this.#sessions = new SessionGroup(rpc, env.entropy, options.timeoutMs);
     this.#options = options;
     this.#env = env;
     this.#defaultSession = this.session();
-    this.#pointReads = new PointReads(calls.clock, (indexes) => this.#readEntries(indexes));
+    this.#pointReads = new PointReads(rpc.clock, (indexes) => this.#readEntries(indexes));
   }
 
   /**
@@ -93,19 +93,19 @@ export class RaftClient extends AdminClient {
     env: ClientEnvironment = systemEnvironment,
   ): Promise<RaftClient> {
     checkOptions(options, CLIENT_OPTION_RULES);
-    let calls: RpcClient | null = null;
-    const wire = await env.openNetwork(options, {
-      onConnected: () => calls?.handleConnected(),
-      onFrame: (connection, frame, nowMs) => calls?.handleFrame(connection, frame, nowMs),
-      onDiscovered: (hint) => calls?.tracker.handleDiscovered(hint),
+    let rpc: RpcClient | null = null;
+    const network = await env.openNetwork(options, {
+      onConnected: () => rpc?.handleConnected(),
+      onFrame: (connection, frame, nowMs) => rpc?.handleFrame(connection, frame, nowMs),
+      onDiscovered: (hint) => rpc?.tracker.handleDiscovered(hint),
       onKeyChanged: (key) => {
-        if (calls !== null) calls.tracker.key = key;
+        if (rpc !== null) rpc.tracker.key = key;
       },
-      onAddress: (address) => calls?.tracker.addAddress(address),
+      onAddress: (address) => rpc?.tracker.addAddress(address),
     });
-    calls = new RpcClient(env, wire, options);
-    calls.tracker.discover(env.clock.monotonicMs());
-    return new RaftClient(options, env, wire, calls);
+    rpc = new RpcClient(env, network, options);
+    rpc.tracker.discover(env.clock.monotonicMs());
+    return new RaftClient(options, env, network, rpc);
   }
 
   /**
@@ -181,7 +181,7 @@ export class RaftClient extends AdminClient {
   async #readEntries(indexes: readonly LogIndex[]): Promise<readonly (Uint8Array | null)[]> {
     try {
       const request = { type: "readEntries", indexes } as const;
-      return (await this.calls.request(request, "leader", this.deadlineMs())).payloads;
+      return (await this.rpc.request(request, "leader", this.deadlineMs())).payloads;
     } catch (error) {
       // A leader that runs an older version rejects "readEntries", so fall back to reading a range.
       if (rejectionOf(error)?.code !== "bad request") throw error;
@@ -276,7 +276,7 @@ export class RaftClient extends AdminClient {
    */
   async sessionTable(): Promise<Uint8Array> {
     try {
-      const { rows } = await this.calls.request({ type: "sessions" }, "leader", this.deadlineMs());
+      const { rows } = await this.rpc.request({ type: "sessions" }, "leader", this.deadlineMs());
       return rows;
     } catch (error) {
       if (rejectionOf(error)?.code === "bad request") return new Uint8Array(0);
@@ -290,7 +290,7 @@ export class RaftClient extends AdminClient {
    * responds, for example after a restore, calls fail with `CLUSTER_REPLACED`.
    */
   get clusterId(): ClusterId | null {
-    return this.calls.tracker.binding.clusterId;
+    return this.rpc.tracker.binding.clusterId;
   }
 
   /**
@@ -300,9 +300,9 @@ export class RaftClient extends AdminClient {
    * @internal
    */
   get bootstrapRecord(): BootstrapRecord | null {
-    const { tracker: finder } = this.calls;
+    const { tracker } = this.rpc;
     return (
-      finder.connections().find((node) => finder.binding.isOwn(node))?.remote.hello
+      tracker.connections().find((node) => tracker.binding.isOwn(node))?.remote.hello
         .bootstrapRecord ?? null
     );
   }
@@ -312,7 +312,7 @@ export class RaftClient extends AdminClient {
    * until the client has connected to a node.
    */
   get timings(): RaftTimings | null {
-    return this.calls.tracker.nodes()[0]?.remote.hello.timings ?? null;
+    return this.rpc.tracker.nodes()[0]?.remote.hello.timings ?? null;
   }
 
   /**
@@ -322,7 +322,7 @@ export class RaftClient extends AdminClient {
    * @internal
    */
   get dataDirs(): readonly string[] {
-    return this.calls.tracker.connections().flatMap(({ remote }) => remote.hello.dataDir ?? []);
+    return this.rpc.tracker.connections().flatMap(({ remote }) => remote.hello.dataDir ?? []);
   }
 
   /**
@@ -338,10 +338,10 @@ export class RaftClient extends AdminClient {
     checkArgument("id", id, orValue(RULES.nodeId, null));
     checkArgument("waitedMs", waitedMs, RULES.duration);
     const startedMs = this.nowMs - waitedMs;
-    if (delayReason(id, this.calls.failureContext(startedMs)) === null) return null;
-    this.calls.requestStatusReports();
-    await sleep(this.calls.clock, STATUS_REPORT_WAIT_MS);
-    return delayReason(id, this.calls.failureContext(startedMs));
+    if (delayReason(id, this.rpc.failureContext(startedMs)) === null) return null;
+    this.rpc.requestStatusReports();
+    await sleep(this.rpc.clock, STATUS_REPORT_WAIT_MS);
+    return delayReason(id, this.rpc.failureContext(startedMs));
   }
 
   /**
@@ -352,10 +352,10 @@ export class RaftClient extends AdminClient {
    */
   async clusters(): Promise<readonly DiscoveredCluster[]> {
     for (let round = 0; round < 2; round++) {
-      this.#wire.query();
-      await sleep(this.calls.clock, DISCOVERY_DURATION_MS / 2);
+      this.#network.query();
+      await sleep(this.rpc.clock, DISCOVERY_DURATION_MS / 2);
     }
-    return groupByCluster(this.#wire.report().discovered, this.calls.tracker.key);
+    return groupByCluster(this.#network.report().discovered, this.rpc.tracker.key);
   }
 
   /**
@@ -368,13 +368,13 @@ export class RaftClient extends AdminClient {
    */
   async survey<T>(
     use: (survey: Survey) => Promise<T>,
-    target: Pick<DiscoveredCluster, "cluster" | "auth"> = this.calls.tracker.key,
+    target: Pick<DiscoveredCluster, "cluster" | "auth"> = this.rpc.tracker.key,
   ): Promise<T> {
     checkArgument("use", use, RULES.function);
     checkOptions(target, { cluster: required(RULES.clusterName) }, "target");
     const { cluster, auth } = target;
     const key =
-      auth === "open" ? unauthenticatedKey(cluster) : { ...this.calls.tracker.key, cluster };
+      auth === "open" ? unauthenticatedKey(cluster) : { ...this.rpc.tracker.key, cluster };
     const { reloadKey: _, ...options } = this.#options;
     return Survey.run({ ...options, key }, this.#env, use);
   }
@@ -390,14 +390,14 @@ export class RaftClient extends AdminClient {
     if (this.#closed) return;
     this.#closed = true;
     for (const session of this.#sessions.openSessions) session.close();
-    this.calls.close();
-    await this.#wire.close();
+    this.rpc.close();
+    await this.#network.close();
   }
 
   #read(request: ReadRequest, options: LogOptions): Promise<RecordsResponse> {
     const target = options.node ?? (request.consistency === "stale" ? "any" : "leader");
     const { signal } = options;
-    return this.calls.request(request, target, this.deadlineMs(options) + request.waitMs, {
+    return this.rpc.request(request, target, this.deadlineMs(options) + request.waitMs, {
       signal,
     });
   }

@@ -189,8 +189,8 @@ function rejectedAppendError(rejection: Rejection, append: Append): RaftError {
     return new RaftError("LAST_INDEX_MISMATCH", summary, { details: { lastIndex }, advice });
   }
   if (code === "lock lost") {
-    const what = `${heading}: the append requires a lock that has been lost\nCurrently, ${withSinceTime(text, number)}.`;
-    return new RaftError("LEASE_LOST", what, { advice: LOCK_LOST_ADVICE });
+    const lockLost = `${heading}: the append requires a lock that has been lost\nCurrently, ${withSinceTime(text, number)}.`;
+    return new RaftError("LEASE_LOST", lockLost, { advice: LOCK_LOST_ADVICE });
   }
   // The client sends only well-formed appends, so only a reused request ID makes one invalid.
   const isIdReused = code === "bad request" && append.requestId !== null;
@@ -280,10 +280,10 @@ export function timeoutError(
     return new RaftError("CORRUPT_LOG", rejectionReason(rejection), { advice });
   }
   if (typeof target === "number" && rejection === null) {
-    const why = formatUnresponsiveNode(target, context);
+    const explanation = formatUnresponsiveNode(target, context);
     return memberIdsIfNonMember(target, context) === null
-      ? new RaftError("NO_RESPONSE", why, { advice: SAFE_TO_RETRY })
-      : new RaftError("NOT_A_MEMBER", why, { advice: RETRY_WILL_FAIL });
+      ? new RaftError("NO_RESPONSE", explanation, { advice: SAFE_TO_RETRY })
+      : new RaftError("NOT_A_MEMBER", explanation, { advice: RETRY_WILL_FAIL });
   }
   const reason = diagnoseTimeout(rejection, context);
   return reworded(reason, reason.summary, { advice: SAFE_TO_RETRY });
@@ -371,9 +371,9 @@ function formatUnresponsiveNode(id: NodeId, context: FailureContext): string {
  * otherwise.
  */
 function memberIdsIfNonMember(id: NodeId, context: FailureContext): readonly NodeId[] | null {
-  const { bootstrapped: founded, nodes: rows } = statusOf(context);
-  const ids = rows.filter(({ member }) => member !== "none").map((status) => status.id);
-  return founded && !ids.includes(id) && !responsiveNodeIds(context).includes(id) ? ids : null;
+  const { bootstrapped, nodes } = statusOf(context);
+  const ids = nodes.filter(({ member }) => member !== "none").map((status) => status.id);
+  return bootstrapped && !ids.includes(id) && !responsiveNodeIds(context).includes(id) ? ids : null;
 }
 
 /** Returns the status of the cluster according to the latest reports of the responsive nodes. */
@@ -407,7 +407,8 @@ function unacknowledgedError(
     const text = `${sent} did not respond\n${asParagraph(conflict.summary)}`;
     return outcomeUnknownError(text, { ...details, advice }, { isClusterReplaced: true });
   }
-  const errorWith = (how: string): RaftError => outcomeUnknownError(`${sent} ${how}`, details);
+  const errorWith = (explanation: string): RaftError =>
+    outcomeUnknownError(`${sent} ${explanation}`, details);
   const time = formatLatency(Math.max(1, waitedMs));
   if (waitedMs < MIN_DISCOVERY_MS) return errorWith(`did not respond within ${time}`);
   const recipient = tracker.connection(call.nodeId ?? 0);
@@ -441,11 +442,9 @@ export function outcomeUnknownError(
  */
 function responsiveNodeIds({ tracker, nowMs, waitedMs }: FailureContext): readonly NodeId[] {
   const sinceMs = nowMs - Math.max(waitedMs, RECENT_CONTACT_MS);
-  const responsive = tracker
-    .nodes()
-    .filter(({ lastContactMs: lastHeardMs }) => lastHeardMs >= sinceMs);
+  const responsive = tracker.nodes().filter(({ lastContactMs }) => lastContactMs >= sinceMs);
   const responding = responsive.filter(
-    ({ unansweredSinceMs: unansweredMs }) => nowMs - unansweredMs < MIN_DISCOVERY_MS,
+    ({ unansweredSinceMs }) => nowMs - unansweredSinceMs < MIN_DISCOVERY_MS,
   );
   return responding.map(({ remote }) => remote.identity.id).sort((a, b) => a - b);
 }
@@ -512,9 +511,9 @@ function explainsFailure({ code }: Rejection): boolean {
 }
 
 function diskFullError(context: FailureContext): RaftError {
-  const [fact] = diagnoseDisks(statusOf(context));
+  const [diagnostic] = diagnoseDisks(statusOf(context));
   const reason = REJECTION_REASONS["disk full"];
-  const diskFull = fact?.type === "disk full" ? fact : null;
+  const diskFull = diagnostic?.type === "disk full" ? diagnostic : null;
   const summary =
     diskFull === null ? reason : `${reason}\n${asParagraph(formatDiskFull(diskFull))}`;
   return new RaftError("DISK_FULL", summary, { details: { diskFull } });

@@ -128,16 +128,16 @@ const JOB_RESULT_RULES: Rules<JobResult> = {
 
 /** Provides the lease methods of `RaftClient`, which inherits from this class. */
 export class LeaseClientBase {
-  protected readonly calls: RpcClient;
+  protected readonly rpc: RpcClient;
   readonly #timeoutMs: number;
 
-  constructor(calls: RpcClient, timeoutMs = DEFAULT_CALL_TIMEOUT_MS) {
-    this.calls = calls;
+  constructor(rpc: RpcClient, timeoutMs = DEFAULT_CALL_TIMEOUT_MS) {
+    this.rpc = rpc;
     this.#timeoutMs = timeoutMs;
   }
 
   protected get nowMs(): MonotonicMs {
-    return this.calls.clock.monotonicMs();
+    return this.rpc.clock.monotonicMs();
   }
 
   /** Returns the deadline of a call that starts now. */
@@ -164,32 +164,26 @@ export class LeaseClientBase {
     checkArgument("kind", kind, RULES.leaseKind);
     checkOptions(options, ACQUIRE_OPTION_RULES);
 
-    const {
-      holderId: process,
-      ttlMs: ttlMs,
-      offset: position = null,
-      waitForToken: waitFor,
-      signal,
-    } = options;
-    const waitMs = waitFor === undefined ? 0 : MAX_RELEASE_WAIT_MS;
+    const { holderId: process, ttlMs, offset: offset = null, waitForToken, signal } = options;
+    const waitMs = waitForToken === undefined ? 0 : MAX_RELEASE_WAIT_MS;
     const deadlineMs = this.deadlineMs(options) + waitMs;
     const holder = { process, userHost: truncateUserHost(options.userHost) };
-    const acquire = { type: "acquire", name, kind, holder, ttlMs, offset: position } as const;
-    const look = { type: "get", name, token: 0 } as const;
+    const acquire = { type: "acquire", name, kind, holder, ttlMs, offset } as const;
+    const getRequest = { type: "get", name, token: 0 } as const;
     let query: LeaseRequest =
-      waitFor === undefined ? look : { type: "wait", name, token: waitFor, waitMs };
-    for (; ; query = look) {
+      waitForToken === undefined ? getRequest : { type: "wait", name, token: waitForToken, waitMs };
+    for (; ; query = getRequest) {
       const observed = await this.#request(query, deadlineMs, { signal });
-      let [row] = observed.rows;
-      checkKind(row, kind);
-      if (row === undefined || row.holder === null)
-        [row] = (
+      let [lease] = observed.rows;
+      checkKind(lease, kind);
+      if (lease === undefined || lease.holder === null)
+        [lease] = (
           await this.#request({ ...acquire, afterIndex: observed.commitIndex }, deadlineMs)
         ).rows;
       // If the lease has no holder, another client's acquisition or release has not committed yet.
-      if (row !== undefined && row.holder !== null)
-        return { acquired: row.holder.process === process && row.done === null, lease: row };
-      await sleep(this.calls.clock, CONFLICT_RETRY_DELAY_MS);
+      if (lease !== undefined && lease.holder !== null)
+        return { acquired: lease.holder.process === process && lease.done === null, lease };
+      await sleep(this.rpc.clock, CONFLICT_RETRY_DELAY_MS);
     }
   }
 
@@ -213,12 +207,12 @@ export class LeaseClientBase {
     checkArgument("name", name, RULES.leaseName);
     checkArgument("token", token, RULES.token);
     checkOptions(options, RENEW_OPTION_RULES);
-    const { ttlMs: periodMs, signal } = options;
-    const pace = { everyMs: periodMs / RENEWAL_ATTEMPTS_PER_TTL, signal };
+    const { ttlMs, signal } = options;
+    const rpcOptions = { everyMs: ttlMs / RENEWAL_ATTEMPTS_PER_TTL, signal };
     const { rows } = await this.#request(
       { type: "get", name, token },
       this.deadlineMs(options),
-      pace,
+      rpcOptions,
     );
     return isHeldBy(rows[0], token);
   }
@@ -254,7 +248,7 @@ export class LeaseClientBase {
     checkArgument("token", token, RULES.token);
     checkArgument("offset", offset, RULES.index);
     const change = { type: "offset", name, token, offset } as const;
-    return this.#recordProgress(change, (row) => (row.offset ?? 0) >= offset);
+    return this.#recordProgress(change, (lease) => (lease.offset ?? 0) >= offset);
   }
 
   /**
@@ -274,7 +268,7 @@ export class LeaseClientBase {
     // The record can store a duration of up to about 49 days.
     const recordedMs = Math.min(Math.round(tookMs), UNKNOWN_OUTCOME.tookMs - 1);
     const change = { type: "done", name, token, exit, tookMs: recordedMs } as const;
-    return this.#recordProgress(change, (row) => row.done !== null);
+    return this.#recordProgress(change, (lease) => lease.done !== null);
   }
 
   /**
@@ -306,7 +300,7 @@ export class LeaseClientBase {
   async leases(kind?: LeaseKind): Promise<readonly Lease[]> {
     if (kind !== undefined) checkArgument("kind", kind, RULES.leaseKind);
     const { rows } = await this.#request({ type: "get", name: null, token: 0 });
-    return kind === undefined ? rows : rows.filter((row) => row.kind === kind);
+    return kind === undefined ? rows : rows.filter((lease) => lease.kind === kind);
   }
 
   /**
@@ -322,11 +316,11 @@ export class LeaseClientBase {
     checkArgument("name", name, RULES.leaseName);
     checkArgument("kind", kind, RULES.leaseKind);
     const deadlineMs = this.deadlineMs();
-    const [row] = (await this.#request({ type: "get", name, token: 0 }, deadlineMs)).rows;
-    if (row === undefined)
+    const [lease] = (await this.#request({ type: "get", name, token: 0 }, deadlineMs)).rows;
+    if (lease === undefined)
       throw new RaftError("LEASE_NOT_FOUND", `there is no ${KIND_NOUNS[kind]} named "${name}"`);
-    checkKind(row, kind);
-    const { token } = row;
+    checkKind(lease, kind);
+    const { token } = lease;
     const [remaining] = (
       await this.#request({ type: "release", name, token, deletes: true }, deadlineMs)
     ).rows;
@@ -340,41 +334,41 @@ export class LeaseClientBase {
    */
   async #recordProgress(
     change: Exclude<LeaseChange, { type: "acquire" }>,
-    isApplied: (row: Lease) => boolean,
+    isApplied: (lease: Lease) => boolean,
   ): Promise<void> {
     const { name, token } = change;
     for (
       const deadlineMs = this.deadlineMs();
       ;
-      await sleep(this.calls.clock, CONFLICT_RETRY_DELAY_MS)
+      await sleep(this.rpc.clock, CONFLICT_RETRY_DELAY_MS)
     ) {
-      const [row] = (await this.#request(change, deadlineMs)).rows;
-      if (row?.token === token && isApplied(row)) return;
-      if (isHeldBy(row, token)) continue;
-      const what = change.type === "done" ? "the result of job" : "the offset of consumer";
+      const [lease] = (await this.#request(change, deadlineMs)).rows;
+      if (lease?.token === token && isApplied(lease)) return;
+      if (isHeldBy(lease, token)) continue;
+      const subject = change.type === "done" ? "the result of job" : "the offset of consumer";
       throw new RaftError(
         "LEASE_LOST",
-        `cannot save ${what} "${name}": token ${token} is no longer valid\nCurrently, ${formatCurrentHolder(name, row)}.`,
+        `cannot save ${subject} "${name}": token ${token} is no longer valid\nCurrently, ${formatCurrentHolder(name, lease)}.`,
       );
     }
   }
 
   #request(ask: LeaseRequest, deadlineMs = this.deadlineMs(), options?: RpcOptions) {
-    return this.calls.request({ type: "leases", ask }, "leader", deadlineMs, options);
+    return this.rpc.request({ type: "leases", ask }, "leader", deadlineMs, options);
   }
 }
 
-function checkKind(row: Lease | undefined, kind: LeaseKind): void {
-  if (row !== undefined && row.kind !== kind)
+function checkKind(lease: Lease | undefined, kind: LeaseKind): void {
+  if (lease !== undefined && lease.kind !== kind)
     throw new RaftError(
       "LEASE_KIND_MISMATCH",
-      `"${row.name}" is the name of a ${KIND_NOUNS[row.kind]}, not of a ${KIND_NOUNS[kind]}\nLocks, run-once jobs and consumers cannot share a name.`,
+      `"${lease.name}" is the name of a ${KIND_NOUNS[lease.kind]}, not of a ${KIND_NOUNS[kind]}\nLocks, run-once jobs and consumers cannot share a name.`,
     );
 }
 
-function notDeletedError(row: Lease): RaftError {
-  const { done, holder, sinceMs } = row;
-  const heading = `cannot delete ${formatLease(row)}`;
+function notDeletedError(lease: Lease): RaftError {
+  const { done, holder, sinceMs } = lease;
+  const heading = `cannot delete ${formatLease(lease)}`;
   if (done !== null)
     return new RaftError("JOB_FINISHED", `${heading}: it has already finished`, {
       advice: "To run the job again, give it a different name.",
@@ -386,6 +380,6 @@ function notDeletedError(row: Lease): RaftError {
   return new RaftError("LEASE_IN_USE", `${heading}: ${reason}`, { advice });
 }
 
-function formatCurrentHolder(name: string, row: Lease | undefined): string {
-  return withSinceTime(formatHolder(name, row), row?.sinceMs ?? null);
+function formatCurrentHolder(name: string, lease: Lease | undefined): string {
+  return withSinceTime(formatHolder(name, lease), lease?.sinceMs ?? null);
 }

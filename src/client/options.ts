@@ -137,7 +137,7 @@ export interface JoinOptions {
    */
   readonly timeoutMs?: number;
   /** Called repeatedly with the number of entries that the node has copied so far. */
-  readonly onProgress?: (fact: JoiningFact) => void;
+  readonly onProgress?: (progress: JoiningFact) => void;
   /** Stops the waiting. The node still becomes a voter when it has caught up. */
   readonly signal?: AbortSignal;
 }

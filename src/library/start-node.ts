@@ -102,8 +102,8 @@ function withDefaults(options: StartOptions): NodeOptions {
     beforeStop: options.beforeStop,
     version,
     // The remaining options describe the command line of the executable.
-    foundersTyped: false,
-    dataDirTyped: null,
+    hasExplicitVoters: false,
+    dataDirArgument: null,
     verbose: false,
     executable: "raft",
   };

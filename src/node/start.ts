@@ -168,7 +168,7 @@ function warnIfInitialVotersDiffer(
   emit: Emit,
 ): void {
   const bootstrapVoters = directory.identity.bootstrapRecord?.initialMembers.map(({ id }) => id);
-  if (!options.foundersTyped || bootstrapVoters === undefined) return;
+  if (!options.hasExplicitVoters || bootstrapVoters === undefined) return;
   if (bootstrapVoters.join() === options.initialVoters.join()) return;
   const text = advice(
     `ignoring --size and --voters because cluster "${options.key.cluster}" was already bootstrapped with ${formatNodes(bootstrapVoters)}\n` +

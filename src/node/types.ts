@@ -16,13 +16,13 @@ export interface NodeOptions {
   /** Founders: ids; sorted. `--size 3` is [1, 2, 3]. Used at founding only. */
   readonly initialVoters: readonly NodeId[];
   /** True when the user typed --size or --voters (a later difference is then one sentence). */
-  readonly foundersTyped: boolean;
+  readonly hasExplicitVoters: boolean;
   readonly key: ClusterKey;
   /** HOST, HOST:PORT or ID=HOST:PORT. */
   readonly peers: readonly string[];
   readonly dataDir: string;
   /** What a person types after --data-dir to mean that directory; null: it is the usual place. */
-  readonly dataDirTyped: string | null;
+  readonly dataDirArgument: string | null;
   /** Address to bind; null: all interfaces (0.0.0.0). */
   readonly listen: string | null;
   /** Null selects the previous port or the default, or else a free one from 7401 to 7499. */
@@ -43,7 +43,10 @@ export interface NodeOptions {
 }
 
 /** Where the node's data is, as others are told; null: in the usual place. */
-export function advertisedDataDir({ dataDir, dataDirTyped }: NodeOptions): string | null {
+export function advertisedDataDir({
+  dataDir,
+  dataDirArgument: dataDirTyped,
+}: NodeOptions): string | null {
   return dataDirTyped === null ? null : dataDir;
 }
 

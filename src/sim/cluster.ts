@@ -107,11 +107,11 @@ export class Cluster {
       node: {
         id,
         initialVoters: Array.from({ length: plan.nodes }, (_, at) => at + 1),
-        foundersTyped: false,
+        hasExplicitVoters: false,
         key,
         peers: [],
         dataDir: `/raft/${id}`,
-        dataDirTyped: null,
+        dataDirArgument: null,
         listen: null,
         port: null,
         loopbackOnly: false,

@@ -138,7 +138,7 @@ function warnOfOtherData(
   log: Logger,
   { machine }: CommandContext,
 ): void {
-  const [{ id, key, dataDir, dataDirTyped }] = nodes;
+  const [{ id, key, dataDir, dataDirArgument: dataDirTyped }] = nodes;
   if (dataDirTyped !== null || readLocalIdentity(dataDir) !== null) return;
   const other = findLocalNodes(machine).find(
     (near) => near.id === id && near.cluster === key.cluster && near.directory !== dataDir,
@@ -159,7 +159,7 @@ function warnOfOtherClusters(
   log: Logger,
   { machine, executable }: CommandContext,
 ): void {
-  const [{ id, key, dataDir, dataDirTyped }] = nodes;
+  const [{ id, key, dataDir, dataDirArgument: dataDirTyped }] = nodes;
   if (dataDirTyped !== null || readInitialVoters(dataDir) !== null) return;
   for (const other of findLocalNodes(machine)) {
     const { cluster, directory, lock: held } = other;

@@ -69,7 +69,7 @@ export async function runLocal(
  *  strangers. Throws a CommandError (exit 8). */
 function refuseOtherSize({ nodes, hints }: UpSettings): void {
   const [{ key }] = nodes;
-  for (const { dataDir, dataDirTyped } of nodes) {
+  for (const { dataDir, dataDirArgument: dataDirTyped } of nodes) {
     const founders = readInitialVoters(dataDir);
     if (founders === null) continue;
     const isLocal = founders.every((founder, at) => founder === at + 1);

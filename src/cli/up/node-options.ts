@@ -156,7 +156,7 @@ export function readUpSettings(
     initialVoters: founders,
     key,
     dataDir: directoryOf(of),
-    dataDirTyped: isElsewhere ? shellQuote(directoryOf(of), machine.platform) : null,
+    dataDirArgument: isElsewhere ? shellQuote(directoryOf(of), machine.platform) : null,
     loopbackOnly: isLocal || flags.loopbackOnly,
     executable: context.executable,
     version: context.version,
@@ -213,7 +213,7 @@ function readNodeFlags(reader: ArgumentReader) {
   if (listen === "")
     reader.problems.push("--listen is empty; specify an IPv4 address of this machine");
   return {
-    foundersTyped: reader.isSpecified("size") || reader.isSpecified("voters"),
+    hasExplicitVoters: reader.isSpecified("size") || reader.isSpecified("voters"),
     peers: reader.read("peers", parsePeers, []),
     listen,
     port,
