@@ -15,8 +15,10 @@ import {
 import type { Submission } from "./send-queue.ts";
 import { UnknownCalls } from "./unknown-calls.ts";
 
+/** A call that appends the entries of one or more `send` calls as a single record. */
 export class AppendCall extends Call<AppendRequest> {
   readonly session: ClusterSession;
+  /** The `send` calls whose entries the request contains, in order. */
   readonly submissions: readonly Submission[];
   readonly #ended: AppendResultHandler;
   readonly #unknownCalls: UnknownCalls;
@@ -35,13 +37,18 @@ export class AppendCall extends Call<AppendRequest> {
     this.#unknownCalls = unknownCalls;
   }
 
-  /** As its caller wrote it; null: it has none. */
+  /** The request ID that the caller supplied, or null if the caller supplied none. */
   get name(): string | null {
     return this.submissions[0]?.requestId ?? null;
   }
 
-  /** The session is born with the first copy: by that a leader tells one that was forgotten from a
-   *  new one, and no late copy of a call enters the log a second time. */
+  /**
+   * Encodes the request, and fixes the session's start index if this is the session's first
+   * request.
+   *
+   * The start index lets a leader distinguish an expired session from a new one, so that a delayed
+   * attempt is never appended a second time.
+   */
   override encode(sessionStart: LogIndex | null): Uint8Array | null {
     const { session, request } = this;
     session.sessionStartIndex ||= sessionStart ?? 0;
@@ -50,13 +57,17 @@ export class AppendCall extends Call<AppendRequest> {
     const body = encodeRequest(
       request.sessionStartIndex === sessionStartIndex ? request : { ...request, sessionStartIndex },
     );
-    // The body has them.
+    // Free the payloads, because the encoded body now contains a copy of them.
     freeMemory(request.payloads);
     return body;
   }
 
-  /** A session of this client may be forgotten before it began, where the first node that was met
-   *  is far behind: then it begins anew, once no other copy is open. */
+  /**
+   * Reports whether a rejection ends the call.
+   *
+   * A new session can be rejected as expired if its start index came from a lagging node. The call
+   * then waits until no attempt is open, so that it can safely move to another session.
+   */
   override isFinalRejection(rejection: Rejection): boolean {
     const isOwnSessionExpired = rejection.code === "session expired" && this.name === null;
     return (
@@ -80,12 +91,12 @@ export class AppendCall extends Call<AppendRequest> {
     return this.#ended(this, response, nowMs);
   }
 
-  /** Under which the entries of one of its calls can be repeated. */
+  /** Returns the request ID under which the user can retry one of this call's submissions. */
   requestIdOf(submission: Submission): string {
     return submission.requestId ?? formatRequestId(this.positionOf(submission));
   }
 
-  /** Returns the position of one of its calls in the session. */
+  /** Returns the position in the session of one of this call's submissions. */
   positionOf(submission: Submission): SessionPosition {
     let { firstSequence } = this.request;
     for (const earlier of this.submissions) {
@@ -100,31 +111,47 @@ export class AppendCall extends Call<AppendRequest> {
   }
 }
 
+/** The leader's response to an append that it has committed. */
 export type AppendedResponse = ResponseTo<AppendRequest>;
 
-/** What becomes of it; a returned deadline lets it go on. */
+/**
+ * Receives the response to an append, or null after a rejection or timeout. After a timeout, the
+ * handler can return a new deadline to continue the call.
+ */
 export type AppendResultHandler = (
   request: AppendCall,
   response: AppendedResponse | null,
   nowMs: MonotonicMs,
 ) => MonotonicMs | void;
 
-/** A session as the cluster knows it: a row in its table. A `Session` uses one after the other, for
- *  each gap ends one, and a request with --request-id or --if-last is one by itself. As a
- *  RequestId it is the name of its next request. */
+/**
+ * A session as the cluster sees it: one client ID with its sequence numbers.
+ *
+ * A `Session` starts a new `ClusterSession` after each failed request. A request with a request ID
+ * or `ifLast` has a `ClusterSession` to itself.
+ */
 export interface ClusterSession extends SessionPosition {
+  /** The sequence number of the first entry of the next request. */
   firstSequence: number;
-  /** 0: it begins with the first copy of its first request. */
+  /**
+   * A commit index from the time when the session started. 0 until the first request is encoded.
+   */
   sessionStartIndex: LogIndex;
-  /** Requests under way. */
+  /** The number of this session's requests that have not finished. */
   requestsInFlight: number;
-  /** Something in it ended without an answer: it takes nothing new. */
+  /** Whether a request of this session has failed. A retired session gets no new requests. */
   isRetired: boolean;
-  /** The cluster did: nothing in it has failed, so all of it moves to the next one, in order. */
+  /**
+   * Whether the session was retired only because the cluster expired it. All of its requests then
+   * move to the next session, in order.
+   */
   isExpired: boolean;
 }
 
-/** `name`: its caller's own, or one that was printed. */
+/**
+ * Creates the session that `requestId` identifies, or a session with a random client ID if
+ * `requestId` is null.
+ */
 export function createClusterSession(entropy: Entropy, name: string | null = null): ClusterSession {
   const initialState = { requestsInFlight: 0, isRetired: false, isExpired: false };
   if (name !== null) return { ...parseRequestId(name), ...initialState };
@@ -136,6 +163,9 @@ export function createClusterSession(entropy: Entropy, name: string | null = nul
   };
 }
 
+/**
+ * Returns the earliest deadline among the unsettled submissions, or Infinity if all are settled.
+ */
 export function firstDeadlineMs(submissions: readonly Submission[]): MonotonicMs {
   let firstMs = Infinity;
   for (const { deadlineMs, isSettled: settled } of submissions)

@@ -1,22 +1,33 @@
-/** One request under way, and what can be said of it at any moment, from the fates of its copies.
+/**
+ * Defines a call: one request, together with the state of all attempts to deliver it.
  *
- *  A copy is one frame handed to the wire. Whether it was lost is never known, so a copy is open
- *  until a refusal of that very copy came back; a copy that another node hands on is open until the
- *  refusal of that one came back through it. An error says that a retry is safe only if no copy is
- *  open. */
+ * An attempt is one transmission of the request. The client can never know that an attempt was
+ * lost, so an attempt stays open until a node rejects that very attempt. A forwarded attempt stays
+ * open until the rejection returns through the forwarding node. An error reports that a retry is
+ * safe only if no attempt is open.
+ */
 
 import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 import { encodeRequest } from "../protocol/request-codec.ts";
 import type { Request } from "../protocol/requests.ts";
 import type { RejectionCode, Response } from "../protocol/responses.ts";
 
-/** safe: none of its copies is in the log or can enter it any more (exit code 4); unknown: 5. */
+/**
+ * The effect of a call that has not succeeded. "not applied" means that no attempt has taken effect
+ * or can take effect later. "unknown" means that an attempt may have taken effect, or still may.
+ */
 export type CallOutcome = "not applied" | "unknown";
 
+/** A response in which a node rejects a request. */
 export type Rejection = Extract<Response, { type: "rejected" }>;
 
-/** elsewhere: whoever says so takes no entries now, and another node may already lead; after:
- *  repeat this copy, as the situation may change; stop: repeating would change nothing. */
+/**
+ * The client's reaction to each rejection code:
+ *
+ * - `redirect`: Look for the leader, because this node accepts no writes now.
+ * - `retry`: Send the request again after a backoff, because the cause may be temporary.
+ * - `fail`: Give up, because a retry would get the same rejection.
+ */
 export const REJECTION_ACTIONS: Readonly<Record<RejectionCode, "redirect" | "retry" | "fail">> = {
   "not leader": "redirect",
   "no leader": "redirect",
@@ -40,7 +51,7 @@ export const REJECTION_ACTIONS: Readonly<Record<RejectionCode, "redirect" | "ret
   "lock lost": "fail",
 };
 
-/** What each request is answered with, unless it is refused. */
+/** The type of the successful response to each type of request. */
 const RESPONSE_TYPES = {
   append: "appended",
   lockedAppend: "appended",
@@ -57,55 +68,88 @@ const RESPONSE_TYPES = {
   sessions: "sessions",
   readEntries: "entries",
   resume: "done",
-  // It is sent without a call, and only older nodes respond.
+  // A `caller` message, which names the user behind a request, is sent outside of any call. Only
+  // nodes of older versions respond to it.
   caller: "rejected",
 } as const satisfies Record<Request["type"], Response["type"]>;
 
 type ResponsesByRequestType = {
   readonly [T in Request["type"]]: Extract<Response, { readonly type: (typeof RESPONSE_TYPES)[T] }>;
 };
+/** The successful response to a request of type `R`. */
 export type ResponseTo<R extends Request> = ResponsesByRequestType[R["type"]];
 
+/** The node that must handle a call: the current leader, any node, or the node with a given ID. */
 export type CallTarget = "leader" | "any" | NodeId;
 
+/**
+ * The state of one request that `RpcClient` is delivering. A subclass decides what to do with the
+ * result.
+ */
 export abstract class Call<R extends Request = Request> {
   readonly request: R;
   readonly target: CallTarget;
-  /** Infinity: until it is cancelled. */
+  /** The time at which the call times out. Infinity if the call runs until it is canceled. */
   deadlineMs: MonotonicMs;
-  /** What its copies carry; null: none has left. */
+  /** The encoded request, which all attempts share. Null until the first attempt is prepared. */
   body: Uint8Array | null = null;
-  /** A copy follows after this, ms, however often there was no answer; null: they become rarer. */
+  /** A fixed time between retransmissions. Null if the retry policy chooses the time. */
   retryIntervalMs: number | null = null;
-  /** Since the last answer of any kind. */
+  /** The number of attempts since the last response or rejection, or since the route changed. */
   unansweredAttempts = 0;
-  /** Its age says how much is asked around for it. */
+  /**
+   * The time at which the call started. The older a call is, the longer it waits between attempts.
+   */
   startedMs: MonotonicMs = 0;
+  /** The number of rejections after which the call has backed off. */
   rejections = 0;
+  /** The ID of the most recent attempt, or 0 before the first attempt. */
   lastAttemptId = 0;
-  /** Who was sent the oldest of its open copies, or has refused it; null: none has left. */
+  /**
+   * The node that was sent the oldest open attempt, or that rejected the call if no attempt is
+   * open. Null before the first attempt.
+   */
   nodeId: NodeId | null = null;
-  /** The last copy was on its way when it was last looked at, and has to wait for its turn. */
+  /**
+   * Whether the latest attempt is a large request that had not fully reached the node at the last
+   * check.
+   */
   isUploading = false;
-  /** Why it was not done so far. */
+  /**
+   * The most recent rejection, which explains the failure if the call times out. Null if there was
+   * none.
+   */
   lastRejection: Rejection | null = null;
-  /** What ended it, if it was refused for good. */
+  /** The rejection that made the call fail. Null if no rejection has ended the call. */
   finalRejection: Rejection | null = null;
-  /** Whether a copy from before the most recently rejected one has had no final response. */
+  /** Whether an attempt was still open when a later attempt was most recently rejected. */
   hasEarlierOpenAttempt = false;
-  /** Whether a retry of this or a later call may append its entries, whatever became of its own
-   *  copies. It then stays in its session and is never reported as safe to send again. */
+  /**
+   * Whether a retry by the user may still append this call's entries, even if all of the call's own
+   * attempts were rejected. The outcome of a pinned call is reported as unknown, and the call stays
+   * in its session.
+   */
   isPinned = false;
-  /** The highest term whose leader was tried: a redirect within it is followed only after a
-   *  rest. */
+  /**
+   * The term of the newest leader that the call has tried. The call follows a redirect to a later
+   * term immediately, and any other redirect only after a backoff.
+   */
   attemptedTerm = 0;
+  /** Whether the call is waiting to retry after a rejection, or is waiting for a route. */
   isBackingOff = false;
+  /** Whether the call has finished or was canceled. */
   isDone = false;
-  /** When its next copy is due. */
+  /** The time at which the next attempt is due. */
   nextAttemptMs: MonotonicMs = Infinity;
-  /** Copies that were not refused: they may still be answered. Hardly ever more than one. */
+  /**
+   * The IDs of the attempts that have not been rejected and may still succeed. There is rarely more
+   * than one.
+   */
   openAttemptIds: number[] = [];
-  /** Whatever became of them, none can enter the log any more. */
+  /**
+   * Whether a rejection has proved that no attempt can take effect, not even an attempt that is
+   * still open.
+   */
   #canNeverApply = false;
 
   constructor(request: R, target: CallTarget, deadlineMs: MonotonicMs) {
@@ -114,12 +158,21 @@ export abstract class Call<R extends Request = Request> {
     this.deadlineMs = deadlineMs;
   }
 
-  /** Called once, with its answer or with null: it was refused, or its time is over. Then a
-   *  returned deadline lets it go on. */
+  /**
+   * Receives the result of the call.
+   *
+   * @param response - The successful response, or null if the call was rejected or has timed out.
+   * @returns After a timeout, a new deadline if the call should continue.
+   */
   abstract handleResult(response: ResponseTo<R> | null, nowMs: MonotonicMs): MonotonicMs | void;
 
-  /** Makes its body, before the first copy leaves; null: not enough is known of the cluster.
-   *  `sessionStart`: see `LeaderTracker`. */
+  /**
+   * Encodes the request before the first attempt.
+   *
+   * @param _sessionStartIndex - A committed index at which a new session can start, or null if the
+   *   client knows none yet.
+   * @returns The encoded request, or null if the call must wait for `_sessionStartIndex`.
+   */
   encode(_sessionStart: LogIndex | null): Uint8Array | null {
     return encodeRequest(this.request);
   }
@@ -129,22 +182,28 @@ export abstract class Call<R extends Request = Request> {
     this.deadlineMs = Math.min(this.deadlineMs, nowMs);
   }
 
+  /** Reports whether `response` has the type that this call's request expects. */
   isAnsweredBy(response: Response): response is ResponseTo<R> {
     return response.type === RESPONSE_TYPES[this.request.type];
   }
 
+  /** Records that an attempt was sent to node `to`. */
   recordAttempt(attemptId: number, to: NodeId): void {
     if (this.openAttemptIds.push(attemptId) === 1) this.nodeId = to;
     this.lastAttemptId = attemptId;
   }
 
-  /** That copy was answered with a refusal. "unknown" leaves it open: it may be in the log. */
+  /**
+   * Records the rejection of an attempt, and closes the attempt. The code "unknown" leaves the
+   * attempt open, because its entries may be in the log.
+   */
   recordRejection(attemptId: number, rejection: Rejection): void {
     this.lastRejection = rejection;
     this.hasEarlierOpenAttempt = this.openAttemptIds.some((other) => other < attemptId);
     if (rejection.code === "unknown") return;
-    // The last committed user entry is behind `ifLast` for ever, for every copy; and a lock that is
-    // lost is never had again by the same token.
+    // Two rejections also decide all other attempts. Once an entry after `ifLast` is committed,
+    // that condition can never hold again. Likewise, a fencing token never regains a lock that it
+    // has lost.
     const ifLast = "ifLast" in this.request ? this.request.ifLast : null;
     const isOutdated =
       rejection.code === "last index mismatch" &&
@@ -154,11 +213,12 @@ export abstract class Call<R extends Request = Request> {
     this.openAttemptIds = this.openAttemptIds.filter((other) => other !== attemptId);
   }
 
-  /** Whether that refusal of one copy ends it, whatever becomes of the others. */
+  /** Reports whether a rejection ends the call, even if other attempts are still open. */
   isFinalRejection({ code }: Rejection): boolean {
     return REJECTION_ACTIONS[code] === "fail";
   }
 
+  /** The effect that the call has had if it fails now. */
   get outcome(): CallOutcome {
     return this.#canNeverApply || (this.openAttemptIds.length === 0 && !this.isPinned)
       ? "not applied"

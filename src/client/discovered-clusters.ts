@@ -6,7 +6,12 @@ import type { DiscoveredNode } from "../discovery/discovered-nodes.ts";
 import { hasKeyTag, type ClusterKey } from "../transport/key.ts";
 import type { DiscoveredCluster } from "./types.ts";
 
-/** One row per cluster name, key and cluster ID, sorted by name; nodes sorted by id. */
+/**
+ * Groups discovered nodes by cluster name, key and cluster ID. The clusters are sorted by name, and
+ * their nodes by ID.
+ *
+ * @param ownKey - The client's key, with which the key of each cluster is compared.
+ */
 export function groupByCluster(
   discovered: readonly DiscoveredNode[],
   ownKey: ClusterKey,
@@ -33,7 +38,7 @@ function splitByClusterId(
   return groups.size - Number(groups.has(null)) > 1 ? [...groups.values()] : [discovered];
 }
 
-/** `discovered`: one at least. */
+/** Describes one cluster from the beacons of its nodes. `discovered` must not be empty. */
 function summarizeCluster(
   discovered: readonly DiscoveredNode[],
   ownKey: ClusterKey,
@@ -59,7 +64,10 @@ function summarizeCluster(
   };
 }
 
-/** The leader of the highest term that anybody announces. */
+/**
+ * Returns the leader with the highest term that any beacon names, or null if no beacon names a
+ * leader.
+ */
 function announcedLeader(beacons: readonly Beacon[]): DiscoveredCluster["leader"] {
   let best: { readonly id: number; readonly term: number } | null = null;
   for (const { id, state } of beacons) {
@@ -72,7 +80,10 @@ function announcedLeader(beacons: readonly Beacon[]): DiscoveredCluster["leader"
   return { id: best.id, userHost: beacons.find(({ id }) => id === best.id)?.userHost ?? "" };
 }
 
-/** What every waiting founder misses: those that only some have not met yet are there. */
+/**
+ * Returns the IDs of the initial members for which the bootstrap is waiting. Leaves out members
+ * that this client has discovered, because those are running.
+ */
 function missingInitialMembers(beacons: readonly Beacon[]): readonly number[] {
   const heard = new Set(beacons.map(({ id }) => id));
   const missing = beacons.flatMap(({ state }) => (state.type === "waiting" ? state.for : []));

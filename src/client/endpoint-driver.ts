@@ -4,7 +4,9 @@ import type { MonotonicMs } from "../base/types.ts";
 import { afterPendingIo, type Clock } from "../os/clock.ts";
 import { Endpoint } from "../transport/endpoint.ts";
 
-/** Flushes once per turn and keeps the endpoint's timers. */
+/**
+ * Sends an endpoint's queued frames in batches, and runs a timer for the endpoint's next deadline.
+ */
 export class EndpointDriver {
   readonly #endpoint: Endpoint;
   readonly #clock: Clock;
@@ -19,13 +21,17 @@ export class EndpointDriver {
     this.#clock = clock;
   }
 
+  /** Sends the queued frames as soon as the currently running code has finished. */
   scheduleFlush(): void {
     if (this.#isFlushScheduled || this.#isStopped) return;
     this.#isFlushScheduled = true;
     queueMicrotask(() => this.#flush());
   }
 
-  /** Once everything that has already arrived was taken in: one acknowledgement does for all. */
+  /**
+   * Schedules a flush after all datagrams that have already arrived are handled, so that one
+   * acknowledgment covers them all.
+   */
   scheduleFlushAfterInput(): void {
     if (this.#isWaitingForInput) return;
     this.#isWaitingForInput = true;
@@ -35,6 +41,7 @@ export class EndpointDriver {
     });
   }
 
+  /** Cancels the timer and prevents any further flush. */
   stop(): void {
     this.#isStopped = true;
     this.#cancelTimer();
@@ -47,7 +54,8 @@ export class EndpointDriver {
     if (nowMs >= this.#endpoint.nextDeadlineMs()) this.#endpoint.tick(nowMs);
     this.#endpoint.flush(nowMs);
     const dueMs = this.#endpoint.nextDeadlineMs();
-    // One that is set for earlier stays: deadlines move into the future with every answer.
+    // Keep a timer that is set for an earlier time. Each response postpones the deadline, and the
+    // timer would otherwise be reset constantly.
     if (dueMs >= this.#timerDueMs) return;
     this.#cancelTimer();
     this.#timerDueMs = dueMs;

@@ -12,40 +12,61 @@ import type { ClusterKey } from "../transport/key.ts";
 import type { Connection, NodeConnection } from "../transport/types.ts";
 import type { ClientOptions } from "./options.ts";
 
+/** The clock, the source of randomness and the network that a client uses. */
 export interface ClientEnvironment {
   readonly clock: Clock;
   readonly entropy: Entropy;
+  /** Opens a socket and starts discovery. The listener receives all network events. */
   readonly openNetwork: (
     options: ClientOptions,
     listener: NetworkListener,
   ) => Promise<ClientNetwork>;
 }
 
+/** A client's encrypted connections to nodes, together with discovery. */
 export interface ClientNetwork {
+  /** Returns the connections to all nodes with which a handshake has completed. */
   nodes(): readonly NodeConnection[];
-  /** Tries to meet a node there; repeating it is harmless. */
+  /** Starts a handshake with the node at `address`. Dialing an address repeatedly is harmless. */
   dial(address: Address, maxAttempts?: number): void;
   /** Drops the connection and dials its address again, to obtain the node's current hello. */
   reconnect(connection: Connection): void;
-  /** Leaves at the end of this turn, with everything else for the same node. */
+  /**
+   * Queues a frame. The frames that are queued for one node in the same event-loop iteration are
+   * sent together.
+   */
   send(connection: Connection, frame: Frame): void;
-  /** Whether that request is larger than a datagram and has not arrived whole, as far as is
-   *  known. */
+  /** Reports whether a request that is larger than a datagram still has unacknowledged chunks. */
   isSending(connection: Connection, requestId: number): boolean;
-  /** Asks the network for nodes; they come as hints. */
+  /**
+   * Sends a discovery query. The nodes that respond are reported to `NetworkListener.onDiscovered`.
+   */
   query(): void;
+  /** Returns the methods that discovery has tried and the nodes that it has found. */
   report(): DiscoveryReport;
+  /** Stops discovery and closes the socket. */
   close(): Promise<void>;
 }
 
+/** The callbacks through which a `ClientNetwork` reports events. */
 export interface NetworkListener {
-  /** A node was met, is reached another way, or what it says of itself changed. */
+  /**
+   * Called when a node has connected, is reached at another address, or has changed its
+   * self-description.
+   */
   readonly onConnected: (connection: Connection) => void;
-  /** Byte strings in the frame alias a datagram. `nowMs`: when it was taken in. */
+  /**
+   * Called for each received frame. The byte arrays in the frame point into the datagram's buffer,
+   * so they are valid only during the call.
+   */
   readonly onFrame: (connection: Connection, frame: Frame, nowMs: MonotonicMs) => void;
+  /** Called for each discovery beacon that a node sends. */
   readonly onDiscovered: (hint: DiscoveredNode) => void;
-  /** The wire has switched to a key from `ClientOptions.reloadKey`. */
+  /** Called when the network has switched to a key from `ClientOptions.reloadKey`. */
   readonly onKeyChanged: (key: ClusterKey) => void;
-  /** One that was typed or is remembered; comes with the first `query` or after it. */
+  /**
+   * Called for each configured or cached address of a node, during or after the first discovery
+   * query.
+   */
   readonly onAddress: (address: Address) => void;
 }

@@ -1,8 +1,13 @@
-/** Which nodes can be reached, and which of them is believed to lead.
+/**
+ * Tracks the nodes to which a client is connected, and which of them is the leader.
  *
- *  Discovery gives addresses to dial and nothing else; a node counts once it is met. Who leads is
- *  believed by term: a hint of a higher term wins, and a node that denies leading a term is not
- *  believed to lead that term again, whoever says so (two followers may name each other). */
+ * Discovery only supplies addresses. A node counts as known once the handshake with it has
+ * completed.
+ *
+ * Nodes report the leader together with its term, and the report with the highest term wins. If a
+ * node denies being the leader, the tracker briefly ignores reports that name that node for the
+ * same term. Otherwise two followers that name each other would redirect the client in a loop.
+ */
 
 import { type Address, isLoopback } from "../base/hosts.ts";
 import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
@@ -15,14 +20,21 @@ import { type ClusterBinding, isSuperseded } from "./binding.ts";
 import type { ClientNetwork } from "./environment.ts";
 import type { ReceivedReport } from "./status-reports.ts";
 
-/** The network is asked no more often than this. */
+/** The shortest time between two discovery queries. */
 const MIN_DISCOVERY_INTERVAL_MS = 1_000;
-/** A denial of leadership is believed this long: a leader of that term may still be finding out. */
+/**
+ * How long the client believes a node that denies being the leader. The time is short because the
+ * node may be about to learn that it has won the election.
+ */
 const LEADERSHIP_DENIAL_TTL_MS = 200;
 
 /** Returns true for the nodes that may receive a request. */
 export type NodeFilter = (node: NodeConnection) => boolean;
 
+/**
+ * A client's view of the cluster: its connections, the leader, the commit index and the latest
+ * status reports.
+ */
 export class LeaderTracker {
   readonly binding: ClusterBinding;
   /** A filter that accepts only the nodes of the cluster to which the client is bound. */
@@ -31,23 +43,33 @@ export class LeaderTracker {
   key: ClusterKey;
   readonly #wire: ClientNetwork;
   readonly #onChange: () => void;
+  /** The configured and cached addresses, which are dialed again in every round of discovery. */
   readonly #addresses: Address[] = [];
   #lastDiscoveryMs: MonotonicMs = -Infinity;
   #leader: LeaderHint | null = null;
-  /** Since when #leader is what it is. */
+  /** The time at which the client learned of the current leader, or learned that it has none. */
   #leaderSinceMs: MonotonicMs = 0;
+  /**
+   * The node that most recently denied being the leader, and the term to which the denial applies.
+   */
   #denial: { readonly id: NodeId; readonly term: number; readonly untilMs: MonotonicMs } | null =
     null;
-  /** The highest commitIndex heard from any node of the cluster. */
+  /** The highest commit index that any node of the client's cluster has reported. */
   #commitIndex: LogIndex = 0;
-  /** Whoever was born then, or before, may be forgotten by now. */
+  /**
+   * The highest start index of a session that the cluster has reported as expired. A new session
+   * must start after this index.
+   */
   #evictedUpTo: LogIndex = 0;
-  /** What each node said of itself last. */
+  /** The latest status report of each node, with the time at which it arrived. */
   readonly #reports = new Map<NodeId, ReceivedReport & { readonly atMs: MonotonicMs }>();
-  /** Addresses of this machine. */
+  /** The IP addresses of the local host. */
   #localHosts: ReadonlySet<string> = new Set();
 
-  /** `onChange`: a node was met, another leader is believed, or there is a `sessionStartIndex` now. */
+  /**
+   * @param onChange - Called when a node connects, a new leader becomes known, or
+   *   `sessionStartIndex` becomes available.
+   */
   constructor(wire: ClientNetwork, key: ClusterKey, binding: ClusterBinding, onChange: () => void) {
     this.binding = binding;
     this.#wire = wire;
@@ -55,38 +77,47 @@ export class LeaderTracker {
     this.#onChange = onChange;
   }
 
+  /** The leader of the highest known term. Null if the client knows of no leader. */
   get leader(): LeaderHint | null {
     return this.#leader;
   }
 
+  /** The time at which the client learned of the current leader, or learned that it has none. */
   get leaderSinceMs(): MonotonicMs {
     return this.#leaderSinceMs;
   }
 
-  /** Since when a session is that begins now: an index that is committed. Null: none is known that
-   *  is late enough. */
+  /**
+   * A committed index at which a new session can start. Null if the client knows no commit index
+   * that is later than the start of every expired session.
+   */
   get sessionStartIndex(): LogIndex | null {
-    // 0 is said by who knows nothing yet; the log's first entry is nobody's.
+    // A commit index of 0 is never used, because it only means that the node knows of no committed
+    // entry yet.
     return this.#commitIndex > this.#evictedUpTo ? this.#commitIndex : null;
   }
 
-  /** The cluster has forgotten a session that was born then. */
+  /** Records that the cluster has expired a session that started at `startIndex`. */
   handleSessionExpired(startIndex: LogIndex): void {
     this.#evictedUpTo = Math.max(this.#evictedUpTo, startIndex);
   }
 
-  /** What nodes said of themselves since then, each its last words. */
+  /** Returns the latest status report of each node whose report arrived at or after `sinceMs`. */
   reportsSince(sinceMs: MonotonicMs): readonly (ReceivedReport & { readonly atMs: MonotonicMs })[] {
     return [...this.#reports.values()].filter(({ atMs }) => atMs >= sinceMs);
   }
 
-  /** Also several under one id. */
+  /** Returns all connections to nodes. Several connections can have the same node ID. */
   connections(): readonly NodeConnection[] {
     return this.#wire.nodes();
   }
 
-  /** Met nodes: this machine's first, then the nearest. With `isEligible`, only those that satisfy
-   *  it. Nodes in service in another cluster are never included. */
+  /**
+   * Returns one connection per node ID: local nodes first, and then in order of round-trip time.
+   * Leaves out nodes that are serving another cluster.
+   *
+   * @param isEligible - An additional filter for the nodes.
+   */
   nodes(isEligible?: NodeFilter): readonly NodeConnection[] {
     const isLocal = ({ remote: { address } }: Connection): boolean =>
       isLoopback(address.host) || this.#localHosts.has(address.host);
@@ -97,8 +128,13 @@ export class LeaderTracker {
       );
   }
 
-  /** Of two processes under one id the one that was heard last: the other has ended, or will be
-   *  told so. One that waits for a new cluster counts only where there is no other. */
+  /**
+   * Returns the connection to node `id`, or undefined if there is none.
+   *
+   * If two processes have that ID, this method prefers the one with the latest contact, because the
+   * other has exited or will be told to exit. A node whose cluster has been superseded is chosen
+   * only if there is no other.
+   */
   connection(id: NodeId, isEligible?: NodeFilter): NodeConnection | undefined {
     let best: NodeConnection | undefined;
     for (const node of this.connections()) {
@@ -109,8 +145,10 @@ export class LeaderTracker {
     return best;
   }
 
-  /** Asks the network, whose beacons come back, and dials every known address, at most once a
-   *  second. */
+  /**
+   * Sends a discovery query and dials every known address. Does nothing if discovery already ran in
+   * the last second.
+   */
   discover(nowMs: MonotonicMs): void {
     if (nowMs - this.#lastDiscoveryMs < MIN_DISCOVERY_INTERVAL_MS) return;
     this.#lastDiscoveryMs = nowMs;
@@ -118,31 +156,36 @@ export class LeaderTracker {
     for (const address of this.#addresses) this.#wire.dial(address);
   }
 
-  /** Typed or remembered: dialed for as long as nodes are looked for. */
+  /** Dials a configured or cached address, now and in every later round of discovery. */
   addAddress(address: Address): void {
     if (this.#addresses.push(address) > MAX_UNICAST_ADDRESSES) this.#addresses.shift();
     this.#wire.dial(address);
   }
 
+  /** Starts a handshake with the node at `address`. */
   dial(address: Address): void {
     this.#wire.dial(address);
   }
 
+  /** Handles a completed handshake, or a node that is now reached at another address. */
   handleConnected(nowMs: MonotonicMs): void {
     this.#localHosts = new Set(this.#wire.report().interfaces);
     this.binding.update(nowMs);
     this.#onChange();
   }
 
-  /** A beacon of our cluster's name: worth one question, for anybody can make a beacon. */
+  /**
+   * Dials a discovered node that has the cluster's name. Tries only once, because any host can
+   * forge a discovery beacon.
+   */
   handleDiscovered({ beacon, address }: DiscoveredNode): void {
     if (beacon.cluster === this.key.cluster && !beacon.isShuttingDown) this.#wire.dial(address, 1);
   }
 
-  /** What any answer says of the cluster. */
+  /** Records the commit index, the leader or the status report that a response contains. */
   handleResponse(from: NodeConnection, response: Response, nowMs: MonotonicMs): void {
     const { remote, rttMs } = from;
-    // Terms and indexes mean nothing outside their cluster.
+    // Ignore terms and indexes from other clusters, because they are not comparable.
     if (this.binding.isOwn(from)) {
       if ("commitIndex" in response && response.commitIndex > this.#commitIndex) {
         const couldStartSession = this.sessionStartIndex !== null;
@@ -174,12 +217,13 @@ export class LeaderTracker {
     }
     this.#leader = hint;
     this.#leaderSinceMs = nowMs;
-    // Also when it seems to be met: that may have been a process before this one.
+    // Dial the leader even if a connection exists, because the connection may lead to an earlier
+    // process of that node.
     if (hint.address !== null) this.#wire.dial(hint.address);
     this.#onChange();
   }
 
-  /** Node `id` says that it does not lead. */
+  /** Handles a response in which node `id` denies being the leader. */
   handleNotLeader(id: NodeId, nowMs: MonotonicMs): void {
     if (this.#leader?.id !== id) return;
     this.#denial = { id, term: this.#leader.term, untilMs: nowMs + LEADERSHIP_DENIAL_TTL_MS };
@@ -187,12 +231,15 @@ export class LeaderTracker {
     this.#leaderSinceMs = nowMs;
   }
 
-  /** What discovery tried and heard. */
+  /** Returns the methods that discovery has tried and the nodes that it has found. */
   discoveryReport(): DiscoveryReport {
     return this.#wire.report();
   }
 
-  /** Whether a second cluster under this name says that it is there, and none of it was met yet. */
+  /**
+   * Reports whether discovery has found a cluster with the same name and key to which the client
+   * has no connection yet.
+   */
   hasDiscoveredOtherCluster(): boolean {
     const handleConnected = this.connections().map(({ remote }) => remote.hello.clusterId);
     return this.discoveryReport().discovered.some(({ beacon: { cluster, keyTag, clusterId } }) => {
@@ -202,6 +249,7 @@ export class LeaderTracker {
   }
 }
 
+/** Reports whether `node` is a better choice than `other`, which has the same node ID. */
 function isPreferred(node: NodeConnection, other: NodeConnection): boolean {
   if (isSuperseded(node) !== isSuperseded(other)) return isSuperseded(other);
   return node.lastContactMs >= other.lastContactMs;

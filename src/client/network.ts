@@ -1,5 +1,7 @@
-/** The client's end of the network: one UDP socket, the sealed endpoint over it, and discovery. The
- *  socket and the network beneath are this machine's or a simulation's. */
+/**
+ * Builds a client's network from a UDP socket, an encrypting transport endpoint and discovery. The
+ * same code runs on real sockets and in the simulator.
+ */
 
 import { type Address, DISCOVERY_PORT } from "../base/hosts.ts";
 import type { DiscoveredNode } from "../discovery/discovered-nodes.ts";
@@ -23,7 +25,9 @@ import { RaftError, SAFE_TO_RETRY } from "./errors.ts";
 import { KeyReloader } from "./key-reloader.ts";
 import type { ClientOptions } from "./options.ts";
 
-/** What the wire needs of its environment. Its entropy is discovery's. */
+/**
+ * The system services on which a client's network is built. `discovery` also supplies the entropy.
+ */
 interface NetworkDependencies {
   readonly clock: Clock;
   readonly discovery: DiscoveryEnvironment;
@@ -31,7 +35,10 @@ interface NetworkDependencies {
   readonly openUdpSocket: (options: UdpSocketOptions) => Promise<OpenUdpResult>;
 }
 
-/** A client's environment on that ground. */
+/**
+ * Creates a client environment whose networks are built on the services that `dependencies`
+ * returns.
+ */
 export function createEnvironment(dependencies: () => NetworkDependencies): ClientEnvironment {
   const { clock, discovery } = dependencies();
   return {
@@ -41,8 +48,10 @@ export function createEnvironment(dependencies: () => NetworkDependencies): Clie
   };
 }
 
-/** Time, entropy and sockets of this machine; its interfaces are looked at when a client
- *  connects. */
+/**
+ * The real clock, entropy and sockets of the local host. The network interfaces are read when a
+ * client connects.
+ */
 export const systemNetworkDependencies: NetworkDependencies = {
   clock: systemClock,
   discovery: systemDiscovery,
@@ -50,7 +59,7 @@ export const systemNetworkDependencies: NetworkDependencies = {
   openUdpSocket,
 };
 
-/** That of a client whose program brings none. */
+/** The default environment of a client, which uses the real clock and network. */
 export const systemEnvironment: ClientEnvironment = createEnvironment(
   () => systemNetworkDependencies,
 );
@@ -61,7 +70,8 @@ async function openNetwork(
   listener: NetworkListener,
 ): Promise<ClientNetwork> {
   const { clock } = dependencies;
-  // Nobody knows this port yet.
+  // Drop datagrams until the endpoint exists. None are expected, because no node knows the new port
+  // yet.
   let receive = (_datagram: Uint8Array, _from: Address): void => undefined;
   const host = options.loopbackOnly === true ? "127.0.0.1" : "0.0.0.0";
   const opened = await dependencies.openUdpSocket({
@@ -77,7 +87,8 @@ async function openNetwork(
     hello: null,
     entropy: dependencies.discovery.entropy,
     maxDatagramBytes: dependencies.maxDatagramBytes,
-    // The kernel counts its own bookkeeping in the buffer as well.
+    // Advertise half of the buffer, because the kernel also counts its own overhead against the
+    // buffer.
     receiveWindowBytes: Math.floor(socket.receiveBufferBytes / 2),
     transmit: (datagram, to, plaintext) => socket.send(datagram, to, plaintext),
     onHello: (connection) => listener.onConnected(connection),

@@ -8,7 +8,10 @@ import { isRaftError } from "./errors.ts";
 /** An entry's bytes, or null if there is no user entry at the index. */
 type Payload = Uint8Array | null;
 
-/** Reads a non-empty prefix of `indexes`. An error about an entry concerns the first index. */
+/**
+ * Reads the entries at the first few of `indexes`, and at least one. If the error is about a single
+ * entry, that entry is at the first index.
+ */
 type ReadPrefix = (indexes: readonly LogIndex[]) => Promise<readonly Payload[]>;
 
 /** The settlement functions of one call's promise. */
@@ -21,8 +24,11 @@ interface Caller {
 export class PointReads {
   readonly #clock: Clock;
   readonly #readPrefix: ReadPrefix;
-  /** The reads that have not been sent. Later reads must not join one that has been sent, because
-   *  its response may be older than their call. */
+  /**
+   * The callers that wait for each index whose read has not been sent yet. A new caller must not
+   * join a read that has been sent, because the response could miss an entry that was committed
+   * before the call.
+   */
   #queued = new Map<LogIndex, Caller[]>();
 
   constructor(clock: Clock, readPrefix: ReadPrefix) {
@@ -39,7 +45,7 @@ export class PointReads {
   }
 
   #flush(): void {
-    // In ascending order, the node reads each record only once.
+    // Sort the indexes so that the node reads each record only once.
     const reads = [...this.#queued]
       .map(([index, callers]) => ({ index, callers }))
       .sort((a, b) => a.index - b.index);

@@ -14,18 +14,31 @@ import type { Response } from "../protocol/responses.ts";
 import { RaftError } from "./errors.ts";
 import type { LogEntry, LogPage } from "./types.ts";
 
+/** A node's response to a read request, which contains consecutive encoded records. */
 export type RecordsResponse = Extract<Response, { type: "records" }>;
 
-/** Where a reader is: every entry from `next` on is given once and in order, and what was not given
- *  is not passed. */
+/**
+ * A reader's position in the log. The cursor returns each entry once and in order, and never skips
+ * an entry.
+ */
 export class ReadCursor {
-  /** The next index wanted. */
+  /** The index of the next entry to return. */
   next: LogIndex;
-  /** Somebody named that index, or has read up to it: whoever finds it gone is told so. Else the
-   *  cursor goes to where the log begins. */
+  /**
+   * Whether the read must fail if the entry at `next` has been trimmed. True if the caller chose
+   * the index or has already read up to it. If false, the read starts at the oldest retained entry
+   * instead.
+   */
   isFixed: boolean;
-  /** Chain and term of the record that holds next - 1, when known. */
+  /**
+   * The checksum of the record that contains the entry before `next`. Null until a record has been
+   * read.
+   */
   #checksum: number | null = null;
+  /**
+   * The term of the record that contains the entry before `next`, or 0 until a record has been
+   * read.
+   */
   #term: Term = 0;
 
   constructor(next: LogIndex, isFixed = true) {
@@ -33,8 +46,14 @@ export class ReadCursor {
     this.isFixed = isFixed;
   }
 
-  /** What is wanted of a page: from `next` up to `until`, the cluster's own entries only where
-   *  `all` are. Throws when the page is damaged or contradicts what was read before. */
+  /**
+   * Verifies a response, returns its entries from `next` to `untilIndex` inclusive, and moves the
+   * cursor past them.
+   *
+   * @param includeInternal - Whether to return internal entries, such as no-ops and configurations.
+   * @throws {RaftError} With the code `CORRUPT_RESPONSE` if the records are corrupt or do not
+   *   continue the earlier pages.
+   */
   advance(
     page: RecordsResponse,
     untilIndex: LogIndex = Infinity,
@@ -47,7 +66,8 @@ export class ReadCursor {
       throw corruptResponseError(
         `a node returned entries from index ${firstIndex}, but index ${this.next} was requested`,
       );
-    // Only a page that begins where the last one ended can be compared with it.
+    // Compare checksums with the previous page only if this page starts exactly where that page
+    // ended.
     const isContiguous = this.#checksum !== null && firstIndex === this.next;
     if (isContiguous && this.#checksum !== prevChecksum) throw divergedLogsError(this.next);
     const verified = verifyRecords(page.bytes, prevChecksum, firstIndex);
@@ -61,7 +81,8 @@ export class ReadCursor {
       if (header.term < this.#term && header.firstIndex >= this.next)
         throw divergedLogsError(header.firstIndex);
       if (header.lastIndex >= this.next) {
-        // The indexes of a gap hold no entries, so the cursor passes all of them at once.
+        // The first record of a restored or recovered cluster covers a range of unused indexes, so
+        // skip the entire range.
         const end =
           (startsSuccessorCluster(header)
             ? header.lastIndex
@@ -78,9 +99,13 @@ export class ReadCursor {
   }
 }
 
-/** The entries of the record at `offset` from `from` on and before `end`. */
+/**
+ * The part of one record that a page contains: the entries from index `from` up to, but not
+ * including, index `end`.
+ */
 interface RecordSlice {
   readonly header: RecordHeader;
+  /** The byte offset of the record in the response. */
   readonly offset: number;
   readonly from: LogIndex;
   readonly end: LogIndex;
@@ -89,7 +114,10 @@ interface RecordSlice {
 const NEWLINE = 10;
 
 function createPage(bytes: Uint8Array, slices: readonly RecordSlice[], next: LogIndex): LogPage {
-  /** Where each entry lies. A record that covers a gap holds a single one, at its first index. */
+  /**
+   * Calls `visit` with the index and byte range of each entry. A record that covers an index jump
+   * contains a single entry, at its first index.
+   */
   const forEachEntry = (
     visit: (header: RecordHeader, index: LogIndex, from: number, to: number) => void,
   ) => {
@@ -106,7 +134,8 @@ function createPage(bytes: Uint8Array, slices: readonly RecordSlice[], next: Log
     next,
     entries() {
       const entries: LogEntry[] = [];
-      // Of a Buffer a slice would be a view, which costs several times as much as a small copy.
+      // Use a plain `Uint8Array` so that `slice` copies. On a `Buffer`, `slice` creates a view,
+      // which costs several times as much as a small copy.
       const plain = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
       forEachEntry((header, index, from, to) =>
         entries.push(createEntry(header, index, plain.slice(from, to))),
@@ -115,7 +144,8 @@ function createPage(bytes: Uint8Array, slices: readonly RecordSlice[], next: Log
     },
     lines() {
       let length = 0;
-      // What stands in front of an entry in a record is longer than a newline.
+      // Rewriting the buffer in place is safe, because the encoded prefix of each entry is longer
+      // than the newline that is added.
       forEachEntry((_header, _index, from, to) => {
         bytes.copyWithin(length, from, to);
         length += to - from;
@@ -126,6 +156,7 @@ function createPage(bytes: Uint8Array, slices: readonly RecordSlice[], next: Log
   };
 }
 
+/** Concatenates the payloads of the entries, each followed by a newline. */
 export function joinLines(entries: readonly LogEntry[]): Uint8Array {
   return Buffer.concat(entries.flatMap(({ bytes }) => [bytes, Uint8Array.of(NEWLINE)]));
 }
@@ -142,7 +173,7 @@ function corruptResponseError(reason: string): RaftError {
   return new RaftError("CORRUPT_RESPONSE", `cannot read the log: ${reason}`, { advice });
 }
 
-/** By the number of the record's kind. */
+/** The public name of each record kind, indexed by the kind's number. */
 const ENTRY_KINDS: Readonly<Record<RecordKind, LogEntry["kind"]>> = {
   [RECORD_KIND.user]: "entry",
   [RECORD_KIND.noop]: "noop",

@@ -1,5 +1,7 @@
-/** Reading the log: pages of records, checked and joined so that nothing is missed and nothing
- *  repeated, whoever answers and however often the leader changes. */
+/**
+ * Reads the log page by page. No entry is skipped or repeated, even if different nodes serve the
+ * pages or the leader changes.
+ */
 
 import type { LogIndex } from "../base/types.ts";
 import type { ReadRequest } from "../protocol/requests.ts";
@@ -9,27 +11,35 @@ import type { LogOptions } from "./options.ts";
 import { type RecordsResponse, ReadCursor, joinLines } from "./read-cursor.ts";
 import type { LogEntry, LogPage } from "./types.ts";
 
-/** One page; a longer range is asked for page by page. */
+/** The largest page that the client normally requests. */
 const MAX_PAGE_BYTES = 256 << 10;
-/** One of what is known to be committed: the way to a node and back costs as much for more. On a
- *  slow link it still has to arrive before its time is over. */
+/**
+ * The largest page of entries that are known to be committed. A larger page saves round trips, but
+ * it must still cross a slow link before the request times out.
+ */
 const MAX_COMMITTED_PAGE_BYTES = 512 << 10;
-/** A follower's question is held this long while there is nothing new. */
+/** How long a node may hold a request from `follow` while there are no new entries. */
 export const FOLLOW_POLL_MS = 1_000;
 
-/** Asks one page; throws RaftError. */
+/** Sends a read request and returns the response. Rejects with a `RaftError` if the read fails. */
 type FetchPage = (request: ReadRequest) => Promise<RecordsResponse>;
 
-/** What is asked for, and of whom. */
+/** The options of one read, together with the function that fetches its pages. */
 interface ReadContext extends LogOptions {
   readonly fetchPage: FetchPage;
-  /** A question is held so long while there is nothing new; 0: reading ends with what is committed
-   *  at the first page. */
+  /**
+   * How long a node may hold a request while there are no new entries. If 0, the read ends at the
+   * commit index that the first page reports.
+   */
   readonly waitMs: number;
 }
 
-/** What `log` gives, page by page: what is asked for, as of the call. With `waitMs` also what
- *  `follow` does: every later entry as it commits, until aborted. */
+/**
+ * Yields the pages of the requested range. Implements `RaftClient.log` and `RaftClient.follow`.
+ *
+ * @param waitMs - If 0, the read ends at the current commit index. Otherwise the read continues
+ *   with each new entry, and a node may hold each request for this long.
+ */
 export async function* readLog(
   fetchPage: FetchPage,
   options: LogOptions,
@@ -56,12 +66,12 @@ function cursorAt(from: LogOptions["from"] = 1): ReadCursor {
   return from === "oldest" ? new ReadCursor(1, false) : new ReadCursor(Math.max(1, from));
 }
 
-/** The entries of all pages, one by one. */
+/** Yields the entries of all pages, one at a time. */
 export async function* entriesOf(pages: AsyncIterable<LogPage>): AsyncGenerator<LogEntry, void> {
   for await (const page of pages) for (const entry of page.entries()) yield entry;
 }
 
-/** The last `count` entries that are wanted, and the cursor behind them. */
+/** Returns the last `count` entries of the requested range, and a cursor that points after them. */
 async function readLast(
   context: ReadContext,
   count: number,
@@ -73,11 +83,15 @@ async function readLast(
   const to = Math.min(context.to ?? Infinity, commitIndex);
   const { next: first, isFixed } = cursorAt(context.from ?? "oldest");
   let start = Math.max(first, to + 1);
-  /** Where the record of `start` begins: far before it where that stands for a gap. */
+  /**
+   * The first index of the record that contains `start`. This index is far before `start` if the
+   * record covers an index jump.
+   */
   let recordStart = start;
   let cursor = new ReadCursor(start);
   let entries: LogEntry[] = [];
-  // No-ops and configurations may stand in between: then again, from further back.
+  // Internal entries also use indexes, so a range can contain too few user entries. In that case,
+  // read again from twice as far back.
   for (let lookback = count; entries.length < count && start > first; lookback *= 2) {
     start = Math.max(first, recordStart - lookback);
     recordStart = start;
@@ -92,8 +106,12 @@ async function readLast(
   return { entries: entries.slice(Math.max(0, entries.length - count)), cursor };
 }
 
-/** What is committed as of the call, from `from` on, as the records lie on disks: for copies of the
- *  log. Throws where the log does not reach up to there. */
+/**
+ * Yields the committed records from `options.from` onward in their stored encoding, for backups.
+ *
+ * @throws {RaftError} With the code `BACKUP_MISMATCH` if the backup already extends beyond the end
+ *   of the log.
+ */
 export async function* readRecords(
   fetchPage: FetchPage,
   options: LogOptions,
@@ -113,7 +131,10 @@ export async function* readRecords(
   }
 }
 
-/** What is wanted from the cursor on, up to `to`. */
+/**
+ * Yields the responses that cover the range from the cursor to index `to`, each with the last index
+ * that the caller should use.
+ */
 async function* fetchPages(
   context: ReadContext,
   cursor: ReadCursor,
@@ -124,23 +145,31 @@ async function* fetchPages(
   let pendingPage = cursor.next > to ? null : fetchFirstPage(context, cursor);
   while (pendingPage !== null) {
     const page: RecordsResponse = await pendingPage;
-    // What commits later belongs to the next reader.
+    // Stop at the commit index of the first page, so that the read ends even if the log keeps
+    // growing.
     if (isSnapshot) untilIndex = Math.min(untilIndex, page.commitIndex);
     const isLastPage = page.lastIndex >= untilIndex || (isSnapshot && page.bytes.length === 0);
-    // The next page comes while this one is looked at. Whoever stops there misses no error of it.
+    // Prefetch the next page while the caller processes this page. A failed prefetch is ignored if
+    // the caller stops reading.
     pendingPage = isLastPage ? null : fetchNextPage(context, page);
     pendingPage?.catch(() => {});
     try {
       yield { page, until: untilIndex };
     } finally {
-      // Whoever asks for the next one, or for no more, has looked at it.
+      // Release the page's buffer, because the caller has now requested the next page or stopped
+      // reading.
       releaseBuffer(page.bytes);
     }
   }
 }
 
-/** What the page before says to be committed never changes, so any member gives it at once, and it
- *  costs the leader nothing. What that member does not have yet is asked of the leader. */
+/**
+ * Fetches the page that follows a given page.
+ *
+ * Entries that the previous page reported as committed never change, so a stale read from any
+ * member is safe and spares the leader. If that member does not have the entries yet, this function
+ * falls back to a normal read.
+ */
 async function fetchNextPage(
   context: ReadContext,
   { lastIndex, commitIndex }: RecordsResponse,

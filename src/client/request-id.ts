@@ -15,32 +15,37 @@ import type { LogIndex } from "../base/types.ts";
 import type { Entropy } from "../os/entropy.ts";
 import { toHex } from "../transport/bytes.ts";
 
-/** The name of one request, the same in every process that repeats it: who sent it, its place in
- *  that client's order, and when the client was born.
- *
- *      9f2c81d07a6b5c4d-1-2s        16 hex digits of the client id, then sequence and bornAt in base 36 */
+/** The identity of an append: its session, and its position in that session. */
 export interface SessionPosition {
-  /** 32 hex digits. */
+  /** The ID of the session, as 32 hexadecimal digits. */
   readonly clientId: string;
+  /** The sequence number of the request's first entry. A session numbers its entries from 1. */
   readonly firstSequence: number;
-  /** 0: a name that a user chose, remembered while its client is among the last 65,536. Each call
-   *  gives it a `sessionStartIndex` of its own before it leaves. */
+  /**
+   * A commit index from the time when the session started. 0 for a request ID that the user chose,
+   * in which case each call supplies a current commit index before it sends the request.
+   */
   readonly sessionStartIndex: LogIndex;
 }
 
-/** 64 random bits are enough for a client id and short enough to be typed; the rest of it is
- *  zero. */
+/**
+ * The number of random hexadecimal digits in a client ID. The remaining digits are zero, because 64
+ * random bits are enough and keep a request ID short enough to type.
+ */
 const CLIENT_ID_HEX_DIGITS = 16;
 const GENERATED_ID_PATTERN = new RegExp(
   `^([0-9a-f]{${CLIENT_ID_HEX_DIGITS}})-([0-9a-z]{1,11})-([0-9a-z]{1,11})$`,
 );
 
-/** A client id for a new session. */
+/** Returns a random client ID for a new session. */
 export function generateClientId(entropy: Entropy): string {
   return toHex(entropy(CLIENT_ID_HEX_DIGITS / 2)).padEnd(32, "0");
 }
 
-/** What a person copies to finish a request without adding it twice. */
+/**
+ * Formats a position as a request ID, with which a user can retry the append without creating a
+ * duplicate.
+ */
 export function formatRequestId({
   clientId,
   firstSequence,
@@ -49,7 +54,10 @@ export function formatRequestId({
   return `${clientId.slice(0, CLIENT_ID_HEX_DIGITS)}-${firstSequence.toString(36)}-${sessionStartIndex.toString(36)}`;
 }
 
-/** Reads a printed request id; any other text is a user's own name and is hashed to a client id. */
+/**
+ * Parses a request ID that `formatRequestId` produced. Any other text is an ID that the user chose,
+ * and is hashed to a client ID.
+ */
 export function parseRequestId(text: string): SessionPosition {
   const match = GENERATED_ID_PATTERN.exec(text);
   const firstSequence = Number.parseInt(match?.[2] ?? "", 36);

@@ -1,5 +1,4 @@
-/** Calls whose entries have not left yet, in order: merged into batches, each with its own
- *  deadline. */
+/** Queues the `send` calls of a session until they can be sent, and merges them into batches. */
 
 import { MAX_ENTRIES_PER_RECORD, MAX_ENTRY_BYTES, MAX_PAYLOADS_BYTES } from "../base/limits.ts";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
@@ -9,61 +8,83 @@ import { payloadBytes } from "../protocol/record.ts";
 import { RaftError } from "./errors.ts";
 import type { AppendResult } from "./types.ts";
 
-/** What one merged request holds at most; a larger call goes alone. */
+/**
+ * The largest number of entries in a merged request. A `send` call with more entries gets a request
+ * of its own.
+ */
 const MAX_BATCH_ENTRIES = 1_000;
+/** The largest size of a merged request. A larger `send` call gets a request of its own. */
 const MAX_BATCH_BYTES = 256 << 10;
-/** The front of the list that was taken is cut off beyond this. */
+/**
+ * The number of consumed slots at the front of the queue's array beyond which the array is
+ * compacted.
+ */
 const MAX_CONSUMED_SLOTS = 4_096;
 
-/** The entries of one call. */
+/** One call of `send`: its entries, its options and its promise. */
 export interface Submission {
   /** The caller's buffers, or copies of them once the call has failed with an unknown outcome. */
   payloads: readonly Uint8Array[];
-  /** Of the payloads' array. */
+  /** The encoded size of `payloads` in bytes. */
   readonly bytes: number;
-  /** Among the calls of its session, in their order. */
+  /** The position of this submission among the `send` calls of its session. */
   readonly order: number;
-  /** Not null: a request of its own, under this name, as its caller wrote it. */
+  /**
+   * The request ID that the caller supplied, or null. A submission with a request ID is never
+   * merged with others.
+   */
   readonly requestId: string | null;
-  /** Not null: a request of its own, compared with the last entry. */
+  /**
+   * The index that the last entry must have for the append to succeed, or null. A submission with
+   * this condition is never merged with others.
+   */
   readonly ifLast: LogIndex | null;
-  /** Not null: only with others under the same lock. */
+  /**
+   * The lock that the caller must hold for the append to succeed, or null. Only submissions with
+   * the same lock are merged.
+   */
   readonly lock: HeldLock | null;
   readonly startedMs: MonotonicMs;
-  /** Moved to now when the caller gives up. */
+  /** The time at which the submission times out. Set to the current time if the caller aborts. */
   deadlineMs: MonotonicMs;
   readonly resolve: (receipt: AppendResult) => void;
   readonly reject: (error: RaftError) => void;
+  /** Whether the promise has been resolved or rejected. */
   isSettled: boolean;
-  /** Called when it is settled: its caller can no longer give up. */
+  /** Stops listening to the caller's abort signal. Null if the caller supplied no signal. */
   removeAbortListener: (() => void) | null;
 }
 
+/**
+ * A first-in, first-out queue of submissions, which also enforces their deadlines while they wait.
+ */
 export class SendQueue {
   readonly #clock: Clock;
   readonly #onExpired: (submission: Submission) => void;
   #submissions: Submission[] = [];
-  /** Those before it were taken. */
+  /** The position in `#submissions` of the first submission that has not been taken. */
   #firstPending = 0;
   #cancelTimer: () => void = () => undefined;
   #timerDueMs: MonotonicMs = Infinity;
 
-  /** `onExpired`: its time was over before it left. */
+  /** @param onExpired - Called for each submission whose deadline passes while it is queued. */
   constructor(clock: Clock, onExpired: (submission: Submission) => void) {
     this.#clock = clock;
     this.#onExpired = onExpired;
   }
 
+  /** The oldest queued submission, or undefined if the queue is empty. */
   get first(): Submission | undefined {
     return this.#submissions[this.#firstPending];
   }
 
+  /** Adds a submission to the end of the queue. */
   push(submission: Submission): void {
     this.#submissions.push(submission);
     this.#scheduleExpiry(submission.deadlineMs);
   }
 
-  /** The calls of the next request: as many as fit together, or one that goes alone. */
+  /** Removes and returns the submissions for the next request. The queue must not be empty. */
   takeBatch(): Submission[] {
     const batch = this.#submissions.slice(
       this.#firstPending,
@@ -77,14 +98,17 @@ export class SendQueue {
     return batch;
   }
 
-  /** Each to its place: several requests may come back, in any order. */
+  /**
+   * Returns submissions to the queue in their original call order, even if requests are requeued in
+   * another order.
+   */
   requeue(submissions: readonly Submission[]): void {
     if (submissions.length === 0) return;
     this.#replace([...submissions, ...this.#pending()].sort((a, b) => a.order - b.order));
     for (const { deadlineMs } of submissions) this.#scheduleExpiry(deadlineMs);
   }
 
-  /** Gives back those whose time is over. */
+  /** Removes the submissions whose deadlines have passed, and passes each one to `onExpired`. */
   expire(): void {
     this.#cancelTimer();
     this.#timerDueMs = Infinity;
@@ -97,7 +121,7 @@ export class SendQueue {
     }
   }
 
-  /** Everybody's time is over. */
+  /** Makes every queued submission time out immediately. */
   close(): void {
     const nowMs = this.#clock.monotonicMs();
     for (const submission of this.#pending()) submission.deadlineMs = nowMs;
@@ -125,7 +149,10 @@ export class SendQueue {
 type Mergeable = Pick<Submission, "payloads" | "bytes" | "lock"> & BatchConditions;
 type BatchConditions = Partial<Pick<Submission, "requestId" | "ifLast">>;
 
-/** Returns how many calls from `calls[from]` on fit into one request: at least one. */
+/**
+ * Returns how many submissions, starting at position `from`, fit into one request. The result is at
+ * least 1.
+ */
 export function batchLength(submissions: readonly Mergeable[], from: number): number {
   const first = submissions[from]!;
   if (needsOwnRequest(first)) return 1;
@@ -142,7 +169,10 @@ export function batchLength(submissions: readonly Mergeable[], from: number): nu
   return end - from;
 }
 
-/** A request of its own: under a name, or compared with the last entry. */
+/**
+ * Reports whether a submission must be sent alone, because it has a request ID or an `ifLast`
+ * condition.
+ */
 export function needsOwnRequest({
   requestId: name = null,
   ifLast = null,
@@ -154,7 +184,12 @@ function isSameLock(a: HeldLock | null, b: HeldLock | null): boolean {
   return a === b || (a?.name === b?.name && a?.token === b?.token);
 }
 
-/** Bytes of the payloads' array; throws for what no record can hold. */
+/**
+ * Checks that the entries fit into one record, and returns their encoded size in bytes.
+ *
+ * @throws {RaftError} With the code `INVALID_ARGUMENT` if there are no entries, or if they exceed a
+ *   limit.
+ */
 export function validateEntries(payloads: readonly Uint8Array[]): number {
   let largestBytes = 0;
   let bytes = 5;

@@ -9,21 +9,28 @@ import type { RpcClient } from "./rpc.ts";
 import type { Submission } from "./send-queue.ts";
 import { UnknownCalls } from "./unknown-calls.ts";
 
-/** Further calls are refused, and safe to repeat. */
+/**
+ * The largest number of unacknowledged entries in one client. Further appends are rejected and are
+ * safe to retry.
+ */
 const MAX_PENDING_ENTRIES = 100_000;
-/** 64 MiB of entries, and at most 10 bytes around each. */
+/**
+ * The largest total size of a client's unacknowledged entries: 64 MiB, plus up to 10 bytes of
+ * encoding for each entry.
+ */
 const MAX_PENDING_BYTES = 65 << 20;
 
+/** The resources that the sessions of one client share. */
 export class SessionGroup {
   readonly rpc: RpcClient;
   readonly entropy: Entropy;
-  /** Of one call, ms. */
+  /** The default timeout of a `send` call. */
   readonly timeoutMs: number;
   readonly unknownCalls: UnknownCalls;
-  /** Those that are not closed. */
+  /** The sessions that have not been closed. The client closes them when it closes. */
   readonly openSessions = new Set<{ close(): void }>();
   #deferred: (() => void)[] = [];
-  /** Held for the callers: what waits and what is under way, until its call is answered. */
+  /** The number of entries that are queued or in flight in all sessions. */
   #pendingEntries = 0;
   #pendingBytes = 0;
 
@@ -34,9 +41,12 @@ export class SessionGroup {
     this.timeoutMs = timeoutMs;
   }
 
-  /** Calls `run` once after everything that has already arrived was taken in, in the order of the
-   *  asking. What all sessions gathered leaves together, and one order to the clock serves them
-   *  all. */
+  /**
+   * Runs `callback` after the input that has already arrived has been handled.
+   *
+   * All deferred callbacks run in order in a single task, so that the requests of all sessions can
+   * share datagrams.
+   */
   defer(run: () => void): void {
     if (this.#deferred.push(run) > 1) return;
     this.rpc.clock.defer(() => {
@@ -46,7 +56,11 @@ export class SessionGroup {
     });
   }
 
-  /** Throws when there is no room; otherwise it is counted until its release. */
+  /**
+   * Counts a submission against the client's memory limit until `release` is called.
+   *
+   * @throws {RaftError} With the code `QUEUE_FULL` if the submission would exceed the limit.
+   */
   reserve(submission: Submission): void {
     const { payloads, bytes } = submission;
     const entries = this.#pendingEntries + payloads.length;
@@ -62,6 +76,7 @@ export class SessionGroup {
     this.#pendingBytes += bytes;
   }
 
+  /** Stops counting a settled submission against the client's memory limit. */
   release({ payloads, bytes }: Submission): void {
     this.#pendingEntries -= payloads.length;
     this.#pendingBytes -= bytes;

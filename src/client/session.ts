@@ -1,12 +1,16 @@
-/** One order of entries on its way into the log, each entry once. A program has as many as it likes
- *  over one client: they share its socket, its connections and its datagrams, and nothing else.
- *  What one of them waits for holds up no other.
+/**
+ * Appends entries in order and exactly once (§8; thesis §6.3).
  *
- *  To the cluster a session is (client id, sequences from 1, bornAt). Calls of one turn, and
- *  whatever gathers while WINDOW requests are in flight, become one request and so one record. If a
- *  request ends without a response, the session takes nothing new. Requests that provably never
- *  entered the log move to a fresh session. The others stay, and unknown-calls.ts fills the gap
- *  before them. */
+ * Each call of `send` becomes a submission. The submissions of one event-loop iteration, and those
+ * that accumulate while four requests are in flight, are merged into one request and so into one
+ * record.
+ *
+ * The cluster identifies a session by its client ID and start index, and appends the session's
+ * entries in the order of their sequence numbers. A request that fails can leave a gap in those
+ * numbers, so the `Session` then continues under a new client ID. Pending requests that certainly
+ * were not appended move to the new ID. The others keep the old ID, and `GapFiller` fills the gap
+ * before them.
+ */
 
 import type { MonotonicMs } from "../base/types.ts";
 import {
@@ -30,20 +34,36 @@ import { checkArgument, checkOptions, RULES } from "./validation.ts";
 
 const UTF8 = new TextEncoder();
 const NO_OPTIONS: SendOptions = {};
-/** Requests of one session under way at once, in the order of their sequences. */
+/** The largest number of ordered requests that a session has in flight. */
 const MAX_SESSION_REQUESTS = 4;
-/** Requests under way at once, most of them sessions of their own. */
+/**
+ * The largest number of requests in flight, including those with a request ID or `ifLast`, which
+ * are not ordered.
+ */
 const MAX_TOTAL_REQUESTS = 1_000;
 
+/** The content of one log entry. A string is encoded as UTF-8. */
 export type Entry = string | Uint8Array;
 
+/**
+ * An ordered stream of appends. Create one with `RaftClient.session`.
+ *
+ * A client can have any number of sessions. They share the client's socket, connections and memory
+ * limit, but a delay or failure in one session does not affect the others.
+ *
+ * @example
+ *     const session = client.session();
+ *     await Promise.all([session.send("first"), session.send("second")]);
+ *     session.close();
+ */
 export class Session {
   readonly #group: SessionGroup;
   readonly #queue: SendQueue;
+  /** The identity under which the next ordered request is sent. */
   #clusterSession: ClusterSession;
-  /** In the order of their making. Hardly ever more than four. */
+  /** The requests in flight, oldest first. There are rarely more than four. */
   readonly #requests: AppendCall[] = [];
-  /** Calls so far. */
+  /** The position of the next submission in the order of `send` calls. */
   #nextOrder = 0;
   #isClosed = false;
   #isFlushScheduled = false;
@@ -56,7 +76,7 @@ export class Session {
       : this.#handleRejected(request, endedBy);
   };
 
-  /** Made by `RaftClient.session`. */
+  /** Creates a session. Programs call `RaftClient.session` instead. */
   constructor(group: SessionGroup) {
     this.#group = group;
     this.#clusterSession = createClusterSession(group.entropy);
@@ -64,8 +84,21 @@ export class Session {
     group.openSessions.add(this);
   }
 
-  /** Adds entries, as one: all of them or none, with consecutive indexes. Calls of one session
-   *  enter the log in the order of the calls as long as none of them fails. */
+  /**
+   * Appends one or more entries to the log atomically, at consecutive indexes.
+   *
+   * The calls of one session are appended in call order, provided that none of them fails. Calls
+   * that set `requestId` or `ifLast` are not ordered relative to other calls.
+   *
+   * @param entries - Up to 16,384 entries, about 1 MiB in total.
+   * @returns The index of the first entry, the number of entries and their term, once they are
+   *   committed.
+   * @throws {RaftError} As `RaftClient.send` does, and with the code `CLOSED` if the session is
+   *   closed.
+   *
+   * @example
+   *     const { index } = await session.send(["debit 10", "credit 10"]);
+   */
   send(
     entries: Entry | readonly Entry[],
     options: SendOptions = NO_OPTIONS,
@@ -102,7 +135,7 @@ export class Session {
     });
   }
 
-  /** Ends what is under way in it: what waits is rejected as if its time were over. */
+  /** Closes the session. Unfinished calls of `send` fail as if they had timed out. */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -115,7 +148,7 @@ export class Session {
     this.#queue.close();
   }
 
-  /** When the caller gives up, it is as if its time were over. */
+  /** Makes a submission time out as soon as `signal` is aborted. */
   #watchAbortSignal(signal: AbortSignal, submission: Submission): void {
     const abort = (): void => {
       submission.deadlineMs = this.#group.rpc.clock.monotonicMs();
@@ -128,13 +161,20 @@ export class Session {
     if (signal.aborted) abort();
   }
 
-  /** After this turn, so that the calls of one turn become one request. */
+  /**
+   * Schedules a flush after the current event-loop iteration, so that all submissions of that
+   * iteration share one request.
+   */
   #scheduleFlush(): void {
     if (this.#isFlushScheduled) return;
     this.#isFlushScheduled = true;
     this.#group.defer(this.#flushCallback);
   }
 
+  /**
+   * Turns queued submissions into requests until the queue is empty or the limit of requests in
+   * flight is reached.
+   */
   #flush(): void {
     this.#isFlushScheduled = false;
     for (let next = this.#queue.first; next !== undefined; next = this.#queue.first) {
@@ -152,8 +192,13 @@ export class Session {
     this.#group.rpc.start(request);
   }
 
-  /** Those left over in a broken session do not hold up the next one, unless they are about to move
-   *  to it: whoever came first must not find the later ones there. */
+  /**
+   * Reports whether the next ordered request must wait.
+   *
+   * Requests that remain under a retired client ID normally do not delay new requests. The
+   * exception is an expired session, because its requests are about to move to the new client ID
+   * and must keep their place in the order.
+   */
   #isWindowFull(): boolean {
     const {
       requestsInFlight: inflight,
@@ -163,7 +208,7 @@ export class Session {
     return broken ? forgotten && inflight > 0 : inflight >= MAX_SESSION_REQUESTS;
   }
 
-  /** The next request, which begins with `next`. */
+  /** Takes a batch from the queue, starting with `next`, and assigns its sequence numbers. */
   #takeRequest(next: Submission): AppendCall {
     const { entropy } = this.#group;
     let session = this.#clusterSession;
@@ -187,6 +232,10 @@ export class Session {
     return new AppendCall(request, session, submissions, this.#onResult, this.#group.unknownCalls);
   }
 
+  /**
+   * Resolves the submissions of a committed request, and retries the requests that were waiting for
+   * it.
+   */
   #handleAppended(
     request: AppendCall,
     {
@@ -199,7 +248,8 @@ export class Session {
     nowMs: MonotonicMs,
   ): void {
     this.#remove(request);
-    // Without a name it is this call's own copy that was there already.
+    // Report a duplicate only if the caller supplied a request ID. Otherwise the leader merely
+    // recognized a retransmission of this same request.
     const duplicate = request.name !== null && wasInLog;
     let index = firstIndex;
     for (const submission of request.submissions) {
@@ -216,6 +266,10 @@ export class Session {
     if (this.#queue.first !== undefined) this.#scheduleFlush();
   }
 
+  /**
+   * Handles a final rejection. The submissions either fail, or return to the queue to be sent under
+   * a new client ID.
+   */
   #handleRejected(request: AppendCall, { code, number }: Rejection): void {
     const { session, name, outcome: verdict } = request;
     if (
@@ -224,10 +278,12 @@ export class Session {
       request.submissions.length > 1
     )
       return this.#dropFirstSubmission(request);
-    // In a session that was forgotten or has a gap, and nothing of this request is open.
+    // A request can move to a new client ID if its session has expired or has a gap, provided that
+    // no attempt is open.
     const isExpired = code === "session expired" && number === null;
     const canMove = isExpired || REJECTION_ACTIONS[code] !== "fail";
-    // What was printed stands for copies that this process knows nothing of.
+    // A request with an ID from an earlier error must never move, because another process may have
+    // sent attempts under that ID.
     const isGeneratedId = name !== null && parseRequestId(name).sessionStartIndex !== 0;
     if (!canMove || verdict !== "not applied" || isGeneratedId) {
       for (const submission of request.submissions) this.#reject(request, submission);
@@ -235,14 +291,17 @@ export class Session {
       this.#group.rpc.tracker.handleSessionExpired(session.sessionStartIndex);
       session.isExpired ||= !session.isRetired;
     }
-    // These two refusals mean that its sequence numbers are in use, so it leaves no gap.
+    // These two rejections mean that the request's sequence numbers are already in use, so the
+    // request leaves no gap.
     const isSequenceInUse = code === "bad request" || (code === "session expired" && !isExpired);
     this.#abandon(request, verdict === "not applied" && !isSequenceInUse);
   }
 
-  /** Continues a merged request without its first call, which a retry has appended separately. The
-   *  leader rejects a request that overlaps the log in part, so no copy of the old one can
-   *  enter. */
+  /**
+   * Continues a merged request without its first submission, which a retry by the user has appended
+   * separately. No attempt of the old request can still succeed, because the leader rejects a
+   * request that partly overlaps the log.
+   */
   #dropFirstSubmission(request: AppendCall): void {
     const rest = request.submissions.slice(1);
     const { firstSequence } = request.positionOf(rest[0]!);
@@ -254,20 +313,30 @@ export class Session {
     this.#start(shorter, position);
   }
 
-  /** Some of its callers have waited long enough. */
+  /**
+   * Rejects the submissions of a request whose deadlines have passed.
+   *
+   * @returns The next deadline, if the request must continue for its other submissions.
+   */
   #handleTimeout(request: AppendCall, nowMs: MonotonicMs): MonotonicMs | void {
     for (const submission of request.submissions)
       if (submission.deadlineMs <= nowMs) this.#reject(request, submission);
     const pending = request.submissions.filter(({ isSettled: settled }) => !settled);
     if (pending.length > 0 && request.outcome === "unknown") return firstDeadlineMs(pending);
-    // Those that were told "safe to retry" must not be added by this client any more.
+    // Never send this request again, because some of its callers may have been told that their
+    // entries were not appended.
     this.#abandon(request, request.outcome === "not applied");
   }
 
-  /** Removes a request from its session, which then takes nothing new. If a request leaves a gap
-   *  that nothing will fill, no later one can enter the log either: their callers go back to the
-   *  queue for a fresh session. Later requests that certainly have not entered move for the same
-   *  reason, so that they do not depend on a request whose outcome is unknown. */
+  /**
+   * Cancels a request, and retires its client ID so that no new request uses that ID.
+   *
+   * Later requests that certainly were not appended return to the queue, so that they do not depend
+   * on a request whose outcome is unknown.
+   *
+   * @param leavesGap - True if nothing will ever fill the request's sequence numbers. No later
+   *   request can then be appended under this client ID, so all of them return to the queue.
+   */
   #abandon(request: AppendCall, leavesGap: boolean): void {
     const { session } = request;
     session.isRetired = true;
@@ -301,7 +370,12 @@ export class Session {
     this.#group.release(submission);
   }
 
-  /** `request` null: it was never in one. */
+  /**
+   * Rejects the promise of a submission, unless the promise is already settled.
+   *
+   * @param request - The request that contains the submission, or null if the submission is still
+   *   queued.
+   */
   #reject(request: AppendCall | null, submission: Submission): void {
     if (submission.isSettled) return;
     this.#settle(submission);
@@ -312,10 +386,12 @@ export class Session {
     submission.reject(appendError(request, submission, requestId, around));
   }
 
-  /** Ensures that a retry under the request ID of `submission` can finish: all earlier sequence
-   *  numbers of its session must reach the log. */
+  /**
+   * Ensures that the user can retry a submission under its request ID. Such a retry succeeds only
+   * after all earlier sequence numbers of the session have reached the log.
+   */
   #pin(request: AppendCall, submission: Submission): void {
-    // The entries may be encoded again, and the caller may now reuse its buffers.
+    // Copy the entries, because they may be encoded again after the caller has reused its buffers.
     submission.payloads = submission.payloads.map((payload) => new Uint8Array(payload));
     this.#group.unknownCalls.add(request.positionOf(submission), submission);
     for (const earlier of this.#requests) {

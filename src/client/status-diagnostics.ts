@@ -12,7 +12,12 @@ import { MEMBER_CONTACT_TIMEOUT_MS, NON_MEMBER_CONTACT_TIMEOUT_MS } from "./stat
 import { STALL_THRESHOLD_MS, SUPERSEDED_REASON, peerNameOfRow } from "./status-rows.ts";
 import type { ClusterStatus, NodeStatus } from "./types.ts";
 
-/** `suspended`: nodes that are suspended on this machine, each with how it is woken. */
+/**
+ * Returns a diagnostic for each problem that the status of a cluster shows.
+ *
+ * @param suspended - The local nodes whose processes are suspended, each with the command that
+ *   resumes it.
+ */
 export function diagnoseCluster(
   status: ClusterStatus,
   suspended: ReadonlyMap<NodeId, string> = new Map(),
@@ -21,7 +26,8 @@ export function diagnoseCluster(
   if (!isBootstrapped) {
     const outside = rows.filter(({ role }) => role === "non-member").map(({ id }) => id);
     const initialVoters = rows.map(({ id }) => id).filter((id) => !outside.includes(id));
-    // Whoever is no founder waits longer.
+    // Report only the disagreement, because it is not yet clear which nodes are the initial
+    // members.
     if (disagreement !== null) return [{ type: "other founders", said: disagreement }];
     return [
       ...(waitingFor.length === 0 ? [] : [{ type: "not founded", ids: waitingFor } as const]),
@@ -54,7 +60,7 @@ export function awaitedSuccessor({ leader, reports }: ClusterStatus): ClusterId 
   return reports.flatMap((report) => report.awaitedSuccessor ?? [])[0] ?? null;
 }
 
-/** Explains why a member is stalled or corrupt, unless another fact already does. */
+/** Explains why a member is stalled or corrupt, unless another diagnostic already does. */
 function diagnoseStorage(
   row: NodeStatus,
   { leader, reports, nodes: rows, voters }: ClusterStatus,
@@ -64,7 +70,8 @@ function diagnoseStorage(
     reports.find((report) => report.id === node && report.state === "member")?.health;
   const own = healthOfNode(id);
   const peer = peerNameOfRow(row);
-  // Deleting entries is the last resort, so it is not suggested while another copy may exist.
+  // Suggest deleting corrupt entries only if no other member may have an intact copy, because
+  // deletion is the last resort.
   const mayHaveCopy = rows.some(
     (other) =>
       other !== row && other.member !== "none" && !other.corrupt && other.stalledMs === null,
@@ -87,9 +94,13 @@ function diagnoseStorage(
   return [...diagnostics, { type: "stalled", peer, stalledMs, cause }];
 }
 
-/** Returns how a member gets its vote back. Without a leader there is no advice, because neither
- *  remedy can be carried out and the member's data may be needed. The same holds if too few other
- *  members vote, because an election would then leave the cluster without a leader. */
+/**
+ * Returns the remedy for a member that does not vote.
+ *
+ * There is no remedy without a leader, because neither remedy can be carried out and the member's
+ * data may be needed. There is also none if too few other members vote, because an election would
+ * then leave the cluster without a leader.
+ */
 function voteRemedy(
   { id, votingDisabledReason: mute }: NodeStatus,
   { leader, reports, nodes: rows, voters }: ClusterStatus,
@@ -102,7 +113,10 @@ function voteRemedy(
   return { remedy: health.diverged ? "replace" : "new term" };
 }
 
-/** Members without room on their disks; or, while all have some, the one that is full first. */
+/**
+ * Reports the members whose disks are full. If no disk is full, reports the disk that will fill up
+ * first, if any.
+ */
 export function diagnoseDisks({ nodes: rows }: ClusterStatus): readonly Fact[] {
   const members = rows.filter(({ member }) => member !== "none");
   const usages = members.flatMap((row) => {
@@ -112,7 +126,10 @@ export function diagnoseDisks({ nodes: rows }: ClusterStatus): readonly Fact[] {
   return full.length > 0 ? full : fillingDisk(usages);
 }
 
-/** What several nodes say alike is told once. */
+/**
+ * Returns the warnings from the nodes' own reports. A warning that several nodes report appears
+ * once.
+ */
 function nodeWarnings({ reports }: ClusterStatus): readonly Fact[] {
   const proposals = new Map(
     reports.flatMap(({ id, warnings: all }) => all.map((text) => [text, id])),
@@ -120,6 +137,10 @@ function nodeWarnings({ reports }: ClusterStatus): readonly Fact[] {
   return [...proposals].map(([text, id]) => ({ type: "trouble", id, text }));
 }
 
+/**
+ * Diagnoses a node that is unreachable, is not a member, does not vote, is cut off from the leader,
+ * or is still joining.
+ */
 function diagnoseNode(
   row: NodeStatus,
   status: ClusterStatus,
@@ -129,7 +150,8 @@ function diagnoseNode(
   const { id, member, role, votingDisabledReason: mute, lostData, cutOff } = row;
   const peer = peerNameOfRow(row);
   if (member !== "none" && role === "unreachable") {
-    // Whoever waits under its id says what to do.
+    // Skip the member if a non-member is running under its ID, because the diagnostic for that
+    // non-member gives the advice.
     if (rows.some((other) => other.id === id && other.member === "none")) return [];
     if (row.successor !== undefined && leader !== null) {
       const { clusterId: successor, userHost, dataDir } = row.successor;
@@ -155,7 +177,10 @@ function diagnoseNode(
   return diagnostic === null ? [] : [diagnostic];
 }
 
-/** How far that member is, as its leader knows; null: it is not joining. */
+/**
+ * Describes how far a joining member has caught up, according to the leader's report. Returns null
+ * if node `id` is not joining.
+ */
 export function diagnoseJoining(
   id: NodeId,
   { id: leader, configuration, peers, firstIndex, commitIndex, predecessor: parent }: NodeReport,
@@ -166,7 +191,7 @@ export function diagnoseJoining(
     of !== leader && (peerReport.get(of)?.lastContactMs ?? Infinity) >= forMs;
   const storedIndex = Math.min(peerReport.get(id)?.matchIndex ?? 0, commitIndex);
   const voters = votersOf(configuration).map((voter) => voter.id);
-  // A vote that raises the majority is given while all others answer.
+  // If the promotion would enlarge the quorum, the leader waits until all current voters respond.
   const raisesQuorum = majorityOf(voters.length + 1) > majorityOf(voters.length);
   const missing = isSilent(
     id,
@@ -179,8 +204,10 @@ export function diagnoseJoining(
   return { type: "joining", id, entries, of, missing };
 }
 
-/** It belongs to another cluster, such as the one on whose log this one was founded: it says itself
- *  what to do. */
+/**
+ * Reports whether a node belongs to a cluster other than the leader's, such as the predecessor of a
+ * recovered cluster. Such a node prints its own advice.
+ */
 function isForeign(
   { id }: NodeStatus,
   leader: NodeId | null,
@@ -201,14 +228,18 @@ function diagnoseNonMember(row: NodeStatus, rows: readonly NodeStatus[]): Fact {
   return { type: "outside", id, members: ids };
 }
 
-/** Too few voters still have their data: what would help, and who holds most of the rest. */
+/**
+ * Diagnoses a cluster in which too few voters still have their data. The diagnostic names the node
+ * that has the longest remaining log.
+ */
 function diagnoseDataLoss({
   votersWithoutData: lost,
   voters,
   nodes: rows,
 }: ClusterStatus): readonly Fact[] {
   if (lost.length === 0) return [];
-  // They have a term: members' logs are there.
+  // A non-member that reports a term still has a member's log, so its data directory was copied or
+  // moved, not wiped.
   const copies = rows.filter(({ member, id, term }) => {
     return member === "none" && lost.includes(id) && term !== null;
   });

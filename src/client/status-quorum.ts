@@ -6,9 +6,16 @@ import type { NodeReport } from "../protocol/status-report.ts";
 import { majorityOf } from "../raft/membership.ts";
 import type { ClusterStatus, NodeStatus } from "./types.ts";
 
-/** Members send each other a message every second, but rarely before they become members. */
+/**
+ * The time without a message after which a link between two voters counts as broken. Members
+ * exchange a message every second, but a node sends far fewer before it becomes a member.
+ */
 const BROKEN_LINK_THRESHOLD_MS = 10_000;
 
+/**
+ * Reports whether a node is a voter that responds, is allowed to vote, and is not cut off from the
+ * leader.
+ */
 export function mayVote({ member, role, votingDisabledReason: mute, cutOff }: NodeStatus): boolean {
   return member === "voter" && role !== "unreachable" && mute === null && cutOff === null;
 }
@@ -23,8 +30,10 @@ export function canStore({ diskFull, stalledMs }: NodeStatus): boolean {
   return !diskFull && stalledMs === null;
 }
 
-/** Lists the pairs of these voters in which one has long received nothing from the other. Such a
- *  pair replicates normally, but cannot hold an election together. */
+/**
+ * Lists the pairs of followers in which one follower has received nothing from the other for 10
+ * seconds. Such a pair replicates normally, but cannot hold an election together.
+ */
 export function brokenLinks(
   voters: readonly NodeStatus[],
   reports: readonly NodeReport[],
@@ -35,7 +44,7 @@ export function brokenLinks(
     const lastContactMs = peerReport === undefined ? 0 : (peerReport.lastContactMs ?? Infinity);
     return Math.min(lastContactMs, from.uptimeMs ?? 0, to.uptimeMs ?? 0);
   };
-  // The leader's links are covered by `cutOff`.
+  // Skip the leader's links, because `NodeStatus.cutOff` already reports problems with them.
   const followers = voters.filter(({ role }) => role !== "leader");
   return followers.flatMap((one, at) =>
     followers
@@ -47,7 +56,7 @@ export function brokenLinks(
   );
 }
 
-/** Counts the voters that remain if one end of every broken link is left out. */
+/** Counts the voters that remain after one of the two nodes of every broken link is left out. */
 export function countConnected(
   voters: readonly NodeStatus[],
   reports: readonly NodeReport[],
@@ -61,8 +70,13 @@ export function countConnected(
   return count;
 }
 
-/** So many voters there are to be: those that there are; or, while none of them may fail, those of
- *  the cluster on whose log this one was founded, if that could lose one. */
+/**
+ * Returns the number of voters that the cluster should have, which is normally the number that it
+ * has.
+ *
+ * The exception is a restored or recovered cluster that cannot tolerate any failure although its
+ * predecessor could. That cluster should grow back to the size of its predecessor.
+ */
 export function intendedVoterCount(voters: number, reports: readonly NodeReport[]): number {
   const predecessorVoters = Math.max(
     0,
@@ -73,7 +87,10 @@ export function intendedVoterCount(voters: number, reports: readonly NodeReport[
     : voters;
 }
 
-/** There is a leader, but without those whose disks are full it has no majority. */
+/**
+ * Reports whether the cluster has a leader and a reachable quorum, but fewer than a quorum of
+ * voters have free disk space.
+ */
 export function lacksDiskQuorum({ leader, nodes: rows, voters }: ClusterStatus): boolean {
   const there = rows.filter((row) => row.member === "voter" && row.reachable);
   const withFreeSpace = there.filter(({ diskFull }) => !diskFull).length;

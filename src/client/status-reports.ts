@@ -4,28 +4,46 @@
 import type { MonotonicMs, NodeId } from "../base/types.ts";
 import type { NodeReport, PeerReport } from "../protocol/status-report.ts";
 
-/** A node's report and what this client measured of it. */
+/** A node's status report, with what the client knows from its own connection to that node. */
 export interface ReceivedReport {
   readonly report: NodeReport;
+  /**
+   * The round-trip time between the client and the node. Null if it is unknown or another node
+   * relayed the report.
+   */
   readonly rttMs: number | null;
-  /** Between its heartbeats, when it leads; null: it was asked through another node. */
+  /**
+   * The heartbeat interval that the node uses as leader. Null if another node relayed the report.
+   */
   readonly heartbeatMs: number | null;
 }
 
-/** Whoever another node heard so lately is there; so many of the default are 400 ms. */
+/**
+ * A node counts as running if a peer had contact with it within this many heartbeat intervals (400
+ * ms by default).
+ */
 const ALIVE_HEARTBEAT_COUNT = 8;
-/** Heard within this time: there, if only as others see it. */
+/** The time without a message after which two members are considered out of contact. */
 export const MEMBER_CONTACT_TIMEOUT_MS = 2_000;
-/** Whoever waits, for the founding or outside, says little: a keep-alive, and some patience. */
+/**
+ * The time without a message after which a non-member is considered unreachable. The time is long
+ * because such a node sends only occasional keep-alives.
+ */
 export const NON_MEMBER_CONTACT_TIMEOUT_MS = 10_000;
 
+/**
+ * Returns how recent a peer's last contact with a node must be for that node to count as running.
+ */
 export function aliveMs(received: readonly ReceivedReport[]): number {
   return (
     ALIVE_HEARTBEAT_COUNT * Math.max(0, ...received.map(({ heartbeatMs }) => heartbeatMs ?? 0))
   );
 }
 
-/** Whoever says that it leads, in the highest term that anybody is in. */
+/**
+ * Returns the report of the leader with the highest term. Returns null if no node reports being the
+ * leader, or if another node knows a leader of a later term.
+ */
 export function leaderOf(reports: readonly NodeReport[]): NodeReport | null {
   const leaders = reports.filter(({ role, state }) => role === "leader" && state === "member");
   const best = leaders.toSorted((a, b) => b.term - a.term)[0];
@@ -34,8 +52,10 @@ export function leaderOf(reports: readonly NodeReport[]): NodeReport | null {
   return deposed ? null : best;
 }
 
-/** The configuration with the highest index that its reporter knows committed; else the oldest
- *  known. */
+/**
+ * Returns the newest configuration that a node reports as committed. If none is committed, returns
+ * the oldest reported configuration. Returns null before the bootstrap.
+ */
 export function newestConfiguration(reports: readonly NodeReport[]): NodeReport["configuration"] {
   const leader = leaderOf(reports);
   const isBootstrapped = reports.filter(
@@ -51,7 +71,10 @@ export function newestConfiguration(reports: readonly NodeReport[]): NodeReport[
   return (committed ?? known[0])?.configuration ?? null;
 }
 
-/** The report of the member or founder by whoever had contact last. */
+/**
+ * Returns the description of node `id` from the peer that had contact with that node most recently.
+ * Prefers descriptions of a member to those of a non-member with the same ID.
+ */
 export function latestPeerReport(id: NodeId, reports: readonly NodeReport[]): PeerReport | null {
   const contactMs = (peer: PeerReport): MonotonicMs => peer.lastContactMs ?? Infinity;
   const all = reports.flatMap(({ peers }) => peers.filter((peer) => peer.id === id));
@@ -60,7 +83,12 @@ export function latestPeerReport(id: NodeId, reports: readonly NodeReport[]): Pe
   return peerReport.toSorted((a, b) => (contactMs(a) < contactMs(b) ? -1 : 1))[0] ?? null;
 }
 
-/** Strangers that only the leader hears, and heard lately; also one under a member's id. */
+/**
+ * Returns the non-members that had recent contact with the leader but sent no report to the client.
+ * Such a node can have the same ID as a member.
+ *
+ * @param knownIds - The IDs of the members or, before the bootstrap, of the initial members.
+ */
 export function indirectNonMembers(
   known: ReadonlySet<NodeId>,
   received: readonly ReceivedReport[],
@@ -73,14 +101,18 @@ export function indirectNonMembers(
       ({ report }) =>
         report.id === id && (report.incarnation === incarnation || !known.has(report.id)),
     );
-    // Whoever fell silent before the member began is its own former self, which was replaced.
+    // Ignore a non-member whose last contact was before the member with its ID started, because it
+    // is an earlier process of that member.
     const member = received.find(({ report }) => report.id === id)?.report;
     const timeoutMs = known.has(id) ? NON_MEMBER_CONTACT_TIMEOUT_MS : MEMBER_CONTACT_TIMEOUT_MS;
     return !hasReported && lastContactMs < Math.min(timeoutMs, member?.uptimeMs ?? Infinity);
   });
 }
 
-/** While none of the founders is here, whoever waits outside knows for whom. */
+/**
+ * Returns the reports from which to read the list of initial members. Prefers the reports of the
+ * initial members themselves, and otherwise uses those of non-members.
+ */
 export function bootstrapReports(reports: readonly NodeReport[]): readonly NodeReport[] {
   const waiting = reports.filter(({ state }) => state === "waiting");
   return waiting.length > 0 ? waiting : reports;

@@ -15,17 +15,23 @@ import type { NodeStatus } from "./types.ts";
 
 /** A member that stores nothing for this long is stalled. A busy disk takes far less for a sync. */
 export const STALL_THRESHOLD_MS = 3_000;
+/** The reason shown for a member that does not vote because its cluster has been superseded. */
 export const SUPERSEDED_REASON =
   "it has discovered a recovered or restored cluster that replaces this one";
 
+/** The information about the whole cluster from which each row is built. */
 export interface MergeContext {
   readonly heard: readonly ReceivedReport[];
   readonly reports: readonly NodeReport[];
   readonly leader: NodeReport | null;
-  /** Whoever was heard so lately is there. */
+  /** A node counts as running if a peer had contact with it within this time. */
   readonly aliveMs: number;
 }
 
+/**
+ * Builds the row of a member from its own report, or from its peers' reports if the member did not
+ * respond.
+ */
 export function memberRow({ id, incarnation, role }: Member, context: MergeContext): NodeStatus {
   const isOwn = ({ report }: ReceivedReport) =>
     report.id === id && report.incarnation === incarnation;
@@ -33,6 +39,7 @@ export function memberRow({ id, incarnation, role }: Member, context: MergeConte
   return own === undefined ? unreachableRow(id, role, context) : reachableRow(own, role, context);
 }
 
+/** Builds the row of a node that sent a report. */
 export function reachableRow(
   { report, rttMs }: ReceivedReport,
   member: NodeStatus["member"],
@@ -94,7 +101,8 @@ function healthOf(
 ): Pick<NodeStatus, "stalledMs" | "corrupt" | "votingDisabledReason"> {
   const leaderStalledMs =
     leader?.health?.stalledPeers.find((peer) => peer.id === id)?.stalledMs ?? 0;
-  // The leader also counts the time before the member was restarted.
+  // Limit the leader's figure to the member's uptime, because the leader also counts the time
+  // before the member restarted.
   const stalledMs = Math.max(Math.min(leaderStalledMs, uptimeMs), health?.writePendingMs ?? 0);
   return {
     stalledMs: stalledMs < Math.max(STALL_THRESHOLD_MS, timeoutMs) ? null : Math.round(stalledMs),
@@ -114,7 +122,10 @@ export function lagOf(
   return Math.max(0, countEntriesBetween(parent, after, commitIndex));
 }
 
-/** True when one of the two has not heard the other lately, though that one leads long enough. */
+/**
+ * Reports whether a member and the leader have been out of contact for too long, in either
+ * direction. Only the time since the leader's election counts.
+ */
 function isCutOff(member: NodeReport, leader: NodeReport, timeoutMs: number): boolean {
   const silentMs = ({ peers }: NodeReport, id: NodeId): number => {
     const peerReport = peers.find((peer) => peer.id === id && peer.member);
@@ -127,16 +138,20 @@ function isCutOff(member: NodeReport, leader: NodeReport, timeoutMs: number): bo
   );
 }
 
-/** Who has heard that member lately. */
+/** Returns the IDs of the nodes that recently received a message from member `id`. */
 function nodesInContactWith(id: NodeId, reports: readonly NodeReport[]): NodeId[] {
   const isInContact = (peer: PeerReport): boolean =>
     peer.id === id && peer.member && (peer.lastContactMs ?? Infinity) < MEMBER_CONTACT_TIMEOUT_MS;
   return reports.filter(({ peers }) => peers.some(isInContact)).map((report) => report.id);
 }
 
-/** What it held as the leader knows it. When it was there last, and whether it said goodbye, as
- *  whoever heard from it last knows: a new leader was a follower, and those seldom hear each
- *  other. */
+/**
+ * Builds the row of a node that sent no report.
+ *
+ * The log position comes from the leader. The time of last contact and the shutdown flag come from
+ * the peer with the latest contact, because a new leader was recently a follower, and followers
+ * rarely exchange messages.
+ */
 function unreachableRow(
   id: NodeId,
   member: NodeStatus["member"],
@@ -144,7 +159,8 @@ function unreachableRow(
 ): NodeStatus {
   const latest = latestPeerReport(id, reports);
   const peerReport = latestPeerReport(id, leader === null ? reports : [leader]) ?? latest;
-  // 0: this leader has never heard from it.
+  // A match index of 0 means that this leader has received no acknowledgment from the node, so the
+  // last index is unknown.
   const lastIndex = peerReport?.matchIndex || null;
   const stopped = latest?.stopped ?? false;
   return {
@@ -164,6 +180,7 @@ function unreachableRow(
   };
 }
 
+/** Builds the row of an initial member of a cluster that has not been bootstrapped yet. */
 export function initialMemberRow(id: NodeId, context: MergeContext): NodeStatus {
   const own = context.heard.find(({ report }) => report.id === id);
   const peerReport = latestPeerReport(id, context.reports);
@@ -180,6 +197,7 @@ export function initialMemberRow(id: NodeId, context: MergeContext): NodeStatus 
   return { ...unreachableRow(id, "none", context), reachable: there, role };
 }
 
+/** Builds the row of a non-member from the leader's description of that node. */
 export function nonMemberRow(peer: PeerReport): NodeStatus {
   return {
     ...emptyRow(peer.id, "none", "non-member"),
@@ -192,6 +210,7 @@ export function nonMemberRow(peer: PeerReport): NodeStatus {
   };
 }
 
+/** Returns a row in which nothing is known about the node except its ID, membership and role. */
 export function emptyRow(
   id: NodeId,
   member: NodeStatus["member"],
@@ -233,6 +252,7 @@ function hostOf(userHost: string | null): string | null {
   return userHost === null ? null : splitUserHost(userHost).host;
 }
 
+/** Returns the details by which a message identifies the node of a row. */
 export function peerNameOfRow({ id, host, address, dataDir }: NodeStatus): PeerName {
   return { id, userHost: host, address, dataDir };
 }

@@ -1,8 +1,10 @@
-/** One view of the cluster from what each reachable node says of itself.
+/**
+ * Merges the status reports of the reachable nodes into one view of the cluster. Performs no I/O.
  *
- *  One row per member of the newest committed configuration, always; a member that does not answer
- *  is shown as it was last known by the leader, or by whoever heard it last. Then strangers that
- *  wait outside. Before founding: one row per founder. Pure. */
+ * The view has one row for every member of the newest committed configuration. The row of a member
+ * that does not respond shows what the other nodes last knew about that member. Running non-members
+ * follow the members. Before the bootstrap, the view has one row for each initial member.
+ */
 
 import { foundersSaid } from "../diagnostics/findings.ts";
 import type { NodeReport, PeerReport } from "../protocol/status-report.ts";
@@ -28,7 +30,7 @@ import {
 } from "./status-rows.ts";
 import type { ClusterStatus, NodeStatus } from "./types.ts";
 
-/** Merges what was heard. */
+/** Builds the status of the cluster from the reports that the client has received. */
 export function mergeStatus(received: readonly ReceivedReport[], key: ClusterKey): ClusterStatus {
   const reports = received.map(({ report }) => report).toSorted((a, b) => a.id - b.id);
   const leader = leaderOf(reports);
@@ -37,14 +39,16 @@ export function mergeStatus(received: readonly ReceivedReport[], key: ClusterKey
   const proposals = configuration === null ? foundersSaid(bootstrapReports(reports)) : [];
   const initialVoters = proposals[0]?.initialVoters ?? [];
   const known = new Set([...members.map(({ id }) => id), ...initialVoters]);
-  // Also a node under a member's id with other data: wiped, or another seat.
+  // A node with a member's ID but another data directory is not that member. It was wiped, or runs
+  // on another machine.
   const isMember = ({ id, incarnation }: NodeReport): boolean =>
     members.some((one) => one.id === id && one.incarnation === incarnation);
   const nonMembers = received.filter(
     ({ report }) => !initialVoters.includes(report.id) && !isMember(report),
   );
   const context: MergeContext = { heard: received, leader, reports, aliveMs: aliveMs(received) };
-  // Strangers stand below the members; before founding nobody is one.
+  // Sort non-members after members. Before the bootstrap there are no members, so the rows are
+  // sorted by ID only.
   const isNonMember = ({ member }: NodeStatus): boolean => member === "none" && members.length > 0;
   const rows = [
     ...members.map((member) => memberRow(member, context)),
@@ -87,7 +91,10 @@ export function mergeStatus(received: readonly ReceivedReport[], key: ClusterKey
   };
 }
 
-/** Whether everybody that is believed to run has answered: nothing more is worth waiting for. */
+/**
+ * Reports whether every node that appears to be running has sent its report, so that the client can
+ * stop waiting.
+ */
 export function isComplete(received: readonly ReceivedReport[]): boolean {
   const reports = received.map(({ report }) => report);
   const configuration = newestConfiguration(reports);
@@ -105,7 +112,8 @@ export function isComplete(received: readonly ReceivedReport[]): boolean {
   if (indirectNonMembers(known, received, leader).some(({ id }) => known.has(id))) return false;
   return expected.every((id) => {
     if (reports.some((report) => report.id === id)) return true;
-    // Whoever hears it can be asked for what it says, if it does not answer here.
+    // Keep waiting if another node is in contact with the missing node, because the client can
+    // request the report through that node.
     const peerReport = latestPeerReport(id, reports);
     if (peerReport === null || peerReport.lastContactMs === null || peerReport.stopped) return true;
     const sendsRarely = configuration === null || isNewlyAdded(peerReport, configuration);
@@ -115,8 +123,10 @@ export function isComplete(received: readonly ReceivedReport[]): boolean {
   });
 }
 
-/** It was let in and has acknowledged nothing: the leader knows it from when it waited outside,
- *  where it said little. */
+/**
+ * Reports whether a member was just added and has acknowledged no entries. The leader's last
+ * contact with such a member can be several seconds old, because non-members rarely send messages.
+ */
 function isNewlyAdded(peerReport: PeerReport, configuration: NodeReport["configuration"]): boolean {
   const member = configuration?.members.find(({ id }) => id === peerReport.id);
   return member !== undefined && member.role !== "voter" && (peerReport.matchIndex ?? 0) === 0;

@@ -34,7 +34,10 @@ export interface SurveyedNode {
 export class Survey {
   readonly #network: ClientNetwork;
   readonly #clock: Clock;
-  /** The response to each pending request by request ID; null until it arrives. */
+  /**
+   * The response to each pending request, by request ID. The value is null until the response
+   * arrives.
+   */
   readonly #responses: Map<number, Response | null>;
   readonly #userHost: string | null;
   #nextRequestId = 1;
@@ -98,7 +101,10 @@ export class Survey {
     return (await Promise.all(pending)).flat().toSorted((a, b) => a.hello.id - b.hello.id);
   }
 
-  /** Reports whether a node of that cluster was discovered, even one with another key. */
+  /**
+   * Reports whether any node of the given cluster was discovered, even a node that uses another
+   * key.
+   */
   hasDiscovered(clusterId: ClusterId): boolean {
     const isMember = (node: { readonly clusterId: ClusterId | null }): boolean =>
       node.clusterId === clusterId;

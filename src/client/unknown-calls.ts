@@ -1,11 +1,11 @@
 /**
- * Keeps the entries of calls with an unknown outcome, because later calls may need them.
+ * Retains the entries of appends with an unknown outcome, because later appends may depend on them.
  *
  * A leader appends the requests of a session in the order of their sequence numbers. If the request
- * of a failed call was lost, it leaves a gap that blocks every later call of that session, and
- * every retry of one. When the leader reports such a gap, the client fills it by sending the
- * missing entries again under their original sequence numbers, so they are still appended at most
- * once.
+ * of a failed `send` call was lost, it leaves a gap that blocks every later request of that
+ * session, and every retry of one. When the leader reports such a gap, the client fills it by
+ * sending the missing entries again under their original sequence numbers, so they are still
+ * appended at most once.
  */
 
 import type { MonotonicMs } from "../base/types.ts";
@@ -15,19 +15,23 @@ import type { AppendRequest } from "../protocol/requests.ts";
 import type { RpcClient } from "./rpc.ts";
 import { batchLength, type Submission } from "./send-queue.ts";
 
-/** Beyond either limit the oldest calls are dropped, and only their own retries can fill a gap. */
+/**
+ * The largest number of retained entries. Beyond this limit the oldest entries are dropped, and
+ * only a retry by the user can fill their gap.
+ */
 const MAX_RETAINED_ENTRIES = 100_000;
+/** The largest total size of the retained entries. */
 const MAX_RETAINED_BYTES = 16 << 20;
 
 type UnknownCall = Pick<Submission, "payloads" | "bytes" | "lock">;
 type Position = Pick<AppendRequest, "clientId" | "firstSequence" | "sessionStartIndex">;
 
-/** The entries of one client's calls with an unknown outcome, up to 100,000 entries or 16 MiB. */
+/** Fills gaps in a client's sessions from the entries of `send` calls whose outcome is unknown. */
 export class UnknownCalls {
   readonly #rpc: RpcClient;
-  /** Keyed by `keyOf`, oldest first. */
+  /** The retained submissions by client ID and first sequence number, oldest first. */
   readonly #retained = new Map<string, UnknownCall>();
-  /** Client IDs of the sessions for which a request to fill a gap is in flight. */
+  /** The client IDs of the sessions for which a request to fill a gap is in flight. */
   readonly #filling = new Set<string>();
   #entries = 0;
   #bytes = 0;
@@ -36,7 +40,7 @@ export class UnknownCalls {
     this.#rpc = rpc;
   }
 
-  /** Keeps the call's entries, which must not be modified afterwards. */
+  /** Retains the entries of a submission. The caller must not modify the entries afterward. */
   add({ clientId, firstSequence }: Position, { payloads, bytes, lock }: UnknownCall): void {
     this.#retained.set(keyOf(clientId, firstSequence), { payloads, bytes, lock });
     this.#entries += payloads.length;
@@ -49,8 +53,10 @@ export class UnknownCalls {
     }
   }
 
-  /** Sends one request with the kept entries that lie between the sequence number that the leader
-   *  expects and a blocked request. Does nothing if the expected entry is not kept. */
+  /**
+   * Sends one request with the retained entries that lie between the sequence number that the
+   * leader expects and a blocked request. Does nothing if the expected entry is not retained.
+   */
   maybeFillGap(blocked: Position, expectedSequence: number, deadlineMs: MonotonicMs): void {
     const { clientId } = blocked;
     if (this.#filling.has(clientId)) return;
@@ -67,7 +73,8 @@ export class UnknownCalls {
     const position = { ...blocked, firstSequence: expectedSequence };
     const request = createAppendRequest(position, entries, null, first.lock);
     this.#filling.add(clientId);
-    // The blocked request finds out whether this succeeded when it is retransmitted.
+    // Ignore the result, because the next attempt of the blocked request shows whether the gap was
+    // filled.
     const finish = (): void => void this.#filling.delete(clientId);
     this.#rpc.request(request, "leader", deadlineMs).then(finish, finish);
   }
