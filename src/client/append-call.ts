@@ -6,6 +6,7 @@ import { encodeRequest } from "../protocol/request-codec.ts";
 import type { AppendRequest } from "../protocol/requests.ts";
 import { freeMemory } from "../transport/buffer-pool.ts";
 import { type ResponseTo, Call, type Rejection } from "./call.ts";
+import type { GapFiller } from "./gap-filler.ts";
 import {
   type SessionPosition,
   generateClientId,
@@ -13,32 +14,31 @@ import {
   parseRequestId,
 } from "./request-id.ts";
 import type { Submission } from "./send-queue.ts";
-import { UnknownCalls } from "./unknown-calls.ts";
 
 /** A call that appends the entries of one or more `send` calls as a single record. */
 export class AppendCall extends Call<AppendRequest> {
   readonly session: ClusterSession;
   /** The `send` calls whose entries the request contains, in order. */
   readonly submissions: readonly Submission[];
-  readonly #ended: AppendResultHandler;
-  readonly #unknownCalls: UnknownCalls;
+  readonly #onResult: AppendResultHandler;
+  readonly #gapFiller: GapFiller;
 
   constructor(
     request: AppendRequest,
     session: ClusterSession,
     submissions: readonly Submission[],
     onResult: AppendResultHandler,
-    unknownCalls: UnknownCalls,
+    gapFiller: GapFiller,
   ) {
     super(request, "leader", firstDeadlineMs(submissions));
     this.session = session;
     this.submissions = submissions;
-    this.#ended = onResult;
-    this.#unknownCalls = unknownCalls;
+    this.#onResult = onResult;
+    this.#gapFiller = gapFiller;
   }
 
   /** The request ID that the caller supplied, or null if the caller supplied none. */
-  get name(): string | null {
+  get requestId(): string | null {
     return this.submissions[0]?.requestId ?? null;
   }
 
@@ -49,9 +49,9 @@ export class AppendCall extends Call<AppendRequest> {
    * The start index lets a leader distinguish an expired session from a new one, so that a delayed
    * attempt is never appended a second time.
    */
-  override encode(sessionStart: LogIndex | null): Uint8Array | null {
+  override encode(currentStartIndex: LogIndex | null): Uint8Array | null {
     const { session, request } = this;
-    session.sessionStartIndex ||= sessionStart ?? 0;
+    session.sessionStartIndex ||= currentStartIndex ?? 0;
     const { sessionStartIndex } = session;
     if (sessionStartIndex === 0) return null;
     const body = encodeRequest(
@@ -69,7 +69,7 @@ export class AppendCall extends Call<AppendRequest> {
    * then waits until no attempt is open, so that it can safely move to another session.
    */
   override isFinalRejection(rejection: Rejection): boolean {
-    const isOwnSessionExpired = rejection.code === "session expired" && this.name === null;
+    const isOwnSessionExpired = rejection.code === "session expired" && this.requestId === null;
     return (
       super.isFinalRejection(rejection) && (!isOwnSessionExpired || this.outcome === "not applied")
     );
@@ -84,11 +84,11 @@ export class AppendCall extends Call<AppendRequest> {
     super.recordRejection(attemptId, rejection);
     if (rejection.code !== "out of order" || rejection.number === null) return;
     const position = this.positionOf(this.submissions[0]!);
-    this.#unknownCalls.maybeFillGap(position, rejection.number, this.deadlineMs);
+    this.#gapFiller.maybeFillGap(position, rejection.number, this.deadlineMs);
   }
 
   handleResult(response: AppendedResponse | null, nowMs: MonotonicMs): MonotonicMs | void {
-    return this.#ended(this, response, nowMs);
+    return this.#onResult(this, response, nowMs);
   }
 
   /** Returns the request ID under which the user can retry one of this call's submissions. */
@@ -152,9 +152,12 @@ export interface ClusterSession extends SessionPosition {
  * Creates the session that `requestId` identifies, or a session with a random client ID if
  * `requestId` is null.
  */
-export function createClusterSession(entropy: Entropy, name: string | null = null): ClusterSession {
+export function createClusterSession(
+  entropy: Entropy,
+  requestId: string | null = null,
+): ClusterSession {
   const initialState = { requestsInFlight: 0, isRetired: false, isExpired: false };
-  if (name !== null) return { ...parseRequestId(name), ...initialState };
+  if (requestId !== null) return { ...parseRequestId(requestId), ...initialState };
   return {
     clientId: generateClientId(entropy),
     firstSequence: 1,
@@ -168,7 +171,7 @@ export function createClusterSession(entropy: Entropy, name: string | null = nul
  */
 export function firstDeadlineMs(submissions: readonly Submission[]): MonotonicMs {
   let firstMs = Infinity;
-  for (const { deadlineMs, isSettled: settled } of submissions)
-    if (!settled) firstMs = Math.min(firstMs, deadlineMs);
+  for (const { deadlineMs, isSettled } of submissions)
+    if (!isSettled) firstMs = Math.min(firstMs, deadlineMs);
   return firstMs;
 }

@@ -173,7 +173,7 @@ export abstract class Call<R extends Request = Request> {
    *   client knows none yet.
    * @returns The encoded request, or null if the call must wait for `_sessionStartIndex`.
    */
-  encode(_sessionStart: LogIndex | null): Uint8Array | null {
+  encode(_sessionStartIndex: LogIndex | null): Uint8Array | null {
     return encodeRequest(this.request);
   }
 
@@ -205,11 +205,11 @@ export abstract class Call<R extends Request = Request> {
     // that condition can never hold again. Likewise, a fencing token never regains a lock that it
     // has lost.
     const ifLast = "ifLast" in this.request ? this.request.ifLast : null;
-    const isOutdated =
+    const isConditionOutdated =
       rejection.code === "last index mismatch" &&
       ifLast !== null &&
       (rejection.number ?? 0) > ifLast;
-    if (isOutdated || rejection.code === "lock lost") this.#canNeverApply = true;
+    if (isConditionOutdated || rejection.code === "lock lost") this.#canNeverApply = true;
     this.openAttemptIds = this.openAttemptIds.filter((other) => other !== attemptId);
   }
 

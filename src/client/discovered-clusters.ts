@@ -17,11 +17,11 @@ export function groupByCluster(
   ownKey: ClusterKey,
 ): readonly DiscoveredCluster[] {
   const groups = new Map<string, DiscoveredNode[]>();
-  for (const hint of discovered) {
-    if (hint.beacon.isShuttingDown) continue;
-    const { cluster, keyTag, wireVersion } = hint.beacon;
-    const name = `${cluster} ${keyTag} ${wireVersion}`;
-    groups.set(name, [...(groups.get(name) ?? []), hint]);
+  for (const node of discovered) {
+    if (node.beacon.isShuttingDown) continue;
+    const { cluster, keyTag, wireVersion } = node.beacon;
+    const groupKey = `${cluster} ${keyTag} ${wireVersion}`;
+    groups.set(groupKey, [...(groups.get(groupKey) ?? []), node]);
   }
   return [...groups.values()]
     .flatMap(splitByClusterId)
@@ -85,7 +85,7 @@ function announcedLeader(beacons: readonly Beacon[]): DiscoveredCluster["leader"
  * that this client has discovered, because those are running.
  */
 function missingInitialMembers(beacons: readonly Beacon[]): readonly number[] {
-  const heard = new Set(beacons.map(({ id }) => id));
+  const discoveredIds = new Set(beacons.map(({ id }) => id));
   const missing = beacons.flatMap(({ state }) => (state.type === "waiting" ? state.for : []));
-  return [...new Set(missing)].filter((id) => !heard.has(id)).sort((a, b) => a - b);
+  return [...new Set(missing)].filter((id) => !discoveredIds.has(id)).sort((a, b) => a - b);
 }

@@ -2,7 +2,7 @@
 
 import type { MonotonicMs } from "../base/types.ts";
 import { afterPendingIo, type Clock } from "../os/clock.ts";
-import { Endpoint } from "../transport/endpoint.ts";
+import type { Endpoint } from "../transport/endpoint.ts";
 
 /**
  * Sends an endpoint's queued frames in batches, and runs a timer for the endpoint's next deadline.

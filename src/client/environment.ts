@@ -61,7 +61,7 @@ export interface NetworkListener {
    */
   readonly onFrame: (connection: Connection, frame: Frame, nowMs: MonotonicMs) => void;
   /** Called for each discovery beacon that a node sends. */
-  readonly onDiscovered: (hint: DiscoveredNode) => void;
+  readonly onDiscovered: (node: DiscoveredNode) => void;
   /** Called when the network has switched to a key from `ClientOptions.reloadKey`. */
   readonly onKeyChanged: (key: ClusterKey) => void;
   /**

@@ -41,7 +41,7 @@ export class LeaderTracker {
   readonly isOwn: NodeFilter = (node) => this.binding.isOwn(node);
   /** The key in use, which changes during a key rotation. */
   key: ClusterKey;
-  readonly #wire: ClientNetwork;
+  readonly #network: ClientNetwork;
   readonly #onChange: () => void;
   /** The configured and cached addresses, which are dialed again in every round of discovery. */
   readonly #addresses: Address[] = [];
@@ -70,9 +70,14 @@ export class LeaderTracker {
    * @param onChange - Called when a node connects, a new leader becomes known, or
    *   `sessionStartIndex` becomes available.
    */
-  constructor(wire: ClientNetwork, key: ClusterKey, binding: ClusterBinding, onChange: () => void) {
+  constructor(
+    network: ClientNetwork,
+    key: ClusterKey,
+    binding: ClusterBinding,
+    onChange: () => void,
+  ) {
     this.binding = binding;
-    this.#wire = wire;
+    this.#network = network;
     this.key = key;
     this.#onChange = onChange;
   }
@@ -109,7 +114,7 @@ export class LeaderTracker {
 
   /** Returns all connections to nodes. Several connections can have the same node ID. */
   connections(): readonly NodeConnection[] {
-    return this.#wire.nodes();
+    return this.#network.nodes();
   }
 
   /**
@@ -152,24 +157,24 @@ export class LeaderTracker {
   discover(nowMs: MonotonicMs): void {
     if (nowMs - this.#lastDiscoveryMs < MIN_DISCOVERY_INTERVAL_MS) return;
     this.#lastDiscoveryMs = nowMs;
-    this.#wire.query();
-    for (const address of this.#addresses) this.#wire.dial(address);
+    this.#network.query();
+    for (const address of this.#addresses) this.#network.dial(address);
   }
 
   /** Dials a configured or cached address, now and in every later round of discovery. */
   addAddress(address: Address): void {
     if (this.#addresses.push(address) > MAX_UNICAST_ADDRESSES) this.#addresses.shift();
-    this.#wire.dial(address);
+    this.#network.dial(address);
   }
 
   /** Starts a handshake with the node at `address`. */
   dial(address: Address): void {
-    this.#wire.dial(address);
+    this.#network.dial(address);
   }
 
   /** Handles a completed handshake, or a node that is now reached at another address. */
   handleConnected(nowMs: MonotonicMs): void {
-    this.#localHosts = new Set(this.#wire.report().interfaces);
+    this.#localHosts = new Set(this.#network.report().interfaces);
     this.binding.update(nowMs);
     this.#onChange();
   }
@@ -179,7 +184,8 @@ export class LeaderTracker {
    * forge a discovery beacon.
    */
   handleDiscovered({ beacon, address }: DiscoveredNode): void {
-    if (beacon.cluster === this.key.cluster && !beacon.isShuttingDown) this.#wire.dial(address, 1);
+    if (beacon.cluster === this.key.cluster && !beacon.isShuttingDown)
+      this.#network.dial(address, 1);
   }
 
   /** Records the commit index, the leader or the status report that a response contains. */
@@ -195,23 +201,23 @@ export class LeaderTracker {
       if (response.type === "leader") this.handleLeaderHint(response.leader, nowMs);
     }
     if (response.type !== "status") return;
-    const { report: discoveryReport } = response;
-    const isOwn = remote.identity.id === discoveryReport.id;
+    const { report } = response;
+    const isDirect = remote.identity.id === report.id;
     const measured = {
-      rttMs: isOwn ? rttMs : null,
-      heartbeatMs: isOwn ? remote.hello.timings.heartbeatMs : null,
+      rttMs: isDirect ? rttMs : null,
+      heartbeatMs: isDirect ? remote.hello.timings.heartbeatMs : null,
     };
-    this.#reports.set(discoveryReport.id, { report: discoveryReport, atMs: nowMs, ...measured });
+    this.#reports.set(report.id, { report, atMs: nowMs, ...measured });
   }
 
   /** Handles a node's report of the current leader. */
   handleLeaderHint(hint: LeaderHint | null, nowMs: MonotonicMs): void {
     if (hint === null) return;
-    const known = this.#leader;
+    const current = this.#leader;
     const denial = this.#denial;
     if (denial?.id === hint.id && denial.term === hint.term && nowMs < denial.untilMs) return;
-    if (known !== null && hint.term <= known.term) {
-      if (hint.id === known.id && hint.term === known.term && known.address === null)
+    if (current !== null && hint.term <= current.term) {
+      if (hint.id === current.id && hint.term === current.term && current.address === null)
         this.#leader = hint;
       return;
     }
@@ -219,7 +225,7 @@ export class LeaderTracker {
     this.#leaderSinceMs = nowMs;
     // Dial the leader even if a connection exists, because the connection may lead to an earlier
     // process of that node.
-    if (hint.address !== null) this.#wire.dial(hint.address);
+    if (hint.address !== null) this.#network.dial(hint.address);
     this.#onChange();
   }
 
@@ -233,7 +239,7 @@ export class LeaderTracker {
 
   /** Returns the methods that discovery has tried and the nodes that it has found. */
   discoveryReport(): DiscoveryReport {
-    return this.#wire.report();
+    return this.#network.report();
   }
 
   /**
@@ -241,10 +247,10 @@ export class LeaderTracker {
    * has no connection yet.
    */
   hasDiscoveredOtherCluster(): boolean {
-    const handleConnected = this.connections().map(({ remote }) => remote.hello.clusterId);
+    const connectedIds = this.connections().map(({ remote }) => remote.hello.clusterId);
     return this.discoveryReport().discovered.some(({ beacon: { cluster, keyTag, clusterId } }) => {
       const hasSameNameAndKey = cluster === this.key.cluster && hasKeyTag(this.key, keyTag);
-      return hasSameNameAndKey && clusterId !== null && !handleConnected.includes(clusterId);
+      return hasSameNameAndKey && clusterId !== null && !connectedIds.includes(clusterId);
     });
   }
 }

@@ -101,20 +101,20 @@ async function openNetwork(
     driver.scheduleFlushAfterInput();
   };
   const keyReloader = new KeyReloader(options, clock.monotonicMs());
-  const onHint = (hint: DiscoveredNode): void => {
-    const key = keyReloader.handleBeacon(hint.beacon, hint.receivedMs);
+  const onDiscovered = (node: DiscoveredNode): void => {
+    const key = keyReloader.handleBeacon(node.beacon, node.receivedMs);
     if (key !== null) {
       endpoint.setKey(key);
       listener.onKeyChanged(key);
     }
-    listener.onDiscovered(hint);
+    listener.onDiscovered(node);
   };
   const discoveryOptions: DiscoveryOptions = {
     host,
     peers: options.peers ?? [],
     remembered: options.knownAddresses ?? [],
     beacon: null,
-    onDiscovered: onHint,
+    onDiscovered,
     onAddress: listener.onAddress,
     multicastPort: options.multicastPort ?? DISCOVERY_PORT,
     now: clock.monotonicMs,

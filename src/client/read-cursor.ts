@@ -121,13 +121,14 @@ function createPage(bytes: Uint8Array, slices: readonly RecordSlice[], next: Log
   const forEachEntry = (
     visit: (header: RecordHeader, index: LogIndex, from: number, to: number) => void,
   ) => {
-    for (const { header: head, offset, from, end } of slices) {
-      let index = head.firstIndex;
+    for (const { header, offset, from, end } of slices) {
+      let index = header.firstIndex;
       const isIntact = forEachPayload(bytes, offset, (start, stop) => {
-        if (index >= from && index < end) visit(head, index, start, stop);
+        if (index >= from && index < end) visit(header, index, start, stop);
         index += 1;
       });
-      if (!isIntact) throw corruptResponseError(`the entry at index ${head.firstIndex} is corrupt`);
+      if (!isIntact)
+        throw corruptResponseError(`the entry at index ${header.firstIndex} is corrupt`);
     }
   };
   return {
@@ -191,6 +192,6 @@ function createEntry(header: RecordHeader, index: LogIndex, bytes: Uint8Array): 
   const { term, timeMs } = header;
   const entry = { index, term, timeMs, kind: ENTRY_KINDS[header.kind], bytes };
   if (header.kind <= RECORD_KIND.noop) return entry;
-  const { members, ...decision } = decodeControlCommand(header.kind, bytes) ?? NO_COMMAND;
-  return { ...entry, ...(members && { configuration: { index, members } }), ...decision };
+  const { members, ...command } = decodeControlCommand(header.kind, bytes) ?? NO_COMMAND;
+  return { ...entry, ...(members && { configuration: { index, members } }), ...command };
 }

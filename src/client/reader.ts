@@ -58,7 +58,7 @@ export async function* readLog(
     if (waitMs === 0) return;
     ({ cursor } = tail);
   }
-  for await (const { page, until: untilIndex } of fetchPages(context, cursor, to))
+  for await (const { page, untilIndex } of fetchPages(context, cursor, to))
     yield cursor.advance(page, untilIndex, context.all);
 }
 
@@ -81,8 +81,8 @@ async function readLast(
     createReadRequest(withoutWaiting, Number.MAX_SAFE_INTEGER),
   );
   const to = Math.min(context.to ?? Infinity, commitIndex);
-  const { next: first, isFixed } = cursorAt(context.from ?? "oldest");
-  let start = Math.max(first, to + 1);
+  const { next: firstIndex, isFixed } = cursorAt(context.from ?? "oldest");
+  let start = Math.max(firstIndex, to + 1);
   /**
    * The first index of the record that contains `start`. This index is far before `start` if the
    * record covers an index jump.
@@ -92,12 +92,12 @@ async function readLast(
   let entries: LogEntry[] = [];
   // Internal entries also use indexes, so a range can contain too few user entries. In that case,
   // read again from twice as far back.
-  for (let lookback = count; entries.length < count && start > first; lookback *= 2) {
-    start = Math.max(first, recordStart - lookback);
+  for (let lookback = count; entries.length < count && start > firstIndex; lookback *= 2) {
+    start = Math.max(firstIndex, recordStart - lookback);
     recordStart = start;
     cursor = new ReadCursor(start, isFixed);
     entries = [];
-    for await (const { page, until: untilIndex } of fetchPages(withoutWaiting, cursor, to)) {
+    for await (const { page, untilIndex } of fetchPages(withoutWaiting, cursor, to)) {
       recordStart = Math.min(recordStart, page.firstIndex);
       for (const entry of cursor.advance(page, untilIndex, withoutWaiting.all).entries())
         entries.push(entry);
@@ -139,7 +139,7 @@ async function* fetchPages(
   context: ReadContext,
   cursor: ReadCursor,
   to: LogIndex,
-): AsyncGenerator<{ readonly page: RecordsResponse; readonly until: LogIndex }, void> {
+): AsyncGenerator<{ readonly page: RecordsResponse; readonly untilIndex: LogIndex }, void> {
   const isSnapshot = context.waitMs === 0;
   let untilIndex = to;
   let pendingPage = cursor.next > to ? null : fetchFirstPage(context, cursor);
@@ -154,7 +154,7 @@ async function* fetchPages(
     pendingPage = isLastPage ? null : fetchNextPage(context, page);
     pendingPage?.catch(() => {});
     try {
-      yield { page, until: untilIndex };
+      yield { page, untilIndex };
     } finally {
       // Release the page's buffer, because the caller has now requested the next page or stopped
       // reading.
@@ -174,16 +174,16 @@ async function fetchNextPage(
   context: ReadContext,
   { lastIndex, commitIndex }: RecordsResponse,
 ): Promise<RecordsResponse> {
-  const { fetchPage: ask } = context;
+  const { fetchPage } = context;
   const request = createReadRequest(context, lastIndex + 1);
   if (lastIndex < commitIndex) {
-    const bytesMax = MAX_COMMITTED_PAGE_BYTES;
-    const staleRead = ask({ ...request, maxBytes: bytesMax, consistency: "stale", waitMs: 0 });
+    const maxBytes = MAX_COMMITTED_PAGE_BYTES;
+    const staleRead = fetchPage({ ...request, maxBytes, consistency: "stale", waitMs: 0 });
     const page = await staleRead.catch(() => null);
     if (page !== null && page.bytes.length > 0)
       return { ...page, commitIndex: Math.max(commitIndex, page.commitIndex) };
   }
-  return ask(request);
+  return fetchPage(request);
 }
 
 /** Requests the first page. Only a cursor that starts at "oldest" may skip trimmed entries. */
@@ -194,9 +194,10 @@ async function fetchFirstPage(context: ReadContext, cursor: ReadCursor): Promise
       cursor.isFixed = true;
       return page;
     } catch (error) {
-      const first = isRaftError(error, "TRIMMED") ? error.details.firstIndex : null;
-      if (first === null || cursor.isFixed || first > (context.to ?? Infinity)) throw error;
-      cursor.next = first;
+      const firstIndex = isRaftError(error, "TRIMMED") ? error.details.firstIndex : null;
+      if (firstIndex === null || cursor.isFixed || firstIndex > (context.to ?? Infinity))
+        throw error;
+      cursor.next = firstIndex;
     }
   }
 }

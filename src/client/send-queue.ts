@@ -47,7 +47,7 @@ export interface Submission {
   readonly startedMs: MonotonicMs;
   /** The time at which the submission times out. Set to the current time if the caller aborts. */
   deadlineMs: MonotonicMs;
-  readonly resolve: (receipt: AppendResult) => void;
+  readonly resolve: (result: AppendResult) => void;
   readonly reject: (error: RaftError) => void;
   /** Whether the promise has been resolved or rejected. */
   isSettled: boolean;
@@ -174,10 +174,10 @@ export function batchLength(submissions: readonly Mergeable[], from: number): nu
  * condition.
  */
 export function needsOwnRequest({
-  requestId: name = null,
+  requestId: requestId = null,
   ifLast = null,
 }: BatchConditions): boolean {
-  return name !== null || ifLast !== null;
+  return requestId !== null || ifLast !== null;
 }
 
 function isSameLock(a: HeldLock | null, b: HeldLock | null): boolean {

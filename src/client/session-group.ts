@@ -4,10 +4,10 @@ import { entriesText } from "../diagnostics/format.ts";
 import type { Entropy } from "../os/entropy.ts";
 import { RaftError } from "./errors.ts";
 import { notAppendedError } from "./failures.ts";
+import { GapFiller } from "./gap-filler.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "./options.ts";
 import type { RpcClient } from "./rpc.ts";
 import type { Submission } from "./send-queue.ts";
-import { UnknownCalls } from "./unknown-calls.ts";
 
 /**
  * The largest number of unacknowledged entries in one client. Further appends are rejected and are
@@ -26,7 +26,7 @@ export class SessionGroup {
   readonly entropy: Entropy;
   /** The default timeout of a `send` call. */
   readonly timeoutMs: number;
-  readonly unknownCalls: UnknownCalls;
+  readonly gapFiller: GapFiller;
   /** The sessions that have not been closed. The client closes them when it closes. */
   readonly openSessions = new Set<{ close(): void }>();
   #deferred: (() => void)[] = [];
@@ -34,10 +34,10 @@ export class SessionGroup {
   #pendingEntries = 0;
   #pendingBytes = 0;
 
-  constructor(calls: RpcClient, entropy: Entropy, timeoutMs = DEFAULT_SEND_TIMEOUT_MS) {
-    this.rpc = calls;
+  constructor(rpc: RpcClient, entropy: Entropy, timeoutMs = DEFAULT_SEND_TIMEOUT_MS) {
+    this.rpc = rpc;
     this.entropy = entropy;
-    this.unknownCalls = new UnknownCalls(calls);
+    this.gapFiller = new GapFiller(rpc);
     this.timeoutMs = timeoutMs;
   }
 
@@ -47,12 +47,12 @@ export class SessionGroup {
    * All deferred callbacks run in order in a single task, so that the requests of all sessions can
    * share datagrams.
    */
-  defer(run: () => void): void {
-    if (this.#deferred.push(run) > 1) return;
+  defer(callback: () => void): void {
+    if (this.#deferred.push(callback) > 1) return;
     this.rpc.clock.defer(() => {
       const pending = this.#deferred;
       this.#deferred = [];
-      for (const callback of pending) callback();
+      for (const deferred of pending) deferred();
     });
   }
 

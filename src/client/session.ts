@@ -24,12 +24,12 @@ import {
 import { type Rejection, REJECTION_ACTIONS } from "./call.ts";
 import { RaftError } from "./errors.ts";
 import { appendError } from "./failures.ts";
+import { createAppendRequest } from "./gap-filler.ts";
 import { type SendOptions, SEND_OPTION_RULES } from "./options.ts";
 import { parseRequestId } from "./request-id.ts";
 import { validateEntries, needsOwnRequest, SendQueue, type Submission } from "./send-queue.ts";
-import { SessionGroup } from "./session-group.ts";
+import type { SessionGroup } from "./session-group.ts";
 import type { AppendResult } from "./types.ts";
-import { createAppendRequest } from "./unknown-calls.ts";
 import { checkArgument, checkOptions, RULES } from "./validation.ts";
 
 const UTF8 = new TextEncoder();
@@ -70,10 +70,10 @@ export class Session {
   readonly #flushCallback = (): void => this.#flush();
   readonly #onResult: AppendResultHandler = (request, response, nowMs) => {
     if (response !== null) return this.#handleAppended(request, response, nowMs);
-    const { finalRejection: endedBy } = request;
-    return endedBy === null
+    const { finalRejection } = request;
+    return finalRejection === null
       ? this.#handleTimeout(request, nowMs)
-      : this.#handleRejected(request, endedBy);
+      : this.#handleRejected(request, finalRejection);
   };
 
   /** Creates a session. Programs call `RaftClient.session` instead. */
@@ -106,14 +106,14 @@ export class Session {
     return new Promise((resolve, reject) => {
       checkArgument("entries", entries, RULES.entries);
       if (options !== NO_OPTIONS) checkOptions(options, SEND_OPTION_RULES);
-      const { rpc: calls, timeoutMs } = this.#group;
-      calls.throwIfUnusable();
+      const { rpc, timeoutMs } = this.#group;
+      rpc.throwIfUnusable();
       if (this.#isClosed)
         throw new RaftError("CLOSED", "this session is closed", {
           advice: "Nothing was appended. It is safe to retry in another session.",
         });
       const payloads = toPayloads(entries);
-      const startedMs = calls.clock.monotonicMs();
+      const startedMs = rpc.clock.monotonicMs();
       const submission: Submission = {
         payloads,
         bytes: validateEntries(payloads),
@@ -200,12 +200,8 @@ export class Session {
    * and must keep their place in the order.
    */
   #isWindowFull(): boolean {
-    const {
-      requestsInFlight: inflight,
-      isRetired: broken,
-      isExpired: forgotten,
-    } = this.#clusterSession;
-    return broken ? forgotten && inflight > 0 : inflight >= MAX_SESSION_REQUESTS;
+    const { requestsInFlight, isRetired, isExpired } = this.#clusterSession;
+    return isRetired ? isExpired && requestsInFlight > 0 : requestsInFlight >= MAX_SESSION_REQUESTS;
   }
 
   /** Takes a batch from the queue, starting with `next`, and assigns its sequence numbers. */
@@ -229,7 +225,7 @@ export class Session {
     const { ifLast, lock } = submissions[0]!;
     const position = { clientId, firstSequence, sessionStartIndex };
     const request = createAppendRequest(position, entriesOf(submissions), ifLast, lock);
-    return new AppendCall(request, session, submissions, this.#onResult, this.#group.unknownCalls);
+    return new AppendCall(request, session, submissions, this.#onResult, this.#group.gapFiller);
   }
 
   /**
@@ -238,26 +234,20 @@ export class Session {
    */
   #handleAppended(
     request: AppendCall,
-    {
-      index: firstIndex,
-      term,
-      timeMs,
-      persistedOn: holders,
-      duplicate: wasInLog,
-    }: AppendedResponse,
+    { index: firstIndex, term, timeMs, persistedOn, duplicate: wasInLog }: AppendedResponse,
     nowMs: MonotonicMs,
   ): void {
     this.#remove(request);
     // Report a duplicate only if the caller supplied a request ID. Otherwise the leader merely
     // recognized a retransmission of this same request.
-    const duplicate = request.name !== null && wasInLog;
+    const duplicate = request.requestId !== null && wasInLog;
     let index = firstIndex;
     for (const submission of request.submissions) {
       const count = submission.payloads.length;
       const tookMs = nowMs - submission.startedMs;
       if (!submission.isSettled) {
         this.#settle(submission);
-        submission.resolve({ index, count, term, timeMs, duplicate, persistedOn: holders, tookMs });
+        submission.resolve({ index, count, term, timeMs, duplicate, persistedOn, tookMs });
       }
       index += count;
     }
@@ -271,7 +261,7 @@ export class Session {
    * a new client ID.
    */
   #handleRejected(request: AppendCall, { code, number }: Rejection): void {
-    const { session, name, outcome: verdict } = request;
+    const { session, requestId, outcome } = request;
     if (
       code === "bad request" &&
       request.submissions[0]!.isSettled &&
@@ -284,8 +274,8 @@ export class Session {
     const canMove = isExpired || REJECTION_ACTIONS[code] !== "fail";
     // A request with an ID from an earlier error must never move, because another process may have
     // sent attempts under that ID.
-    const isGeneratedId = name !== null && parseRequestId(name).sessionStartIndex !== 0;
-    if (!canMove || verdict !== "not applied" || isGeneratedId) {
+    const isGeneratedId = requestId !== null && parseRequestId(requestId).sessionStartIndex !== 0;
+    if (!canMove || outcome !== "not applied" || isGeneratedId) {
       for (const submission of request.submissions) this.#reject(request, submission);
     } else if (isExpired) {
       this.#group.rpc.tracker.handleSessionExpired(session.sessionStartIndex);
@@ -294,7 +284,7 @@ export class Session {
     // These two rejections mean that the request's sequence numbers are already in use, so the
     // request leaves no gap.
     const isSequenceInUse = code === "bad request" || (code === "session expired" && !isExpired);
-    this.#abandon(request, verdict === "not applied" && !isSequenceInUse);
+    this.#abandon(request, outcome === "not applied" && !isSequenceInUse);
   }
 
   /**
@@ -321,7 +311,7 @@ export class Session {
   #handleTimeout(request: AppendCall, nowMs: MonotonicMs): MonotonicMs | void {
     for (const submission of request.submissions)
       if (submission.deadlineMs <= nowMs) this.#reject(request, submission);
-    const pending = request.submissions.filter(({ isSettled: settled }) => !settled);
+    const pending = request.submissions.filter(({ isSettled }) => !isSettled);
     if (pending.length > 0 && request.outcome === "unknown") return firstDeadlineMs(pending);
     // Never send this request again, because some of its callers may have been told that their
     // entries were not appended.
@@ -343,16 +333,14 @@ export class Session {
     const later = this.#requests
       .slice(this.#requests.indexOf(request) + 1)
       .filter((other) => other.session === session);
-    const firstMoving = leavesGap
-      ? 0
-      : later.findIndex(({ outcome: verdict }) => verdict === "not applied");
+    const firstMoving = leavesGap ? 0 : later.findIndex(({ outcome }) => outcome === "not applied");
     const moving = [request, ...(firstMoving < 0 ? [] : later.slice(firstMoving))];
     for (const moved of moving) {
       this.#group.rpc.cancel(moved);
       this.#remove(moved);
     }
-    const submissions = moving.flatMap((one) => one.submissions);
-    this.#queue.requeue(submissions.filter(({ isSettled: settled }) => !settled));
+    const submissions = moving.flatMap((moved) => moved.submissions);
+    this.#queue.requeue(submissions.filter(({ isSettled }) => !isSettled));
     this.#scheduleFlush();
   }
 
@@ -382,8 +370,8 @@ export class Session {
     const requestId = request?.requestIdOf(submission) ?? null;
     if (request?.outcome === "unknown" && !needsOwnRequest(submission))
       this.#pin(request, submission);
-    const around = this.#group.rpc.failureContext(submission.startedMs);
-    submission.reject(appendError(request, submission, requestId, around));
+    const context = this.#group.rpc.failureContext(submission.startedMs);
+    submission.reject(appendError(request, submission, requestId, context));
   }
 
   /**
@@ -393,7 +381,7 @@ export class Session {
   #pin(request: AppendCall, submission: Submission): void {
     // Copy the entries, because they may be encoded again after the caller has reused its buffers.
     submission.payloads = submission.payloads.map((payload) => new Uint8Array(payload));
-    this.#group.unknownCalls.add(request.positionOf(submission), submission);
+    this.#group.gapFiller.add(request.positionOf(submission), submission);
     for (const earlier of this.#requests) {
       if (earlier.session === request.session) earlier.isPinned = true;
       if (earlier === request) return;

@@ -1,5 +1,7 @@
-/** Diagnoses the problems of a cluster from its status. `raft status` prints these diagnostics below
- *  its table. Performs no I/O. */
+/**
+ * Diagnoses the problems of a cluster from its status. `raft status` prints these diagnostics below
+ * its table. Performs no I/O.
+ */
 
 import type { ClusterId, NodeId } from "../base/types.ts";
 import type { Fact, JoiningFact } from "../diagnostics/diagnostics.ts";
@@ -24,14 +26,14 @@ export function diagnoseCluster(
 ): readonly Fact[] {
   const { bootstrapped: isBootstrapped, nodes: rows, disagreement, waitingFor } = status;
   if (!isBootstrapped) {
-    const outside = rows.filter(({ role }) => role === "non-member").map(({ id }) => id);
-    const initialVoters = rows.map(({ id }) => id).filter((id) => !outside.includes(id));
+    const nonMemberIds = rows.filter(({ role }) => role === "non-member").map(({ id }) => id);
+    const initialVoters = rows.map(({ id }) => id).filter((id) => !nonMemberIds.includes(id));
     // Report only the disagreement, because it is not yet clear which nodes are the initial
     // members.
     if (disagreement !== null) return [{ type: "other founders", said: disagreement }];
     return [
       ...(waitingFor.length === 0 ? [] : [{ type: "not founded", ids: waitingFor } as const]),
-      ...outside.map((id): Fact => ({ type: "not a founder", id, initialVoters })),
+      ...nonMemberIds.map((id): Fact => ({ type: "not a founder", id, initialVoters })),
       ...nodeWarnings(status),
     ];
   }
@@ -65,7 +67,7 @@ function diagnoseStorage(
   row: NodeStatus,
   { leader, reports, nodes: rows, voters }: ClusterStatus,
 ): readonly Fact[] {
-  const { id, stalledMs, diskFull, cutOff, votingDisabledReason: mute } = row;
+  const { id, stalledMs, diskFull, cutOff, votingDisabledReason } = row;
   const healthOfNode = (node: NodeId | null): NodeReport["health"] =>
     reports.find((report) => report.id === node && report.state === "member")?.health;
   const own = healthOfNode(id);
@@ -87,7 +89,7 @@ function diagnoseStorage(
   if (stalledMs === null || diskFull) return diagnostics;
   if ((own?.writePendingMs ?? 0) >= STALL_THRESHOLD_MS)
     return [...diagnostics, { type: "stalled", peer, stalledMs, cause: "disk" }];
-  if (cutOff !== null || mute !== null) return diagnostics;
+  if (cutOff !== null || votingDisabledReason !== null) return diagnostics;
   const cause = rows.some((other) => other.id === leader && other.corrupt)
     ? "leader's log"
     : "unknown";
@@ -102,13 +104,14 @@ function diagnoseStorage(
  * then leave the cluster without a leader.
  */
 function voteRemedy(
-  { id, votingDisabledReason: mute }: NodeStatus,
+  { id, votingDisabledReason }: NodeStatus,
   { leader, reports, nodes: rows, voters }: ClusterStatus,
 ): Pick<Extract<Fact, { type: "does not vote" }>, "remedy"> {
   const health = reports.find(
     (report) => report.id === id && report.votingDisabledReason !== null,
   )?.health;
-  if (leader === null || mute === SUPERSEDED_REASON || health === undefined) return {};
+  if (leader === null || votingDisabledReason === SUPERSEDED_REASON || health === undefined)
+    return {};
   if (rows.filter(mayVote).length < majorityOf(voters)) return {};
   return { remedy: health.diverged ? "replace" : "new term" };
 }
@@ -131,10 +134,10 @@ export function diagnoseDisks({ nodes: rows }: ClusterStatus): readonly Fact[] {
  * once.
  */
 function nodeWarnings({ reports }: ClusterStatus): readonly Fact[] {
-  const proposals = new Map(
-    reports.flatMap(({ id, warnings: all }) => all.map((text) => [text, id])),
+  const reporterByText = new Map(
+    reports.flatMap(({ id, warnings }) => warnings.map((text) => [text, id])),
   );
-  return [...proposals].map(([text, id]) => ({ type: "trouble", id, text }));
+  return [...reporterByText].map(([text, id]) => ({ type: "trouble", id, text }));
 }
 
 /**
@@ -147,7 +150,7 @@ function diagnoseNode(
   suspended: ReadonlyMap<NodeId, string>,
 ): readonly Fact[] {
   const { nodes: rows, votersWithoutData: lost, leader, reports } = status;
-  const { id, member, role, votingDisabledReason: mute, lostData, cutOff } = row;
+  const { id, member, role, votingDisabledReason, lostData, cutOff } = row;
   const peer = peerNameOfRow(row);
   if (member !== "none" && role === "unreachable") {
     // Skip the member if a non-member is running under its ID, because the diagnostic for that
@@ -158,15 +161,17 @@ function diagnoseNode(
       return [{ type: "moved to successor", peer: { ...peer, userHost, dataDir }, successor }];
     }
     const { stopped, lastContactWallMs: sinceMs, lastContactMs } = row;
-    const silence = { sinceMs, silentMs: lastContactMs ?? 0, stopped };
-    return [{ type: "silent", peer, ...silence, suspended: suspended.get(id) ?? null, left: null }];
+    const lastContact = { sinceMs, silentMs: lastContactMs ?? 0, stopped };
+    return [
+      { type: "silent", peer, ...lastContact, suspended: suspended.get(id) ?? null, left: null },
+    ];
   }
   if (lost.includes(id)) return [];
   if (member === "none")
     return isForeign(row, leader, reports) ? [] : [diagnoseNonMember(row, rows)];
-  if (mute !== null) {
+  if (votingDisabledReason !== null) {
     const remedy = voteRemedy(row, status);
-    return [{ type: "does not vote", peer, reason: mute, lostData, ...remedy }];
+    return [{ type: "does not vote", peer, reason: votingDisabledReason, lostData, ...remedy }];
   }
   if (leader === null) return [];
   if (cutOff !== null)
@@ -183,24 +188,24 @@ function diagnoseNode(
  */
 export function diagnoseJoining(
   id: NodeId,
-  { id: leader, configuration, peers, firstIndex, commitIndex, predecessor: parent }: NodeReport,
+  { id: leader, configuration, peers, firstIndex, commitIndex, predecessor }: NodeReport,
 ): JoiningFact | null {
   if (configuration === null || memberOf(configuration, id)?.role !== "joining") return null;
-  const peerReport = new Map(peers.filter((peer) => peer.member).map((peer) => [peer.id, peer]));
-  const isSilent = (of: NodeId, forMs: number): boolean =>
-    of !== leader && (peerReport.get(of)?.lastContactMs ?? Infinity) >= forMs;
-  const storedIndex = Math.min(peerReport.get(id)?.matchIndex ?? 0, commitIndex);
+  const peersById = new Map(peers.filter((peer) => peer.member).map((peer) => [peer.id, peer]));
+  const isOutOfContact = (nodeId: NodeId, timeoutMs: number): boolean =>
+    nodeId !== leader && (peersById.get(nodeId)?.lastContactMs ?? Infinity) >= timeoutMs;
+  const storedIndex = Math.min(peersById.get(id)?.matchIndex ?? 0, commitIndex);
   const voters = votersOf(configuration).map((voter) => voter.id);
   // If the promotion would enlarge the quorum, the leader waits until all current voters respond.
   const raisesQuorum = majorityOf(voters.length + 1) > majorityOf(voters.length);
-  const missing = isSilent(
+  const missing = isOutOfContact(
     id,
     storedIndex === 0 ? NON_MEMBER_CONTACT_TIMEOUT_MS : MEMBER_CONTACT_TIMEOUT_MS,
   )
     ? [id]
-    : voters.filter((voter) => raisesQuorum && isSilent(voter, MEMBER_CONTACT_TIMEOUT_MS));
-  const entries = Math.max(0, countEntriesBetween(parent, firstIndex - 1, storedIndex));
-  const of = countEntriesBetween(parent, firstIndex - 1, commitIndex);
+    : voters.filter((voter) => raisesQuorum && isOutOfContact(voter, MEMBER_CONTACT_TIMEOUT_MS));
+  const entries = Math.max(0, countEntriesBetween(predecessor, firstIndex - 1, storedIndex));
+  const of = countEntriesBetween(predecessor, firstIndex - 1, commitIndex);
   return { type: "joining", id, entries, of, missing };
 }
 
@@ -213,9 +218,9 @@ function isForeign(
   leader: NodeId | null,
   reports: readonly NodeReport[],
 ): boolean {
-  const own = reports.find((report) => report.id === leader)?.clusterId ?? null;
-  const theirs = reports.find((report) => report.id === id)?.clusterId ?? null;
-  return own !== null && theirs !== null && own !== theirs;
+  const leaderClusterId = reports.find((report) => report.id === leader)?.clusterId ?? null;
+  const nodeClusterId = reports.find((report) => report.id === id)?.clusterId ?? null;
+  return leaderClusterId !== null && nodeClusterId !== null && leaderClusterId !== nodeClusterId;
 }
 
 function diagnoseNonMember(row: NodeStatus, rows: readonly NodeStatus[]): Fact {

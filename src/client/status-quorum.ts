@@ -16,8 +16,10 @@ const BROKEN_LINK_THRESHOLD_MS = 10_000;
  * Reports whether a node is a voter that responds, is allowed to vote, and is not cut off from the
  * leader.
  */
-export function mayVote({ member, role, votingDisabledReason: mute, cutOff }: NodeStatus): boolean {
-  return member === "voter" && role !== "unreachable" && mute === null && cutOff === null;
+export function mayVote({ member, role, votingDisabledReason, cutOff }: NodeStatus): boolean {
+  return (
+    member === "voter" && role !== "unreachable" && votingDisabledReason === null && cutOff === null
+  );
 }
 
 /** Returns whether a member counts toward the quorum that must remain after a failure. */
@@ -38,7 +40,7 @@ export function brokenLinks(
   voters: readonly NodeStatus[],
   reports: readonly NodeReport[],
 ): readonly (readonly [NodeId, NodeId])[] {
-  const silentMs = (from: NodeStatus, to: NodeStatus): number => {
+  const msSinceContact = (from: NodeStatus, to: NodeStatus): number => {
     const own = reports.find(({ id, state }) => id === to.id && state === "member");
     const peerReport = own?.peers.find(({ id, member }) => id === from.id && member);
     const lastContactMs = peerReport === undefined ? 0 : (peerReport.lastContactMs ?? Infinity);
@@ -46,13 +48,15 @@ export function brokenLinks(
   };
   // Skip the leader's links, because `NodeStatus.cutOff` already reports problems with them.
   const followers = voters.filter(({ role }) => role !== "leader");
-  return followers.flatMap((one, at) =>
+  return followers.flatMap((follower, position) =>
     followers
-      .slice(at + 1)
+      .slice(position + 1)
       .filter(
-        (other) => Math.max(silentMs(one, other), silentMs(other, one)) >= BROKEN_LINK_THRESHOLD_MS,
+        (other) =>
+          Math.max(msSinceContact(follower, other), msSinceContact(other, follower)) >=
+          BROKEN_LINK_THRESHOLD_MS,
       )
-      .map((other) => [one.id, other.id] as const),
+      .map((other) => [follower.id, other.id] as const),
   );
 }
 
@@ -63,9 +67,9 @@ export function countConnected(
 ): number {
   let count = voters.length;
   for (let links = brokenLinks(voters, reports); links.length > 0; count -= 1) {
-    const ends = [...groupBy(links.flat(), (id) => id).values()];
-    const worst = ends.toSorted((a, b) => b.length - a.length)[0]?.[0];
-    links = links.filter(([one, other]) => one !== worst && other !== worst);
+    const linksByNode = [...groupBy(links.flat(), (id) => id).values()];
+    const worst = linksByNode.toSorted((a, b) => b.length - a.length)[0]?.[0];
+    links = links.filter(([follower, other]) => follower !== worst && other !== worst);
   }
   return count;
 }
@@ -80,7 +84,7 @@ export function countConnected(
 export function intendedVoterCount(voters: number, reports: readonly NodeReport[]): number {
   const predecessorVoters = Math.max(
     0,
-    ...reports.map(({ predecessorVoters: predecessorVoters }) => predecessorVoters),
+    ...reports.map(({ predecessorVoters }) => predecessorVoters),
   );
   return majorityOf(voters) === voters && majorityOf(predecessorVoters) < predecessorVoters
     ? predecessorVoters
@@ -92,9 +96,9 @@ export function intendedVoterCount(voters: number, reports: readonly NodeReport[
  * voters have free disk space.
  */
 export function lacksDiskQuorum({ leader, nodes: rows, voters }: ClusterStatus): boolean {
-  const there = rows.filter((row) => row.member === "voter" && row.reachable);
-  const withFreeSpace = there.filter(({ diskFull }) => !diskFull).length;
+  const reachable = rows.filter((row) => row.member === "voter" && row.reachable);
+  const withFreeSpace = reachable.filter(({ diskFull }) => !diskFull).length;
   return (
-    leader !== null && there.length >= majorityOf(voters) && withFreeSpace < majorityOf(voters)
+    leader !== null && reachable.length >= majorityOf(voters) && withFreeSpace < majorityOf(voters)
   );
 }

@@ -48,8 +48,8 @@ export function leaderOf(reports: readonly NodeReport[]): NodeReport | null {
   const leaders = reports.filter(({ role, state }) => role === "leader" && state === "member");
   const best = leaders.toSorted((a, b) => b.term - a.term)[0];
   if (best === undefined) return null;
-  const deposed = reports.some(({ term, leader }) => term > best.term && leader !== null);
-  return deposed ? null : best;
+  const isDeposed = reports.some(({ term, leader }) => term > best.term && leader !== null);
+  return isDeposed ? null : best;
 }
 
 /**
@@ -58,17 +58,19 @@ export function leaderOf(reports: readonly NodeReport[]): NodeReport | null {
  */
 export function newestConfiguration(reports: readonly NodeReport[]): NodeReport["configuration"] {
   const leader = leaderOf(reports);
-  const isBootstrapped = reports.filter(
+  const memberReports = reports.filter(
     ({ state, clusterId }) =>
       state === "member" && (leader === null || clusterId === leader.clusterId),
   );
-  const known = isBootstrapped
+  const configurations = memberReports
     .flatMap(({ configuration, commitIndex }) =>
       configuration ? { configuration, commitIndex } : [],
     )
     .sort((a, b) => a.configuration.index - b.configuration.index);
-  const committed = known.findLast((one) => one.configuration.index <= one.commitIndex);
-  return (committed ?? known[0])?.configuration ?? null;
+  const committed = configurations.findLast(
+    (candidate) => candidate.configuration.index <= candidate.commitIndex,
+  );
+  return (committed ?? configurations[0])?.configuration ?? null;
 }
 
 /**
@@ -77,10 +79,10 @@ export function newestConfiguration(reports: readonly NodeReport[]): NodeReport[
  */
 export function latestPeerReport(id: NodeId, reports: readonly NodeReport[]): PeerReport | null {
   const contactMs = (peer: PeerReport): MonotonicMs => peer.lastContactMs ?? Infinity;
-  const all = reports.flatMap(({ peers }) => peers.filter((peer) => peer.id === id));
-  const members = all.filter(({ member }) => member);
-  const peerReport = members.length > 0 ? members : all;
-  return peerReport.toSorted((a, b) => (contactMs(a) < contactMs(b) ? -1 : 1))[0] ?? null;
+  const descriptions = reports.flatMap(({ peers }) => peers.filter((peer) => peer.id === id));
+  const members = descriptions.filter(({ member }) => member);
+  const candidates = members.length > 0 ? members : descriptions;
+  return candidates.toSorted((a, b) => (contactMs(a) < contactMs(b) ? -1 : 1))[0] ?? null;
 }
 
 /**
@@ -90,7 +92,7 @@ export function latestPeerReport(id: NodeId, reports: readonly NodeReport[]): Pe
  * @param knownIds - The IDs of the members or, before the bootstrap, of the initial members.
  */
 export function indirectNonMembers(
-  known: ReadonlySet<NodeId>,
+  knownIds: ReadonlySet<NodeId>,
   received: readonly ReceivedReport[],
   leader: NodeReport | null,
 ): readonly PeerReport[] {
@@ -99,12 +101,12 @@ export function indirectNonMembers(
     if (peer.member || peer.stopped || lastContactMs === null) return false;
     const hasReported = received.some(
       ({ report }) =>
-        report.id === id && (report.incarnation === incarnation || !known.has(report.id)),
+        report.id === id && (report.incarnation === incarnation || !knownIds.has(report.id)),
     );
     // Ignore a non-member whose last contact was before the member with its ID started, because it
     // is an earlier process of that member.
     const member = received.find(({ report }) => report.id === id)?.report;
-    const timeoutMs = known.has(id) ? NON_MEMBER_CONTACT_TIMEOUT_MS : MEMBER_CONTACT_TIMEOUT_MS;
+    const timeoutMs = knownIds.has(id) ? NON_MEMBER_CONTACT_TIMEOUT_MS : MEMBER_CONTACT_TIMEOUT_MS;
     return !hasReported && lastContactMs < Math.min(timeoutMs, member?.uptimeMs ?? Infinity);
   });
 }

@@ -21,7 +21,7 @@ export const SUPERSEDED_REASON =
 
 /** The information about the whole cluster from which each row is built. */
 export interface MergeContext {
-  readonly heard: readonly ReceivedReport[];
+  readonly received: readonly ReceivedReport[];
   readonly reports: readonly NodeReport[];
   readonly leader: NodeReport | null;
   /** A node counts as running if a peer had contact with it within this time. */
@@ -35,7 +35,7 @@ export interface MergeContext {
 export function memberRow({ id, incarnation, role }: Member, context: MergeContext): NodeStatus {
   const isOwn = ({ report }: ReceivedReport) =>
     report.id === id && report.incarnation === incarnation;
-  const own = context.heard.find(isOwn);
+  const own = context.received.find(isOwn);
   return own === undefined ? unreachableRow(id, role, context) : reachableRow(own, role, context);
 }
 
@@ -55,21 +55,13 @@ export function reachableRow(
   const isMember = member !== "none" && isBootstrapped;
   const cutOff = isMember && leader !== null && isCutOff(report, leader, timeoutMs);
   const { term, lastIndex, commitIndex, firstIndex } = report;
-  const {
-    address,
-    uptimeMs,
-    version,
-    votingDisabledReason: mute,
-    lostData,
-    networkDisk,
-    disk,
-    dataDir,
-  } = report;
+  const { address, uptimeMs, version, votingDisabledReason, lostData, networkDisk, disk, dataDir } =
+    report;
   const own = {
     address,
     uptimeMs,
     version,
-    votingDisabledReason: mute,
+    votingDisabledReason,
     lostData,
     networkDisk,
     disk,
@@ -95,7 +87,7 @@ export function reachableRow(
 
 /** Combines a member's own account of its health with the leader's view of its progress. */
 function healthOf(
-  { id, health, votingDisabledReason: mute, uptimeMs }: NodeReport,
+  { id, health, votingDisabledReason, uptimeMs }: NodeReport,
   leader: NodeReport | null,
   timeoutMs: number,
 ): Pick<NodeStatus, "stalledMs" | "corrupt" | "votingDisabledReason"> {
@@ -108,18 +100,19 @@ function healthOf(
     stalledMs: stalledMs < Math.max(STALL_THRESHOLD_MS, timeoutMs) ? null : Math.round(stalledMs),
     corrupt: health !== undefined && (health.corrupt || health.corruptHeader),
     votingDisabledReason:
-      mute ?? (leader !== null && health?.superseded === true ? SUPERSEDED_REASON : null),
+      votingDisabledReason ??
+      (leader !== null && health?.superseded === true ? SUPERSEDED_REASON : null),
   };
 }
 
 /** Counts the committed entries after `index`. In a restored cluster only retained entries count,
  *  because index gaps before the start of the log may be unknown. */
 export function lagOf(
-  { predecessor: parent, firstIndex, commitIndex }: NodeReport,
+  { predecessor, firstIndex, commitIndex }: NodeReport,
   index: LogIndex,
 ): number {
-  const after = parent === null ? index : Math.max(index, firstIndex - 1);
-  return Math.max(0, countEntriesBetween(parent, after, commitIndex));
+  const after = predecessor === null ? index : Math.max(index, firstIndex - 1);
+  return Math.max(0, countEntriesBetween(predecessor, after, commitIndex));
 }
 
 /**
@@ -127,11 +120,14 @@ export function lagOf(
  * direction. Only the time since the leader's election counts.
  */
 function isCutOff(member: NodeReport, leader: NodeReport, timeoutMs: number): boolean {
-  const silentMs = ({ peers }: NodeReport, id: NodeId): number => {
+  const msSinceContact = ({ peers }: NodeReport, id: NodeId): number => {
     const peerReport = peers.find((peer) => peer.id === id && peer.member);
     return peerReport === undefined ? 0 : (peerReport.lastContactMs ?? Infinity);
   };
-  const noContactMs = Math.max(silentMs(leader, member.id), silentMs(member, leader.id));
+  const noContactMs = Math.max(
+    msSinceContact(leader, member.id),
+    msSinceContact(member, leader.id),
+  );
   return (
     Math.min(leader.leaderSinceMs ?? 0, noContactMs) >=
     Math.max(MEMBER_CONTACT_TIMEOUT_MS, timeoutMs)
@@ -182,7 +178,7 @@ function unreachableRow(
 
 /** Builds the row of an initial member of a cluster that has not been bootstrapped yet. */
 export function initialMemberRow(id: NodeId, context: MergeContext): NodeStatus {
-  const own = context.heard.find(({ report }) => report.id === id);
+  const own = context.received.find(({ report }) => report.id === id);
   const peerReport = latestPeerReport(id, context.reports);
   if (own !== undefined)
     return {
@@ -192,9 +188,9 @@ export function initialMemberRow(id: NodeId, context: MergeContext): NodeStatus 
     };
   if (peerReport === null || peerReport.lastContactMs === null)
     return emptyRow(id, "none", "undiscovered");
-  const there = peerReport.lastContactMs < MEMBER_CONTACT_TIMEOUT_MS;
-  const role = there ? "waiting" : "unreachable";
-  return { ...unreachableRow(id, "none", context), reachable: there, role };
+  const reachable = peerReport.lastContactMs < MEMBER_CONTACT_TIMEOUT_MS;
+  const role = reachable ? "waiting" : "unreachable";
+  return { ...unreachableRow(id, "none", context), reachable, role };
 }
 
 /** Builds the row of a non-member from the leader's description of that node. */

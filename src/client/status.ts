@@ -38,34 +38,35 @@ export function mergeStatus(received: readonly ReceivedReport[], key: ClusterKey
   const members = configuration?.members ?? [];
   const proposals = configuration === null ? foundersSaid(bootstrapReports(reports)) : [];
   const initialVoters = proposals[0]?.initialVoters ?? [];
-  const known = new Set([...members.map(({ id }) => id), ...initialVoters]);
+  const knownIds = new Set([...members.map(({ id }) => id), ...initialVoters]);
   // A node with a member's ID but another data directory is not that member. It was wiped, or runs
   // on another machine.
   const isMember = ({ id, incarnation }: NodeReport): boolean =>
-    members.some((one) => one.id === id && one.incarnation === incarnation);
+    members.some((node) => node.id === id && node.incarnation === incarnation);
   const nonMembers = received.filter(
     ({ report }) => !initialVoters.includes(report.id) && !isMember(report),
   );
-  const context: MergeContext = { heard: received, leader, reports, aliveMs: aliveMs(received) };
+  const context: MergeContext = { received, leader, reports, aliveMs: aliveMs(received) };
   // Sort non-members after members. Before the bootstrap there are no members, so the rows are
   // sorted by ID only.
   const isNonMember = ({ member }: NodeStatus): boolean => member === "none" && members.length > 0;
   const rows = [
     ...members.map((member) => memberRow(member, context)),
     ...initialVoters.map((id) => initialMemberRow(id, context)),
-    ...nonMembers.map((one) => reachableRow(one, "none", context)),
-    ...indirectNonMembers(known, received, leader).map(nonMemberRow),
+    ...nonMembers.map((node) => reachableRow(node, "none", context)),
+    ...indirectNonMembers(knownIds, received, leader).map(nonMemberRow),
   ].sort((a, b) => Number(isNonMember(a)) - Number(isNonMember(b)) || a.id - b.id);
-  const voting = rows.filter(({ member }) => member === "voter");
-  const reachable = voting.filter(mayVote);
-  const dependable = countConnected(voting.filter(isDependable), reports);
-  const withOtherData = voting.filter(
+  const voters = rows.filter(({ member }) => member === "voter");
+  const reachable = voters.filter(mayVote);
+  const dependable = countConnected(voters.filter(isDependable), reports);
+  const withOtherData = voters.filter(
     ({ id, role }) => role === "unreachable" && nonMembers.some(({ report }) => report.id === id),
   );
   const isQuorumLost =
-    leader === null && voting.length - withOtherData.length < majorityOf(voting.length);
+    leader === null && voters.length - withOtherData.length < majorityOf(voters.length);
   const isJoining = members.some(({ role }) => role === "joining");
-  const canLose = leader === null ? 0 : Math.max(0, dependable - majorityOf(voting.length));
+  const failureTolerance =
+    leader === null ? 0 : Math.max(0, dependable - majorityOf(voters.length));
   return {
     cluster: key.cluster,
     auth: key.auth,
@@ -75,12 +76,12 @@ export function mergeStatus(received: readonly ReceivedReport[], key: ClusterKey
     term: Math.max(0, ...reports.map(({ term }) => term)),
     healthy:
       leader !== null &&
-      dependable === voting.length &&
+      dependable === voters.length &&
       !isJoining &&
-      intendedVoterCount(voting.length, reports) === voting.length,
-    voters: voting.length,
+      intendedVoterCount(voters.length, reports) === voters.length,
+    voters: voters.length,
     reachableVoters: reachable.length,
-    failureTolerance: canLose,
+    failureTolerance,
     waitingFor: initialVoters.filter((id) =>
       rows.some((row) => row.id === id && row.role === "undiscovered"),
     ),
@@ -108,8 +109,9 @@ export function isComplete(received: readonly ReceivedReport[]): boolean {
     (configuration !== null && leader === null && reports.length < expected.length)
   )
     return false;
-  const known = new Set(expected);
-  if (indirectNonMembers(known, received, leader).some(({ id }) => known.has(id))) return false;
+  const knownIds = new Set(expected);
+  if (indirectNonMembers(knownIds, received, leader).some(({ id }) => knownIds.has(id)))
+    return false;
   return expected.every((id) => {
     if (reports.some((report) => report.id === id)) return true;
     // Keep waiting if another node is in contact with the missing node, because the client can

@@ -123,9 +123,13 @@ export class Survey {
       : [frame];
     this.#responses.set(requestId, null);
     let response: Response | null = null;
-    for (let ms = 0; response === null && ms < RESPONSE_TIMEOUT_MS; ms += POLL_INTERVAL_MS) {
-      if (ms % RETRANSMIT_INTERVAL_MS === 0)
-        for (const next of frames) this.#network.send(to, next);
+    for (
+      let elapsedMs = 0;
+      response === null && elapsedMs < RESPONSE_TIMEOUT_MS;
+      elapsedMs += POLL_INTERVAL_MS
+    ) {
+      if (elapsedMs % RETRANSMIT_INTERVAL_MS === 0)
+        for (const outgoing of frames) this.#network.send(to, outgoing);
       await sleep(this.#clock, POLL_INTERVAL_MS);
       response = this.#responses.get(requestId) ?? null;
     }

@@ -1,8 +1,8 @@
 /** Tests the delays between the attempts of a call. */
 
 import { describe, expect, it } from "vitest";
+import { createAppendRequest } from "../../../src/client/gap-filler.ts";
 import { RetryPolicy } from "../../../src/client/retry-policy.ts";
-import { createAppendRequest } from "../../../src/client/unknown-calls.ts";
 import type { ReadRequest, Request } from "../../../src/protocol/requests.ts";
 
 const QUERY: Request = { type: "leader" };

@@ -12,6 +12,7 @@ import type { MonotonicMs } from "../base/types.ts";
 import type { HeldLock } from "../protocol/leases.ts";
 import { encodePayloads } from "../protocol/record.ts";
 import type { AppendRequest } from "../protocol/requests.ts";
+import type { SessionPosition } from "./request-id.ts";
 import type { RpcClient } from "./rpc.ts";
 import { batchLength, type Submission } from "./send-queue.ts";
 
@@ -23,14 +24,13 @@ const MAX_RETAINED_ENTRIES = 100_000;
 /** The largest total size of the retained entries. */
 const MAX_RETAINED_BYTES = 16 << 20;
 
-type UnknownCall = Pick<Submission, "payloads" | "bytes" | "lock">;
-type Position = Pick<AppendRequest, "clientId" | "firstSequence" | "sessionStartIndex">;
+type RetainedSubmission = Pick<Submission, "payloads" | "bytes" | "lock">;
 
 /** Fills gaps in a client's sessions from the entries of `send` calls whose outcome is unknown. */
-export class UnknownCalls {
+export class GapFiller {
   readonly #rpc: RpcClient;
   /** The retained submissions by client ID and first sequence number, oldest first. */
-  readonly #retained = new Map<string, UnknownCall>();
+  readonly #retained = new Map<string, RetainedSubmission>();
   /** The client IDs of the sessions for which a request to fill a gap is in flight. */
   readonly #filling = new Set<string>();
   #entries = 0;
@@ -41,7 +41,10 @@ export class UnknownCalls {
   }
 
   /** Retains the entries of a submission. The caller must not modify the entries afterward. */
-  add({ clientId, firstSequence }: Position, { payloads, bytes, lock }: UnknownCall): void {
+  add(
+    { clientId, firstSequence }: SessionPosition,
+    { payloads, bytes, lock }: RetainedSubmission,
+  ): void {
     this.#retained.set(keyOf(clientId, firstSequence), { payloads, bytes, lock });
     this.#entries += payloads.length;
     this.#bytes += bytes;
@@ -57,15 +60,15 @@ export class UnknownCalls {
    * Sends one request with the retained entries that lie between the sequence number that the
    * leader expects and a blocked request. Does nothing if the expected entry is not retained.
    */
-  maybeFillGap(blocked: Position, expectedSequence: number, deadlineMs: MonotonicMs): void {
+  maybeFillGap(blocked: SessionPosition, expectedSequence: number, deadlineMs: MonotonicMs): void {
     const { clientId } = blocked;
     if (this.#filling.has(clientId)) return;
-    const missing: UnknownCall[] = [];
+    const missing: RetainedSubmission[] = [];
     for (let sequence = expectedSequence; sequence < blocked.firstSequence;) {
-      const call = this.#retained.get(keyOf(clientId, sequence));
-      if (call === undefined) break;
-      missing.push(call);
-      sequence += call.payloads.length;
+      const submission = this.#retained.get(keyOf(clientId, sequence));
+      if (submission === undefined) break;
+      missing.push(submission);
+      sequence += submission.payloads.length;
     }
     const [first] = missing;
     if (first === undefined) return;
@@ -82,7 +85,7 @@ export class UnknownCalls {
 
 /** Builds the request that appends `entries` at a position in a session. */
 export function createAppendRequest(
-  { clientId, firstSequence, sessionStartIndex }: Position,
+  { clientId, firstSequence, sessionStartIndex }: SessionPosition,
   entries: readonly Uint8Array[],
   ifLast: AppendRequest["ifLast"],
   lock: HeldLock | null,
