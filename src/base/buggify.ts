@@ -26,16 +26,16 @@ export type BuggifySite =
   /** Memory of the wire is gone as soon as its time is over, however small it is. */
   | "free small";
 
-type Decide = (place: BuggifySite) => boolean;
+type Decide = (site: BuggifySite) => boolean;
 
 let decide: Decide | null = null;
 
 /** Whether to do the unusual thing here, this time. */
-export function buggify(place: BuggifySite): boolean {
-  return decide !== null && decide(place);
+export function buggify(site: BuggifySite): boolean {
+  return decide !== null && decide(site);
 }
 
 /** Who decides from now on; null: never. For tests alone. */
-export function setBuggify(by: Decide | null): void {
-  decide = by;
+export function setBuggify(decider: Decide | null): void {
+  decide = decider;
 }

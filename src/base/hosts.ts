@@ -61,13 +61,14 @@ export function isLoopback(host: string): boolean {
   return host.startsWith("127.");
 }
 
-/** Where others than this machine find a node that was met at `met`: two nodes of one machine meet
- *  over loopback, over one of its bridges or not, as it comes. `own`: what the node says, the most
+/** Where others than this machine find a node that was met at `observed`: two nodes of one machine meet
+ *  over loopback, over one of its bridges or not, as it comes. `advertised`: what the node says, the most
  *  useful first; what stands from loopback on reaches nobody else. */
-export function externalAddress(met: Address, own: readonly Address[]): Address {
-  const outer = own.findIndex(({ host }) => isLoopback(host));
-  const isInner = outer > 0 && own.slice(outer).some(({ host }) => host === met.host);
-  return isLoopback(met.host) || isInner ? (own[0] ?? met) : met;
+export function externalAddress(observed: Address, advertised: readonly Address[]): Address {
+  const firstLoopback = advertised.findIndex(({ host }) => isLoopback(host));
+  const isHostOnly =
+    firstLoopback > 0 && advertised.slice(firstLoopback).some(({ host }) => host === observed.host);
+  return isLoopback(observed.host) || isHostOnly ? (advertised[0] ?? observed) : observed;
 }
 
 /** The parts of "ana@lab-07". A user's name may hold an @ itself, a machine's may not. */

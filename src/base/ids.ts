@@ -6,40 +6,40 @@
  *  byte; ids that share a place only push each other out. */
 
 /** Ids kept: a power of two, in rows of two places, the newer first. */
-const KEPT = 16_384;
-const WORDS = 4;
+const CACHE_SLOTS = 16_384;
+const WORDS_PER_ID = 4;
 export const ID_BYTES = 16;
 
-const words = new Int32Array(KEPT * WORDS);
-const texts: (string | undefined)[] = Array.from({ length: KEPT }, () => undefined);
-const digits = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0"));
+const cachedWords = new Int32Array(CACHE_SLOTS * WORDS_PER_ID);
+const cachedTexts: (string | undefined)[] = Array.from({ length: CACHE_SLOTS }, () => undefined);
+const HEX_BY_BYTE = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0"));
 
-/** 32 lower-case hex digits of the 16 bytes at `at`, which are there. */
-export function readId(bytes: Uint8Array, at: number): string {
-  const first = wordAt(bytes, at);
-  const second = wordAt(bytes, at + 4);
-  const third = wordAt(bytes, at + 8);
-  const fourth = wordAt(bytes, at + 12);
-  const newer = (first ^ second) & (KEPT - 2);
-  for (let place = newer; place <= newer + 1; place++) {
-    const word = place * WORDS;
+/** 32 lower-case hex digits of the 16 bytes at `offset`, which are there. */
+export function readId(bytes: Uint8Array, offset: number): string {
+  const first = wordAt(bytes, offset);
+  const second = wordAt(bytes, offset + 4);
+  const third = wordAt(bytes, offset + 8);
+  const fourth = wordAt(bytes, offset + 12);
+  const newerSlot = (first ^ second) & (CACHE_SLOTS - 2);
+  for (let slot = newerSlot; slot <= newerSlot + 1; slot++) {
+    const wordIndex = slot * WORDS_PER_ID;
     const isSame =
-      words[word] === first &&
-      words[word + 1] === second &&
-      words[word + 2] === third &&
-      words[word + 3] === fourth;
-    const kept = texts[place];
-    if (isSame && kept !== undefined) return kept;
+      cachedWords[wordIndex] === first &&
+      cachedWords[wordIndex + 1] === second &&
+      cachedWords[wordIndex + 2] === third &&
+      cachedWords[wordIndex + 3] === fourth;
+    const cached = cachedTexts[slot];
+    if (isSame && cached !== undefined) return cached;
   }
-  const text = textOf(bytes, at);
-  const word = newer * WORDS;
-  words.copyWithin(word + WORDS, word, word + WORDS);
-  texts[newer + 1] = texts[newer];
-  words[word] = first;
-  words[word + 1] = second;
-  words[word + 2] = third;
-  words[word + 3] = fourth;
-  texts[newer] = text;
+  const text = toHex(bytes, offset);
+  const wordIndex = newerSlot * WORDS_PER_ID;
+  cachedWords.copyWithin(wordIndex + WORDS_PER_ID, wordIndex, wordIndex + WORDS_PER_ID);
+  cachedTexts[newerSlot + 1] = cachedTexts[newerSlot];
+  cachedWords[wordIndex] = first;
+  cachedWords[wordIndex + 1] = second;
+  cachedWords[wordIndex + 2] = third;
+  cachedWords[wordIndex + 3] = fourth;
+  cachedTexts[newerSlot] = text;
   return text;
 }
 
@@ -50,22 +50,27 @@ export function idToBytes(text: string): Uint8Array {
   return bytes;
 }
 
-export function writeId(bytes: Uint8Array, at: number, text: string): void {
+export function writeId(bytes: Uint8Array, offset: number, text: string): void {
   for (let digit = 0; digit < text.length; digit += 2)
-    bytes[at + digit / 2] = (digitAt(text, digit) << 4) | digitAt(text, digit + 1);
+    bytes[offset + digit / 2] = (hexDigitAt(text, digit) << 4) | hexDigitAt(text, digit + 1);
 }
 
-function digitAt(text: string, at: number): number {
-  const code = text.charCodeAt(at);
+function hexDigitAt(text: string, offset: number): number {
+  const code = text.charCodeAt(offset);
   return code <= 57 ? code - 48 : (code | 32) - 87;
 }
 
-function textOf(bytes: Uint8Array, at: number): string {
+function toHex(bytes: Uint8Array, offset: number): string {
   let text = "";
-  for (let byte = at; byte < at + ID_BYTES; byte++) text += digits[bytes[byte]!]!;
+  for (let byte = offset; byte < offset + ID_BYTES; byte++) text += HEX_BY_BYTE[bytes[byte]!]!;
   return text;
 }
 
-function wordAt(bytes: Uint8Array, at: number): number {
-  return (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!;
+function wordAt(bytes: Uint8Array, offset: number): number {
+  return (
+    (bytes[offset]! << 24) |
+    (bytes[offset + 1]! << 16) |
+    (bytes[offset + 2]! << 8) |
+    bytes[offset + 3]!
+  );
 }

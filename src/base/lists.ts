@@ -2,18 +2,18 @@
 
 import type { NodeId } from "./types.ts";
 
-/** "1", "1 and 3", "1, 2 and 3"; `word` is "and" or "or". */
+/** "1", "1 and 3", "1, 2 and 3"; `conjunction` is "and" or "or". */
 export function formatList(
   items: readonly (string | number)[],
-  word: "and" | "or" = "and",
+  conjunction: "and" | "or" = "and",
 ): string {
   if (items.length <= 1) return items.join("");
-  return `${items.slice(0, -1).join(", ")} ${word} ${items.at(-1) ?? ""}`;
+  return `${items.slice(0, -1).join(", ")} ${conjunction} ${items.at(-1) ?? ""}`;
 }
 
 /** "node 3", "nodes 2 and 3" */
-export function formatNodes(ids: readonly NodeId[], word: "and" | "or" = "and"): string {
-  return ids.length === 1 ? `node ${ids[0] ?? ""}` : `nodes ${formatList(ids, word)}`;
+export function formatNodes(ids: readonly NodeId[], conjunction: "and" | "or" = "and"): string {
+  return ids.length === 1 ? `node ${ids[0] ?? ""}` : `nodes ${formatList(ids, conjunction)}`;
 }
 
 /** Groups items by key, preserving their order. Replaces `Map.groupBy`, which Node 20 lacks. */

@@ -3,7 +3,7 @@
 // ---------------------------------------------------------------------------------------------
 // Numbers and times as people type them: after a flag, or in the address of a request.
 
-const DURATION_MS_MAX = 24 * 3_600_000;
+const MAX_DURATION_MS = 24 * 3_600_000;
 
 /** What came of reading one text: a value, or the rule that it breaks. */
 export type Parsed<T> =
@@ -14,32 +14,37 @@ export function parseFailure(rule: string): { readonly ok: false; readonly rule:
   return { ok: false, rule };
 }
 
-/** Parses an integer in a range. `what` is the subject of the error message: "a port". */
-export function parseInteger(text: string, what: string, min: number, max: number): Parsed<number> {
+/** Parses an integer in a range. `subject` is the subject of the error message: "a port". */
+export function parseInteger(
+  text: string,
+  subject: string,
+  min: number,
+  max: number,
+): Parsed<number> {
   const number = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
   if (number >= min && number <= max) return { ok: true, value: number };
   return parseFailure(
     max === Number.MAX_SAFE_INTEGER
-      ? `${what} must be an integer of at least ${min}`
-      : `${what} must be an integer from ${min} to ${max}`,
+      ? `${subject} must be an integer of at least ${min}`
+      : `${subject} must be an integer from ${min} to ${max}`,
   );
 }
 
 /** `500ms`, `5s`, `1.5s`, or a number of milliseconds. Up to a day. */
-export function parseDuration(text: string, minMs = 1, maxMs = DURATION_MS_MAX): Parsed<number> {
+export function parseDuration(text: string, minMs = 1, maxMs = MAX_DURATION_MS): Parsed<number> {
   const match = /^(\d{1,12}(?:\.\d{1,6})?)(ms|s)?$/.exec(text);
   if (match === null)
     return parseFailure("expected a duration in seconds or milliseconds, such as 5s or 500ms");
-  const spanMs = Math.round(Number(match[1]) * (match[2] === "s" ? 1_000 : 1));
-  if (spanMs >= minMs && spanMs <= maxMs) return { ok: true, value: spanMs };
+  const durationMs = Math.round(Number(match[1]) * (match[2] === "s" ? 1_000 : 1));
+  if (durationMs >= minMs && durationMs <= maxMs) return { ok: true, value: durationMs };
   return parseFailure(
     `the duration must be from ${formatDurationArgument(minMs)} to ${formatDurationArgument(maxMs)}`,
   );
 }
 
 /** Formats a duration as {@link parseDuration} accepts it: "5s" or "250ms". */
-export function formatDurationArgument(spanMs: number): string {
-  return spanMs % 1_000 === 0 ? `${spanMs / 1_000}s` : `${spanMs}ms`;
+export function formatDurationArgument(durationMs: number): string {
+  return durationMs % 1_000 === 0 ? `${durationMs / 1_000}s` : `${durationMs}ms`;
 }
 
 /** Parses a timeout as {@link parseDuration} does, but rejects a number below 100 without a unit,

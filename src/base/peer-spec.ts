@@ -18,18 +18,18 @@ export interface PeerSpec {
 /** What one may be. */
 export const PEER_SYNTAX =
   "HOST, HOST:PORT or ID=HOST:PORT (where HOST is an IPv4 address or a host name)";
-const PEER = /^(?:(\d+)=)?([a-z0-9_](?:[a-z0-9_.-]{0,251}[a-z0-9_.])?)(?::(\d+))?$/i;
+const PEER_PATTERN = /^(?:(\d+)=)?([a-z0-9_](?:[a-z0-9_.-]{0,251}[a-z0-9_.])?)(?::(\d+))?$/i;
 
 /** Reads one; ID=HOST stands for the id's own port. null: it is none. */
 export function parsePeer(text: string): PeerSpec | null {
-  const [, idText, host = "", portText] = PEER.exec(text.trim()) ?? [];
+  const [, idText, host = "", portText] = PEER_PATTERN.exec(text.trim()) ?? [];
   const id = idText === undefined ? null : Number(idText);
   const port = portText === undefined ? null : Number(portText);
   const isHost = /^[\d.]*$/.test(host) ? isIpv4(host) : true;
-  if (!isHost || !isUpTo(id, MAX_NODE_ID) || !isUpTo(port, 65_535)) return null;
+  if (!isHost || !isNullOrInRange(id, MAX_NODE_ID) || !isNullOrInRange(port, 65_535)) return null;
   return { id, host, port: port ?? (id === null ? null : defaultPort(id)) };
 }
 
-function isUpTo(value: number | null, most: number): boolean {
-  return value === null || (value >= 1 && value <= most);
+function isNullOrInRange(value: number | null, max: number): boolean {
+  return value === null || (value >= 1 && value <= max);
 }

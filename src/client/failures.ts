@@ -309,7 +309,7 @@ function connectivityError(context: FailureContext, name: string | null = null):
 /** Reports whether a request other than an append changes the state of a node or the cluster. */
 export function isMutating(request: Request): boolean {
   if (request.type === "retention") return request.replacesIndex !== null;
-  if (request.type === "leases") return !["get", "wait"].includes(request.ask.type);
+  if (request.type === "leases") return !["get", "wait"].includes(request.operation.type);
   return ["stop", "transfer", "members", "trim"].includes(request.type);
 }
 

@@ -354,7 +354,7 @@ export class LeaseClientBase {
   }
 
   #request(ask: LeaseRequest, deadlineMs = this.deadlineMs(), options?: RpcOptions) {
-    return this.rpc.request({ type: "leases", ask }, "leader", deadlineMs, options);
+    return this.rpc.request({ type: "leases", operation: ask }, "leader", deadlineMs, options);
   }
 }
 

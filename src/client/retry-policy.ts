@@ -95,6 +95,7 @@ export class RetryPolicy {
 
 /** Returns how long a node may hold a request before it responds. 0 if it is not a long poll. */
 export function longPollMs(request: Request): number {
-  if (request.type === "leases") return request.ask.type === "wait" ? request.ask.waitMs : 0;
+  if (request.type === "leases")
+    return request.operation.type === "wait" ? request.operation.waitMs : 0;
   return request.type === "read" ? request.waitMs : 0;
 }

@@ -197,7 +197,7 @@ export class RequestRouter {
       case "lockedAppend":
         return replica.appends.offer(request, respond, nowMs);
       case "leases":
-        return replica.offerName(request.ask, respond, nowMs);
+        return replica.offerName(request.operation, respond, nowMs);
       case "transfer":
         return respond(this.#handleTransfer(replica, request.term, request.to, nowMs));
       case "members":

@@ -5,17 +5,17 @@ import { dirname } from "node:path";
 import type { DiskSpace } from "./disk.ts";
 
 /** The path, or what is there, and may be seen, of what is above it. */
-export function existingPart(path: string): string {
-  return fs.existsSync(path) || path === dirname(path) ? path : existingPart(dirname(path));
+export function nearestExistingPath(path: string): string {
+  return fs.existsSync(path) || path === dirname(path) ? path : nearestExistingPath(dirname(path));
 }
 
 /** What this user may still add to the disk of that path. Some are full though they have room: each
  *  file takes an inode. */
-export function freeAt(path: string): ReturnType<typeof freeIn> {
-  return freeIn(fs.statfsSync(existingPart(path)));
+export function freeSpaceAt(path: string): ReturnType<typeof freeSpaceOf> {
+  return freeSpaceOf(fs.statfsSync(nearestExistingPath(path)));
 }
 
-function freeIn({ bavail, bfree, bsize, files, ffree }: fs.StatsFs): {
+function freeSpaceOf({ bavail, bfree, bsize, files, ffree }: fs.StatsFs): {
   readonly bytes: number;
   readonly hasInodes: boolean;
 } {
@@ -27,7 +27,7 @@ function freeIn({ bavail, bfree, bsize, files, ffree }: fs.StatsFs): {
 export function queryDiskSpace(path: string, done: (space: DiskSpace | null) => void): void {
   fs.statfs(path, (error, stats) => {
     if (error !== null) return done(null);
-    const { bytes, hasInodes } = freeIn(stats);
+    const { bytes, hasInodes } = freeSpaceOf(stats);
     done({ freeBytes: hasInodes ? bytes : 0, diskBytes: stats.blocks * stats.bsize });
   });
 }

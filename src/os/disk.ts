@@ -45,9 +45,9 @@ export interface Disk {
   syncDirectory(): void;
   /** The same, off the loop. */
   syncDirectoryAsync(done: (error: DiskError | null) => void): void;
-  /** What a copy of the file would not have: its inode and, with `birth`, its time of birth. Null:
+  /** What a copy of the file would not have: its inode and, with `includeBirthTime`, its time of birth. Null:
    *  there is none. */
-  fileId(path: string, birth: boolean): string | null;
+  fileId(path: string, includeBirthTime: boolean): string | null;
   /** When it was last written to, for people only; null where nobody knows. */
   modifiedMs(path: string): WallMs | null;
 }
@@ -91,7 +91,7 @@ export function toDiskError(thrown: unknown, path: string): DiskFailure {
   if (thrown instanceof CorruptionError) return new DiskFailure("EIO", thrown.file, thrown.message);
   if (typeof thrown !== "object" || thrown === null || !("code" in thrown)) throw thrown;
   const text = "message" in thrown ? String(thrown.message) : "unknown file system error";
-  return new DiskFailure(String(thrown.code), path, withoutCall(text));
+  return new DiskFailure(String(thrown.code), path, stripSyscall(text));
 }
 
 /** True when the disk is full: the one refusal that is waited out. */
@@ -99,10 +99,10 @@ export function isDiskFull(error: DiskError): boolean {
   return error.code === "ENOSPC" || error.code === "EDQUOT";
 }
 
-/** What `look` finds; null if it throws. For looks at the machine that one can do without. */
-export function orNull<T>(look: () => T): T | null {
+/** What `operation` finds; null if it throws. For looks at the machine that one can do without. */
+export function orNull<T>(operation: () => T): T | null {
   try {
-    return look();
+    return operation();
   } catch {
     return null;
   }
@@ -127,6 +127,6 @@ export class CorruptionError extends Error {
 export class UnsupportedFormatError extends CorruptionError {}
 
 /** "EACCES: permission denied, open '/data/lock'" without the call, whose path is said already. */
-function withoutCall(text: string): string {
+function stripSyscall(text: string): string {
   return text.replace(/, [a-z]+ '[^']*'$/, "");
 }

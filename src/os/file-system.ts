@@ -3,9 +3,9 @@
 
 import * as fs from "node:fs";
 import { dirname, resolve } from "node:path";
-import { freeAt } from "./disk-space.ts";
+import { freeSpaceAt } from "./disk-space.ts";
 import { DiskFailure, orNull, toDiskError } from "./disk.ts";
-import { guarded, explained, isOpen, userName } from "./file-errors.ts";
+import { withDiskErrors, explainFailure, isAccessible, userName } from "./file-errors.ts";
 import {
   DIRECTORY_MODE,
   FILE_MODE,
@@ -18,19 +18,19 @@ import {
 
 /** What Windows says of a file that another program holds; after a second it is the disk's
  *  fault. */
-const HELD_CODES = new Set(["EPERM", "EACCES", "EBUSY"]);
-const HELD_TRIES = 100;
-const HELD_RETRY_MS = 10;
+const FILE_BUSY_CODES = new Set(["EPERM", "EACCES", "EBUSY"]);
+const MAX_FILE_BUSY_RETRIES = 100;
+const FILE_BUSY_RETRY_DELAY_MS = 10;
 
 /** Renames or removes a file. Windows refuses that while a virus scanner or an indexer holds it,
  *  which both do with new files, mostly for some milliseconds. */
 export function retryWhileFileBusy(change: () => void, platform: string = process.platform): void {
-  for (let triesLeft = platform === "win32" ? HELD_TRIES : 0; ; triesLeft -= 1) {
+  for (let triesLeft = platform === "win32" ? MAX_FILE_BUSY_RETRIES : 0; ; triesLeft -= 1) {
     try {
       return change();
     } catch (thrown) {
-      if (triesLeft === 0 || !HELD_CODES.has(toDiskError(thrown, "").code)) throw thrown;
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, HELD_RETRY_MS);
+      if (triesLeft === 0 || !FILE_BUSY_CODES.has(toDiskError(thrown, "").code)) throw thrown;
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, FILE_BUSY_RETRY_DELAY_MS);
     }
   }
 }
@@ -56,10 +56,11 @@ export function makeDirectory(directory: string): boolean {
     if (top !== undefined) setDirectoryOwners(resolve(top), resolve(directory));
     return top !== undefined;
   } catch (thrown) {
-    const file = fileOnTheWay(directory);
-    if (file === null) throw explained(toDiskError(thrown, directory), directory, { isNew: true });
-    const what = file === directory ? "it" : file;
-    throw new DiskFailure("ENOTDIR", directory, `${what} is a file, not a directory`);
+    const file = findBlockingFile(directory);
+    if (file === null)
+      throw explainFailure(toDiskError(thrown, directory), directory, { isNew: true });
+    const subject = file === directory ? "it" : file;
+    throw new DiskFailure("ENOTDIR", directory, `${subject} is a file, not a directory`);
   }
 }
 
@@ -73,18 +74,21 @@ export function maybeRemoveDirectory(directory: string): void {
 }
 
 /** The file that stands where a directory was to be, or above it; null: none. */
-function fileOnTheWay(path: string): string | null {
-  for (let at = path; at !== dirname(at); at = dirname(at)) {
+function findBlockingFile(path: string): string | null {
+  for (let current = path; current !== dirname(current); current = dirname(current)) {
     // If it is not there, what is above it may be in the way.
-    const stat = orNull(() => fs.statSync(at));
-    if (stat !== null) return stat.isDirectory() ? null : at;
+    const stat = orNull(() => fs.statSync(current));
+    if (stat !== null) return stat.isDirectory() ? null : current;
   }
   return null;
 }
 
 /** True when `path` is an existing directory. Throws DiskFailure when nobody can tell. */
 export function isDirectory(path: string): boolean {
-  return guarded(path, () => fs.statSync(path, { throwIfNoEntry: false })?.isDirectory() ?? false);
+  return withDiskErrors(
+    path,
+    () => fs.statSync(path, { throwIfNoEntry: false })?.isDirectory() ?? false,
+  );
 }
 
 /** Throws DiskFailure when this user may not read what is there, with `write` also when it may not
@@ -94,7 +98,7 @@ export function checkAccess(path: string, write: boolean): void {
   try {
     fs.accessSync(path, write ? R_OK | W_OK : R_OK);
   } catch (thrown) {
-    const failure = explained(toDiskError(thrown, path), path);
+    const failure = explainFailure(toDiskError(thrown, path), path);
     if (failure.code === "EACCES" || failure.code === "EROFS") throw failure;
   }
 }
@@ -102,9 +106,9 @@ export function checkAccess(path: string, write: boolean): void {
 /** Throws DiskFailure when nothing can be added to the disk of that path. */
 export function checkFreeSpace(path: string): void {
   // Where nobody can tell there is room.
-  const free = orNull(() => freeAt(path)) ?? { bytes: 1, hasInodes: true };
+  const free = orNull(() => freeSpaceAt(path)) ?? { bytes: 1, hasInodes: true };
   if (free.bytes <= 0 || !free.hasInodes)
-    throw explained(new DiskFailure("ENOSPC", path, "the disk is full"), path);
+    throw explainFailure(new DiskFailure("ENOSPC", path, "the disk is full"), path);
 }
 
 /** Names of the directories in `directory`, sorted; none when it is missing or may not be read.
@@ -118,28 +122,28 @@ export function listDirectories(directory: string, includesLinks = false): reado
 }
 
 /** A small file's bytes and permission bits (0 to 0o777); null when it does not exist. Throws
- *  DiskFailure when it is larger than `bytesMax` or may not be read. */
+ *  DiskFailure when it is larger than `maxBytes` or may not be read. */
 export function readSmallFile(
   path: string,
-  bytesMax: number,
+  maxBytes: number,
 ): { readonly bytes: Uint8Array; readonly mode: number } | null {
-  return guarded(path, () => {
+  return withDiskErrors(path, () => {
     const stat = fs.statSync(path, { throwIfNoEntry: false });
     if (stat === undefined) return null;
     if (!stat.isFile()) throw new DiskFailure("EINVAL", path, "not a regular file");
-    if (stat.size > bytesMax)
-      throw new DiskFailure("EFBIG", path, `the file exceeds the limit of ${bytesMax} bytes`);
+    if (stat.size > maxBytes)
+      throw new DiskFailure("EFBIG", path, `the file exceeds the limit of ${maxBytes} bytes`);
     return { bytes: new Uint8Array(fs.readFileSync(path)), mode: stat.mode & 0o777 };
   });
 }
 
-/** The end of a file from byte `from` on, at most `bytesMax` of it; empty when there is nothing. */
-export function readTail(path: string, from: number, bytesMax: number): Uint8Array {
-  return guarded(path, () => {
+/** The end of a file from byte `from` on, at most `maxBytes` of it; empty when there is nothing. */
+export function readTail(path: string, from: number, maxBytes: number): Uint8Array {
+  return withDiskErrors(path, () => {
     const fd = fs.openSync(path, "r");
     try {
       const { size } = fs.fstatSync(fd);
-      const start = Math.max(from, size - bytesMax);
+      const start = Math.max(from, size - maxBytes);
       const bytes = new Uint8Array(Math.max(0, size - start));
       return bytes.subarray(0, fs.readSync(fd, bytes, 0, bytes.length, start));
     } finally {
@@ -151,16 +155,16 @@ export function readTail(path: string, from: number, bytesMax: number): Uint8Arr
 /** How long a file is, in bytes; 0 when it does not exist. Throws DiskFailure when nobody can
  *  tell. */
 export function fileSize(path: string): number {
-  return guarded(path, () => fs.statSync(path, { throwIfNoEntry: false })?.size ?? 0);
+  return withDiskErrors(path, () => fs.statSync(path, { throwIfNoEntry: false })?.size ?? 0);
 }
 
 /** Replaces a file whole or not at all, private (0600), durable on return. */
 export function writeFileAtomically(path: string, bytes: Uint8Array): void {
-  const beside = `${path}.new`;
-  removeFile(beside);
-  writeNewFile(beside, bytes);
-  guarded(path, () => {
-    retryWhileFileBusy(() => fs.renameSync(beside, path));
+  const temporaryPath = `${path}.new`;
+  removeFile(temporaryPath);
+  writeNewFile(temporaryPath, bytes);
+  withDiskErrors(path, () => {
+    retryWhileFileBusy(() => fs.renameSync(temporaryPath, path));
     syncDirectoryAt(dirname(path));
   });
 }
@@ -169,13 +173,13 @@ export function writeFileAtomically(path: string, bytes: Uint8Array): void {
  *  that name, because its owner could read what is written. If `model` names a file, the new
  *  file gets its owner, group and mode, provided that the caller may assign that owner. */
 export function writeNewFile(path: string, bytes: Uint8Array, model?: string): void {
-  guarded(path, () => {
+  withDiskErrors(path, () => {
     const modelStat = model === undefined ? null : fs.statSync(model);
     const fd = fs.openSync(path, "wx", FILE_MODE);
     try {
       const hasOwner = maybeSetOwner(fd, modelStat ?? inheritedOwner(dirname(path)));
       if (hasOwner && modelStat !== null) orNull(() => fs.fchmodSync(fd, modelStat.mode & 0o660));
-      for (let put = 0; put < bytes.length;) put += fs.writeSync(fd, bytes, put);
+      for (let written = 0; written < bytes.length;) written += fs.writeSync(fd, bytes, written);
       fs.fsyncSync(fd);
       syncDirectoryAt(dirname(path));
     } catch (thrown) {
@@ -191,23 +195,23 @@ export function writeNewFile(path: string, bytes: Uint8Array, model?: string): v
  *  user, nor root, nor whose the directory is: it may be there to be read or written by mistake.
  *  Null: nobody, or nobody can tell. */
 export function untrustedOwnerOf(path: string): string | null {
-  return guarded(path, () => {
-    const self = process.getuid?.();
+  return withDiskErrors(path, () => {
+    const ownUid = process.getuid?.();
     const owner = fs.lstatSync(path, { throwIfNoEntry: false })?.uid;
-    if (self === undefined || owner === undefined) return null;
+    if (ownUid === undefined || owner === undefined) return null;
     const { uid, mode } = fs.statSync(dirname(path));
     const isShared = (mode & OTHERS_WRITE_MODE) !== 0;
-    return isShared && ![self, 0, uid].includes(owner) ? userName(owner) : null;
+    return isShared && ![ownUid, 0, uid].includes(owner) ? userName(owner) : null;
   });
 }
 
 /** Removes a file, or a link, if it is there. */
 export function removeFile(path: string): void {
-  guarded(path, () => retryWhileFileBusy(() => fs.rmSync(path, { force: true })));
+  withDiskErrors(path, () => retryWhileFileBusy(() => fs.rmSync(path, { force: true })));
 }
 
 /** NFS, SMB (two), CIFS, 9P, Coda, AFS, Ceph, Lustre: what `statfs` calls them. */
-const NETWORK_DISKS = new Set([
+const NETWORK_FILE_SYSTEM_TYPES = new Set([
   0x6969, 0x517b, 0xfe534d42, 0xff534d42, 0x01021997, 0x73757245, 0x5346414f, 0x00c36400,
   0x0bd00bd0,
 ]);
@@ -215,7 +219,7 @@ const NETWORK_DISKS = new Set([
 /** False also when nobody can tell. */
 export function isNetworkDisk(directory: string): boolean {
   if (process.platform !== "linux") return false;
-  return orNull(() => NETWORK_DISKS.has(fs.statfsSync(directory).type >>> 0)) ?? false;
+  return orNull(() => NETWORK_FILE_SYSTEM_TYPES.has(fs.statfsSync(directory).type >>> 0)) ?? false;
 }
 
 /** Returns a string that is equal for two paths if they lead to the same file or directory, or null
@@ -251,20 +255,22 @@ export function isPublicExecutable(path: string): boolean {
 
 /** Returns true if this user may read what is at `path`. */
 export function isReadable(path: string): boolean {
-  return isOpen(path, fs.constants.R_OK);
+  return isAccessible(path, fs.constants.R_OK);
 }
 
 /** A descriptor for a log that is only added to, private (0600); for the output of a process in the
  *  background. Throws DiskFailure, also when a stranger laid it there. */
 export function openAppend(path: string): number {
-  const stranger = untrustedOwnerOf(path);
-  if (stranger !== null)
+  const untrustedOwner = untrustedOwnerOf(path);
+  if (untrustedOwner !== null)
     throw new DiskFailure(
       "EACCES",
       path,
-      `the file belongs to ${stranger}, so it is not safe to write to it`,
+      `the file belongs to ${untrustedOwner}, so it is not safe to write to it`,
     );
-  return guarded(path, () => openOrCreate(path, fs.constants.O_WRONLY | fs.constants.O_APPEND));
+  return withDiskErrors(path, () =>
+    openOrCreate(path, fs.constants.O_WRONLY | fs.constants.O_APPEND),
+  );
 }
 
 /** Closes what `openAppend` opened. */

@@ -14,51 +14,51 @@ export const LOOPBACK_DATAGRAM_BYTES = 60_000;
 /** Sealed bytes that pass every path of a LAN without fragments. */
 export const NETWORK_DATAGRAM_BYTES = 1_200;
 /** An address that was this machine's may be another one's after so long. */
-const OWN_HOSTS_MS = 5_000;
+const LOCAL_HOSTS_CACHE_MS = 5_000;
 /** What Linux says of each interface. */
-const INTERFACES = "/sys/class/net";
+const INTERFACES_DIRECTORY = "/sys/class/net";
 
 interface Ipv4Interface {
   readonly entry: NetworkInterfaceInfo;
   /** True for a bridge that leads only to containers or virtual machines on this host. */
-  readonly isInner: boolean;
+  readonly isHostOnly: boolean;
 }
 
-let knownInterfaces: readonly Ipv4Interface[] = [];
-let knownHosts: { readonly hosts: readonly string[]; readonly untilMs: MonotonicMs } | null = null;
+let cachedInterfaces: readonly Ipv4Interface[] = [];
+let cachedHosts: { readonly hosts: readonly string[]; readonly untilMs: MonotonicMs } | null = null;
 
 /** IPv4 interfaces of this machine, the most useful for others first. Bridges that lead only to
  *  what runs here (docker0) stand behind loopback. Where the system refuses to tell, those that it
  *  told last: it needs a free descriptor for that, and a program around a node may have none
  *  left. */
-export function ipv4Interfaces(ask = networkInterfaces): readonly NetworkInterfaceInfo[] {
-  const rank = ({ entry, isInner }: Ipv4Interface): number =>
+export function ipv4Interfaces(query = networkInterfaces): readonly NetworkInterfaceInfo[] {
+  const rank = ({ entry, isHostOnly: isInner }: Ipv4Interface): number =>
     entry.internal ? 1 : isInner ? 2 : 0;
-  return listInterfaces(ask)
+  return listInterfaces(query)
     .toSorted((a, b) => rank(a) - rank(b))
     .map(({ entry }) => entry);
 }
 
 /** Returns the IPv4 interfaces that can reach other machines: those that are up, have a link, and
  *  are neither loopback nor a bridge to local containers. Empty if this machine has no network. */
-export function connectedInterfaces(ask = networkInterfaces): readonly NetworkInterfaceInfo[] {
-  return listInterfaces(ask)
-    .filter(({ entry, isInner }) => !entry.internal && !isInner)
+export function connectedInterfaces(query = networkInterfaces): readonly NetworkInterfaceInfo[] {
+  return listInterfaces(query)
+    .filter(({ entry, isHostOnly: isInner }) => !entry.internal && !isInner)
     .map(({ entry }) => entry);
 }
 
 /** Lists the IPv4 interfaces. If the system call fails, returns the last successful result. */
-function listInterfaces(ask: typeof networkInterfaces): readonly Ipv4Interface[] {
+function listInterfaces(query: typeof networkInterfaces): readonly Ipv4Interface[] {
   try {
-    knownInterfaces = Object.entries(ask()).flatMap(([name, entries = []]) =>
+    cachedInterfaces = Object.entries(query()).flatMap(([name, entries = []]) =>
       entries
         .filter(({ family }) => family === "IPv4")
-        .map((entry) => ({ entry, isInner: !entry.internal && isInnerBridge(name) })),
+        .map((entry) => ({ entry, isHostOnly: !entry.internal && isHostOnlyBridge(name) })),
     );
   } catch {
     // The call needs a free file descriptor and a netlink socket, and may get neither.
   }
-  return knownInterfaces;
+  return cachedInterfaces;
 }
 
 /** The addresses of `ipv4Interfaces`; only loopback when asked for, or when there is nothing else.
@@ -66,21 +66,21 @@ function listInterfaces(ask: typeof networkInterfaces): readonly Ipv4Interface[]
 export function localHosts(
   loopbackOnly: boolean,
   nowMs = systemClock.monotonicMs(),
-  ask = networkInterfaces,
+  query = networkInterfaces,
 ): readonly string[] {
   if (loopbackOnly) return ["127.0.0.1"];
-  if (knownHosts === null || nowMs >= knownHosts.untilMs) {
-    const hosts = ipv4Interfaces(ask).map(({ address }) => address);
-    knownHosts = { hosts, untilMs: nowMs + OWN_HOSTS_MS };
+  if (cachedHosts === null || nowMs >= cachedHosts.untilMs) {
+    const hosts = ipv4Interfaces(query).map(({ address }) => address);
+    cachedHosts = { hosts, untilMs: nowMs + LOCAL_HOSTS_CACHE_MS };
   }
-  return knownHosts.hosts;
+  return cachedHosts.hosts;
 }
 
 /** True for a bridge that leads nowhere but to what runs on this machine (docker0, virbr0): neither
  *  wire nor radio is behind it. False when nobody can tell. */
-function isInnerBridge(name: string): boolean {
+function isHostOnlyBridge(name: string): boolean {
   try {
-    return existsSync(`${INTERFACES}/${name}/bridge`) && !hasHardware(name);
+    return existsSync(`${INTERFACES_DIRECTORY}/${name}/bridge`) && !hasHardware(name);
   } catch {
     return false;
   }
@@ -95,9 +95,11 @@ export function homeDirectoryOf(user?: string): string {
 }
 
 function hasHardware(name: string): boolean {
-  const files = readdirSync(`${INTERFACES}/${name}`);
-  const below = files.filter((file) => file.startsWith("lower_"));
-  return files.includes("device") || below.some((file) => hasHardware(file.slice("lower_".length)));
+  const files = readdirSync(`${INTERFACES_DIRECTORY}/${name}`);
+  const lowerLinks = files.filter((file) => file.startsWith("lower_"));
+  return (
+    files.includes("device") || lowerLinks.some((file) => hasHardware(file.slice("lower_".length)))
+  );
 }
 
 /** "ana@lab-07", or "lab-07" where the user has no name; harmless for the terminals of others. */
@@ -111,13 +113,13 @@ export function userAtHost(): string {
   return printable(user === "" || user === "unknown" ? hostname() : `${user}@${hostname()}`);
 }
 
-/** How large a sealed datagram to an address may be: `typedBytes` to every address, else what
+/** How large a sealed datagram to an address may be: `configuredBytes` to every address, else what
  *  passes everywhere on a network, and far more to addresses of this machine. */
 export function datagramSizeLimits(
-  typedBytes: number | null = null,
+  configuredBytes: number | null = null,
   hosts: () => readonly string[] = () => localHosts(false),
 ): (address: Address) => number {
-  if (typedBytes !== null) return () => typedBytes;
+  if (configuredBytes !== null) return () => configuredBytes;
   return ({ host }) =>
     isLoopback(host) || hosts().includes(host) ? LOOPBACK_DATAGRAM_BYTES : NETWORK_DATAGRAM_BYTES;
 }

@@ -3,7 +3,7 @@
 import * as fs from "node:fs";
 import { dirname } from "node:path";
 import { DiskFailure, orNull } from "./disk.ts";
-import { guarded } from "./file-errors.ts";
+import { withDiskErrors } from "./file-errors.ts";
 import { FILE_MODE, inheritedOwner } from "./file-ownership.ts";
 import { RealFile } from "./real-disk.ts";
 
@@ -37,7 +37,7 @@ export function canChangeMode(path: string): boolean {
  * @throws {DiskFailure} If the file cannot be written, or is anything else.
  */
 export function rewriteKeyFile(path: string, text: string, isKey: (old: string) => boolean): void {
-  guarded(path, () => {
+  withDiskErrors(path, () => {
     const checked = fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NONBLOCK);
     try {
       const stat = fs.fstatSync(checked);

@@ -32,11 +32,11 @@ export function lockOwnerPid(path: string): number | null {
   const fd = orNull(() => fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW));
   // A zeroed `struct flock` asks for a lock that conflicts with reading the entire file.
   const flock = new Int32Array(FLOCK_WORDS);
-  const isAnswered = fd !== null && libc.symbols.fcntl(fd, F_GETLK, flock) === 0;
+  const succeeded = fd !== null && libc.symbols.fcntl(fd, F_GETLK, flock) === 0;
   if (fd !== null) fs.closeSync(fd);
   libc.close();
   const pid = flock[FLOCK_PID_WORD] ?? 0;
-  return isAnswered && pid > 0 ? pid : null;
+  return succeeded && pid > 0 ? pid : null;
 }
 
 /** True when the process is suspended (Ctrl-Z); false when it is not, or nobody can tell. */

@@ -12,7 +12,7 @@ import {
   orNull,
   toDiskError,
 } from "./disk.ts";
-import { guarded } from "./file-errors.ts";
+import { withDiskErrors } from "./file-errors.ts";
 import { openExisting, openOrCreate } from "./file-ownership.ts";
 import { retryWhileFileBusy, syncDirectoryAt, makeDirectory, isDirectory } from "./file-system.ts";
 
@@ -23,11 +23,11 @@ const F_FULLFSYNC = 51;
 export function openRealDisk(
   directory: string,
   create: boolean,
-  enter: CallbackRunner = (run) => run(),
+  runCallback: CallbackRunner = (run) => run(),
 ): Disk {
   if (create) makeDirectory(directory);
   if (!isDirectory(directory)) throw new DiskFailure("ENOENT", directory, "no such directory");
-  return new RealDisk(directory, enter, false);
+  return new RealDisk(directory, runCallback, false);
 }
 
 /**
@@ -83,7 +83,7 @@ function loadFullSync(): ((fd: number) => boolean) | null {
 /** Loaded when it is needed first: few processes write so much. */
 let fallocate: ((fd: number, mode: number, from: number, bytes: number) => number) | undefined;
 
-function allocated(fd: number, bytes: number): boolean {
+function tryFallocate(fd: number, bytes: number): boolean {
   if (process.platform !== "linux") return false;
   const args = ["i32", "i32", "i64", "i64"] as const;
   try {
@@ -97,149 +97,173 @@ function allocated(fd: number, bytes: number): boolean {
 
 class RealDisk implements Disk {
   private readonly directory: string;
-  private readonly enter: CallbackRunner;
+  private readonly runCallback: CallbackRunner;
   /** True for a disk from `openOfflineDisk`. */
   private readonly isOffline: boolean;
 
-  constructor(directory: string, enter: CallbackRunner, isOffline: boolean) {
+  constructor(directory: string, runCallback: CallbackRunner, isOffline: boolean) {
     this.directory = directory;
     this.isOffline = isOffline;
-    this.enter = enter;
+    this.runCallback = runCallback;
   }
 
   open(path: string, create: boolean): DiskFile {
-    const full = this.at(path);
-    return guarded(
-      full,
+    const fullPath = this.fullPathOf(path);
+    return withDiskErrors(
+      fullPath,
       () => {
         const { O_RDWR, O_RDONLY } = fs.constants;
-        const { enter, isOffline } = this;
+        const { runCallback: enter, isOffline } = this;
         // What lies on a read-only disk can still be verified.
-        const flags = !create && (isOffline || isReadOnly(full)) ? O_RDONLY : O_RDWR;
-        const fd = create ? openOrCreate(full, flags) : openExisting(full, flags);
-        return new RealFile(path, full, fd, enter, isOffline);
+        const flags = !create && (isOffline || isReadOnly(fullPath)) ? O_RDONLY : O_RDWR;
+        const fd = create ? openOrCreate(fullPath, flags) : openExisting(fullPath, flags);
+        return new RealFile(path, fullPath, fd, enter, isOffline);
       },
       this.directory,
     );
   }
 
   list(): readonly string[] {
-    return guarded(this.directory, () => fs.readdirSync(this.directory).sort());
+    return withDiskErrors(this.directory, () => fs.readdirSync(this.directory).sort());
   }
 
   exists(path: string): boolean {
-    return fs.existsSync(this.at(path));
+    return fs.existsSync(this.fullPathOf(path));
   }
 
   remove(path: string): void {
-    guarded(this.at(path), () => retryWhileFileBusy(() => fs.unlinkSync(this.at(path))));
+    withDiskErrors(this.fullPathOf(path), () =>
+      retryWhileFileBusy(() => fs.unlinkSync(this.fullPathOf(path))),
+    );
   }
 
   rename(from: string, to: string): void {
-    guarded(this.at(from), () =>
-      retryWhileFileBusy(() => fs.renameSync(this.at(from), this.at(to))),
+    withDiskErrors(this.fullPathOf(from), () =>
+      retryWhileFileBusy(() => fs.renameSync(this.fullPathOf(from), this.fullPathOf(to))),
     );
   }
 
   syncDirectory(): void {
     const sync = (): void => syncDirectoryAt(this.directory);
-    guarded(this.directory, () =>
+    withDiskErrors(this.directory, () =>
       this.isOffline ? trySync(sync, DIRECTORY_SYNC_UNSUPPORTED) : sync(),
     );
   }
 
   syncDirectoryAsync(done: (error: DiskError | null) => void): void {
     if (process.platform === "win32") {
-      setImmediate(() => this.enter(() => done(null)));
+      setImmediate(() => this.runCallback(() => done(null)));
       return;
     }
-    const fd = guarded(this.directory, () => fs.openSync(this.directory, fs.constants.O_RDONLY));
+    const fd = withDiskErrors(this.directory, () =>
+      fs.openSync(this.directory, fs.constants.O_RDONLY),
+    );
     fs.fsync(fd, (error) =>
-      this.enter(() => {
+      this.runCallback(() => {
         fs.closeSync(fd);
         done(error === null ? null : toDiskError(error, this.directory));
       }),
     );
   }
 
-  fileId(path: string, birth: boolean): string | null {
-    return guarded(this.at(path), () => {
-      const stat = fs.statSync(this.at(path), { bigint: true, throwIfNoEntry: false });
+  fileId(path: string, includeBirthTime: boolean): string | null {
+    return withDiskErrors(this.fullPathOf(path), () => {
+      const stat = fs.statSync(this.fullPathOf(path), { bigint: true, throwIfNoEntry: false });
       if (stat === undefined) return null;
-      return birth ? `${stat.ino}:${stat.birthtimeNs}` : `${stat.ino}`;
+      return includeBirthTime ? `${stat.ino}:${stat.birthtimeNs}` : `${stat.ino}`;
     });
   }
 
   modifiedMs(path: string): number {
-    return guarded(this.at(path), () => Math.floor(fs.statSync(this.at(path)).mtimeMs));
+    return withDiskErrors(this.fullPathOf(path), () =>
+      Math.floor(fs.statSync(this.fullPathOf(path)).mtimeMs),
+    );
   }
 
-  private at(path: string): string {
+  private fullPathOf(path: string): string {
     return join(this.directory, path);
   }
 }
 
 export class RealFile implements DiskFile {
   readonly path: string;
-  private readonly full: string;
+  private readonly fullPath: string;
   private readonly descriptor: number;
-  private readonly enter: CallbackRunner;
+  private readonly runCallback: CallbackRunner;
   /** Writes, syncs and cuts under way. */
-  private syncing = 0;
+  private pendingOperations = 0;
   private closed = false;
   /** True for a file of a disk from `openOfflineDisk`. */
   private readonly isOffline: boolean;
 
-  constructor(path: string, full: string, fd: number, enter: CallbackRunner, isOffline: boolean) {
+  constructor(
+    path: string,
+    fullPath: string,
+    fd: number,
+    runCallback: CallbackRunner,
+    isOffline: boolean,
+  ) {
     this.isOffline = isOffline;
     this.path = path;
-    this.full = full;
+    this.fullPath = fullPath;
     this.descriptor = fd;
-    this.enter = enter;
+    this.runCallback = runCallback;
   }
 
   /** Another file may have the descriptor of a closed one. */
   private get fd(): number {
-    if (this.closed) throw new DiskFailure("EBADF", this.full, "the file is closed");
+    if (this.closed) throw new DiskFailure("EBADF", this.fullPath, "the file is closed");
     return this.descriptor;
   }
 
   size(): number {
-    return guarded(this.full, () => fs.fstatSync(this.fd).size);
+    return withDiskErrors(this.fullPath, () => fs.fstatSync(this.fd).size);
   }
 
   readSync(position: number, length: number, into?: Uint8Array): Uint8Array {
-    return guarded(this.full, () => {
+    return withDiskErrors(this.fullPath, () => {
       // Not zeroed first: what was not read is cut off below.
       const bytes = into ?? new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);
-      let got = 0;
-      while (got < length) {
-        const more = fs.readSync(this.fd, bytes, got, length - got, position + got);
-        if (more === 0) break;
-        got += more;
+      let bytesRead = 0;
+      while (bytesRead < length) {
+        const count = fs.readSync(
+          this.fd,
+          bytes,
+          bytesRead,
+          length - bytesRead,
+          position + bytesRead,
+        );
+        if (count === 0) break;
+        bytesRead += count;
       }
-      return got === bytes.length ? bytes : bytes.subarray(0, got);
+      return bytesRead === bytes.length ? bytes : bytes.subarray(0, bytesRead);
     });
   }
 
   writeSync(position: number, bytes: Uint8Array): void {
-    guarded(this.full, () => {
-      let put = 0;
-      while (put < bytes.length) {
-        put += fs.writeSync(this.fd, bytes, put, bytes.length - put, position + put);
+    withDiskErrors(this.fullPath, () => {
+      let bytesWritten = 0;
+      while (bytesWritten < bytes.length) {
+        bytesWritten += fs.writeSync(
+          this.fd,
+          bytes,
+          bytesWritten,
+          bytes.length - bytesWritten,
+          position + bytesWritten,
+        );
       }
     });
   }
 
   fsyncAsync(done: (error: DiskError | null) => void): void {
     const { fd } = this;
-    this.syncing += 1;
+    this.pendingOperations += 1;
     if (process.platform === "darwin") {
-      const error = this.tryNow();
-      setImmediate(() => this.enter(() => this.ended(error, done)));
+      const error = this.trySyncBlocking();
+      setImmediate(() => this.runCallback(() => this.completeOperation(error, done)));
       return;
     }
-    fs.fdatasync(fd, (error) => this.enter(() => this.ended(error, done)));
+    fs.fdatasync(fd, (error) => this.runCallback(() => this.completeOperation(error, done)));
   }
 
   writeDurablyAsync(
@@ -248,13 +272,13 @@ export class RealFile implements DiskFile {
     done: (error: DiskError | null) => void,
   ): void {
     const { fd } = this;
-    this.syncing += 1;
-    fs.write(fd, bytes, 0, bytes.length, position, (error, put) =>
-      this.enter(() =>
-        this.ended(error, (failure) => {
+    this.pendingOperations += 1;
+    fs.write(fd, bytes, 0, bytes.length, position, (error, bytesWritten) =>
+      this.runCallback(() =>
+        this.completeOperation(error, (failure) => {
           if (failure !== null) done(failure);
-          else if (put < bytes.length)
-            this.writeDurablyAsync(position + put, bytes.subarray(put), done);
+          else if (bytesWritten < bytes.length)
+            this.writeDurablyAsync(position + bytesWritten, bytes.subarray(bytesWritten), done);
           else this.fsyncAsync(done);
         }),
       ),
@@ -262,17 +286,17 @@ export class RealFile implements DiskFile {
   }
 
   allocate(size: number): boolean {
-    return allocated(this.fd, size);
+    return tryFallocate(this.fd, size);
   }
 
-  private ended(error: unknown, done: (error: DiskError | null) => void): void {
-    this.syncing -= 1;
+  private completeOperation(error: unknown, done: (error: DiskError | null) => void): void {
+    this.pendingOperations -= 1;
     if (this.closed) this.closeIfIdle();
     else done(error === null ? null : toDiskError(error, this.path));
   }
 
   fsyncSync(): void {
-    guarded(this.full, () => {
+    withDiskErrors(this.fullPath, () => {
       if (this.isOffline) this.syncIfSupported();
       else if (fullSync === null) fs.fdatasyncSync(this.fd);
       else if (!fullSync(this.fd))
@@ -295,8 +319,8 @@ export class RealFile implements DiskFile {
 
   truncateAsync(size: number): void {
     const { fd } = this;
-    this.syncing += 1;
-    fs.ftruncate(fd, size, () => this.ended(null, () => {}));
+    this.pendingOperations += 1;
+    fs.ftruncate(fd, size, () => this.completeOperation(null, () => {}));
   }
 
   /** A sync under way ends first, so that its descriptor is not given to another file. */
@@ -308,10 +332,11 @@ export class RealFile implements DiskFile {
 
   private closeIfIdle(): void {
     // A network file system may report a failed write only when the file is closed.
-    if (this.syncing === 0) guarded(this.full, () => fs.closeSync(this.descriptor));
+    if (this.pendingOperations === 0)
+      withDiskErrors(this.fullPath, () => fs.closeSync(this.descriptor));
   }
 
-  private tryNow(): unknown {
+  private trySyncBlocking(): unknown {
     try {
       this.fsyncSync();
       return null;

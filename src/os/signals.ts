@@ -16,15 +16,15 @@ export const DETACHED_VARIABLE = "RAFT_DETACHED";
 /** The signals that were ignored before `onTerminationSignal` installed its handlers. */
 let ignoredBeforeHandlers: readonly number[] = [];
 
-/** Calls `end` for each of them that comes. */
-export function onTerminationSignal(end: (signal: TerminationSignal) => void): void {
+/** Calls `handler` for each of them that comes. */
+export function onTerminationSignal(handler: (signal: TerminationSignal) => void): void {
   const { SIGHUP, SIGINT, SIGTERM } = constants.signals;
   ignoredBeforeHandlers = [SIGHUP, SIGINT, SIGTERM].filter(wasIgnoredAtStartup);
-  for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => end(signal));
+  for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => handler(signal));
   const survivesHangUp =
     process.env[DETACHED_VARIABLE] !== undefined || ignoredBeforeHandlers.includes(SIGHUP);
   process.on("SIGHUP", () => {
-    if (!survivesHangUp) end("SIGHUP");
+    if (!survivesHangUp) handler("SIGHUP");
   });
 }
 

@@ -36,10 +36,10 @@ export function readControlCommand(
 ): ControlCommand | string {
   if (kind === RECORD_KIND.user || kind === RECORD_KIND.noop) return NO_COMMAND;
   const payload = payloadsOf(bytes, offset)?.[0];
-  const decision = payload === undefined ? null : decodeControlCommand(kind, payload);
-  if (decision === null) return "an internal entry cannot be decoded";
-  const { format = FIRST_FORMAT } = decision;
-  return isSupportedFormat(format) ? decision : unsupportedFormatReason(format);
+  const command = payload === undefined ? null : decodeControlCommand(kind, payload);
+  if (command === null) return "an internal entry cannot be decoded";
+  const { format = FIRST_FORMAT } = command;
+  return isSupportedFormat(format) ? command : unsupportedFormatReason(format);
 }
 
 /** Reports whether the record at `offset` raises the log to a format that this version cannot
@@ -65,8 +65,8 @@ export function decodeControlCommand(kind: RecordKind, payload: Uint8Array): Con
     return typeof trim === "string" ? null : trim;
   }
   if (kind === RECORD_KIND.retention) {
-    const keep = decode(retentionPolicy, payload);
-    return typeof keep === "string" ? null : { retention: keep };
+    const policy = decode(retentionPolicy, payload);
+    return typeof policy === "string" ? null : { retention: policy };
   }
   if (kind === RECORD_KIND.format) {
     const format = decode(formatPayload, payload);
@@ -90,8 +90,8 @@ export function encodeFormat(format: number): Uint8Array {
 }
 
 /** The payload of a keep record. */
-export function encodeRetention(rule: RetentionPolicy): Uint8Array {
-  return encode(retentionPolicy, rule);
+export function encodeRetention(policy: RetentionPolicy): Uint8Array {
+  return encode(retentionPolicy, policy);
 }
 
 const MEMBER_BYTES = 23;
@@ -119,8 +119,9 @@ export function encodeMembers(members: readonly Member[]): Uint8Array {
 
 /** Reads such a payload, whose ids rise; null when it is anything else. */
 export function decodeMembers(bytes: Uint8Array): readonly Member[] | null {
-  const read = decode(members, bytes);
+  const decoded = decode(members, bytes);
   const isSorted =
-    typeof read !== "string" && read.every(({ id }, at) => at === 0 || id > read[at - 1]!.id);
-  return isSorted ? read : null;
+    typeof decoded !== "string" &&
+    decoded.every(({ id }, at) => at === 0 || id > decoded[at - 1]!.id);
+  return isSorted ? decoded : null;
 }

@@ -10,7 +10,7 @@
  *  In place of its first sequence a configuration may have the last index that it covers: with one
  *  a cluster begins that was founded on the log of another (successor.ts). Else it has 0 there.
  *
- *  All integers are big-endian, as in MessagePack. `length` counts from offset 8; `chain` is the
+ *  All integers are big-endian, as in MessagePack. `length` counts from offset 8; `checksum` is the
  *  CRC-32 of length and body (offset 4 to the end) seeded with the chain of the record before. From
  *  offset 8 on any MessagePack decoder reads it. */
 
@@ -63,7 +63,7 @@ export const PAYLOADS_OFFSET = 65;
 export const MAX_RECORD_BYTES = PAYLOADS_OFFSET + MAX_PAYLOADS_BYTES;
 /** The smallest: one empty payload. Shorter is never a record, so zeros are not a run of valid
  *  ones. */
-const RECORD_BYTES_MIN = PAYLOADS_OFFSET + 5 + 2;
+const MIN_RECORD_BYTES = PAYLOADS_OFFSET + 5 + 2;
 /** The client of records that no client sent. */
 export const NO_CLIENT = "00000000000000000000000000000000";
 
@@ -86,13 +86,13 @@ export function checksumSeed(clusterId: ClusterId): number {
  *  they are. The caller keeps to ENTRY_BYTES_MAX, ENTRIES_PER_RECORD_MAX and PAYLOADS_BYTES_MAX. */
 export function encodePayloads(payloads: readonly Uint8Array[]): Uint8Array {
   let size = 5;
-  for (const payload of payloads) size += payloadHeadBytes(payload.length) + payload.length;
+  for (const payload of payloads) size += payloadHeaderBytes(payload.length) + payload.length;
   const bytes = new Uint8Array(size);
   bytes[0] = 0xdd;
   writeU32(bytes, 1, payloads.length);
   let offset = 5;
   for (const payload of payloads) {
-    offset = writePayloadHead(bytes, offset, payload.length);
+    offset = writePayloadHeader(bytes, offset, payload.length);
     bytes.set(payload, offset);
     offset += payload.length;
   }
@@ -101,14 +101,14 @@ export function encodePayloads(payloads: readonly Uint8Array[]): Uint8Array {
 
 /** The bytes that one more payload of `length` bytes adds to the array. */
 export function payloadBytes(length: number): number {
-  return payloadHeadBytes(length) + length;
+  return payloadHeaderBytes(length) + length;
 }
 
-function payloadHeadBytes(length: number): number {
+function payloadHeaderBytes(length: number): number {
   return length < 0x100 ? 2 : length < 0x1_0000 ? 3 : 5;
 }
 
-function writePayloadHead(bytes: Uint8Array, offset: number, length: number): number {
+function writePayloadHeader(bytes: Uint8Array, offset: number, length: number): number {
   if (length < 0x100) {
     bytes[offset] = 0xc4;
     bytes[offset + 1] = length;
@@ -126,7 +126,7 @@ function writePayloadHead(bytes: Uint8Array, offset: number, length: number): nu
 
 /** Walks an array made elsewhere: exact length, canonical widths, every limit. One entry set has
  *  one encoding. Returns how many entries it holds, or why it is none. */
-export function checkPayloads(bytes: Uint8Array, entryBytesMax: number): number | string {
+export function checkPayloads(bytes: Uint8Array, maxEntryBytes: number): number | string {
   if (bytes.length > MAX_PAYLOADS_BYTES) return "the entries are too large for one record";
   if (bytes.length < 7 || bytes[0] !== 0xdd) return "the entries are not encoded as an array";
   const count = readU32(bytes, 1);
@@ -136,8 +136,8 @@ export function checkPayloads(bytes: Uint8Array, entryBytesMax: number): number 
   for (let entry = 0; entry < count; entry += 1) {
     const length = payloadLength(bytes, offset);
     if (length < 0) return `payload ${entry} is not a canonical MessagePack byte string`;
-    if (length > entryBytesMax) return `payload ${entry} is larger than ${entryBytesMax} bytes`;
-    offset += payloadHeadBytes(length) + length;
+    if (length > maxEntryBytes) return `payload ${entry} is larger than ${maxEntryBytes} bytes`;
+    offset += payloadHeaderBytes(length) + length;
     if (offset > bytes.length) return `payload ${entry} is truncated`;
   }
   return offset === bytes.length ? count : "unexpected bytes after the last payload";
@@ -161,10 +161,10 @@ function payloadLength(bytes: Uint8Array, offset: number): number {
 export function encodeRecord(
   fields: RecordFields,
   payloads: Uint8Array,
-  chainBefore: number,
+  checksumBefore: number,
 ): Uint8Array {
   const bytes = new Uint8Array(PAYLOADS_OFFSET + payloads.length);
-  writeRecord(bytes, 0, fields, payloads, chainBefore);
+  writeRecord(bytes, 0, fields, payloads, checksumBefore);
   return bytes;
 }
 
@@ -175,7 +175,7 @@ export function writeRecord(
   at: number,
   fields: RecordFields,
   payloads: Uint8Array,
-  chainBefore: number,
+  checksumBefore: number,
 ): RecordHeader {
   const { firstIndex, term, kind, timeMs, clientId, firstSequence } = fields;
   const count = readU32(payloads, 1);
@@ -196,8 +196,8 @@ export function writeRecord(
   bytes[at + 56] = 0xcf;
   writeU64(bytes, at + 57, firstSequence);
   bytes.set(payloads, at + PAYLOADS_OFFSET);
-  const chain = crc32(bytes.subarray(at + LENGTH_OFFSET, end), chainBefore);
-  writeU32(bytes, at, chain);
+  const checksum = crc32(bytes.subarray(at + LENGTH_OFFSET, end), checksumBefore);
+  writeU32(bytes, at, checksum);
   return {
     firstIndex,
     lastIndex: lastIndexOf(fields, count),
@@ -207,7 +207,7 @@ export function writeRecord(
     timeMs,
     clientId,
     firstSequence,
-    checksum: chain,
+    checksum,
     bytes: end - at,
   };
 }
@@ -229,7 +229,7 @@ export function startsSuccessorCluster({ firstIndex, lastIndex, count }: RecordH
 export function recordBytesAt(bytes: Uint8Array, offset: number): number {
   if (offset + BODY_OFFSET > bytes.length) return 0;
   const size = readU32(bytes, offset + LENGTH_OFFSET) + BODY_OFFSET;
-  return size < RECORD_BYTES_MIN || size > MAX_RECORD_BYTES ? 0 : size;
+  return size < MIN_RECORD_BYTES || size > MAX_RECORD_BYTES ? 0 : size;
 }
 
 /** Reads what stands before the payloads, checking every field; a string is the reason why it is no
@@ -238,7 +238,7 @@ export function readRecordHeader(bytes: Uint8Array, offset: number): RecordHeade
   const size = recordBytesAt(bytes, offset);
   if (size === 0) return "invalid record length";
   if (offset + size > bytes.length) return "truncated record";
-  const marked =
+  const hasMarkers =
     readU8(bytes, offset + 8) === 0x97 &&
     readU8(bytes, offset + 9) === 0xcf &&
     readU8(bytes, offset + 18) === 0xcf &&
@@ -247,7 +247,7 @@ export function readRecordHeader(bytes: Uint8Array, offset: number): RecordHeade
     readU16(bytes, offset + 38) === 0xc410 &&
     readU8(bytes, offset + 56) === 0xcf &&
     readU8(bytes, offset + 65) === 0xdd;
-  if (!marked) return "invalid record header";
+  if (!hasMarkers) return "invalid record header";
   const firstIndex = readU64(bytes, offset + 10);
   const term = readU64(bytes, offset + 19);
   const kind = readU8(bytes, offset + 28);
@@ -262,7 +262,7 @@ export function readRecordHeader(bytes: Uint8Array, offset: number): RecordHeade
   if (!Number.isSafeInteger(timeMs) || !Number.isSafeInteger(firstSequence + count))
     return "invalid timestamp or sequence number in a record";
   const clientId = kind === RECORD_KIND.user ? readId(bytes, offset + 40) : NO_CLIENT;
-  const chain = readU32(bytes, offset);
+  const checksum = readU32(bytes, offset);
   return {
     firstIndex,
     lastIndex,
@@ -272,7 +272,7 @@ export function readRecordHeader(bytes: Uint8Array, offset: number): RecordHeade
     timeMs,
     clientId,
     firstSequence,
-    checksum: chain,
+    checksum,
     bytes: size,
   };
 }
@@ -282,15 +282,15 @@ export function recordHeadersOf(
   records: Uint8Array,
   lastIndex = Infinity,
 ): readonly RecordHeader[] {
-  const heads: RecordHeader[] = [];
+  const headers: RecordHeader[] = [];
   for (let offset = 0; offset < records.length;) {
-    const head = readRecordHeader(records, offset);
-    assert(typeof head !== "string", "cannot append a malformed record");
-    if (head.firstIndex > lastIndex) break;
-    heads.push(head);
-    offset += head.bytes;
+    const header = readRecordHeader(records, offset);
+    assert(typeof header !== "string", "cannot append a malformed record");
+    if (header.firstIndex > lastIndex) break;
+    headers.push(header);
+    offset += header.bytes;
   }
-  return heads;
+  return headers;
 }
 
 function isKind(kind: number): kind is RecordKind {
@@ -302,30 +302,30 @@ export function termOf(bytes: Uint8Array): Term {
   return readU64(bytes, TERM_OFFSET);
 }
 
-/** The chain that the record's bytes give after `chainBefore`; equal to its first four bytes in a
+/** The chain that the record's bytes give after `checksumBefore`; equal to its first four bytes in a
  *  good one. */
 export function computeChecksum(
   bytes: Uint8Array,
   offset: number,
   size: number,
-  chainBefore: number,
+  checksumBefore: number,
 ): number {
-  return crc32(bytes.subarray(offset + LENGTH_OFFSET, offset + size), chainBefore);
+  return crc32(bytes.subarray(offset + LENGTH_OFFSET, offset + size), checksumBefore);
 }
 
 /** All payloads of the record at `offset`, as views; the record was verified. Null when the array
  *  is malformed. */
 export function payloadsOf(bytes: Uint8Array, offset: number): readonly Uint8Array[] | null {
   const payloads: Uint8Array[] = [];
-  const take = (from: number, to: number): void => void payloads.push(bytes.subarray(from, to));
-  return forEachPayload(bytes, offset, take) ? payloads : null;
+  const collect = (from: number, to: number): void => void payloads.push(bytes.subarray(from, to));
+  return forEachPayload(bytes, offset, collect) ? payloads : null;
 }
 
 /** Tells where each of them begins and ends; false when the array is malformed. */
 export function forEachPayload(
   bytes: Uint8Array,
   offset: number,
-  tell: (from: number, to: number) => void,
+  visit: (from: number, to: number) => void,
 ): boolean {
   const end = offset + recordBytesAt(bytes, offset);
   const count = readU32(bytes, offset + PAYLOADS_OFFSET + 1);
@@ -333,40 +333,40 @@ export function forEachPayload(
   for (let entry = 0; entry < count; entry += 1) {
     const length = payloadLength(bytes, at);
     if (length < 0) return false;
-    at += payloadHeadBytes(length);
+    at += payloadHeaderBytes(length);
     if (at + length > end) return false;
-    tell(at, at + length);
+    visit(at, at + length);
     at += length;
   }
   return at === end;
 }
 
 /** Checks a run of whole records: lengths, fields, consecutive indexes, terms that never fall, and
- *  the chain from `chainBefore` on. `offset` is where it went wrong. An empty run is good. */
+ *  the chain from `checksumBefore` on. `offset` is where it went wrong. An empty run is good. */
 export function verifyRecords(
   bytes: Uint8Array,
-  chainBefore: number,
+  checksumBefore: number,
   expectedFirstIndex: LogIndex,
 ):
   | { readonly headers: readonly RecordHeader[]; readonly lastChecksum: number }
   | { readonly reason: string; readonly offset: number } {
-  const heads: RecordHeader[] = [];
-  let chain = chainBefore;
+  const headers: RecordHeader[] = [];
+  let checksum = checksumBefore;
   let index = expectedFirstIndex;
   let term = 0;
   for (let offset = 0; offset < bytes.length;) {
-    const head = readRecordHeader(bytes, offset);
-    if (typeof head === "string") return { reason: head, offset };
-    if (head.firstIndex !== index)
-      return { reason: `expected index ${index}, but found ${head.firstIndex}`, offset };
-    if (head.term < term)
-      return { reason: `the term decreases from ${term} to ${head.term}`, offset };
-    chain = computeChecksum(bytes, offset, head.bytes, chain);
-    if (chain !== head.checksum) return { reason: "checksum mismatch", offset };
-    heads.push(head);
-    index = head.lastIndex + 1;
-    term = head.term;
-    offset += head.bytes;
+    const header = readRecordHeader(bytes, offset);
+    if (typeof header === "string") return { reason: header, offset };
+    if (header.firstIndex !== index)
+      return { reason: `expected index ${index}, but found ${header.firstIndex}`, offset };
+    if (header.term < term)
+      return { reason: `the term decreases from ${term} to ${header.term}`, offset };
+    checksum = computeChecksum(bytes, offset, header.bytes, checksum);
+    if (checksum !== header.checksum) return { reason: "checksum mismatch", offset };
+    headers.push(header);
+    index = header.lastIndex + 1;
+    term = header.term;
+    offset += header.bytes;
   }
-  return { headers: heads, lastChecksum: chain };
+  return { headers, lastChecksum: checksum };
 }

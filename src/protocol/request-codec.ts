@@ -15,7 +15,7 @@ import {
   packedBytes,
   MsgpackReader,
   TRUE_BYTE,
-  write,
+  writeValue,
   writeNumber,
 } from "../base/msgpack.ts";
 import { bytes, decode, encode } from "../base/schema.ts";
@@ -76,9 +76,9 @@ function decodeAppend(bytes: Uint8Array): Extract<Request, { type: "append" }> |
   const sessionStartIndex = reader.uint();
   const ifLast = reader.skipByte(NULL_BYTE) ? null : reader.uint();
   const payloads = reader.bytes();
-  const areCounts =
+  const areNumbersValid =
     firstSequence >= 1 && entries >= 1 && sessionStartIndex >= 0 && (ifLast ?? 0) >= 0;
-  if (!reader.isAtEnd || !areCounts || entries > MAX_ENTRIES_PER_RECORD) return null;
+  if (!reader.isAtEnd || !areNumbersValid || entries > MAX_ENTRIES_PER_RECORD) return null;
   if (payloads === null || payloads.length > MAX_PAYLOADS_BYTES) return null;
   const clientId = readId(bytes, 4);
   return {
@@ -94,19 +94,20 @@ function decodeAppend(bytes: Uint8Array): Extract<Request, { type: "append" }> |
 
 function encodeAppend(request: AppendRequest): Uint8Array {
   const { clientId, firstSequence, count, sessionStartIndex, ifLast, payloads } = request;
-  const numbers = numberBytes(firstSequence) + numberBytes(count) + numberBytes(sessionStartIndex);
-  const rest = packedBytes(ifLast) + packedBytes(payloads);
-  const bytes = new Uint8Array(4 + ID_BYTES + numbers + rest);
+  const numbersBytes =
+    numberBytes(firstSequence) + numberBytes(count) + numberBytes(sessionStartIndex);
+  const restBytes = packedBytes(ifLast) + packedBytes(payloads);
+  const bytes = new Uint8Array(4 + ID_BYTES + numbersBytes + restBytes);
   bytes[0] = 0x97;
   bytes[1] = APPEND_CODE;
   bytes[2] = 0xc4;
   bytes[3] = ID_BYTES;
   writeId(bytes, 4, clientId);
-  let at = writeNumber(bytes, 4 + ID_BYTES, firstSequence);
-  at = writeNumber(bytes, at, count);
-  at = writeNumber(bytes, at, sessionStartIndex);
-  at = write(bytes, at, ifLast);
-  write(bytes, at, payloads);
+  let offset = writeNumber(bytes, 4 + ID_BYTES, firstSequence);
+  offset = writeNumber(bytes, offset, count);
+  offset = writeNumber(bytes, offset, sessionStartIndex);
+  offset = writeValue(bytes, offset, ifLast);
+  writeValue(bytes, offset, payloads);
   return bytes;
 }
 
@@ -120,13 +121,13 @@ function decodeAppended(bytes: Uint8Array): Appended | null {
   const timeMs = reader.uint();
   const duplicate = reader.skipByte(TRUE_BYTE);
   if (!duplicate && !reader.skipByte(FALSE_BYTE)) return null;
-  const holders: number[] = [];
-  let left = reader.array();
-  if (left < 0 || left > MAX_MEMBERS) return null;
-  for (; left > 0; left--) {
+  const persistedOn: number[] = [];
+  let remaining = reader.array();
+  if (remaining < 0 || remaining > MAX_MEMBERS) return null;
+  for (; remaining > 0; remaining--) {
     const id = reader.uint();
     if (id < 1 || id > MAX_NODE_ID) return null;
-    holders.push(id);
+    persistedOn.push(id);
   }
   const commitIndex = reader.uint();
   if (index < 1 || count < 1 || count > MAX_ENTRIES_PER_RECORD || !reader.isAtEnd) return null;
@@ -138,24 +139,25 @@ function decodeAppended(bytes: Uint8Array): Appended | null {
     term,
     timeMs,
     duplicate,
-    persistedOn: holders,
+    persistedOn,
     commitIndex,
   };
 }
 
 function encodeAppended(response: Appended): Uint8Array {
-  const { index, count, term, timeMs, duplicate, persistedOn: holders, commitIndex } = response;
-  const numbers = numberBytes(index) + numberBytes(count) + numberBytes(term) + numberBytes(timeMs);
-  const rest = packedBytes(holders) + numberBytes(commitIndex);
-  const bytes = new Uint8Array(3 + numbers + rest);
+  const { index, count, term, timeMs, duplicate, persistedOn, commitIndex } = response;
+  const numbersBytes =
+    numberBytes(index) + numberBytes(count) + numberBytes(term) + numberBytes(timeMs);
+  const restBytes = packedBytes(persistedOn) + numberBytes(commitIndex);
+  const bytes = new Uint8Array(3 + numbersBytes + restBytes);
   bytes[0] = 0x98;
   bytes[1] = APPENDED_CODE;
-  let at = writeNumber(bytes, 2, index);
-  at = writeNumber(bytes, at, count);
-  at = writeNumber(bytes, at, term);
-  at = writeNumber(bytes, at, timeMs);
-  bytes[at] = duplicate ? TRUE_BYTE : FALSE_BYTE;
-  at = write(bytes, at + 1, holders);
-  writeNumber(bytes, at, commitIndex);
+  let offset = writeNumber(bytes, 2, index);
+  offset = writeNumber(bytes, offset, count);
+  offset = writeNumber(bytes, offset, term);
+  offset = writeNumber(bytes, offset, timeMs);
+  bytes[offset] = duplicate ? TRUE_BYTE : FALSE_BYTE;
+  offset = writeValue(bytes, offset + 1, persistedOn);
+  writeNumber(bytes, offset, commitIndex);
   return bytes;
 }

@@ -22,21 +22,21 @@ import {
 import type { MembershipChange } from "../raft/types.ts";
 import { heldLock, leaseRequest } from "./leases.ts";
 import { address, retentionPolicy } from "./schemas.ts";
-import { text } from "./status-report.ts";
+import { messageText } from "./status-report.ts";
 
-const SUCCESSORS_MAX = 64;
+const MAX_SUCCESSORS_PER_REQUEST = 64;
 /** From 1 on. */
-export const ordinal = integer(1, Number.MAX_SAFE_INTEGER);
+export const positiveInteger = integer(1, Number.MAX_SAFE_INTEGER);
 export const entryCount = integer(1, MAX_ENTRIES_PER_RECORD);
 
 /** "" travels as no bytes: the leader fills in the one that it has met. */
 const incarnation = transform(
   bytes(16),
-  (given) => (given.length === 16 ? readId(given, 0) : given.length === 0 ? "" : undefined),
+  (encoded) => (encoded.length === 16 ? readId(encoded, 0) : encoded.length === 0 ? "" : undefined),
   idToBytes,
 );
 
-const change = transform(
+const membershipChange = transform(
   struct({
     type: choice("addLearner", "promote", "demote", "remove", "replace", "add"),
     id: nodeId,
@@ -44,8 +44,8 @@ const change = transform(
     incarnation: nullable(incarnation),
   }),
   ({ type, id, incarnation }): MembershipChange | undefined => {
-    const letsIn = type === "add" || type === "addLearner" || type === "replace";
-    if (letsIn) return incarnation === null ? undefined : { type, id, incarnation };
+    const addsMember = type === "add" || type === "addLearner" || type === "replace";
+    if (addsMember) return incarnation === null ? undefined : { type, id, incarnation };
     return incarnation === null ? { type, id } : undefined;
   },
   (change) => ({ incarnation: null, ...change }),
@@ -53,9 +53,9 @@ const change = transform(
 
 export const APPEND_CODE = 0;
 /** Appends `count` entries as one record. */
-const append = {
+const appendFields = {
   clientId: id16,
-  firstSequence: ordinal,
+  firstSequence: positiveInteger,
   count: entryCount,
   /** The commitIndex that the client had last heard when its session began. */
   sessionStartIndex: uint,
@@ -70,7 +70,7 @@ const append = {
 export const MAX_POINT_READS_PER_REQUEST = 64;
 
 export const requests = variants({
-  append: [APPEND_CODE, append],
+  append: [APPEND_CODE, appendFields],
   /** Committed records from `from` on (the record that contains it). */
   read: [
     1,
@@ -95,29 +95,29 @@ export const requests = variants({
     {
       bootId: id16,
       kill: bool,
-      by: text,
+      by: messageText,
       /** Whoever leads was meant, not this node by its id: for the sentence that it says. */
       asLeader: bool,
     },
   ],
   transfer: [6, { term: uint, to: nullable(nodeId) }],
-  members: [7, { configurationIndex: uint, change }],
+  members: [7, { configurationIndex: uint, change: membershipChange }],
   /** What is kept of the log from now on. `replacesIndex`: the index of the rule that it replaces, so that
    *  a late copy changes nothing; null: only asks what would be kept. */
   retention: [8, { replacesIndex: nullable(uint), policy: retentionPolicy }],
   /** Entries before that one go, once. */
-  trim: [9, { firstEntry: ordinal }],
+  trim: [9, { firstEntry: positiveInteger }],
   /** How names stand, or what is to become of one. */
-  leases: [10, { ask: leaseRequest }],
+  leases: [10, { operation: leaseRequest }],
   /** An append that enters only while that token has that lock. */
-  lockedAppend: [11, { ...append, lock: heldLock }],
+  lockedAppend: [11, { ...appendFields, lock: heldLock }],
   /** Asks a member for its table of client sessions, which a backup needs to remember the request
    *  IDs of trimmed entries. */
   sessions: [12, {}],
   /** Tells a node to stop waiting for these successor clusters, which the user has deleted. */
-  resume: [13, { successors: list(id16, SUCCESSORS_MAX) }],
+  resume: [13, { successors: list(id16, MAX_SUCCESSORS_PER_REQUEST) }],
   /** A linearizable read of single entries, without the rest of their records. */
-  readEntries: [14, { indexes: list(ordinal, MAX_POINT_READS_PER_REQUEST) }],
+  readEntries: [14, { indexes: list(positiveInteger, MAX_POINT_READS_PER_REQUEST) }],
   /** Names the sender of the administrative request `requestId`, for the node's log. It has no
    *  response. `address` is set by a node that forwards the request. */
   caller: [15, { requestId: uint, userHost: nullable(textUpTo(128)), address: nullable(address) }],

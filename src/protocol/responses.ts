@@ -19,14 +19,14 @@ import {
   jsonValues,
 } from "../base/schema.ts";
 import { decodeLeases, encodeLeases } from "./leases.ts";
-import { ordinal, entryCount, MAX_POINT_READS_PER_REQUEST } from "./requests.ts";
+import { positiveInteger, entryCount, MAX_POINT_READS_PER_REQUEST } from "./requests.ts";
 import { address, configuration } from "./schemas.ts";
-import { text, nodeReport } from "./status-report.ts";
+import { messageText, nodeReport } from "./status-report.ts";
 
 /** One answer to a read is at most 1 MiB and one record. */
-const RECORDS_BYTES_MAX = 4 << 20;
-const REPORT_BYTES_MAX = 1 << 20;
-const ROWS_BYTES_MAX = 4 << 20;
+const MAX_PAGE_BYTES = 4 << 20;
+const MAX_REPORT_BYTES = 1 << 20;
+const MAX_TABLE_BYTES = 4 << 20;
 
 const leaderHint = struct({ id: nodeId, term: uint, address: nullable(address) });
 export type LeaderHint = ValueOf<typeof leaderHint>;
@@ -58,7 +58,7 @@ export const rejectionCode = jsonValues(
     "trimmed",
     "bad request",
     "stopping",
-    /** The lock that an append was bound to is somebody else's, as `text` says, or nobody's; since
+    /** The lock that an append was bound to is somebody else's, as `messageText` says, or nobody's; since
      *  when, `number` says: the leader's wall clock. It is final: a token that was given up never
      *  counts again. */
     "lock lost",
@@ -77,9 +77,9 @@ export const APPENDED_CODE = 0;
 
 /** Describes a byte string that is copied when it is decoded, because the datagram's memory is
  *  reused before the caller sees the response. */
-function copiedBytes(bytesMax: number) {
+function copiedBytes(maxBytes: number) {
   return transform(
-    bytes(bytesMax),
+    bytes(maxBytes),
     (view): Uint8Array => new Uint8Array(view),
     (copy) => copy,
   );
@@ -90,7 +90,7 @@ export const responses = variants({
     APPENDED_CODE,
     {
       /** Of the first entry. */
-      index: ordinal,
+      index: positiveInteger,
       count: entryCount,
       term: uint,
       timeMs: uint,
@@ -104,7 +104,7 @@ export const responses = variants({
     1,
     {
       /** Whole records; the first contains `from` (or empty). */
-      bytes: bytes(RECORDS_BYTES_MAX),
+      bytes: bytes(MAX_PAGE_BYTES),
       firstIndex: uint,
       /** Records beyond commitIndex are never included. lastIndex = firstIndex - 1 when empty. */
       lastIndex: uint,
@@ -122,18 +122,18 @@ export const responses = variants({
     },
   ],
   readIndex: [2, { index: uint, term: uint }],
-  status: [3, { report: json(nodeReport, REPORT_BYTES_MAX) }],
+  status: [3, { report: json(nodeReport, MAX_REPORT_BYTES) }],
   leader: [
     4,
     { leader: nullable(leaderHint), commitIndex: uint, bootId: id16, configurationIndex: uint },
   ],
-  done: [5, { text, configuration: nullable(configuration) }],
+  done: [5, { text: messageText, configuration: nullable(configuration) }],
   rejected: [
     6,
     {
       code: rejectionCode,
       /** A sentence for people; may be empty when the code says it all. */
-      text,
+      text: messageText,
       leader: nullable(leaderHint),
       /** "expected": the next sequence; "if last": the index of the last user entry; "trimmed": the
        *  first index. */
@@ -141,14 +141,14 @@ export const responses = variants({
     },
   ],
   /** The first entry that is kept, or would be. */
-  retained: [7, { firstEntry: ordinal }],
+  retained: [7, { firstEntry: positiveInteger }],
   /** The rows that were asked for, or the one that was changed, as they are committed. */
   leases: [
     8,
-    { rows: transform(bytes(ROWS_BYTES_MAX), decodeLeases, encodeLeases), commitIndex: uint },
+    { rows: transform(bytes(MAX_TABLE_BYTES), decodeLeases, encodeLeases), commitIndex: uint },
   ],
   /** The session table, encoded as in a segment header. */
-  sessions: [9, { rows: copiedBytes(ROWS_BYTES_MAX) }],
+  sessions: [9, { rows: copiedBytes(MAX_TABLE_BYTES) }],
   /** The payloads for a non-empty prefix of the requested indexes. */
   entries: [
     10,

@@ -22,26 +22,30 @@ import {
 import { printable } from "../base/text.ts";
 import { address, configuration, retentionPolicy, predecessor } from "./schemas.ts";
 
-const PEERS_MAX = 1_024;
+const MAX_PEERS = 1_024;
 export const MAX_WARNINGS = 8;
 export const MAX_TEXT_CHARACTERS = 4_096;
-export const text = textUpTo(MAX_TEXT_CHARACTERS);
+export const messageText = textUpTo(MAX_TEXT_CHARACTERS);
 /** Several of them, each harmless by itself. */
-const lines = transform(
+const multilineText = transform(
   rawText(MAX_TEXT_CHARACTERS),
   (value) => value.split("\n").map(printable).join("\n"),
   (value) => value,
 );
 
 /** A process of a restored or recovered cluster that ran under the ID of one of our members. */
-const successorNode = struct({ clusterId: id16, userHost: text, dataDir: nullable(text) });
+const successorNode = struct({
+  clusterId: id16,
+  userHost: messageText,
+  dataDir: nullable(messageText),
+});
 export type SuccessorNode = ValueOf<typeof successorNode>;
 
 /** What a node knows of another one. */
 const peerReport = struct({
   id: nodeId,
   incarnation: nullable(id16),
-  userHost: nullable(text),
+  userHost: nullable(messageText),
   address: nullable(address),
   rttMs: nullable(finiteNumber),
   /** Since the last datagram from it; null: never heard. */
@@ -50,7 +54,7 @@ const peerReport = struct({
   /** It said goodbye and was not heard since. */
   stopped: bool,
   /** Where its data is; null: in the usual place, or nobody knows. */
-  dataDir: nullable(text),
+  dataDir: nullable(messageText),
   /** The highest index that it was seen to hold durably; null: nothing seen. */
   matchIndex: nullable(uint),
   term: nullable(uint),
@@ -61,7 +65,7 @@ const peerReport = struct({
 });
 export type PeerReport = ValueOf<typeof peerReport>;
 
-const diskUse = struct({
+const diskUsage = struct({
   freeBytes: uint,
   diskBytes: uint,
   logBytes: uint,
@@ -69,7 +73,13 @@ const diskUse = struct({
   /** When all old entries had been read from it, the last time since the start; null: not yet. */
   scrubbedMs: withDefault(nullable(finiteNumber), null),
 });
-const NO_DISK = { freeBytes: 0, diskBytes: 0, logBytes: 0, fullInMs: null, scrubbedMs: null };
+const UNKNOWN_DISK_USAGE = {
+  freeBytes: 0,
+  diskBytes: 0,
+  logBytes: 0,
+  fullInMs: null,
+  scrubbedMs: null,
+};
 export const NO_RETENTION_POLICY = { index: 0, policy: { bytes: null, ageMs: null } };
 
 /** The conditions that keep a running member from counting toward fault tolerance. */
@@ -96,7 +106,7 @@ export type NodeHealth = ValueOf<typeof health>;
 /** One node's own view of itself and of the others. It travels as JSON, whose unknown names are
  *  left out: a report from a newer node reads as far as this one understands it. */
 export const nodeReport = struct({
-  cluster: text,
+  cluster: messageText,
   auth: choice("open", "key"),
   clusterId: nullable(id16),
   createdAtMs: jsonKey("foundedMs", nullable(finiteNumber)),
@@ -108,7 +118,7 @@ export const nodeReport = struct({
   id: nodeId,
   incarnation: id16,
   bootId: id16,
-  version: text,
+  version: messageText,
   /** waiting: before founding; outside: founded elsewhere, not (or no longer) a member here. */
   state: jsonValues(choice("waiting", "non-member", "member"), { "non-member": "outside" }),
   role: choice("follower", "pre-candidate", "candidate", "leader"),
@@ -136,11 +146,11 @@ export const nodeReport = struct({
   /** The longest time since its start in which nothing left it, though something was due. */
   longestPauseMs: finiteNumber,
   address,
-  userHost: text,
+  userHost: messageText,
   uptimeMs: finiteNumber,
-  executable: text,
+  executable: messageText,
   /** Why it does not vote (damage, divergence, lost data), or null. */
-  votingDisabledReason: jsonKey("mute", nullable(text)),
+  votingDisabledReason: jsonKey("mute", nullable(messageText)),
   /** It does not vote because its disk lost what it had acknowledged: it must be replaced. */
   lostData: bool,
   networkDisk: bool,
@@ -148,16 +158,16 @@ export const nodeReport = struct({
   acceptsEntries: bool,
   /** Where its data is: what is free of how much, 0 if nobody can tell; what the log's records
    *  take; and how long there is room if the log goes on growing, null: not foreseeable. */
-  disk: withDefault(diskUse, NO_DISK),
+  disk: withDefault(diskUsage, UNKNOWN_DISK_USAGE),
   /** Where its data is; null: in the usual place. */
-  dataDir: nullable(text),
+  dataDir: nullable(messageText),
   /** The absolute path of its data directory; undefined if the node runs an older release. */
-  dataPath: withDefault<string | undefined>(text, undefined),
+  dataPath: withDefault<string | undefined>(messageText, undefined),
   /** The successor cluster for which it withholds its vote, if any. */
   awaitedSuccessor: withDefault<string | undefined>(id16, undefined),
   /** What stands in its way and only it can see, in sentences. */
-  warnings: jsonKey("troubles", withDefault(list(lines, MAX_WARNINGS), [])),
-  peers: list(peerReport, PEERS_MAX),
+  warnings: jsonKey("troubles", withDefault(list(multilineText, MAX_WARNINGS), [])),
+  peers: list(peerReport, MAX_PEERS),
   /** Undefined if the node is not a member or runs an older release. */
   health: withDefault<NodeHealth | undefined>(health, undefined),
 });

@@ -136,7 +136,7 @@ function openLog(
   term: Term,
 ): Pick<OpenedStore, "log" | "minCommitIndexToVote" | "notes"> {
   const { start, isCorrupt, repairedHeaders, notes } = recoverLog(options);
-  const lostEntries = CorruptionMarker.begin(options.disk, isCorrupt, start.lastIndex);
+  const lostEntries = CorruptionMarker.open(options.disk, isCorrupt, start.lastIndex);
   // Read the marker now, because the log may clear it as soon as the log is in use.
   const minCommitIndexToVote = lostEntries.index;
   const predecessorIndex = options.bootstrapRecord.predecessor?.index ?? 0;

@@ -125,12 +125,12 @@ describe("verify, restore, recover and offline reads", { timeout: 120_000 }, () 
 
   it("agree that a log is corrupt while it lacks entries that it once had", async () => {
     const disk = await stoppedNode();
-    CorruptionMarker.begin(disk, true, 5_000);
+    CorruptionMarker.open(disk, true, 5_000);
     expect(expectAgreement(disk, "an intact note")).toBe(false);
     disk.flipBit(CORRUPTION_MARKER_FILE, 3);
     expect(expectAgreement(disk, "a corrupt note")).toBe(false);
     disk.remove(CORRUPTION_MARKER_FILE);
-    CorruptionMarker.begin(disk, true, ENTRIES.length);
+    CorruptionMarker.open(disk, true, ENTRIES.length);
     expect(expectAgreement(disk, "a note of entries that are back")).toBe(true);
   });
 

@@ -17,7 +17,7 @@ import { countEntriesBetween } from "../../storage/directory/successor.ts";
 import { maybeWriteClusterName } from "../../storage/offline/backup-name.ts";
 import {
   BackupWriter,
-  ConcurrentBackup,
+  ConcurrentBackupError,
   OTHER_CLUSTER_REASON,
   PREDECESSOR_REASON,
 } from "../../storage/offline/backup.ts";
@@ -300,7 +300,7 @@ function explained(thrown: unknown, directory: string): unknown {
     const corruption = corruptionText(directory, thrown, thrown.message);
     return new CommandError(`cannot extend the backup: ${corruption}\n${CORRUPT_BACKUP_ADVICE}`, 7);
   }
-  if (thrown instanceof ConcurrentBackup)
+  if (thrown instanceof ConcurrentBackupError)
     return new CommandError(
       `this backup stopped because another one is writing to ${directory}\nThe directory is intact. Run this command again when the other backup has finished.`,
       4,

@@ -329,11 +329,13 @@ function checkDamage(
   terminal.progress(`Checking the log of node ${node.id} for corruption...`);
   const { files } = verifyDirectory(node.directory, node.lock !== null);
   terminal.progress("");
-  const damaged = files.filter(({ verdict }) => verdict === "corrupt");
+  const damaged = files.filter(({ state: verdict }) => verdict === "corrupt");
   const last = damaged.at(-1);
   if (last === undefined) return;
   // Damage in a head, or in the newest segment, leaves it open where the log ends.
-  const newest = files.findLast(({ verdict, entries }) => verdict === "in use" || entries > 0);
+  const newest = files.findLast(
+    ({ state: verdict, entries }) => verdict === "in use" || entries > 0,
+  );
   const mayGoOn = last !== newest && damaged.every(({ lastIndex }) => lastIndex !== null);
   const found = damaged.map(({ file, reason }) => `${join(node.directory, file)}: ${reason}`);
   const corruption = [`the log of node ${node.id} is corrupt`, ...found].join("\n");

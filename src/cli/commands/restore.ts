@@ -240,7 +240,7 @@ function corruptBackupAdvice(directory: string, { terminal, executable }: Comman
 
 /** Groups the intact files of a backup into runs of consecutive files. Each run can be restored. */
 function intactGroups(files: readonly FileReport[]): readonly (readonly FileReport[])[] {
-  const intact = files.filter(({ verdict }) => verdict === "intact");
+  const intact = files.filter(({ state: verdict }) => verdict === "intact");
   // Within a run, a file's number and its position in the list increase together.
   return [...Map.groupBy(intact, ({ file }, at) => (parseSegmentName(file) ?? 0) - at).values()];
 }
@@ -249,7 +249,7 @@ function intactGroups(files: readonly FileReport[]): readonly (readonly FileRepo
  *  Returns none if a file is missing or has a corrupt header, because the log may not open then. */
 function readableRanges(files: readonly FileReport[]): readonly string[] {
   const ranges = files
-    .filter(({ verdict }) => verdict === "corrupt")
+    .filter(({ state: verdict }) => verdict === "corrupt")
     .map((file) => file.corruptRange);
   const [first, last] = [ranges[0], ranges.at(-1)];
   if (first === undefined || last === undefined || ranges.includes(undefined)) return [];

@@ -78,7 +78,7 @@ function dataFlag({ cluster, id, directory }: LocalNode, machine: HostEnvironmen
   return ` --data-dir ${shellQuote(directory, machine.platform)}`;
 }
 
-const STATUS_NAMES: Readonly<Record<FileReport["verdict"], string>> = {
+const STATUS_NAMES: Readonly<Record<FileReport["state"], string>> = {
   intact: "intact",
   torn: "incomplete",
   prepared: "preallocated",
@@ -95,7 +95,7 @@ const STATUS_LEGEND = [
 
 const COLUMNS: readonly Column<FileReport>[] = [
   left("FILE", ({ file }) => file),
-  left("STATUS", ({ verdict }) => STATUS_NAMES[verdict]),
+  left("STATUS", ({ state: verdict }) => STATUS_NAMES[verdict]),
   left("ENTRIES", entriesOf),
 ];
 
@@ -117,14 +117,14 @@ export function renderReport(
   const isKnown = held !== null || identity !== null;
   const name = isKnown ? `Node ${id} of cluster "${cluster}"${state}` : "Unidentified node";
   const head = `${isBackup ? "Backup" : name} in ${directory}`;
-  if (files.every(({ verdict }) => verdict === "in use" || verdict === "prepared"))
+  if (files.every(({ state: verdict }) => verdict === "in use" || verdict === "prepared"))
     return `${head}\nNothing was checked, because the node is still writing to its files. To check them, stop the node first.`;
   const reasons = files.flatMap(({ file, offset, reason }) => {
     const place = offset === null ? "" : ` at byte ${offset}`;
     return reason === null ? [] : `  ${file}${place}: ${reason}`;
   });
   for (const [status, meaning] of STATUS_LEGEND)
-    if (files.some(({ verdict }) => verdict === status)) reasons.push(`  ${meaning}`);
+    if (files.some(({ state: verdict }) => verdict === status)) reasons.push(`  ${meaning}`);
   const sound =
     held === null
       ? "No corruption found."
@@ -150,7 +150,7 @@ function damageIn(id: NodeId, { problem, files }: DirectoryReport, hints: Hints)
 }
 
 function hasOnlyRepairableHeaders(files: readonly FileReport[]): boolean {
-  return files.every((file) => file.verdict !== "corrupt" || file.isHeaderRepairable === true);
+  return files.every((file) => file.state !== "corrupt" || file.isHeaderRepairable === true);
 }
 
 /** Entries come back from another member's copy when they are read; without identity, hard state or
@@ -163,7 +163,7 @@ function damagedText(
   if (isBackup) return `Corruption found. ${CORRUPT_BACKUP_ADVICE}`;
   const id = identity?.id ?? "ID";
   const refused = files.some(
-    ({ file, verdict, firstIndex, isHeaderRepairable }) =>
+    ({ file, state: verdict, firstIndex, isHeaderRepairable }) =>
       verdict === "corrupt" &&
       firstIndex === null &&
       file !== CORRUPTION_MARKER_FILE &&

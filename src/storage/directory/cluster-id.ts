@@ -20,25 +20,31 @@ import { INITIAL_RETENTION } from "../../state/retention.ts";
  *
  *  An INDEX of each earlier founding on that log, oldest first, stands in front of the last one. */
 export function canonicalBootstrapText(record: BootstrapRecord): string {
-  const founders = [...record.initialMembers].sort((a, b) => a.id - b.id);
-  const lines = founders.map((founder) => `${founder.id} ${founder.incarnation}\n`).join("");
-  const from = record.predecessor;
-  const parent =
-    from === null
+  const initialMembers = [...record.initialMembers].sort((a, b) => a.id - b.id);
+  const lines = initialMembers.map((member) => `${member.id} ${member.incarnation}\n`).join("");
+  const predecessor = record.predecessor;
+  const predecessorText =
+    predecessor === null
       ? "none"
-      : [from.clusterId, ...from.earlierIndexes, from.index, from.term, from.checksum].join(" ");
-  return `raft founding 1\n${record.cluster}\n${lines}parent ${parent}\n`;
+      : [
+          predecessor.clusterId,
+          ...predecessor.earlierIndexes,
+          predecessor.index,
+          predecessor.term,
+          predecessor.checksum,
+        ].join(" ");
+  return `raft founding 1\n${record.cluster}\n${lines}parent ${predecessorText}\n`;
 }
 
 /** Each hello and each beacon says one. */
-const clusterIds = new WeakMap<BootstrapRecord, ClusterId>();
+const clusterIdCache = new WeakMap<BootstrapRecord, ClusterId>();
 
 /** The first 16 bytes of SHA-256 over name and record, as hex. */
 export function clusterIdOf(record: BootstrapRecord): ClusterId {
   const hash = () =>
     createHash("sha256").update(canonicalBootstrapText(record)).digest("hex").slice(0, 32);
-  if (!clusterIds.has(record)) clusterIds.set(record, hash());
-  return clusterIds.get(record)!;
+  if (!clusterIdCache.has(record)) clusterIdCache.set(record, hash());
+  return clusterIdCache.get(record)!;
 }
 
 /** The cluster that began a log, which seeds its checksums: this one, unless it was founded on the
@@ -50,8 +56,8 @@ export function logIdOf(record: BootstrapRecord): ClusterId {
 /** What lies before the first entry. */
 export function initialStateOf(record: BootstrapRecord): StateSnapshot {
   // The configuration that a founding record puts in force: every founder a voter.
-  const founders = record.initialMembers.toSorted((a, b) => a.id - b.id);
-  const members = founders.map(({ id, incarnation }): Member => ({
+  const initialMembers = record.initialMembers.toSorted((a, b) => a.id - b.id);
+  const members = initialMembers.map(({ id, incarnation }): Member => ({
     id,
     incarnation,
     role: "voter",

@@ -29,13 +29,13 @@ export class CorruptionMarker {
 
   /** At a start over a log that ends at `lastIndex` and is damaged, or not. A log that is whole up
    *  to what an earlier start noted has got all of it from leaders since. Throws DiskError. */
-  static begin(disk: Disk, isDamaged: boolean, lastIndex: LogIndex): CorruptionMarker {
-    const noted = readCorruptionMarker(disk);
-    const note = new CorruptionMarker(disk, noted ?? 0);
+  static open(disk: Disk, isCorrupt: boolean, lastIndex: LogIndex): CorruptionMarker {
+    const storedIndex = readCorruptionMarker(disk);
+    const marker = new CorruptionMarker(disk, storedIndex ?? 0);
     // One that cannot be read stands for what is here at least.
-    if (isDamaged || noted === null || noted > lastIndex) note.raise(lastIndex);
-    else note.clear();
-    return note;
+    if (isCorrupt || storedIndex === null || storedIndex > lastIndex) marker.raise(lastIndex);
+    else marker.clear();
+    return marker;
   }
 
   /** Durable on return. Throws DiskError. */
@@ -43,7 +43,7 @@ export class CorruptionMarker {
     if (index <= this.index) return;
     try {
       replaceFile(this.#disk, CORRUPTION_MARKER_FILE, () =>
-        new TextEncoder().encode(textOf(index)),
+        new TextEncoder().encode(encodeMarker(index)),
       );
     } catch (thrown) {
       throw toDiskError(thrown, CORRUPTION_MARKER_FILE);
@@ -71,9 +71,9 @@ export function readCorruptionMarker(disk: Disk): LogIndex | null {
   const text = new TextDecoder().decode(file.readSync(0, file.size()));
   file.close();
   const index = Number.parseInt(text, 10);
-  return text === textOf(index) ? index : null;
+  return text === encodeMarker(index) ? index : null;
 }
 
-function textOf(index: LogIndex): string {
+function encodeMarker(index: LogIndex): string {
   return `${index}\n${textChecksum(String(index))}\n`;
 }

@@ -9,7 +9,7 @@ export const IDENTITY_FILE = "identity";
 
 /** Whoever copied these files may have left them in the page cache. Throws DiskError. */
 export function syncFiles(disk: Disk): void {
-  for (const name of disk.list().filter(isOurs)) {
+  for (const name of disk.list().filter(isNodeFile)) {
     const file = disk.open(name, false);
     file.fsyncSync();
     file.close();
@@ -23,18 +23,18 @@ export function isRaftStateFile(name: string): boolean {
 
 /** The files that this program makes, the lock's apart. Others' files in the directory are never
  *  touched. */
-export function isOurs(name: string): boolean {
-  const plain = [IDENTITY_FILE, HARD_STATE_FILE, CORRUPTION_MARKER_FILE];
+export function isNodeFile(name: string): boolean {
+  const fixedNames = [IDENTITY_FILE, HARD_STATE_FILE, CORRUPTION_MARKER_FILE];
   return (
-    plain.includes(name.replace(/\.new$/, "")) ||
+    fixedNames.includes(name.replace(/\.new$/, "")) ||
     /^\d{10}\.(log|preparing|log\.healing)$/.test(name)
   );
 }
 
 /** Of the lock, what is in the root of a disk, and this program with its key. */
-const MAY_BE_THERE = /^lock|^\.|^lost\+found$|^System Volume Information$|^raft(\.exe|\.key)?$/;
+const IGNORED_NAMES = /^lock|^\.|^lost\+found$|^System Volume Information$|^raft(\.exe|\.key)?$/;
 
 /** A file of somebody else's, where nothing of a node may begin. Throws DiskError. */
 export function findUnrelatedFile(disk: Disk): string | undefined {
-  return disk.list().find((name) => !isOurs(name) && !MAY_BE_THERE.test(name));
+  return disk.list().find((name) => !isNodeFile(name) && !IGNORED_NAMES.test(name));
 }

@@ -75,7 +75,7 @@ export class HardStateStore {
     );
     this.current = hardState;
     if (this.busy) this.waiting = { hardState, done };
-    else this.begin(hardState, done);
+    else this.startWrite(hardState, done);
   }
 
   /** Rewrites any slot that no longer holds the current state. An intact slot is not touched, so a
@@ -99,22 +99,22 @@ export class HardStateStore {
     this.file.close();
   }
 
-  private begin(hardState: HardState, done: () => void): void {
+  private startWrite(hardState: HardState, done: () => void): void {
     this.busy = true;
     this.counter += 1;
     const bytes = encodeSlot(this.counter, hardState);
-    this.put(0, bytes, () => {
-      this.put(1, bytes, () => {
+    this.writeSlot(0, bytes, () => {
+      this.writeSlot(1, bytes, () => {
         this.busy = false;
         const next = this.waiting;
         this.waiting = null;
-        if (next !== null) this.begin(next.hardState, next.done);
+        if (next !== null) this.startWrite(next.hardState, next.done);
       });
       done();
     });
   }
 
-  private put(slot: number, bytes: Uint8Array, done: () => void): void {
+  private writeSlot(slot: number, bytes: Uint8Array, done: () => void): void {
     try {
       this.file.writeSync(slot * BLOCK_BYTES, bytes);
     } catch (thrown) {
@@ -141,18 +141,18 @@ export function createHardState(disk: Disk, hardState: HardState): void {
   replaceFile(disk, HARD_STATE_FILE, () => bytes);
 }
 
-/** Opens the slots for writing, with the term raised to `termMin`; both are rewritten and synced,
+/** Opens the slots for writing, with the term raised to `minTerm`; both are rewritten and synced,
  *  because what was read may have been in the page cache only. Null when neither can be read: a
  *  wiped node. Throws DiskError. */
 export function openHardState(
   disk: Disk,
-  termMin: number,
+  minTerm: number,
   onFatal: (error: DiskError) => void,
 ): HardStateStore | null {
   const [newest] = loadSlots(disk);
   if (newest === undefined) return null;
   const { hardState } = newest;
-  const current = hardState.term >= termMin ? hardState : { term: termMin, votedFor: null };
+  const current = hardState.term >= minTerm ? hardState : { term: minTerm, votedFor: null };
   const counter = newest.counter + 1;
   const bytes = encodeSlot(counter, current);
   // The slot that is not the newest first: at every moment one of the two is whole.

@@ -40,19 +40,19 @@ import { HARD_STATE_FILE } from "./hard-state.ts";
 import { openReplacement, replaceFile } from "./replace-file.ts";
 import { wipeDisk, finishWipe } from "./wipe.ts";
 
-const IDENTITY_BYTES_MAX = 262_144;
+const MAX_IDENTITY_BYTES = 262_144;
 
 /** Texts by names that are free; in files only. */
-const texts: Schema<Readonly<Record<string, string>>> = {
+const stringMap: Schema<Readonly<Record<string, string>>> = {
   write: () => null,
-  read: (given) =>
-    Object.values(given ?? [0]).every((value) => typeof value === "string")
-      ? { ...(given as Readonly<Record<string, string>>) }
+  read: (input) =>
+    Object.values(input ?? [0]).every((value) => typeof value === "string")
+      ? { ...(input as Readonly<Record<string, string>>) }
       : new DecodeError("expected an object with string values"),
 };
 
 /** A member whose node ID was last used by a node of the successor cluster `clusterId`. */
-const successor = struct({
+const successorMember = struct({
   id: nodeId,
   /** The member's incarnation. The entry does not apply to a node that replaces the member. */
   incarnation: id16,
@@ -60,7 +60,7 @@ const successor = struct({
   userHost: rawText(1_024),
   dataDir: nullable(rawText(1_024)),
 });
-export type SuccessorMember = ValueOf<typeof successor>;
+export type SuccessorMember = ValueOf<typeof successorMember>;
 
 const identityFields = struct({
   cluster: clusterName,
@@ -80,10 +80,13 @@ const identityFields = struct({
   /** Used only for advice in `raft status`. Omitted if there are none. */
   successorMembers: jsonKey(
     "successors",
-    withDefault<readonly SuccessorMember[] | undefined>(list(successor, MAX_MEMBERS), undefined),
+    withDefault<readonly SuccessorMember[] | undefined>(
+      list(successorMember, MAX_MEMBERS),
+      undefined,
+    ),
   ),
   /** Last good addresses of others: "host:port" by node id. Hints. */
-  addresses: texts,
+  addresses: stringMap,
   /** The port to use at the next start. Null stands for 7400 + ID, even if that exceeds 7499. */
   port: nullable(uint),
   lastUsedMs: finiteNumber,
@@ -103,7 +106,7 @@ export type IdentityProblem = {
 const identityFile = struct({ file: rawText(64), identity: identityFields });
 
 /** What `raft up` was told, and what a fresh directory becomes. */
-interface IdentityWanted {
+interface IdentityOptions {
   readonly cluster: string;
   readonly id: NodeId;
   readonly nowMs: WallMs;
@@ -115,7 +118,7 @@ interface IdentityWanted {
  *  the one that is there; counts the boot and syncs that. Throws DiskError. */
 export function openIdentity(
   disk: Disk,
-  wanted: IdentityWanted,
+  options: IdentityOptions,
 ):
   | { readonly ok: true; readonly identity: Identity; readonly fresh: boolean }
   | ({ readonly ok: false } & IdentityProblem) {
@@ -126,22 +129,22 @@ export function openIdentity(
       const reason = "the directory contains a log, but its identity file is missing";
       return { ok: false, problem: "unreadable", found: null, reason };
     }
-    const stranger = findUnrelatedFile(disk);
-    if (stranger !== undefined) {
-      const reason = `it contains unrelated files, such as ${stranger}`;
+    const unrelatedFile = findUnrelatedFile(disk);
+    if (unrelatedFile !== undefined) {
+      const reason = `it contains unrelated files, such as ${unrelatedFile}`;
       return { ok: false, problem: "other files", found: null, reason };
     }
-    const identity = freshIdentity(wanted);
+    const identity = freshIdentity(options);
     writeIdentity(disk, identity);
     return { ok: true, identity, fresh: true };
   }
   if (!found.ok) return found;
   const { identity, isCopy } = found;
-  if (identity.cluster !== wanted.cluster) {
+  if (identity.cluster !== options.cluster) {
     const reason = `it belongs to cluster "${identity.cluster}"`;
     return { ok: false, problem: "other cluster", found: identity, reason };
   }
-  if (identity.id !== wanted.id) {
+  if (identity.id !== options.id) {
     const reason = `it belongs to node ${identity.id}`;
     return { ok: false, problem: "other id", found: identity, reason };
   }
@@ -150,23 +153,23 @@ export function openIdentity(
   const isEmpty = !wasMember && !disk.exists(HARD_STATE_FILE);
   if (isCopy && isEmpty) {
     wipeDisk(disk);
-    return openIdentity(disk, wanted);
+    return openIdentity(disk, options);
   }
   if (isCopy) syncFiles(disk);
-  const renewed = isCopy ? { incarnation: wanted.freshIncarnation, member: false } : {};
+  const renewed = isCopy ? { incarnation: options.freshIncarnation, member: false } : {};
   const bootCount = identity.bootCount + 1;
-  const booted = { ...identity, ...renewed, bootCount, lastUsedMs: wanted.nowMs };
+  const booted = { ...identity, ...renewed, bootCount, lastUsedMs: options.nowMs };
   writeIdentity(disk, booted);
   return { ok: true, identity: booted, fresh: false };
 }
 
 /** Of a directory that was never a member's. */
-export function freshIdentity(wanted: IdentityWanted): Identity {
+export function freshIdentity(options: IdentityOptions): Identity {
   return {
-    cluster: wanted.cluster,
-    id: wanted.id,
-    incarnation: wanted.freshIncarnation,
-    logIncarnation: wanted.freshIncarnation,
+    cluster: options.cluster,
+    id: options.id,
+    incarnation: options.freshIncarnation,
+    logIncarnation: options.freshIncarnation,
     bootCount: 1,
     bootstrapRecord: null,
     createdAtMs: null,
@@ -174,8 +177,8 @@ export function freshIdentity(wanted: IdentityWanted): Identity {
     successors: [],
     successorMembers: undefined,
     addresses: {},
-    port: defaultPort(wanted.id) === DISCOVERY_PORT + wanted.id ? null : defaultPort(wanted.id),
-    lastUsedMs: wanted.nowMs,
+    port: defaultPort(options.id) === DISCOVERY_PORT + options.id ? null : defaultPort(options.id),
+    lastUsedMs: options.nowMs,
   };
 }
 
@@ -188,7 +191,7 @@ export function readIdentity(
   | ({ readonly ok: false } & IdentityProblem)
   | null {
   if (!disk.exists(IDENTITY_FILE)) return null;
-  const parsed = parseFile(disk);
+  const parsed = parseIdentityFile(disk);
   if (typeof parsed === "string")
     return { ok: false, problem: "unreadable", found: null, reason: parsed };
   if (parsed instanceof UnsupportedFormatError)
@@ -199,8 +202,8 @@ export function readIdentity(
       reason: parsed.message,
       isUnsupported: true,
     };
-  const here = disk.fileId(IDENTITY_FILE, parsed.file.includes(":"));
-  return { ok: true, identity: parsed.identity, isCopy: here !== parsed.file };
+  const actualFileId = disk.fileId(IDENTITY_FILE, parsed.file.includes(":"));
+  return { ok: true, identity: parsed.identity, isCopy: actualFileId !== parsed.file };
 }
 
 /** Whose directory it is by its own word, also of a copy; null when it does not say. */
@@ -211,11 +214,11 @@ export function tryReadIdentity(disk: Disk): Identity | null {
 
 /** Replaces the identity, durable on return. Throws DiskError. */
 export function writeIdentity(disk: Disk, identity: Identity): void {
-  replaceFile(disk, IDENTITY_FILE, () => contentsOf(disk, identity, true));
+  replaceFile(disk, IDENTITY_FILE, () => encodeIdentityFile(disk, identity, true));
   const written = readIdentity(disk);
   // Some file systems report the last change as the birth: there the inode alone must do.
   if (written?.ok !== true || written.isCopy)
-    replaceFile(disk, IDENTITY_FILE, () => contentsOf(disk, identity, false));
+    replaceFile(disk, IDENTITY_FILE, () => encodeIdentityFile(disk, identity, false));
 }
 
 /** The same, off the loop. One that is written meanwhile by `writeIdentity` is newer, and stays.
@@ -225,11 +228,12 @@ export function writeIdentityAsync(
   identity: Identity,
   done: (error: DiskError | null) => void,
 ): void {
-  const before = parseFile(disk);
-  const birth = typeof before === "object" && "identity" in before && before.file.includes(":");
+  const before = parseIdentityFile(disk);
+  const includeBirthTime =
+    typeof before === "object" && "identity" in before && before.file.includes(":");
   const file = openReplacement(disk, IDENTITY_FILE);
   const written = disk.fileId(file.path, false);
-  file.writeDurablyAsync(0, contentsOf(disk, identity, birth), (error) => {
+  file.writeDurablyAsync(0, encodeIdentityFile(disk, identity, includeBirthTime), (error) => {
     const isNewest = disk.fileId(file.path, false) === written;
     file.close();
     if (error !== null || !isNewest) return done(error);
@@ -239,8 +243,8 @@ export function writeIdentityAsync(
 }
 
 /** Of the new file, which is there already. */
-function contentsOf(disk: Disk, identity: Identity, birth: boolean): Uint8Array {
-  const file = disk.fileId(`${IDENTITY_FILE}.new`, birth);
+function encodeIdentityFile(disk: Disk, identity: Identity, includeBirthTime: boolean): Uint8Array {
+  const file = disk.fileId(`${IDENTITY_FILE}.new`, includeBirthTime);
   const body = JSON.stringify({
     format: FIRST_FORMAT,
     file,
@@ -249,16 +253,16 @@ function contentsOf(disk: Disk, identity: Identity, birth: boolean): Uint8Array 
   return new TextEncoder().encode(`${body}\n${textChecksum(body)}\n`);
 }
 
-function parseFile(
+function parseIdentityFile(
   disk: Disk,
 ): { readonly file: string; readonly identity: Identity } | UnsupportedFormatError | string {
-  const held = disk.open(IDENTITY_FILE, false);
+  const file = disk.open(IDENTITY_FILE, false);
   const text = new TextDecoder().decode(
-    held.readSync(0, Math.min(held.size(), IDENTITY_BYTES_MAX)),
+    file.readSync(0, Math.min(file.size(), MAX_IDENTITY_BYTES)),
   );
-  held.close();
-  const [body = "", sum = ""] = text.split("\n");
-  if (textChecksum(body) !== sum) return "checksum mismatch in the identity file";
+  file.close();
+  const [body = "", storedChecksum = ""] = text.split("\n");
+  if (textChecksum(body) !== storedChecksum) return "checksum mismatch in the identity file";
   const bytes = new TextEncoder().encode(body);
   const { format } = fromJson(struct({ format: uint }), bytes) ?? { format: 0 };
   if (!isSupportedFormat(format))

@@ -31,31 +31,31 @@ import { openRealDisk } from "../../os/real-disk.ts";
 
 const LOCK_FILE = "lock";
 const HOLDER_FILE = "lock.holder";
-const HOLDER_BYTES_MAX = 4_096;
+const MAX_HOLDER_BYTES = 4_096;
 
 /** The locks that this process holds, each with the `fileIdentity` of its file. The reference also
  *  keeps the garbage collector from closing the database, which would release the lock. */
-const held = new Map<Database, string | null>();
+const heldLocks = new Map<Database, string | null>();
 /** A command that only looks whether a node runs shares the lock for a moment, on a busy machine
  *  for longer. A start waits so long for it. */
-const LOOK_MS = 300;
+const BUSY_TIMEOUT_MS = 300;
 /** It does so this often, for six seconds in all, as long as nobody holds the lock alone. */
-const LOOKS_MAX = 20;
+const MAX_LOCK_ATTEMPTS = 20;
 
 /** So often the file may be removed while a start waits for it. */
-const FILES_MAX = 10;
+const MAX_LOCK_FILE_REPLACEMENTS = 10;
 
 /** A description of the process that holds a directory. */
 const holderFields = struct({
-  user: text(HOLDER_BYTES_MAX),
-  host: text(HOLDER_BYTES_MAX),
+  user: text(MAX_HOLDER_BYTES),
+  host: text(MAX_HOLDER_BYTES),
   /** In the file, the holder's PID in its own PID namespace. In values that this module returns,
    *  its PID in the caller's namespace, or null if the caller cannot address the process. */
   pid: nullable(uint),
   /** "10.0.0.7:7401", or "" before it is known. */
-  address: text(HOLDER_BYTES_MAX),
+  address: text(MAX_HOLDER_BYTES),
   /** The machine's, not the process's; null where the system has none. */
-  machineBootId: nullable(text(HOLDER_BYTES_MAX)),
+  machineBootId: nullable(text(MAX_HOLDER_BYTES)),
   sinceMs: finiteNumber,
 });
 export type LockHolder = ValueOf<typeof holderFields>;
@@ -65,10 +65,10 @@ export interface DirectoryLock {
   /** The previous holder, if it ended without releasing the lock. */
   readonly crashedHolder?: CrashedHolder | undefined;
   /** Says more about the holder, such as the address once it is known. */
-  updateHolder(more: Partial<LockHolder>): void;
-  /** `isVoid`: the lock's own files go too, and the directory, if it was made for this lock and
+  updateHolder(changes: Partial<LockHolder>): void;
+  /** `removeFiles`: the lock's own files go too, and the directory, if it was made for this lock and
    *  nothing is in it. */
-  release(isVoid?: boolean): void;
+  release(removeFiles?: boolean): void;
   /** Releases the lock as a crash would, so that the next holder finds a `crashedHolder`. */
   abandon(): void;
 }
@@ -95,28 +95,29 @@ export function acquireLock(
   const isOwnFile = !openRealDisk(directory, false).exists(LOCK_FILE);
   // SQLite does not say why it cannot open a file.
   for (const path of [directory, join(directory, LOCK_FILE)]) checkAccess(path, true);
-  const database = lockedDatabase(directory);
+  const database = lockDatabase(directory);
   if (database === null) return { ok: false, holder: readHolder(directory) };
-  held.set(database, fileIdentity(join(directory, LOCK_FILE)));
+  heldLocks.set(database, fileIdentity(join(directory, LOCK_FILE)));
   const crashedHolder = readCrashedHolder(directory, holder);
   // A crash leaves its text: on a full disk that would name a process that is not ours.
   removeHolder(directory);
   writeHolder(directory, holder);
   const abandon = (): void => {
-    held.delete(database);
+    heldLocks.delete(database);
     database.close();
   };
   const lock = {
     crashedHolder,
     abandon,
-    updateHolder: (more: Partial<LockHolder>) => writeHolder(directory, { ...holder, ...more }),
-    release: (isVoid = false) => {
+    updateHolder: (changes: Partial<LockHolder>) =>
+      writeHolder(directory, { ...holder, ...changes }),
+    release: (removeFiles = false) => {
       removeHolder(directory);
       // Otherwise a power loss could bring the file back, and it would be taken for a crash.
       orNull(() => openRealDisk(directory, false).syncDirectory());
-      if (isVoid && isOwnFile) removeLock(directory);
+      if (removeFiles && isOwnFile) removeLock(directory);
       abandon();
-      if (isVoid && isNew) maybeRemoveDirectory(directory);
+      if (removeFiles && isNew) maybeRemoveDirectory(directory);
     },
   };
   return { ok: true, lock };
@@ -125,7 +126,7 @@ export function acquireLock(
 /** Who runs on this directory now; null when nobody does. Looking shares the lock with everybody
  *  else who looks: nobody takes a look for a running node. Leaves nothing behind. */
 export function lockHolder(directory: string): { readonly holder: LockHolder | null } | null {
-  const database = existingDatabase(directory);
+  const database = openExistingDatabase(directory);
   if (database === null) return null;
   const isFree = isUnlocked(database);
   database.close();
@@ -134,7 +135,7 @@ export function lockHolder(directory: string): { readonly holder: LockHolder | n
 
 /** Null when there is none. It is not looked for by reading: closing any other descriptor of the
  *  file would give up the locks that this process holds on it. */
-function existingDatabase(directory: string): Database | null {
+function openExistingDatabase(directory: string): Database | null {
   try {
     return new Database(join(directory, LOCK_FILE), { readonly: true });
   } catch (thrown) {
@@ -151,21 +152,21 @@ export function removeLock(directory: string): void {
 }
 
 /** Null when somebody else holds it, or others have looked at it all the time. */
-function lockedDatabase(directory: string): Database | null {
+function lockDatabase(directory: string): Database | null {
   const disk = openRealDisk(directory, false);
-  for (let file = 0; file < FILES_MAX; file++) {
+  for (let file = 0; file < MAX_LOCK_FILE_REPLACEMENTS; file++) {
     if (!disk.exists(LOCK_FILE)) disk.open(LOCK_FILE, true).close();
-    const before = idOfLock(disk);
-    const database = lockedFile(directory);
+    const before = lockFileId(disk);
+    const database = tryLockFile(directory);
     // Its holder may have removed it meanwhile, and somebody else have made and locked another.
-    if (database === null || (before !== null && before === idOfLock(disk))) return database;
+    if (database === null || (before !== null && before === lockFileId(disk))) return database;
     database.close();
   }
   return null;
 }
 
 /** Null when there is none. */
-function idOfLock(disk: Disk): string | null {
+function lockFileId(disk: Disk): string | null {
   try {
     return disk.fileId(LOCK_FILE, false);
   } catch (thrown) {
@@ -174,11 +175,11 @@ function idOfLock(disk: Disk): string | null {
   }
 }
 
-function lockedFile(directory: string): Database | null {
+function tryLockFile(directory: string): Database | null {
   const database = new Database(join(directory, LOCK_FILE), { create: true, readwrite: true });
-  for (let look = 0; look < LOOKS_MAX; look++) {
-    const isLocked = orBusy(() => {
-      database.run(`PRAGMA busy_timeout = ${LOOK_MS}`);
+  for (let attempt = 0; attempt < MAX_LOCK_ATTEMPTS; attempt++) {
+    const isLocked = runUnlessBusy(() => {
+      database.run(`PRAGMA busy_timeout = ${BUSY_TIMEOUT_MS}`);
       database.run("PRAGMA journal_mode = MEMORY");
       database.run("BEGIN EXCLUSIVE");
     });
@@ -192,11 +193,11 @@ function lockedFile(directory: string): Database | null {
 
 /** False when another connection has the lock for itself; others may share it. */
 function isUnlocked(database: Database): boolean {
-  return orBusy(() => void database.query("SELECT count(*) FROM sqlite_master").get());
+  return runUnlessBusy(() => void database.query("SELECT count(*) FROM sqlite_master").get());
 }
 
 /** False when another connection has the lock. */
-function orBusy(work: () => void): boolean {
+function runUnlessBusy(work: () => void): boolean {
   try {
     work();
     return true;
@@ -234,16 +235,16 @@ function removeIfPossible(path: string): void {
   }
 }
 
-function readCrashedHolder(directory: string, own: LockHolder): CrashedHolder | undefined {
+function readCrashedHolder(directory: string, newHolder: LockHolder): CrashedHolder | undefined {
   const stored = readStoredHolder(directory);
   if (stored === null) return undefined;
-  const isComparable = stored.host === own.host && stored.machineBootId !== null;
-  const rebooted = isComparable && stored.machineBootId !== own.machineBootId;
+  const isComparable = stored.host === newHolder.host && stored.machineBootId !== null;
+  const rebooted = isComparable && stored.machineBootId !== newHolder.machineBootId;
   return { wasNode: stored.address !== "", startedMs: stored.sinceMs, rebooted };
 }
 
 function readStoredHolder(directory: string): LockHolder | null {
-  const file = orNull(() => readSmallFile(join(directory, HOLDER_FILE), HOLDER_BYTES_MAX));
+  const file = orNull(() => readSmallFile(join(directory, HOLDER_FILE), MAX_HOLDER_BYTES));
   return (file && fromJson(holderFields, file.bytes)) ?? null;
 }
 
@@ -259,6 +260,6 @@ function localPid(directory: string, stored: LockHolder): number | null {
   if (stored.machineBootId !== null && stored.machineBootId !== machineBootId()) return null;
   if (process.platform !== "linux") return stored.host === hostname() ? stored.pid : null;
   const path = join(directory, LOCK_FILE);
-  const isOwnLock = [...held.values()].includes(fileIdentity(path));
+  const isOwnLock = [...heldLocks.values()].includes(fileIdentity(path));
   return isOwnLock ? process.pid : lockOwnerPid(path);
 }

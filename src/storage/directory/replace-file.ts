@@ -17,7 +17,7 @@ export function replaceFile(disk: Disk, name: string, contents: () => Uint8Array
 
 /** An empty file that is to take that name. */
 export function openReplacement(disk: Disk, name: string): DiskFile {
-  const beside = `${name}.new`;
-  if (disk.exists(beside)) disk.remove(beside);
-  return disk.open(beside, true);
+  const temporaryName = `${name}.new`;
+  if (disk.exists(temporaryName)) disk.remove(temporaryName);
+  return disk.open(temporaryName, true);
 }

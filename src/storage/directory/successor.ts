@@ -16,7 +16,7 @@ import type { LogStore } from "../log/store.ts";
 import { initialStateOf, logIdOf } from "./cluster-id.ts";
 
 /** The child's first term is so far above the parent's last. */
-const TERMS = 1_000;
+const SUCCESSOR_TERM_GAP = 1_000;
 
 /** Where the own entries of a child begin whose parent's log ended at `index`: behind a multiple of
  *  a thousand million. */
@@ -26,19 +26,19 @@ export function successorStartIndex(index: LogIndex): LogIndex {
 
 /** Returns the ranges of indexes that restores and recoveries have skipped, oldest first. */
 export function indexGaps(
-  parent: BootstrapRecord["predecessor"],
+  predecessor: BootstrapRecord["predecessor"],
 ): readonly { readonly from: LogIndex; readonly to: LogIndex }[] {
-  const ends = parent === null ? [] : [...parent.earlierIndexes, parent.index];
+  const ends = predecessor === null ? [] : [...predecessor.earlierIndexes, predecessor.index];
   return ends.map((end) => ({ from: end + 1, to: successorStartIndex(end) - 1 }));
 }
 
 /** How many entries there are behind `after`, up to `to`: none has an index of a gap. */
 export function countEntriesBetween(
-  parent: BootstrapRecord["predecessor"],
+  predecessor: BootstrapRecord["predecessor"],
   after: LogIndex,
   to: LogIndex,
 ): number {
-  const gaps = indexGaps(parent);
+  const gaps = indexGaps(predecessor);
   const missing = gaps.map((gap) => Math.min(to, gap.to) - Math.max(after, gap.from - 1));
   return missing.reduce((entries, count) => entries - Math.max(0, count), to - after);
 }
@@ -46,45 +46,46 @@ export function countEntriesBetween(
 /** Whether a cluster was founded on what another one had added to its log, be it by way of a third.
  *  Two that were founded on the same are none of each other's. */
 export function isSuccessorOf(
-  { cluster, predecessor: parent }: BootstrapRecord,
-  of: BootstrapRecord,
+  { cluster, predecessor }: BootstrapRecord,
+  other: BootstrapRecord,
 ): boolean {
-  if (parent === null || cluster !== of.cluster || parent.clusterId !== logIdOf(of)) return false;
-  return of.predecessor === null || parent.earlierIndexes.includes(of.predecessor.index);
+  if (predecessor === null || cluster !== other.cluster || predecessor.clusterId !== logIdOf(other))
+    return false;
+  return other.predecessor === null || predecessor.earlierIndexes.includes(other.predecessor.index);
 }
 
 /** Which of two clusters is a child of the other; null: neither. */
 export function whichIsSuccessor(
-  one: BootstrapRecord | null,
-  two: BootstrapRecord | null,
+  first: BootstrapRecord | null,
+  second: BootstrapRecord | null,
 ): 0 | 1 | null {
-  if (one === null || two === null) return null;
-  if (isSuccessorOf(one, two)) return 0;
-  return isSuccessorOf(two, one) ? 1 : null;
+  if (first === null || second === null) return null;
+  if (isSuccessorOf(first, second)) return 0;
+  return isSuccessorOf(second, first) ? 1 : null;
 }
 
 /** Appends a child's first record where its founder has none yet. `term`: that of the hard state;
  *  `timeMs`: of the newest record. Throws StorageDamage where the parent's log is not whole. */
 export function maybeAppendSuccessorRecord(
   log: LogStore,
-  founding: BootstrapRecord,
+  bootstrapRecord: BootstrapRecord,
   term: Term,
   timeMs: WallMs,
 ): void {
-  const { predecessor: parent } = founding;
-  if (parent === null || log.lastIndex > parent.index) return;
-  if (log.lastChecksum !== parent.checksum) {
-    const reason = `the log ends at index ${log.lastIndex}, but entries up to ${parent.index} had been synced to disk`;
+  const { predecessor } = bootstrapRecord;
+  if (predecessor === null || log.lastIndex > predecessor.index) return;
+  if (log.lastChecksum !== predecessor.checksum) {
+    const reason = `the log ends at index ${log.lastIndex}, but entries up to ${predecessor.index} had been synced to disk`;
     throw new CorruptionError(reason, log.activeSegmentName, 0);
   }
-  const { members = [] } = initialStateOf(founding).configurations[0] ?? {};
-  const head = {
-    firstIndex: parent.index + 1,
-    term: Math.max(term, parent.term) + TERMS,
+  const { members = [] } = initialStateOf(bootstrapRecord).configurations[0] ?? {};
+  const fields = {
+    firstIndex: predecessor.index + 1,
+    term: Math.max(term, predecessor.term) + SUCCESSOR_TERM_GAP,
     kind: RECORD_KIND.configuration,
     timeMs,
     clientId: NO_CLIENT,
-    firstSequence: successorStartIndex(parent.index) - 1,
+    firstSequence: successorStartIndex(predecessor.index) - 1,
   };
-  log.append(encodeRecord(head, encodePayloads([encodeMembers(members)]), parent.checksum));
+  log.append(encodeRecord(fields, encodePayloads([encodeMembers(members)]), predecessor.checksum));
 }

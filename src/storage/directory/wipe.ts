@@ -3,7 +3,7 @@
 import type { Disk } from "../../os/disk.ts";
 import { openRealDisk } from "../../os/real-disk.ts";
 import { parseHeaderCopyName } from "../log/file-names.ts";
-import { isOurs } from "./files.ts";
+import { isNodeFile } from "./files.ts";
 import { removeLock } from "./lock.ts";
 
 /** While this file is there a wipe has begun and not ended. */
@@ -20,14 +20,14 @@ export function wipeDirectory(directory: string): void {
 /** True when a directory holds nothing of a node, at most the lock's files. Throws DiskError. */
 export function hasNoNodeData(directory: string): boolean {
   const names = openRealDisk(directory, false).list();
-  return !names.some((name) => isOurs(name) || name === WIPING_FILE);
+  return !names.some((name) => isNodeFile(name) || name === WIPING_FILE);
 }
 
 /** The same through an open disk. */
 export function wipeDisk(disk: Disk): void {
   beginWipe(disk);
   for (const name of disk.list())
-    if (isOurs(name) || parseHeaderCopyName(name) !== null) disk.remove(name);
+    if (isNodeFile(name) || parseHeaderCopyName(name) !== null) disk.remove(name);
   disk.syncDirectory();
   endWipe(disk);
 }

@@ -49,16 +49,16 @@ import { type LogOwner, logOwnerOf } from "./offline-log.ts";
 // deleted the file that the earlier one would rename.
 
 /** A segment that has grown so large is closed. */
-const SEGMENT_BYTES = LOG_LIMITS.maxSegmentBytes;
+const MAX_SEGMENT_BYTES = LOG_LIMITS.maxSegmentBytes;
 /** A backup's heads would grow with the number of clients. All but the last one count as forgotten
  *  there; `restore` finds the others again in the records. */
-const SESSIONS_MAX = 1;
+const MAX_SESSIONS_IN_HEADER = 1;
 /** The name of a segment that is being written, with the ID of the run if it has one. */
-const TEMPORARY = /^\d{10}\.preparing(\.[0-9a-f]+)?$/;
+const TEMPORARY_NAME = /^\d{10}\.preparing(\.[0-9a-f]+)?$/;
 /** Names that may exist in a directory that becomes a backup: temporary files, the lock files of
  *  earlier versions, and what file systems, file servers and file managers create by themselves. */
-const HARMLESS = [
-  TEMPORARY,
+const IGNORED_NAMES = [
+  TEMPORARY_NAME,
   new RegExp(`^${CLUSTER_NAME_FILE}$`),
   /^(lock|lock\.holder|lost\+found|System Volume Information|\$RECYCLE\.BIN)$/i,
   /^(Thumbs\.db|desktop\.ini|@eaDir|@Recycle|@Recently-Snapshot|[#~](recycle|snapshot))$/i,
@@ -73,100 +73,109 @@ export const PREDECESSOR_REASON =
   "the directory contains a backup of the older cluster from which this cluster was restored or recovered";
 
 /** Another run of `raft backup` writes to the same directory, so this run must stop. */
-export class ConcurrentBackup extends DiskFailure {
+export class ConcurrentBackupError extends DiskFailure {
   constructor() {
     super("EBUSY", ".", "another backup is being written to this directory");
   }
 }
 
-const NOTHING = new Uint8Array(0);
+const NO_RECORDS = new Uint8Array(0);
 
 /** What the closed segments hold, and the one that is being written. */
-interface Held {
+interface BackupContents {
   firstIndex: LogIndex;
   /** The first index that was not trimmed. It may lie inside the first record. */
   firstEntry: LogIndex;
   lastIndex: LogIndex;
-  lastChain: number;
+  lastChecksum: number;
   lastTerm: Term;
-  derived: ReplicatedState;
+  replicatedState: ReplicatedState;
   /** Null: there is none yet. */
   newest: Pick<SegmentHeader, "segmentNumber" | "firstIndex" | "logStart"> | null;
 }
 
 /** The segment that is being written. */
-interface Begun {
-  readonly head: Omit<SegmentHeader, "headerBytes">;
+interface OpenSegment {
+  readonly header: Omit<SegmentHeader, "headerBytes">;
   readonly seed: number;
   /** The temporary name of `file`. */
   readonly name: string;
   readonly file: DiskFile;
   /** Where the next batch goes, and its number. */
   offset: number;
-  number: number;
+  batchNumber: number;
 }
 
 export class BackupWriter {
   readonly #disk: Disk;
   readonly #owner: LogOwner;
-  readonly #held: Held;
+  readonly #contents: BackupContents;
   readonly #runId: string;
   /** The temporary files that existed when this run started. */
   readonly #leftovers: readonly string[];
-  #begun: Begun | null = null;
+  #openSegment: OpenSegment | null = null;
   /** The sessions for the header of the first segment; null if there are none to add. */
   #trimmedSessions: Uint8Array | null = null;
 
-  private constructor(disk: Disk, owner: LogOwner, held: Held, runId: string) {
+  private constructor(disk: Disk, owner: LogOwner, contents: BackupContents, runId: string) {
     this.#runId = runId;
     this.#leftovers = temporaryNames(disk);
     this.#disk = disk;
     this.#owner = owner;
-    this.#held = held;
+    this.#contents = contents;
   }
 
   /** Begins a log where there is none, as that directory's own. */
-  static begin(disk: Disk, owner: LogOwner, derived: ReplicatedState, runId = ""): BackupWriter {
-    const empty = { firstIndex: 1, lastIndex: 0, lastChain: 0, lastTerm: 0, newest: null };
-    return new BackupWriter(disk, owner, { ...empty, firstEntry: 1, derived }, runId);
+  static create(
+    disk: Disk,
+    owner: LogOwner,
+    replicatedState: ReplicatedState,
+    runId = "",
+  ): BackupWriter {
+    const empty = { firstIndex: 1, lastIndex: 0, lastChecksum: 0, lastTerm: 0, newest: null };
+    return new BackupWriter(disk, owner, { ...empty, firstEntry: 1, replicatedState }, runId);
   }
 
   /** Goes on with that cluster's backup, or begins one. A string is the reason why the directory
    *  cannot be one. `runId`: random hex digits, required if other runs may write to the directory
    *  concurrently. Throws StorageDamage, or DiskError. */
-  static open(disk: Disk, founding: BootstrapRecord, runId = ""): BackupWriter | string {
-    const owner = { clusterId: logIdOf(founding), incarnation: BACKUP_INCARNATION };
-    const names = disk.list();
+  static open(disk: Disk, bootstrapRecord: BootstrapRecord, runId = ""): BackupWriter | string {
+    const owner = { clusterId: logIdOf(bootstrapRecord), incarnation: BACKUP_INCARNATION };
+    const leases = disk.list();
     if (listSegmentNames(disk).length === 0) {
-      const other = names.find((name) => !HARMLESS.some((known) => known.test(name)));
+      const other = leases.find((name) => !IGNORED_NAMES.some((known) => known.test(name)));
       if (other !== undefined) return `the directory contains unrelated files, such as "${other}"`;
-      const derived = new ReplicatedState(initialStateOf(founding), SESSIONS_MAX);
-      return BackupWriter.begin(disk, owner, derived, runId);
+      const replicatedState = new ReplicatedState(
+        initialStateOf(bootstrapRecord),
+        MAX_SESSIONS_IN_HEADER,
+      );
+      return BackupWriter.create(disk, owner, replicatedState, runId);
     }
-    const there = logOwnerOf(disk);
-    if (there?.incarnation !== BACKUP_INCARNATION) return "it is the data directory of a node";
-    if (there.clusterId !== owner.clusterId) return OTHER_CLUSTER_REASON;
-    const held = heldBy(disk, owner);
+    const existingOwner = logOwnerOf(disk);
+    if (existingOwner?.incarnation !== BACKUP_INCARNATION)
+      return "it is the data directory of a node";
+    if (existingOwner.clusterId !== owner.clusterId) return OTHER_CLUSTER_REASON;
+    const contents = scanBackup(disk, owner);
     // A successor shares its predecessor's entries, so matching checksums do not prove that a
     // backup of only those entries is its own.
-    const isInherited = held.lastIndex <= (founding.predecessor?.index ?? 0);
-    if (isInherited && !wasStartedBy(disk, founding)) return PREDECESSOR_REASON;
-    return new BackupWriter(disk, owner, held, runId);
+    const isInherited = contents.lastIndex <= (bootstrapRecord.predecessor?.index ?? 0);
+    if (isInherited && !wasStartedBy(disk, bootstrapRecord)) return PREDECESSOR_REASON;
+    return new BackupWriter(disk, owner, contents, runId);
   }
 
   /** Reports whether `page`, which starts with the record that contains `lastIndex`, shows the same
    *  history as this backup. */
   matches({ bytes }: LogRead): boolean {
-    return recordHeadersOf(bytes)[0]?.checksum === this.#held.lastChain;
+    return recordHeadersOf(bytes)[0]?.checksum === this.#contents.lastChecksum;
   }
 
   get firstIndex(): LogIndex {
-    return Math.max(this.#held.firstIndex, this.#held.firstEntry);
+    return Math.max(this.#contents.firstIndex, this.#contents.firstEntry);
   }
 
   /** Below firstIndex: nothing is there yet. */
   get lastIndex(): LogIndex {
-    return this.#held.lastIndex;
+    return this.#contents.lastIndex;
   }
 
   /**
@@ -177,68 +186,71 @@ export class BackupWriter {
    * @param firstIndex - The index at which the backup starts.
    */
   setTrimmedSessions(rows: Uint8Array, firstIndex: LogIndex): void {
-    const head = this.#held.derived.snapshotBefore(firstIndex, 0);
+    const header = this.#contents.replicatedState.snapshotBefore(firstIndex, 0);
     // A client that is missing from `rows` may have appended trimmed entries, so a restored cluster
     // must reject its retries instead of appending them again.
-    const summary = { ...head.summary, evictedUpTo: firstIndex - 1 };
-    this.#held.derived = new ReplicatedState({ ...head, summary }, SESSIONS_MAX);
+    const summary = { ...header.summary, evictedUpTo: firstIndex - 1 };
+    this.#contents.replicatedState = new ReplicatedState(
+      { ...header, summary },
+      MAX_SESSIONS_IN_HEADER,
+    );
     this.#trimmedSessions = sessionsBefore(rows, firstIndex);
   }
 
   /** Adds whole records, at least one. A string is the reason why they do not follow what is there;
-   *  then nothing was added. `names`: the cluster's of late, for a backup that begins behind the
+   *  then nothing was added. `leases`: the cluster's of late, for a backup that begins behind the
    *  entries that made them. `firstEntry`: for the first call, the first index that the source has
    *  not trimmed. Throws DiskError. */
   add(
     { bytes, firstIndex, prevChecksum }: LogRead,
-    names: readonly Lease[] = [],
+    leases: readonly Lease[] = [],
     firstEntry = firstIndex,
   ): UnsupportedFormatError | string | null {
-    const held = this.#held;
+    const contents = this.#contents;
     // The log that is copied begins here: it may have let its oldest entries go.
-    if (held.newest === null && this.#begun === null) {
-      Object.assign(held, {
+    if (contents.newest === null && this.#openSegment === null) {
+      Object.assign(contents, {
         firstIndex,
         firstEntry,
         lastIndex: firstIndex - 1,
-        lastChain: prevChecksum,
+        lastChecksum: prevChecksum,
       });
-      if (firstIndex > 1) held.derived.leases.seedFromLater(names, firstIndex);
+      if (firstIndex > 1) contents.replicatedState.leases.seedFromLater(leases, firstIndex);
     }
-    const verified = verifyRecords(bytes, held.lastChain, held.lastIndex + 1);
+    const verified = verifyRecords(bytes, contents.lastChecksum, contents.lastIndex + 1);
     if ("reason" in verified) return verified.reason;
     let offset = 0;
     for (const { kind, bytes: size } of verified.headers) {
-      const decision = readControlCommand(kind, bytes, offset);
-      if (typeof decision === "string")
+      const command = readControlCommand(kind, bytes, offset);
+      if (typeof command === "string")
         return raisesToUnsupportedFormat(kind, bytes, offset)
-          ? new UnsupportedFormatError(decision, ".", 0)
-          : decision;
+          ? new UnsupportedFormatError(command, ".", 0)
+          : command;
       offset += size;
     }
     const last = verified.headers.at(-1)!;
-    if (this.#begun === null) {
-      this.#begun = this.#begin();
-      this.#excludeOtherRuns(this.#begun);
+    if (this.#openSegment === null) {
+      this.#openSegment = this.#startSegment();
+      this.#excludeOtherRuns(this.#openSegment);
     }
-    const segment = this.#begun;
-    this.#put(segment, bytes);
-    held.derived.applyRecords(bytes);
-    held.derived.settle(last.lastIndex);
-    held.lastIndex = last.lastIndex;
-    held.lastChain = last.checksum;
-    held.lastTerm = last.term;
-    if (segment.offset >= SEGMENT_BYTES) this.close();
+    const segment = this.#openSegment;
+    this.#writeBatch(segment, bytes);
+    contents.replicatedState.applyRecords(bytes);
+    contents.replicatedState.settle(last.lastIndex);
+    contents.lastIndex = last.lastIndex;
+    contents.lastChecksum = last.checksum;
+    contents.lastTerm = last.term;
+    if (segment.offset >= MAX_SEGMENT_BYTES) this.close();
     return null;
   }
 
   /** All that was added is durable on return. Throws DiskError. */
   close(): void {
-    if (this.#begun === null) return;
-    const { head, name, file } = this.#begun;
+    if (this.#openSegment === null) return;
+    const { header: head, name, file } = this.#openSegment;
     // A seal: without it the last batch could not be told from one that was cut off.
-    this.#put(this.#begun, NOTHING);
-    const segmentBytes = this.#begun.offset;
+    this.#writeBatch(this.#openSegment, NO_RECORDS);
+    const segmentBytes = this.#openSegment.offset;
     file.writeSync(0, encodeSegmentHeader({ ...head, segmentBytes }));
     file.fsyncSync();
     // Some shares cannot rename an open file.
@@ -247,33 +259,40 @@ export class BackupWriter {
       this.#disk.rename(name, segmentName(head.segmentNumber));
     } catch (thrown) {
       throw thrown instanceof DiskFailure && thrown.code === "ENOENT"
-        ? new ConcurrentBackup()
+        ? new ConcurrentBackupError()
         : thrown;
     }
     this.#disk.syncDirectory();
-    this.#held.newest = head;
-    this.#begun = null;
+    this.#contents.newest = head;
+    this.#openSegment = null;
   }
 
   /** Gives back the room of what is in no closed segment, where the disk has refused more. Nothing
    *  can be added afterwards. If the disk refuses this too, the next run deletes the file. */
   discard(): void {
-    if (this.#begun === null) return;
-    const { name, file } = this.#begun;
+    if (this.#openSegment === null) return;
+    const { name, file } = this.#openSegment;
     orNull(() => file.close());
     orNull(() => this.#disk.remove(name));
-    this.#begun = null;
+    this.#openSegment = null;
   }
 
-  #begin(): Begun {
-    const { newest, firstIndex, lastIndex, lastChain, lastTerm, derived } = this.#held;
+  #startSegment(): OpenSegment {
+    const {
+      newest,
+      firstIndex,
+      lastIndex,
+      lastChecksum: lastChain,
+      lastTerm,
+      replicatedState: derived,
+    } = this.#contents;
     const { clusterId, incarnation } = this.#owner;
     const segmentNumber = (newest?.segmentNumber ?? 0) + 1;
     // Files that were deleted here may still be in a copy, or come back.
     const logStart = newest?.logStart ?? firstIndex;
     const state = derived.snapshotBefore(lastIndex + 1, newest?.firstIndex ?? 0);
     const sessions = (newest === null ? this.#trimmedSessions : null) ?? state.sessions;
-    const head = {
+    const header = {
       segmentBytes: 0,
       segmentNumber,
       clusterId,
@@ -282,7 +301,7 @@ export class BackupWriter {
       checksumBefore: lastChain,
       firstBatch: 1,
       logStart,
-      firstEntry: this.#held.firstEntry,
+      firstEntry: this.#contents.firstEntry,
       previousSegment: newest?.segmentNumber ?? 0,
       snapshot: { ...state, sessions },
     };
@@ -290,32 +309,40 @@ export class BackupWriter {
     if (this.#disk.exists(name)) this.#disk.remove(name);
     const file = this.#disk.open(name, true);
     const seed = batchSeed(clusterId, incarnation, segmentNumber);
-    return { head, seed, name, file, offset: encodeSegmentHeader(head).length, number: 1 };
+    return {
+      header,
+      seed,
+      name,
+      file,
+      offset: encodeSegmentHeader(header).length,
+      batchNumber: 1,
+    };
   }
 
   /** Makes sure that no other run can finish the segment that this run has just begun. */
-  #excludeOtherRuns({ head, name }: Begun): void {
+  #excludeOtherRuns({ header: head, name }: OpenSegment): void {
     const disk = this.#disk;
     const isFinished = (): boolean => disk.exists(segmentName(head.segmentNumber));
     const others = temporaryNames(disk).filter((other) => other !== name);
     // Two runs that start together must not delete each other's files, so the lower name wins.
     const yields = others.some((other) => other < name && !this.#leftovers.includes(other));
-    if (yields || isFinished()) throw new ConcurrentBackup();
+    if (yields || isFinished()) throw new ConcurrentBackupError();
     for (const other of others) {
       try {
         disk.remove(other);
       } catch (thrown) {
         // An SMB server refuses to delete a file that another process has open.
-        if (thrown instanceof DiskFailure && thrown.code === "EBUSY") throw new ConcurrentBackup();
+        if (thrown instanceof DiskFailure && thrown.code === "EBUSY")
+          throw new ConcurrentBackupError();
         if (disk.exists(other)) throw thrown;
       }
     }
-    if (isFinished()) throw new ConcurrentBackup();
+    if (isFinished()) throw new ConcurrentBackupError();
   }
 
-  #put(segment: Begun, records: Uint8Array): void {
-    const { file, seed, offset, number } = segment;
-    const { lastIndex, lastChain: checksumBefore } = this.#held;
+  #writeBatch(segment: OpenSegment, records: Uint8Array): void {
+    const { file, seed, offset, batchNumber: number } = segment;
+    const { lastIndex, lastChecksum: checksumBefore } = this.#contents;
     const isFirst = number === 1;
     const batch = {
       isFirst,
@@ -327,46 +354,47 @@ export class BackupWriter {
     file.writeSync(offset, encodeBatchHeader(batch, seed));
     file.writeSync(offset + BATCH_HEADER_BYTES, records);
     segment.offset += BATCH_HEADER_BYTES + records.length;
-    segment.number += 1;
+    segment.batchNumber += 1;
   }
 }
 
 /** Reports whether the given cluster wrote the first segment of a backup. That segment's header
  *  records the initial members of the cluster, whose incarnations are unique. */
-function wasStartedBy(disk: Disk, { initialMembers: founders }: BootstrapRecord): boolean {
+function wasStartedBy(disk: Disk, { initialMembers }: BootstrapRecord): boolean {
   const file = disk.open(listSegmentNames(disk)[0]!, false);
-  const head = readSegmentHeader(file, true);
+  const header = readSegmentHeader(file, true);
   file.close();
-  const [initial] = typeof head === "string" ? [] : (head.snapshot?.configurations ?? []);
-  const incarnation = founders[0]?.incarnation;
+  const [initial] = typeof header === "string" ? [] : (header.snapshot?.configurations ?? []);
+  const incarnation = initialMembers[0]?.incarnation;
   return initial?.members.some((member) => member.incarnation === incarnation) ?? false;
 }
 
 function temporaryNames(disk: Disk): readonly string[] {
-  return disk.list().filter((name) => TEMPORARY.test(name));
+  return disk.list().filter((name) => TEMPORARY_NAME.test(name));
 }
 
 /** Throws StorageDamage where the end is not whole: what came behind it could not be read. */
-function heldBy(disk: Disk, owner: LogOwner): Held {
+function scanBackup(disk: Disk, owner: LogOwner): BackupContents {
   // Listed first, because a segment that a concurrent run adds during the scan is not corrupt.
-  const names = listSegmentNames(disk);
+  const leases = listSegmentNames(disk);
   const { segments, scan } = findLog({ disk, ...owner, limits: LOG_LIMITS });
   const list = new SegmentList(segments);
   const { first, active: last } = list;
-  const [gap] = scan.corruptRanges;
-  if (gap !== undefined) throw new CorruptionError(formatCorruption(gap), last.name, gap.offset);
+  const [range] = scan.corruptRanges;
+  if (range !== undefined)
+    throw new CorruptionError(formatCorruption(range), last.name, range.offset);
   const reached = segments.map(({ name }) => name);
-  const other = names.find((name) => !reached.includes(name));
+  const other = leases.find((name) => !reached.includes(name));
   if (other !== undefined) throw new CorruptionError(INCOMPLETE_FILE_REASON, other, 0);
-  const { state: derived } = replayState(segments, last, scan, SESSIONS_MAX);
+  const { state: replicatedState } = replayState(segments, last, scan, MAX_SESSIONS_IN_HEADER);
   list.close();
   return {
     firstIndex: first.firstIndex,
     firstEntry: last.header.firstEntry,
     lastIndex: scan.lastIndex,
-    lastChain: scan.lastChecksum,
-    lastTerm: derived.termRuns.at(-1)?.term ?? first.header.termBefore,
-    derived,
+    lastChecksum: scan.lastChecksum,
+    lastTerm: replicatedState.termRuns.at(-1)?.term ?? first.header.termBefore,
+    replicatedState,
     newest: last.header,
   };
 }

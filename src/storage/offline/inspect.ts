@@ -16,7 +16,7 @@ import { LOG_LIMITS } from "../types.ts";
 import { isBackupDirectory, type LogOwner, logOwnerOf } from "./offline-log.ts";
 
 /** How often a directory is looked at whose files go away meanwhile. */
-const LOOKS_MAX = 10;
+const MAX_SCAN_ATTEMPTS = 10;
 
 /** What a person is told about a directory before touching it. */
 export interface Inspection {
@@ -47,18 +47,18 @@ export function inspectDisk(disk: Disk): Inspection | null {
   const read = readIdentity(disk);
   const identity = read === null ? null : read.ok ? read.identity : read.found;
   const owner = logOwnerOf(disk, identity);
-  const about = {
+  const details = {
     unsupportedReason: read?.ok === false && read.isUnsupported === true ? read.reason : null,
     identity,
     isBackup: isBackupDirectory(disk),
     lastUsedMs: identity === null ? null : lastUseOf(disk, identity),
   };
-  const parent = identity?.bootstrapRecord?.predecessor ?? null;
-  return { ...about, ...(owner === null ? NOTHING : endOfLog(disk, owner, parent)) };
+  const predecessor = identity?.bootstrapRecord?.predecessor ?? null;
+  return { ...details, ...(owner === null ? EMPTY_LOG : endOfLog(disk, owner, predecessor)) };
 }
 
-const NOTHING = { entries: 0, lastIndex: 0, lastTerm: 0 };
-const UNKNOWN = { entries: null, lastIndex: null, lastTerm: null };
+const EMPTY_LOG = { entries: 0, lastIndex: 0, lastTerm: 0 };
+const UNKNOWN_LOG = { entries: null, lastIndex: null, lastTerm: null };
 
 function lastUseOf(disk: Disk, identity: Identity): WallMs {
   const files = disk.list().filter(isRaftStateFile);
@@ -70,29 +70,30 @@ function lastUseOf(disk: Disk, identity: Identity): WallMs {
 function endOfLog(
   disk: Disk,
   owner: LogOwner,
-  parent: BootstrapRecord["predecessor"],
+  predecessor: BootstrapRecord["predecessor"],
 ): Pick<Inspection, "entries" | "lastIndex" | "lastTerm"> & {
   readonly unsupportedReason?: string;
 } {
   const options = { disk, ...owner, limits: LOG_LIMITS };
-  return whileFilesGo(disk, (creations) => {
-    for (const creation of creations.toReversed()) {
-      const segment = classifyFile(options, creation, creation === creations.at(-1));
+  return withSegmentNumbers(disk, (segmentNumbers) => {
+    for (const segmentNumber of segmentNumbers.toReversed()) {
+      const segment = classifyFile(options, segmentNumber, segmentNumber === segmentNumbers.at(-1));
       const scan = segment instanceof SegmentFile ? tryScan(segment) : null;
       const unsupported = [segment, scan].find((each) => each instanceof UnsupportedFormatError);
-      if (unsupported !== undefined) return { ...UNKNOWN, unsupportedReason: unsupported.message };
+      if (unsupported !== undefined)
+        return { ...UNKNOWN_LOG, unsupportedReason: unsupported.message };
       if (!(segment instanceof SegmentFile) || scan === null || scan instanceof Error) continue;
       if (scan.nextBatch === segment.header.firstBatch) continue;
       const { lastIndex } = scan;
       const { firstEntry } = segment.header;
       const lastTerm = scan.records.at(-1)?.header.term ?? segment.header.termBefore;
       return {
-        entries: countEntriesBetween(parent, firstEntry - 1, lastIndex),
+        entries: countEntriesBetween(predecessor, firstEntry - 1, lastIndex),
         lastIndex,
         lastTerm,
       };
     }
-    return UNKNOWN;
+    return UNKNOWN_LOG;
   });
 }
 
@@ -101,7 +102,7 @@ function tryScan(segment: SegmentFile): SegmentScan | Error {
   try {
     return segment.scan();
   } catch (thrown) {
-    if (isGone(thrown) || !(thrown instanceof Error)) throw thrown;
+    if (isFileMissing(thrown) || !(thrown instanceof Error)) throw thrown;
     return thrown;
   } finally {
     segment.close();
@@ -109,17 +110,20 @@ function tryScan(segment: SegmentFile): SegmentScan | Error {
 }
 
 /** Looks at the segments of a directory. A running node may delete one between the list and the
- *  look: then `look` begins again. Throws DiskFailure. */
-export function whileFilesGo<T>(disk: Disk, look: (creations: readonly number[]) => T): T {
-  for (let looks = 1; ; looks += 1) {
+ *  look: then `scanSegments` begins again. Throws DiskFailure. */
+export function withSegmentNumbers<T>(
+  disk: Disk,
+  scanSegments: (segmentNumbers: readonly number[]) => T,
+): T {
+  for (let attempts = 1; ; attempts += 1) {
     try {
-      return look(disk.list().flatMap((name) => parseSegmentName(name) ?? []));
+      return scanSegments(disk.list().flatMap((name) => parseSegmentName(name) ?? []));
     } catch (thrown) {
-      if (!isGone(thrown) || looks === LOOKS_MAX) throw thrown;
+      if (!isFileMissing(thrown) || attempts === MAX_SCAN_ATTEMPTS) throw thrown;
     }
   }
 }
 
-export function isGone(thrown: unknown): boolean {
+export function isFileMissing(thrown: unknown): boolean {
   return thrown instanceof DiskFailure && thrown.code === "ENOENT";
 }

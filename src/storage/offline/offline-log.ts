@@ -25,15 +25,16 @@ import { type LogOptions, LOG_LIMITS, type LogLimits, type LogRead } from "../ty
 //
 // A backup is a data directory without an identity: closed segments, which any tool may copy.
 
-const CORRUPT_HEADER = "the segment header is corrupt";
-export const MISSING = "the log lost entries to corruption and has not been repaired yet";
+const CORRUPT_HEADER_REASON = "the segment header is corrupt";
+export const MISSING_ENTRIES_REASON =
+  "the log lost entries to corruption and has not been repaired yet";
 
 /** Returns an error if a node's log had entries after `lastIndex` before corruption was found, and
  *  null otherwise. */
 export function findMissingEntries(disk: Disk, lastIndex: LogIndex): CorruptionError | null {
   // A note that cannot be read may have named any index.
   if ((readCorruptionMarker(disk) ?? Infinity) <= lastIndex) return null;
-  const reason = `${MISSING}; to restore only the remaining entries, use a copy of the directory without this marker file`;
+  const reason = `${MISSING_ENTRIES_REASON}; to restore only the remaining entries, use a copy of the directory without this marker file`;
   return new CorruptionError(reason, CORRUPTION_MARKER_FILE, 0);
 }
 
@@ -46,7 +47,7 @@ export function isBackupDirectory(disk: Disk): boolean {
 /** The reason why the segments of a directory without an owner cannot be read. */
 export function ownerlessReason(disk: Disk): string {
   return isBackupDirectory(disk)
-    ? CORRUPT_HEADER
+    ? CORRUPT_HEADER_REASON
     : "the file cannot be checked or read without a valid identity file";
 }
 
@@ -59,17 +60,17 @@ export function logOwnerOf(
   identity: Identity | null = tryReadIdentity(disk),
 ): LogOwner | null {
   if (identity !== null) {
-    const { bootstrapRecord: founding, logIncarnation: incarnation } = identity;
-    return founding === null ? null : { clusterId: logIdOf(founding), incarnation };
+    const { bootstrapRecord, logIncarnation: incarnation } = identity;
+    return bootstrapRecord === null ? null : { clusterId: logIdOf(bootstrapRecord), incarnation };
   }
   // A node's that has lost its identity is no backup.
   if (disk.exists(IDENTITY_FILE) || disk.exists(HARD_STATE_FILE)) return null;
   for (const name of listSegmentNames(disk)) {
     const file = disk.open(name, false);
-    const head = readSegmentHeader(file, false);
+    const header = readSegmentHeader(file, false);
     file.close();
-    if (typeof head !== "string")
-      return { clusterId: head.clusterId, incarnation: BACKUP_INCARNATION };
+    if (typeof header !== "string")
+      return { clusterId: header.clusterId, incarnation: BACKUP_INCARNATION };
   }
   return null;
 }
@@ -91,10 +92,10 @@ export class OfflineLog {
     clusterId: ClusterId,
     segments: SegmentList,
     lastIndex: LogIndex,
-    damage: CorruptionError | null,
+    corruption: CorruptionError | null,
   ) {
     this.clusterId = clusterId;
-    this.corruption = damage;
+    this.corruption = corruption;
     this.#segments = segments;
     this.firstIndex = Math.max(segments.first.firstIndex, segments.active.header.firstEntry);
     this.lastIndex = lastIndex;
@@ -107,28 +108,28 @@ export class OfflineLog {
     const [oldest] = listSegmentNames(disk);
     if (oldest === undefined) return null;
     if (owner === null) throw new CorruptionError(ownerlessReason(disk), oldest, 0);
-    const lost: CorruptionError[] = [];
-    const note = (damage: CorruptionError): void => void lost.push(damage);
-    const { segments, scan } = findLog({ disk, ...owner, limits }, from, note);
+    const errors: CorruptionError[] = [];
+    const recordError = (corruption: CorruptionError): void => void errors.push(corruption);
+    const { segments, scan } = findLog({ disk, ...owner, limits }, from, recordError);
     const missing = findMissingEntries(disk, scan.lastIndex);
-    if (missing !== null) note(missing);
+    if (missing !== null) recordError(missing);
     const list = new SegmentList(segments);
     // `read` never reaches the last segment if that one holds no entry.
     if (list.active.firstIndex > scan.lastIndex && !list.active.isHeaderIntact())
-      note(new CorruptionError(CORRUPT_HEADER, list.active.name, 0));
-    const log = new OfflineLog(owner.clusterId, list, scan.lastIndex, lost[0] ?? null);
+      recordError(new CorruptionError(CORRUPT_HEADER_REASON, list.active.name, 0));
+    const log = new OfflineLog(owner.clusterId, list, scan.lastIndex, errors[0] ?? null);
     return log.lastIndex < log.firstIndex && log.corruption === null ? null : log;
   }
 
-  /** Whole records from the one that contains `index`, at least one, at most `bytesMax` beyond the
+  /** Whole records from the one that contains `index`, at least one, at most `maxBytes` beyond the
    *  first. Throws StorageDamage, or DiskError. */
-  read(index: LogIndex, bytesMax: number): LogRead {
+  read(index: LogIndex, maxBytes: number): LogRead {
     const segment = this.#segments.containing(index);
     assert(segment !== undefined, () => `entry ${index} is not in the log`);
     if (segment !== this.#verified && !segment.isHeaderIntact())
-      throw new CorruptionError(CORRUPT_HEADER, segment.name, 0);
+      throw new CorruptionError(CORRUPT_HEADER_REASON, segment.name, 0);
     this.#verified = segment;
-    const read = (): LogRead | null => segment.read(index, bytesMax, this.#memory);
+    const read = (): LogRead | null => segment.read(index, maxBytes, this.#memory);
     let found = read();
     if (found === null && !segment.isCorruptAt(index)) {
       runToCompletion(segment.seek(index, this.#memory));
@@ -136,28 +137,28 @@ export class OfflineLog {
     }
     this.#segments.markRead(segment);
     if (found !== null) return found;
-    const gap = segment.corruptRanges.find(({ from, to }) => from <= index && index <= to);
-    const reason = gap === undefined ? `entry ${index} cannot be read` : formatCorruption(gap);
-    throw new CorruptionError(reason, segment.name, gap?.offset ?? 0);
+    const range = segment.corruptRanges.find(({ from, to }) => from <= index && index <= to);
+    const reason = range === undefined ? `entry ${index} cannot be read` : formatCorruption(range);
+    throw new CorruptionError(reason, segment.name, range?.offset ?? 0);
   }
 
   /** What the entries in front of the first one have left: clients, locks, readers and jobs. Throws
    *  StorageDamage, or DiskError. */
   stateBeforeFirstEntry(): StateSnapshot {
     const { first } = this.#segments;
-    const derived = new ReplicatedState(first.readFullHeader().snapshot!);
+    const state = new ReplicatedState(first.readFullHeader().snapshot!);
     const { firstIndex } = this.read(this.firstIndex, 0);
     for (let next = first.firstIndex; next < firstIndex;) {
-      const { bytes, lastIndex } = this.read(next, STEP_BYTES);
-      derived.applyRecords(bytes);
+      const { bytes, lastIndex } = this.read(next, READ_CHUNK_BYTES);
+      state.applyRecords(bytes);
       next = lastIndex + 1;
     }
-    const { leases: names, ...head } = derived.snapshotBefore(firstIndex, firstIndex);
+    const { leases: names, ...header } = state.snapshotBefore(firstIndex, firstIndex);
     // A backup that was cut short may know later positions, and a child has those indexes again.
     const rows = names.rows.map((row) =>
       (row.offset ?? 0) > this.lastIndex ? { ...row, offset: this.lastIndex } : row,
     );
-    return { ...head, leases: { ...names, rows } };
+    return { ...header, leases: { ...names, rows } };
   }
 
   close(): void {
@@ -171,4 +172,4 @@ export class OfflineLog {
 // what is the new cluster's own.
 
 /** Copied in one step. */
-export const STEP_BYTES = 1 << 20;
+export const READ_CHUNK_BYTES = 1 << 20;

@@ -20,9 +20,9 @@ import { beginWipe, endWipe } from "../directory/wipe.ts";
 import { openStore, type StoreProblem } from "../open.ts";
 import { LOG_LIMITS } from "../types.ts";
 import { BackupWriter } from "./backup.ts";
-import { MISSING, OfflineLog, STEP_BYTES } from "./offline-log.ts";
+import { MISSING_ENTRIES_REASON, OfflineLog, READ_CHUNK_BYTES } from "./offline-log.ts";
 
-interface Founder {
+interface InitialMemberOptions {
   readonly cluster: string;
   readonly id: NodeId;
   /** 16 random bytes as hex. */
@@ -36,45 +36,49 @@ interface Founder {
 export function* restore(
   source: OfflineLog,
   disk: Disk,
-  founder: Founder,
+  member: InitialMemberOptions,
 ): Generator<LogIndex, Identity, void> {
   if (source.corruption !== null) throw source.corruption;
   beginWipe(disk);
-  const owner = { clusterId: source.clusterId, incarnation: founder.incarnation };
+  const owner = { clusterId: source.clusterId, incarnation: member.incarnation };
   // The old configuration is kept, as in `recover`, so that status knows how many voters the old
   // cluster had. The new cluster's first record replaces it before the node starts.
-  const copy = BackupWriter.begin(disk, owner, new ReplicatedState(source.stateBeforeFirstEntry()));
-  const earlier: LogIndex[] = [];
+  const copy = BackupWriter.create(
+    disk,
+    owner,
+    new ReplicatedState(source.stateBeforeFirstEntry()),
+  );
+  const earlierIndexes: LogIndex[] = [];
   for (let next = source.firstIndex; next <= source.lastIndex; next = copy.lastIndex + 1) {
-    const read = source.read(next, STEP_BYTES);
+    const read = source.read(next, READ_CHUNK_BYTES);
     const problem = copy.add(read, [], source.firstIndex);
     if (problem instanceof UnsupportedFormatError) throw problem;
     if (problem !== null) throw new CorruptionError(problem, ".", 0);
-    const foundings = recordHeadersOf(read.bytes).filter(startsSuccessorCluster);
-    earlier.push(...foundings.map(({ firstIndex }) => firstIndex - 1));
+    const successorStarts = recordHeadersOf(read.bytes).filter(startsSuccessorCluster);
+    earlierIndexes.push(...successorStarts.map(({ firstIndex }) => firstIndex - 1));
     yield copy.lastIndex;
   }
   copy.close();
-  const founding = foundingOn(source, earlier, founder);
-  createHardState(disk, { term: founding.predecessor?.term ?? 0, votedFor: null });
-  const identity = identityOf(founding, founder.incarnation, founder);
+  const bootstrapRecord = successorRecordFor(source, earlierIndexes, member);
+  createHardState(disk, { term: bootstrapRecord.predecessor?.term ?? 0, votedFor: null });
+  const identity = successorIdentity(bootstrapRecord, member.incarnation, member);
   writeIdentity(disk, identity);
   endWipe(disk);
   return identity;
 }
 
 /** Of a stopped node, whose log it leaves as it is, and which has an entry. One rename decides:
- *  until then the directory is the old cluster's, as whose member it has `before`. Throws
+ *  until then the directory is the old cluster's, as whose member it has `oldIdentity`. Throws
  *  StorageDamage, or DiskError. */
 export function recover(
   disk: Disk,
-  before: Identity,
-  born: Pick<Founder, "incarnation" | "nowMs">,
+  oldIdentity: Identity,
+  fresh: Pick<InitialMemberOptions, "incarnation" | "nowMs">,
   limits = LOG_LIMITS,
 ): Identity | StoreProblem {
-  const { bootstrapRecord: founding, logIncarnation, cluster, id } = before;
-  assert(founding !== null, "cannot recover a node that was never bootstrapped");
-  const clusterId = logIdOf(founding);
+  const { bootstrapRecord, logIncarnation, cluster, id } = oldIdentity;
+  assert(bootstrapRecord !== null, "cannot recover a node that was never bootstrapped");
+  const clusterId = logIdOf(bootstrapRecord);
   const onFatal = ({ message }: DiskError): void => {
     throw new CorruptionError(message, ".", 0);
   };
@@ -82,7 +86,7 @@ export function recover(
     disk,
     clusterId,
     incarnation: logIncarnation,
-    bootstrapRecord: founding,
+    bootstrapRecord,
     limits,
     nowMs: 0,
   };
@@ -98,51 +102,51 @@ export function recover(
   if (log.corruption !== null && log.corruption.file !== CORRUPTION_MARKER_FILE)
     throw log.corruption;
   if (store.minCommitIndexToVote > 0) {
-    const reason = [MISSING, ...store.notes].join("; ");
+    const reason = [MISSING_ENTRIES_REASON, ...store.notes].join("; ");
     throw new CorruptionError(reason, CORRUPTION_MARKER_FILE, 0);
   }
-  const { earlierIndexes: earlier, index } = founding.predecessor ?? {
+  const { earlierIndexes, index } = bootstrapRecord.predecessor ?? {
     earlierIndexes: [],
     index: 0,
   };
-  const ends = [...earlier, index].filter((end) => end > 0 && end < log.lastIndex);
-  const founder = { ...born, cluster, id };
-  const identity = identityOf(foundingOn(log, ends, founder), logIncarnation, founder);
+  const ends = [...earlierIndexes, index].filter((end) => end > 0 && end < log.lastIndex);
+  const member = { ...fresh, cluster, id };
+  const identity = successorIdentity(successorRecordFor(log, ends, member), logIncarnation, member);
   log.close();
   writeIdentity(disk, identity);
   return identity;
 }
 
-/** `earlier`: where that log ended when other clusters were founded on it. */
-function foundingOn(
+/** `earlierIndexes`: where that log ended when other clusters were founded on it. */
+function successorRecordFor(
   log: OfflineLog,
-  earlier: readonly LogIndex[],
-  { cluster, id, incarnation }: Founder,
+  earlierIndexes: readonly LogIndex[],
+  { cluster, id, incarnation }: InitialMemberOptions,
 ): BootstrapRecord {
   const { clusterId, lastIndex: index } = log;
   const last = recordHeadersOf(log.read(index, 0).bytes).at(-1);
   assert(last?.lastIndex === index, "the log ends in the middle of a record");
-  const { term, checksum: chain } = last;
-  const parent = {
+  const { term, checksum } = last;
+  const predecessor = {
     clusterId,
     index,
     term,
-    checksum: chain,
-    earlierIndexes: earlier.slice(-MAX_EARLIER_INDEXES),
+    checksum,
+    earlierIndexes: earlierIndexes.slice(-MAX_EARLIER_INDEXES),
   };
-  return { cluster, initialMembers: [{ id, incarnation }], predecessor: parent };
+  return { cluster, initialMembers: [{ id, incarnation }], predecessor };
 }
 
-function identityOf(
-  founding: BootstrapRecord,
+function successorIdentity(
+  bootstrapRecord: BootstrapRecord,
   logIncarnation: Incarnation,
-  { incarnation: freshIncarnation, ...node }: Founder,
+  { incarnation: freshIncarnation, ...node }: InitialMemberOptions,
 ): Identity {
   const fresh = freshIdentity({ ...node, freshIncarnation });
   return {
     ...fresh,
     logIncarnation,
-    bootstrapRecord: founding,
+    bootstrapRecord,
     createdAtMs: node.nowMs,
     member: true,
   };

@@ -22,7 +22,7 @@ import { isHeaderRepairable } from "../log/header-copies.ts";
 import { SegmentFile } from "../log/segment-file.ts";
 import { formatCorruption } from "../log/segment-scan.ts";
 import { LOG_LIMITS } from "../types.ts";
-import { whileFilesGo, isGone } from "./inspect.ts";
+import { withSegmentNumbers, isFileMissing } from "./inspect.ts";
 import {
   isBackupDirectory,
   findMissingEntries,
@@ -36,7 +36,7 @@ export interface FileReport {
   /** good: all of it verifies. torn: ends in a batch that was never acknowledged; a start cuts
    *  it. replaced: it is no part of the log any more. in use: a running node writes to it, so it
    *  was not read. */
-  readonly verdict: "intact" | "torn" | "prepared" | "replaced" | "in use" | "corrupt";
+  readonly state: "intact" | "torn" | "prepared" | "replaced" | "in use" | "corrupt";
   readonly entries: number;
   readonly firstIndex: number | null;
   readonly lastIndex: number | null;
@@ -75,69 +75,69 @@ export function verifyDisk(disk: Disk, limits = LOG_LIMITS, isRunning = false): 
   const owner = logOwnerOf(disk, identity);
   const isBackup = isBackupDirectory(disk);
   const files: FileReport[] = [];
-  if (read?.ok === false) files.push(report(IDENTITY_FILE, "corrupt", read.reason, 0));
+  if (read?.ok === false) files.push(fileReport(IDENTITY_FILE, "corrupt", read.reason, 0));
   else if (read !== null && !isRunning)
-    files.push(report(IDENTITY_FILE, "intact", read.isCopy ? COPIED : null));
+    files.push(fileReport(IDENTITY_FILE, "intact", read.isCopy ? COPIED_REASON : null));
   const logs = listSegmentNames(disk);
-  const votes = logs.length > 0 || disk.exists(HARD_STATE_FILE);
-  if (votes && !isBackup && !isRunning) files.push(verifyHardState(disk));
+  const needsHardState = logs.length > 0 || disk.exists(HARD_STATE_FILE);
+  if (needsHardState && !isBackup && !isRunning) files.push(verifyHardState(disk));
   if (owner !== null) {
     const options = { disk, ...owner, limits };
     const segments = verifySegments(options, isRunning);
-    files.push(...(isBackup ? segments.map(ofBackup) : segments));
+    files.push(...(isBackup ? segments.map(asBackupFile) : segments));
     // A directory that was moved is not a member's, but holds a member's log.
     const hasLog =
       identity === null || identity.member || identity.incarnation !== owner.incarnation;
-    if (!isRunning && hasLog) addStartDamage(files, options);
+    if (!isRunning && hasLog) addStartupCorruption(files, options);
     for (const [at, file] of files.entries()) files[at] = withHeaderRepair(file, options);
   } else if (!isRunning) {
     const reason = ownerlessReason(disk);
-    files.push(...logs.map((name) => report(name, "corrupt", reason, 0)));
+    files.push(...logs.map((name) => fileReport(name, "corrupt", reason, 0)));
   }
   const problem = read?.ok === false ? read.problem : null;
-  const ok = files.every((file) => file.verdict !== "corrupt");
+  const ok = files.every((file) => file.state !== "corrupt");
   return { identity, isBackup, problem, files, ok };
 }
 
-const INCOMPLETE_WRITE =
+const INCOMPLETE_WRITE_REASON =
   "a write was interrupted and never acknowledged; the node discards it when it starts";
-const COPIED =
+const COPIED_REASON =
   "this directory was copied or moved; a node that starts from it keeps its log, but is a non-member until you add it to the cluster again";
 
 /** Its files are whole from the moment on in which they have their names. */
-function ofBackup(file: FileReport): FileReport {
-  if (file.verdict !== "torn" && file.verdict !== "prepared") return file;
-  return { ...file, verdict: "corrupt", reason: INCOMPLETE_FILE_REASON, offset: file.offset ?? 0 };
+function asBackupFile(file: FileReport): FileReport {
+  if (file.state !== "torn" && file.state !== "prepared") return file;
+  return { ...file, state: "corrupt", reason: INCOMPLETE_FILE_REASON, offset: file.offset ?? 0 };
 }
 
 function withHeaderRepair(file: FileReport, options: ScanOptions): FileReport {
-  const creation = parseSegmentName(file.file);
-  if (file.verdict !== "corrupt" || creation === null) return file;
-  if (!isHeaderRepairable(options, creation)) return file;
+  const segmentNumber = parseSegmentName(file.file);
+  if (file.state !== "corrupt" || segmentNumber === null) return file;
+  if (!isHeaderRepairable(options, segmentNumber)) return file;
   const reason = `${file.reason}; the node repairs this header from a spare copy when it runs`;
   return { ...file, reason, isHeaderRepairable: true };
 }
 
 function verifyHardState(disk: Disk): FileReport {
   const slots = loadSlots(disk).length;
-  if (slots === 0) return report(HARD_STATE_FILE, "corrupt", NO_VALID_SLOT_REASON, 0);
-  return report(HARD_STATE_FILE, "intact", slots === 2 ? null : ONE_INVALID_SLOT_REASON);
+  if (slots === 0) return fileReport(HARD_STATE_FILE, "corrupt", NO_VALID_SLOT_REASON, 0);
+  return fileReport(HARD_STATE_FILE, "intact", slots === 2 ? null : ONE_INVALID_SLOT_REASON);
 }
 
 /** What no file alone shows and a start refuses: a segment that others need and is missing, a head
  *  that was good once. */
-function addStartDamage(files: FileReport[], options: ScanOptions): void {
-  const damage = startDamage(options);
-  if (damage === null) return;
-  const at = files.findIndex(({ file }) => file === damage.file);
-  if (files[at]?.verdict === "corrupt") return;
-  const damaged = report(damage.file, "corrupt", damage.message, damage.offset);
-  if (at >= 0) files[at] = damaged;
-  else files.push(damaged);
+function addStartupCorruption(files: FileReport[], options: ScanOptions): void {
+  const corruption = findStartupCorruption(options);
+  if (corruption === null) return;
+  const at = files.findIndex(({ file }) => file === corruption.file);
+  if (files[at]?.state === "corrupt") return;
+  const corruptFile = fileReport(corruption.file, "corrupt", corruption.message, corruption.offset);
+  if (at >= 0) files[at] = corruptFile;
+  else files.push(corruptFile);
 }
 
 /** Looks for the log as a start does, short of replaying it; null when it would be found. */
-function startDamage(options: ScanOptions): CorruptionError | null {
+function findStartupCorruption(options: ScanOptions): CorruptionError | null {
   try {
     const { segments, scan } = findLog(options);
     for (const segment of segments) segment.close();
@@ -148,13 +148,13 @@ function startDamage(options: ScanOptions): CorruptionError | null {
   }
 }
 
-function report(
+function fileReport(
   file: string,
-  verdict: FileReport["verdict"],
+  state: FileReport["state"],
   reason: string | null = null,
   offset: number | null = null,
 ): FileReport {
-  return { file, verdict, entries: 0, firstIndex: null, lastIndex: null, reason, offset };
+  return { file, state, entries: 0, firstIndex: null, lastIndex: null, reason, offset };
 }
 
 /** Newest first, because a segment says from where on the older ones no longer count. The one that
@@ -164,29 +164,31 @@ function verifySegments(options: ScanOptions, isRunning: boolean): readonly File
   const reports: FileReport[] = [];
   let next: SegmentFile | null = null;
   let logStart = 0;
-  const all = whileFilesGo(options.disk, () => [...scanDirectory(options)]);
-  for (const [creation, found] of all.toReversed()) {
-    const name = segmentName(creation);
+  const all = withSegmentNumbers(options.disk, () => [...scanDirectory(options)]);
+  for (const [segmentNumber, found] of all.toReversed()) {
+    const name = segmentName(segmentNumber);
     if (!(found instanceof SegmentFile)) {
       // A running node names the next file when all before it have heads.
       const isLost = isRunning || (found === "torn" && next !== null);
       const isInUse = isRunning && reports.length === 0;
-      reports.unshift(isInUse ? report(name, "in use") : headless(name, found, isLost));
+      reports.unshift(
+        isInUse ? fileReport(name, "in use") : reportHeaderlessSegment(name, found, isLost),
+      );
     } else if (next === null && isRunning) {
-      reports.unshift(report(name, "in use"));
+      reports.unshift(fileReport(name, "in use"));
       next = found;
     } else if (
       next !== null &&
       (found.firstIndex >= next.firstIndex || found.firstIndex < logStart)
     ) {
-      reports.unshift(report(name, "replaced"));
+      reports.unshift(fileReport(name, "replaced"));
     } else {
       // Where the one between them is lost, `next` does not say where this one ends.
-      if (next !== null && next.header.previousSegment <= creation)
+      if (next !== null && next.header.previousSegment <= segmentNumber)
         found.endBefore(next.firstIndex, next.header.checksumBefore);
       const verified = verifySegment(found);
       reports.unshift(verified);
-      if (verified.verdict !== "torn" || verified.entries > 0 || next !== null) next = found;
+      if (verified.state !== "torn" || verified.entries > 0 || next !== null) next = found;
     }
     logStart = Math.max(logStart, next?.header.logStart ?? 0);
     if (found instanceof SegmentFile) found.close();
@@ -195,21 +197,22 @@ function verifySegments(options: ScanOptions, isRunning: boolean): readonly File
 }
 
 /** `isLost`: something newer says that it had a head. */
-function headless(
+function reportHeaderlessSegment(
   name: string,
   found: "blank" | "torn" | CorruptionError,
   isLost: boolean,
 ): FileReport {
-  if (found instanceof CorruptionError) return report(name, "corrupt", found.message, found.offset);
+  if (found instanceof CorruptionError)
+    return fileReport(name, "corrupt", found.message, found.offset);
   if (isLost)
-    return report(
+    return fileReport(
       name,
       "corrupt",
       found === "blank" ? ONLY_ZEROS_REASON : "the segment header is missing",
       0,
     );
-  if (found === "blank") return report(name, "prepared");
-  return report(name, "torn", INCOMPLETE_WRITE, 0);
+  if (found === "blank") return fileReport(name, "prepared");
+  return fileReport(name, "torn", INCOMPLETE_WRITE_REASON, 0);
 }
 
 function verifySegment(segment: SegmentFile): FileReport {
@@ -219,24 +222,30 @@ function verifySegment(segment: SegmentFile): FileReport {
     const scan = segment.scan();
     const lastIndex = Math.min(scan.lastIndex, segment.untilIndex - 1);
     const found = { ...range, lastIndex, entries: lastIndex - segment.firstIndex + 1 };
-    const gap = scan.corruptRanges[0];
-    if (gap !== undefined) {
-      const corruptRange = { from: gap.from, to: scan.corruptRanges.at(-1)!.to };
-      const { offset } = gap;
-      return { ...found, verdict: "corrupt", reason: formatCorruption(gap), offset, corruptRange };
+    const firstRange = scan.corruptRanges[0];
+    if (firstRange !== undefined) {
+      const corruptRange = { from: firstRange.from, to: scan.corruptRanges.at(-1)!.to };
+      const { offset } = firstRange;
+      return {
+        ...found,
+        state: "corrupt",
+        reason: formatCorruption(firstRange),
+        offset,
+        corruptRange,
+      };
     }
-    if (scan.torn === null) return { ...found, verdict: "intact", reason: null, offset: null };
+    if (scan.torn === null) return { ...found, state: "intact", reason: null, offset: null };
     return {
       ...found,
-      verdict: "torn",
-      reason: INCOMPLETE_WRITE,
+      state: "torn",
+      reason: INCOMPLETE_WRITE_REASON,
       offset: scan.torn.offset,
     };
   } catch (thrown) {
     // A running node has deleted it since the list was made.
-    if (isGone(thrown)) return { ...range, verdict: "replaced", reason: null, offset: null };
-    const known = thrown instanceof CorruptionError;
-    const reason = known ? thrown.message : toDiskError(thrown, segment.name).message;
-    return { ...range, verdict: "corrupt", reason, offset: known ? thrown.offset : 0 };
+    if (isFileMissing(thrown)) return { ...range, state: "replaced", reason: null, offset: null };
+    const isCorruption = thrown instanceof CorruptionError;
+    const reason = isCorruption ? thrown.message : toDiskError(thrown, segment.name).message;
+    return { ...range, state: "corrupt", reason, offset: isCorruption ? thrown.offset : 0 };
   }
 }

@@ -168,12 +168,12 @@ export const requests: readonly Request[] = [
   { type: "retention", replacesIndex: 3, policy: { bytes: 30_000_000_000, ageMs: null } },
   { type: "retention", replacesIndex: null, policy: { bytes: null, ageMs: 5 } },
   { type: "trim", firstEntry: index },
-  { type: "leases", ask: { type: "get", name: null, token: 0 } },
-  { type: "leases", ask: { type: "get", name: "vip", token: index } },
-  { type: "leases", ask: { type: "wait", name: "vip", token: index, waitMs: 300 } },
+  { type: "leases", operation: { type: "get", name: null, token: 0 } },
+  { type: "leases", operation: { type: "get", name: "vip", token: index } },
+  { type: "leases", operation: { type: "wait", name: "vip", token: index, waitMs: 300 } },
   {
     type: "leases",
-    ask: {
+    operation: {
       type: "acquire",
       name: "vip",
       kind: "consumer",
@@ -183,9 +183,12 @@ export const requests: readonly Request[] = [
       afterIndex: 5,
     },
   },
-  { type: "leases", ask: { type: "release", name: "vip", token: index, deletes: true } },
-  { type: "leases", ask: { type: "done", name: "vip", token: index, exit: 143, tookMs: 300 } },
-  { type: "leases", ask: { type: "offset", name: "vip", token: index, offset: 300 } },
+  { type: "leases", operation: { type: "release", name: "vip", token: index, deletes: true } },
+  {
+    type: "leases",
+    operation: { type: "done", name: "vip", token: index, exit: 143, tookMs: 300 },
+  },
+  { type: "leases", operation: { type: "offset", name: "vip", token: index, offset: 300 } },
   { ...append, type: "lockedAppend", lock: { name: "vip", token: 6 } },
   { type: "sessions" },
   { type: "readEntries", indexes: [5, index] },

@@ -33,7 +33,7 @@ describe("verify", () => {
 
   it("says of a running node without a readable identity what mends it", () => {
     const where = { firstIndex: null, lastIndex: null, entries: 0, offset: 0 };
-    const files = [{ file: "identity", verdict: "corrupt", reason: "rot", ...where } as const];
+    const files = [{ file: "identity", state: "corrupt", reason: "rot", ...where } as const];
     const report = { ...damaged, problem: "unreadable", files } as const;
     expect(renderReport(running, report, "./raft").split("\n").slice(-3)).toEqual([
       "  identity at byte 0: rot",
@@ -44,16 +44,14 @@ describe("verify", () => {
 
   it("says of a running node that its newest entries are read from the disk after a restart", () => {
     const where = { firstIndex: 1, lastIndex: 5, entries: 5, offset: 9 };
-    const files = [
-      { file: "0000000001.log", verdict: "corrupt", reason: "rot", ...where } as const,
-    ];
+    const files = [{ file: "0000000001.log", state: "corrupt", reason: "rot", ...where } as const];
     expect(renderReport(running, { ...damaged, files }, "./raft")).toMatch(
       /repairs them from another member .* restart the node first.*:\n {4}\.\/raft log --node 2 --cluster g4$/,
     );
   });
 
   it("says how damage is mended: entries by reading them, the rest by letting the node in anew", () => {
-    const file = { verdict: "corrupt", entries: 5, reason: "rot", offset: 9 } as const;
+    const file = { state: "corrupt", entries: 5, reason: "rot", offset: 9 } as const;
     const inEntries = { ...file, file: "0000000001.log", firstIndex: 1, lastIndex: 5 };
     const inVotes = { ...file, file: "hardstate", firstIndex: null, lastIndex: null };
     const text = (files: readonly FileReport[], isKnown = false): string => {

@@ -133,7 +133,7 @@ it("whoever may send may use locks", () => {
   };
   const payloads = new Uint8Array(7);
   const requests: readonly Request[] = [
-    { type: "leases", ask: { type: "get", ...lock } },
+    { type: "leases", operation: { type: "get", ...lock } },
     { type: "lockedAppend", ...append, payloads, lock },
   ];
   const peers = { isAdmin: () => false };

@@ -8,7 +8,7 @@ import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import { listSegmentNames } from "../../../src/storage/log/file-names.ts";
 import { readSegmentHeader } from "../../../src/storage/log/segment-file.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
-import { BackupWriter, ConcurrentBackup } from "../../../src/storage/offline/backup.ts";
+import { BackupWriter, ConcurrentBackupError } from "../../../src/storage/offline/backup.ts";
 import { OfflineLog } from "../../../src/storage/offline/offline-log.ts";
 import { verifyDisk } from "../../../src/storage/offline/verify.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
@@ -244,7 +244,7 @@ describe("two concurrent backup runs", () => {
           copy.close();
           finishedAt.push(copy.lastIndex);
         } catch (error) {
-          expect(error).toBeInstanceOf(ConcurrentBackup);
+          expect(error).toBeInstanceOf(ConcurrentBackupError);
           copy.discard();
         }
       }
@@ -298,7 +298,7 @@ describe("damage in a backup", () => {
       for (let at = 0; at < end; at += 3) {
         disk.flipBit(name, at * 8 + (at % 8));
         const found = verifyDisk(disk).files.find(({ file }) => file === name);
-        expect(found, `${name} ${at}`).toMatchObject({ verdict: "corrupt" });
+        expect(found, `${name} ${at}`).toMatchObject({ state: "corrupt" });
         disk.flipBit(name, at * 8 + (at % 8));
       }
     }
@@ -320,7 +320,7 @@ describe("damage in a backup", () => {
       expect(OfflineLog.open(cut)?.corruption, `zeros from ${size}`).toMatchObject({ file: last });
     }
     disk.remove(middle);
-    const damaged = verifyDisk(disk).files.filter(({ verdict }) => verdict === "corrupt");
+    const damaged = verifyDisk(disk).files.filter(({ state: verdict }) => verdict === "corrupt");
     expect(damaged).toMatchObject([{ file: middle }]);
     expect(() => opened(disk)).toThrow(/the file is missing/);
   });

@@ -86,37 +86,37 @@ const noneKept = (): number => 1;
 describe("the note of damage", () => {
   it("is there after a power cut, until the log is whole up to it", () => {
     const disk = new MemoryDisk();
-    expect(CorruptionMarker.begin(disk, false, 9).index).toBe(0);
+    expect(CorruptionMarker.open(disk, false, 9).index).toBe(0);
     expect(disk.exists(CORRUPTION_MARKER_FILE)).toBe(false);
-    expect(CorruptionMarker.begin(disk, true, 8).index).toBe(8);
+    expect(CorruptionMarker.open(disk, true, 8).index).toBe(8);
     disk.powerCut(noneKept);
-    expect(CorruptionMarker.begin(disk, false, 5).index).toBe(8);
-    expect(CorruptionMarker.begin(disk, true, 6).index).toBe(8);
-    expect(CorruptionMarker.begin(disk, true, 12).index).toBe(12);
+    expect(CorruptionMarker.open(disk, false, 5).index).toBe(8);
+    expect(CorruptionMarker.open(disk, true, 6).index).toBe(8);
+    expect(CorruptionMarker.open(disk, true, 12).index).toBe(12);
     disk.powerCut(noneKept);
-    expect(CorruptionMarker.begin(disk, false, 11).index).toBe(12);
-    expect(CorruptionMarker.begin(disk, false, 12).index).toBe(0);
+    expect(CorruptionMarker.open(disk, false, 11).index).toBe(12);
+    expect(CorruptionMarker.open(disk, false, 12).index).toBe(0);
     expect(disk.exists(CORRUPTION_MARKER_FILE)).toBe(false);
   });
 
   it("stands for what is here when it has rotted itself", () => {
     const disk = new MemoryDisk();
-    CorruptionMarker.begin(disk, true, 8);
+    CorruptionMarker.open(disk, true, 8);
     disk.flipBit(CORRUPTION_MARKER_FILE, 3);
-    expect(CorruptionMarker.begin(disk, false, 5).index).toBe(5);
+    expect(CorruptionMarker.open(disk, false, 5).index).toBe(5);
   });
 
   it("that cannot be written ends the start", () => {
     const disk = new MemoryDisk();
     disk.faults.push({ operation: "sync", path: CORRUPTION_MARKER_FILE, code: "EIO", after: 0 });
-    expect(() => CorruptionMarker.begin(disk, true, 8)).toThrow(
+    expect(() => CorruptionMarker.open(disk, true, 8)).toThrow(
       expect.objectContaining({ code: "EIO" }),
     );
   });
 
   it("goes with everything else of a directory that is wiped", () => {
     const disk = new MemoryDisk();
-    CorruptionMarker.begin(disk, true, 8);
+    CorruptionMarker.open(disk, true, 8);
     wipeDisk(disk);
     expect(disk.list()).toEqual([]);
   });

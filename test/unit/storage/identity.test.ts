@@ -374,7 +374,7 @@ describe("looking at a directory", () => {
     });
     const { ok, files } = verifyDisk(disk, SMALL);
     expect(ok).toBe(true);
-    expect(files).toContainEqual(expect.objectContaining({ verdict: "intact", entries: 2 }));
+    expect(files).toContainEqual(expect.objectContaining({ state: "intact", entries: 2 }));
   });
 
   it("that verify calls sound is one that a start takes, whatever bit of a head is flipped", async () => {

@@ -236,7 +236,7 @@ describe("a log that is restored", () => {
 
   it("is none of a node that had more before damage was found, as a recovered one is", async () => {
     const { disk } = await parent();
-    CorruptionMarker.begin(disk, true, 40);
+    CorruptionMarker.open(disk, true, 40);
     const missing = "the log lost entries to corruption and has not been repaired yet";
     expect(() => runToCompletion(restore(offline(disk), new MemoryDisk(), CHILD))).toThrow(missing);
     expect(() => recovered(disk, MEMBER)).toThrow(missing);

@@ -53,7 +53,7 @@ function headed(disk: MemoryDisk): readonly string[] {
 
 /** Of the segments in `names`. */
 function verdicts({ files }: DirectoryReport, names: readonly string[]): readonly string[] {
-  return files.filter(({ file }) => names.includes(file)).map(({ verdict }) => verdict);
+  return files.filter(({ file }) => names.includes(file)).map(({ state: verdict }) => verdict);
 }
 
 describe("verify of a running node", () => {

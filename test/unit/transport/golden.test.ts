@@ -283,9 +283,9 @@ const samples: readonly Sample[] = [
     value: index,
     written: writtenTo(
       CORRUPTION_MARKER_FILE,
-      (disk) => void CorruptionMarker.begin(disk, true, index),
+      (disk) => void CorruptionMarker.open(disk, true, index),
     ),
-    read: (text) => CorruptionMarker.begin(diskWith(CORRUPTION_MARKER_FILE, text), false, 0).index,
+    read: (text) => CorruptionMarker.open(diskWith(CORRUPTION_MARKER_FILE, text), false, 0).index,
   },
 ];
 
