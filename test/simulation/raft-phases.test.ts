@@ -1,41 +1,46 @@
-/** A leader in each of its phases is asked for everything that one can ask of it, cut off to each
- *  side, and asked once more: all of it, not some of it by chance. What clients were told is judged
- *  as a history; in the end the cluster must go on. */
+/**
+ * Tests every combination of a leader's phase, a request and a network partition.
+ *
+ * After each scenario, the clients' history must be linearizable and the cluster must recover.
+ */
 
 import { describe, expect, it } from "vitest";
 import type { NodeId } from "../../src/base/types.ts";
 import type { MembershipChange } from "../../src/raft/types.ts";
 import type { RaftMessage } from "../../src/raft/messages.ts";
 import { naming } from "../support/case-label.ts";
-import { Cluster } from "../support/raft/cluster-fixture.ts";
-import { Clients } from "../support/raft/fake-clients.ts";
+import { ClusterFixture } from "../support/raft/cluster-fixture.ts";
+import { FakeClients } from "../support/raft/fake-clients.ts";
 import { type Envelope, TIMINGS } from "../support/raft/node-fixture.ts";
 
-/** Node 1 leads or led, 2 to 4 vote, 5 learns, 6 is no member. Without node 1 two of three are a
- *  majority, so a leader that counted itself by mistake would be caught with one other. */
-const CLUSTER = { voters: [1, 2, 3, 4], learners: [5], outsiders: [6] };
+/**
+ * The cluster under test, in which node 1 is the first leader. If node 1 is removed, two of the
+ * other three voters are a quorum. The test therefore catches a removed leader that commits with
+ * only itself and one other node.
+ */
+const CLUSTER = { voters: [1, 2, 3, 4], learners: [5], nonMembers: [6] };
 
-const PHASES: Readonly<Record<string, (cluster: Cluster, clients: Clients) => void>> = {
+const PHASES: Readonly<Record<string, (cluster: ClusterFixture, clients: FakeClients) => void>> = {
   "just elected": (cluster) => {
     cluster.timeout(1);
-    cluster.deliverAll(is("append"));
+    cluster.deliverAll(hasType("append"));
   },
-  settled: settle,
-  "its removal is not committed": (cluster) => begin(cluster, { type: "remove", id: 1 }),
-  "its demotion is not committed": (cluster) => begin(cluster, { type: "demote", id: 1 }),
-  "another's removal is not committed": (cluster) => begin(cluster, { type: "remove", id: 3 }),
-  removed: (cluster) => finish(cluster, { type: "remove", id: 1 }),
-  demoted: (cluster) => finish(cluster, { type: "demote", id: 1 }),
-  "handing over": (cluster, clients) => {
-    settle(cluster);
+  "no-op committed": electAndCommit,
+  "own removal uncommitted": (cluster) => startChange(cluster, { type: "remove", id: 1 }),
+  "own demotion uncommitted": (cluster) => startChange(cluster, { type: "demote", id: 1 }),
+  "follower's removal uncommitted": (cluster) => startChange(cluster, { type: "remove", id: 3 }),
+  removed: (cluster) => commitChange(cluster, { type: "remove", id: 1 }),
+  demoted: (cluster) => commitChange(cluster, { type: "demote", id: 1 }),
+  "transfer started": (cluster, clients) => {
+    electAndCommit(cluster);
     clients.write(1);
     cluster.drop();
     cluster.transfer(1, 2);
   },
-  "handed over": (cluster) => {
-    settle(cluster);
+  "TimeoutNow delivered": (cluster) => {
+    electAndCommit(cluster);
     cluster.transfer(1, 2);
-    cluster.deliverOne(is("timeoutNow"));
+    cluster.deliverOne(hasType("timeoutNow"));
     cluster.drop();
   },
 };
@@ -50,157 +55,167 @@ const CHANGES: Readonly<Record<string, MembershipChange>> = {
   "remove 5": { type: "remove", id: 5 },
   "replace 3": { type: "replace", id: 3, incarnation: "again" },
 };
-const EACH_CHANGE = Object.keys(CHANGES).join(", ");
-const ASKS = ["write", "read", "hand over", ...Object.keys(CHANGES)];
+const ALL_CHANGES = Object.keys(CHANGES).join(", ");
+const REQUESTS = ["write", "read", "transfer", ...Object.keys(CHANGES)];
 
-/** So many messages arrive before the cut. */
-const ARRIVED = [0, 12];
+/** The numbers of messages to deliver between the request and the start of the partition. */
+const DELIVERED_COUNTS = [0, 12];
 
-/** Who hears whom, for some time. */
-const CUTS: Readonly<Record<string, (from: NodeId, to: NodeId) => boolean>> = {
-  "nothing is cut": () => false,
-  "1 is alone": (from, to) => (from === 1) !== (to === 1),
-  "1 is with 2": (from, to) => from <= 2 !== to <= 2,
-  "1 is with the learner": (from, to) => isBetween(from, 2, 4) !== isBetween(to, 2, 4),
-  "1 hears nobody": (_, to) => to === 1,
-  "nobody hears 1": (from) => from === 1,
+/** The network partitions, each as a function that returns true if a link is blocked. */
+const PARTITIONS: Readonly<Record<string, (from: NodeId, to: NodeId) => boolean>> = {
+  "no partition": () => false,
+  "node 1 is isolated": (from, to) => (from === 1) !== (to === 1),
+  "nodes 1 and 2 are isolated": (from, to) => from <= 2 !== to <= 2,
+  "node 1 and the learner are isolated": (from, to) =>
+    isBetween(from, 2, 4) !== isBetween(to, 2, 4),
+  "node 1 receives nothing": (_, to) => to === 1,
+  "messages from node 1 are lost": (from) => from === 1,
 };
 
 function isBetween(id: NodeId, low: NodeId, high: NodeId): boolean {
   return low <= id && id <= high;
 }
 
-function is(type: RaftMessage["type"]): (envelope: Envelope) => boolean {
+function hasType(type: RaftMessage["type"]): (envelope: Envelope) => boolean {
   return ({ message }) => message.type === type;
 }
 
-function settle(cluster: Cluster): void {
+function electAndCommit(cluster: ClusterFixture): void {
   cluster.elect(1);
   cluster.run(60);
 }
 
-function begin(cluster: Cluster, change: MembershipChange): void {
-  settle(cluster);
-  expect(cluster.change(1, change)).toBe(null);
+function startChange(cluster: ClusterFixture, change: MembershipChange): void {
+  electAndCommit(cluster);
+  expect(cluster.changeMembers(1, change)).toBe(null);
   cluster.drop();
 }
 
-function finish(cluster: Cluster, change: MembershipChange): void {
-  begin(cluster, change);
+function commitChange(cluster: ClusterFixture, change: MembershipChange): void {
+  startChange(cluster, change);
   cluster.run(400);
 }
 
-/** Asks node 1, or whoever is asked; the answer. */
-function ask(cluster: Cluster, clients: Clients, what: string): string {
-  if (what === "write") return clients.write(1);
-  if (what === "read") return clients.read(1);
-  if (what === "hand over") return cluster.transfer(1, null);
-  const change = CHANGES[what]!;
-  const refusal = cluster.change(1, change);
-  if (refusal === null && change.type === "replace") cluster.wipe(change.id, change.incarnation);
-  return refusal ?? "ok";
+/** Sends a request to node 1, and returns its immediate response. */
+function sendRequest(cluster: ClusterFixture, clients: FakeClients, request: string): string {
+  if (request === "write") return clients.write(1);
+  if (request === "read") return clients.read(1);
+  if (request === "transfer") return cluster.transfer(1, null);
+  const change = CHANGES[request]!;
+  const rejection = cluster.changeMembers(1, change);
+  if (rejection === null && change.type === "replace") cluster.wipe(change.id, change.incarnation);
+  return rejection ?? "ok";
 }
 
-describe("a leader", () => {
-  it("answers in each phase as it should", () => {
-    const answers = Object.entries(PHASES).flatMap(([phase, enter]) => {
-      const asked = ASKS.map((what) => {
-        const cluster = new Cluster(CLUSTER);
-        const clients = new Clients(cluster);
+describe("Raft leader in each phase of its term", () => {
+  it("accepts or rejects writes, reads, transfers and membership changes according to its phase", () => {
+    const table = Object.entries(PHASES).flatMap(([phase, enter]) => {
+      const responses = REQUESTS.map((request) => {
+        const cluster = new ClusterFixture(CLUSTER);
+        const clients = new FakeClients(cluster);
         enter(cluster, clients);
-        return [ask(cluster, clients, what), what] as const;
+        return [sendRequest(cluster, clients, request), request] as const;
       });
-      const alike = Map.groupBy(asked, ([answer]) => answer);
-      const lines = [...alike].map(([answer, all]) => {
-        const whats = all.map(([, what]) => what).join(", ");
-        return `  ${whats.replace(EACH_CHANGE, "any change")}: ${answer}`;
+      const byResponse = Map.groupBy(responses, ([response]) => response);
+      const lines = [...byResponse].map(([response, all]) => {
+        const requests = all.map(([, request]) => request).join(", ");
+        return `  ${requests.replace(ALL_CHANGES, "any change")}: ${response}`;
       });
       return [phase, ...lines];
     });
-    expect(answers.join("\n")).toMatchInlineSnapshot(`
+    expect(table.join("\n")).toMatchInlineSnapshot(`
       "just elected
         write, read: ok
-        hand over: transferring leadership to node 2
+        transfer: transferring leadership to node 2
         any change: the new leader has not committed an entry in its term yet
-      settled
+      no-op committed
         write, read, any change: ok
-        hand over: transferring leadership to node 2
-      its removal is not committed
+        transfer: transferring leadership to node 2
+      own removal uncommitted
         write, read: ok
-        hand over: transferring leadership to node 2
+        transfer: transferring leadership to node 2
         any change: the previous membership change (index 2) is not committed yet
-      its demotion is not committed
+      own demotion uncommitted
         write, read: ok
-        hand over: transferring leadership to node 2
+        transfer: transferring leadership to node 2
         any change: the previous membership change (index 2) is not committed yet
-      another's removal is not committed
+      follower's removal uncommitted
         write, read: ok
-        hand over: transferring leadership to node 2
+        transfer: transferring leadership to node 2
         any change: the previous membership change (index 2) is not committed yet
       removed
-        write, read: refused
-        hand over, any change: the node is not the leader
+        write, read: rejected
+        transfer, any change: the node is not the leader
       demoted
-        write, read: refused
-        hand over, any change: the node is not the leader
-      handing over
-        write: refused
+        write, read: rejected
+        transfer, any change: the node is not the leader
+      transfer started
+        write: rejected
         read: ok
-        hand over: a leadership transfer to node 2 is already in progress
+        transfer: a leadership transfer to node 2 is already in progress
         any change: a leadership transfer to node 2 is in progress
-      handed over
-        write: refused
+      TimeoutNow delivered
+        write: rejected
         read: ok
-        hand over: a leadership transfer to node 2 is already in progress
+        transfer: a leadership transfer to node 2 is already in progress
         any change: a leadership transfer to node 2 is in progress"
     `);
   });
 
-  it.each([2, 3, 5])("takes no change that would need %s, which is dead", (dead) => {
-    for (const what of Object.keys(CHANGES))
-      for (const waitMs of [0, TIMINGS.electionMaxMs]) {
-        const cluster = new Cluster({ voters: [1, 2, 3], learners: [5], outsiders: [6] });
-        cluster.crash(dead);
-        cluster.elect(1);
-        cluster.run(waitMs);
-        cluster.change(1, CHANGES[what]!);
-        cluster.run(3_000);
-        const living = [...cluster.nodes.values()].filter(({ up }) => up);
-        const leader = living.find(({ core }) => core.role === "leader");
-        if (leader !== undefined) cluster.propose(leader.id);
-        cluster.run(100);
-        const how = `${what}, ${waitMs} ms after the election`;
-        expect([leader?.core.role, leader?.commitIndex], how).toEqual([
-          "leader",
-          leader?.core.lastIndex,
-        ]);
-      }
-  });
+  it.each([2, 3, 5])(
+    "keeps committing after any membership request while node %s is down",
+    (crashedId) => {
+      for (const request of Object.keys(CHANGES))
+        for (const waitMs of [0, TIMINGS.electionMaxMs]) {
+          const cluster = new ClusterFixture({ voters: [1, 2, 3], learners: [5], nonMembers: [6] });
+          cluster.crash(crashedId);
+          cluster.elect(1);
+          cluster.run(waitMs);
+          cluster.changeMembers(1, CHANGES[request]!);
+          cluster.run(3_000);
+          const running = [...cluster.nodes.values()].filter(({ isRunning }) => isRunning);
+          const leader = running.find(({ core }) => core.role === "leader");
+          if (leader !== undefined) cluster.propose(leader.id);
+          cluster.run(100);
+          const label = `${request}, ${waitMs} ms after the election`;
+          expect([leader?.core.role, leader?.commitIndex], label).toEqual([
+            "leader",
+            leader?.core.lastIndex,
+          ]);
+        }
+    },
+  );
 
   it.each(Object.keys(PHASES))(
-    "keeps its promises whatever it is asked and cut off from: %s",
+    "stays linearizable and recovers for every request and partition in the phase: %s",
     (phase) => {
-      for (const cut of Object.keys(CUTS))
-        for (const first of ASKS)
-          for (const arrived of ARRIVED) {
-            const how = `${phase}; ${first}; ${arrived} messages arrive; ${cut}`;
-            naming(how, () => play(phase, first, arrived, cut));
+      for (const partition of Object.keys(PARTITIONS))
+        for (const first of REQUESTS)
+          for (const deliveredCount of DELIVERED_COUNTS) {
+            const label = `${phase}; ${first}; ${deliveredCount} messages arrive; ${partition}`;
+            naming(label, () => runScenario(phase, first, deliveredCount, partition));
           }
     },
   );
 });
 
-function play(phase: string, what: string, arrived: number, cut: string): void {
-  const cluster = new Cluster({ ...CLUSTER, seed: arrived + 1 });
-  const clients = new Clients(cluster);
+function runScenario(
+  phase: string,
+  request: string,
+  deliveredCount: number,
+  partition: string,
+): void {
+  const cluster = new ClusterFixture({ ...CLUSTER, seed: deliveredCount + 1 });
+  const clients = new FakeClients(cluster);
   PHASES[phase]!(cluster, clients);
-  const isCut = ({ from, to }: Envelope): boolean => CUTS[cut]!(from.id, to);
-  ask(cluster, clients, what);
-  for (let i = 0; i < arrived; i++) cluster.deliverOne();
-  // A leader that was replaced unawares answers for a moment only, and only whoever asks it.
-  for (let asked = 0; asked < 15; asked++) {
-    clients.askLeaders();
-    clients.run(100, isCut);
+  const isBlocked = ({ from, to }: Envelope): boolean => PARTITIONS[partition]!(from.id, to);
+  sendRequest(cluster, clients, request);
+  for (let i = 0; i < deliveredCount; i++) cluster.deliverOne();
+  // A deposed leader accepts requests only until it notices, so call all leaders at short
+  // intervals.
+  for (let i = 0; i < 15; i++) {
+    clients.callAllLeaders();
+    clients.run(100, isBlocked);
   }
-  clients.judge();
+  clients.verify();
 }

@@ -1,204 +1,228 @@
-/** Random networks, disks and crashes under a seed; in half of the runs logs begin above 1. The
- *  oracle of the cluster throws when a property of Figure 3 breaks; a run that was healed must
- *  elect and commit, and clients must have been told the truth. */
+/**
+ * Tests clusters of Raft cores under seeded random network faults, slow disks and crashes. Half of
+ * the runs also trim logs.
+ *
+ * The cluster's `SafetyChecker` throws if a property of Figure 3 is violated. After the faults
+ * stop, the cluster must commit again, and the clients' history must be linearizable.
+ */
 
 import { describe, expect, it } from "vitest";
 import { type Random, seededRandom } from "../../src/base/random.ts";
 import type { NodeId } from "../../src/base/types.ts";
 import { naming } from "../support/case-label.ts";
-import { Clients } from "../support/raft/fake-clients.ts";
-import { Cluster } from "../support/raft/cluster-fixture.ts";
-import { type Envelope, roleIn, type TestNode } from "../support/raft/node-fixture.ts";
+import { FakeClients } from "../support/raft/fake-clients.ts";
+import { ClusterFixture } from "../support/raft/cluster-fixture.ts";
+import { type Envelope, roleIn, type NodeFixture } from "../support/raft/node-fixture.ts";
 
-/** RAFT_SEED replays one run, RAFT_RUNS asks for more of them. */
-const ONLY = process.env["RAFT_SEED"];
+/**
+ * The seed of a single run to replay, from RAFT_SEED. Otherwise, RAFT_RUNS sets the number of runs.
+ */
+const REPLAY_SEED = process.env["RAFT_SEED"];
 const RUNS = Number(process.env["RAFT_RUNS"] ?? 300);
 const STEPS = 1200;
-/** So many appends are kept for later. */
-const OLD_APPENDS = 20;
+/** The number of AppendEntries messages, and of snapshots, that a run saves for late delivery. */
+const REPLAY_SLOTS = 20;
 
-describe("random faults", () => {
-  it(`keep the five properties of Figure 3 in ${ONLY ?? RUNS} runs, and a healed cluster goes on`, () => {
+describe("Raft cluster under random faults", () => {
+  it(`keeps the safety properties of Figure 3 and recovers in ${REPLAY_SEED === undefined ? RUNS : 1} seeded runs`, () => {
     const seeds =
-      ONLY === undefined ? Array.from({ length: RUNS }, (_, at) => at + 1) : [Number(ONLY)];
+      REPLAY_SEED === undefined
+        ? Array.from({ length: RUNS }, (_, position) => position + 1)
+        : [Number(REPLAY_SEED)];
     let committed = 0;
     for (const seed of seeds)
       committed += naming(`seed ${seed} (replay with RAFT_SEED=${seed})`, () =>
-        new Run(seed).play(),
+        new RandomRun(seed).run(),
       );
     expect(committed).toBeGreaterThan(seeds.length);
   }, 600_000);
 });
 
-class Run {
+class RandomRun {
   readonly #random: Random;
-  readonly #cluster: Cluster;
-  readonly #clients: Clients;
-  /** How likely each kind of trouble is in this run. */
-  readonly #loss: number;
-  readonly #doubling: number;
-  readonly #disorder: number;
-  readonly #slowDisk: number;
-  readonly #crashes: number;
-  readonly #changes: boolean;
-  /** Logs lose their oldest records, of running nodes too, and then begin above 1. */
-  readonly #forgets: boolean;
-  /** Some appends and snapshots that were sent, to be delivered much later, perhaps once more. */
-  readonly #old = new Map<number, Envelope>();
-  #cut: ReadonlySet<NodeId> = new Set();
-  /** Whose process stands still: it does nothing, and what is sent to it is lost. */
-  #still: NodeId | null = null;
+  readonly #cluster: ClusterFixture;
+  readonly #clients: FakeClients;
+  /** The probability that a message is lost. Each run chooses its own fault rates. */
+  readonly #lossRate: number;
+  readonly #duplicationRate: number;
+  readonly #reorderRate: number;
+  readonly #diskDelayRate: number;
+  readonly #crashRate: number;
+  readonly #changesMembers: boolean;
+  /** True if this run trims the oldest records from the logs of running and crashed nodes. */
+  readonly #trimsLogs: boolean;
+  /** Copies of AppendEntries and InstallSnapshot messages, to be delivered again much later. */
+  readonly #savedMessages = new Map<number, Envelope>();
+  #isolated: ReadonlySet<NodeId> = new Set();
+  /**
+   * The ID of the paused node, which does nothing and receives no messages. Null if none is paused.
+   */
+  #pausedId: NodeId | null = null;
 
   constructor(seed: number) {
     this.#random = seededRandom(seed);
     const size = this.#pick([2, 3, 3, 3, 4, 5, 5]);
-    const voters = Array.from({ length: size }, (_, at) => at + 1);
-    this.#loss = this.#pick([0, 0.05, 0.3]);
-    this.#doubling = this.#pick([0, 0.1, 0.2]);
-    this.#disorder = this.#pick([0, 0.2, 1]);
-    this.#slowDisk = this.#pick([0, 0.5, 0.95]);
-    this.#crashes = this.#pick([0, 0.002, 0.01]);
-    this.#changes = this.#random() < 0.4;
-    this.#forgets = this.#random() < 0.5;
-    if (this.#forgets) this.#crashes = this.#pick([0.01, 0.03]);
-    const outsiders = this.#changes ? [size + 1, size + 2] : [];
-    this.#cluster = new Cluster({ voters, outsiders, seed });
-    this.#clients = new Clients(this.#cluster);
-    for (const node of this.#cluster.nodes.values()) node.autoDisk = this.#slowDisk === 0;
-    const together = this.#pick([0, 0.5]);
-    this.#cluster.takesMore = () => this.#random() < together;
+    const voters = Array.from({ length: size }, (_, position) => position + 1);
+    this.#lossRate = this.#pick([0, 0.05, 0.3]);
+    this.#duplicationRate = this.#pick([0, 0.1, 0.2]);
+    this.#reorderRate = this.#pick([0, 0.2, 1]);
+    this.#diskDelayRate = this.#pick([0, 0.5, 0.95]);
+    this.#crashRate = this.#pick([0, 0.002, 0.01]);
+    this.#changesMembers = this.#random() < 0.4;
+    this.#trimsLogs = this.#random() < 0.5;
+    if (this.#trimsLogs) this.#crashRate = this.#pick([0.01, 0.03]);
+    const nonMembers = this.#changesMembers ? [size + 1, size + 2] : [];
+    this.#cluster = new ClusterFixture({ voters, nonMembers, seed });
+    this.#clients = new FakeClients(this.#cluster);
+    for (const node of this.#cluster.nodes.values()) node.autoSync = this.#diskDelayRate === 0;
+    const batchRate = this.#pick([0, 0.5]);
+    this.#cluster.shouldDeferOutput = () => this.#random() < batchRate;
   }
 
-  play(): number {
+  run(): number {
     for (let i = 0; i < STEPS; i++) this.#step();
-    this.#heal();
-    return this.#cluster.oracle.committed.size;
+    this.#recoverAndVerify();
+    return this.#cluster.checker.committed.size;
   }
 
   #step(): void {
     const cluster = this.#cluster;
-    if (this.#random() < this.#crashes) this.#crashOrRestart();
+    if (this.#random() < this.#crashRate) this.#crashOrRestart();
     if (this.#random() < 0.002)
-      this.#cut = this.#random() < 0.5 ? new Set() : new Set([this.#leaderOrAny().id]);
-    if (this.#random() < 0.002) this.#standStill();
+      this.#isolated = this.#random() < 0.5 ? new Set() : new Set([this.#leaderOrAny().id]);
+    if (this.#random() < 0.002) this.#togglePause();
     for (const node of cluster.nodes.values()) {
-      if (!node.up || node.id === this.#still) continue;
+      if (!node.isRunning || node.id === this.#pausedId) continue;
       if (node.core.nextDeadlineMs() <= cluster.nowMs) cluster.tick(node.id);
-      if (this.#random() >= this.#slowDisk) {
-        cluster.finishHardWrite(node.id);
+      if (this.#random() >= this.#diskDelayRate) {
+        cluster.finishHardStateWrite(node.id);
         cluster.finishLogWrite(node.id);
       }
     }
     const deliveries = Math.ceil(cluster.network.length * this.#random());
-    for (let i = 0; i < deliveries; i++) this.#deliverSome();
-    for (const node of cluster.nodes.values()) if (node.up) cluster.pump(node);
-    cluster.pass(this.#pick([1, 5, 10, 30]));
-    if (this.#random() < 0.3) this.#act();
-    this.#clients.hear();
+    for (let i = 0; i < deliveries; i++) this.#deliverOne();
+    for (const node of cluster.nodes.values()) if (node.isRunning) cluster.processReady(node);
+    cluster.advance(this.#pick([1, 5, 10, 30]));
+    if (this.#random() < 0.3) this.#sendRandomRequest();
+    this.#clients.collectResults();
   }
 
-  #deliverSome(): void {
+  #deliverOne(): void {
     const { network } = this.#cluster;
     if (network.length === 0) return;
     if (network.length > 300) network.splice(0, 100);
-    const at = this.#random() < this.#disorder ? Math.floor(this.#random() * network.length) : 0;
-    const envelope = network[at];
+    const position =
+      this.#random() < this.#reorderRate ? Math.floor(this.#random() * network.length) : 0;
+    const envelope = network[position];
     if (envelope === undefined) return;
-    if (this.#random() >= this.#doubling) network.splice(at, 1);
-    const isCut =
-      this.#cut.has(envelope.to) !== this.#cut.has(envelope.from.id) || envelope.to === this.#still;
-    if (!isCut && this.#random() >= this.#loss) this.#cluster.deliver(envelope);
+    if (this.#random() >= this.#duplicationRate) network.splice(position, 1);
+    const isBlocked =
+      this.#isolated.has(envelope.to) !== this.#isolated.has(envelope.from.id) ||
+      envelope.to === this.#pausedId;
+    if (!isBlocked && this.#random() >= this.#lossRate) this.#cluster.deliver(envelope);
     const isSnapshot = envelope.message.type === "installSnapshot";
     if (!isSnapshot && envelope.message.type !== "append") return;
-    // Snapshots are few: they have places of their own.
-    const place = Math.floor(this.#random() * OLD_APPENDS) + (isSnapshot ? OLD_APPENDS : 0);
-    const old = this.#old.get(place);
-    this.#old.set(place, envelope);
-    if (old !== undefined && old.to !== this.#still && this.#random() < 0.1)
-      this.#cluster.deliver(old);
+    // Snapshots are rare, so they get separate slots in which AppendEntries cannot displace them.
+    const slot = Math.floor(this.#random() * REPLAY_SLOTS) + (isSnapshot ? REPLAY_SLOTS : 0);
+    const saved = this.#savedMessages.get(slot);
+    this.#savedMessages.set(slot, envelope);
+    if (saved !== undefined && saved.to !== this.#pausedId && this.#random() < 0.1)
+      this.#cluster.deliver(saved);
   }
 
-  /** One process stops where it is, or the one that did goes on. It may be asked something before
-   *  it looks at the time. */
-  #standStill(): void {
-    const still = this.#still;
-    this.#still = still === null ? this.#leaderOrAny().id : null;
-    if (still !== null && this.#random() < 0.5 && this.#cluster.node(still).up)
-      this.#clients.read(still);
+  /**
+   * Pauses a node, or resumes the paused node. A resumed node may receive a read request before it
+   * notices how much time has passed.
+   */
+  #togglePause(): void {
+    const pausedId = this.#pausedId;
+    this.#pausedId = pausedId === null ? this.#leaderOrAny().id : null;
+    if (pausedId !== null && this.#random() < 0.5 && this.#cluster.node(pausedId).isRunning)
+      this.#clients.read(pausedId);
   }
 
   #crashOrRestart(): void {
     const node = this.#anyNode();
-    if (node.id === this.#still) return;
-    if (!node.up) return this.#restart(node);
-    this.#cluster.crash(node.id, { log: this.#random() < 0.5, hard: this.#random() < 0.5 });
-    if (this.#forgets) this.#forget(node);
+    if (node.id === this.#pausedId) return;
+    if (!node.isRunning) return this.#restart(node);
+    this.#cluster.crash(node.id, { log: this.#random() < 0.5, hardState: this.#random() < 0.5 });
+    if (this.#trimsLogs) this.#trim(node);
     if (this.#random() < 0.5) this.#restart(node);
   }
 
-  #forget(node: TestNode): void {
-    this.#cluster.forgetOldest(node.id, this.#pick([0, 1, 5, Infinity]));
+  #trim(node: NodeFixture): void {
+    this.#cluster.trimOldest(node.id, this.#pick([0, 1, 5, Infinity]));
   }
 
-  /** What was sent to the process before may still arrive. */
-  #restart(node: TestNode): void {
+  /** Restarts a node, and delivers some of the messages that were sent to its previous process. */
+  #restart(node: NodeFixture): void {
     this.#cluster.restart(node.id);
-    for (const old of this.#old.values()) {
-      if (old.to === node.id && this.#random() < 0.5) this.#cluster.deliver(old);
+    for (const saved of this.#savedMessages.values()) {
+      if (saved.to === node.id && this.#random() < 0.5) this.#cluster.deliver(saved);
     }
   }
 
-  #act(): void {
-    this.#doubt();
+  #sendRandomRequest(): void {
+    this.#readFromStaleLeader();
     const node = this.#anyNode();
-    if (!node.up || node.id === this.#still) return;
-    if (this.#forgets && this.#random() < 0.05) this.#forget(node);
-    const what = this.#random();
-    if (node.core.role !== "leader" && what < 0.99) return;
-    if (what < 0.7) {
+    if (!node.isRunning || node.id === this.#pausedId) return;
+    if (this.#trimsLogs && this.#random() < 0.05) this.#trim(node);
+    const draw = this.#random();
+    if (node.core.role !== "leader" && draw < 0.99) return;
+    if (draw < 0.7) {
       this.#clients.write(node.id, this.#pick([1, 1, 2, 5]));
-    } else if (what < 0.9) {
+    } else if (draw < 0.9) {
       this.#clients.read(node.id);
-    } else if (what < 0.93) {
+    } else if (draw < 0.93) {
       this.#cluster.transfer(node.id, null);
-    } else if (this.#changes) {
+    } else if (this.#changesMembers) {
       this.#changeMembers(node);
     }
   }
 
-  /** Where two nodes hold themselves for the leader, the earlier one is asked. */
-  #doubt(): void {
+  /** If two nodes consider themselves the leader, starts a read on the node with the older term. */
+  #readFromStaleLeader(): void {
     const [first, second] = this.#cluster.leaders();
-    if (first !== undefined && second !== undefined && first.id !== this.#still)
+    if (first !== undefined && second !== undefined && first.id !== this.#pausedId)
       this.#clients.read(first.id);
   }
 
-  #changeMembers(leader: TestNode): void {
+  #changeMembers(leader: NodeFixture): void {
     const node = this.#anyNode();
     const { id } = node;
     const role = roleIn(leader.core, id);
     if (role === null) {
       const { incarnation } = node.identity;
-      this.#cluster.change(leader.id, { type: this.#pick(["add", "addLearner"]), id, incarnation });
+      this.#cluster.changeMembers(leader.id, {
+        type: this.#pick(["add", "addLearner"]),
+        id,
+        incarnation,
+      });
     } else if (role === "learner") {
-      this.#cluster.change(leader.id, { type: this.#random() < 0.8 ? "promote" : "remove", id });
+      this.#cluster.changeMembers(leader.id, {
+        type: this.#random() < 0.8 ? "promote" : "remove",
+        id,
+      });
     } else {
-      this.#cluster.change(leader.id, { type: this.#random() < 0.5 ? "demote" : "remove", id });
+      this.#cluster.changeMembers(leader.id, {
+        type: this.#random() < 0.5 ? "demote" : "remove",
+        id,
+      });
     }
   }
 
-  #heal(): void {
+  #recoverAndVerify(): void {
     const cluster = this.#cluster;
-    cluster.takesMore = () => false;
+    cluster.shouldDeferOutput = () => false;
     for (const node of cluster.nodes.values()) {
-      node.autoDisk = true;
-      if (!node.up) cluster.restart(node.id);
-      cluster.finishHardWrite(node.id);
+      node.autoSync = true;
+      if (!node.isRunning) cluster.restart(node.id);
+      cluster.finishHardStateWrite(node.id);
       cluster.finishLogWrite(node.id);
     }
     this.#clients.run(8_000);
-    this.#clients.judge();
-    // No disk of these runs forgets what it synced.
+    this.#clients.verify();
+    // The disks in these runs never lose synced data, so no node may report a loss.
     const events = [...cluster.nodes.values()].flatMap((node) => node.events);
     expect(events.filter(({ type }) => type === "lostData")).toEqual([]);
     const roles = cluster
@@ -208,13 +232,13 @@ class Run {
     expect(roles).not.toContain("joining");
   }
 
-  /** Half the time one that believes to lead. */
-  #leaderOrAny(): TestNode {
+  /** Returns a leader with a probability of 50% if there is one, and otherwise a random node. */
+  #leaderOrAny(): NodeFixture {
     const leaders = this.#cluster.leaders();
     return leaders.length > 0 && this.#random() < 0.5 ? this.#pick(leaders) : this.#anyNode();
   }
 
-  #anyNode(): TestNode {
+  #anyNode(): NodeFixture {
     return this.#pick([...this.#cluster.nodes.values()]);
   }
 

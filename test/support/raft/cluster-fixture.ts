@@ -1,5 +1,4 @@
-/** A small cluster of cores with an explicit network and explicit disks: a script decides what is
- *  delivered, what becomes durable and what is lost. An oracle watches every step. */
+/** Runs several Raft cores with a fake network and fake disks that the test controls. */
 
 import type { LogIndex, NodeId, Term } from "../../../src/base/types.ts";
 import type { AppendAction, Configuration, MembershipChange } from "../../../src/raft/types.ts";
@@ -7,102 +6,108 @@ import type { InternalEntry, Ready } from "../../../src/raft/ready.ts";
 import type { RaftMessage } from "../../../src/raft/messages.ts";
 import type { Core } from "../../../src/raft/core.ts";
 import { formatCoreEvent } from "../../../src/node/trace.ts";
-import { Oracle } from "./safety-checker.ts";
-import { renderMessage } from "./transcript-format.ts";
-import { membersOf, readRecords, RECORD_BYTES, TestNode, TIMINGS } from "./node-fixture.ts";
-import type { ClusterOptions, Envelope, LogRecord } from "./node-fixture.ts";
+import { SafetyChecker } from "./safety-checker.ts";
+import { formatMessage } from "./transcript-format.ts";
+import { membersOf, readRecords, RECORD_BYTES, NodeFixture, TIMINGS } from "./node-fixture.ts";
+import type { ClusterFixtureOptions, Envelope, LogRecord } from "./node-fixture.ts";
 
-export class Cluster {
-  readonly nodes = new Map<NodeId, TestNode>();
-  readonly oracle: Oracle;
+/**
+ * A cluster of Raft cores. The test decides which messages are delivered and which writes reach the
+ * disk. A `SafetyChecker` throws as soon as a safety property is violated.
+ */
+export class ClusterFixture {
+  readonly nodes = new Map<NodeId, NodeFixture>();
+  readonly checker: SafetyChecker;
+  /** The messages that were sent but not yet delivered, oldest first. */
   network: Envelope[] = [];
   nowMs = 1000;
-  /** Whether a node takes another message before it looks at what its core wants. */
-  takesMore: () => boolean = () => false;
-  readonly #options: ClusterOptions;
-  readonly #founding: Configuration;
+  /** A callback that decides whether a node postpones `takeReady`, to process inputs in a batch. */
+  shouldDeferOutput: () => boolean = () => false;
+  readonly #options: ClusterFixtureOptions;
+  readonly #initialConfiguration: Configuration;
   #nextPayload = 1;
 
-  constructor(options: ClusterOptions) {
+  constructor(options: ClusterFixtureOptions) {
     this.#options = options;
     const members = membersOf(options.voters, options.learners);
-    this.#founding = { index: 0, members };
-    this.oracle = new Oracle();
-    for (const id of [...members.map((m) => m.id), ...(options.outsiders ?? [])]) {
-      this.nodes.set(id, new TestNode(id, options, this.#founding, this.nowMs));
+    this.#initialConfiguration = { index: 0, members };
+    this.checker = new SafetyChecker();
+    for (const id of [...members.map((member) => member.id), ...(options.nonMembers ?? [])]) {
+      this.nodes.set(id, new NodeFixture(id, options, this.#initialConfiguration, this.nowMs));
     }
   }
 
-  node(id: NodeId): TestNode {
+  /** Returns the node with the given ID. Throws if there is none. */
+  node(id: NodeId): NodeFixture {
     const node = this.nodes.get(id);
     if (node === undefined) throw new Error(`no node ${id}`);
     return node;
   }
 
+  /** Returns the Raft core of the node's current process. */
   core(id: NodeId): Core {
     return this.node(id).core;
   }
 
-  /** The term of each entry in a node's memory. */
+  /** Returns the term of each entry in a node's in-memory log. */
   terms(id: NodeId): readonly Term[] {
-    return this.node(id).log.flatMap((r) =>
-      Array<Term>(r.lastIndex - r.firstIndex + 1).fill(r.term),
+    return this.node(id).log.flatMap((record) =>
+      Array<Term>(record.lastIndex - record.firstIndex + 1).fill(record.term),
     );
   }
 
-  /** Those that believe to lead, the earliest term first. */
-  leaders(): readonly TestNode[] {
+  /** Returns the running nodes that consider themselves the leader, lowest term first. */
+  leaders(): readonly NodeFixture[] {
     return this.#running()
       .filter(({ core }) => core.role === "leader")
       .sort((a, b) => a.core.term - b.core.term);
   }
 
-  /** A line for each node. */
-  describe(): readonly string[] {
+  /** Formats one line per node with its role, term, vote and log. */
+  formatStatus(): readonly string[] {
     return [...this.nodes.values()].map((node) => {
-      if (!node.up) return `${node.id} is down`;
+      if (!node.isRunning) return `${node.id} is down`;
       const { role, term, votedFor, leader, commitIndex, durableIndex } = node.core.status();
-      const gone = node.base.lastIndex === 0 ? "" : `behind ${node.base.lastIndex} `;
+      const trimmed = node.base.lastIndex === 0 ? "" : `behind ${node.base.lastIndex} `;
       return (
         `${node.id} ${role} term ${term} vote ${votedFor?.id ?? "-"} leader ${leader ?? "-"} ` +
-        `log ${gone}[${this.terms(node.id).join(" ")}] durable ${durableIndex} commit ${commitIndex}`
+        `log ${trimmed}[${this.terms(node.id).join(" ")}] durable ${durableIndex} commit ${commitIndex}`
       );
     });
   }
 
-  // -- what a script does -----------------------------------------------------------------------
-
-  /** Lets time pass without calling anybody. */
-  pass(durationMs: number): void {
+  /** Advances the clock without ticking any node. */
+  advance(durationMs: number): void {
     this.nowMs += durationMs;
   }
 
+  /** Processes the expired timers of a node, if it is running. */
   tick(id: NodeId): void {
     const node = this.node(id);
-    if (!node.up) return;
+    if (!node.isRunning) return;
     node.core.tick(this.nowMs);
-    this.pump(node);
+    this.processReady(node);
   }
 
-  /** Lets time pass until the node's next deadline and ticks it. */
+  /** Advances the clock to the node's next deadline, and ticks that node. */
   tickNext(id: NodeId): void {
     this.nowMs = Math.max(this.nowMs, this.core(id).nextDeadlineMs());
     this.tick(id);
   }
 
-  /** Lets the node find that its election timeout has passed. */
+  /** Advances the clock by the longest election timeout, and ticks only the given node. */
   timeout(id: NodeId): void {
     const node = this.node(id);
     this.nowMs += TIMINGS.electionMaxMs;
     this.tick(node.id);
   }
 
-  /** Runs everybody and delivers everything for a while. */
-  run(durationMs: number, lost: (envelope: Envelope) => boolean = () => false): void {
+  /** Runs all nodes for a duration, and delivers every message that `isLost` does not select. */
+  run(durationMs: number, isLost: (envelope: Envelope) => boolean = () => false): void {
     const endMs = this.nowMs + durationMs;
-    for (let turns = 0; ; turns++) {
-      if (turns > 100 * (durationMs + 100)) throw new Error("a deadline that never moves");
-      this.deliverAll(lost);
+    for (let iterations = 0; ; iterations++) {
+      if (iterations > 100 * (durationMs + 100)) throw new Error("a deadline never advances");
+      this.deliverAll(isLost);
       const nextMs = Math.min(...this.#running().map((node) => node.core.nextDeadlineMs()));
       if (nextMs > endMs) break;
       this.nowMs = Math.max(nextMs, this.nowMs);
@@ -113,13 +118,14 @@ export class Cluster {
     this.nowMs = endMs;
   }
 
-  /** Makes `id` leader by its own election timeout; everything is delivered. */
+  /** Makes node `id` time out and win the election. Throws if it does not become the leader. */
   elect(id: NodeId): void {
     this.timeout(id);
     this.deliverAll();
     if (this.core(id).role !== "leader") throw new Error(`node ${id} was not elected`);
   }
 
+  /** Proposes one record on a node. Returns its first index, or null if the node rejects it. */
   propose(id: NodeId, entries = 1): LogIndex | null {
     const node = this.node(id);
     const result = node.core.propose(entries, RECORD_BYTES);
@@ -127,107 +133,122 @@ export class Cluster {
     const lastIndex = result.firstIndex + entries - 1;
     const payload = `p${this.#nextPayload++}`;
     node.log.push({ firstIndex: result.firstIndex, lastIndex, term: result.term, payload });
-    this.pump(node);
+    this.processReady(node);
     return result.firstIndex;
   }
 
-  change(id: NodeId, change: MembershipChange): string | null {
+  /** Proposes a membership change on a node. Returns the reason for a rejection, or else null. */
+  changeMembers(id: NodeId, change: MembershipChange): string | null {
     const node = this.node(id);
     const result = node.core.proposeConfiguration(change, node.core.configuration.index);
     if (!result.ok) return result.reason;
-    this.#appendOwn(node, { ...result.configuration, term: result.term });
-    this.pump(node);
+    this.#appendInternalEntry(node, { ...result.configuration, term: result.term });
+    this.processReady(node);
     return null;
   }
 
-  #appendOwn(node: TestNode, { index, term, members }: InternalEntry): void {
-    const place = { firstIndex: index, lastIndex: index, term };
-    if (members === null) node.log.push({ ...place, payload: `noop ${term}` });
-    else node.log.push({ ...place, payload: `c${this.#nextPayload++}`, members });
+  #appendInternalEntry(node: NodeFixture, { index, term, members }: InternalEntry): void {
+    const indexes = { firstIndex: index, lastIndex: index, term };
+    if (members === null) node.log.push({ ...indexes, payload: `noop ${term}` });
+    else node.log.push({ ...indexes, payload: `c${this.#nextPayload++}`, members });
   }
 
+  /** Starts a linearizable read on a node. Returns false if the node is not the leader. */
   read(id: NodeId, readId: number): boolean {
     const node = this.node(id);
     const ok = node.core.readIndex(readId, this.nowMs);
-    this.pump(node);
+    this.processReady(node);
     return ok;
   }
 
+  /** Asks node `id` to transfer leadership, and returns the core's explanation of the result. */
   transfer(id: NodeId, to: NodeId | null): string {
     const node = this.node(id);
     const result = node.core.transferLeadership(to, this.nowMs);
-    this.pump(node);
+    this.processReady(node);
     return result.reason;
   }
 
-  /** Delivers the oldest message that matches; false when there is none. */
+  /** Delivers the oldest matching message. Returns false if no message matches. */
   deliverOne(matches: (envelope: Envelope) => boolean = () => true): boolean {
-    const at = this.network.findIndex(matches);
-    if (at < 0) return false;
-    const [envelope] = this.network.splice(at, 1);
+    const position = this.network.findIndex(matches);
+    if (position < 0) return false;
+    const [envelope] = this.network.splice(position, 1);
     if (envelope !== undefined) this.deliver(envelope);
     return true;
   }
 
-  /** Delivers in order until nothing is under way; `lost` ones vanish. */
-  deliverAll(lost: (envelope: Envelope) => boolean = () => false): void {
+  /** Delivers messages in order until none remain. Drops the messages that `isLost` selects. */
+  deliverAll(isLost: (envelope: Envelope) => boolean = () => false): void {
     for (let i = 0; i < 100_000 && this.network.length > 0; i++) {
       const envelope = this.network.shift();
-      if (envelope !== undefined && !lost(envelope)) this.deliver(envelope);
+      if (envelope !== undefined && !isLost(envelope)) this.deliver(envelope);
     }
-    if (this.network.length > 0) throw new Error("messages without end");
+    if (this.network.length > 0) throw new Error("the nodes never stop sending messages");
   }
 
+  /** Removes the matching messages from the network and returns them. */
   drop(matches: (envelope: Envelope) => boolean = () => true): readonly Envelope[] {
     const dropped = this.network.filter(matches);
     this.network = this.network.filter((envelope) => !matches(envelope));
     return dropped;
   }
 
+  /** Delivers a message, unless its destination is down or it replies to an earlier process. */
   deliver(envelope: Envelope): void {
     const node = this.node(envelope.to);
     const { replyTo = node.identity } = envelope;
-    if (!node.up || (replyTo !== null && replyTo.bootId !== node.identity.bootId)) return;
-    this.#trace(`${envelope.from.id}->${envelope.to} ${renderMessage(envelope.message)}`);
-    const order = node.core.step(envelope.from, envelope.message, this.nowMs);
-    if (order !== null) this.#obey(node, order, envelope);
-    if (!this.takesMore()) this.pump(node);
+    if (!node.isRunning || (replyTo !== null && replyTo.bootId !== node.identity.bootId)) return;
+    this.#trace(`${envelope.from.id}->${envelope.to} ${formatMessage(envelope.message)}`);
+    const action = node.core.step(envelope.from, envelope.message, this.nowMs);
+    if (action !== null) this.#applyAppendAction(node, action, envelope);
+    if (!this.shouldDeferOutput()) this.processReady(node);
   }
 
-  /** Ends the log write under way, and begins the next. */
+  /** Completes the node's log write in progress, if any, which lets the next write start. */
   finishLogWrite(id: NodeId): void {
     const node = this.node(id);
-    if (!this.#endLogWrite(node)) return;
+    if (!this.#completeLogWrite(node)) return;
     this.#trace(`${id} log durable through ${node.durableLog.at(-1)?.lastIndex ?? 0}`);
-    if (!this.takesMore()) this.pump(node);
+    if (!this.shouldDeferOutput()) this.processReady(node);
   }
 
-  finishHardWrite(id: NodeId): void {
+  /** Completes the node's write of its term and vote, if a write is in progress. */
+  finishHardStateWrite(id: NodeId): void {
     const node = this.node(id);
-    if (!this.#endHardWrite(node)) return;
-    const { term, votedFor } = node.hard;
+    if (!this.#completeHardStateWrite(node)) return;
+    const { term, votedFor } = node.hardState;
     this.#trace(`${id} durable: term ${term}, vote ${votedFor?.id ?? "-"}`);
-    if (!this.takesMore()) this.pump(node);
+    if (!this.shouldDeferOutput()) this.processReady(node);
   }
 
-  /** Loses what is not durable. A write under way may have reached the disk. */
+  /**
+   * Crashes a node, which loses everything that is not synced to its disk.
+   *
+   * @param reachedDisk - Which of the writes in progress reached the disk before the crash.
+   */
   crash(
     id: NodeId,
-    reached: { readonly log: boolean; readonly hard: boolean } = { log: false, hard: false },
+    reachedDisk: { readonly log: boolean; readonly hardState: boolean } = {
+      log: false,
+      hardState: false,
+    },
   ): void {
     const node = this.node(id);
-    if (!node.up) return;
-    node.up = false;
-    if (reached.log && node.logWrite !== null) keepWrite(node, node.logWrite);
-    if (reached.hard && node.hardWrite !== null) node.hard = node.hardWrite.hardState;
+    if (!node.isRunning) return;
+    node.isRunning = false;
+    if (reachedDisk.log && node.logWrite !== null) persistWrite(node, node.logWrite);
+    if (reachedDisk.hardState && node.hardStateWrite !== null)
+      node.hardState = node.hardStateWrite.hardState;
     node.logWrite = null;
-    node.hardWrite = null;
+    node.hardStateWrite = null;
     this.#trace(`${id} crashed`);
   }
 
+  /** Starts a new process from the node's disk. Crashes the node first if it is running. */
   restart(id: NodeId): void {
     const node = this.node(id);
-    if (node.up) this.crash(id);
+    if (node.isRunning) this.crash(id);
     node.restart(this.nowMs);
     this.#trace(`${id} restarted`);
     for (const other of this.#running()) {
@@ -235,47 +256,49 @@ export class Cluster {
     }
   }
 
-  /** Forgets up to `count` of the oldest records of a node, as far as it knew them committed: its
-   *  log begins behind them. One that runs waits with that for the write under way. */
-  forgetOldest(id: NodeId, count: number): void {
+  /**
+   * Trims up to `count` of the oldest records that the node knows to be committed. Does nothing if
+   * the node is running and has a log write or a snapshot that is not synced yet.
+   */
+  trimOldest(id: NodeId, count: number): void {
     const node = this.node(id);
-    if (node.up && (node.logWrite !== null || node.base !== node.durableBase)) return;
-    const known = node.durableLog.filter((record) => record.lastIndex <= node.commitIndex);
-    const gone = known.slice(0, count);
-    const last = gone.at(-1);
+    if (node.isRunning && (node.logWrite !== null || node.base !== node.durableBase)) return;
+    const committed = node.durableLog.filter((record) => record.lastIndex <= node.commitIndex);
+    const trimmed = committed.slice(0, count);
+    const last = trimmed.at(-1);
     if (last === undefined) return;
     const { lastIndex, term: lastTerm } = last;
-    const changed = gone.findLast((record) => record.members !== undefined);
+    const configurationRecord = trimmed.findLast((record) => record.members !== undefined);
     const configuration =
-      changed?.members === undefined
+      configurationRecord?.members === undefined
         ? node.durableBase.configuration
-        : { index: changed.firstIndex, members: changed.members };
+        : { index: configurationRecord.firstIndex, members: configurationRecord.members };
     node.durableBase = { lastIndex, lastTerm, configuration };
-    node.durableLog = node.durableLog.slice(gone.length);
+    node.durableLog = node.durableLog.slice(trimmed.length);
     this.#trace(`${id} forgets entries up to ${lastIndex}`);
-    if (!node.up) return;
+    if (!node.isRunning) return;
     node.base = node.durableBase;
     node.log = node.log.filter((record) => record.firstIndex > lastIndex);
     node.core.reportLogTrimmed(lastIndex, lastTerm);
-    this.pump(node);
+    this.processReady(node);
   }
 
-  /** The data directory is gone: nothing is left but the id, under a new or the same
-   *  incarnation. */
+  /**
+   * Deletes a node's data and restarts the node with the given incarnation, which may be its old
+   * one.
+   */
   wipe(id: NodeId, incarnation: string): void {
     const node = this.node(id);
     this.crash(id);
     node.durableLog = [];
-    node.durableBase = { lastIndex: 0, lastTerm: 0, configuration: this.#founding };
-    node.hard = { term: 0, votedFor: null };
+    node.durableBase = { lastIndex: 0, lastTerm: 0, configuration: this.#initialConfiguration };
+    node.hardState = { term: 0, votedFor: null };
     node.identity = { ...node.identity, incarnation };
     this.restart(id);
   }
 
-  // -- the node's loop --------------------------------------------------------------------------
-
-  /** What a node does after every call: take what is ready until nothing is. */
-  pump(node: TestNode): void {
+  /** Performs the work that the node's core requests until none remains, as a real node does. */
+  processReady(node: NodeFixture): void {
     for (let i = 0; i < 1000; i++) {
       const ready = node.core.takeReady();
       this.#handleReady(node, ready);
@@ -285,31 +308,32 @@ export class Cluster {
         ready.hardState === null &&
         !this.#startLogWrite(node);
       if (isDone) {
-        this.oracle.watch(node);
+        this.checker.checkNode(node);
         return;
       }
-      if (!node.autoDisk) continue;
-      this.#endHardWrite(node);
-      this.#endLogWrite(node);
+      if (!node.autoSync) continue;
+      this.#completeHardStateWrite(node);
+      this.#completeLogWrite(node);
     }
-    throw new Error(`node ${node.id} is never done`);
+    throw new Error(`node ${node.id} never stops producing work`);
   }
 
-  #handleReady(node: TestNode, ready: Ready): void {
-    if (ready.internalEntry !== null) this.#appendOwn(node, ready.internalEntry);
+  #handleReady(node: NodeFixture, ready: Ready): void {
+    if (ready.internalEntry !== null) this.#appendInternalEntry(node, ready.internalEntry);
     for (const event of ready.events) {
       node.events.push(event);
       this.#trace(`${node.id} ${formatCoreEvent(event)}`);
-      if (event.type === "role" && event.role === "leader") this.oracle.elected(node, event.term);
+      if (event.type === "role" && event.role === "leader")
+        this.checker.checkElection(node, event.term);
     }
     if (ready.hardState !== null) {
-      if (node.hardWrite !== null) throw new Error("two hard state writes at once");
-      node.hardWrite = { id: ready.hardState.writeId, hardState: ready.hardState.hardState };
+      if (node.hardStateWrite !== null) throw new Error("two hard state writes are in progress");
+      node.hardStateWrite = { id: ready.hardState.writeId, hardState: ready.hardState.hardState };
     }
     if (ready.committed !== null) {
       this.#trace(`${node.id} commit ${ready.committed}`);
       node.commitIndex = ready.committed;
-      this.oracle.commits(node, this.nodes);
+      this.checker.checkCommits(node, this.nodes);
     }
     for (const read of ready.reads) {
       node.reads.set(read.readId, read.index);
@@ -332,32 +356,32 @@ export class Cluster {
       };
       this.network.push({ from: node.identity, to, message });
     }
-    for (const order of ready.sends) {
-      if (node.core.term !== order.term) continue;
-      if (order.fromIndex <= node.base.lastIndex)
-        throw new Error(`entry ${order.fromIndex} is ordered and gone`);
-      const records = readRecords(node.log, order.fromIndex, order.maxBytes);
-      const first = records[0]?.firstIndex ?? order.fromIndex;
+    for (const action of ready.sends) {
+      if (node.core.term !== action.term) continue;
+      if (action.fromIndex <= node.base.lastIndex)
+        throw new Error(`entry ${action.fromIndex} must be sent but was trimmed`);
+      const records = readRecords(node.log, action.fromIndex, action.maxBytes);
+      const first = records[0]?.firstIndex ?? action.fromIndex;
       const prevIndex = first - 1;
       const message: RaftMessage = {
         type: "append",
-        term: order.term,
-        round: order.round,
+        term: action.term,
+        round: action.round,
         prevLogIndex: prevIndex,
         prevLogTerm: node.core.termAt(prevIndex) ?? -1,
-        leaderCommit: order.commitIndex,
+        leaderCommit: action.commitIndex,
         records,
       };
-      this.network.push({ from: node.identity, to: order.to, message });
+      this.network.push({ from: node.identity, to: action.to, message });
       const lastIndex = records.at(-1)?.lastIndex ?? prevIndex;
       const bytes = records.length * RECORD_BYTES;
-      node.core.reportSent(order.to, order.term, prevIndex, lastIndex, bytes, this.nowMs);
+      node.core.reportSent(action.to, action.term, prevIndex, lastIndex, bytes, this.nowMs);
     }
   }
 
-  #obey(node: TestNode, order: AppendAction, envelope: Envelope): void {
-    const { truncateFrom, appendFrom, installSnapshot: install } = order;
-    if (install && envelope.message.type === "installSnapshot") {
+  #applyAppendAction(node: NodeFixture, action: AppendAction, envelope: Envelope): void {
+    const { truncateFrom, appendFrom, installSnapshot } = action;
+    if (installSnapshot && envelope.message.type === "installSnapshot") {
       const {
         lastIncludedIndex: lastIndex,
         lastIncludedTerm: lastTerm,
@@ -378,7 +402,7 @@ export class Cluster {
     this.#trace(`${node.id} appends ${appendFrom}..${records.at(-1)?.lastIndex}`);
   }
 
-  #startLogWrite(node: TestNode): boolean {
+  #startLogWrite(node: NodeFixture): boolean {
     const isDurable =
       node.base === node.durableBase &&
       node.log.length === node.durableLog.length &&
@@ -388,25 +412,25 @@ export class Cluster {
     return true;
   }
 
-  #endHardWrite(node: TestNode): boolean {
-    const write = node.hardWrite;
+  #completeHardStateWrite(node: NodeFixture): boolean {
+    const write = node.hardStateWrite;
     if (write === null) return false;
-    node.hard = write.hardState;
-    node.hardWrite = null;
+    node.hardState = write.hardState;
+    node.hardStateWrite = null;
     node.core.reportHardStateWriteDone(write.id, this.nowMs);
     return true;
   }
 
-  #endLogWrite(node: TestNode): boolean {
+  #completeLogWrite(node: NodeFixture): boolean {
     const write = node.logWrite;
     if (write === null) return false;
-    keepWrite(node, write);
+    persistWrite(node, write);
     node.core.reportLogWriteDone(write.id, this.nowMs);
     return true;
   }
 
-  #running(): readonly TestNode[] {
-    return [...this.nodes.values()].filter((node) => node.up);
+  #running(): readonly NodeFixture[] {
+    return [...this.nodes.values()].filter((node) => node.isRunning);
   }
 
   #trace(line: string): void {
@@ -414,8 +438,8 @@ export class Cluster {
   }
 }
 
-/** What was written is on the disk. */
-function keepWrite(node: TestNode, write: NonNullable<TestNode["logWrite"]>): void {
+/** Makes the contents of a log write durable on the node's fake disk. */
+function persistWrite(node: NodeFixture, write: NonNullable<NodeFixture["logWrite"]>): void {
   node.durableLog = [...write.log];
   node.durableBase = write.base;
   node.logWrite = null;

@@ -1,4 +1,4 @@
-/** One core and a script that plays everybody else: for rules about single messages. */
+/** Runs a single Raft core while the test plays all other nodes, and builds the test's messages. */
 
 import { Core } from "../../../src/raft/core.ts";
 import type { LogIndex, NodeId, NodeIdentity, Term } from "../../../src/base/types.ts";
@@ -13,36 +13,44 @@ import type { CoreEvent, OutgoingMessage, SendAction } from "../../../src/raft/r
 import type { RaftMessage, RecordMetadata } from "../../../src/raft/messages.ts";
 import { identityOf, LIMITS, membersOf, runsOf, TIMINGS } from "./node-fixture.ts";
 
-export interface SoloOptions extends Partial<Omit<CoreOptions, "self" | "hardState">> {
+/**
+ * The initial state of a `CoreFixture`. The default is node 1 of three voters with an empty log.
+ */
+export interface CoreFixtureOptions extends Partial<Omit<CoreOptions, "self" | "hardState">> {
   readonly id?: NodeId;
   readonly voters?: readonly NodeId[];
   readonly learners?: readonly NodeId[];
   readonly joining?: readonly NodeId[];
-  /** The term of each entry. */
+  /** The term of each entry in the initial log. */
   readonly log?: readonly Term[];
   readonly term?: Term;
   readonly votedFor?: Vote | null;
 }
 
-/** A record of one entry, or of all up to `lastLogIndex`. */
+/** Returns the metadata of a record, which by default contains one entry. */
 export function recordOf(firstIndex: LogIndex, term: Term, lastIndex = firstIndex): RecordMetadata {
   return { firstIndex, lastIndex, term };
 }
 
-export class Solo {
+/** Drives one Raft core and collects its output, for tests of how it handles single messages. */
+export class CoreFixture {
   readonly core: Core;
   nowMs = 1000;
-  /** When false the script ends the writes. */
-  autoDisk = true;
+  /** True if disk writes complete immediately. If false, the test must complete them. */
+  autoSync = true;
   messages: OutgoingMessage[] = [];
+  /** The instructions to send records that the test has not reported as sent yet. */
   sends: SendAction[] = [];
   events: CoreEvent[] = [];
   reads = new Map<number, LogIndex | null>();
-  hardWrites: { readonly writeId: number; readonly hardState: HardState }[] = [];
+  /** The writes of the term and vote that have not completed yet. */
+  hardStateWrites: { readonly writeId: number; readonly hardState: HardState }[] = [];
+  /** The IDs of the nodes to which the core asked to send a snapshot. */
   snapshotsTo: NodeId[] = [];
-  order: AppendAction | null = null;
+  /** The change to the log that the core requested for the most recent message. */
+  appendAction: AppendAction | null = null;
 
-  constructor(options: SoloOptions = {}) {
+  constructor(options: CoreFixtureOptions = {}) {
     const { id = 1, voters = [1, 2, 3], learners, joining, log = [], votedFor = null } = options;
     const { baseIndex = 0, baseTerm = 0, term = log.at(-1) ?? baseTerm } = options;
     this.core = new Core({
@@ -50,7 +58,9 @@ export class Solo {
       hardState: { term, votedFor },
       baseIndex,
       baseTerm,
-      termRuns: runsOf(log.map((each, at) => recordOf(baseIndex + 1 + at, each))),
+      termRuns: runsOf(
+        log.map((entryTerm, position) => recordOf(baseIndex + 1 + position, entryTerm)),
+      ),
       lastIndex: baseIndex + log.length,
       configurations: [{ index: 0, members: membersOf(voters, learners, joining) }],
       commitIndex: baseIndex,
@@ -63,26 +73,29 @@ export class Solo {
     });
   }
 
-  /** Gives a message in and returns what goes out. */
+  /** Delivers a message to the core, and returns the messages that the core sends as a result. */
   step(
     from: NodeId | NodeIdentity,
     message: RaftMessage,
-    chainDiffersAt: LogIndex | null = null,
+    checksumMismatchIndex: LogIndex | null = null,
   ): readonly RaftMessage[] {
     const identity = typeof from === "number" ? identityOf(from) : from;
-    this.order = this.core.step(identity, message, this.nowMs, chainDiffersAt);
-    return this.settle();
+    this.appendAction = this.core.step(identity, message, this.nowMs, checksumMismatchIndex);
+    return this.drain();
   }
 
-  pass(durationMs: number): readonly RaftMessage[] {
+  /** Advances the clock, ticks the core, and returns the messages that the core sends. */
+  advance(durationMs: number): readonly RaftMessage[] {
     this.nowMs += durationMs;
     this.core.tick(this.nowMs);
-    return this.settle();
+    return this.drain();
   }
 
-  /** Takes what is ready, and with `autoDisk` ends every write. Returns the messages that went
-   *  out. */
-  settle(): readonly RaftMessage[] {
+  /**
+   * Collects the core's output, and completes all disk writes if `autoSync` is set. Returns the
+   * messages that the core sent.
+   */
+  drain(): readonly RaftMessage[] {
     const out: OutgoingMessage[] = [];
     for (;;) {
       const ready = this.core.takeReady();
@@ -91,42 +104,47 @@ export class Solo {
       this.events.push(...ready.events);
       this.snapshotsTo.push(...ready.snapshots.map(({ to }) => to));
       for (const read of ready.reads) this.reads.set(read.readId, read.index);
-      if (ready.hardState !== null) this.hardWrites.push(ready.hardState);
-      if (!this.autoDisk) break;
-      const hardWrite = this.hardWrites.pop();
-      if (hardWrite !== undefined)
-        this.core.reportHardStateWriteDone(hardWrite.writeId, this.nowMs);
-      const isLogBehind = this.core.durableIndex < this.core.lastIndex;
-      if (isLogBehind) this.core.reportLogWriteDone(this.core.reportLogWriteStarted(), this.nowMs);
-      if (hardWrite === undefined && !isLogBehind) break;
+      if (ready.hardState !== null) this.hardStateWrites.push(ready.hardState);
+      if (!this.autoSync) break;
+      const hardStateWrite = this.hardStateWrites.pop();
+      if (hardStateWrite !== undefined)
+        this.core.reportHardStateWriteDone(hardStateWrite.writeId, this.nowMs);
+      const hasUnsyncedEntries = this.core.durableIndex < this.core.lastIndex;
+      if (hasUnsyncedEntries)
+        this.core.reportLogWriteDone(this.core.reportLogWriteStarted(), this.nowMs);
+      if (hardStateWrite === undefined && !hasUnsyncedEntries) break;
     }
     this.messages.push(...out);
     return out.map((outgoing) => outgoing.message);
   }
 
-  /** Proposes so many entries of 100 bytes, each by itself, and takes what is ready then. */
+  /** Proposes the given number of 100-byte entries, one per record, and collects the output. */
   propose(entries = 1): void {
     for (let i = 0; i < entries; i++) this.core.propose(1, 100);
-    this.settle();
+    this.drain();
   }
 
-  finishHardWrite(): readonly RaftMessage[] {
-    const write = this.hardWrites.shift();
-    if (write === undefined) throw new Error("no hard state write is under way");
+  /** Completes the oldest write of the term and vote, and returns the messages that it releases. */
+  finishHardStateWrite(): readonly RaftMessage[] {
+    const write = this.hardStateWrites.shift();
+    if (write === undefined) throw new Error("no hard state write is in progress");
     this.core.reportHardStateWriteDone(write.writeId, this.nowMs);
-    return this.settle();
+    return this.drain();
   }
 
-  /** Becomes leader with the votes of `others`, in the term after the current one. */
-  lead(others: readonly NodeId[] = [2]): this {
-    this.pass(TIMINGS.electionMaxMs);
-    for (const id of others) this.answerLast(id, "preVote");
-    for (const id of others) this.answerLast(id, "vote");
-    if (this.core.role !== "leader") throw new Error(`not elected but ${this.core.role}`);
+  /** Makes the core win an election in the next term with the votes of `voterIds`. */
+  becomeLeader(voterIds: readonly NodeId[] = [2]): this {
+    this.advance(TIMINGS.electionMaxMs);
+    for (const id of voterIds) this.grantLast(id, "preVote");
+    for (const id of voterIds) this.grantLast(id, "vote");
+    if (this.core.role !== "leader")
+      throw new Error(`the node was not elected, and its role is ${this.core.role}`);
     return this;
   }
 
-  /** Sends all that is ordered for `to`; the round of each append. */
+  /**
+   * Reports sends until none remain for node `to`. Returns the round of each message to that node.
+   */
   sendAllTo(to: NodeId): readonly number[] {
     const rounds: number[] = [];
     while (this.sends.some((send) => send.to === to))
@@ -134,43 +152,48 @@ export class Solo {
     return rounds;
   }
 
-  /** Reports every open order as sent: one record of one entry each. */
+  /** Reports each pending `SendAction` as sent with one entry, and returns those actions. */
   sendAll(bytes = 100): readonly SendAction[] {
-    const orders = this.sends;
+    const actions = this.sends;
     this.sends = [];
-    for (const { to, term, fromIndex } of orders) {
+    for (const { to, term, fromIndex } of actions) {
       const isEmpty = fromIndex > this.core.lastIndex;
       const lastIndex = isEmpty ? fromIndex - 1 : fromIndex;
       this.core.reportSent(to, term, fromIndex - 1, lastIndex, isEmpty ? 0 : bytes, this.nowMs);
     }
-    this.settle();
-    return orders;
+    this.drain();
+    return actions;
   }
 
-  /** The follower `id` answers a heartbeat, the newest one: it holds, and knows committed, the
-   *  first entry. */
-  answerHeartbeat(id: NodeId, round = this.lastRound()): readonly RaftMessage[] {
+  /**
+   * Delivers a heartbeat reply from follower `id`, which reports entry 1 as synced and committed.
+   * By default, the reply is to the latest request.
+   */
+  replyToHeartbeat(id: NodeId, round = this.lastRound()): readonly RaftMessage[] {
     const { term } = this.core;
     return this.step(id, { type: "heartbeatReply", term, round, durableIndex: 1, commitIndex: 1 });
   }
 
-  /** Time passes, and these answer every heartbeat. */
-  passAnswered(durationMs: number, answering: readonly NodeId[]): void {
+  /** Advances the clock by `durationMs` while the given followers reply to every heartbeat. */
+  advanceWithReplies(durationMs: number, responders: readonly NodeId[]): void {
     for (let ms = 0; ms < durationMs; ms += TIMINGS.heartbeatMs) {
-      this.pass(TIMINGS.heartbeatMs);
-      for (const id of answering) this.answerHeartbeat(id);
+      this.advance(TIMINGS.heartbeatMs);
+      for (const id of responders) this.replyToHeartbeat(id);
     }
   }
 
-  /** So many times `id` alone answers a heartbeat, and 50 ms pass. */
-  answerAlone(id: NodeId, times: number, round?: number): void {
+  /** Delivers `times` heartbeat replies from follower `id`, and advances 50 ms after each. */
+  replyRepeatedly(id: NodeId, times: number, round?: number): void {
     for (let i = 0; i < times; i++) {
-      this.answerHeartbeat(id, round);
-      this.pass(50);
+      this.replyToHeartbeat(id, round);
+      this.advance(50);
     }
   }
 
-  /** The follower `id` acknowledges everything up to `matchIndex` under the newest round. */
+  /**
+   * Delivers an acknowledgment from follower `id` of all entries up to `matchIndex`, in reply to
+   * the latest request. `extra` overrides fields of the reply.
+   */
   ack(
     id: NodeId | NodeIdentity,
     matchIndex: LogIndex,
@@ -190,7 +213,7 @@ export class Solo {
     } as RaftMessage);
   }
 
-  /** The highest round that went out so far. */
+  /** Returns the highest round (request sequence number) that the core has used so far. */
   lastRound(): number {
     const rounds = [
       ...this.messages.map((outgoing) => outgoing.message.round),
@@ -199,11 +222,13 @@ export class Solo {
     return Math.max(0, ...rounds);
   }
 
+  /** Returns the latest message of the given type that the core sent to node `id`, if any. */
   lastTo(id: NodeId, type: RaftMessage["type"]): RaftMessage | undefined {
     return this.messages.findLast(({ to, message }) => to === id && message.type === type)?.message;
   }
 
-  answerLast(id: NodeId, type: "preVote" | "vote"): void {
+  /** Delivers a reply from node `id` that grants the latest pre-vote or vote request to it. */
+  grantLast(id: NodeId, type: "preVote" | "vote"): void {
     const request = this.lastTo(id, type);
     if (request === undefined) return;
     const { term, round } = request;
@@ -215,6 +240,7 @@ export class Solo {
   }
 }
 
+/** Builds a RequestVote message from a candidate with the given last entry. */
 export function vote(term: Term, lastIndex: LogIndex, lastTerm: Term): RaftMessage {
   return {
     type: "vote",
@@ -226,37 +252,43 @@ export function vote(term: Term, lastIndex: LogIndex, lastTerm: Term): RaftMessa
   };
 }
 
+/** Builds a PreVote message from a pre-candidate with the given last entry. */
 export function preVote(term: Term, lastIndex: LogIndex, lastTerm: Term): RaftMessage {
   return { type: "preVote", term, round: 1, lastLogIndex: lastIndex, lastLogTerm: lastTerm };
 }
 
-export function heartbeat(term: Term, commitIndex: LogIndex): RaftMessage {
-  return { type: "heartbeat", term, round: 1, leaderCommit: commitIndex };
+/** Builds a heartbeat from the leader of `term`. */
+export function heartbeat(term: Term, leaderCommit: LogIndex): RaftMessage {
+  return { type: "heartbeat", term, round: 1, leaderCommit };
 }
 
-/** `entries`: the term of each, or whole records. */
+/**
+ * Builds an AppendEntries message from the leader of `term`.
+ *
+ * @param entries - The records to append. A number stands for a single entry of that term.
+ */
 export function append(
   term: Term,
-  prevIndex: LogIndex,
-  prevTerm: Term,
+  prevLogIndex: LogIndex,
+  prevLogTerm: Term,
   entries: readonly (Term | RecordMetadata)[],
-  commitIndex: LogIndex = 0,
+  leaderCommit: LogIndex = 0,
 ): RaftMessage {
-  const records = entries.map((entry, at) =>
-    typeof entry === "number" ? recordOf(prevIndex + 1 + at, entry) : entry,
+  const records = entries.map((entry, position) =>
+    typeof entry === "number" ? recordOf(prevLogIndex + 1 + position, entry) : entry,
   );
   return {
     type: "append",
     term,
     round: 1,
-    prevLogIndex: prevIndex,
-    prevLogTerm: prevTerm,
-    leaderCommit: commitIndex,
+    prevLogIndex,
+    prevLogTerm,
+    leaderCommit,
     records,
   };
 }
 
-/** The head of a log that begins behind `lastLogIndex`. */
+/** Builds an InstallSnapshot message for a snapshot that ends at `lastIndex`. */
 export function snapshot(
   term: Term,
   lastIndex: LogIndex,
@@ -273,24 +305,27 @@ export function snapshot(
   };
 }
 
-/** A leader of three whose no-op is committed, with `entries` more that nobody acknowledged. */
-export function leading(entries = 0): Solo {
-  const solo = new Solo().lead();
-  solo.sendAll();
-  solo.ack(2, 1);
-  solo.propose(entries);
-  return solo;
+/**
+ * Returns the leader of three voters, with a committed no-op followed by the given number of
+ * unacknowledged entries.
+ */
+export function createLeader(entries = 0): CoreFixture {
+  const node = new CoreFixture().becomeLeader();
+  node.sendAll();
+  node.ack(2, 1);
+  node.propose(entries);
+  return node;
 }
 
-/** The follower `from` finds nothing at `prevLogIndex`. */
-export function conflict(
-  solo: Solo,
+/** Delivers a reply in which follower `from` reports that its log differs at `prevLogIndex`. */
+export function replyWithConflict(
+  node: CoreFixture,
   from: NodeId,
   round: number,
-  prevIndex: LogIndex,
+  prevLogIndex: LogIndex,
   hintIndex: LogIndex,
   hintTerm: Term,
 ): void {
   const hint = { hintIndex, hintTerm, durableIndex: hintIndex };
-  solo.ack(from, 0, { result: "conflict", round, prevLogIndex: prevIndex, ...hint });
+  node.ack(from, 0, { result: "conflict", round, prevLogIndex, ...hint });
 }

@@ -1,36 +1,43 @@
-/** How messages are written in transcripts: with all that decides, unlike what `--trace` shows. */
+/**
+ * Formats Raft messages for transcripts. Unlike the output of `--trace`, the format includes the
+ * round (sequence number) of each message.
+ */
 
 import type { RaftMessage } from "../../../src/raft/messages.ts";
 
-/** One message on one line. */
-export function renderMessage(m: RaftMessage): string {
-  const head = `${m.type} t${m.term} r${m.round}`;
-  switch (m.type) {
+/**
+ * Formats a message on one line. "t2 r7" means term 2 and round 7, and "5/2" means the entry with
+ * index 5 and term 2.
+ */
+export function formatMessage(message: RaftMessage): string {
+  const prefix = `${message.type} t${message.term} r${message.round}`;
+  switch (message.type) {
     case "preVote":
-      return `${head} last ${m.lastLogIndex}/${m.lastLogTerm}`;
+      return `${prefix} last ${message.lastLogIndex}/${message.lastLogTerm}`;
     case "vote":
-      return `${head} last ${m.lastLogIndex}/${m.lastLogTerm}${m.isLeadershipTransfer ? " ordered" : ""}`;
+      return `${prefix} last ${message.lastLogIndex}/${message.lastLogTerm}${message.isLeadershipTransfer ? " ordered" : ""}`;
     case "preVoteReply":
     case "voteReply":
-      return `${head} ${m.result}`;
+      return `${prefix} ${message.result}`;
     case "append": {
-      const records = m.records.map(
-        (r) => `${r.firstIndex}${r.lastIndex > r.firstIndex ? `-${r.lastIndex}` : ""}/${r.term}`,
+      const records = message.records.map(
+        (record) =>
+          `${record.firstIndex}${record.lastIndex > record.firstIndex ? `-${record.lastIndex}` : ""}/${record.term}`,
       );
-      return `${head} prev ${m.prevLogIndex}/${m.prevLogTerm} [${records.join(" ")}] commit ${m.leaderCommit}`;
+      return `${prefix} prev ${message.prevLogIndex}/${message.prevLogTerm} [${records.join(" ")}] commit ${message.leaderCommit}`;
     }
     case "appendReply":
-      if (m.result === "matched") return `${head} matched ${m.matchIndex}`;
-      return `${head} ${m.result} at ${m.prevLogIndex} hint ${m.hintIndex}/${m.hintTerm}`;
+      if (message.result === "matched") return `${prefix} matched ${message.matchIndex}`;
+      return `${prefix} ${message.result} at ${message.prevLogIndex} hint ${message.hintIndex}/${message.hintTerm}`;
     case "heartbeat":
-      return `${head} commit ${m.leaderCommit}`;
+      return `${prefix} commit ${message.leaderCommit}`;
     case "heartbeatReply":
-      return `${head} durable ${m.durableIndex} commit ${m.commitIndex}`;
+      return `${prefix} durable ${message.durableIndex} commit ${message.commitIndex}`;
     case "lostData":
-      return `${head} had ${m.matchIndex}`;
+      return `${prefix} had ${message.matchIndex}`;
     case "timeoutNow":
-      return head;
+      return prefix;
     case "installSnapshot":
-      return `${head} last ${m.lastIncludedIndex}/${m.lastIncludedTerm}`;
+      return `${prefix} last ${message.lastIncludedIndex}/${message.lastIncludedTerm}`;
   }
 }

@@ -1,29 +1,55 @@
-/** The language of the transcripts: one command a line, what happened below it.
+/**
+ * Runs the transcripts in test/unit/raft/transcripts. A transcript has one command per line,
+ * followed by the command's output, which is indented by two spaces. N and M are node IDs.
  *
- *    cluster 1 2 3 [learners 4] [outsiders 5]     log 1: 1 1 4     term 1: 7        (before `start`)
- *    start
- *    timeout N            time passes until N's election timeout is over, and N notices
- *    tick N               N's next deadline comes
- *    pass MS              time passes, nobody notices
- *    run MS               everybody runs, everything is delivered; heartbeats are not written down
- *    cut A->B | heal      from now on messages there vanish; no longer
- *    deliver [A->B] [TYPE] [one]   delivers what is under way there, with what it causes if no filter is given
- *    drop | double [A->B] [TYPE]
- *    hold A->B [TYPE] | release     keeps messages back; lets them go, oldest first
- *    propose N [ENTRIES]     read N ID     transfer N M     change N promote|demote|remove M | add M | addLearner M
- *    disk N slow | fast      write N        vote-write N        crash N        restart N
- *    forget N COUNT       N lets its oldest entries go, as far as it knows them committed
- *    status                                                                                       */
+ * Setup commands:
+ *
+ *     cluster 1 2 3 [learners 4] [non-members 5]
+ *     log N: 1 1 4        Set the terms of the entries in N's initial log.
+ *     term N: 7           Set N's initial term.
+ *     start               End the setup and start the nodes.
+ *
+ * Time:
+ *
+ *     timeout N           Advance the clock by an election timeout, and tick only N.
+ *     tick N              Advance the clock to N's next deadline, and tick N.
+ *     pass MS             Advance the clock without ticking any node.
+ *     run MS              Run all nodes and deliver all messages. Heartbeats are not shown.
+ *
+ * Network (FILTER is a link such as 1->2 or *->2, a message type, or both):
+ *
+ *     deliver             Deliver all messages, including the messages that they cause.
+ *     deliver FILTER      Deliver the matching messages, or with "one" only the oldest.
+ *     drop FILTER         Discard the matching messages.
+ *     duplicate FILTER    Add a copy of each matching message.
+ *     hold FILTER         Set the matching messages aside until "release".
+ *     cut N->M            Lose all messages on a link until "heal".
+ *
+ * Requests:
+ *
+ *     propose N [COUNT]   Propose a record with COUNT entries on N.
+ *     read N ID           Start a linearizable read on N.
+ *     transfer N M        Ask N to transfer leadership to M.
+ *     change N TYPE M     Ask N to add, addLearner, promote, demote or remove M.
+ *
+ * Disks and processes:
+ *
+ *     disk N slow|fast    Choose whether N's writes wait for the next two commands.
+ *     write N             Complete N's log write.
+ *     vote-write N        Complete N's write of its term and vote.
+ *     trim N COUNT        Trim up to COUNT of N's oldest committed records.
+ *     crash N, restart N  Stop N without syncing its disk, or start it again.
+ *     status              Show the state of every node.
+ */
 
 import type { NodeId } from "../../../src/base/types.ts";
-import { Cluster } from "./cluster-fixture.ts";
-import { renderMessage } from "./transcript-format.ts";
+import { ClusterFixture } from "./cluster-fixture.ts";
+import { formatMessage } from "./transcript-format.ts";
 import type { Envelope } from "./node-fixture.ts";
 
-/** Runs a transcript and gives it back with what happens now. Lines that begin with two spaces are
- *  output. */
+/** Runs the commands of a transcript, and returns the transcript with its actual output. */
 export function runTranscript(text: string): string {
-  const script = new Script();
+  const script = new Interpreter();
   const out: string[] = [];
   for (const line of text.split("\n")) {
     if (line.startsWith("  ")) continue;
@@ -34,56 +60,65 @@ export function runTranscript(text: string): string {
   return `${out.join("\n").trimEnd()}\n`;
 }
 
-class Script {
+class Interpreter {
   readonly #lines: string[] = [];
-  readonly #setup = { voters: [] as NodeId[], learners: [] as NodeId[], outsiders: [] as NodeId[] };
+  readonly #setup = {
+    voters: [] as NodeId[],
+    learners: [] as NodeId[],
+    nonMembers: [] as NodeId[],
+  };
   readonly #logs: Record<number, number[]> = {};
   readonly #terms: Record<number, number> = {};
-  #cluster: Cluster | null = null;
+  #cluster: ClusterFixture | null = null;
   #held: Envelope[] = [];
   #cuts: readonly string[] = [];
 
-  run(words: readonly string[]): readonly string[] {
+  run(args: readonly string[]): readonly string[] {
     this.#lines.length = 0;
-    const [command = "", ...rest] = words;
+    const [command = "", ...rest] = args;
     try {
-      if (this.#cluster === null) this.#prepare(command, rest);
-      else this.#obey(this.#cluster, command, rest);
+      if (this.#cluster === null) this.#runSetupCommand(command, rest);
+      else this.#runCommand(this.#cluster, command, rest);
     } catch (error) {
       this.#lines.push(String(error));
     }
     return [...this.#lines];
   }
 
-  #prepare(command: string, words: readonly string[]): void {
+  #runSetupCommand(command: string, args: readonly string[]): void {
     if (command === "cluster") {
       let list = this.#setup.voters;
-      for (const word of words) {
-        if (word === "learners") list = this.#setup.learners;
-        else if (word === "outsiders") list = this.#setup.outsiders;
-        else list.push(Number(word));
+      for (const arg of args) {
+        if (arg === "learners") list = this.#setup.learners;
+        else if (arg === "outsiders") list = this.#setup.nonMembers;
+        else list.push(Number(arg));
       }
     } else if (command === "log" || command === "term") {
-      const [id = 0, ...terms] = words.map((word) => Number.parseInt(word, 10));
+      const [id = 0, ...terms] = args.map((word) => Number.parseInt(word, 10));
       if (command === "log") this.#logs[id] = terms;
       else this.#terms[id] = terms[0] ?? 0;
     } else if (command === "start") {
       const trace = (line: string): void => void this.#lines.push(line);
-      this.#cluster = new Cluster({ ...this.#setup, logs: this.#logs, terms: this.#terms, trace });
+      this.#cluster = new ClusterFixture({
+        ...this.#setup,
+        logs: this.#logs,
+        terms: this.#terms,
+        trace,
+      });
     } else {
       throw new Error(`"${command}" before "start"`);
     }
   }
 
-  #obey(cluster: Cluster, command: string, words: readonly string[]): void {
-    const id = Number(words[0]);
+  #runCommand(cluster: ClusterFixture, command: string, args: readonly string[]): void {
+    const id = Number(args[0]);
     switch (command) {
       case "timeout":
         return cluster.timeout(id);
       case "tick":
         return cluster.tickNext(id);
       case "pass":
-        return cluster.pass(id);
+        return cluster.advance(id);
       case "run":
         cluster.run(id, (envelope) => this.#isCut(envelope));
         this.#lines.splice(
@@ -93,7 +128,7 @@ class Script {
         );
         return;
       case "cut":
-        this.#cuts = [...this.#cuts, ...words];
+        this.#cuts = [...this.#cuts, ...args];
         return;
       case "heal":
         this.#cuts = [];
@@ -103,63 +138,71 @@ class Script {
       case "double":
       case "hold":
       case "release":
-        return this.#carry(cluster, command, words);
+        return this.#runNetworkCommand(cluster, command, args);
       case "status":
-        this.#lines.push(...cluster.describe());
+        this.#lines.push(...cluster.formatStatus());
         return;
       case "disk":
-        cluster.node(id).autoDisk = words[1] === "fast";
+        cluster.node(id).autoSync = args[1] === "fast";
         return;
       case "write":
         return cluster.finishLogWrite(id);
       case "vote-write":
-        return cluster.finishHardWrite(id);
+        return cluster.finishHardStateWrite(id);
       case "forget":
-        return cluster.forgetOldest(id, Number(words[1]));
+        return cluster.trimOldest(id, Number(args[1]));
       case "crash":
         return cluster.crash(id);
       case "restart":
         return cluster.restart(id);
       default:
-        return this.#ask(cluster, command, id, words.slice(1));
+        return this.#runClientCommand(cluster, command, id, args.slice(1));
     }
   }
 
-  #ask(cluster: Cluster, command: string, id: NodeId, words: readonly string[]): void {
-    const other = Number(words[0]);
+  #runClientCommand(
+    cluster: ClusterFixture,
+    command: string,
+    id: NodeId,
+    args: readonly string[],
+  ): void {
+    const argument = Number(args[0]);
     if (command === "propose") {
-      const entries = words[0] === undefined ? 1 : other;
+      const entries = args[0] === undefined ? 1 : argument;
       const index = cluster.propose(id, entries);
       this.#lines.push(index === null ? "refused" : `proposed at ${index}`);
     } else if (command === "read") {
-      if (!cluster.read(id, other)) this.#lines.push("refused");
+      if (!cluster.read(id, argument)) this.#lines.push("refused");
     } else if (command === "transfer") {
-      this.#lines.push(cluster.transfer(id, other));
+      this.#lines.push(cluster.transfer(id, argument));
     } else if (command === "change") {
-      const type = words[0];
-      const member = Number(words[1]);
+      const type = args[0];
+      const member = Number(args[1]);
       const problem =
         type === "add" || type === "addLearner"
-          ? cluster.change(id, { type, id: member, incarnation: `i${member}` })
-          : cluster.change(id, { type: type as "promote" | "demote" | "remove", id: member });
+          ? cluster.changeMembers(id, { type, id: member, incarnation: `i${member}` })
+          : cluster.changeMembers(id, {
+              type: type as "promote" | "demote" | "remove",
+              id: member,
+            });
       if (problem !== null) this.#lines.push(problem);
     } else {
       throw new Error(`no command "${command}"`);
     }
   }
 
-  #carry(cluster: Cluster, command: string, words: readonly string[]): void {
-    const matches = filterOf(words);
+  #runNetworkCommand(cluster: ClusterFixture, command: string, args: readonly string[]): void {
+    const matches = filterOf(args);
     switch (command) {
       case "deliver":
-        if (words.length === 0) return cluster.deliverAll((envelope) => this.#isCut(envelope));
-        for (const envelope of takeSome(cluster, matches, words.includes("one")))
+        if (args.length === 0) return cluster.deliverAll((envelope) => this.#isCut(envelope));
+        for (const envelope of takeMessages(cluster, matches, args.includes("one")))
           cluster.deliver(envelope);
         return;
       case "double":
         for (const envelope of cluster.network.filter(matches)) {
           cluster.network.push(envelope);
-          this.#lines.push(`doubled ${renderEnvelope(envelope)}`);
+          this.#lines.push(`doubled ${formatEnvelope(envelope)}`);
         }
         return;
       case "release":
@@ -170,7 +213,7 @@ class Script {
         const taken = cluster.drop(matches);
         if (command === "hold") this.#held.push(...taken);
         const verb = command === "hold" ? "held" : "dropped";
-        this.#lines.push(...taken.map((envelope) => `${verb} ${renderEnvelope(envelope)}`));
+        this.#lines.push(...taken.map((envelope) => `${verb} ${formatEnvelope(envelope)}`));
       }
     }
   }
@@ -180,20 +223,20 @@ class Script {
   }
 }
 
-function takeSome(
-  cluster: Cluster,
+function takeMessages(
+  cluster: ClusterFixture,
   matches: (envelope: Envelope) => boolean,
-  one: boolean,
+  onlyFirst: boolean,
 ): readonly Envelope[] {
-  if (!one) return cluster.drop(matches);
+  if (!onlyFirst) return cluster.drop(matches);
   const first = cluster.network.find(matches);
   return first === undefined ? [] : cluster.drop((envelope) => envelope === first);
 }
 
-/** "1->2", "*->2" and a message type, in any order. */
-function filterOf(words: readonly string[]): (envelope: Envelope) => boolean {
-  const link = words.find((word) => word.includes("->"))?.split("->") ?? ["*", "*"];
-  const type = words.find((word) => !word.includes("->") && word !== "one");
+/** Builds a message filter from a link such as "1->2" or "*->2", a message type, or both. */
+function filterOf(args: readonly string[]): (envelope: Envelope) => boolean {
+  const link = args.find((arg) => arg.includes("->"))?.split("->") ?? ["*", "*"];
+  const type = args.find((arg) => !arg.includes("->") && arg !== "one");
   const [from = "*", to = "*"] = link;
   return (envelope) =>
     (from === "*" || envelope.from.id === Number(from)) &&
@@ -201,6 +244,6 @@ function filterOf(words: readonly string[]): (envelope: Envelope) => boolean {
     (type === undefined || envelope.message.type === type);
 }
 
-function renderEnvelope(envelope: Envelope): string {
-  return `${envelope.from.id}->${envelope.to} ${renderMessage(envelope.message)}`;
+function formatEnvelope(envelope: Envelope): string {
+  return `${envelope.from.id}->${envelope.to} ${formatMessage(envelope.message)}`;
 }

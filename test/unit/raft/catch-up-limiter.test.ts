@@ -1,35 +1,43 @@
-/** How fast a follower that is behind catches up while others commit. */
+/**
+ * Tests the limit on how fast a lagging follower catches up while the cluster commits without it.
+ */
 
 import { describe, expect, it } from "vitest";
 import { CatchUpLimiter } from "../../../src/raft/catch-up-limiter.ts";
-import { conflict, Solo } from "../../support/raft/core-fixture.ts";
+import { replyWithConflict, CoreFixture } from "../../support/raft/core-fixture.ts";
 import { LIMITS } from "../../support/raft/node-fixture.ts";
 
 const ENTRY_BYTES = 100;
-const UNUSED_MS = 64;
-const OLD_ENTRIES = 2_000;
-const MANY = { maxInflightBytes: 1e6, maxUncommittedBytes: 1e6, maxUncommittedEntries: 10_000 };
+const MAX_BURST_MS = 64;
+const BACKLOG_ENTRIES = 2_000;
+const HIGH_LIMITS = {
+  maxInflightBytes: 1e6,
+  maxUncommittedBytes: 1e6,
+  maxUncommittedEntries: 10_000,
+};
 
-/** A leader of three with old entries that 1 and 2 hold; 3 has none of them and may be sent `rate`
- *  bytes of them in a millisecond. Every order sends one entry. */
-class Stage {
-  readonly solo = new Solo({
-    log: Array<number>(OLD_ENTRIES).fill(1),
-    limits: { ...LIMITS, ...MANY },
-  }).lead();
-  /** How often each index was sent to 3. */
+/**
+ * The leader (node 1) of three voters, with a backlog of entries that node 2 has and node 3 lacks.
+ * Node 3 may catch up at `rate` bytes per millisecond. Each message carries one entry.
+ */
+class CatchUpFixture {
+  readonly node = new CoreFixture({
+    log: Array<number>(BACKLOG_ENTRIES).fill(1),
+    limits: { ...LIMITS, ...HIGH_LIMITS },
+  }).becomeLeader();
+  /** The number of times that the leader sent each log index to node 3. */
   readonly sentTo3 = new Map<number, number>();
-  #last2 = 0;
+  #lastTo2 = 0;
 
   constructor(rate: number) {
-    const { solo } = this;
-    for (const id of [2, 3]) solo.core.setPeerLimits(id, 1_000_000, rate);
-    const [probe] = solo.sends.filter(({ to }) => to === 3);
-    solo.sendAll();
-    solo.ack(2, OLD_ENTRIES + 1);
-    conflict(solo, 3, probe?.round ?? 0, OLD_ENTRIES, 0, 0);
-    solo.sendAll();
-    solo.ack(3, 1);
+    const { node } = this;
+    for (const id of [2, 3]) node.core.setPeerLimits(id, 1_000_000, rate);
+    const [probe] = node.sends.filter(({ to }) => to === 3);
+    node.sendAll();
+    node.ack(2, BACKLOG_ENTRIES + 1);
+    replyWithConflict(node, 3, probe?.round ?? 0, BACKLOG_ENTRIES, 0, 0);
+    node.sendAll();
+    node.ack(3, 1);
     this.send();
   }
 
@@ -37,132 +45,136 @@ class Stage {
     return Math.max(1, ...this.sentTo3.keys());
   }
 
-  /** Sends all that is ordered; 2 acknowledges at once if it is there. */
-  send(has2 = true): void {
-    const { solo } = this;
-    for (let orders = solo.sendAll(ENTRY_BYTES); orders.length > 0;) {
-      for (const { to, fromIndex } of orders) {
-        if (to === 2) this.#last2 = fromIndex;
+  /** Performs all pending sends. Node 2 acknowledges its entries immediately if it is up. */
+  send(isNode2Up = true): void {
+    const { node } = this;
+    for (let actions = node.sendAll(ENTRY_BYTES); actions.length > 0;) {
+      for (const { to, fromIndex } of actions) {
+        if (to === 2) this.#lastTo2 = fromIndex;
         else this.sentTo3.set(fromIndex, (this.sentTo3.get(fromIndex) ?? 0) + 1);
       }
-      if (has2 && this.#last2 > 0) solo.ack(2, this.#last2);
-      orders = solo.sendAll(ENTRY_BYTES);
+      if (isNode2Up && this.#lastTo2 > 0) node.ack(2, this.#lastTo2);
+      actions = node.sendAll(ENTRY_BYTES);
     }
   }
 
-  /** A millisecond in which so many entries are proposed; 3 acknowledges what it has. */
-  pass(proposed: number, has2 = true): void {
-    const { solo } = this;
-    const last3 = this.lastTo3;
-    solo.pass(1);
-    for (let at = 0; at < proposed; at++) solo.core.propose(1, ENTRY_BYTES);
-    solo.settle();
-    this.send(has2);
-    solo.ack(3, last3);
-    this.send(has2);
+  /**
+   * Advances 1 ms and proposes `proposed` entries. Node 3 acknowledges the entries it already had.
+   */
+  advanceOneMs(proposed: number, isNode2Up = true): void {
+    const { node } = this;
+    const lastTo3 = this.lastTo3;
+    node.advance(1);
+    for (let at = 0; at < proposed; at++) node.core.propose(1, ENTRY_BYTES);
+    node.drain();
+    this.send(isNode2Up);
+    node.ack(3, lastTo3);
+    this.send(isNode2Up);
   }
 }
 
-describe("a follower that is behind", () => {
-  it("is sent old records at its pace while others commit", () => {
-    const stage = new Stage(200);
-    const first = stage.lastTo3;
-    for (let ms = 0; ms < 100; ms++) stage.pass(1);
-    // 200 bytes a millisecond, and the 100 by which the log grows.
-    expect(stage.lastTo3 - first).toBeGreaterThan(290);
-    expect(stage.lastTo3 - first).toBeLessThan(310);
+describe("Raft catch-up rate limit", () => {
+  it("limits a lagging follower to its catch-up rate while the other nodes commit", () => {
+    const fixture = new CatchUpFixture(200);
+    const first = fixture.lastTo3;
+    for (let ms = 0; ms < 100; ms++) fixture.advanceOneMs(1);
+    // Each millisecond allows 200 bytes plus the log's growth of 100 bytes, which is 3 entries.
+    expect(fixture.lastTo3 - first).toBeGreaterThan(290);
+    expect(fixture.lastTo3 - first).toBeLessThan(310);
   });
 
-  it("is sent each record once, however long its turn does not come", () => {
-    const stage = new Stage(2);
-    for (let ms = 0; ms < 2_000; ms++) stage.pass(ms % 40 === 0 ? 1 : 0);
-    expect(Math.max(...stage.sentTo3.values())).toBe(1);
-    expect(stage.lastTo3).toBeLessThan(200);
+  it("sends each record to a lagging follower only once, however long it is delayed", () => {
+    const fixture = new CatchUpFixture(2);
+    for (let ms = 0; ms < 2_000; ms++) fixture.advanceOneMs(ms % 40 === 0 ? 1 : 0);
+    expect(Math.max(...fixture.sentTo3.values())).toBe(1);
+    expect(fixture.lastTo3).toBeLessThan(200);
   });
 
-  it("is sent everything at once when nothing is committed for a while", () => {
-    const stage = new Stage(2);
-    stage.pass(1);
-    expect(stage.lastTo3).toBeLessThan(100);
-    for (let ms = 0; ms < 60; ms++) stage.pass(0);
-    expect(stage.lastTo3).toBe(OLD_ENTRIES + 2);
+  it("sends the whole backlog once no entry has committed for 50 ms", () => {
+    const fixture = new CatchUpFixture(2);
+    fixture.advanceOneMs(1);
+    expect(fixture.lastTo3).toBeLessThan(100);
+    for (let ms = 0; ms < 60; ms++) fixture.advanceOneMs(0);
+    expect(fixture.lastTo3).toBe(BACKLOG_ENTRIES + 2);
   });
 
-  it("is sent everything at once when commitment waits for it", () => {
-    const stage = new Stage(2);
-    for (let ms = 0; ms < 60; ms++) stage.pass(1, false);
-    stage.pass(0, false);
-    expect(stage.solo.core.commitIndex).toBe(stage.lastTo3);
-    expect(stage.lastTo3).toBe(OLD_ENTRIES + 1 + 60);
+  it("sends the whole backlog if the quorum depends on the lagging follower", () => {
+    const fixture = new CatchUpFixture(2);
+    for (let ms = 0; ms < 60; ms++) fixture.advanceOneMs(1, false);
+    fixture.advanceOneMs(0, false);
+    expect(fixture.node.core.commitIndex).toBe(fixture.lastTo3);
+    expect(fixture.lastTo3).toBe(BACKLOG_ENTRIES + 1 + 60);
   });
 
-  it("is sent what is not committed at once, whatever it was sent before", () => {
-    const stage = new Stage(2);
-    for (let ms = 0; ms < 60; ms++) stage.pass(0);
-    stage.pass(0);
-    const { core } = stage.solo;
-    // It owes 100 ms now, and an entry has just been committed.
-    for (let entry = 0; entry < 2; entry++) stage.pass(1);
-    expect(stage.lastTo3).toBe(core.lastIndex);
+  it("sends uncommitted entries immediately, even if the follower has exceeded its rate", () => {
+    const fixture = new CatchUpFixture(2);
+    for (let ms = 0; ms < 60; ms++) fixture.advanceOneMs(0);
+    fixture.advanceOneMs(0);
+    const { core } = fixture.node;
+    // Node 3 is now 100 ms over its rate limit. The limit applies because entries are committing.
+    for (let entry = 0; entry < 2; entry++) fixture.advanceOneMs(1);
+    expect(fixture.lastTo3).toBe(core.lastIndex);
     expect(core.commitIndex).toBe(core.lastIndex);
   });
 
-  it("reaches the end however fast the log grows", () => {
-    const stage = new Stage(1_000);
+  it("lets a lagging follower catch up even if the log grows faster than its rate limit", () => {
+    const fixture = new CatchUpFixture(1_000);
     let ms = 0;
-    for (; stage.lastTo3 < stage.solo.core.lastIndex && ms < 1_000; ms++) stage.pass(50);
+    for (; fixture.lastTo3 < fixture.node.core.lastIndex && ms < 1_000; ms++)
+      fixture.advanceOneMs(50);
     expect(ms).toBeGreaterThan(120);
     expect(ms).toBeLessThan(250);
-    expect(Math.max(...stage.sentTo3.values())).toBe(1);
+    expect(Math.max(...fixture.sentTo3.values())).toBe(1);
   });
 
-  it("goes on when its time has come: the core asks to be called then", () => {
-    const stage = new Stage(50);
-    stage.pass(1);
-    const { solo, lastTo3 } = stage;
-    const waitMs = solo.core.nextDeadlineMs() - solo.nowMs;
+  it("sets a deadline for a delayed send, and sends the entry at that deadline", () => {
+    const fixture = new CatchUpFixture(50);
+    fixture.advanceOneMs(1);
+    const { node, lastTo3 } = fixture;
+    const waitMs = node.core.nextDeadlineMs() - node.nowMs;
     expect(waitMs).toBeGreaterThan(0);
     expect(waitMs).toBeLessThanOrEqual(2);
-    solo.pass(waitMs);
-    expect(solo.sends).toMatchObject([{ to: 3, fromIndex: lastTo3 + 1 }]);
-    expect(solo.core.nextDeadlineMs()).toBeGreaterThan(solo.nowMs);
+    node.advance(waitMs);
+    expect(node.sends).toMatchObject([{ to: 3, fromIndex: lastTo3 + 1 }]);
+    expect(node.core.nextDeadlineMs()).toBeGreaterThan(node.nowMs);
   });
 });
 
-describe("an allowance", () => {
-  it("what is not used within 64 ms is lost, what the log grew by within a second", () => {
-    const pace = new CatchUpLimiter();
-    pace.reset(0, 0);
-    expect(pace.readyAtMs(10, 0, 1_000)).toBe(1_000);
-    pace.consume(641, 10, 0, 1_000);
-    expect(pace.readyAtMs(10, 0, 1_000)).toBeCloseTo(1_000.1);
-    expect(pace.readyAtMs(10, 5_640, 1_000)).toBe(1_000);
-    pace.consume(5_000, 10, 5_640, 1_010);
-    expect(pace.readyAtMs(10, 5_640, 1_010)).toBe(1_010);
-    expect(pace.readyAtMs(10, 10_640, 1_010)).toBe(1_010);
-    pace.consume(5_000, 10, 10_640, 2_010);
-    expect(pace.readyAtMs(10, 10_640, 2_010)).toBeGreaterThan(2_050);
+describe("CatchUpLimiter", () => {
+  it("saves at most 64 ms of unused rate, and expires tokens from log growth within a second", () => {
+    const limiter = new CatchUpLimiter();
+    limiter.reset(0, 0);
+    expect(limiter.readyAtMs(10, 0, 1_000)).toBe(1_000);
+    limiter.consume(641, 10, 0, 1_000);
+    expect(limiter.readyAtMs(10, 0, 1_000)).toBeCloseTo(1_000.1);
+    expect(limiter.readyAtMs(10, 5_640, 1_000)).toBe(1_000);
+    limiter.consume(5_000, 10, 5_640, 1_010);
+    expect(limiter.readyAtMs(10, 5_640, 1_010)).toBe(1_010);
+    expect(limiter.readyAtMs(10, 10_640, 1_010)).toBe(1_010);
+    limiter.consume(5_000, 10, 10_640, 2_010);
+    expect(limiter.readyAtMs(10, 10_640, 2_010)).toBeGreaterThan(2_050);
   });
 
-  it("a follower that could take little for a minute is not sent all of it at once then", () => {
-    const grownAMs = 100_000;
-    const pace = new CatchUpLimiter();
-    pace.reset(0, 0);
+  it("limits the burst to a follower that used only part of its rate for a minute", () => {
+    const growthBytesPerMs = 100_000;
+    const limiter = new CatchUpLimiter();
+    limiter.reset(0, 0);
     const minuteMs = 60_000;
-    for (let ms = 1; ms <= minuteMs; ms++) pace.consume(grownAMs / 2, 65_536, grownAMs * ms, ms);
+    for (let ms = 1; ms <= minuteMs; ms++)
+      limiter.consume(growthBytesPerMs / 2, 65_536, growthBytesPerMs * ms, ms);
     let bytes = 0;
-    while (pace.readyAtMs(65_536, grownAMs * minuteMs, minuteMs) <= minuteMs) {
-      pace.consume(60_000, 65_536, grownAMs * minuteMs, minuteMs);
+    while (limiter.readyAtMs(65_536, growthBytesPerMs * minuteMs, minuteMs) <= minuteMs) {
+      limiter.consume(60_000, 65_536, growthBytesPerMs * minuteMs, minuteMs);
       bytes += 60_000;
     }
-    expect(bytes).toBeGreaterThan(UNUSED_MS * 65_536);
-    expect(bytes).toBeLessThan(UNUSED_MS * 65_536 + 1_000 * grownAMs);
+    expect(bytes).toBeGreaterThan(MAX_BURST_MS * 65_536);
+    expect(bytes).toBeLessThan(MAX_BURST_MS * 65_536 + 1_000 * growthBytesPerMs);
   });
 
-  it("what was sent while there was no bound is made up for within 100 ms", () => {
-    const pace = new CatchUpLimiter();
-    pace.reset(0, 0);
-    pace.consume(1_000_000, 10, 0, 0);
-    expect(pace.readyAtMs(10, 0, 0)).toBe(100);
+  it("delays sending by at most 100 ms after an unlimited burst", () => {
+    const limiter = new CatchUpLimiter();
+    limiter.reset(0, 0);
+    limiter.consume(1_000_000, 10, 0, 0);
+    expect(limiter.readyAtMs(10, 0, 0)).toBe(100);
   });
 });

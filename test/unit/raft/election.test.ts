@@ -1,43 +1,45 @@
-/** Leader election by the sentences of §5.1, §5.2 and §5.4.1, with pre-vote and withheld votes
- *  (thesis §4.2.3, §9.6). */
+/**
+ * Tests leader election (§5.1, §5.2, §5.4.1), including pre-vote (thesis §9.6) and deferred votes
+ * (thesis §4.2.3).
+ */
 
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
-import { Cluster } from "../../support/raft/cluster-fixture.ts";
+import { ClusterFixture } from "../../support/raft/cluster-fixture.ts";
 import {
   append,
   heartbeat,
   preVote,
   recordOf,
-  Solo,
+  CoreFixture,
   vote,
 } from "../../support/raft/core-fixture.ts";
 import { identityOf, membersOf, TIMINGS } from "../../support/raft/node-fixture.ts";
 
-describe("§5.1 terms", () => {
-  it("a leader learns of a newer term from an answer, too", () => {
-    const solo = new Solo().lead();
-    solo.step(3, { type: "heartbeatReply", term: 9, round: 1, durableIndex: 0, commitIndex: 0 });
-    expect([solo.core.role, solo.core.term, solo.core.leader]).toEqual(["follower", 9, null]);
+describe("Raft terms (§5.1)", () => {
+  it("makes a leader step down when a reply has a higher term", () => {
+    const node = new CoreFixture().becomeLeader();
+    node.step(3, { type: "heartbeatReply", term: 9, round: 1, durableIndex: 0, commitIndex: 0 });
+    expect([node.core.role, node.core.term, node.core.leader]).toEqual(["follower", 9, null]);
   });
 
-  it("a request with a stale term is refused with the current one", () => {
-    const solo = new Solo({ term: 4 });
-    expect(solo.step(2, append(3, 0, 0, [3]))).toMatchObject([
+  it("rejects a request from an older term and replies with the current term", () => {
+    const node = new CoreFixture({ term: 4 });
+    expect(node.step(2, append(3, 0, 0, [3]))).toMatchObject([
       { type: "appendReply", term: 4, result: "conflict" },
     ]);
-    expect(solo.step(2, heartbeat(3, 0))).toMatchObject([{ type: "heartbeatReply", term: 4 }]);
-    expect(solo.step(2, vote(3, 9, 3))).toMatchObject([
+    expect(node.step(2, heartbeat(3, 0))).toMatchObject([{ type: "heartbeatReply", term: 4 }]);
+    expect(node.step(2, vote(3, 9, 3))).toMatchObject([
       { type: "voteReply", term: 4, result: "rejected" },
     ]);
-    expect(solo.core.leader).toBeNull();
-    expect(solo.core.lastIndex).toBe(0);
+    expect(node.core.leader).toBeNull();
+    expect(node.core.lastIndex).toBe(0);
   });
 });
 
-describe("§5.2 leader election", () => {
-  it("a leader alone in its cluster leads at once, in a new term after every start", () => {
-    const cluster = new Cluster({ voters: [1] });
+describe("Raft leader election (§5.2)", () => {
+  it("elects the only voter immediately, in a new term after every restart", () => {
+    const cluster = new ClusterFixture({ voters: [1] });
     cluster.run(10);
     expect([cluster.core(1).role, cluster.core(1).term]).toEqual(["leader", 1]);
     cluster.propose(1);
@@ -47,9 +49,9 @@ describe("§5.2 leader election", () => {
     expect([cluster.core(1).term, cluster.core(1).commitIndex]).toEqual([2, 3]);
   });
 
-  it("four of seven, each of whom is needed, elect soon though 30% of all messages are lost", () => {
+  it("elects a leader within four timeouts with four of seven voters and 30% message loss", () => {
     const late = Array.from({ length: 2_000 }, (_, seed) => seed).filter((seed) => {
-      const cluster = new Cluster({ voters: [1, 2, 3, 4, 5, 6, 7], seed });
+      const cluster = new ClusterFixture({ voters: [1, 2, 3, 4, 5, 6, 7], seed });
       for (const id of [5, 6, 7]) cluster.crash(id);
       const random = seededRandom(seed);
       const endMs = cluster.nowMs + 4 * TIMINGS.electionMaxMs;
@@ -61,190 +63,216 @@ describe("§5.2 leader election", () => {
   });
 });
 
-describe("§5.4.1 election restriction", () => {
+describe("Raft election restriction (§5.4.1)", () => {
   it.each([
-    ["a later last term wins, however short the log", vote(9, 1, 6), "granted"],
-    ["an earlier last term loses, however long the log", vote(9, 99, 4), "rejected"],
-    ["with equal last terms a longer log wins", vote(9, 4, 5), "granted"],
-    ["an equal log wins", vote(9, 3, 5), "granted"],
-    ["with equal last terms a shorter log loses", vote(9, 2, 5), "rejected"],
-  ])("%s", (_, request, answer) => {
-    const solo = new Solo({ log: [1, 5, 5] });
-    expect(solo.step(2, request)).toMatchObject([{ type: "voteReply", result: answer, term: 9 }]);
+    [
+      "grants a vote to a candidate with a higher last term and a shorter log",
+      vote(9, 1, 6),
+      "granted",
+    ],
+    ["rejects a candidate with a lower last term and a longer log", vote(9, 99, 4), "rejected"],
+    [
+      "grants a vote to a candidate with the same last term and a longer log",
+      vote(9, 4, 5),
+      "granted",
+    ],
+    [
+      "grants a vote to a candidate with the same last term and last index",
+      vote(9, 3, 5),
+      "granted",
+    ],
+    ["rejects a candidate with the same last term and a shorter log", vote(9, 2, 5), "rejected"],
+  ])("%s", (_, request, result) => {
+    const node = new CoreFixture({ log: [1, 5, 5] });
+    expect(node.step(2, request)).toMatchObject([{ type: "voteReply", result, term: 9 }]);
   });
 });
 
-describe("thesis §9.6 pre-vote", () => {
-  it("is refused with the own term, which the asker adopts", () => {
-    const solo = new Solo({ term: 8 });
-    expect(solo.step(2, preVote(6, 0, 0))).toMatchObject([
+describe("Raft pre-vote (thesis §9.6)", () => {
+  it("rejects a pre-vote for an old term with the current term, which the requester adopts", () => {
+    const node = new CoreFixture({ term: 8 });
+    expect(node.step(2, preVote(6, 0, 0))).toMatchObject([
       { result: "rejected", term: 8, requestTerm: 6 },
     ]);
-    const asker = new Solo({ term: 5 });
-    asker.pass(TIMINGS.electionMaxMs);
-    asker.step(2, { type: "preVoteReply", term: 8, round: 1, result: "rejected", requestTerm: 6 });
-    expect([asker.core.role, asker.core.term]).toEqual(["follower", 8]);
+    const requester = new CoreFixture({ term: 5 });
+    requester.advance(TIMINGS.electionMaxMs);
+    requester.step(2, {
+      type: "preVoteReply",
+      term: 8,
+      round: 1,
+      result: "rejected",
+      requestTerm: 6,
+    });
+    expect([requester.core.role, requester.core.term]).toEqual(["follower", 8]);
   });
 
   it.each([
-    ["a leader is alive", 1, 2, preVote(2, 1, 1)],
-    ["no leader of this term was heard: another may be winning it", 0, 2, preVote(2, 1, 1)],
-    ["the asker is no voter", TIMINGS.electionMinMs, 9, preVote(2, 1, 1)],
-    ["it is the asker's term that is too old", TIMINGS.electionMinMs, 2, preVote(1, 1, 1)],
-  ])("whoever refuses waits on when %s", (_, silentMs, asker, request) => {
-    const solo = new Solo({ log: [1, 1] });
-    if (silentMs > 0) solo.step(3, heartbeat(1, 0));
-    solo.nowMs += silentMs;
-    solo.step(asker, request);
-    expect(solo.core.role).toBe("follower");
-  });
+    ["the follower has a live leader", 1, 2, preVote(2, 1, 1)],
+    ["the follower has not heard from a leader in its term", 0, 2, preVote(2, 1, 1)],
+    ["the requester is not a voter", TIMINGS.electionMinMs, 9, preVote(2, 1, 1)],
+    ["the requester's term is too old", TIMINGS.electionMinMs, 2, preVote(1, 1, 1)],
+  ])(
+    "does not campaign early after denying a pre-vote if %s",
+    (_, elapsedMs, requester, request) => {
+      const node = new CoreFixture({ log: [1, 1] });
+      if (elapsedMs > 0) node.step(3, heartbeat(1, 0));
+      node.nowMs += elapsedMs;
+      node.step(requester, request);
+      expect(node.core.role).toBe("follower");
+    },
+  );
 
-  it("and goes on soon when nothing comes of it, and does not step aside again", () => {
-    const solo = new Solo({ id: 2 });
-    solo.pass(TIMINGS.electionMaxMs);
-    solo.step(1, preVote(1, 0, 0));
-    solo.answerLast(1, "preVote");
-    expect(solo.core.role).toBe("pre-candidate");
-    expect(solo.core.nextDeadlineMs()).toBeLessThanOrEqual(solo.nowMs + TIMINGS.heartbeatMs);
-    solo.step(1, preVote(1, 0, 0));
-    solo.pass(TIMINGS.heartbeatMs);
-    expect([solo.core.role, solo.core.term]).toEqual(["candidate", 1]);
+  it("yields to a pre-candidate with a lower ID only once, for one heartbeat interval", () => {
+    const node = new CoreFixture({ id: 2 });
+    node.advance(TIMINGS.electionMaxMs);
+    node.step(1, preVote(1, 0, 0));
+    node.grantLast(1, "preVote");
+    expect(node.core.role).toBe("pre-candidate");
+    expect(node.core.nextDeadlineMs()).toBeLessThanOrEqual(node.nowMs + TIMINGS.heartbeatMs);
+    node.step(1, preVote(1, 0, 0));
+    node.advance(TIMINGS.heartbeatMs);
+    expect([node.core.role, node.core.term]).toEqual(["candidate", 1]);
   });
 });
 
-describe("thesis §4.2.3 withheld votes", () => {
-  it("while a leader is alive neither vote nor pre-vote is given and no term adopted", () => {
-    const solo = new Solo();
-    solo.step(2, heartbeat(1, 0));
-    expect(solo.step(3, preVote(2, 9, 9))).toMatchObject([{ result: "deferred" }]);
-    expect(solo.step(3, vote(2, 9, 9))).toMatchObject([{ result: "deferred", term: 1 }]);
-    expect([solo.core.term, solo.core.leader]).toEqual([1, 2]);
-    solo.nowMs += TIMINGS.electionMinMs;
-    expect(solo.step(3, vote(2, 9, 9))).toMatchObject([{ result: "granted", term: 2 }]);
+describe("Raft protection against disruptive candidates (thesis §4.2.3)", () => {
+  it("defers votes and pre-votes, and keeps its term, while the node has a live leader", () => {
+    const node = new CoreFixture();
+    node.step(2, heartbeat(1, 0));
+    expect(node.step(3, preVote(2, 9, 9))).toMatchObject([{ result: "deferred" }]);
+    expect(node.step(3, vote(2, 9, 9))).toMatchObject([{ result: "deferred", term: 1 }]);
+    expect([node.core.term, node.core.leader]).toEqual([1, 2]);
+    node.nowMs += TIMINGS.electionMinMs;
+    expect(node.step(3, vote(2, 9, 9))).toMatchObject([{ result: "granted", term: 2 }]);
   });
 
-  it("the leader itself is believed when it campaigns: it leads no more", () => {
-    const solo = new Solo();
-    solo.step(2, heartbeat(1, 0));
-    expect(solo.step(identityOf(2, "i2", "b2-again"), preVote(2, 9, 9))).toMatchObject([
+  it("grants a pre-vote to the current leader if that leader campaigns again", () => {
+    const node = new CoreFixture();
+    node.step(2, heartbeat(1, 0));
+    expect(node.step(identityOf(2, "i2", "b2-again"), preVote(2, 9, 9))).toMatchObject([
       { result: "granted" },
     ]);
   });
 });
 
-describe("who answers and who campaigns", () => {
-  it("a learner answers by its term and log, and never campaigns", () => {
-    const solo = new Solo({ id: 4, learners: [4] });
-    expect(solo.step(2, vote(1, 0, 0))).toMatchObject([{ result: "granted" }]);
-    solo.pass(10 * TIMINGS.electionMaxMs);
-    expect(solo.core.role).toBe("follower");
+describe("Raft eligibility to vote and campaign", () => {
+  it("lets a learner grant a vote but never campaign", () => {
+    const node = new CoreFixture({ id: 4, learners: [4] });
+    expect(node.step(2, vote(1, 0, 0))).toMatchObject([{ result: "granted" }]);
+    node.advance(10 * TIMINGS.electionMaxMs);
+    expect(node.core.role).toBe("follower");
   });
 
-  it("a candidate that this node's configuration does not know is answered all the same", () => {
-    expect(new Solo().step(9, vote(1, 0, 0))).toMatchObject([{ result: "granted" }]);
+  it("grants a vote to a candidate that is not in the local configuration", () => {
+    expect(new CoreFixture().step(9, vote(1, 0, 0))).toMatchObject([{ result: "granted" }]);
   });
 
-  it("a damaged node follows and acknowledges, but neither votes nor campaigns until the damage is passed", () => {
-    const solo = new Solo({ log: [1, 1], minCommitIndexToVote: 2 });
-    expect(solo.core.status().votingDisabledReason).toMatch(/corrupt/);
-    expect(solo.step(2, vote(2, 2, 1))).toMatchObject([{ result: "rejected", term: 2 }]);
-    solo.pass(TIMINGS.electionMaxMs);
-    expect(solo.core.role).toBe("follower");
-    expect(solo.step(3, append(3, 2, 1, [3], 3))).toMatchObject([
+  it("lets a node with a corrupt log replicate, but not vote or campaign until its entries are committed", () => {
+    const node = new CoreFixture({ log: [1, 1], minCommitIndexToVote: 2 });
+    expect(node.core.status().votingDisabledReason).toMatch(/corrupt/);
+    expect(node.step(2, vote(2, 2, 1))).toMatchObject([{ result: "rejected", term: 2 }]);
+    node.advance(TIMINGS.electionMaxMs);
+    expect(node.core.role).toBe("follower");
+    expect(node.step(3, append(3, 2, 1, [3], 3))).toMatchObject([
       { result: "matched", matchIndex: 3 },
     ]);
-    expect(solo.core.status().votingDisabledReason).toBeNull();
-    solo.pass(TIMINGS.electionMaxMs);
-    expect(solo.core.role).toBe("pre-candidate");
+    expect(node.core.status().votingDisabledReason).toBeNull();
+    node.advance(TIMINGS.electionMaxMs);
+    expect(node.core.role).toBe("pre-candidate");
   });
 
-  it("a node whose damage may hide other members neither votes nor campaigns before it is healed", () => {
-    const founding = { index: 0, members: membersOf([1, 2, 3, 4, 5]) };
+  it("disables voting and campaigning until repair if corruption may hide a membership change", () => {
+    const initial = { index: 0, members: membersOf([1, 2, 3, 4, 5]) };
     const later = { index: 1, members: membersOf([1, 2, 3, 4]) };
-    const configurations = [founding];
-    const solo = new Solo({
+    const configurations = [initial];
+    const node = new CoreFixture({
       configurations,
       isMembershipKnown: false,
       termRuns: [],
       lastIndex: 1,
       term: 1,
     });
-    const { core } = solo;
-    solo.pass(TIMINGS.electionMaxMs);
+    const { core } = node;
+    node.advance(TIMINGS.electionMaxMs);
     expect(core.role).toBe("follower");
-    expect(solo.step(2, vote(2, 9, 2))).toMatchObject([{ result: "rejected", term: 2 }]);
-    core.reportLogRepaired([{ firstIndex: 1, term: 1 }], [founding, later], false);
-    solo.settle();
+    expect(node.step(2, vote(2, 9, 2))).toMatchObject([{ result: "rejected", term: 2 }]);
+    core.reportLogRepaired([{ firstIndex: 1, term: 1 }], [initial, later], false);
+    node.drain();
     expect([core.termAt(1), core.configuration]).toEqual([1, later]);
     expect(core.status().votingDisabledReason).toBeNull();
-    solo.pass(TIMINGS.electionMaxMs);
+    node.advance(TIMINGS.electionMaxMs);
     expect(core.role).toBe("pre-candidate");
-    expect(solo.lastTo(4, "preVote")).toBeDefined();
-    expect(solo.lastTo(5, "preVote")).toBeUndefined();
+    expect(node.lastTo(4, "preVote")).toBeDefined();
+    expect(node.lastTo(5, "preVote")).toBeUndefined();
   });
 
-  it("a node whose truncation reached back behind damage campaigns no more before it is healed", () => {
-    const solo = new Solo({ log: [1, 1] });
-    const { core } = solo;
-    solo.pass(TIMINGS.electionMaxMs);
+  it("ends a campaign, and disables voting until repair, when corruption is reported at run time", () => {
+    const node = new CoreFixture({ log: [1, 1] });
+    const { core } = node;
+    node.advance(TIMINGS.electionMaxMs);
     expect(core.role).toBe("pre-candidate");
     core.reportLogCorrupt(true);
     expect(core.role).toBe("follower");
-    solo.pass(10 * TIMINGS.electionMaxMs);
+    node.advance(10 * TIMINGS.electionMaxMs);
     expect(core.role).toBe("follower");
-    expect(solo.step(2, vote(2, 2, 1))).toMatchObject([{ result: "rejected" }]);
+    expect(node.step(2, vote(2, 2, 1))).toMatchObject([{ result: "rejected" }]);
     core.reportLogRepaired([{ firstIndex: 1, term: 1 }], [core.configuration], true);
-    solo.pass(2 * TIMINGS.electionMaxMs);
+    node.advance(2 * TIMINGS.electionMaxMs);
     expect(core.role).not.toBe("follower");
   });
 
-  it("a term that was guessed, because damage hides the entry, gives way to the leader's", () => {
-    // Entries 2 and 3 are hidden, and were of term 2 like entry 4.
+  it("replaces entries whose terms were estimated because of corruption with the leader's entries", () => {
+    // Entries 2 and 3 are corrupt, so the node can only estimate their terms.
     const runs = [
       { firstIndex: 1, term: 1 },
       { firstIndex: 4, term: 2 },
     ];
-    const solo = new Solo({ isMembershipKnown: false, termRuns: runs, lastIndex: 4, term: 2 });
-    solo.step(2, append(3, 1, 1, [recordOf(2, 1, 4)]));
-    expect(solo.order).toEqual({ truncateFrom: 2, appendFrom: 2, installSnapshot: false });
-    expect([solo.core.termAt(4), solo.core.lastIndex]).toEqual([1, 4]);
+    const node = new CoreFixture({
+      isMembershipKnown: false,
+      termRuns: runs,
+      lastIndex: 4,
+      term: 2,
+    });
+    node.step(2, append(3, 1, 1, [recordOf(2, 1, 4)]));
+    expect(node.appendAction).toEqual({ truncateFrom: 2, appendFrom: 2, installSnapshot: false });
+    expect([node.core.termAt(4), node.core.lastIndex]).toEqual([1, 4]);
   });
 
-  it("a damaged node votes again once it is whole, though nobody can tell it a commit index", () => {
-    const solo = new Solo({ log: [1, 1], minCommitIndexToVote: 2 });
-    const { core } = solo;
+  it("enables voting after a complete repair, even if the commit index has not advanced", () => {
+    const node = new CoreFixture({ log: [1, 1], minCommitIndexToVote: 2 });
+    const { core } = node;
     core.reportLogRepaired([{ firstIndex: 1, term: 1 }], [core.configuration], false);
-    expect(solo.step(2, vote(2, 2, 1))).toMatchObject([{ result: "rejected" }]);
+    expect(node.step(2, vote(2, 2, 1))).toMatchObject([{ result: "rejected" }]);
     core.reportLogRepaired([{ firstIndex: 1, term: 1 }], [core.configuration], true);
-    expect(solo.step(2, vote(3, 2, 1))).toMatchObject([{ result: "granted" }]);
+    expect(node.step(2, vote(3, 2, 1))).toMatchObject([{ result: "granted" }]);
   });
 });
 
-describe("the longest silence of a leader", () => {
-  it("is the longest time between two of its messages, of whatever kind, in its term", () => {
-    const solo = new Solo();
-    solo.step(2, heartbeat(1, 0));
+describe("CoreStatus.longestContactGapMs", () => {
+  it("reports the longest time between two messages from the leader, and resets in a new term", () => {
+    const node = new CoreFixture();
+    node.step(2, heartbeat(1, 0));
     for (const [ms, longestMs] of [
       [40, 40],
       [90, 90],
       [60, 90],
     ] as const) {
-      solo.nowMs += ms;
-      solo.step(2, heartbeat(1, 0));
-      expect(solo.core.status().longestContactGapMs).toBe(longestMs);
+      node.nowMs += ms;
+      node.step(2, heartbeat(1, 0));
+      expect(node.core.status().longestContactGapMs).toBe(longestMs);
     }
-    solo.nowMs += 70;
-    solo.step(3, heartbeat(2, 0));
-    expect(solo.core.status().longestContactGapMs).toBe(0);
+    node.nowMs += 70;
+    node.step(3, heartbeat(2, 0));
+    expect(node.core.status().longestContactGapMs).toBe(0);
   });
 
-  it("counts one in which an election was tried and not wanted by the others", () => {
-    const solo = new Solo();
-    solo.step(2, heartbeat(1, 0));
-    solo.pass(TIMINGS.electionMaxMs);
-    expect(solo.core.role).toBe("pre-candidate");
-    solo.pass(20);
-    solo.step(2, heartbeat(1, 0));
-    expect(solo.core.status().longestContactGapMs).toBe(TIMINGS.electionMaxMs + 20);
+  it("includes a gap during which the follower started an unsuccessful pre-vote", () => {
+    const node = new CoreFixture();
+    node.step(2, heartbeat(1, 0));
+    node.advance(TIMINGS.electionMaxMs);
+    expect(node.core.role).toBe("pre-candidate");
+    node.advance(20);
+    node.step(2, heartbeat(1, 0));
+    expect(node.core.status().longestContactGapMs).toBe(TIMINGS.electionMaxMs + 20);
   });
 });

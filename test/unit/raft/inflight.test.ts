@@ -1,39 +1,39 @@
-/** What became of what was sent in advance, told by rounds. */
+/** Tests how a leader tracks the entries in flight to a follower and detects which were lost. */
 
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
 import { RangeQueue } from "../../../src/raft/range-queue.ts";
 import { Inflight } from "../../../src/raft/inflight.ts";
 
-/** Entries 1..5, one a round: 1 in round 11, 2 in round 12... */
-function five(): Inflight {
+/** Returns a tracker in which entries 1 to 5 were sent in rounds 11 to 15, one entry per round. */
+function createInflight(): Inflight {
   const inflight = new Inflight();
   for (let index = 1; index <= 5; index++) inflight.push(index, index, 100, 10 + index);
   return inflight;
 }
 
-function takeDue(inflight: Inflight, round: number): number[] {
-  const taken: number[] = [];
-  for (let due = inflight.nextLost(); due !== null; due = inflight.nextLost()) {
-    taken.push(due.firstIndex);
-    inflight.markRetransmitted(due.firstIndex, due.firstIndex, due.bytes, round++);
+function retransmitLost(inflight: Inflight, round: number): number[] {
+  const indexes: number[] = [];
+  for (let lost = inflight.nextLost(); lost !== null; lost = inflight.nextLost()) {
+    indexes.push(lost.firstIndex);
+    inflight.markRetransmitted(lost.firstIndex, lost.firstIndex, lost.bytes, round++);
   }
-  return taken;
+  return indexes;
 }
 
-describe("what is in flight", () => {
-  it("is due again when a gap shows that what an older reply verified is not there", () => {
-    const inflight = five();
-    // The process before this one had all of it in memory; its reply came late.
+describe("Inflight", () => {
+  it("retransmits entries that an earlier reply confirmed if a later reply shows them missing", () => {
+    const inflight = createInflight();
+    // A late reply from the follower's previous process reports all five entries, unsynced.
     inflight.handleReply(15, 5, false);
     expect(inflight.firstUnconfirmedBytes).toBeNull();
     inflight.push(6, 6, 100, 16);
     inflight.handleReply(16, 2, true);
-    expect(takeDue(inflight, 20)).toEqual([3, 4, 5]);
+    expect(retransmitLost(inflight, 20)).toEqual([3, 4, 5]);
     expect(inflight.bytes).toBe(600);
   });
 
-  it("is known range by range in a queue that never empties", () => {
+  it("keeps an exact byte count over 3,000 ranges when the queue never empties", () => {
     const inflight = new Inflight();
     const uncommitted = new RangeQueue();
     const bytesOf = (index: number): number => (index < 1 ? 0 : 100 + (index % 7));
@@ -46,10 +46,10 @@ describe("what is in flight", () => {
       }
     }
     inflight.handleReply(3_000, 2_997, true);
-    expect(takeDue(inflight, 3_001)).toEqual([2_998, 2_999]);
+    expect(retransmitLost(inflight, 3_001)).toEqual([2_998, 2_999]);
   });
 
-  it("of unknown size is due as well, and counts nothing before it is sent again", () => {
+  it("counts a lost range of unknown size as 0 bytes until it is retransmitted", () => {
     const inflight = new Inflight();
     inflight.pushVerified(1, 4, 10);
     inflight.push(5, 5, 100, 11);
@@ -63,16 +63,16 @@ describe("what is in flight", () => {
     expect(inflight.bytes).toBe(0);
   });
 
-  it("is not due once it is acknowledged", () => {
-    const inflight = five();
+  it("does not retransmit a lost range that has since been acknowledged", () => {
+    const inflight = createInflight();
     inflight.handleReply(15, 0, true);
     inflight.dropThrough(3);
-    expect(takeDue(inflight, 20)).toEqual([4]);
+    expect(retransmitLost(inflight, 20)).toEqual([4]);
     inflight.dropThrough(5);
     expect([inflight.isEmpty, inflight.bytes, inflight.nextLost()]).toEqual([true, 0, null]);
   });
 
-  it("that went out in part leaves the rest due", () => {
+  it("keeps the rest of a lost range scheduled after a partial retransmission", () => {
     const inflight = new Inflight();
     inflight.push(1, 10, 1_000, 1);
     inflight.markFirstUnconfirmedLost();
@@ -84,47 +84,55 @@ describe("what is in flight", () => {
     expect(inflight.bytes).toBe(1_000);
   });
 
-  it("reaches a peer through any loss, and is sent little more often than it is lost", () => {
-    for (const keeps of [true, false]) {
+  it("delivers all entries with a bounded number of transmissions at 30% message loss", () => {
+    for (const buffersOutOfOrder of [true, false]) {
       for (let seed = 1; seed <= 40; seed++) {
-        const sendings = deliverAll(seed, 100, 0.3, keeps);
-        expect(sendings, `seed ${seed}`).toBeLessThan(keeps ? 240 : 20_000);
+        const transmissions = deliverAll(seed, 100, 0.3, buffersOutOfOrder);
+        expect(transmissions, `seed ${seed}`).toBeLessThan(buffersOutOfOrder ? 240 : 20_000);
       }
     }
   });
 });
 
-/** Sends `count` entries through a network that loses this share both ways; the number of
- *  sendings. */
-function deliverAll(seed: number, count: number, loss: number, keeps: boolean): number {
+/**
+ * Sends `count` entries over a network that loses messages in both directions.
+ *
+ * @returns The number of transmissions until the follower has every entry.
+ */
+function deliverAll(
+  seed: number,
+  count: number,
+  lossRate: number,
+  buffersOutOfOrder: boolean,
+): number {
   const random = seededRandom(seed);
   const inflight = new Inflight();
-  const early = new Set<number>();
+  const buffered = new Set<number>();
   let round = 0;
-  let sendings = 0;
-  let end = 0;
+  let transmissions = 0;
+  let followerLastIndex = 0;
   const deliver = (index: number): void => {
-    sendings += 1;
-    if (random() < loss) return;
-    const isGap = index > end + 1;
-    if (isGap && keeps) early.add(index);
-    if (index === end + 1) end += 1;
-    while (early.delete(end + 1)) end += 1;
-    if (random() >= loss) inflight.handleReply(round, end, isGap);
+    transmissions += 1;
+    if (random() < lossRate) return;
+    const isGap = index > followerLastIndex + 1;
+    if (isGap && buffersOutOfOrder) buffered.add(index);
+    if (index === followerLastIndex + 1) followerLastIndex += 1;
+    while (buffered.delete(followerLastIndex + 1)) followerLastIndex += 1;
+    if (random() >= lossRate) inflight.handleReply(round, followerLastIndex, isGap);
   };
   for (let index = 1; index <= count; index++) {
     inflight.push(index, index, 1, ++round);
     deliver(index);
   }
-  for (let turn = 0; turn < 10_000; turn++) {
-    if (end === count) return sendings;
-    const due = inflight.nextLost();
-    if (due === null) {
+  for (let attempt = 0; attempt < 10_000; attempt++) {
+    if (followerLastIndex === count) return transmissions;
+    const lost = inflight.nextLost();
+    if (lost === null) {
       inflight.markFirstUnconfirmedLost();
       continue;
     }
-    inflight.markRetransmitted(due.firstIndex, due.firstIndex, 1, ++round);
-    deliver(due.firstIndex);
+    inflight.markRetransmitted(lost.firstIndex, lost.firstIndex, 1, ++round);
+    deliver(lost.firstIndex);
   }
   throw new Error(`seed ${seed}: not delivered`);
 }

@@ -1,250 +1,255 @@
-/** A member whose disk lost what it had acknowledged: no longer counted, told so, and mute. */
+/** Tests how the cluster detects and excludes a member whose disk lost acknowledged entries. */
 
 import { describe, expect, it } from "vitest";
 import type { LogIndex } from "../../../src/base/types.ts";
 import type { RaftMessage } from "../../../src/raft/messages.ts";
-import { Cluster } from "../../support/raft/cluster-fixture.ts";
+import { ClusterFixture } from "../../support/raft/cluster-fixture.ts";
 import {
   append,
   heartbeat,
   preVote,
   snapshot,
-  Solo,
+  CoreFixture,
   vote,
 } from "../../support/raft/core-fixture.ts";
 import { identityOf, TIMINGS } from "../../support/raft/node-fixture.ts";
 
-/** A leader of three in term 1 to which node 2 acknowledged entry 1 and perhaps entry 2. */
-function leaderWith(matchIndex: LogIndex): Solo {
-  const solo = new Solo({ voters: [1, 2, 3] }).lead();
-  solo.propose();
-  solo.sendAll();
-  solo.ack(2, matchIndex);
-  return solo;
+/**
+ * Returns the leader of three voters, with two entries that node 2 acknowledged up to `matchIndex`.
+ */
+function leaderWith(matchIndex: LogIndex): CoreFixture {
+  const node = new CoreFixture({ voters: [1, 2, 3] }).becomeLeader();
+  node.propose();
+  node.sendAll();
+  node.ack(2, matchIndex);
+  return node;
 }
 
-function heard(round: number, durableIndex: LogIndex): RaftMessage {
+function heartbeatReply(round: number, durableIndex: LogIndex): RaftMessage {
   return { type: "heartbeatReply", term: 1, round, durableIndex, commitIndex: 0 };
 }
 
-function told(matchIndex: LogIndex, term = 2, round = 9): RaftMessage {
+function lostDataNotice(matchIndex: LogIndex, term = 2, round = 9): RaftMessage {
   return { type: "lostData", term, round, matchIndex };
 }
 
-/** Node 2 follows node 1 in term 2 and holds entries 1 to 3, all verified. */
-function follower(options: ConstructorParameters<typeof Solo>[0] = {}): Solo {
-  const solo = new Solo({ id: 2, log: [1, 1, 1], term: 2, ...options });
-  solo.step(1, append(2, 3, 1, []));
-  return solo;
+/** Returns node 2 as a follower of node 1 in term 2, with three entries that match the leader's. */
+function follower(options: ConstructorParameters<typeof CoreFixture>[0] = {}): CoreFixture {
+  const node = new CoreFixture({ id: 2, log: [1, 1, 1], term: 2, ...options });
+  node.step(1, append(2, 3, 1, []));
+  return node;
 }
 
-describe("the leader", () => {
-  it("counts a member no longer that reports less durable than it acknowledged", () => {
-    const solo = leaderWith(1);
-    solo.pass(50);
-    solo.step(2, heard(solo.lastRound(), 0));
+describe("Raft leader with a follower that lost data", () => {
+  it("stops counting a follower that reports fewer synced entries than it acknowledged", () => {
+    const node = leaderWith(1);
+    node.advance(50);
+    node.step(2, heartbeatReply(node.lastRound(), 0));
     const event = { type: "lostData", peer: 2, matchIndex: 1, durableIndex: 0 };
-    expect(solo.events).toContainEqual(event);
-    expect(solo.core.status().peers[0]?.state).toBe("lost data");
-    solo.ack(2, 2);
-    expect(solo.core.commitIndex).toBe(1);
-    // Committed, but one disk of three is all that is known to hold it.
-    expect(solo.core.persistedOn(1)).toEqual([]);
+    expect(node.events).toContainEqual(event);
+    expect(node.core.status().peers[0]?.state).toBe("lost data");
+    node.ack(2, 2);
+    expect(node.core.commitIndex).toBe(1);
+    // Entry 1 is committed, but only one of the three disks is now known to have it.
+    expect(node.core.persistedOn(1)).toEqual([]);
   });
 
-  it("takes no change of members that would need it", () => {
-    const solo = leaderWith(2);
-    solo.pass(50);
-    solo.step(2, heard(solo.lastRound(), 0));
-    expect(solo.core.proposeConfiguration({ type: "remove", id: 3 }, 0)).toMatchObject({
+  it("rejects a membership change whose quorum would need the follower that lost data", () => {
+    const node = leaderWith(2);
+    node.advance(50);
+    node.step(2, heartbeatReply(node.lastRound(), 0));
+    expect(node.core.proposeConfiguration({ type: "remove", id: 3 }, 0)).toMatchObject({
       reason:
         "the membership change is unsafe: only 1 of the resulting 2 voters would be reachable, and 2 must be",
     });
   });
 
-  it("takes an answer older than the acknowledgement for no proof of it", () => {
-    const solo = new Solo().lead();
-    const old = solo.lastRound();
-    solo.pass(50);
-    solo.ack(2, 1);
-    expect(solo.step(2, heard(old, 0))).toEqual([]);
-    expect(solo.core.status().peers[0]?.state).not.toBe("lost data");
+  it("does not infer data loss from a reply that is older than the acknowledgment", () => {
+    const node = new CoreFixture().becomeLeader();
+    const old = node.lastRound();
+    node.advance(50);
+    node.ack(2, 1);
+    expect(node.step(2, heartbeatReply(old, 0))).toEqual([]);
+    expect(node.core.status().peers[0]?.state).not.toBe("lost data");
   });
 
-  it("takes the last words of an earlier process for no loss, however late they come", () => {
-    const solo = new Solo().lead();
-    const first = solo.lastRound();
-    solo.pass(50);
-    const second = solo.lastRound();
-    // The first process answered the second round, and the next one an append of the first round.
-    solo.ack(identityOf(2, "i2", "next"), 1, { round: first });
-    expect(solo.step(2, heard(second, 0))).toEqual([]);
-    expect(solo.core.status().peers[0]?.state).not.toBe("lost data");
-    solo.pass(50);
-    expect(solo.step(identityOf(2, "i2", "next"), heard(solo.lastRound(), 0))).toHaveLength(1);
-    expect(solo.core.status().peers[0]?.state).toBe("lost data");
+  it("does not infer data loss from a late reply of the follower's previous process", () => {
+    const node = new CoreFixture().becomeLeader();
+    const first = node.lastRound();
+    node.advance(50);
+    const second = node.lastRound();
+    // The follower's old process replied to the second request, and its new process to the first.
+    node.ack(identityOf(2, "i2", "next"), 1, { round: first });
+    expect(node.step(2, heartbeatReply(second, 0))).toEqual([]);
+    expect(node.core.status().peers[0]?.state).not.toBe("lost data");
+    node.advance(50);
+    expect(
+      node.step(identityOf(2, "i2", "next"), heartbeatReply(node.lastRound(), 0)),
+    ).toHaveLength(1);
+    expect(node.core.status().peers[0]?.state).toBe("lost data");
   });
 
-  it("tells the very process that answered, and again with every answer while it lasts", () => {
-    const solo = leaderWith(2);
-    const old = solo.lastRound();
-    solo.pass(50);
-    const round = solo.lastRound();
-    const older = identityOf(2, "i2", "a later process");
-    expect(solo.step(older, heard(round, 1))).toEqual([told(2, 1, round)]);
-    expect(solo.messages.at(-1)).toMatchObject({ to: 2, replyTo: older });
-    expect(solo.step(older, heard(round, 1))).toEqual([told(2, 1, round)]);
-    // Another's answer, one from before the acknowledgement, and one of a disk that has it all.
-    expect(solo.step(identityOf(2, "other"), heard(round, 1))).toEqual([]);
-    expect(solo.step(older, heard(old, 1))).toEqual([]);
-    expect(solo.step(2, heard(round, 2))).toEqual([]);
-    expect(solo.events.filter(({ type }) => type === "lostData")).toHaveLength(1);
+  it("sends LostData to the process that replied, for every reply that proves the loss", () => {
+    const node = leaderWith(2);
+    const old = node.lastRound();
+    node.advance(50);
+    const round = node.lastRound();
+    const restarted = identityOf(2, "i2", "a later process");
+    expect(node.step(restarted, heartbeatReply(round, 1))).toEqual([lostDataNotice(2, 1, round)]);
+    expect(node.messages.at(-1)).toMatchObject({ to: 2, replyTo: restarted });
+    expect(node.step(restarted, heartbeatReply(round, 1))).toEqual([lostDataNotice(2, 1, round)]);
+    // The leader sends no notice to a different incarnation, for a reply that is older than the
+    // acknowledgment, or to a process that has all entries.
+    expect(node.step(identityOf(2, "other"), heartbeatReply(round, 1))).toEqual([]);
+    expect(node.step(restarted, heartbeatReply(old, 1))).toEqual([]);
+    expect(node.step(2, heartbeatReply(round, 2))).toEqual([]);
+    expect(node.events.filter(({ type }) => type === "lostData")).toHaveLength(1);
   });
 
-  it("takes a snapshot on its way to a disk, which replaces the log there, for no loss", () => {
-    const solo = new Solo({ baseIndex: 5, baseTerm: 1, log: [1, 1] }).lead();
-    solo.ack(3, 3, { hintIndex: 3 });
-    expect([solo.snapshotsTo, solo.core.status().peers[1]?.state]).toEqual([[3], "snapshot"]);
-    solo.pass(50);
-    const answer = { ...heard(solo.lastRound(), 0), term: 2 };
-    expect(solo.step(identityOf(3, "i3", "next"), answer)).toEqual([]);
-    expect(solo.core.status().peers[1]?.state).toBe("snapshot");
+  it("does not infer data loss while the follower is installing a snapshot", () => {
+    const node = new CoreFixture({ baseIndex: 5, baseTerm: 1, log: [1, 1] }).becomeLeader();
+    node.ack(3, 3, { hintIndex: 3 });
+    expect([node.snapshotsTo, node.core.status().peers[1]?.state]).toEqual([[3], "snapshot"]);
+    node.advance(50);
+    const reply = { ...heartbeatReply(node.lastRound(), 0), term: 2 };
+    expect(node.step(identityOf(3, "i3", "next"), reply)).toEqual([]);
+    expect(node.core.status().peers[1]?.state).toBe("snapshot");
   });
 
-  it("of a later term hears it from the member itself, and tells its next process", () => {
-    const solo = leaderWith(0);
+  it("accepts a follower's own report of data loss, and notifies the follower after its restart", () => {
+    const node = leaderWith(0);
     const reply = { result: "lost data", matchIndex: 7, prevLogIndex: 0, durableIndex: 0 } as const;
-    expect(solo.ack(2, 7, reply)).toEqual([told(7, 1, solo.lastRound())]);
-    expect(solo.core.commitIndex).toBe(0);
+    expect(node.ack(2, 7, reply)).toEqual([lostDataNotice(7, 1, node.lastRound())]);
+    expect(node.core.commitIndex).toBe(0);
     const event = { type: "lostData", peer: 2, matchIndex: 7, durableIndex: 0 };
-    expect(solo.events.filter(({ type }) => type === "lostData")).toEqual([event]);
-    solo.pass(50);
-    const round = solo.lastRound();
+    expect(node.events.filter(({ type }) => type === "lostData")).toEqual([event]);
+    node.advance(50);
+    const round = node.lastRound();
     const next = identityOf(2, "i2", "next");
-    solo.core.reportPeerRestarted(next, solo.nowMs);
-    expect(solo.step(next, heard(round, 0))).toEqual([told(7, 1, round)]);
-    expect(solo.core.status().peers[0]).toMatchObject({ state: "lost data", matchIndex: 0 });
+    node.core.reportPeerRestarted(next, node.nowMs);
+    expect(node.step(next, heartbeatReply(round, 0))).toEqual([lostDataNotice(7, 1, round)]);
+    expect(node.core.status().peers[0]).toMatchObject({ state: "lost data", matchIndex: 0 });
   });
 });
 
-describe("a member that is told", () => {
-  it("finds it true, says so once, and keeps its log", () => {
-    const solo = follower();
-    expect(solo.step(1, told(5))).toEqual([]);
-    solo.step(1, told(5));
+describe("Raft follower that has lost data", () => {
+  it("reports the loss once, disables voting and keeps its log", () => {
+    const node = follower();
+    expect(node.step(1, lostDataNotice(5))).toEqual([]);
+    node.step(1, lostDataNotice(5));
     const event = { type: "lostData", peer: 2, matchIndex: 5, durableIndex: 3 };
-    expect(solo.events.filter(({ type }) => type === "lostData")).toEqual([event]);
-    expect(solo.core.status()).toMatchObject({
+    expect(node.events.filter(({ type }) => type === "lostData")).toEqual([event]);
+    expect(node.core.status()).toMatchObject({
       votingDisabledReason: "its disk lost entries 4 to 5, which it had acknowledged",
       hasLostData: true,
       lastIndex: 3,
     });
   });
 
-  it("neither votes nor campaigns, not even when ordered", () => {
-    const solo = follower();
-    solo.step(1, told(4));
-    solo.step(1, { type: "timeoutNow", term: 2, round: 10 });
-    expect(solo.core.role).toBe("follower");
-    solo.pass(20 * TIMINGS.electionMaxMs);
-    expect([solo.core.role, solo.core.term]).toEqual(["follower", 2]);
-    expect(solo.step(3, preVote(3, 9, 2))).toMatchObject([{ result: "rejected" }]);
-    expect(solo.step(3, vote(3, 9, 2))).toMatchObject([{ result: "rejected" }]);
-    expect(solo.core.status().votedFor).toBe(null);
+  it("neither votes nor campaigns, even after TimeoutNow", () => {
+    const node = follower();
+    node.step(1, lostDataNotice(4));
+    node.step(1, { type: "timeoutNow", term: 2, round: 10 });
+    expect(node.core.role).toBe("follower");
+    node.advance(20 * TIMINGS.electionMaxMs);
+    expect([node.core.role, node.core.term]).toEqual(["follower", 2]);
+    expect(node.step(3, preVote(3, 9, 2))).toMatchObject([{ result: "rejected" }]);
+    expect(node.step(3, vote(3, 9, 2))).toMatchObject([{ result: "rejected" }]);
+    expect(node.core.status().votedFor).toBe(null);
   });
 
-  it("neither appends nor acknowledges, whoever leads, and answers why", () => {
-    const solo = follower();
-    solo.step(1, told(4));
-    const refusal = { result: "lost data", matchIndex: 4, durableIndex: 3 };
-    expect(solo.step(1, append(2, 3, 1, [2]))).toMatchObject([refusal]);
-    expect(solo.step(3, append(3, 3, 1, [2, 2]))).toMatchObject([{ term: 3, ...refusal }]);
-    expect([solo.order, solo.core.lastIndex]).toEqual([null, 3]);
-    expect(solo.step(3, snapshot(3, 9, 2))).toMatchObject([refusal]);
-    expect(solo.core.lastIndex).toBe(3);
-    expect(solo.step(3, heartbeat(3, 0))).toMatchObject([{ type: "heartbeatReply" }]);
+  it("rejects entries and snapshots from any leader with the result 'lost data'", () => {
+    const node = follower();
+    node.step(1, lostDataNotice(4));
+    const rejection = { result: "lost data", matchIndex: 4, durableIndex: 3 };
+    expect(node.step(1, append(2, 3, 1, [2]))).toMatchObject([rejection]);
+    expect(node.step(3, append(3, 3, 1, [2, 2]))).toMatchObject([{ term: 3, ...rejection }]);
+    expect([node.appendAction, node.core.lastIndex]).toEqual([null, 3]);
+    expect(node.step(3, snapshot(3, 9, 2))).toMatchObject([rejection]);
+    expect(node.core.lastIndex).toBe(3);
+    expect(node.step(3, heartbeat(3, 0))).toMatchObject([{ type: "heartbeatReply" }]);
   });
 
-  it("acknowledges nothing that becomes durable afterwards", () => {
-    const solo = follower();
-    solo.autoDisk = false;
-    solo.step(1, append(2, 3, 1, [2]));
-    const write = solo.core.reportLogWriteStarted();
-    solo.step(1, told(6));
-    solo.core.reportLogWriteDone(write, solo.nowMs);
-    expect(solo.settle()).toEqual([]);
+  it("does not acknowledge a write that completes after the LostData notice", () => {
+    const node = follower();
+    node.autoSync = false;
+    node.step(1, append(2, 3, 1, [2]));
+    const write = node.core.reportLogWriteStarted();
+    node.step(1, lostDataNotice(6));
+    node.core.reportLogWriteDone(write, node.nowMs);
+    expect(node.drain()).toEqual([]);
   });
 
-  it("gives way at once when it is campaigning", () => {
-    const solo = follower();
-    solo.pass(TIMINGS.electionMaxMs);
-    solo.pass(TIMINGS.electionMaxMs);
-    expect(solo.core.role).toBe("pre-candidate");
-    solo.step(1, told(4));
-    expect([solo.core.role, solo.core.leader]).toEqual(["follower", 1]);
+  it("ends its pre-vote when it receives a LostData notice", () => {
+    const node = follower();
+    node.advance(TIMINGS.electionMaxMs);
+    node.advance(TIMINGS.electionMaxMs);
+    expect(node.core.role).toBe("pre-candidate");
+    node.step(1, lostDataNotice(4));
+    expect([node.core.role, node.core.leader]).toEqual(["follower", 1]);
   });
 });
 
-describe("a member that is told wrongly", () => {
-  function expectHonest(solo: Solo): void {
-    expect(solo.core.status()).toMatchObject({ votingDisabledReason: null, hasLostData: false });
-    expect(solo.events.filter(({ type }) => type === "lostData")).toEqual([]);
+describe("Raft follower that receives an incorrect LostData notice", () => {
+  function expectNoDataLoss(node: CoreFixture): void {
+    expect(node.core.status()).toMatchObject({ votingDisabledReason: null, hasLostData: false });
+    expect(node.events.filter(({ type }) => type === "lostData")).toEqual([]);
   }
 
-  it("goes on when its disk holds what it acknowledged, however late or often it is told", () => {
-    const solo = follower();
-    for (const round of [0, 9, 9]) solo.step(1, told(3, 2, round));
-    solo.step(1, told(2));
-    expectHonest(solo);
-    expect(solo.step(1, append(2, 3, 1, [2]))).toMatchObject([{ result: "matched" }]);
+  it("ignores late and duplicate notices if its disk has the acknowledged entries", () => {
+    const node = follower();
+    for (const round of [0, 9, 9]) node.step(1, lostDataNotice(3, 2, round));
+    node.step(1, lostDataNotice(2));
+    expectNoDataLoss(node);
+    expect(node.step(1, append(2, 3, 1, [2]))).toMatchObject([{ result: "matched" }]);
   });
 
-  it("goes on when a leader of an older term says so, whose entries may be truncated", () => {
-    const solo = follower();
-    solo.step(3, heartbeat(3, 0));
-    solo.step(1, told(9));
-    expectHonest(solo);
+  it("ignores a notice from the leader of an older term", () => {
+    const node = follower();
+    node.step(3, heartbeat(3, 0));
+    node.step(1, lostDataNotice(9));
+    expectNoDataLoss(node);
   });
 
-  it("goes on while the head of a snapshot that holds it is being written", () => {
-    const solo = follower();
-    solo.autoDisk = false;
-    solo.step(1, snapshot(2, 9, 2));
-    expect(solo.core.durableIndex).toBe(3);
-    solo.step(1, told(5));
-    expectHonest(solo);
+  it("ignores a notice while it is writing a snapshot that covers the entries", () => {
+    const node = follower();
+    node.autoSync = false;
+    node.step(1, snapshot(2, 9, 2));
+    expect(node.core.durableIndex).toBe(3);
+    node.step(1, lostDataNotice(5));
+    expectNoDataLoss(node);
   });
 
-  it("goes on when damage hides what it held: it knows that, and votes not before it is healed", () => {
-    for (const damage of [{ minCommitIndexToVote: 5 }, { isMembershipKnown: false }]) {
-      const solo = follower(damage);
-      solo.step(1, told(5));
-      expect(solo.core.status()).toMatchObject({ hasLostData: false });
-      expect(solo.core.status().votingDisabledReason).toMatch(/corrupt/);
-      expect(solo.step(1, append(2, 3, 1, [2]))).toMatchObject([{ result: "matched" }]);
+  it("ignores a notice about entries that it knows are corrupt, and keeps voting disabled", () => {
+    for (const corruption of [{ minCommitIndexToVote: 5 }, { isMembershipKnown: false }]) {
+      const node = follower(corruption);
+      node.step(1, lostDataNotice(5));
+      expect(node.core.status()).toMatchObject({ hasLostData: false });
+      expect(node.core.status().votingDisabledReason).toMatch(/corrupt/);
+      expect(node.step(1, append(2, 3, 1, [2]))).toMatchObject([{ result: "matched" }]);
     }
   });
 });
 
-describe("a cluster", () => {
-  it("goes on without a voter that lost its log, whose next process is told again", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3] });
+describe("Raft cluster with a voter that lost data", () => {
+  it("keeps committing, and detects the loss again after a restart and a leader change", () => {
+    const cluster = new ClusterFixture({ voters: [1, 2, 3] });
     cluster.elect(1);
     cluster.propose(1);
     cluster.run(200);
     cluster.wipe(2, "i2");
     cluster.run(200);
-    const mute = /lost entries 1 to 2, which it had acknowledged/;
-    expect(cluster.core(2).status().votingDisabledReason).toMatch(mute);
+    const reason = /lost entries 1 to 2, which it had acknowledged/;
+    expect(cluster.core(2).status().votingDisabledReason).toMatch(reason);
     cluster.crash(2);
     cluster.restart(2);
     expect(cluster.core(2).status().votingDisabledReason).toBe(null);
     cluster.run(200);
-    expect(cluster.core(2).status().votingDisabledReason).toMatch(mute);
+    expect(cluster.core(2).status().votingDisabledReason).toMatch(reason);
     cluster.propose(1);
     cluster.run(200);
     expect([cluster.core(1).commitIndex, cluster.core(2).lastIndex]).toEqual([3, 0]);
-    // Nor does the next leader count it.
+    // The next leader must also detect that node 2 lost data.
     cluster.transfer(1, 3);
     cluster.run(1_000);
     expect(cluster.core(3).role).toBe("leader");

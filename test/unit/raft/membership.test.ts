@@ -1,12 +1,12 @@
-/** Membership by the sentences of §6 and thesis chapter 4. */
+/** Tests membership changes (§6; thesis chapter 4). */
 
 import { describe, expect, it } from "vitest";
 import * as fc from "fast-check";
 import { MAX_MEMBERS } from "../../../src/base/limits.ts";
 import { changeMembers, majorityOf, countVoterChanges } from "../../../src/raft/membership.ts";
 import type { Configuration, Member, MembershipChange } from "../../../src/raft/types.ts";
-import { Cluster } from "../../support/raft/cluster-fixture.ts";
-import { append, leading, recordOf, Solo } from "../../support/raft/core-fixture.ts";
+import { ClusterFixture } from "../../support/raft/cluster-fixture.ts";
+import { append, createLeader, recordOf, CoreFixture } from "../../support/raft/core-fixture.ts";
 import { identityOf, membersOf, TIMINGS, voterIds } from "../../support/raft/node-fixture.ts";
 
 function problem(configuration: Configuration, change: MembershipChange): string | null {
@@ -14,7 +14,7 @@ function problem(configuration: Configuration, change: MembershipChange): string
   return "problem" in changed ? changed.problem : null;
 }
 
-describe("changes of a configuration", () => {
+describe("changeMembers", () => {
   const three: Configuration = { index: 0, members: membersOf([1, 2, 3], [4]) };
 
   it.each<[string, MembershipChange]>([
@@ -27,18 +27,18 @@ describe("changes of a configuration", () => {
       "node 2 is already a member with its current data directory",
       { type: "replace", id: 2, incarnation: "i2" },
     ],
-  ])("%s", (reason, change) => {
+  ])("rejects a change with the reason: %s", (reason, change) => {
     expect(problem(three, change)).toBe(reason);
   });
 
-  it("the last voter can be neither removed nor demoted nor replaced", () => {
+  it("rejects removing, demoting or replacing the only voter", () => {
     const one: Configuration = { index: 0, members: membersOf([1], [2]) };
     for (const type of ["remove", "demote"] as const)
       expect(problem(one, { type, id: 1 })).toMatch(/only voter/);
     expect(problem(one, { type: "replace", id: 1, incarnation: "x" })).toMatch(/only voter/);
   });
 
-  it("a cluster has at most 16 members", () => {
+  it("rejects adding a 17th member", () => {
     const full: Configuration = {
       index: 0,
       members: membersOf(Array.from({ length: MAX_MEMBERS }, (_, at) => at + 1)),
@@ -50,22 +50,22 @@ describe("changes of a configuration", () => {
     [2, "joining", "voter"],
     [4, "learner", "learner"],
     [5, "joining", "joining"],
-  ])("replacing node %i takes the old pair out and the new one in as %s, for a %s", (id, role) => {
+  ])("replaces node %i with a new incarnation in role %s if the old role was %s", (id, role) => {
     const before = { index: 0, members: membersOf([1, 2, 3], [4], [5]) };
     const changed = changeMembers(before, { type: "replace", id, incarnation: "new" });
-    const members = before.members.map((one) =>
-      one.id === id ? { id, incarnation: "new", role } : one,
+    const members = before.members.map((member) =>
+      member.id === id ? { id, incarnation: "new", role } : member,
     );
     expect(changed).toEqual({ members });
   });
 
-  it("a joining member can be told to stay a learner", () => {
+  it("demotes a joining member to a learner", () => {
     const before = { index: 0, members: membersOf([1, 2, 3], [], [4]) };
     const members = membersOf([1, 2, 3], [4]);
     expect(changeMembers(before, { type: "demote", id: 4 })).toEqual({ members });
   });
 
-  it("any change moves at most one voting pair, so that old and new majorities share a voter", () => {
+  it("changes at most one voter per step, for any sequence of changes", () => {
     const id = fc.oneof(
       fc.integer({ min: 1, max: 6 }),
       fc.integer({ min: MAX_MEMBERS - 1, max: MAX_MEMBERS + 2 }),
@@ -101,108 +101,108 @@ describe("changes of a configuration", () => {
   });
 });
 
-describe("a joining member gets its vote from the leader (thesis §4.2.1)", () => {
-  it("when it has caught up, once the leader has committed an entry of its term", () => {
-    const solo = new Solo({ voters: [1, 2, 3, 5], joining: [4] }).lead([2, 3]);
-    for (const id of [2, 3]) solo.answerHeartbeat(id);
-    solo.ack(4, 1);
-    expect(voterIds(solo.core)).not.toContain(4);
-    for (const id of [2, 3]) solo.ack(id, 1);
-    expect(voterIds(solo.core)).toContain(4);
+describe("Raft promotion of a joining member (thesis §4.2.1)", () => {
+  it("promotes a caught-up member only after the leader has committed an entry in its term", () => {
+    const node = new CoreFixture({ voters: [1, 2, 3, 5], joining: [4] }).becomeLeader([2, 3]);
+    for (const id of [2, 3]) node.replyToHeartbeat(id);
+    node.ack(4, 1);
+    expect(voterIds(node.core)).not.toContain(4);
+    for (const id of [2, 3]) node.ack(id, 1);
+    expect(voterIds(node.core)).toContain(4);
   });
 
-  it("when a round of copying took less than an election timeout", () => {
-    const solo = new Solo({ joining: [4] }).lead();
-    solo.ack(2, 1);
-    solo.passAnswered(TIMINGS.electionMinMs, [2, 3]);
-    solo.core.propose(1, 100);
-    solo.ack(4, 1);
-    expect(voterIds(solo.core)).toEqual([1, 2, 3]);
-    solo.ack(4, 2);
-    expect(voterIds(solo.core)).toEqual([1, 2, 3, 4]);
+  it("promotes the member only after a catch-up round shorter than an election timeout", () => {
+    const node = new CoreFixture({ joining: [4] }).becomeLeader();
+    node.ack(2, 1);
+    node.advanceWithReplies(TIMINGS.electionMinMs, [2, 3]);
+    node.core.propose(1, 100);
+    node.ack(4, 1);
+    expect(voterIds(node.core)).toEqual([1, 2, 3]);
+    node.ack(4, 2);
+    expect(voterIds(node.core)).toEqual([1, 2, 3, 4]);
   });
 
-  it("and not when it has fallen silent, however much it holds", () => {
-    const solo = new Solo({ joining: [4] }).lead();
-    for (const id of [2, 4]) solo.ack(id, 1);
-    solo.passAnswered(TIMINGS.electionMaxMs, [2]);
-    solo.ack(3, 1);
-    expect(voterIds(solo.core)).toEqual([1, 2, 3]);
-    solo.ack(4, 1);
-    expect(voterIds(solo.core)).toEqual([1, 2, 3, 4]);
+  it("does not promote a caught-up member while it is unresponsive", () => {
+    const node = new CoreFixture({ joining: [4] }).becomeLeader();
+    for (const id of [2, 4]) node.ack(id, 1);
+    node.advanceWithReplies(TIMINGS.electionMaxMs, [2]);
+    node.ack(3, 1);
+    expect(voterIds(node.core)).toEqual([1, 2, 3]);
+    node.ack(4, 1);
+    expect(voterIds(node.core)).toEqual([1, 2, 3, 4]);
   });
 
   it.each([
-    [[1, 2, 3], [2, 4], "only when that one answers, for the majority rises"],
-    [[1, 2, 3, 5], [2, 3, 4], "at once, for the majority stays"],
-  ])("of voters %j all but one answer (%j): %s", (voters, answering, when) => {
-    const solo = new Solo({ voters, joining: [4] }).lead([2, 3]);
-    for (const id of answering) solo.ack(id, 1);
-    expect(voterIds(solo.core).includes(4)).toBe(when.startsWith("at once"));
-    solo.ack(voters.at(-1) ?? 0, 1);
-    expect(voterIds(solo.core)).toContain(4);
+    [[1, 2, 3], [2, 4], "only after the last voter replies, because the quorum grows"],
+    [[1, 2, 3, 5], [2, 3, 4], "immediately, because the quorum stays the same"],
+  ])("promotes the member with voters %j and replies from %j %s", (voters, responders, when) => {
+    const node = new CoreFixture({ voters, joining: [4] }).becomeLeader([2, 3]);
+    for (const id of responders) node.ack(id, 1);
+    expect(voterIds(node.core).includes(4)).toBe(when.startsWith("immediately"));
+    node.ack(voters.at(-1) ?? 0, 1);
+    expect(voterIds(node.core)).toContain(4);
   });
 
-  it("one at a time, the next one when that is committed", () => {
-    const solo = new Solo({ joining: [4, 5] }).lead();
-    for (const id of [3, 4, 5, 2]) solo.ack(id, 1);
-    expect(voterIds(solo.core)).toEqual([1, 2, 3, 4]);
-    solo.ack(2, 2);
-    for (const id of [4, 5]) solo.answerHeartbeat(id);
-    expect(voterIds(solo.core)).toEqual([1, 2, 3, 4]);
-    for (const id of [3, 5]) solo.ack(id, 2);
-    expect(voterIds(solo.core)).toEqual([1, 2, 3, 4, 5]);
+  it("promotes a second member only after the first promotion is committed", () => {
+    const node = new CoreFixture({ joining: [4, 5] }).becomeLeader();
+    for (const id of [3, 4, 5, 2]) node.ack(id, 1);
+    expect(voterIds(node.core)).toEqual([1, 2, 3, 4]);
+    node.ack(2, 2);
+    for (const id of [4, 5]) node.replyToHeartbeat(id);
+    expect(voterIds(node.core)).toEqual([1, 2, 3, 4]);
+    for (const id of [3, 5]) node.ack(id, 2);
+    expect(voterIds(node.core)).toEqual([1, 2, 3, 4, 5]);
   });
 
-  it("and not while leadership is handed over, for the heir would not have that entry", () => {
-    const solo = new Solo({ joining: [4] }).lead();
-    for (const id of [2, 3]) solo.ack(id, 1);
-    expect(solo.core.transferLeadership(2, solo.nowMs).ok).toBe(true);
-    solo.ack(4, 1);
-    expect(voterIds(solo.core)).toEqual([1, 2, 3]);
+  it("does not promote a member during a leadership transfer", () => {
+    const node = new CoreFixture({ joining: [4] }).becomeLeader();
+    for (const id of [2, 3]) node.ack(id, 1);
+    expect(node.core.transferLeadership(2, node.nowMs).ok).toBe(true);
+    node.ack(4, 1);
+    expect(voterIds(node.core)).toEqual([1, 2, 3]);
   });
 
-  it("once the one that is missing for good was removed", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3], outsiders: [4] });
+  it("promotes the member once an unreachable voter has been removed", () => {
+    const cluster = new ClusterFixture({ voters: [1, 2, 3], nonMembers: [4] });
     cluster.elect(1);
     cluster.crash(3);
     cluster.run(2 * TIMINGS.electionMaxMs);
-    expect(cluster.change(1, { type: "add", id: 4, incarnation: "i4" })).toBeNull();
+    expect(cluster.changeMembers(1, { type: "add", id: 4, incarnation: "i4" })).toBeNull();
     cluster.run(2 * TIMINGS.electionMaxMs);
     expect(voterIds(cluster.core(1))).toEqual([1, 2, 3]);
-    expect(cluster.change(1, { type: "remove", id: 3 })).toBeNull();
+    expect(cluster.changeMembers(1, { type: "remove", id: 3 })).toBeNull();
     cluster.run(300);
     for (const id of [1, 2, 4]) expect(voterIds(cluster.core(id))).toEqual([1, 2, 4]);
   });
 });
 
-describe("§6 membership changes in the log", () => {
-  it("a change names the configuration that it builds on", () => {
-    const solo = new Solo({ learners: [4] }).lead();
-    solo.ack(2, 1);
-    expect(solo.core.proposeConfiguration({ type: "remove", id: 4 }, 5)).toMatchObject({
+describe("Raft membership changes (§6)", () => {
+  it("rejects a change that is based on a configuration other than the latest", () => {
+    const node = new CoreFixture({ learners: [4] }).becomeLeader();
+    node.ack(2, 1);
+    expect(node.core.proposeConfiguration({ type: "remove", id: 4 }, 5)).toMatchObject({
       ok: false,
       reason: expect.stringContaining("another membership change"),
     });
   });
 
-  it("a leader that is to be removed leads on while older entries commit, and orders nobody who lacks one", () => {
-    const solo = leading(1);
-    solo.ack(3, 1);
-    expect(solo.core.proposeConfiguration({ type: "remove", id: 1 }, 0).ok).toBe(true);
-    solo.core.propose(1, 100);
-    for (const id of [2, 3]) solo.ack(id, 2);
-    expect([solo.core.commitIndex, solo.core.role]).toEqual([2, "leader"]);
-    for (const id of [2, 3]) solo.ack(id, 3);
-    expect([solo.core.commitIndex, solo.core.role]).toEqual([3, "follower"]);
-    expect([2, 3].map((id) => solo.lastTo(id, "timeoutNow"))).toEqual([undefined, undefined]);
+  it("keeps a removed leader until its removal commits, and sends no TimeoutNow to a lagging voter", () => {
+    const node = createLeader(1);
+    node.ack(3, 1);
+    expect(node.core.proposeConfiguration({ type: "remove", id: 1 }, 0).ok).toBe(true);
+    node.core.propose(1, 100);
+    for (const id of [2, 3]) node.ack(id, 2);
+    expect([node.core.commitIndex, node.core.role]).toEqual([2, "leader"]);
+    for (const id of [2, 3]) node.ack(id, 3);
+    expect([node.core.commitIndex, node.core.role]).toEqual([3, "follower"]);
+    expect([2, 3].map((id) => node.lastTo(id, "timeoutNow"))).toEqual([undefined, undefined]);
   });
 
-  it("a node that an uncommitted entry removes still campaigns when only its log is complete (thesis §4.2.2)", () => {
-    const cluster = new Cluster({ voters: [1, 2] });
+  it("lets a voter campaign while its removal is uncommitted, so that the removal can commit", () => {
+    const cluster = new ClusterFixture({ voters: [1, 2] });
     cluster.elect(1);
     cluster.run(100);
-    cluster.change(1, { type: "remove", id: 1 });
+    cluster.changeMembers(1, { type: "remove", id: 1 });
     cluster.drop();
     cluster.restart(1);
     cluster.run(10 * TIMINGS.electionMaxMs);
@@ -210,42 +210,44 @@ describe("§6 membership changes in the log", () => {
     expect(voterIds(cluster.core(2))).toEqual([2]);
   });
 
-  it("a node that is shown a committed configuration without it campaigns no more, until a later one names it", () => {
-    const solo = new Solo({ id: 4, voters: [1, 2, 3, 4], log: [1] });
-    solo.pass(2 * TIMINGS.electionMaxMs);
-    expect(solo.core.role).toBe("pre-candidate");
-    solo.core.reportRemoved(2);
-    solo.core.reportRemoved(0);
-    expect(solo.core.role).toBe("follower");
-    solo.pass(10 * TIMINGS.electionMaxMs);
-    expect([solo.core.role, solo.core.term]).toEqual(["follower", 1]);
-    solo.step(2, append(2, 1, 1, [1]));
+  it("stops a node from campaigning after its removal, until a later configuration includes it", () => {
+    const node = new CoreFixture({ id: 4, voters: [1, 2, 3, 4], log: [1] });
+    node.advance(2 * TIMINGS.electionMaxMs);
+    expect(node.core.role).toBe("pre-candidate");
+    node.core.reportRemoved(2);
+    node.core.reportRemoved(0);
+    expect(node.core.role).toBe("follower");
+    node.advance(10 * TIMINGS.electionMaxMs);
+    expect([node.core.role, node.core.term]).toEqual(["follower", 1]);
+    node.step(2, append(2, 1, 1, [1]));
     const configuration = { ...recordOf(3, 2), members: membersOf([1, 2, 3, 4]) };
-    solo.step(2, append(2, 2, 1, [configuration], 2));
-    solo.settle();
-    solo.pass(2 * TIMINGS.electionMaxMs);
-    expect(solo.core.role).toBe("pre-candidate");
+    node.step(2, append(2, 2, 1, [configuration], 2));
+    node.drain();
+    node.advance(2 * TIMINGS.electionMaxMs);
+    expect(node.core.role).toBe("pre-candidate");
   });
 
-  it("a replaced voter's old incarnation counts no more", () => {
-    const solo = new Solo().lead();
-    solo.ack(2, 1);
+  it("ignores acknowledgments from the old incarnation of a replaced voter", () => {
+    const node = new CoreFixture().becomeLeader();
+    node.ack(2, 1);
     const change = { type: "replace", id: 3, incarnation: "new" } as const;
-    expect(solo.core.proposeConfiguration(change, 0).ok).toBe(true);
-    solo.settle();
-    solo.ack(identityOf(3), 2);
-    expect(solo.core.commitIndex).toBe(1);
-    solo.ack(2, 2);
-    expect(solo.core.commitIndex).toBe(2);
+    expect(node.core.proposeConfiguration(change, 0).ok).toBe(true);
+    node.drain();
+    node.ack(identityOf(3), 2);
+    expect(node.core.commitIndex).toBe(1);
+    node.ack(2, 2);
+    expect(node.core.commitIndex).toBe(2);
   });
 });
 
-it.each([
-  [1, 1],
-  [2, 2],
-  [3, 2],
-  [4, 3],
-  [5, 3],
-])("of %i voters %i are a majority", (voters, majority) => {
-  expect(majorityOf(voters)).toBe(majority);
+describe("majorityOf", () => {
+  it.each([
+    [1, 1],
+    [2, 2],
+    [3, 2],
+    [4, 3],
+    [5, 3],
+  ])("returns for %i voters a quorum of %i", (voters, majority) => {
+    expect(majorityOf(voters)).toBe(majority);
+  });
 });

@@ -1,35 +1,35 @@
-/** Linearizable reads by the sentences of thesis §6.4 and §8. */
+/** Tests linearizable reads (§8; thesis §6.4). */
 
 import { describe, expect, it } from "vitest";
-import { Solo } from "../../support/raft/core-fixture.ts";
+import { CoreFixture } from "../../support/raft/core-fixture.ts";
 
-describe("thesis §6.4 ReadIndex", () => {
-  it("learners do not confirm it", () => {
-    const solo = new Solo({ learners: [4, 5] }).lead();
-    solo.ack(2, 1);
-    solo.core.readIndex(1, solo.nowMs);
-    solo.settle();
-    const round = solo.lastTo(4, "heartbeat")?.round ?? 0;
-    solo.answerHeartbeat(4, round);
-    solo.answerHeartbeat(5, round);
-    expect(solo.reads.size).toBe(0);
-    solo.answerHeartbeat(2, round);
-    expect([...solo.reads]).toEqual([[1, 1]]);
+describe("Core.readIndex (thesis §6.4)", () => {
+  it("does not count replies from learners toward confirming a read", () => {
+    const node = new CoreFixture({ learners: [4, 5] }).becomeLeader();
+    node.ack(2, 1);
+    node.core.readIndex(1, node.nowMs);
+    node.drain();
+    const round = node.lastTo(4, "heartbeat")?.round ?? 0;
+    node.replyToHeartbeat(4, round);
+    node.replyToHeartbeat(5, round);
+    expect(node.reads.size).toBe(0);
+    node.replyToHeartbeat(2, round);
+    expect([...node.reads]).toEqual([[1, 1]]);
   });
 
-  it("a single voter answers at once after its own commit", () => {
-    const solo = new Solo({ voters: [1] });
-    solo.pass(1);
-    expect(solo.core.commitIndex).toBe(1);
-    solo.core.readIndex(1, solo.nowMs);
-    solo.settle();
-    expect([...solo.reads]).toEqual([[1, 1]]);
+  it("completes a read immediately on the only voter, once its no-op is committed", () => {
+    const node = new CoreFixture({ voters: [1] });
+    node.advance(1);
+    expect(node.core.commitIndex).toBe(1);
+    node.core.readIndex(1, node.nowMs);
+    node.drain();
+    expect([...node.reads]).toEqual([[1, 1]]);
   });
 
-  it("gives up when no entry of the term commits within an election timeout", () => {
-    const solo = new Solo({ voters: [1, 2, 3] }).lead();
-    solo.core.readIndex(1, solo.nowMs);
-    solo.answerAlone(2, 13);
-    expect([...solo.reads]).toEqual([[1, null]]);
+  it("fails a read if the leader commits no entry of its term within an election timeout", () => {
+    const node = new CoreFixture({ voters: [1, 2, 3] }).becomeLeader();
+    node.core.readIndex(1, node.nowMs);
+    node.replyRepeatedly(2, 13);
+    expect([...node.reads]).toEqual([[1, null]]);
   });
 });

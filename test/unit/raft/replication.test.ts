@@ -1,130 +1,134 @@
-/** Log replication by the sentences of §5.3 and Figure 2, and how the leader sends. */
+/** Tests log replication (§5.3), including the leader's flow control and retransmissions. */
 
 import { describe, expect, it } from "vitest";
-import { append, leading, snapshot, Solo } from "../../support/raft/core-fixture.ts";
+import { append, createLeader, snapshot, CoreFixture } from "../../support/raft/core-fixture.ts";
 import { membersOf } from "../../support/raft/node-fixture.ts";
 
-describe("§5.3 the follower", () => {
-  it("skips entries that it has and takes the rest of the message", () => {
-    const solo = new Solo({ log: [1, 1, 2] });
-    solo.step(2, append(3, 1, 1, [1, 3, 3]));
-    expect(solo.order).toEqual({ truncateFrom: 3, appendFrom: 3, installSnapshot: false });
-    expect(solo.core.lastIndex).toBe(4);
+describe("Raft replication on a follower (§5.3)", () => {
+  it("skips the entries that it already has, and replaces the entries that conflict", () => {
+    const node = new CoreFixture({ log: [1, 1, 2] });
+    node.step(2, append(3, 1, 1, [1, 3, 3]));
+    expect(node.appendAction).toEqual({ truncateFrom: 3, appendFrom: 3, installSnapshot: false });
+    expect(node.core.lastIndex).toBe(4);
   });
 });
 
-describe("§5.3 the leader", () => {
-  it("probes a new follower with one message, then sends without waiting", () => {
-    const solo = new Solo({ log: [1] }).lead();
-    solo.propose(5);
-    expect(solo.sends.filter((send) => send.to === 3)).toMatchObject([{ fromIndex: 2 }]);
-    solo.sendAllTo(2);
-    expect(solo.sends).toEqual([]);
-    solo.ack(3, 2);
+describe("Raft replication on the leader (§5.3)", () => {
+  it("probes a new follower with one message, and pipelines entries after it replies", () => {
+    const node = new CoreFixture({ log: [1] }).becomeLeader();
+    node.propose(5);
+    expect(node.sends.filter((send) => send.to === 3)).toMatchObject([{ fromIndex: 2 }]);
+    node.sendAllTo(2);
+    expect(node.sends).toEqual([]);
+    node.ack(3, 2);
     for (const fromIndex of [3, 4, 5, 6, 7]) {
-      expect(solo.sends.filter((send) => send.to === 3)).toMatchObject([{ fromIndex }]);
-      solo.sendAll();
+      expect(node.sends.filter((send) => send.to === 3)).toMatchObject([{ fromIndex }]);
+      node.sendAll();
     }
-    expect(solo.sends).toEqual([]);
+    expect(node.sends).toEqual([]);
   });
 
-  it("tells the commit index by a heartbeat only where no append has carried it in time", () => {
-    const solo = new Solo().lead();
+  it("sends a new commit index in a heartbeat only if no AppendEntries has carried it in time", () => {
+    const node = new CoreFixture().becomeLeader();
     for (let index = 1; index <= 10; index++) {
-      solo.sendAll();
-      expect(solo.pass(1)).toEqual([]);
-      for (const id of [2, 3]) solo.ack(id, index);
-      expect(solo.pass(2)).toEqual([]);
-      if (index < 10) solo.core.propose(1, 100);
-      solo.settle();
+      node.sendAll();
+      expect(node.advance(1)).toEqual([]);
+      for (const id of [2, 3]) node.ack(id, index);
+      expect(node.advance(2)).toEqual([]);
+      if (index < 10) node.core.propose(1, 100);
+      node.drain();
     }
-    expect(solo.pass(3)).toMatchObject([{ leaderCommit: 10 }, { leaderCommit: 10 }]);
+    expect(node.advance(3)).toMatchObject([{ leaderCommit: 10 }, { leaderCommit: 10 }]);
   });
 
-  it("a peer of which nothing is known yet is probed where the no-op is, also when it is met anew", () => {
-    const solo = new Solo({ log: [1, 1, 1] }).lead();
-    solo.sendAll();
+  it("probes a restarted follower at the no-op's index if it has acknowledged nothing yet", () => {
+    const node = new CoreFixture({ log: [1, 1, 1] }).becomeLeader();
+    node.sendAll();
     for (const id of [2, 3])
-      solo.core.reportPeerRestarted({ id, incarnation: `i${id}`, bootId: "again" }, solo.nowMs);
-    solo.settle();
-    expect(solo.sends).toMatchObject([
+      node.core.reportPeerRestarted({ id, incarnation: `i${id}`, bootId: "again" }, node.nowMs);
+    node.drain();
+    expect(node.sends).toMatchObject([
       { to: 2, fromIndex: 4 },
       { to: 3, fromIndex: 4 },
     ]);
   });
 
-  it("keeps the bytes in flight within the bound and within the peer's window", () => {
-    const solo = leading();
-    solo.core.setPeerLimits(2, 500, 1_000);
-    solo.propose(30);
+  it("keeps the unacknowledged bytes within the follower's receive window", () => {
+    const node = createLeader();
+    node.core.setPeerLimits(2, 500, 1_000);
+    node.propose(30);
     let sent = 0;
-    for (; solo.sends.some((send) => send.to === 2); sent++) solo.sendAll(100);
+    for (; node.sends.some((send) => send.to === 2); sent++) node.sendAll(100);
     expect(sent).toBe(5);
-    solo.ack(2, 3);
-    expect(solo.sends).toMatchObject([{ to: 2, fromIndex: 7, maxBytes: 200 }]);
+    node.ack(2, 3);
+    expect(node.sends).toMatchObject([{ to: 2, fromIndex: 7, maxBytes: 200 }]);
   });
 
-  it("asks first where much was sent, and sends it again when the answer tells of nothing", () => {
-    const solo = leading(1);
-    solo.sendAll(2_000);
-    solo.pass(5);
-    expect(solo.sends).toEqual([]);
-    const { round } = solo.lastTo(2, "heartbeat") ?? { round: 0 };
-    solo.pass(10);
-    expect(solo.sends).toEqual([]);
-    expect(solo.lastTo(2, "heartbeat")?.round).toBeGreaterThan(round);
-    solo.answerHeartbeat(2);
-    expect(solo.sends).toEqual([]);
-    solo.pass(20);
-    expect(solo.sends).toMatchObject([{ to: 2, fromIndex: 2 }]);
-    expect(solo.core.status().peers[0]).toMatchObject({ state: "replicate" });
+  it("retransmits a large message only after a heartbeat reply fails to confirm it", () => {
+    const node = createLeader(1);
+    node.sendAll(2_000);
+    node.advance(5);
+    expect(node.sends).toEqual([]);
+    const { round } = node.lastTo(2, "heartbeat") ?? { round: 0 };
+    node.advance(10);
+    expect(node.sends).toEqual([]);
+    expect(node.lastTo(2, "heartbeat")?.round).toBeGreaterThan(round);
+    node.replyToHeartbeat(2);
+    expect(node.sends).toEqual([]);
+    node.advance(20);
+    expect(node.sends).toMatchObject([{ to: 2, fromIndex: 2 }]);
+    expect(node.core.status().peers[0]).toMatchObject({ state: "replicate" });
   });
 
-  it("asks again for an order that the node never reported", () => {
-    const solo = new Solo().lead();
-    solo.sends = [];
-    solo.pass(250);
-    expect(solo.sends.map((send) => send.to)).toEqual([2, 3]);
+  it("repeats a SendAction that the caller never reported as sent", () => {
+    const node = new CoreFixture().becomeLeader();
+    node.sends = [];
+    node.advance(250);
+    expect(node.sends.map((send) => send.to)).toEqual([2, 3]);
   });
 
-  it("an order of which nothing could be read is given again after a while, not at once", () => {
-    const solo = leading(1);
-    const order = solo.sends.pop();
-    expect(order).toMatchObject({ to: 2, fromIndex: 2 });
-    solo.sends = [];
-    solo.core.reportSent(2, 1, 1, 1, 0, solo.nowMs);
-    solo.settle();
-    expect(solo.sends).toEqual([]);
-    solo.pass(250);
-    expect(solo.sends.filter((send) => send.to === 2)).toMatchObject([{ fromIndex: 2 }]);
+  it("repeats a SendAction after a delay if the caller could not read the entries", () => {
+    const node = createLeader(1);
+    const action = node.sends.pop();
+    expect(action).toMatchObject({ to: 2, fromIndex: 2 });
+    node.sends = [];
+    node.core.reportSent(2, 1, 1, 1, 0, node.nowMs);
+    node.drain();
+    expect(node.sends).toEqual([]);
+    node.advance(250);
+    expect(node.sends.filter((send) => send.to === 2)).toMatchObject([{ fromIndex: 2 }]);
   });
 
-  it("sends only heartbeats to a peer that does not answer, and entries again with its first answer", () => {
-    const solo = new Solo().lead();
-    solo.sendAll();
+  it("sends only heartbeats to an unresponsive follower, and entries again once it replies", () => {
+    const node = new CoreFixture().becomeLeader();
+    node.sendAll();
     for (let i = 0; i < 100; i++) {
-      solo.ack(2, 1);
-      solo.pass(25);
-      solo.sendAll();
+      node.ack(2, 1);
+      node.advance(25);
+      node.sendAll();
     }
-    solo.sends = [];
-    solo.messages = [];
-    solo.pass(300);
-    expect(solo.sends.filter((send) => send.to === 3)).toEqual([]);
-    expect(solo.lastTo(3, "heartbeat")).toBeDefined();
-    solo.answerHeartbeat(3);
-    expect(solo.sends.filter((send) => send.to === 3)).toHaveLength(1);
+    node.sends = [];
+    node.messages = [];
+    node.advance(300);
+    expect(node.sends.filter((send) => send.to === 3)).toEqual([]);
+    expect(node.lastTo(3, "heartbeat")).toBeDefined();
+    node.replyToHeartbeat(3);
+    expect(node.sends.filter((send) => send.to === 3)).toHaveLength(1);
   });
 });
 
-describe("§7 InstallSnapshot", () => {
-  it("replaces the whole log, and is acknowledged at its last index when durable", () => {
-    const solo = new Solo({ log: [1, 1] });
+describe("Raft InstallSnapshot (§7)", () => {
+  it("replaces the follower's log and configuration, and acknowledges the snapshot's last index", () => {
+    const node = new CoreFixture({ log: [1, 1] });
     const configuration = { index: 4, members: membersOf([1]) };
     const reply = { result: "matched", matchIndex: 10 };
-    expect(solo.step(2, snapshot(3, 10, 2, configuration))).toMatchObject([reply]);
-    expect(solo.order).toEqual({ truncateFrom: null, appendFrom: null, installSnapshot: true });
-    expect([solo.core.lastIndex, solo.core.commitIndex, solo.core.termAt(10)]).toEqual([10, 10, 2]);
-    expect(solo.core.configuration).toEqual(configuration);
+    expect(node.step(2, snapshot(3, 10, 2, configuration))).toMatchObject([reply]);
+    expect(node.appendAction).toEqual({
+      truncateFrom: null,
+      appendFrom: null,
+      installSnapshot: true,
+    });
+    expect([node.core.lastIndex, node.core.commitIndex, node.core.termAt(10)]).toEqual([10, 10, 2]);
+    expect(node.core.configuration).toEqual(configuration);
   });
 });

@@ -1,5 +1,7 @@
-/** Protocols as text: every file in transcripts/ is run and must come out as it is written. `-u`
- *  rewrites them. */
+/**
+ * Runs every scenario in transcripts/ and compares its output with the text in the file. The file
+ * name is the title of the test. Pass `-u` to the test runner to rewrite the files.
+ */
 
 import { readdirSync, readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
@@ -7,7 +9,7 @@ import { runTranscript } from "../../support/raft/transcript-interpreter.ts";
 
 const folder = new URL("transcripts/", import.meta.url).pathname;
 
-describe("transcripts", () => {
+describe("Raft cluster transcripts", () => {
   for (const name of readdirSync(folder).sort()) {
     it(name.replace(/\.txt$/, "").replaceAll("-", " "), async () => {
       const path = `${folder}${name}`;

@@ -1,26 +1,29 @@
-/** Logs that begin above 1, each against each: wherever two logs begin and part, and whichever
- *  message is lost on the way, the leader's is everybody's in the end. */
+/**
+ * Tests that a follower catches up for every combination of trimmed prefixes, conflicting entries
+ * and one lost message.
+ */
 
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import type { LogIndex, Term } from "../../../src/base/types.ts";
 import { naming } from "../../support/case-label.ts";
-import { Cluster } from "../../support/raft/cluster-fixture.ts";
+import { ClusterFixture } from "../../support/raft/cluster-fixture.ts";
 
-/** Committed: the terms of the log that nodes 1 and 2 hold. */
+/** The terms of the committed entries, which nodes 1 and 2 both have. */
 const COMMITTED: readonly Term[] = [1, 3, 3, 5];
-/** Between the leader and the node that is behind. */
-const LOST_MAX = 6;
+/** The last position, among the replication messages of node 3, at which a message is dropped. */
+const MAX_LOST_POSITION = 6;
 
-interface Behind {
-  /** So much of what is committed is there; it may have begun behind it. */
+interface FollowerLog {
+  /** The number of committed entries that the follower has received. */
   readonly shared: LogIndex;
+  /** The index up to which the follower has trimmed its log. */
   readonly base: LogIndex;
-  /** Entries of a leader that committed nothing. */
+  /** The terms of the uncommitted entries that follow the committed entries. */
   readonly tail: readonly Term[];
 }
 
-/** What the third node may hold. */
-function* behinds(): Generator<Behind> {
+/** Generates the logs with which the lagging follower (node 3) starts. */
+function* followerLogs(): Generator<FollowerLog> {
   for (let shared = 0; shared <= COMMITTED.length; shared++) {
     for (const base of new Set([0, shared])) {
       yield { shared, base, tail: [] };
@@ -33,43 +36,48 @@ function* behinds(): Generator<Behind> {
   }
 }
 
-/** Lets the node's log begin behind `base`, as if it had known so much to be committed. */
-function beginBehind(cluster: Cluster, id: number, base: LogIndex): void {
+/** Trims a node's log up to `base`, as if the node knew that those entries are committed. */
+function trimThrough(cluster: ClusterFixture, id: number, base: LogIndex): void {
   cluster.crash(id);
   cluster.node(id).commitIndex = base;
-  cluster.forgetOldest(id, Infinity);
+  cluster.trimOldest(id, Infinity);
   cluster.restart(id);
 }
 
-function catchUp(leaderBase: LogIndex, behind: Behind, lost: number): void {
-  const log = [...COMMITTED.slice(0, behind.shared), ...behind.tail];
-  const cluster = new Cluster({
+function expectCatchUp(leaderBase: LogIndex, follower: FollowerLog, lostPosition: number): void {
+  const log = [...COMMITTED.slice(0, follower.shared), ...follower.tail];
+  const cluster = new ClusterFixture({
     voters: [1, 2, 3],
     logs: { 1: COMMITTED, 2: COMMITTED, 3: log },
     terms: { 1: 6, 2: 6, 3: 6 },
   });
-  beginBehind(cluster, 1, leaderBase);
-  beginBehind(cluster, 3, behind.base);
+  trimThrough(cluster, 1, leaderBase);
+  trimThrough(cluster, 3, follower.base);
   cluster.timeout(1);
-  let between = 0;
+  let messageCount = 0;
   cluster.run(2_000, ({ from, to, message }) => {
-    const isLog = /append|snapshot/i.test(message.type);
-    return isLog && (from.id === 3 || to === 3) && between++ === lost;
+    const isReplication = /append|snapshot/i.test(message.type);
+    return isReplication && (from.id === 3 || to === 3) && messageCount++ === lostPosition;
   });
   const leader = cluster.core(1);
-  const last = cluster.core(3);
+  const followerCore = cluster.core(3);
   expect([leader.role, leader.commitIndex]).toEqual(["leader", COMMITTED.length + 1]);
-  expect([last.commitIndex, last.durableIndex]).toEqual([leader.commitIndex, leader.commitIndex]);
-  cluster.oracle.logsMatch(cluster.nodes.values());
+  expect([followerCore.commitIndex, followerCore.durableIndex]).toEqual([
+    leader.commitIndex,
+    leader.commitIndex,
+  ]);
+  cluster.checker.checkLogMatching(cluster.nodes.values());
 }
 
-it("wherever two logs begin and part, the leader's is everybody's soon", () => {
-  for (let base = 0; base <= COMMITTED.length; base++) {
-    for (const behind of behinds()) {
-      for (let lost = 0; lost <= LOST_MAX; lost++) {
-        const what = JSON.stringify({ leaderBase: base, ...behind, lost });
-        naming(what, () => catchUp(base, behind, lost));
+describe("Raft replication with trimmed logs", () => {
+  it("brings a follower up to date for any trimmed prefix, conflicting suffix and lost message", () => {
+    for (let base = 0; base <= COMMITTED.length; base++) {
+      for (const follower of followerLogs()) {
+        for (let lostPosition = 0; lostPosition <= MAX_LOST_POSITION; lostPosition++) {
+          const label = JSON.stringify({ leaderBase: base, ...follower, lostPosition });
+          naming(label, () => expectCatchUp(base, follower, lostPosition));
+        }
       }
     }
-  }
+  });
 });
