@@ -18,15 +18,21 @@ import type { Connection } from "../transport/types.ts";
 import type { AdminOutcome, Caller, NodeEvent } from "./events.ts";
 import type { Respond } from "./responses.ts";
 
-/** Responses that only send the client to another node, or make it wait and retry. */
+/** The rejection codes that only redirect the client or make it retry. They are not logged. */
 const REDIRECTS: ReadonlySet<RejectionCode> = new Set([
   ...(["not leader", "no leader", "not bootstrapped", "not member"] as const),
   ...(["stopping", "transferring", "configuration changed"] as const),
 ]);
 
-/** A client retries a "busy" request several times a second, so after this time it has given up. */
+/**
+ * The time without a retry after which a "busy" rejection is final. A client that is still trying
+ * retries several times a second.
+ */
 const RETRY_SILENCE_MS = 2_000;
-/** The number of "busy" rejections that can be deferred. Further ones are reported immediately. */
+/**
+ * The number of "busy" rejections whose report can be deferred. Further ones are reported
+ * immediately.
+ */
 const MAX_DEFERRED = 64;
 
 type AdminEvent = Extract<NodeEvent, { type: "admin" }>;
@@ -59,7 +65,10 @@ export class AdminAudit {
     }
   }
 
-  /** Remembers the sender that `request` names, until the next `caller` request from `from`. */
+  /**
+   * Remembers the user name and address from a `caller` request, for the administrative request
+   * that follows on the same connection.
+   */
   handleCaller(from: Connection, request: CallerRequest): void {
     this.#callers.set(from, request);
   }
@@ -117,7 +126,10 @@ export class AdminAudit {
   }
 }
 
-/** Returns null if the response is not worth reporting. */
+/**
+ * Converts the response to an administrative request into its outcome. Returns null if the response
+ * is not worth reporting.
+ */
 function outcomeOf(request: AdminRequest, response: Response): AdminOutcome | null {
   const isDryRun = request.type === "retention" && request.replacesIndex === null;
   if (response.type !== "rejected") {
@@ -125,7 +137,7 @@ function outcomeOf(request: AdminRequest, response: Response): AdminOutcome | nu
       request.type === "members" &&
       response.type === "done" &&
       response.configuration?.index === request.configurationIndex;
-    // An accepted stop request has an event of its own.
+    // A successful stop request is reported by the "stop requested" event instead.
     if (isDryRun || changesNothing || request.type === "stop") return null;
     return { type: "done", firstIndex: response.type === "retained" ? response.firstEntry : null };
   }

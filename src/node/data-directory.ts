@@ -1,5 +1,7 @@
-/** The data directory of a node: locked, named, and opened as log and hard state once there is a
- *  cluster. */
+/**
+ * The data directory of a running node. Holds the lock, maintains the identity file, tracks the
+ * free disk space, and opens the log and the hard state (term and vote) once the node is a member.
+ */
 
 import { type Address, formatAddress, parseAddress, splitUserHost } from "../base/hosts.ts";
 import { MAX_MEMBERS, diskReserveBytes } from "../base/limits.ts";
@@ -54,47 +56,61 @@ import type { SpacePurpose, LogLimits } from "../storage/types.ts";
 import type { ExistingState } from "./events.ts";
 import { StartError } from "./start-error.ts";
 
-/** Where data directories are. */
+/** The file system operations that a data directory needs. The simulator supplies its own. */
 export interface StorageEnvironment {
-  /** Throws DiskFailure where the directory cannot be written. */
+  /**
+   * Tries to lock a data directory.
+   *
+   * @throws {DiskFailure} If the directory is not writable.
+   */
   readonly lock: (path: string, holder: LockHolderInfo) => ReturnType<typeof acquireLock>;
-  /** Makes the directory when missing. */
+  /** Opens a directory, and creates it if it does not exist. */
   readonly openDisk: (path: string) => Disk;
   readonly isNetworkDisk: (path: string) => boolean;
-  /** Off the loop, where that takes time. Null: nobody can tell. */
+  /**
+   * Determines the free disk space without blocking the event loop. Passes null to `done` if the
+   * free space is unknown.
+   */
   readonly queryDiskSpace: (path: string, done: (space: DiskSpace | null) => void) => void;
   readonly limits: LogLimits;
-  /** Why synced bytes may not survive a power cut here; null where they do. */
+  /**
+   * A warning that synced data may not survive a power failure on this system, or null if it does.
+   */
   readonly syncProblem: string | null;
 }
 
-/** How often a running node looks whether its files are still there. Addresses are hints: changed
- *  ones are written then. */
+/**
+ * The interval at which a node checks that its files still exist and saves changed peer addresses.
+ */
 const CHECK_INTERVAL_MS = 1_000;
 
 interface DataDirectoryOptions extends Refused {
   readonly entropy: Entropy;
   readonly clock: Clock;
-  /** "ana@lab-07" */
+  /** The user and host name of this process, such as "ana@lab-07". */
   readonly userHost: string;
   readonly storage: StorageEnvironment;
 }
 
-/** What the lock's text says; the ground adds the process. */
+/** The contents of the lock file, without the process details that `StorageEnvironment` adds. */
 type LockHolderInfo = Omit<LockHolder, "pid" | "machineBootId">;
 
-/** Locks the directory and reads whose it is. Throws StartError with a sentence (exit 7 or 8). */
+/**
+ * Locks a data directory and reads its identity file, or creates the file if the directory is new.
+ *
+ * @throws {StartError} If the directory is locked, unusable or corrupt, or belongs to another node.
+ */
 export function openDataDirectory(options: DataDirectoryOptions): DataDirectory {
-  const { path, storage: ground } = options;
+  const { path, storage } = options;
   const sinceMs = options.clock.wallMs();
   const { user, host } = splitUserHost(options.userHost);
   const holder: LockHolderInfo = { user, host, address: "", sinceMs };
   let lock: DirectoryLock | null = null;
   let hasLog = false;
   try {
-    const acquired = ground.lock(path, holder);
+    const acquired = storage.lock(path, holder);
     if (!acquired.ok) {
-      const owner = tryReadIdentity(ground.openDisk(path)) ?? options;
+      const owner = tryReadIdentity(storage.openDisk(path)) ?? options;
       throw new StartError(
         "DATA_DIR_LOCKED",
         `data directory ${path} is in use by another process`,
@@ -104,13 +120,13 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
       );
     }
     lock = acquired.lock;
-    const disk = ground.openDisk(path);
+    const disk = storage.openDisk(path);
     hasLog = listSegmentNames(disk).length > 0;
     return openLocked(options, disk, lock);
   } catch (error) {
     lock?.release(true);
     if (error instanceof StartError) throw error;
-    // The operating system's refusals become sentences.
+    // Convert errors from the operating system into messages for the user.
     const isOutOfSpace = hasLog && error instanceof DiskFailure && isDiskFull(error);
     const text = isOutOfSpace ? noRoomSentence(error, options) : unusableSentence(path, error);
     const summary = formatUnusable(path, reasonAt(path, error));
@@ -148,11 +164,13 @@ function openLocked(options: DataDirectoryOptions, disk: Disk, lock: DirectoryLo
   return new DataDirectory(options, disk, lock, opened.identity, existingState);
 }
 
+/** A locked data directory. Create it with `openDataDirectory`. */
 export class DataDirectory {
-  /** What was here before this start; null: nothing. */
+  /** A summary of the data that the directory held before this start, or null if it was empty. */
   readonly existingState: ExistingState | null;
+  /** Whether the directory is on a network file system. */
   readonly networkDisk: boolean;
-  /** The first fdatasync that was timed here, ms. */
+  /** The duration of the first synced write to this directory, in milliseconds. */
   readonly syncMs: number;
   #identity: Identity;
   readonly #options: DataDirectoryOptions;
@@ -160,14 +178,19 @@ export class DataDirectory {
   readonly #lock: DirectoryLock;
   #store: OpenedStore | null = null;
   #isClosed = false;
-  /** Addresses have changed that are not written yet. */
+  /** Whether the identity in memory has changes that have not been written to disk. */
   #isDirty = false;
   #isWriting = false;
   #nextCheckMs: MonotonicMs = 0;
-  /** Null: not known. `recordBytes`: of the log then, and what segments taken since will hold. */
+  /**
+   * The last known disk space, or null if it is unknown. `recordBytes` is the log size that
+   * `freeBytes` already accounts for, including segments that were allocated since the last query.
+   */
   #space: (DiskSpace & { readonly recordBytes: number }) | null = null;
   #isQueryingSpace = false;
-  /** The segment that was written to at the last look, and which file that was (`Disk.fileId`). */
+  /**
+   * The name and file ID (`Disk.fileId`) of the segment that was being written at the last check.
+   */
   #activeSegment: { readonly name: string; readonly file: string | null } | null = null;
 
   constructor(
@@ -188,6 +211,9 @@ export class DataDirectory {
     this.syncMs = options.clock.monotonicMs() - startMs;
   }
 
+  /**
+   * The current contents of the identity file, including changes that have not been written yet.
+   */
   get identity(): Identity {
     return this.#identity;
   }
@@ -199,31 +225,43 @@ export class DataDirectory {
     return { startedMs: crashed.startedMs, rebooted: crashed.rebooted };
   }
 
+  /** The ID of the cluster, or null if the directory has no bootstrap record. */
   get clusterId(): ClusterId | null {
     const { bootstrapRecord: record } = this.#identity;
     return record === null ? null : clusterIdOf(record);
   }
 
-  /** It holds a member's log, and the members know that one by other data: it waits outside. */
+  /**
+   * Whether the directory is a copy of a member's data directory. A copy has the member's log but a
+   * new incarnation, so it is a non-member until an operator adds it.
+   */
   get isCopy(): boolean {
     const { member, incarnation, logIncarnation } = this.#identity;
     return !member && incarnation !== logIncarnation;
   }
 
-  /** Once and for good; durable on return. */
+  /** Stores the bootstrap record and syncs it to disk. The record never changes afterwards. */
   writeBootstrapRecord(record: BootstrapRecord, createdAtMs: WallMs): void {
     this.#save({ bootstrapRecord: record, createdAtMs });
   }
 
-  /** Makes an empty log and hard state, and only then notes that this directory is a member's: from
-   *  now on it never founds again, and a missing hard state is a loss. Durable on return. */
+  /**
+   * Creates an empty log and hard state, and then durably marks the directory as a member's. From
+   * then on the node never bootstraps again, and a missing hard state counts as data loss.
+   */
   becomeMember(record: BootstrapRecord): void {
     const created = createStore(this.#storeOptions(record, () => {}));
     if (!created.ok) throw this.#toStartError(created);
     this.#save({ member: true });
   }
 
-  /** Opens log and hard state of a member. `onFatal`: the disk failed, nothing is tried again. */
+  /**
+   * Opens the log and the hard state of a member.
+   *
+   * @param onFatal - Called with a message if the disk fails later. The failed write is not
+   *   retried.
+   * @throws {StartError} If the files are corrupt or cannot be opened.
+   */
   openStore(record: BootstrapRecord, onFatal: (text: string) => void): OpenedStore {
     const opened = openStore(this.#storeOptions(record, onFatal));
     if (!opened.ok) throw this.#toStartError(opened);
@@ -231,21 +269,25 @@ export class DataDirectory {
     return opened;
   }
 
-  /** Durable on return. */
+  /** Stores the list of known successor clusters and syncs it to disk. */
   writeSuccessorClusters(successorClusters: Identity["successors"]): void {
     this.#save({ successors: successorClusters });
   }
 
+  /** Returns the last known addresses of all peers, including those from previous runs. */
   rememberedAddresses(): readonly Address[] {
     return Object.values(this.#identity.addresses).flatMap((text) => parseAddress(text) ?? []);
   }
 
-  /** Where that node was met last, perhaps before this start. */
+  /** Returns the last known address of a node, possibly from a previous run, or null. */
   rememberedAddress(id: NodeId): Address | null {
     return parseAddress(this.#identity.addresses[id] ?? "");
   }
 
-  /** Kept for the next start; written soon, not now. */
+  /**
+   * Saves a peer's address for the next start. The address is written to disk within about a
+   * second.
+   */
   rememberAddress(id: NodeId, address: Address): void {
     const text = formatAddress(address);
     if (this.#identity.addresses[id] === text) return;
@@ -253,8 +295,10 @@ export class DataDirectory {
     this.#isDirty = true;
   }
 
-  /** Records the successor cluster's node that uses a member's ID; null removes the record. Like an
-   *  address, it is written within about a second. */
+  /**
+   * Records which node of a successor cluster uses a member's ID. Passing null removes the record.
+   * The change is written to disk within about a second.
+   */
   rememberSuccessorMember(id: NodeId, successor: SuccessorMember | null): void {
     const known = this.#identity.successorMembers ?? [];
     const previous = known.find((member) => member.id === id) ?? null;
@@ -265,13 +309,17 @@ export class DataDirectory {
     this.#isDirty = true;
   }
 
-  /** `port`: null when it is 7400 + ID. */
+  /**
+   * Saves the UDP port for the next start. Pass null for the default port, which is 7400 + node ID.
+   */
   rememberPort(port: number | null): void {
     if (this.#identity.port !== port) this.#save({ port });
   }
 
-  /** By how much the log may still grow before this node has no room: the free space, as it was
-   *  seen last, less what came since and what stays free. Infinity: nobody can tell. */
+  /**
+   * The number of bytes by which the log can still grow, or Infinity if the free space is unknown.
+   * This is the last known free space, minus the reserve and the records that were written since.
+   */
   get availableBytes(): number {
     const log = this.#store?.log;
     if (log?.acceptsEntries === false) return 0;
@@ -281,20 +329,28 @@ export class DataDirectory {
     return Math.max(0, freeBytes - diskReserveBytes(diskBytes) - writtenSinceBytes);
   }
 
-  /** As it was seen last; zeros: nobody can tell. */
+  /** The last known free and total disk space. Both are 0 if they are unknown. */
   get space(): DiskSpace {
     const { freeBytes = 0, diskBytes = 0 } = this.#space ?? {};
     return { freeBytes, diskBytes };
   }
 
-  /** Names the address in the lock's text. */
+  /**
+   * Adds this node's address to the lock file, so that other commands can name it in their
+   * messages.
+   */
   recordAddressInLock(address: Address): void {
     this.#lock.updateHolder({ address: formatAddress(address) });
   }
 
-  /** Looks once a second whether the files that are written to are still those in the directory:
-   *  what goes into a removed one is on no disk, and nothing else would tell. Throws StartError.
-   *  Then begins to write remembered addresses; on a full disk they wait on. */
+  /**
+   * Once a second, checks that the node's files still exist, refreshes the free space, and starts
+   * to write a changed identity. If the disk is full, that write is retried later.
+   *
+   * The check is necessary because writes to a deleted file succeed, although the data is lost.
+   *
+   * @throws {StartError} If the identity file or the active segment has been deleted or replaced.
+   */
   tick(nowMs: MonotonicMs): void {
     if (nowMs < this.#nextCheckMs) return;
     this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
@@ -305,7 +361,8 @@ export class DataDirectory {
     }
     this.#queryDiskSpace();
     if (this.#isWriting) return;
-    // A corrupt identity would prevent the next start, so it is written again from memory.
+    // Also rewrite the identity file from memory if it is corrupt, because the next start would
+    // fail.
     if (!this.#isDirty && readIdentity(this.#disk)?.ok !== false) return;
     this.#isWriting = true;
     this.#isDirty = false;
@@ -323,21 +380,25 @@ export class DataDirectory {
   }
 
   #queryDiskSpace(): void {
-    const { storage: ground, path } = this.#options;
-    // A network disk may take its time.
+    const { storage, path } = this.#options;
+    // Run only one query at a time, because a network file system may respond slowly.
     if (this.#isQueryingSpace) return;
     this.#isQueryingSpace = true;
-    ground.queryDiskSpace(path, (space) => {
+    storage.queryDiskSpace(path, (space) => {
       this.#isQueryingSpace = false;
       const recordBytes = this.#store?.log.recordBytes ?? 0;
       this.#space = space === null ? null : { ...space, recordBytes };
     });
   }
 
-  /** Entries that a leader sends may take half of what stays free, for what cures a full disk
-   *  stands behind them in the log. That itself may take all but the room of one segment, which the
-   *  deletion needs that follows from it. */
-  #canAllocate(bytes: number, unsupportedReason: SpacePurpose): boolean {
+  /**
+   * Decides whether the log may allocate a segment of `bytes`, and deducts it from the free space.
+   *
+   * Entries from the leader may use half of the disk reserve, because the trim that frees space
+   * comes after them in the log. Internal entries, such as that trim, may use everything except one
+   * segment, which is left for the deletion itself.
+   */
+  #canAllocate(bytes: number, purpose: SpacePurpose): boolean {
     if (this.#space === null) return true;
     const { minSegmentBytes } = this.#options.storage.limits;
     const freeBytes = this.#space.freeBytes - bytes;
@@ -347,18 +408,23 @@ export class DataDirectory {
       internal: minSegmentBytes,
       deletion: -Infinity,
     };
-    if (freeBytes < minFreeBytes[unsupportedReason]) return false;
-    // It counts at once, not when the disk is looked at next; the records that fill it not again.
+    if (freeBytes < minFreeBytes[purpose]) return false;
+    // Deduct the segment now instead of at the next query. Raise `recordBytes` too, so that the
+    // records that fill the segment are not deducted a second time.
     const recordBytes = this.#space.recordBytes + bytes;
     this.#space = { ...this.#space, freeBytes: Math.max(0, freeBytes), recordBytes };
     return true;
   }
 
-  /** Null while every file is there, or nobody can tell. */
+  /**
+   * Returns an error message if the identity file or the active segment has been deleted or
+   * replaced. Returns null if both are intact or the check fails.
+   */
   #describeMissingFile(): string | null {
     const name = this.#store?.log.activeSegmentName;
     try {
-      // Only a file that is held open keeps its number: on FAT others get new ones.
+      // Check only that the identity file exists. On FAT, the ID of a file that is not open can
+      // change.
       if (this.#disk.fileId(IDENTITY_FILE, false) === null)
         return goneSentence(IDENTITY_FILE, this.#options);
       if (name === undefined) return null;
@@ -367,13 +433,13 @@ export class DataDirectory {
       if (file === null || file !== before) return goneSentence(name, this.#options);
       this.#activeSegment = { name, file };
     } catch (error) {
-      // A disk that refuses even this fails at the next write.
+      // Ignore a disk error here, because the next write will report it.
       if (!(error instanceof DiskFailure)) throw error;
     }
     return null;
   }
 
-  /** Lets go of the directory as a crash would: nothing is written. */
+  /** Releases the directory without writing anything, as a crash would. */
   abandon(): void {
     this.#unlock(false);
   }
@@ -386,7 +452,10 @@ export class DataDirectory {
     else this.#lock.abandon();
   }
 
-  /** Lets go of the directory after a start that failed. What only that start has made goes. */
+  /**
+   * Releases the directory after a failed start. If this start created the directory's contents and
+   * no bootstrap record was stored, deletes them.
+   */
   closeAfterFailedStart(): void {
     if (this.#isClosed || this.existingState !== null || this.#identity.bootstrapRecord !== null)
       return this.close();
@@ -394,23 +463,24 @@ export class DataDirectory {
     try {
       wipeDisk(this.#disk);
     } catch (error) {
-      // What stays is a node that was never founded.
+      // Ignore the failure. The remaining files belong to a node that never joined a cluster.
       if (!(error instanceof DiskFailure)) throw error;
     }
     this.#lock.release(true);
   }
 
-  /** Notes the time of last use and lets go of the directory. May be called again. */
+  /** Saves the time of last use and releases the lock. Further calls do nothing. */
   close(): void {
     try {
       if (!this.#isClosed) this.#save({ lastUsedMs: this.#options.clock.wallMs() });
     } catch (error) {
-      // A failed or full disk: nothing depends on the time of last use.
+      // Ignore a failed or full disk, because the time of last use is only informational.
       if (!(error instanceof DiskFailure)) throw error;
     }
     this.#unlock(true);
   }
 
+  /** Applies a change to the identity and writes the file synchronously. */
   #save(change: Partial<Identity>): void {
     this.#identity = { ...this.#identity, ...change };
     writeIdentity(this.#disk, this.#identity);
@@ -418,7 +488,7 @@ export class DataDirectory {
   }
 
   #storeOptions(record: BootstrapRecord, onFatal: (text: string) => void): StoreOptions {
-    const { clock, path, storage: ground } = this.#options;
+    const { clock, path, storage } = this.#options;
     return {
       disk: this.#disk,
       clusterId: logIdOf(record),
@@ -429,8 +499,8 @@ export class DataDirectory {
       ),
       nowMs: clock.monotonicMs(),
       clock: clock.monotonicMs,
-      limits: ground.limits,
-      canAllocate: (bytes, unsupportedReason) => this.#canAllocate(bytes, unsupportedReason),
+      limits: storage.limits,
+      canAllocate: (bytes, purpose) => this.#canAllocate(bytes, purpose),
       onFatal: ({ message }) =>
         onFatal(this.#describeMissingFile() ?? formatDiskFailure(path, message)),
     };
@@ -461,7 +531,7 @@ export class DataDirectory {
   }
 }
 
-/** Explains that a node has stopped because of a disk error. */
+/** Formats the message for a node that has stopped because of a disk error. */
 export function formatDiskFailure(path: string, message: string): string {
   return `disk error in data directory ${path}: ${message}\nThe node has stopped. It did not acknowledge any entry that it failed to write. Check the disk before you start the node again.`;
 }

@@ -1,4 +1,7 @@
-/** The data socket: which port, and what if its address is not there yet. */
+/**
+ * Opens the UDP socket for a node's encrypted traffic. Chooses the port, and handles a `--listen`
+ * address that the machine does not have yet.
+ */
 
 import { type Address, DISCOVERY_PORT, fallbackPorts, isLoopback } from "../base/hosts.ts";
 import { keyTagOf } from "../transport/key.ts";
@@ -11,16 +14,24 @@ import type { NodeOptions } from "./types.ts";
 const NO_NETWORK_TEXT =
   "this machine has no network connection\nOther machines can reach this node as soon as a network link is up. No restart is needed.";
 
+/** An open socket, and a way to check that other machines can reach it. */
 interface DataSocket {
   readonly socket: UdpSocket;
-  /** The port that it should have had, when another program has it. */
+  /** The preferred port if it was in use and a fallback port was chosen, or null otherwise. */
   readonly unavailablePort: number | null;
-  /** Listens if that is possible by now. Returns what is in the way, or null. */
+  /**
+   * Binds the requested address if that was not possible before. Returns a description of the
+   * current network problem, or null if there is none.
+   */
   readonly listen: () => Promise<string | null>;
 }
 
-/** Binds the specified port, or fails. If none was specified, binds the previous port or the
- *  default, and if that is taken, a free one from 7401 to 7499. */
+/**
+ * Binds the specified port. If no port was specified, binds the previous or default port, or a free
+ * port from 7401 to 7499 if that port is in use.
+ *
+ * @throws {StartError} If no suitable port can be bound.
+ */
 export async function openDataSocket(
   env: NodeEnvironment,
   options: NodeOptions,
@@ -62,7 +73,10 @@ export async function openDataSocket(
   throw new StartError("PORT_UNAVAILABLE", summary, { message: `${summary}\n${advice}` });
 }
 
-/** This machine may get the address later, lose it, and get it back (DHCP). */
+/**
+ * Explains why other machines cannot reach `host`, or returns null if they can. The result can
+ * change at any time, for example when a DHCP lease is lost or regained.
+ */
 function describeNetworkProblem(env: NodeEnvironment, host: string): string | null {
   if (isLoopback(host)) return null;
   const hosts = env.localHosts(false);
@@ -71,8 +85,10 @@ function describeNetworkProblem(env: NodeEnvironment, host: string): string | nu
   return `this machine does not have the address ${host} (from --listen), or its network link is down\nOther machines cannot reach this node until the address is available. The node keeps trying.`;
 }
 
-/** Until the address is there, a socket of this machine alone takes its place: what it sends to
- *  others is lost, as on any network. */
+/**
+ * Returns a socket for an address that this machine does not have yet. A loopback socket stands in
+ * until `listen` succeeds, so datagrams to other machines are lost in the meantime.
+ */
 async function openDeferredSocket(
   env: NodeEnvironment,
   socketOptions: UdpSocketOptions,

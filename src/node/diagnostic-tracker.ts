@@ -1,17 +1,24 @@
 /**
- * When a node tells a fact: once it has held for 2 s without a break, as what arrives bit by bit
- * shows for a moment what is not so; again after 10 s, after 1 min, then every 10 min; and its
- * end.
+ * Decides when a node reports a diagnostic, which is a detected problem together with its remedy.
+ *
+ * A problem is first reported after it has lasted 2 s without interruption, because incomplete
+ * information can briefly suggest a problem that does not exist. It is reported again after 10 s,
+ * after 1 min, and then every 10 min. Its end is reported too.
  */
 
 import type { MonotonicMs } from "../base/types.ts";
 import type { Fact } from "../diagnostics/diagnostics.ts";
 import type { DiagnosticEvent } from "./events.ts";
 
+/** The times of the first reports, measured from the start of the problem. */
 const REPORT_DELAYS_MS = [2_000, 10_000, 60_000] as const;
+/** The interval between reports of a problem that has outlasted `REPORT_DELAYS_MS`. */
 const REPEAT_INTERVAL_MS = 600_000;
 
-/** Told from the second time on: others are not here yet, and may be about to be started. */
+/**
+ * The diagnostics that are first reported after 10 s instead of 2 s. They are normal while the user
+ * is still starting the other nodes.
+ */
 const DELAYED_TYPES: ReadonlySet<Fact["type"]> = new Set([
   "own multicast unheard",
   "problem",
@@ -20,75 +27,107 @@ const DELAYED_TYPES: ReadonlySet<Fact["type"]> = new Set([
   "unheard",
 ]);
 
-/** What does not make a fact another one: where somebody is, and how much he holds. */
-const VOLATILE_FIELDS: ReadonlySet<string> = new Set([
-  ...["host", "heard", "tryHost", "ownHost", "address", "userHost", "dataDir"],
-  ...["entries", "createdAtMs", "sinceMs", "silentMs"],
-  ...["leftBytes", "logBytes", "diskBytes", "keepBytes"],
+/** The names of all fields of `T`, at any depth. */
+type FieldOf<T> = T extends readonly (infer Item)[]
+  ? FieldOf<Item>
+  : T extends object
+    ? { [Key in keyof T]-?: Key | FieldOf<T[Key]> }[keyof T]
+    : never;
+
+/**
+ * The fields that are ignored when two diagnostics are compared. A change of address, time or size
+ * does not make a problem a new one.
+ */
+const VOLATILE_FIELDS: ReadonlySet<string> = new Set<FieldOf<Fact>>([
+  "host",
+  "heard",
+  "tryHost",
+  "ownHost",
+  "address",
+  "userHost",
+  "dataDir",
+  "entries",
+  "createdAtMs",
+  "sinceMs",
+  "silentMs",
+  "leftBytes",
+  "logBytes",
+  "diskBytes",
+  "keepBytes",
 ]);
 
+/** A problem that exists now, and the state of its reporting. */
 interface ActiveDiagnostic {
   readonly diagnostic: Fact;
   readonly sinceMs: MonotonicMs;
   isReported: boolean;
-  /** Whether it took the place of a reported fact of the same type, whose end was not reported. */
+  /**
+   * Whether this diagnostic replaced a reported one of the same type without a report of its end.
+   */
   readonly continues: boolean;
-  /** When it is told next. */
+  /** The position of the next report in the schedule that starts with `REPORT_DELAYS_MS`. */
   step: number;
 }
 
+/** Turns the current list of problems into events when they begin, persist and end. */
 export class DiagnosticTracker {
   readonly #active = new Map<string, ActiveDiagnostic>();
 
-  /** What was told and holds still. */
+  /** The problems that have been reported and still exist. */
   get reported(): readonly Fact[] {
-    return [...this.#active.values()].flatMap(({ diagnostic: fact, isReported: isTold }) =>
-      isTold ? [fact] : [],
+    return [...this.#active.values()].flatMap(({ diagnostic, isReported }) =>
+      isReported ? [diagnostic] : [],
     );
   }
 
-  /** Takes all facts that hold now, and returns what to tell. */
+  /**
+   * Replaces the list of current problems with `diagnostics`, and returns the events that are due.
+   */
   update(diagnostics: readonly Fact[], nowMs: MonotonicMs): readonly DiagnosticEvent[] {
     const current = new Map(diagnostics.map((diagnostic) => [keyOf(diagnostic), diagnostic]));
-    const reported: DiagnosticEvent[] = [];
+    const events: DiagnosticEvent[] = [];
     const continued: Fact["type"][] = [];
-    for (const [key, { diagnostic: fact, isReported: isTold, continues }] of this.#active) {
+    for (const [key, { diagnostic, isReported, continues }] of this.#active) {
       if (current.has(key)) continue;
       this.#active.delete(key);
-      if (!isTold && !continues) continue;
+      if (!isReported && !continues) continue;
       // The problem is not over if only its details have changed, such as the affected nodes.
       const hasChanged = [...current].some(
-        ([other, { type }]) => type === fact.type && !this.#active.has(other),
+        ([other, { type }]) => type === diagnostic.type && !this.#active.has(other),
       );
-      if (hasChanged) continued.push(fact.type);
-      else reported.push({ type: "diagnostic resolved", diagnostic: fact });
+      if (hasChanged) continued.push(diagnostic.type);
+      else events.push({ type: "diagnostic resolved", diagnostic });
     }
-    for (const [key, fact] of current) {
-      const step = DELAYED_TYPES.has(fact.type) ? 1 : 0;
+    for (const [key, diagnostic] of current) {
+      const step = DELAYED_TYPES.has(diagnostic.type) ? 1 : 0;
       const active = this.#active.get(key) ?? {
-        ...{ diagnostic: fact, sinceMs: nowMs, isReported: false, step },
-        continues: continued.includes(fact.type),
+        diagnostic,
+        sinceMs: nowMs,
+        isReported: false,
+        step,
+        continues: continued.includes(diagnostic.type),
       };
       this.#active.set(key, active);
       const lastedMs = nowMs - active.sinceMs;
       const dueMs =
         REPORT_DELAYS_MS[active.step] ??
         (active.step - REPORT_DELAYS_MS.length + 1) * REPEAT_INTERVAL_MS;
-      // What is over, and only good to know, is told once.
-      const isReportedOnce = fact.type === "rot" || fact.type === "headers repaired";
+      // Report corruption only once, because its diagnostic remains active even after the repair.
+      const isReportedOnce = diagnostic.type === "rot" || diagnostic.type === "headers repaired";
       if (lastedMs < dueMs || (active.isReported && isReportedOnce)) continue;
       active.isReported = true;
       active.step += 1;
-      reported.push({
+      events.push({
         type: "diagnostic",
-        diagnostic: fact,
+        diagnostic,
         durationSeconds: Math.round(lastedMs / 1_000),
       });
     }
-    return reported;
+    return events;
   }
 }
 
+/** Returns the text that identifies a problem across checks. */
 function keyOf(diagnostic: Fact): string {
   return JSON.stringify(diagnostic, (name, value: unknown) =>
     VOLATILE_FIELDS.has(name) ? undefined : value,

@@ -1,6 +1,6 @@
 /**
- * What a node needs of its environment: time, entropy, a disk and a network. Here is this
- * machine's; a simulation brings its own, and everything above is the same code.
+ * Defines what a node needs from the outside world (time, randomness, disk and network), and
+ * implements it for this machine. The simulator runs the same node code in its own environment.
  */
 
 import type { Address } from "../base/hosts.ts";
@@ -21,17 +21,23 @@ import {
 } from "../transport/udp-socket.ts";
 import type { StorageEnvironment } from "./data-directory.ts";
 
+/** The clock, network and file system on which a node runs. */
 export interface NodeEnvironment {
   readonly clock: Clock;
-  /** Discovery's entropy is the node's too. */
+  /**
+   * The sockets for discovery. Its `entropy` is also the source of randomness for the whole node.
+   */
   readonly discovery: DiscoveryEnvironment;
-  /** "ana@lab-07" */
+  /** The user and host name of this process, such as "ana@lab-07". */
   readonly userHost: string;
-  /** This machine's addresses, the most useful first. */
+  /** Returns the IP addresses of this machine, the most useful one first. */
   readonly localHosts: (loopbackOnly: boolean) => readonly string[];
-  /** How large a sealed datagram to an address may be, given what was typed. */
+  /**
+   * Returns a function that gives the maximum datagram size for an address, given the `mtuBytes`
+   * option.
+   */
   readonly datagramSizeLimits: (mtuBytes: number | null) => (address: Address) => number;
-  /** Processor time that this process has used. */
+  /** Returns the CPU time that this process has used so far. */
   readonly cpuTimeMs: () => number;
   readonly openUdpSocket: (options: UdpSocketOptions) => Promise<OpenUdpResult>;
   readonly storage: StorageEnvironment;
@@ -40,8 +46,12 @@ export interface NodeEnvironment {
 const NO_FULL_SYNC_TEXT =
   "this system does not support F_FULLFSYNC, so the disk may lose acknowledged entries in a power failure";
 
-/** This machine as a node's environment. Whatever happens here goes into the node through
- *  `enter`. */
+/**
+ * Returns the environment of this machine.
+ *
+ * @param enter - Runs every timer, network and disk callback, so that the node can catch its
+ *   errors.
+ */
 export function systemEnvironment(enter: CallbackRunner): NodeEnvironment {
   return {
     clock: {

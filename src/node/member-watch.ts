@@ -1,5 +1,7 @@
-/** Turns what the core does, and what is heard of the other members, into events for people. It
- *  decides nothing: the core has decided already. */
+/**
+ * Turns the events of the Raft core, and the reachability of the other members, into node events
+ * and diagnostics. This file only reports. It has no influence on the Raft algorithm.
+ */
 
 import type { LogIndex, MonotonicMs, NodeId, Term, NodeIdentity } from "../base/types.ts";
 import type { Fact } from "../diagnostics/diagnostics.ts";
@@ -16,7 +18,7 @@ import type { Emit } from "./events.ts";
 import { KEEP_ALIVE_INTERVAL_MS, type Peers } from "./peers.ts";
 import { REPORT_TIMEOUT_MS } from "./replica/disk-quorum.ts";
 
-/** What a leader knows of a peer that does not vote. */
+/** The explanation for each replication state in which a follower cannot vote. */
 const VOTING_DISABLED_REASONS: {
   readonly [State in CoreStatus["peers"][number]["state"]]?: string;
 } = {
@@ -24,18 +26,23 @@ const VOTING_DISABLED_REASONS: {
   diverged: "its log differs from the leader's log at a committed entry",
 };
 
-/** Whoever waited outside says nothing but a keep-alive until it has been let in. */
+/**
+ * The time without contact after which a newly added member is reported as unreachable. Until the
+ * node learns that it has been added, it sends only keep-alives.
+ */
 const JOIN_TIMEOUT_MS = KEEP_ALIVE_INTERVAL_MS + 2_000;
 
-/** What is known of one other member now. */
+/** The current status of one other member. */
 interface MemberStatus {
   readonly name: PeerName;
   readonly isVoter: boolean;
-  /** null: never in this process. */
+  /** The time of the last contact, or null if there has been none since this process started. */
   readonly lastContactMs: MonotonicMs | null;
-  /** It said goodbye. */
+  /** Whether the member has announced its shutdown. */
   readonly stopped: boolean;
-  /** The leader's matchIndex for it; null where this node does not lead. */
+  /**
+   * The member's matchIndex. Null if this node is not the leader, or if the member has lost data.
+   */
   readonly matchIndex: LogIndex | null;
 }
 
@@ -57,19 +64,24 @@ export interface MemberWatchDependencies {
   readonly emit: Emit;
 }
 
+/** Reports changes of the leader, the membership and the quorum, each of them once. */
 export class MemberWatch {
   readonly #deps: MemberWatchDependencies;
   readonly #contactTimeoutMs: number;
   readonly #startedMs: MonotonicMs;
-  /** Whom this leader misses: until it is heard again, and has caught up. */
+  /** The members that this leader has reported as unreachable and that have not caught up again. */
   readonly #unreachable = new Set<NodeId>();
-  /** Set while this node's leadership is new and its followers have not all answered yet. */
+  /**
+   * The time until which a new leader waits for responses before it reports unreachable followers.
+   */
   #graceUntilMs: MonotonicMs = 0;
   #leader: NodeId | null = null;
   #isReady = false;
-  /** This node's own role; the one before its vote until that is committed. */
+  /**
+   * The last known role of this node. A promotion to voter is recorded only once it is committed.
+   */
   #localRole: Member["role"] | null = null;
-  /** The leader was said to be silent, and nobody to lead since. */
+  /** Whether the leader has been reported as unreachable and no leader has been reported since. */
   #isLeaderUnreachable = false;
   /** The term of the last leader that was reported. */
   #leaderTerm: Term = 0;
@@ -81,7 +93,10 @@ export class MemberWatch {
   } | null;
   /** The index of the last configuration that was reported, or was in the log at the start. */
   #configurationIndex: LogIndex;
-  /** The last configuration that this node committed while catching up. It may be obsolete. */
+  /**
+   * The last configuration that this node committed while catching up. A later one may supersede
+   * it.
+   */
   #replayed: Configuration | null = null;
 
   constructor(deps: MemberWatchDependencies) {
@@ -92,7 +107,7 @@ export class MemberWatch {
     this.#configurationIndex = deps.core.status().configuration.index;
   }
 
-  /** A change of role or leader, as the core reports it. */
+  /** Emits the node events that follow from one event of the Raft core. */
   handleCoreEvent(event: CoreEvent, nowMs: MonotonicMs): void {
     const { self, peers, emit } = this.#deps;
     const status = this.#deps.core.status();
@@ -106,12 +121,12 @@ export class MemberWatch {
         const leader = this.#leader;
         const contactMs = peers.statusOf(leader).lastContactMs ?? nowMs;
         this.#isLeaderUnreachable = true;
-        const seconds = (nowMs - contactMs) / 1_000;
+        const durationSeconds = (nowMs - contactMs) / 1_000;
         emit({
           type: "leader unreachable",
           leader,
           term: this.#leaderTerm,
-          durationSeconds: seconds,
+          durationSeconds,
         });
       }
       if (event.role === "leader") this.#handleElected(event, nowMs);
@@ -121,7 +136,7 @@ export class MemberWatch {
       }
     }
     if (event.type === "leader" && event.leader !== null && event.leader !== self.id) {
-      // Also when the same one is heard again: its silence was the last that was told.
+      // Also report an unchanged leader if the last report said that it was unreachable.
       if (
         event.leader !== this.#leader ||
         event.term !== this.#leaderTerm ||
@@ -155,7 +170,10 @@ export class MemberWatch {
     if (this.#replayed === null) this.#deps.emit({ type: "members changed", configuration });
   }
 
-  /** Reports the last replayed configuration once this node has caught up, if it is current. */
+  /**
+   * Reports the last configuration that was committed during catch-up, once this node has caught
+   * up, unless a later configuration has replaced it.
+   */
   #maybeReportReplayed({ commitIndex, configuration }: CoreStatus): void {
     if (this.#replayed === null || commitIndex < this.#deps.leaderCommitIndex()) return;
     if (this.#replayed.index === configuration.index)
@@ -163,8 +181,11 @@ export class MemberWatch {
     this.#replayed = null;
   }
 
-  /** Records whether the loss of the quorum has been reported. A former leader reports it
-   *  immediately. Other nodes wait like for any fact, because followers rarely hear each other. */
+  /**
+   * Records whether the loss of the quorum has been reported. A former leader reports the loss
+   * immediately. Other nodes wait for the usual reporting delay, because followers rarely contact
+   * each other.
+   */
   #trackQuorumLoss(causes: readonly Fact[]): void {
     const { diagnostics, emit } = this.#deps;
     const outage = this.#outage;
@@ -174,8 +195,12 @@ export class MemberWatch {
     outage.isReported = diagnostic !== undefined || diagnostics.reported.some(isQuorumLoss);
   }
 
-  /** Looks around for news of the others. Call periodically. Returns who does not vote, and
-   *  why nobody leads, as far as this node can see. */
+  /**
+   * Checks the reachability of the other members. Call this method periodically.
+   *
+   * @returns Diagnostics for the members that cannot vote and, if there is no leader, for the
+   *   cause.
+   */
   check(nowMs: MonotonicMs): readonly Fact[] {
     const { self, peers, bootstrapper } = this.#deps;
     const status = this.#deps.core.status();
@@ -198,6 +223,7 @@ export class MemberWatch {
     return [...problems, ...causes];
   }
 
+  /** Explains why there is no leader, as far as unreachable voters are the cause. */
   #diagnoseNoLeader(
     members: readonly MemberStatus[],
     { configuration }: CoreStatus,
@@ -205,11 +231,12 @@ export class MemberWatch {
   ): readonly Fact[] {
     const { self, peers } = this.#deps;
     const voters = votersOf(configuration).length;
-    // A non-voter takes no part in elections, so it hears a running voter only once a second.
-    const isVoter = memberOf(configuration, self.id)?.role === "voter";
-    const timeoutMs = Math.max(this.#contactTimeoutMs, isVoter ? 0 : REPORT_TIMEOUT_MS);
-    const unreachable = members.filter(({ isVoter: voter, lastContactMs: lastHeardMs }) => {
-      return voter && nowMs - (lastHeardMs ?? -Infinity) > timeoutMs;
+    // A non-voter takes no part in elections, so it receives a message from each voter only once a
+    // second.
+    const isSelfVoter = memberOf(configuration, self.id)?.role === "voter";
+    const timeoutMs = Math.max(this.#contactTimeoutMs, isSelfVoter ? 0 : REPORT_TIMEOUT_MS);
+    const unreachable = members.filter(({ isVoter, lastContactMs }) => {
+      return isVoter && nowMs - (lastContactMs ?? -Infinity) > timeoutMs;
     });
     const ids = unreachable.map(({ name }) => name.id);
     const quorum = majorityOf(voters);
@@ -217,21 +244,24 @@ export class MemberWatch {
       const perPeer = unreachable.map((peer) => this.#unreachableDiagnostic(peer, nowMs, null));
       return [{ type: "no majority", ids, needed: quorum, voters }, ...perPeer];
     }
-    // Whoever is not heard here may lead the others.
+    // A quorum is reachable, so one of the unreachable voters may be the leader of the others.
     const ownHost = peers.nameOf(self.id).address?.host ?? "HOST";
     return ids.length === 0 ? [] : [{ type: "unheard", ids, ownHost }];
   }
 
   #handleElected({ term, votes }: Extract<CoreEvent, { type: "role" }>, nowMs: MonotonicMs): void {
     const { self, emit } = this.#deps;
-    // It says what it sees afresh.
+    // A new leader reports unreachable members again, even if it reported them in an earlier term.
     this.#unreachable.clear();
     this.#graceUntilMs = nowMs + this.#contactTimeoutMs;
     emit({ type: "leader changed", leader: self.id, term, votes });
     this.#handleLeader(self.id, term, nowMs);
   }
 
-  /** Says once that this node has got a vote, when that is committed. */
+  /**
+   * Reports that this node has become a voter, once the configuration that promotes it is
+   * committed.
+   */
   #maybeReportPromotion({ configuration, commitIndex }: CoreStatus): void {
     const { self, emit } = this.#deps;
     const role = memberOf(configuration, self.id)?.role ?? null;
@@ -246,7 +276,10 @@ export class MemberWatch {
     this.#isReady = true;
   }
 
-  /** Only the leader says who is missing: one voice, not three. */
+  /**
+   * Reports members that have become unreachable or have recovered. Only the leader calls this
+   * method, so that the cluster logs each change once.
+   */
   #reportUnreachable(
     members: readonly MemberStatus[],
     { configuration, commitIndex }: CoreStatus,
@@ -254,13 +287,13 @@ export class MemberWatch {
   ): void {
     const { emit } = this.#deps;
     const isUnreachable = ({
-      isVoter: voter,
+      isVoter,
       matchIndex,
       stopped,
-      lastContactMs: lastHeardMs,
+      lastContactMs,
     }: MemberStatus): boolean => {
-      const timeoutMs = !voter && matchIndex === 0 ? JOIN_TIMEOUT_MS : this.#contactTimeoutMs;
-      return stopped || nowMs - (lastHeardMs ?? -Infinity) > timeoutMs;
+      const timeoutMs = !isVoter && matchIndex === 0 ? JOIN_TIMEOUT_MS : this.#contactTimeoutMs;
+      return stopped || nowMs - (lastContactMs ?? -Infinity) > timeoutMs;
     };
     const voters = votersOf(configuration).length;
     const reachableVoters =
@@ -283,12 +316,12 @@ export class MemberWatch {
   }
 
   #unreachableDiagnostic(
-    { name: peer, lastContactMs: lastHeardMs, stopped }: MemberStatus,
+    { name: peer, lastContactMs, stopped }: MemberStatus,
     nowMs: MonotonicMs,
     left: Extract<Fact, { type: "silent" }>["left"],
   ): Fact {
-    const silentMs = lastHeardMs === null ? 0 : nowMs - lastHeardMs;
-    const sinceMs = lastHeardMs === null ? null : this.#deps.clock.wallMs() - silentMs;
+    const silentMs = lastContactMs === null ? 0 : nowMs - lastContactMs;
+    const sinceMs = lastContactMs === null ? null : this.#deps.clock.wallMs() - silentMs;
     return { type: "silent", peer, sinceMs, silentMs, stopped, suspended: null, left };
   }
 
@@ -299,16 +332,16 @@ export class MemberWatch {
     const { self, peers } = this.#deps;
     const others = configuration.members.filter((member) => member.id !== self.id);
     return others.map(({ id, role }) => {
-      const { lastContactMs: lastHeardMs, stopped } = peers.statusOf(id);
+      const { lastContactMs, stopped } = peers.statusOf(id);
       const progress = followers.find((peer) => peer.id === id);
-      // What it acknowledged and lost since says nothing of how far it is.
+      // The matchIndex of a member that has lost data does not show how much of the log it has.
       const hasProgress = progress !== undefined && progress.state !== "lost data";
-      // Whoever was never heard is given the time from this node's start on.
+      // Measure from the start of this node if there has been no contact with the member yet.
       const hasJustStarted = nowMs - this.#startedMs < this.#contactTimeoutMs;
       return {
         name: peers.nameOf(id),
         isVoter: role === "voter",
-        lastContactMs: lastHeardMs ?? (hasJustStarted ? this.#startedMs : null),
+        lastContactMs: lastContactMs ?? (hasJustStarted ? this.#startedMs : null),
         stopped,
         matchIndex: hasProgress ? progress.matchIndex : null,
       };

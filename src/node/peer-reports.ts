@@ -1,4 +1,4 @@
-/** What a node says of the others, as `raft status` and GET /status show it. */
+/** Builds the part of a node's status report that describes the other nodes. */
 
 import { externalAddress } from "../base/hosts.ts";
 import type { MonotonicMs, NodeIdentity } from "../base/types.ts";
@@ -20,8 +20,13 @@ export interface PeerReportDependencies {
   readonly bootstrapState: Pick<BootstrapState, "effectiveVoters">;
 }
 
-/** One row per configured member (or founder) other than this node and per stranger, by id; under
- *  one id the member first. What another process under a member's id does is the stranger's. */
+/**
+ * Returns one report for each other member and each known non-member, sorted by node ID. Before the
+ * bootstrap, the initial voters count as members.
+ *
+ * A process that uses a member's ID with a different data directory gets a separate report, after
+ * that of the member.
+ */
 export function peerReports(
   { self, bootstrapState, peers, endpoint, clock }: PeerReportDependencies,
   status: CoreStatus | null,
@@ -29,7 +34,7 @@ export function peerReports(
   const [nowMs, wallMs] = [clock.monotonicMs(), clock.wallMs()];
   const members = status?.configuration.members ?? [];
   const configured = status === null ? bootstrapState.effectiveVoters : members.map(({ id }) => id);
-  // Whoever belongs to another cluster waits for nobody here.
+  // Omit the nodes of other clusters, because they are not waiting to join this one.
   const knownIds = [...peers.known.values()].flatMap(({ hello }) =>
     peers.isForeign(hello) ? [] : hello.id,
   );
@@ -38,7 +43,7 @@ export function peerReports(
     .filter((id) => id !== self.id)
     .map((id): PeerReport => {
       const incarnation = members.find((member) => member.id === id)?.incarnation ?? null;
-      const { connection, known: memory, lastContactMs: lastHeardMs, stopped } = peers.statusOf(id);
+      const { connection, known, lastContactMs: contactMs, stopped } = peers.statusOf(id);
       const { userHost, address, dataDir } = peers.nameOf(id);
       const progress = status?.peers.find((peer) => peer.id === id);
       const lastPosition = peers.logPositions.get(id);
@@ -48,12 +53,12 @@ export function peerReports(
           : undefined;
       return {
         id,
-        incarnation: incarnation ?? memory?.hello.incarnation ?? null,
+        incarnation: incarnation ?? known?.hello.incarnation ?? null,
         userHost,
         address,
         rttMs: connection?.rttMs ?? null,
-        lastContactMs: lastHeardMs === null ? null : Math.max(0, nowMs - lastHeardMs),
-        lastContactWallMs: lastHeardMs === null ? null : wallMs - (nowMs - lastHeardMs),
+        lastContactMs: contactMs === null ? null : Math.max(0, nowMs - contactMs),
+        lastContactWallMs: contactMs === null ? null : wallMs - (nowMs - contactMs),
         stopped,
         dataDir,
         matchIndex:
@@ -70,25 +75,29 @@ export function peerReports(
   );
 }
 
-/** Processes under a member's id with other data: wiped, or another seat. */
+/**
+ * Reports the processes that use a member's ID with a different data directory, for example after a
+ * wipe or on another machine.
+ */
 function otherIncarnationReports(
   members: readonly Member[],
   connections: readonly NodeConnection[],
   nowMs: MonotonicMs,
 ): PeerReport[] {
-  return connections.flatMap(({ remote, rttMs, lastContactMs: lastHeardMs }) => {
-    // Whoever has answered one hello and nothing else may have ended: its id was taken.
+  return connections.flatMap(({ remote, rttMs, lastContactMs: contactMs }) => {
+    // Skip a process that has sent only its first hello. It may have exited because its ID was in
+    // use.
     if (rttMs === null) return [];
     const { id, incarnation } = remote.identity;
-    const named = members.find((member) => member.id === id);
-    if (named === undefined || named.incarnation === incarnation) return [];
+    const member = members.find((candidate) => candidate.id === id);
+    if (member === undefined || member.incarnation === incarnation) return [];
     return {
       id,
       incarnation,
       userHost: remote.hello.userHost,
       address: externalAddress(remote.address, remote.hello.addresses),
       rttMs,
-      lastContactMs: Math.max(0, nowMs - lastHeardMs),
+      lastContactMs: Math.max(0, nowMs - contactMs),
       lastContactWallMs: null,
       stopped: false,
       dataDir: remote.hello.dataDir,

@@ -1,5 +1,7 @@
-/** What a node says of itself: hello to those it meets, a beacon to everybody, a report to who
- *  asks. */
+/**
+ * Builds the three descriptions that a node gives of itself: the hello for connected peers, the
+ * beacon for discovery, and the status report for clients.
+ */
 
 import type { MonotonicMs, NodeIdentity } from "../base/types.ts";
 import { commandVoice, type Fact, SEEN_BY_ONE, sentenceOf } from "../diagnostics/diagnostics.ts";
@@ -51,6 +53,7 @@ export interface SelfDescriptionDependencies {
   readonly replica: () => Replica | null;
 }
 
+/** Assembles the hello, the beacon and the status report from the current state of the node. */
 export class SelfDescription {
   readonly #deps: SelfDescriptionDependencies;
   readonly #startedMs: MonotonicMs;
@@ -60,6 +63,10 @@ export class SelfDescription {
     this.#startedMs = deps.clock.monotonicMs();
   }
 
+  /**
+   * Returns the hello, which this node sends to each peer when they connect and when its state
+   * changes.
+   */
   hello(): NodeHello {
     const { options, self, socket, directory, bootstrapState, userHost } = this.#deps;
     return {
@@ -70,7 +77,7 @@ export class SelfDescription {
       clusterId: directory.clusterId,
       bootstrapRecord: bootstrapState.record,
       createdAtMs: directory.identity.createdAtMs,
-      lastIndex: this.#deps.replica()?.log?.lastIndex ?? 0,
+      lastIndex: this.#deps.replica()?.log.lastIndex ?? 0,
       isMember: bootstrapState.isMember,
       initialVoters: bootstrapState.initialVoters,
       timings: options.timings,
@@ -85,7 +92,7 @@ export class SelfDescription {
     };
   }
 
-  /** `isShuttingDown`: this node is going. */
+  /** Returns the unencrypted summary of this node that discovery sends to the local network. */
   beacon(isShuttingDown: boolean): Beacon {
     const { options, self, socket, directory, userHost } = this.#deps;
     return {
@@ -103,6 +110,7 @@ export class SelfDescription {
     };
   }
 
+  /** Returns the status report that `raft status` displays for this node. */
   report(): NodeReport {
     const { options, self, directory, bootstrapState, peers, userHost } = this.#deps;
     const nowMs = this.#deps.clock.monotonicMs();
@@ -142,7 +150,8 @@ export class SelfDescription {
       dataPath: options.dataDir,
       awaitedSuccessor: awaitedSuccessorOf(directory.identity.successors)?.clusterId,
       warnings: this.#warnings(),
-      // Before it is a member it has no term, no log and no configuration.
+      // A node that is not a member yet has no term, log or configuration, so these fields use
+      // defaults.
       role: status?.role ?? "follower",
       term: status?.term ?? 0,
       votedFor: status?.votedFor?.id ?? null,
@@ -160,7 +169,7 @@ export class SelfDescription {
     };
   }
 
-  /** What people should know of this node's disk. */
+  /** The diagnostic that reports a full disk, or an empty list if this node has free space. */
   get diagnostics(): readonly Fact[] {
     const { self, directory, peers } = this.#deps;
     if (directory.availableBytes > 0) return [];
@@ -171,19 +180,20 @@ export class SelfDescription {
     const { directory, clock } = this.#deps;
     const log = this.#deps.replica()?.log;
     const logBytes = log?.recordBytes ?? 0;
-    const { availableBytes: roomBytes, space } = directory;
-    const { policy: rule } = log?.state.summary.retention ?? NO_RETENTION_POLICY;
+    const { availableBytes, space } = directory;
+    const { policy } = log?.state.summary.retention ?? NO_RETENTION_POLICY;
     const closed = log?.closedSegments ?? [];
     return {
       ...space,
       logBytes,
-      fullInMs: fullInMs(roomBytes, logBytes, rule, closed, clock.wallMs()),
+      fullInMs: fullInMs(availableBytes, logBytes, policy, closed, clock.wallMs()),
     };
   }
 
+  /** Formats the reported problems that only this node can detect, for the status report. */
   #warnings(): readonly string[] {
     const { options, diagnostics, peers } = this.#deps;
-    // Who asks is elsewhere.
+    // Name this machine explicitly, because the report is usually read on another machine.
     const machine = hostText(peers.nameOf(options.id), false);
     const context = {
       ...commandVoice(options.key.cluster, commandSuggestionsFor(options)),

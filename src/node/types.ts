@@ -1,4 +1,4 @@
-/** Starting a node from a program or from `raft up`. */
+/** The public types and default settings for running a node, from a program or from `raft up`. */
 
 import type { Histogram } from "../base/histogram.ts";
 import type { Address } from "../base/hosts.ts";
@@ -10,47 +10,61 @@ import type { RaftLimits, RaftTimings } from "../raft/types.ts";
 import type { ClusterKey } from "../transport/key.ts";
 import type { NodeEnd, NodeEventListener } from "./events.ts";
 
+/** The settings of a node. */
 export interface NodeOptions {
-  /** 1 to 999. */
+  /** The node ID, from 1 to 999. */
   readonly id: NodeId;
-  /** Founders: ids; sorted. `--size 3` is [1, 2, 3]. Used at founding only. */
+  /**
+   * The sorted IDs of the nodes that bootstrap the cluster together. Ignored after the bootstrap.
+   */
   readonly initialVoters: readonly NodeId[];
   /** True when the user typed --size or --voters (a later difference is then one sentence). */
   readonly hasExplicitVoters: boolean;
+  /** The name of the cluster, and its secret key if it has one. */
   readonly key: ClusterKey;
-  /** HOST, HOST:PORT or ID=HOST:PORT. */
+  /** Addresses to contact in addition to discovery, as HOST, HOST:PORT or ID=HOST:PORT. */
   readonly peers: readonly string[];
+  /** The directory for the log, the term, the vote and the identity. It is created if necessary. */
   readonly dataDir: string;
   /** What a person types after --data-dir to mean that directory; null: it is the usual place. */
   readonly dataDirArgument: string | null;
-  /** Address to bind; null: all interfaces (0.0.0.0). */
+  /** The IP address to bind, or null for all interfaces (0.0.0.0). */
   readonly listen: string | null;
-  /** Null selects the previous port or the default, or else a free one from 7401 to 7499. */
+  /**
+   * The UDP port. Null selects the previous or default port, or else a free port from 7401 to 7499.
+   */
   readonly port: number | null;
-  /** Loopback only: beacons, data and datagram size. */
+  /** Whether to restrict discovery and all other traffic to this machine. */
   readonly loopbackOnly: boolean;
-  /** Datagram bytes towards other machines; null: 1,200. */
+  /** The maximum size of a datagram to another machine, or null for the default of 1,200 bytes. */
   readonly mtuBytes: number | null;
+  /** The heartbeat interval and the election timeouts. All members should use the same values. */
   readonly timings: RaftTimings;
+  /** The UDP port for discovery. */
   readonly multicastPort: number;
+  /** Whether to emit a `trace` event for each received Raft message and each state change. */
   readonly verbose: boolean;
   /** "./raft", for hints in reports. */
   readonly executable: string;
+  /** The version that the node reports to its peers and clients. */
   readonly version: string;
+  /** The listener for the node's events. */
   readonly onEvent: NodeEventListener;
-  /** Awaited at the start of a graceful shutdown, while the node still serves requests. */
+  /**
+   * A callback that is awaited at the start of a graceful shutdown, while the node still serves
+   * requests.
+   */
   readonly beforeStop?: () => Promise<void>;
 }
 
-/** Where the node's data is, as others are told; null: in the usual place. */
-export function advertisedDataDir({
-  dataDir,
-  dataDirArgument: dataDirTyped,
-}: NodeOptions): string | null {
-  return dataDirTyped === null ? null : dataDir;
+/**
+ * Returns the data directory as it is reported to other nodes, or null if it is the default one.
+ */
+export function advertisedDataDir({ dataDir, dataDirArgument }: NodeOptions): string | null {
+  return dataDirArgument === null ? null : dataDir;
 }
 
-/** Commands about a node and its cluster, for wherever somebody reads them. */
+/** Returns a builder for the commands that messages about this node suggest to the user. */
 export function commandSuggestionsFor(options: NodeOptions): Hints {
   const dataDir = advertisedDataDir(options);
   return new Hints(options.executable, clusterFlag(options.key.cluster)).with({
@@ -60,30 +74,54 @@ export function commandSuggestionsFor(options: NodeOptions): Hints {
   });
 }
 
+/**
+ * A node that runs in this process, as returned by `startNode`.
+ *
+ * @example
+ *     const node = await startNode({ id: 1, initialVoters: [1], key, dataDir: "data/1" });
+ *     console.log(node.report().role);
+ *     await node.stop();
+ */
 export interface RunningNode {
+  /** The address at which other nodes and clients can reach this node. */
   readonly address: Address;
-  /** Hands over if it leads, says goodbye, syncs, releases the directory. */
+  /**
+   * Shuts the node down gracefully. A leader first transfers its leadership. The node then notifies
+   * its peers and releases its data directory.
+   */
   stop(): Promise<void>;
-  /** Ends at once, as a crash would: nothing is handed over, nothing said. */
+  /**
+   * Stops the node immediately, as a crash would, without a leadership transfer or a notice to
+   * peers.
+   */
   kill(): void;
+  /** Returns the status that `raft status` shows for this node. */
   report(): NodeReport;
+  /** Returns the counters and latency histograms that this process has collected. */
   stats(): NodeStats;
   /** Collects further values for monitoring. Takes up to 1 s if a voter does not respond. */
   metrics(): Promise<NodeMetrics>;
-  /** Settles when the node has ended, for whatever reason. */
+  /** A promise that resolves with the reason when the node has ended. It never rejects. */
   readonly ended: Promise<NodeEnd>;
 }
 
-/** What only this process knows, for monitors. */
+/**
+ * The statistics that a node has collected since it started. They are sent to the HTTP gateway as
+ * JSON.
+ */
 export interface NodeStats {
-  /** Without word of its leader, in that leader's term: how near this follower came to an
-   *  election, ms. */
+  /**
+   * The longest time that this node, as a follower, has gone without a message from its leader. It
+   * shows how close the node came to starting an election.
+   */
   readonly longestSilenceMs: number;
-  /** Leaders that it has heard of, itself included. */
+  /** The number of times that this node has learned of a leader or become the leader. */
   readonly leaderChanges: number;
-  /** How long its disk took for each sync of the log, ms. */
+  /** The duration of each sync of the log, in milliseconds. */
   readonly syncs: Histogram;
-  /** How long entries took to be on the disks of a majority while it led, ms. */
+  /**
+   * The time from append to commit for each record while this node was the leader, in milliseconds.
+   */
   readonly appends: Histogram;
 }
 
@@ -93,11 +131,11 @@ export interface NodeMetrics {
   readonly reachableVoters: number;
   /** The number of rejections of clients' append requests, by error code. */
   readonly rejectedAppends: Partial<Record<RejectionCode, number>>;
-  /** The transport's counts of what it has dropped, by its own detailed reasons. */
+  /** The number of datagrams and frames that the transport has dropped, by reason. */
   readonly dropped: Readonly<Record<string, number>>;
   /** The number of datagrams that were dropped because the node could not keep up with them. */
   readonly queueDrops: number;
-  /** Corrupt ranges of entries, and corrupt segment headers. */
+  /** The counts of corrupt ranges of entries and of corrupt segment headers. */
   readonly corruption: Readonly<Record<"entries" | "header", CorruptionCounts>>;
   /** The index of the last committed entry that a client appended, or 0 if there is none. */
   readonly lastClientIndex: LogIndex;
@@ -108,30 +146,43 @@ export interface NodeMetrics {
 export interface CorruptionCounts {
   readonly found: number;
   readonly repaired: number;
-  /** The number that exists now. Trimming also removes corruption, without repairing it. */
+  /**
+   * The number of corruptions that exist now. A trim can also lower it, by deleting corrupt
+   * entries.
+   */
   readonly unrepaired: number;
 }
 
-/** The interval of the elections is narrow, for two that campaign at once are sorted out in the
- *  pre-vote, and begins above the silence of a leader on a busy machine (README.md). */
+/**
+ * The default heartbeat interval and election timeouts (§5.2).
+ *
+ * The minimum timeout is high enough to tolerate most pauses of a leader on a busy machine. The
+ * range is narrow because the pre-vote resolves ties between nodes that time out together.
+ */
 export const DEFAULT_TIMINGS: RaftTimings = {
   heartbeatMs: 50,
   electionMinMs: 250,
   electionMaxMs: 400,
 };
 
-/** "--heartbeat-interval 500ms --election-timeout 1500ms" */
+/** Formats timings as flags, such as "--heartbeat-interval 500ms --election-timeout 1500ms". */
 export function formatTimings({ heartbeatMs, electionMinMs }: RaftTimings): string {
   return `--heartbeat-interval ${heartbeatMs}ms --election-timeout ${electionMinMs}ms`;
 }
 
-/** The same behind a space, where they are not the usual ones: then they are typed at each
- *  start. */
+/**
+ * Returns the timing flags with a leading space, for a suggested `raft up` command. Returns an
+ * empty string for the default timings.
+ */
 export function formatTimingFlags(timings: RaftTimings): string {
   const text = formatTimings(timings);
   return text === formatTimings(DEFAULT_TIMINGS) ? "" : ` ${text}`;
 }
 
+/**
+ * The limits on the data that a leader has in flight to each follower, and on its uncommitted
+ * entries.
+ */
 export const DEFAULT_LIMITS: RaftLimits = {
   maxInflightBytes: 2 << 20,
   maxAppendBytes: 256 << 10,

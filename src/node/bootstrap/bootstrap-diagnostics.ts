@@ -1,5 +1,7 @@
-/** What a person is told about a formation: for whom it waits, and everything that stands in its
- *  way. Pure. */
+/**
+ * Diagnoses why a node cannot bootstrap or join its cluster, from the hellos of its peers and the
+ * results of discovery. Performs no I/O.
+ */
 
 import type { ClusterId, BootstrapRecord, NodeId } from "../../base/types.ts";
 import type { Fact } from "../../diagnostics/diagnostics.ts";
@@ -16,84 +18,108 @@ import { type InitialMember, incarnationIn, isSameIds, isSameRecord } from "./bo
 import type { BootstrapState } from "./bootstrap-state.ts";
 import { awaitedSuccessorOf } from "./successors.ts";
 
-/** A founded cluster as it is now. Its founding record says only how it began: every founder may
- *  have been replaced since. */
+/**
+ * The current state of an existing cluster. The bootstrap record is no substitute for it, because
+ * any initial member may have been replaced since.
+ */
 export interface ObservedCluster {
   readonly clusterId: ClusterId | null;
-  /** Those in force, as far as this node knows. */
+  /** The members in the latest configuration that this node knows. */
   readonly members: readonly Member[];
-  /** It has a leader, or had one since this node was started: whatever is missing now, it is none
-   *  of the past. */
+  /**
+   * Whether the cluster has had a leader since this node started. If so, it is not an abandoned
+   * cluster, even if members are missing now.
+   */
   readonly isActive: boolean;
 }
 
-/** A node as it names itself. */
+/** Returns the user, host, address and data directory by which a hello identifies its sender. */
 export function nameOf({ id, userHost, addresses, dataDir }: NodeHello): PeerName {
   return { id, userHost, address: addresses[0] ?? null, dataDir };
 }
 
-/** What lies between the nodes that are met, as far as a person can do something about it.
- *  `cluster`: that of this node, or the one that has shown itself to it; null: nobody has shown its
- *  members. */
+/**
+ * Returns the conflicts between this node and its connected peers that the user can resolve.
+ *
+ * @param cluster - This node's cluster, or the cluster that has sent it a membership notice. Null
+ *   if no configuration is known.
+ */
 export function diagnosePeers(
   state: BootstrapState,
   cluster: ObservedCluster | null = null,
 ): readonly Fact[] {
-  const { phase: standing } = state;
+  const { phase } = state;
   const hellos = state.hellos;
-  if (standing === "member" || standing === "copy") return diagnoseAsMember(state, hellos, cluster);
-  const diagnostics = strangers(state, hellos, cluster);
-  return standing === "waiting" ? [...diagnostics, ...unmet(state, hellos)] : diagnostics;
+  if (phase === "member" || phase === "copy") return diagnoseAsMember(state, hellos, cluster);
+  const diagnostics = diagnoseForeignRecords(state, hellos, cluster);
+  return phase === "waiting"
+    ? [...diagnostics, ...diagnoseInitialVoters(state, hellos)]
+    : diagnostics;
 }
 
-/** What discovery knows beside that. */
+/** The information about the network and the cluster that `diagnoseBootstrap` needs. */
 export interface BootstrapContext {
   readonly discovery: DiscoveryReport;
   readonly key: ClusterKey;
-  /** This node's address; null if it listens on all interfaces and none of them is up. */
+  /** This node's IP address, or null if it listens on all interfaces and none of them is up. */
   readonly localHost: string | null;
   readonly cluster: ObservedCluster | null;
-  /** Nodes of this very cluster that were never met. */
+  /** The discovered nodes of this cluster to which this node has never connected. */
   readonly unconnected: readonly DiscoveredNode[];
 }
 
-/** What stands between this node and its cluster, the most telling first. */
+/**
+ * Returns all problems that separate this node from its cluster, the most informative one first.
+ */
 export function diagnoseBootstrap(
   state: BootstrapState,
-  { discovery, key, localHost: ownHost, cluster, unconnected: unmet }: BootstrapContext,
+  { discovery, key, localHost, cluster, unconnected }: BootstrapContext,
 ): readonly Fact[] {
-  const { phase: standing, waitingFor, hellos: processes, effectiveVoters: founderIds } = state;
+  const { phase, waitingFor, hellos, effectiveVoters } = state;
   const network = networkFacts(discovery, key);
-  // Whoever waits for founders may wait for those that have the key; so may a member that meets
-  // nobody: its key file has changed. Else that of one member may have.
-  const isIsolated = standing !== "member" || (processes.length === 0 && founderIds.length > 1);
-  const relevant = isIsolated ? network : networkFacts({ ...discovery, discovered: unmet }, key);
-  const strangers = relevant.filter(isKeyOrVersionMismatch);
+  // Any node with a different key may be the cause if this node is not a member yet, or if it is a
+  // member that reaches no peer. Otherwise, only the unconnected nodes of its own cluster matter.
+  const isIsolated = phase !== "member" || (hellos.length === 0 && effectiveVoters.length > 1);
+  const relevant = isIsolated
+    ? network
+    : networkFacts({ ...discovery, discovered: unconnected }, key);
+  const mismatches = relevant.filter(isKeyOrVersionMismatch);
   const fromPeers = diagnosePeers(state, cluster).filter((diagnostic) => {
     if (diagnostic.type === "not a founder" && isClusterDiscovered(discovery, key)) return false;
-    return strangers.length === 0 || !SUGGESTS_NEW_CLUSTER.has(diagnostic.type);
+    return mismatches.length === 0 || !SUGGESTS_NEW_CLUSTER.has(diagnostic.type);
   });
-  if (standing === "member" || waitingFor.length === 0) return [...strangers, ...fromPeers];
+  if (phase === "member" || waitingFor.length === 0) return [...mismatches, ...fromPeers];
   const diagnostics = [
     ...fromPeers,
     ...network,
     ...diagnoseOtherClusters(waitingFor, discovery, key),
   ];
-  // Without a network the node has already said so, and a firewall is not to blame.
-  if (diagnostics.length > 0 || ownHost === null) return diagnostics;
-  return [{ type: "unheard", ids: waitingFor, ownHost }];
+  // Do not suggest a firewall problem if there is no network, which the node has already reported.
+  if (diagnostics.length > 0 || localHost === null) return diagnostics;
+  return [{ type: "unheard", ids: waitingFor, ownHost: localHost }];
 }
 
-/** Who of those that are met runs with other timings than this node. */
-export function diagnoseTimings(hellos: Iterable<NodeHello>, ours: RaftTimings): readonly Fact[] {
-  const own = formatTimings(ours);
+/**
+ * Returns a diagnostic for each connected peer whose heartbeat interval or election timeout
+ * differs.
+ */
+export function diagnoseTimings(
+  hellos: Iterable<NodeHello>,
+  timings: RaftTimings,
+): readonly Fact[] {
+  const local = formatTimings(timings);
   return [...hellos].flatMap((hello) => {
     const theirs = formatTimings(hello.timings);
-    return theirs === own ? [] : { type: "other timings", peer: nameOf(hello), theirs, ours: own };
+    return theirs === local
+      ? []
+      : { type: "other timings", peer: nameOf(hello), theirs, ours: local };
   });
 }
 
-/** Told with a way to begin anew, which would be a mistake where only the key is missing. */
+/**
+ * The diagnostics that advise creating a new cluster. That advice would be harmful if the real
+ * cause is a key or version mismatch.
+ */
 const SUGGESTS_NEW_CLUSTER: ReadonlySet<Fact["type"]> = new Set([
   "not a founder",
   "older cluster",
@@ -101,7 +127,10 @@ const SUGGESTS_NEW_CLUSTER: ReadonlySet<Fact["type"]> = new Set([
   "two foundings",
 ]);
 
-/** A cluster without a key that has this one's name is no matter of one that has a key. */
+/**
+ * Reports whether a diagnostic shows a version or key mismatch that affects this node. If this node
+ * has a key, it ignores a cluster of the same name that has none.
+ */
 function isKeyOrVersionMismatch(diagnostic: Fact): boolean {
   return (
     diagnostic.type === "other version" ||
@@ -109,7 +138,10 @@ function isKeyOrVersionMismatch(diagnostic: Fact): boolean {
   );
 }
 
-/** A cluster of this name and key is heard on the network, so nothing is founded here. */
+/**
+ * Reports whether discovery has found an already bootstrapped cluster with this node's name and
+ * key.
+ */
 function isClusterDiscovered({ discovered }: DiscoveryReport, key: ClusterKey): boolean {
   return discovered.some(
     ({ beacon: { cluster, keyTag, clusterId } }) =>
@@ -117,25 +149,32 @@ function isClusterDiscovered({ discovered }: DiscoveryReport, key: ClusterKey): 
   );
 }
 
+/**
+ * Reports discovered nodes that have the ID of a missing initial member but a different cluster
+ * name.
+ */
 function diagnoseOtherClusters(
   waitingFor: readonly NodeId[],
   { discovered }: DiscoveryReport,
   key: ClusterKey,
 ): readonly Fact[] {
-  const diagnostics = new Map(
+  const byCluster = new Map(
     discovered.flatMap(({ beacon: { id, cluster, userHost, auth }, address: { host } }) => {
       if (cluster === key.cluster || !waitingFor.includes(id)) return [];
       const missingKey = auth === key.auth ? null : auth === "key" ? "ours" : "theirs";
       return [[cluster, { id, host, cluster, userHost, missingKey }] as const];
     }),
   );
-  return diagnostics.size === 0
-    ? []
-    : [{ type: "other clusters", heard: [...diagnostics.values()] }];
+  return byCluster.size === 0 ? [] : [{ type: "other clusters", heard: [...byCluster.values()] }];
 }
 
-/** What stands between the founders before anybody has signed. */
-function unmet(state: BootstrapState, hellos: readonly NodeHello[]): readonly Fact[] {
+/**
+ * Diagnoses initial voters that disagree about the list of voters or cannot all reach each other.
+ */
+function diagnoseInitialVoters(
+  state: BootstrapState,
+  hellos: readonly NodeHello[],
+): readonly Fact[] {
   const diagnostics: Fact[] = [];
   const others = state.initialVoters.filter((id) => id !== state.id);
   const fresh = hellos.filter(
@@ -155,41 +194,41 @@ function unmet(state: BootstrapState, hellos: readonly NodeHello[]): readonly Fa
   return diagnostics;
 }
 
-/** Foundings that are not this node's own, seen by one who is not a member. */
-function strangers(
+/** Diagnoses a node that is not a member and whose peers have a different bootstrap record. */
+function diagnoseForeignRecords(
   state: BootstrapState,
   hellos: readonly NodeHello[],
   cluster: ObservedCluster | null,
 ): readonly Fact[] {
-  const { id, phase: standing } = state;
+  const { id, phase } = state;
   const foreign = hellos.filter((hello) => isForeign(state, hello));
   const members = foreign.filter(hasLog);
   const accepted = foreign.filter((hello) => !hasLog(hello));
-  // Whoever is no founder of that record only watches others sign theirs.
+  // A peer's record conflicts with this node only if it lists this node's ID.
   const conflicting = accepted.filter(
     ({ bootstrapRecord }) =>
       bootstrapRecord !== null && incarnationIn(bootstrapRecord, state.id) !== null,
   );
-  if (standing === "accepted")
+  if (phase === "accepted")
     return foreign.length === 0 ? [] : [conflictDiagnostic(accepted, members, false)];
   const diagnostics: Fact[] = [];
   if (conflicting.length > 0 && members.length === 0)
     diagnostics.push(conflictDiagnostic(conflicting, [], false));
   const [first] = members;
-  const founding = first?.bootstrapRecord ?? null;
-  if (first !== undefined && founding !== null) {
+  const record = first?.bootstrapRecord ?? null;
+  if (first !== undefined && record !== null) {
     const sameCluster = members.filter(
-      (hello) => hello.bootstrapRecord !== null && isSameRecord(hello.bootstrapRecord, founding),
+      (hello) => hello.bootstrapRecord !== null && isSameRecord(hello.bootstrapRecord, record),
     );
     const { clusterId, createdAtMs, lastIndex: entries } = first;
     const observed = cluster?.clusterId === clusterId ? cluster : null;
-    const ids = (observed?.members ?? founding.initialMembers).map(({ id }) => id);
-    const voters = votersOf(founding, observed).map(({ id }) => id);
+    const ids = (observed?.members ?? record.initialMembers).map(({ id }) => id);
+    const voters = votersOf(record, observed).map(({ id }) => id);
     const fresh = hellos.filter((hello) => hello.bootstrapRecord === null).map(({ id }) => id);
     const withData = sameCluster.map(({ id }) => id);
     const quorumLoss =
       observed?.isActive === true ? null : analyzeQuorumLoss(voters, withData, [id, ...fresh]);
-    if (quorumLoss !== null && standing === "waiting") {
+    if (quorumLoss !== null && phase === "waiting") {
       const peer = nameOf(first);
       diagnostics.push({
         type: "older cluster",
@@ -201,15 +240,15 @@ function strangers(
       });
     } else if (ids.includes(state.id)) diagnostics.push({ type: "fenced", id, createdAtMs });
     else diagnostics.push({ type: "outside", id, members: ids });
-  } else if (standing === "non-member") {
-    const founders =
+  } else if (phase === "non-member") {
+    const initialVoters =
       accepted[0]?.bootstrapRecord?.initialMembers.map(({ id }) => id) ?? state.initialVoters;
-    diagnostics.push({ type: "not a founder", id, initialVoters: founders });
+    diagnostics.push({ type: "not a founder", id, initialVoters });
   }
   return diagnostics;
 }
 
-/** Those who decide now; the founders, where nothing later is known. */
+/** Returns the current voters, or the initial members if no later configuration is known. */
 function votersOf(
   bootstrapRecord: BootstrapRecord,
   cluster: ObservedCluster | null,
@@ -217,15 +256,21 @@ function votersOf(
   return cluster?.members.filter(({ role }) => role === "voter") ?? bootstrapRecord.initialMembers;
 }
 
-/** A member, or a copy of one: it has entries, and nobody may be told to wipe it. */
+/**
+ * Reports whether a peer is a member or a copy of one. Such a peer has log entries, so the user
+ * must never be advised to wipe it.
+ */
 function hasLog({ id, incarnation, bootstrapRecord, isMember }: NodeHello): boolean {
   return (
     isMember || (bootstrapRecord !== null && incarnationIn(bootstrapRecord, id) !== incarnation)
   );
 }
 
-/** Shows another record than this node's own, or one that does not name this very directory; or
- *  was wiped after this node had signed with it. */
+/**
+ * Reports whether a peer belongs to a different bootstrap than this node. That is the case if the
+ * peer has a different record, has a record that does not list this data directory, or was wiped
+ * after this node accepted a record that lists it.
+ */
 function isForeign(state: BootstrapState, hello: NodeHello): boolean {
   const { id, incarnation, record } = state;
   if (record === null) {
@@ -239,8 +284,10 @@ function isForeign(state: BootstrapState, hello: NodeHello): boolean {
   return !state.hellosFrom(hello.id).some((other) => other.incarnation === expectedIncarnation);
 }
 
-/** Members of this one's own cluster that have come back without their data, where it does not live
- *  and too few of the others are here to go on without them; and this node, where it is a copy. */
+/**
+ * Diagnoses a member, or a copy of one. Reports peers with a different bootstrap record, a copied
+ * data directory, and voters that have returned without their data while the cluster has no quorum.
+ */
 function diagnoseAsMember(
   state: BootstrapState,
   hellos: readonly NodeHello[],
@@ -248,14 +295,15 @@ function diagnoseAsMember(
 ): Fact[] {
   const { record } = state;
   if (record === null) return [];
-  // Whoever waits because of this cluster says so.
+  // Skip peers that are waiting for a successor cluster, because they report the conflict
+  // themselves.
   const conflicting = hellos.filter(
     ({ bootstrapRecord, successors }) =>
       bootstrapRecord !== null &&
       !isSameRecord(bootstrapRecord, record) &&
       awaitedSuccessorOf(successors) === undefined,
   );
-  const { id, isMember: member } = state;
+  const { id, isMember } = state;
   const diagnostics: Fact[] = [];
   const members = conflicting.filter(hasLog);
   const peers = conflicting.filter((hello) => !hasLog(hello));
@@ -271,7 +319,7 @@ function diagnoseAsMember(
     voters.some((voter) => voter.id === id && voter.incarnation === incarnation),
   );
   const ids = voters.map(({ id }) => id);
-  if (!member) {
+  if (!isMember) {
     const all = cluster?.members ?? record.initialMembers;
     const originals = withData.map((hello) => hello.id);
     const quorumLoss = analyzeQuorumLoss(ids, originals, [id, ...hellos.map((hello) => hello.id)]);
@@ -286,26 +334,34 @@ function diagnoseAsMember(
   );
   const [peer] = fresh;
   const wiped = fresh.map(({ id }) => id);
-  const past = cluster?.isActive === true ? null : analyzeQuorumLoss(ids, present, wiped);
-  // What this node holds it has said at its start.
+  const quorumLoss = cluster?.isActive === true ? null : analyzeQuorumLoss(ids, present, wiped);
+  // Omit the creation time and the number of entries, because this node logged them when it
+  // started.
   const known = { createdAtMs: null, entries: null, selfIsOlder: true };
-  if (peer !== undefined && past !== null)
-    diagnostics.push({ type: "older cluster", peer: nameOf(peer), ...known, ...past });
+  if (peer !== undefined && quorumLoss !== null)
+    diagnostics.push({ type: "older cluster", peer: nameOf(peer), ...known, ...quorumLoss });
   return diagnostics;
 }
 
+/** Builds the diagnostic for nodes that have accepted different bootstrap records. */
 function conflictDiagnostic(
   peers: readonly NodeHello[],
   members: readonly NodeHello[],
   selfIsMember: boolean,
 ): Fact {
-  const [expectedIncarnation, memberNames] = [peers.map(nameOf), members.map(nameOf)];
-  return { type: "two foundings", peers: expectedIncarnation, members: memberNames, selfIsMember };
+  const [peerNames, memberNames] = [peers.map(nameOf), members.map(nameOf)];
+  return { type: "two foundings", peers: peerNames, members: memberNames, selfIsMember };
 }
 
-/** Of a cluster that cannot go on with those who are here and `withData` its data: who of its voters
- *  is elsewhere, and whose data is `lost`, because all that are not `fresh` are no majority either.
- *  Null: it can. */
+/**
+ * Explains a missing quorum. Returns null if the connected voters that have their data form a
+ * quorum.
+ *
+ * @param withData - The connected voters that still have their data.
+ * @param fresh - The nodes that are running without the cluster's data.
+ * @returns `otherMembers` lists the voters that are not running here. `lost` lists the voters
+ *   without data if they make a quorum impossible, and is empty otherwise.
+ */
 function analyzeQuorumLoss(
   voters: readonly NodeId[],
   withData: readonly NodeId[],

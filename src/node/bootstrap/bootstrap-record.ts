@@ -1,42 +1,55 @@
-/** Founding records compared by value: whose an id is, and whether a cluster has outlived those
- *  that were founded on its log. Pure. */
+/**
+ * Creates and compares bootstrap records. A bootstrap record lists the initial members of a
+ * cluster, and its hash is the cluster ID.
+ */
 
 import { assert } from "../../base/assert.ts";
 import { MAX_MEMBERS } from "../../base/limits.ts";
 import type { BootstrapRecord, Incarnation, NodeId } from "../../base/types.ts";
 import { canonicalBootstrapText } from "../../storage/directory/cluster-id.ts";
 
-/** One founder as the record names it. */
+/** The node ID and incarnation (the ID of the data directory) of one initial member. */
 export type InitialMember = BootstrapRecord["initialMembers"][number];
 
-/** The record of a first founding. Every founder makes the same one by itself: it is sorted by
- *  id and holds nothing local. */
+/**
+ * Creates the bootstrap record of a new cluster. Every initial member computes the same record
+ * independently, because it is sorted by node ID and contains no local information.
+ */
 export function createBootstrapRecord(
   cluster: string,
   initialMembers: readonly InitialMember[],
 ): BootstrapRecord {
   assert(
     initialMembers.length > 0 && initialMembers.length <= MAX_MEMBERS,
-    "a record has 1 to 16 founders",
+    "a bootstrap record has 1 to 16 initial members",
   );
   const sorted = initialMembers
     .map(({ id, incarnation }) => ({ id, incarnation }))
     .sort((a, b) => a.id - b.id);
-  assert(new Set(sorted.map(({ id }) => id)).size === sorted.length, "a record names an id once");
+  assert(
+    new Set(sorted.map(({ id }) => id)).size === sorted.length,
+    "initial members have distinct IDs",
+  );
   return { cluster, initialMembers: sorted, predecessor: null };
 }
 
-/** True when both are one founding: name, pairs and parent. */
+/**
+ * Reports whether two bootstrap records have the same cluster name, initial members and
+ * predecessor.
+ */
 export function isSameRecord(a: BootstrapRecord, b: BootstrapRecord): boolean {
   return canonicalBootstrapText(a) === canonicalBootstrapText(b);
 }
 
-/** The incarnation under which a record names `id`, or null when it does not name it. */
+/**
+ * Returns the incarnation that a bootstrap record lists for `id`, or null if it does not list the
+ * ID.
+ */
 export function incarnationIn(record: BootstrapRecord, id: NodeId): Incarnation | null {
   return record.initialMembers.find((member) => member.id === id)?.incarnation ?? null;
 }
 
-/** Both lists are sorted. */
+/** Reports whether two sorted lists of node IDs are equal. */
 export function isSameIds(a: readonly NodeId[], b: readonly NodeId[]): boolean {
   return a.length === b.length && a.every((id, index) => id === b[index]);
 }

@@ -1,15 +1,16 @@
-/** How founders become a cluster: all meet once, then all sign (BOOTSTRAP.md beside this file).
+/**
+ * The state machine by which the initial members create a cluster (see README.md in this folder).
+ * It performs no I/O, so the same code runs in the node, in the simulator and in an exhaustive
+ * search.
  *
- *  Pure and small: hellos go in, and `record` and `member` say what follows; no clock, disk or
- *  socket. The same object runs in the node, in the simulator and in an exhaustive search.
+ *     waiting ──all initial members connected, or a peer's record lists this node──> accepted
+ *     accepted ──every initial member, or one full member, has the same record────> member
  *
- *      waiting --met every other founder, or shown a record that names me--> signed
- *      signed  --the same record from every founder, or from a member--> member
- *
- *  Safety rests on three facts. A data directory (id, incarnation) holds one record for ever. A
- *  record is shown only when it is durable. Nobody is a member before every founder of its
- *  record holds it. So two records that share one founder's directory can never both have
- *  members. */
+ * Safety rests on three rules. A data directory accepts only one bootstrap record, ever. A node
+ * announces a record only after it has synced the record to disk. A node becomes a member only
+ * after every initial member has accepted the record. Therefore, two different records that list
+ * the same data directory can never both have members.
+ */
 
 import type { BootstrapRecord, Incarnation, NodeId } from "../../base/types.ts";
 import type { NodeHello } from "../../protocol/hello.ts";
@@ -20,37 +21,57 @@ import {
   isSameRecord,
 } from "./bootstrap-record.ts";
 
+/** The identity of a node, and the bootstrap state that its data directory holds. */
 export interface BootstrapStateOptions {
   readonly cluster: string;
   readonly id: NodeId;
   readonly incarnation: Incarnation;
-  /** Ids that this node was told to found with; sorted. Counts only while there is no record. */
+  /**
+   * The IDs of the nodes that are to bootstrap the cluster. Ignored once there is a bootstrap
+   * record.
+   */
   readonly initialVoters: readonly NodeId[];
-  /** What the data directory holds. */
+  /** The bootstrap record in the data directory, or null if none has been accepted. */
   readonly record: BootstrapRecord | null;
-  /** True when the directory has ever been a member's: it never founds again. */
+  /**
+   * Whether the data directory has ever belonged to a member. Such a node never bootstraps again.
+   */
   readonly isMember: boolean;
 }
 
-/** waiting: a founder without a record. signed: holds a record, not yet a member. copy: holds one
- *  that knows its id by other data, and waits to be let in. outside: neither a founder nor a
- *  member. */
+/**
+ * The stage that a node has reached:
+ *
+ * - "waiting": an initial voter that has not accepted a bootstrap record yet.
+ * - "accepted": a node that has accepted a record and waits for the other initial members.
+ * - "member": a node that has completed the bootstrap or has joined the cluster.
+ * - "copy": a node whose record lists its ID with a different data directory. It waits to be added.
+ * - "non-member": a node that is not an initial voter. It waits to be added.
+ */
 export type BootstrapPhase = "waiting" | "accepted" | "member" | "copy" | "non-member";
 
+/**
+ * Decides from the hellos of the connected peers when to accept a record and when to become a
+ * member.
+ */
 export class BootstrapState {
   readonly cluster: string;
   readonly id: NodeId;
   readonly incarnation: Incarnation;
   readonly initialVoters: readonly NodeId[];
-  /** Signed: whoever asked makes it durable before anything is said (bootstrapper.ts). It never
-   *  changes. */
+  /**
+   * The accepted bootstrap record, which never changes once it is set. The caller must persist the
+   * record before it sends the next hello.
+   */
   record: BootstrapRecord | null;
-  /** From then on it votes, leads, counts and answers clients. */
+  /** Whether this node is a member, and may therefore vote, lead and serve clients. */
   isMember: boolean;
-  /** What each process that is met says. */
+  /** The latest hello of each connected process. */
   hellos: readonly NodeHello[] = [];
-  /** Founders of `record` seen holding it; never forgotten, because a directory holds its record
-   *  for ever. */
+  /**
+   * The initial members that are known to have accepted `record`. IDs are never removed, because a
+   * data directory keeps its record permanently.
+   */
   readonly acceptedBy = new Set<NodeId>();
 
   constructor(options: BootstrapStateOptions) {
@@ -62,9 +83,13 @@ export class BootstrapState {
     this.isMember = options.isMember;
   }
 
-  /** `hellos`: what each process that is met says now, over a connection whose key contains this
-   *  node's boot id, so that both directions are proven. Call it at the start, and when that has
-   *  changed. A single founder signs at once. */
+  /**
+   * Advances the state machine. Call this method at startup and whenever the hellos change. A node
+   * that is the only initial voter becomes a member immediately.
+   *
+   * @param hellos - The latest hello of each connected process. Each must come from a completed
+   *   handshake with this process, which proves that messages travel in both directions.
+   */
   update(hellos: readonly NodeHello[]): void {
     this.hellos = hellos;
     if (this.isMember) return;
@@ -73,18 +98,24 @@ export class BootstrapState {
     this.isMember = this.#isAcceptedByAll(this.record);
   }
 
-  /** Whether a member's committed configuration may let this directory in under `record`: nothing
-   *  was founded here, or this very admission was cut off between the record and the log. */
+  /**
+   * Reports whether this node may join the cluster that `record` describes. It may if it has no
+   * record yet, or if it stored the same record but crashed before it created its log.
+   */
   canJoin(record: BootstrapRecord): boolean {
     return !this.isMember && (this.record === null || isSameRecord(this.record, record));
   }
 
-  /** By an operator: the record is the cluster's, whether it names this node or not. */
+  /**
+   * Makes this node a member of an existing cluster, to which an operator has added it. The node
+   * adopts the cluster's bootstrap record, even though the record may not list this node.
+   */
   join(record: BootstrapRecord): void {
     this.record = record;
     this.isMember = true;
   }
 
+  /** The stage of the bootstrap that this node has reached. */
   get phase(): BootstrapPhase {
     if (this.isMember) return "member";
     if (this.record !== null)
@@ -92,35 +123,45 @@ export class BootstrapState {
     return this.initialVoters.includes(this.id) ? "waiting" : "non-member";
   }
 
-  /** The record's founders, or those this node was told to found with; sorted. */
+  /**
+   * The sorted IDs of the initial members in the record, or the configured initial voters if there
+   * is no record.
+   */
   get effectiveVoters(): readonly NodeId[] {
     return this.record?.initialMembers.map(({ id }) => id) ?? this.initialVoters;
   }
 
-  /** Founders that were not met; of one who has signed: not yet seen holding the record. */
+  /**
+   * The IDs of the initial members that this node is waiting for. Before it accepts a record, it
+   * waits for them to connect. Afterwards, it waits for them to accept the same record.
+   */
   get waitingFor(): readonly NodeId[] {
-    const { phase: standing } = this;
+    const { phase } = this;
     return this.effectiveVoters.filter((id) => {
       if (id === this.id) return false;
-      if (standing === "waiting") return this.hellosFrom(id).length === 0;
-      return standing === "accepted" && !this.acceptedBy.has(id);
+      if (phase === "waiting") return this.hellosFrom(id).length === 0;
+      return phase === "accepted" && !this.acceptedBy.has(id);
     });
   }
 
-  /** For the hello: whom of the founders this node has met, sorted by id. */
+  /** Returns the connected initial members, sorted by ID, for this node's hello. */
   connectedMembers(): readonly { readonly id: NodeId; readonly incarnation: Incarnation }[] {
     return this.effectiveVoters.flatMap((id) =>
       this.hellosFrom(id).map(({ incarnation }) => ({ id, incarnation })),
     );
   }
 
-  /** Processes that claim `id`; more than one is a doubled id, or a restart whose earlier
-   *  conversation has not ended yet. */
+  /**
+   * Returns the hellos of all connected processes that use `id`. There are several if the ID is
+   * duplicated, or if the node has restarted and its old connection has not expired yet.
+   */
   hellosFrom(id: NodeId): readonly NodeHello[] {
     return this.hellos.filter((hello) => hello.id === id);
   }
 
-  /** A record that names this very directory, shown by somebody who is met. */
+  /**
+   * Returns a connected peer's bootstrap record that lists this node's ID and incarnation, or null.
+   */
   #findPeerRecord(): BootstrapRecord | null {
     for (const { bootstrapRecord } of this.hellos) {
       if (bootstrapRecord === null || bootstrapRecord.cluster !== this.cluster) continue;
@@ -129,10 +170,15 @@ export class BootstrapState {
     return null;
   }
 
-  /** The record of the founders who are met, when that is all of them: one process each, agreed
-   *  on the founders, none with a record (one that names this node was taken above, any other
-   *  forbids). Each has met this one, and no second process of anybody: of two that start under
-   *  one id some founders hear the one first and some the other, and would sign two records. */
+  /**
+   * Creates a bootstrap record if all initial voters are connected and agree. Returns null
+   * otherwise.
+   *
+   * Each peer must be the only process with its ID, must have the same list of initial voters, and
+   * must have no record. It must also be connected to this node, and to no process outside the new
+   * record. Without the last condition, two processes with one ID could cause two different records
+   * to be accepted.
+   */
   #maybeCreateRecord(): BootstrapRecord | null {
     if (!this.initialVoters.includes(this.id)) return null;
     const peers: NodeHello[] = [];
@@ -153,9 +199,11 @@ export class BootstrapState {
     return allAgree ? record : null;
   }
 
-  /** True when every founder is known to hold this record: each has shown it, or a member says
-   *  so. Another record shown by one who claims a founder's id forbids the first way, not the
-   *  second. */
+  /**
+   * Reports whether all initial members are known to have accepted `record`. The hello of a full
+   * member with this record is sufficient proof. Otherwise each initial member must have announced
+   * the record, and no process with an initial member's ID may announce a different one.
+   */
   #isAcceptedByAll(record: BootstrapRecord): boolean {
     let hasConflict = false;
     for (const hello of this.hellos) {

@@ -1,5 +1,8 @@
-/** Founding, admission and fencing: what the formation decides is made durable, shown and told to
- *  people here. */
+/**
+ * Performs the I/O for becoming a member: persists and announces the decisions of `BootstrapState`,
+ * exchanges membership notices with non-members, and suspends voting if the cluster may have been
+ * replaced.
+ */
 
 import { assert } from "../../base/assert.ts";
 import { isLoopback, splitUserHost } from "../../base/hosts.ts";
@@ -39,12 +42,18 @@ import type { BootstrapState } from "./bootstrap-state.ts";
 import { type KnownSuccessor, mergeSuccessors, awaitedSuccessorOf } from "./successors.ts";
 import type { SupersededReport } from "./superseded.ts";
 
-/** Whoever is there has answered by then. */
+/**
+ * The time for which a node withholds its vote while it listens for a successor cluster, which is a
+ * restored or recovered cluster that replaces this one. Any running node responds within this time.
+ */
 const SUCCESSOR_WAIT_MS = 1_000;
 
-/** Nobody is said to be waited for before. */
+/** The time after startup before a node reports which initial members it is waiting for. */
 const WAITING_REPORT_DELAY_MS = 500;
 
+/**
+ * A committed configuration that a member has sent to this node, and the cluster that it describes.
+ */
 type MembershipNotice = Configuration & Pick<NodeHello, "clusterId" | "createdAtMs">;
 
 /** The dependencies of `Bootstrapper`. */
@@ -82,21 +91,24 @@ export interface BootstrapperDependencies {
   readonly emit: Emit;
 }
 
-/** Whatever comes in may make this node a member: then the founding record is returned by which it
- *  is one from now on, else null. */
+/**
+ * Makes this node a member, either by bootstrapping a new cluster or by joining an existing one.
+ *
+ * The methods that can complete this process return the bootstrap record at the moment when the
+ * node becomes a member, and null otherwise. The caller then starts the replica.
+ */
 export class Bootstrapper {
   readonly #deps: BootstrapperDependencies;
-  /** Founders for whom a "peer connected" event was emitted. */
+  /** The initial members for which a "peer connected" event has been emitted. */
   readonly #reportedConnected = new Set<NodeId>();
   readonly #startedMs: MonotonicMs;
-  /** For whom it was last told that this node waits. */
+  /** The comma-separated IDs that this node last reported as missing for the bootstrap. */
   #reportedWaitingFor = "";
-  /** The newest committed configuration that a member of that cluster showed: an older one is late
-   *  and says nothing. */
+  /** The newest membership notice that this node has received. Older notices are ignored. */
   #latestNotice: MembershipNotice = { clusterId: null, createdAtMs: null, index: 0, members: [] };
-  /** The cluster that had a leader while this node runs. */
+  /** The ID of the cluster that has been seen with a leader since this node started, if any. */
   #activeClusterId: ClusterId | null = null;
-  /** Until then nobody knows whether this cluster was founded anew while the node was away. */
+  /** The time until which this node withholds its vote while it listens for a successor cluster. */
   #abstainUntilMs: MonotonicMs = -Infinity;
 
   constructor(deps: BootstrapperDependencies) {
@@ -104,17 +116,20 @@ export class Bootstrapper {
     this.#startedMs = deps.clock.monotonicMs();
   }
 
-  /** Call it when a member that was one before has begun. It listens before it votes. */
+  /**
+   * Starts listening for a successor cluster, and bootstraps a single-node cluster immediately.
+   * Call this method once, after the replica of an existing member has been started.
+   */
   start(): BootstrapRecord | null {
     this.#abstainUntilMs = this.#deps.clock.monotonicMs() + SUCCESSOR_WAIT_MS;
     this.#updateAbstention();
     return this.advance();
   }
 
-  /** A met node's hello, first or changed. */
+  /** Advances the bootstrap after a peer has connected or has changed its hello. */
   handleHello(hello: NodeHello): BootstrapRecord | null {
     const { bootstrapState, emit } = this.#deps;
-    // At once: all may have signed before this node looks around.
+    // Report the connection now, because the bootstrap may complete before the next periodic check.
     if (
       this.#isBootstrapping &&
       bootstrapState.effectiveVoters.includes(hello.id) &&
@@ -127,13 +142,17 @@ export class Bootstrapper {
   }
 
   get #isBootstrapping(): boolean {
-    const { phase: standing } = this.#deps.bootstrapState;
-    return standing === "waiting" || standing === "accepted";
+    const { phase } = this.#deps.bootstrapState;
+    return phase === "waiting" || phase === "accepted";
   }
 
-  /** A member's committed configuration. It admits this node when it names this very incarnation
-   *  and no other founding is known here; else this node stands outside: wiped, doubled, removed or
-   *  never let in. */
+  /**
+   * Handles a membership notice, in which a member sends its committed configuration to this node.
+   *
+   * This node joins the cluster if the configuration lists its ID and incarnation, and if it has
+   * not accepted the bootstrap record of another cluster. If the configuration does not list this
+   * node, the node has been wiped, replaced or removed, or has never been added.
+   */
   handleMembershipNotice(
     hello: NodeHello,
     notice: Extract<Frame, { type: "membershipNotice" }>,
@@ -162,8 +181,11 @@ export class Bootstrapper {
     return record;
   }
 
-  /** What tells a member that it is none any more. One that was let in again hears of it through
-   *  its log, not by a fence. */
+  /**
+   * The diagnostic for a member that has been removed or replaced, or null if it is still a member.
+   * A node that is added again learns this from its log, so a newer local configuration takes
+   * precedence.
+   */
   get #removalDiagnostic(): Fact | null {
     const { self, directory } = this.#deps;
     const local = this.#deps.core()?.configuration;
@@ -184,6 +206,10 @@ export class Bootstrapper {
       : { type: "outside", id, members: ids };
   }
 
+  /**
+   * Whether this node has a log but is excluded from its cluster, because it was removed, its data
+   * directory is a copy, or a successor cluster has replaced its cluster.
+   */
   get isNonMember(): boolean {
     return (
       this.#removalDiagnostic !== null ||
@@ -196,9 +222,13 @@ export class Bootstrapper {
     return awaitedSuccessorOf(this.#deps.directory.identity.successors);
   }
 
-  /** This node gives no vote while its cluster may be over: it waits for a child, or listens for
-   *  one. That it does at its start, and while it hears no other voter, and for a moment after; but
-   *  not where all members are there. */
+  /**
+   * Updates the list of known successor clusters, and decides whether this node withholds its vote.
+   *
+   * The node abstains while it knows of a successor that has replaced its cluster. It also abstains
+   * briefly to listen for one, after it starts and after it has lost contact with all other voters.
+   * That wait is skipped if all members are reachable.
+   */
   #updateAbstention(): void {
     const { self, bootstrapState, directory, peers, endpoint, clock } = this.#deps;
     const core = this.#deps.core();
@@ -219,26 +249,27 @@ export class Bootstrapper {
     const others = votersOf(configuration).filter(({ id }) => id !== self.id);
     if (others.length > 0 && others.every((voter) => missing.includes(voter)))
       this.#abstainUntilMs = nowMs + SUCCESSOR_WAIT_MS;
-    // Also a learner may have founded a child.
+    // Wait for missing learners too, because a successor cluster can be created from a learner's
+    // log.
     const isWaiting = missing.length > 0 && nowMs < this.#abstainUntilMs;
     core.setAbstaining(this.#awaitedSuccessor !== undefined || isWaiting);
   }
 
   /**
-   * Stops waiting for the given successor clusters, durably. The other members learn this from the
-   * node's hello.
+   * Stops waiting for the given successor clusters, and persists this decision. The other members
+   * learn of it from this node's hello.
    *
    * This cannot violate Raft's guarantees within this cluster, because a waiting node only
    * withholds its vote. The risk is that a successor is still in use.
    *
-   * @returns A successor with which this node had recent contact, in which case nothing is changed;
-   *   otherwise null.
+   * @returns Null on success. If this node has had recent contact with one of the successors,
+   *   returns its cluster ID and changes nothing.
    */
   resume(successors: readonly ClusterId[], nowMs: MonotonicMs): ClusterId | null {
     const { directory, endpoint } = this.#deps;
-    for (const { remote, lastContactMs: lastHeardMs } of endpoint.nodes()) {
+    for (const { remote, lastContactMs } of endpoint.nodes()) {
       const { clusterId } = remote.hello;
-      const isRunning = nowMs - lastHeardMs < KEEP_ALIVE_INTERVAL_MS + ACTIVE_PEER_TIMEOUT_MS;
+      const isRunning = nowMs - lastContactMs < KEEP_ALIVE_INTERVAL_MS + ACTIVE_PEER_TIMEOUT_MS;
       if (isRunning && clusterId !== null && successors.includes(clusterId)) return clusterId;
     }
     directory.writeSuccessorClusters(
@@ -251,14 +282,19 @@ export class Bootstrapper {
     return null;
   }
 
-  /** Those who wait outside hear of it: when one is committed, and again with each keep-alive,
-   *  because that word may be lost. */
+  /**
+   * Sends the committed configuration to all connected non-members. Call this method when a
+   * configuration is committed, and with each keep-alive in case a notice was lost.
+   */
   broadcastMembership(): void {
     for (const connection of this.#deps.endpoint.nodes())
       this.maybeSendMembership(connection, connection.remote.hello);
   }
 
-  /** What stands in the way now. */
+  /**
+   * Returns the problems that keep this node from forming, joining or taking part in its cluster.
+   * Also updates whether the node withholds its vote, so call this method periodically.
+   */
   diagnose(discovery: DiscoveryReport): readonly Fact[] {
     const { options, bootstrapState, peers, directory } = this.#deps;
     this.#updateAbstention();
@@ -279,18 +315,20 @@ export class Bootstrapper {
     });
     const diagnostics = [...timings, ...problems];
     const removal = this.#removalDiagnostic;
-    // Whoever fences may be one of too few: that is told as the older cluster.
+    // Omit the advice to replace this member if another diagnostic already explains the situation,
+    // because the notice may come from a cluster that has lost its quorum.
     const isCovered = diagnostics.some(({ type }) => type === "older cluster" || type === "copied");
     return removal === null || (removal.type === "fenced" && isCovered)
       ? diagnostics
       : [...diagnostics, removal];
   }
 
-  /** For whom this node waits: once. */
+  /** Reports which initial members this node is waiting for, whenever that list changes. */
   #maybeReportWaiting(): void {
     const { self, bootstrapState, clock, emit } = this.#deps;
-    // Those who run answer in that time, and may say that the cluster is there.
-    const isBootstrapped = bootstrapState.hellos.some(({ isMember: member }) => member);
+    // Wait for running nodes to respond first, because one of them may show that the cluster
+    // already exists.
+    const isBootstrapped = bootstrapState.hellos.some(({ isMember }) => isMember);
     const isEarly = clock.monotonicMs() < this.#startedMs + WAITING_REPORT_DELAY_MS;
     if (!this.#isBootstrapping || isBootstrapped || isEarly) return;
     const ids = bootstrapState.effectiveVoters.filter(
@@ -301,7 +339,10 @@ export class Bootstrapper {
     emit({ type: "diagnostic", diagnostic: { type: "not founded", ids }, durationSeconds: 0 });
   }
 
-  /** This node's cluster, or the one that has shown itself to it; null: none. */
+  /**
+   * Returns this node's cluster or, for a non-member, the cluster that sent the latest membership
+   * notice. Returns null if there is neither.
+   */
   #observedCluster({ discovered }: DiscoveryReport): ObservedCluster | null {
     const { bootstrapState, directory } = this.#deps;
     const core = this.#deps.core();
@@ -318,9 +359,13 @@ export class Bootstrapper {
     return { clusterId, members, isActive: this.#activeClusterId === clusterId };
   }
 
-  /** Goes by who is met now. Whose connection has ended is met no more, for a process that was
-   *  killed says no goodbye. The others hear of it: they sign with nobody who has met two of one
-   *  id. */
+  /**
+   * Updates the bootstrap state from the peers that are connected now, and persists any decision.
+   *
+   * If a peer has disconnected, this node sends a new hello. The other nodes do not accept a record
+   * while this node still lists two processes for one ID, and a killed process sends no shutdown
+   * notice.
+   */
   advance(): BootstrapRecord | null {
     const { bootstrapState, endpoint, clock } = this.#deps;
     const before = bootstrapState.hellos.length;
@@ -331,13 +376,18 @@ export class Bootstrapper {
     return record;
   }
 
-  /** What the formation has decided: before anybody hears of it, and once each. `createdAtMs`: when
-   *  the cluster was founded, as the member has it that admits this node; null: now. */
+  /**
+   * Writes the bootstrap record and the member flag to disk if they are new, and only then
+   * announces them.
+   *
+   * @param createdAtMs - The creation time of the cluster that this node joins, or null for now.
+   * @returns The bootstrap record if this node has just become a member, and null otherwise.
+   */
   #persist(createdAtMs: WallMs | null): BootstrapRecord | null {
     const { bootstrapState, directory, endpoint, clock } = this.#deps;
-    const { record, isMember: member } = bootstrapState;
+    const { record, isMember } = bootstrapState;
     const { identity } = directory;
-    const becomesMember = member && !identity.member;
+    const becomesMember = isMember && !identity.member;
     if (record === null || (identity.bootstrapRecord !== null && !becomesMember)) return null;
     if (identity.bootstrapRecord === null)
       directory.writeBootstrapRecord(record, createdAtMs ?? clock.wallMs());
@@ -350,7 +400,7 @@ export class Bootstrapper {
     const { peers, directory, emit } = this.#deps;
     const initialMembers = record.initialMembers.map(({ id }) => peers.nameOf(id));
     const users = new Set(initialMembers.map(({ userHost }) => splitUserHost(userHost ?? "").user));
-    assert(directory.clusterId !== null, "founded with a cluster id");
+    assert(directory.clusterId !== null, "a bootstrapped cluster has an ID");
     emit({
       type: "bootstrapped",
       cluster: record.cluster,
@@ -361,8 +411,10 @@ export class Bootstrapper {
     });
   }
 
-  /** Shows the configuration to a node that it does not name, or that does not know yet that it
-   *  does. Only a committed one is shown. */
+  /**
+   * Sends the configuration to a peer that is not in it, or that does not know yet that it has been
+   * added. Does nothing while the configuration is uncommitted.
+   */
   maybeSendMembership(connection: Connection, hello: NodeHello): void {
     const { directory, endpoint } = this.#deps;
     const core = this.#deps.core();

@@ -1,43 +1,49 @@
 /** Decides which of two running processes keeps a node ID that both use. */
 
 import { assert } from "../../base/assert.ts";
-import type { successorCluster } from "../../protocol/schemas.ts";
 import type { NodeHello } from "../../protocol/hello.ts";
+import type { successorCluster } from "../../protocol/schemas.ts";
 import { whichIsSuccessor } from "../../storage/directory/successor.ts";
 import { isSameRecord, incarnationIn } from "./bootstrap-record.ts";
 
-/** Uptimes that differ by less count as equal: each side compares its own uptime now with the
- *  other's of some time ago, so for processes started together both would believe that they are
- *  the older one. */
+/**
+ * Two uptimes that differ by less than this count as equal. Each process compares its current
+ * uptime with a slightly older value from the other, so two that started together would both appear
+ * older.
+ */
 const UPTIME_TIE_MS = 2_000;
 
-/** Who keeps an id that two live processes claim. "both": the hellos are of one process (an echo),
- *  or each has the id in a cluster of its own. */
+/**
+ * The process that keeps a duplicate node ID. The result is "both" if the hellos come from the same
+ * process, or if the two processes are members of a cluster and its successor.
+ */
 type IdConflictWinner = "local" | "remote" | "neither" | "both";
 
-/** What of a hello decides a claim. */
+/** The fields of a hello that decide an ID conflict. */
 type Contender = Pick<
   NodeHello,
   "id" | "incarnation" | "bootId" | "bootstrapRecord" | "isMember" | "uptimeMs"
 >;
 
-/** Decides who keeps an id; the other one ends with exit code 8.
+/**
+ * Decides which of two processes keeps their common node ID. The other process exits.
  *
- *  Both sides decide alone, each from its own hello and the other's, so the answer is
- *  antisymmetric for one pair of hellos: "local" here is "remote" there. Give it only a hello
- *  whose sender is alive now (it echoed this process's boot id).
+ * Each process decides independently, so the result is antisymmetric: if one gets "local", the
+ * other gets "remote". Pass only the hello of a process that has completed a handshake with this
+ * one.
  *
- *  - A member of a cluster and one that was let into its child both stay: neither cluster ends the
- *    other one, whichever has run longer.
- *  - One incarnation, two boots: a copied directory. Both stop, because a vote of either is a
- *    vote of both and nobody can say whose log is the older one.
- *  - A member before anybody who is not; then one who has signed a founding record; then a fresh
- *    one.
- *  - Of two members of one cluster the one that an operator let in before the one that the founding
- *    record names: only a replacement gives an id another incarnation.
- *  - Equals: the process that has run longer; the larger incarnation breaks the tie. */
+ * The first rule that applies decides:
+ *
+ * 1. A member of a cluster and a member that was added to its successor both keep running.
+ * 2. If both have the same incarnation, the data directory was copied and both exit. A vote by
+ *    either would count for both, and it is unknown which log is newer.
+ * 3. A member wins over a node that has only accepted a bootstrap record, which wins over a new
+ *    node.
+ * 4. Among members of one cluster, a replacement wins over the initial member that it replaced.
+ * 5. The process that has run longer wins. The larger incarnation breaks a tie.
+ */
 export function resolveIdConflict(local: Contender, remote: Contender): IdConflictWinner {
-  assert(local.id === remote.id, "only one id can be claimed twice");
+  assert(local.id === remote.id, "both processes in an ID conflict have the same ID");
   if (local.bootId === remote.bootId || areInPredecessorAndSuccessor(local, remote)) return "both";
   if (local.incarnation === remote.incarnation) return "neither";
   const rank = rankOf(local) - rankOf(remote);
@@ -49,8 +55,11 @@ export function resolveIdConflict(local: Contender, remote: Contender): IdConfli
   return local.incarnation > remote.incarnation ? "local" : "remote";
 }
 
-/** Not where the child was founded under that id, with the other one's data: of a node and its copy
- *  one must end. */
+/**
+ * Reports whether one process is a member of a cluster and the other was added to its successor.
+ * The node from which the successor was created is excluded, because it is a copy of the other
+ * process's data, so one of the two must exit.
+ */
 function areInPredecessorAndSuccessor(local: Contender, remote: Contender): boolean {
   const records = [local.bootstrapRecord, remote.bootstrapRecord] as const;
   const newer = whichIsSuccessor(...records);
@@ -59,7 +68,9 @@ function areInPredecessorAndSuccessor(local: Contender, remote: Contender): bool
   return successor !== null && incarnationIn(successor, local.id) === null;
 }
 
-/** Both are members of one cluster, and only the other one has been one since its founding. */
+/**
+ * Reports whether `contender` has replaced `other`, which is an initial member of the same cluster.
+ */
 function isReplacement(contender: Contender, other: Contender): boolean {
   const { bootstrapRecord: record } = contender;
   if (!contender.isMember || !other.isMember || record === null || other.bootstrapRecord === null)
@@ -69,6 +80,7 @@ function isReplacement(contender: Contender, other: Contender): boolean {
   return initialIncarnation === other.incarnation && initialIncarnation !== contender.incarnation;
 }
 
+/** Ranks a process by its bootstrap progress. The higher rank keeps the node ID. */
 function rankOf(contender: Contender): number {
   if (contender.isMember) return 2;
   return contender.bootstrapRecord === null ? 0 : 1;

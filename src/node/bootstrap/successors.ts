@@ -1,16 +1,23 @@
 /**
- * Clusters that were founded on this one's log, because a person took this one for dead: what if
- * it lives, or its members come back?
+ * Decides whether a cluster stops in favor of a successor.
  *
- *     hears a child, or a member that knows one ──> waits: gives no vote, after a restart too
- *     leads                                     ──> has resumed every child that it knows, for good
- *     hears a member that has resumed one      ──> the same
- *     the user runs `raft resume`               ──> the same, for the clusters that it names
+ * A successor is a cluster that a user has restored or recovered from this cluster's log, in the
+ * belief that this cluster was lost. The old members may still be running, or may return later. For
+ * each successor that it knows, a member is either waiting (it does not vote, even after a restart)
+ * or has resumed (it ignores the successor permanently):
  *
- * To have a leader proves less: a late word of one that leads no more looks like that.
- * So the dead do not elect each other beside the child, and no cluster that has a leader is ended
- * by a child that somebody founds behind a cut cable, not even when one member after the other is
- * started again; unless its leader dies in the very moment in which the child is first heard.
+ *     it learns of the successor, directly or from a member ──> waiting
+ *     it is the leader ───────────────────────────────────────> resumed
+ *     another member has resumed ─────────────────────────────> resumed
+ *     the user runs `raft resume` for the successor ──────────> resumed
+ *
+ * Merely knowing a leader is not enough to resume, because a delayed message from a former leader
+ * looks the same.
+ *
+ * As a result, returning members do not elect a leader alongside the successor. Conversely, a
+ * successor that was created during a partition does not stop a cluster that has a leader, even
+ * through a rolling restart. The exception is if that leader fails just as the successor is first
+ * seen.
  */
 
 import type { ValueOf } from "../../base/schema.ts";
@@ -21,10 +28,14 @@ import { clusterIdOf } from "../../storage/directory/cluster-id.ts";
 import { isSuccessorOf } from "../../storage/directory/successor.ts";
 import { isSameRecord } from "./bootstrap-record.ts";
 
+/** The ID of a successor cluster, and whether this cluster has resumed in spite of it. */
 export type KnownSuccessor = ValueOf<typeof successorCluster>;
 
-/** All children that a member of the cluster `localRecord` knows of, `known` those before. `isLeader`: it does
- *  so now. */
+/**
+ * Merges the successors that this member already knows with those that its peers' hellos reveal.
+ *
+ * @param isLeader - Whether this node is the leader now. A leader marks every successor as resumed.
+ */
 export function mergeSuccessors(
   known: readonly KnownSuccessor[],
   localRecord: BootstrapRecord,
@@ -44,14 +55,17 @@ export function mergeSuccessors(
       successor.clusterId,
       isLeader || successor.resumed || resumed.get(successor.clusterId) === true,
     );
-  // Those for which members wait are kept before all others.
+  // Sort the awaited successors first, so that they remain if the list has to be shortened.
   return [...resumed]
     .map(([clusterId, resumed]) => ({ clusterId, resumed }))
     .sort((a, b) => Number(a.resumed) - Number(b.resumed))
     .slice(0, MAX_SUCCESSOR_CLUSTERS);
 }
 
-/** The child because of which a member waits; undefined: it does not. */
+/**
+ * Returns a successor cluster for which this member withholds its vote, or undefined if there is
+ * none.
+ */
 export function awaitedSuccessorOf(
   successors: readonly KnownSuccessor[],
 ): KnownSuccessor | undefined {

@@ -1,6 +1,6 @@
 /**
- * What people are told at a member whose cluster was founded anew without it: what only it holds,
- * and how to read that.
+ * Builds the diagnostic for a member whose cluster has been replaced by a restored or recovered
+ * one. The diagnostic tells the user which entries exist only in this member's log.
  */
 
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
@@ -15,7 +15,9 @@ import type { ResponseHandler, OutgoingRequests } from "../outgoing-requests.ts"
 import type { NodeOptions } from "../types.ts";
 import type { KnownSuccessor } from "./successors.ts";
 
-/** The child is asked again while nobody has answered. */
+/**
+ * The interval at which the read request to the successor cluster is repeated until it is answered.
+ */
 const RETRY_INTERVAL_MS = 1_000;
 
 /** The dependencies of `SupersededReport`. */
@@ -29,9 +31,13 @@ export interface SupersededReportDependencies {
   readonly log: () => Pick<LogStore, "lastIndex" | "checksumAt"> | undefined;
 }
 
+/** Compares the local log with that of the successor cluster, and reports the difference. */
 export class SupersededReport {
   readonly #deps: SupersededReportDependencies;
-  /** Up to there the child has what this log has; null: not known, or it differs before. */
+  /**
+   * The index up to which the successor's log equals the local log. Null if this is unknown, or if
+   * the logs differ at an earlier index.
+   */
   #lastCommonIndex: LogIndex | null = null;
   #isCompared = false;
   #nextRequestMs: MonotonicMs = -Infinity;
@@ -40,7 +46,10 @@ export class SupersededReport {
     this.#deps = deps;
   }
 
-  /** Call about ten times a second. */
+  /**
+   * Returns the diagnostic for the given successor cluster. Call this method periodically, because
+   * it also retries the comparison of the logs.
+   */
   diagnostics({ clusterId }: KnownSuccessor): readonly Fact[] {
     const { options, directory } = this.#deps;
     if (!this.#isCompared) this.#compareWithSuccessor(clusterId);
@@ -53,8 +62,10 @@ export class SupersededReport {
     return [{ type: "left behind", id, own, child: clusterId, entries, from, dataDir }];
   }
 
-  /** The same chain at an index means the same entries up to there. A log that ends earlier than
-   *  the other one proves nothing by that. */
+  /**
+   * Reads the last record that both logs should share from a node of the successor, and compares
+   * the checksums. Checksums are chained, so a match proves that all earlier entries are equal too.
+   */
   #compareWithSuccessor(clusterId: KnownSuccessor["clusterId"]): void {
     const { endpoint, outgoing, clock } = this.#deps;
     const log = this.#deps.log();
@@ -65,7 +76,7 @@ export class SupersededReport {
       if (bootstrapRecord === null || clusterIdOf(bootstrapRecord) !== clusterId) continue;
       const from = Math.min(log.lastIndex, bootstrapRecord.predecessor?.index ?? 0);
       const local = log.checksumAt(from);
-      // It is looked for meanwhile.
+      // The log is still reading that record from disk, so try again on the next call.
       if (local === undefined) return;
       const request = { type: "read", from, maxBytes: 1, consistency: "stale", waitMs: 0 } as const;
       this.#nextRequestMs = nowMs + RETRY_INTERVAL_MS;
