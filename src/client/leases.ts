@@ -163,8 +163,7 @@ export class LeaseClientBase {
     checkArgument("name", name, RULES.leaseName);
     checkArgument("kind", kind, RULES.leaseKind);
     checkOptions(options, ACQUIRE_OPTION_RULES);
-
-    const { holderId: process, ttlMs, offset: offset = null, waitForToken, signal } = options;
+    const { holderId: process, ttlMs, offset = null, waitForToken, signal } = options;
     const waitMs = waitForToken === undefined ? 0 : MAX_RELEASE_WAIT_MS;
     const deadlineMs = this.deadlineMs(options) + waitMs;
     const holder = { process, userHost: truncateUserHost(options.userHost) };
@@ -200,8 +199,8 @@ export class LeaseClientBase {
    * @throws {RaftError} If the call times out. Treat the lease as not renewed.
    *
    * @example
-   * const isHeld = await client.renew("vip", lease.token, { ttlMs: lease.ttlMs, timeoutMs: 2_500
-   * });
+   * const { token, ttlMs } = lease;
+   * const isHeld = await client.renew("vip", token, { ttlMs, timeoutMs: ttlMs / 2 });
    */
   async renew(name: string, token: LogIndex, options: RenewOptions): Promise<boolean> {
     checkArgument("name", name, RULES.leaseName);
