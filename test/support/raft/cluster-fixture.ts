@@ -68,7 +68,7 @@ export class ClusterFixture {
     return [...this.nodes.values()].map((node) => {
       if (!node.isRunning) return `${node.id} is down`;
       const { role, term, votedFor, leader, commitIndex, durableIndex } = node.core.status();
-      const trimmed = node.base.lastIndex === 0 ? "" : `behind ${node.base.lastIndex} `;
+      const trimmed = node.base.lastIndex === 0 ? "" : `after ${node.base.lastIndex} `;
       return (
         `${node.id} ${role} term ${term} vote ${votedFor?.id ?? "-"} leader ${leader ?? "-"} ` +
         `log ${trimmed}[${this.terms(node.id).join(" ")}] durable ${durableIndex} commit ${commitIndex}`
@@ -275,7 +275,7 @@ export class ClusterFixture {
         : { index: configurationRecord.firstIndex, members: configurationRecord.members };
     node.durableBase = { lastIndex, lastTerm, configuration };
     node.durableLog = node.durableLog.slice(trimmed.length);
-    this.#trace(`${id} forgets entries up to ${lastIndex}`);
+    this.#trace(`${id} trims entries up to ${lastIndex}`);
     if (!node.isRunning) return;
     node.base = node.durableBase;
     node.log = node.log.filter((record) => record.firstIndex > lastIndex);
@@ -387,7 +387,7 @@ export class ClusterFixture {
         lastIncludedTerm: lastTerm,
         configuration,
       } = envelope.message;
-      this.#trace(`${node.id} begins anew behind ${lastIndex}`);
+      this.#trace(`${node.id} installs a snapshot through ${lastIndex}`);
       node.base = { lastIndex, lastTerm, configuration };
       node.log = [];
     }

@@ -15,7 +15,7 @@ export function formatMessage(message: RaftMessage): string {
     case "preVote":
       return `${prefix} last ${message.lastLogIndex}/${message.lastLogTerm}`;
     case "vote":
-      return `${prefix} last ${message.lastLogIndex}/${message.lastLogTerm}${message.isLeadershipTransfer ? " ordered" : ""}`;
+      return `${prefix} last ${message.lastLogIndex}/${message.lastLogTerm}${message.isLeadershipTransfer ? " transfer" : ""}`;
     case "preVoteReply":
     case "voteReply":
       return `${prefix} ${message.result}`;

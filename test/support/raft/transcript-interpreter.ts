@@ -90,7 +90,7 @@ class Interpreter {
       let list = this.#setup.voters;
       for (const arg of args) {
         if (arg === "learners") list = this.#setup.learners;
-        else if (arg === "outsiders") list = this.#setup.nonMembers;
+        else if (arg === "non-members") list = this.#setup.nonMembers;
         else list.push(Number(arg));
       }
     } else if (command === "log" || command === "term") {
@@ -135,7 +135,7 @@ class Interpreter {
         return;
       case "deliver":
       case "drop":
-      case "double":
+      case "duplicate":
       case "hold":
       case "release":
         return this.#runNetworkCommand(cluster, command, args);
@@ -149,7 +149,7 @@ class Interpreter {
         return cluster.finishLogWrite(id);
       case "vote-write":
         return cluster.finishHardStateWrite(id);
-      case "forget":
+      case "trim":
         return cluster.trimOldest(id, Number(args[1]));
       case "crash":
         return cluster.crash(id);
@@ -170,9 +170,9 @@ class Interpreter {
     if (command === "propose") {
       const entries = args[0] === undefined ? 1 : argument;
       const index = cluster.propose(id, entries);
-      this.#lines.push(index === null ? "refused" : `proposed at ${index}`);
+      this.#lines.push(index === null ? "rejected" : `proposed at ${index}`);
     } else if (command === "read") {
-      if (!cluster.read(id, argument)) this.#lines.push("refused");
+      if (!cluster.read(id, argument)) this.#lines.push("rejected");
     } else if (command === "transfer") {
       this.#lines.push(cluster.transfer(id, argument));
     } else if (command === "change") {
@@ -199,10 +199,10 @@ class Interpreter {
         for (const envelope of takeMessages(cluster, matches, args.includes("one")))
           cluster.deliver(envelope);
         return;
-      case "double":
+      case "duplicate":
         for (const envelope of cluster.network.filter(matches)) {
           cluster.network.push(envelope);
-          this.#lines.push(`doubled ${formatEnvelope(envelope)}`);
+          this.#lines.push(`duplicated ${formatEnvelope(envelope)}`);
         }
         return;
       case "release":
