@@ -4,7 +4,7 @@ import { type Address, isSameAddress } from "../base/hosts.ts";
 import { groupBy } from "../base/lists.ts";
 import type { BootId, MonotonicMs, NodeId, NodeIdentity } from "../base/types.ts";
 import type { NodeHello } from "../protocol/hello.ts";
-import { Peer } from "./peer.ts";
+import type { Peer } from "./peer.ts";
 import { isNode, type NodeConnection } from "./types.ts";
 
 /** The maximum number of clients that can be connected to one node. */

@@ -50,6 +50,10 @@ function textsIn(value: unknown, name = ""): [string, string][] {
 
 const wireOf = (bytes: Uint8Array): MsgpackValue => unpack(bytes);
 const introduced = introductionOf({ ...strangersHello(new Rolls(1), 4), dataDir: "/d" });
+/** The sample report with the JSON keys that it has on the wire. */
+const reportJson: unknown = JSON.parse(
+  new TextDecoder().decode(unpack(encodeResponse({ type: "status", report: REPORT }))[1]),
+);
 const packed = (spoil: unknown): Uint8Array => Uint8Array.from(pack(spoil as MsgpackValue));
 
 it.each<[string, readonly unknown[], (spoil: unknown) => unknown, readonly string[]]>([
@@ -67,7 +71,7 @@ it.each<[string, readonly unknown[], (spoil: unknown) => unknown, readonly strin
   ],
   [
     "a report",
-    [REPORT],
+    [reportJson],
     (spoil) => decodeResponse(packed([3, new TextEncoder().encode(JSON.stringify(spoil))])),
     ["0", "cluster", "dataDir", "executable", "userHost", "version"],
   ],
