@@ -1,13 +1,17 @@
-/** Asserts stay on in the executable: a node that has broken an invariant stops and prints why. */
+/** Assertions, which stay enabled in production. A node that violates an invariant stops. */
 
-/** Thrown when this program contradicts itself; never for bad input or a bad disk. */
+/** The error for a bug in this program. It is never thrown for invalid input or a failing disk. */
 export class InvariantError extends Error {
   override readonly name = "InvariantError";
 }
 
-/** Stops the node unless `condition` holds. `message` says which invariant and with what values;
- *  where it holds for every entry, as a function: a text with two numbers in it takes ten times as
- *  long as the comparison (75 ns), and is made even if nobody reads it. */
+/**
+ * Checks an invariant of this program.
+ *
+ * @param message - A description of the violation, with the values involved. On hot paths, pass a
+ *   function, because formatting two numbers takes ten times as long as the check (75 ns).
+ * @throws {InvariantError} If `condition` is false.
+ */
 export function assert(condition: boolean, message: string | (() => string)): asserts condition {
   if (!condition) throw new InvariantError(typeof message === "string" ? message : message());
 }

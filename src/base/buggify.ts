@@ -1,41 +1,44 @@
-/** Places in production code that may do something legal but unusual, which in practice happens too
- *  seldom to be tested: one record to a batch, a new segment before its time, "busy". Only a
- *  simulation says yes; everywhere else `buggify` is one comparison with null, and false. */
+/**
+ * Lets a simulation force production code into behavior that is legal but too rare to be tested
+ * otherwise, such as starting a new segment early. Outside a simulation, `buggify` costs one
+ * comparison and always returns false.
+ */
 
+/** Names a point in production code at which a simulation can force unusual behavior. */
 export type BuggifySite =
-  /** The next batch holds one record only. */
+  /** The log writer puts only one record into its next batch. */
   | "small batch"
-  /** The next batch begins a new segment. */
+  /** The log writer starts a new segment file although the current one is not full. */
   | "early segment"
-  /** A segment is read just as far as needed. */
+  /** A read from a segment file fetches no more bytes than it needs. */
   | "short read"
-  /** What goes through a segment in steps rests after next to nothing. */
+  /** A background scan of a segment file pauses after a minimal amount of work. */
   | "short step"
-  /** An append, or an answer for a repair, carries one record only. */
+  /** An AppendEntries message or a repair response carries only one record. */
   | "small append"
-  /** A follower that is behind is sent next to nothing while others commit. */
+  /** The leader sends a lagging follower a minimal amount of data while the others commit. */
   | "slow catch-up"
-  /** A client's entries are refused as if too many waited. */
+  /** The leader rejects an append as if its queue were full. */
   | "busy append"
-  /** The same for a read. */
+  /** A node rejects a read as if its queue were full. */
   | "busy read"
-  /** A leader hands over without a reason. */
+  /** The leader transfers leadership for no reason. */
   | "yield"
-  /** What is done with at the front of a queue is dropped at once. */
+  /** A queue discards its finished items immediately. */
   | "early trim"
-  /** Memory of the wire is gone as soon as its time is over, however small it is. */
+  /** The transport releases even a small buffer as soon as its lifetime ends. */
   | "free small";
 
 type Decide = (site: BuggifySite) => boolean;
 
 let decide: Decide | null = null;
 
-/** Whether to do the unusual thing here, this time. */
+/** Reports whether the caller should take its unusual path this time. False in production. */
 export function buggify(site: BuggifySite): boolean {
   return decide !== null && decide(site);
 }
 
-/** Who decides from now on; null: never. For tests alone. */
+/** Installs the function that answers `buggify`, or removes it if null. Only tests call this. */
 export function setBuggify(decider: Decide | null): void {
   decide = decider;
 }

@@ -1,8 +1,8 @@
-/** What a node is called and where it is, as text that several folders read. */
+/** Network addresses, default ports and "user@host" names. */
 
 import type { NodeId } from "./types.ts";
 
-/** The UDP port that all nodes of a network share for finding each other. */
+/** The UDP port on which all nodes listen for discovery queries. */
 export const DISCOVERY_PORT = 7_400;
 
 /** The number of ports for nodes: 7401 to 7499, the range that users open in their firewalls. */
@@ -16,11 +16,11 @@ export function defaultPort(id: NodeId): number {
 }
 
 /**
- * Returns the ports 7401 to 7499 in the order in which a node tries them if its own is taken. The
- * defaults of common IDs come last, because those nodes may merely not have started yet.
+ * Returns the ports 7401 to 7499 in the order in which a node tries them if its default port is in
+ * use. The default ports of common IDs come last, because those nodes may start later.
  *
  * @param seed - A non-negative integer that selects the first port, so that a node is unlikely to
- *   take the port of another one that is restarting.
+ *   take the port of another node that is restarting.
  */
 export function fallbackPorts(seed: number): readonly number[] {
   const ports = Array.from({ length: NODE_PORTS }, (_, at) => DISCOVERY_PORT + NODE_PORTS - at);
@@ -29,41 +29,47 @@ export function fallbackPorts(seed: number): readonly number[] {
   return [...preferred.slice(first), ...preferred.slice(0, first), ...ports];
 }
 
-/** Where a socket is: an IPv4 literal and a UDP or TCP port. */
+/** The address of a socket: a numeric IPv4 address and a UDP or TCP port. */
 export interface Address {
   readonly host: string;
   readonly port: number;
 }
 
+/** Reports whether two addresses have the same host and port. */
 export function isSameAddress(a: Address, b: Address): boolean {
   return a.port === b.port && a.host === b.host;
 }
 
-/** "10.0.0.8:7402", for people, for files and as a key. */
+/** Formats an address as "10.0.0.8:7402". Messages, files and map keys all use this form. */
 export function formatAddress({ host, port }: Address): string {
   return `${host}:${port}`;
 }
 
-/** Reads such a text back; null when it is none. */
+/** Parses an address such as "10.0.0.8:7402". Returns null if the text is not a valid address. */
 export function parseAddress(text: string): Address | null {
   const [, host = "", digits = ""] = /^([^:]*):(\d{1,5})$/.exec(text) ?? [];
   const port = Number(digits);
   return isIpv4(host) && port >= 1 && port <= 65_535 ? { host, port } : null;
 }
 
-/** True for a dotted quad without leading zeros. */
+/** Reports whether the text is an IPv4 address in dotted decimal form without leading zeros. */
 export function isIpv4(text: string): boolean {
   return /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/.test(text);
 }
 
-/** True for an address that only this very machine reaches. */
+/** Reports whether an IPv4 address is in the loopback range 127.0.0.0/8. */
 export function isLoopback(host: string): boolean {
   return host.startsWith("127.");
 }
 
-/** Where others than this machine find a node that was met at `observed`: two nodes of one machine meet
- *  over loopback, over one of its bridges or not, as it comes. `advertised`: what the node says, the most
- *  useful first; what stands from loopback on reaches nobody else. */
+/**
+ * Returns the address at which other machines can reach a node. This differs from the observed
+ * address if the node runs on this machine and connected through loopback or a local bridge.
+ *
+ * @param observed - The address from which this process receives the node's datagrams.
+ * @param advertised - The node's own list of addresses, most useful first. The loopback address and
+ *   all addresses after it are reachable only from the node's machine.
+ */
 export function externalAddress(observed: Address, advertised: readonly Address[]): Address {
   const firstLoopback = advertised.findIndex(({ host }) => isLoopback(host));
   const isHostOnly =
@@ -71,7 +77,7 @@ export function externalAddress(observed: Address, advertised: readonly Address[
   return isLoopback(observed.host) || isHostOnly ? (advertised[0] ?? observed) : observed;
 }
 
-/** The parts of "ana@lab-07". A user's name may hold an @ itself, a machine's may not. */
+/** Splits a name such as "ana@lab-07" at its last "@", because a user name may contain one too. */
 export function splitUserHost(userHost: string): { readonly user: string; readonly host: string } {
   const at = userHost.lastIndexOf("@");
   return { user: userHost.slice(0, Math.max(0, at)), host: userHost.slice(at + 1) };

@@ -1,20 +1,23 @@
-/** Ids of 16 bytes as the text that the rest of the program knows them by.
+/**
+ * Converts 16-byte IDs between their binary form and the hex strings that the program uses.
  *
- *  The same few ids come again and again: with every request of a client, in every record. To make
- *  the text anew each time costs ten times as much as to find it (the text, its hash for the next
- *  map, its memory), so the last ones that were read are kept. What is found was compared byte for
- *  byte; ids that share a place only push each other out. */
+ * The same few IDs occur in every request and every record. Building a new string, including its
+ * allocation and its hash for the next map lookup, costs ten times as much as finding an existing
+ * one, so `readId` caches recent strings. A cache hit compares all 16 bytes, so a collision only
+ * causes an eviction.
+ */
 
-/** Ids kept: a power of two, in rows of two places, the newer first. */
+/** The capacity of the ID cache, a power of two. Each bucket has two slots, newest first. */
 const CACHE_SLOTS = 16_384;
 const WORDS_PER_ID = 4;
+/** The size of a binary ID, such as a cluster ID or a client ID, in bytes. */
 export const ID_BYTES = 16;
 
 const cachedWords = new Int32Array(CACHE_SLOTS * WORDS_PER_ID);
 const cachedTexts: (string | undefined)[] = Array.from({ length: CACHE_SLOTS }, () => undefined);
 const HEX_BY_BYTE = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0"));
 
-/** 32 lower-case hex digits of the 16 bytes at `offset`, which are there. */
+/** Returns the 16 bytes at `offset` as 32 lowercase hex digits. The caller checks the bounds. */
 export function readId(bytes: Uint8Array, offset: number): string {
   const first = wordAt(bytes, offset);
   const second = wordAt(bytes, offset + 4);
@@ -43,13 +46,14 @@ export function readId(bytes: Uint8Array, offset: number): string {
   return text;
 }
 
-/** The bytes of such a text; of an empty one none. */
+/** Converts a hex ID to bytes. An empty string yields an empty array. */
 export function idToBytes(text: string): Uint8Array {
   const bytes = new Uint8Array(text.length / 2);
   writeId(bytes, 0, text);
   return bytes;
 }
 
+/** Writes the bytes of the hex ID `text` at `offset`. */
 export function writeId(bytes: Uint8Array, offset: number, text: string): void {
   for (let digit = 0; digit < text.length; digit += 2)
     bytes[offset + digit / 2] = (hexDigitAt(text, digit) << 4) | hexDigitAt(text, digit + 1);

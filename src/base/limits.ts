@@ -1,29 +1,34 @@
-/** Limits that several folders keep to: what one of them lets in, the others must let through. */
+/**
+ * Limits that several folders must agree on, so that data accepted by one layer fits the others.
+ */
 
-/** The largest node id; the smallest is 1. */
+/** The largest node ID. The smallest node ID is 1. */
 export const MAX_NODE_ID = 999;
 
-/** Members of a cluster, learners included, and so its founders too. */
+/** The maximum number of members in a cluster, including learners. */
 export const MAX_MEMBERS = 16;
 
-/** The smallest limit on the size of its datagrams that a node accepts, in bytes. */
+/** The smallest datagram size limit that a node can be configured with, in bytes. */
 export const MIN_MTU_BYTES = 576;
 
-/** The largest entry, bytes. */
+/** The maximum size of one log entry, in bytes. */
 export const MAX_ENTRY_BYTES = 1_048_576;
 
-/** Entries in one append request, and so in one record. */
+/** The maximum number of entries in one append request, which is stored as one record. */
 export const MAX_ENTRIES_PER_RECORD = 16_384;
 
-/** The array of payloads of one record, bytes: one entry of the largest size, or many small. */
+/** The maximum size in bytes of all encoded entries in one append request or record. */
 export const MAX_PAYLOADS_BYTES = MAX_ENTRY_BYTES + 65_536;
 
-/** A disk of that size is never filled: so much of it stays free. */
+/** Returns the number of bytes that a node leaves free on a disk: 5%, but at most 512 MB. */
 export function diskReserveBytes(diskBytes: number): number {
   return Math.min(diskBytes / 20, 512e6);
 }
 
-/** The name of a cluster, which stands in commands that people paste. */
+/**
+ * Reports whether a value is a valid cluster name. Names are restricted to characters that need no
+ * quoting, because they appear in commands that users paste into a shell.
+ */
 export function isClusterName(value: unknown): value is string {
   return typeof value === "string" && /^[a-zA-Z0-9][a-zA-Z0-9._-]{0,31}$/.test(value);
 }

@@ -1,9 +1,13 @@
-/** Lines of any bytes, as people pipe them in and programs send them over HTTP. */
+/** Splits binary input, such as standard input or an HTTP request body, into lines. */
 
 const LINE_FEED = 10;
 const CARRIAGE_RETURN = 13;
 
-/** The lines that end there, with LF or CRLF; `rest`: what stands behind the last of them. */
+/**
+ * Splits bytes into lines that end with LF or CRLF. The results share memory with `bytes`.
+ *
+ * @returns The complete lines without their line endings, and in `rest` the bytes after them.
+ */
 export function splitLines(bytes: Uint8Array): {
   readonly lines: readonly Uint8Array[];
   readonly rest: Uint8Array;

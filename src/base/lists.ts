@@ -1,8 +1,8 @@
-/** Lists: as sentences name them, and a place in a long one. */
+/** Functions that format, group and search lists. */
 
 import type { NodeId } from "./types.ts";
 
-/** "1", "1 and 3", "1, 2 and 3"; `conjunction` is "and" or "or". */
+/** Formats items as an English list: "1", "1 and 3" or "1, 2 and 3". */
 export function formatList(
   items: readonly (string | number)[],
   conjunction: "and" | "or" = "and",
@@ -11,7 +11,7 @@ export function formatList(
   return `${items.slice(0, -1).join(", ")} ${conjunction} ${items.at(-1) ?? ""}`;
 }
 
-/** "node 3", "nodes 2 and 3" */
+/** Formats node IDs for a message: "node 3" or "nodes 2 and 3". */
 export function formatNodes(ids: readonly NodeId[], conjunction: "and" | "or" = "and"): string {
   return ids.length === 1 ? `node ${ids[0] ?? ""}` : `nodes ${formatList(ids, conjunction)}`;
 }
@@ -28,7 +28,10 @@ export function groupBy<T, K>(items: Iterable<T>, keyOf: (item: T) => K): Map<K,
   return groups;
 }
 
-/** How many items `isBefore` is true of: they are in front of all others. By halving. */
+/**
+ * Returns the index of the first item for which `isBefore` is false, using binary search. All items
+ * for which `isBefore` is true must be at the start of the list.
+ */
 export function partitionPoint<T>(list: readonly T[], isBefore: (item: T) => boolean): number {
   let low = 0;
   let high = list.length;

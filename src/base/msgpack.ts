@@ -9,8 +9,10 @@
 
 import { Unpackr } from "msgpackr/unpack";
 
-/** What a positional array holds. Integers from 2^32 travel as float64 and stay exact up to
- *  2^53. */
+/**
+ * A value that can be encoded as MessagePack. Integers of 2^32 and above are encoded as float64,
+ * which is exact up to 2^53.
+ */
 export type MsgpackValue =
   | number
   | string
@@ -20,10 +22,13 @@ export type MsgpackValue =
   | Packed
   | readonly MsgpackValue[];
 
-/** A byte string that holds a value, which is packed where the string is to lie: a page of the log
- *  is not copied once more. */
+/**
+ * A byte string whose content is the MessagePack encoding of `value`. The value is encoded directly
+ * into the enclosing message, which saves one copy of a large page of log records.
+ */
 export class Packed {
   readonly value: MsgpackValue;
+  /** The size of the encoded `value`, in bytes. */
   readonly length: number;
 
   constructor(value: MsgpackValue) {
@@ -32,25 +37,32 @@ export class Packed {
   }
 }
 
+/** The MessagePack encoding of null. */
 export const NULL_BYTE = 0xc0;
+/** The MessagePack encoding of false. */
 export const FALSE_BYTE = 0xc2;
+/** The MessagePack encoding of true. */
 export const TRUE_BYTE = 0xc3;
 
-/** An introduction with the founders of its cluster needs 7. */
+/** The maximum nesting depth of arrays in input. Our deepest message, the hello, needs 7. */
 const MAX_DEPTH = 16;
-/** More than the largest datagram has bytes. */
+/** The maximum number of values in one message. It exceeds the size of any datagram in bytes. */
 const MAX_VALUES = 65_536;
 
 const unpackr = new Unpackr({ useRecords: false });
-/** Values to come in each array that the scanner is in. */
+/** The number of values that `scan` has yet to read in the open array at each nesting depth. */
 const remainingValues = new Uint32Array(MAX_DEPTH + 1);
 
-/** Of a datagram in the making; larger than any. */
+/** The reusable output buffer of `packBody`. It is larger than any datagram. */
 const scratch = new Uint8Array(131_072);
 const UTF8 = new TextEncoder();
 const floatView = new DataView(new ArrayBuffer(8));
 
-/** The packed bytes, in memory of their own unless some is given: packedBytes(value) bytes. */
+/**
+ * Encodes a value as MessagePack.
+ *
+ * @param target - A buffer of `packedBytes(value)` bytes for the result. The default is a new one.
+ */
 export function pack(
   value: MsgpackValue,
   target: Uint8Array = new Uint8Array(packedBytes(value)),
@@ -59,8 +71,11 @@ export function pack(
   return target;
 }
 
-/** Packs up to 65,535 values as one array of at most 65,507 bytes. The bytes stand until the next
- *  call. */
+/**
+ * Encodes the body of a datagram as one array of at most 65,535 values and 65,507 bytes.
+ *
+ * @returns A view of a shared buffer, which is valid only until the next call.
+ */
 export function packBody(values: readonly MsgpackValue[]): Uint8Array {
   scratch[0] = 0xdc;
   scratch[1] = values.length >>> 8;
@@ -70,7 +85,7 @@ export function packBody(values: readonly MsgpackValue[]): Uint8Array {
   return scratch.subarray(0, offset);
 }
 
-/** Each value in its shortest form, where it is to lie; returns where it ends. */
+/** Encodes a value in its shortest form at `offset`, and returns the offset after the value. */
 export function writeValue(target: Uint8Array, offset: number, value: MsgpackValue): number {
   if (typeof value === "number") return writeNumber(target, offset, value);
   if (value instanceof Uint8Array) {
@@ -96,6 +111,7 @@ export function writeValue(target: Uint8Array, offset: number, value: MsgpackVal
   return end;
 }
 
+/** Encodes a number in its shortest form at `offset`, and returns the offset after the number. */
 export function writeNumber(target: Uint8Array, offset: number, value: number): number {
   if (value >>> 0 !== value) {
     target[offset] = 0xcb;
@@ -125,7 +141,12 @@ function writeString(target: Uint8Array, offset: number, text: Uint8Array): numb
   return start + text.length;
 }
 
-/** `type` for one byte, the next ones for two and four, and the number in so many. */
+/**
+ * Writes the type byte and the length of a string or byte string, and returns the next offset.
+ *
+ * @param type - The type byte for a 1-byte length. The next two type bytes are for lengths of 2 and
+ *   4 bytes.
+ */
 function writeHeader(target: Uint8Array, offset: number, type: number, value: number): number {
   const width = headerBytes(value) - 1;
   target[offset] = type + (width >>> 1);
@@ -137,7 +158,7 @@ function writeBigEndian(target: Uint8Array, offset: number, value: number, width
   return offset + width;
 }
 
-/** pack(value).length, without packing. */
+/** Returns the size in bytes that `pack` would produce for a value, without encoding the value. */
 export function packedBytes(value: MsgpackValue): number {
   if (typeof value === "number") return numberBytes(value);
   if (value instanceof Uint8Array || value instanceof Packed)
@@ -152,18 +173,23 @@ export function packedBytes(value: MsgpackValue): number {
   return bytes;
 }
 
+/** Returns the size in bytes of the MessagePack encoding of a number. */
 export function numberBytes(value: number): number {
   if (value >>> 0 !== value) return 9;
   return value < 0x80 ? 1 : headerBytes(value);
 }
 
-/** A type byte and the shortest of 1, 2 or 4 bytes. */
+/** Returns the size of a type byte plus the 1, 2 or 4 bytes that are needed to store `value`. */
 function headerBytes(value: number): number {
   if (value < 0x100) return 2;
   return value < 0x1_0000 ? 3 : 5;
 }
 
-/** The array in these bytes, or why there is none. Byte strings in it alias them. */
+/**
+ * Decodes an untrusted MessagePack array. Byte strings in the result share memory with `bytes`.
+ *
+ * @returns The array, or a string with the reason why the input is invalid.
+ */
 export function unpack(bytes: Uint8Array): readonly unknown[] | string {
   const problem = scan(bytes);
   if (problem !== null) return problem;
@@ -171,7 +197,7 @@ export function unpack(bytes: Uint8Array): readonly unknown[] | string {
   return Array.isArray(value) ? value : "not an array";
 }
 
-/** What keeps these bytes from the unpacker, or null. */
+/** Checks the structure of untrusted input. Returns the defect, or null if it is safe to decode. */
 function scan(bytes: Uint8Array): string | null {
   let offset = 0;
   let depth = 0;
@@ -192,7 +218,10 @@ function scan(bytes: Uint8Array): string | null {
   return "too many values";
 }
 
-/** Where the scalar ends that begins at `offset`, by its own word; NaN: this wire has no such type. */
+/**
+ * Returns the offset after the non-array value that starts at `offset`, trusting the value's length
+ * field. Returns NaN if the value has a type that raft does not use.
+ */
 function scalarEnd(bytes: Uint8Array, offset: number): number {
   const typeByte = bytes[offset]!;
   if (
@@ -211,15 +240,19 @@ function scalarEnd(bytes: Uint8Array, offset: number): number {
   return offset + 1 + width + readBigEndian(bytes, offset + 1, width);
 }
 
-/** NaN beyond the end. */
+/** Reads an unsigned integer of `width` bytes. Returns NaN if the input is too short. */
 function readBigEndian(bytes: Uint8Array, offset: number, width: number): number {
   let value = 0;
   for (let i = offset; i < offset + width; i++) value = value * 256 + bytes[i]!;
   return value;
 }
 
-/** Reads in place what is too frequent for unpack(): counts, byte strings, and arrays of them. What
- *  it gave is to be believed once `isAtEnd` holds, for beyond the end there is anything. */
+/**
+ * Reads MessagePack values one at a time, for messages that are too frequent for `unpack`.
+ *
+ * The methods do not check bounds, so their results are valid only if `isAtEnd` is true after the
+ * last read.
+ */
 export class MsgpackReader {
   readonly #bytes: Uint8Array;
   #offset: number;
@@ -229,19 +262,19 @@ export class MsgpackReader {
     this.#offset = offset;
   }
 
-  /** All was read, and nothing beyond it. */
+  /** True if the reader has consumed the entire input and has not read past its end. */
   get isAtEnd(): boolean {
     return this.#offset === this.#bytes.length;
   }
 
-  /** How many values the array has that begins here; -1: something else is there. */
+  /** Reads an array header and returns the array's length, or -1 if the next value is no array. */
   array(): number {
     const typeByte = this.#bytes[this.#offset++]!;
     if (typeByte === 0xdc) return this.#readBigEndian(2);
     return typeByte >= 0x90 && typeByte <= 0x9f ? typeByte & 0x0f : -1;
   }
 
-  /** A safe integer of at least 0; -1: something else is there. */
+  /** Reads a non-negative safe integer. Returns -1 if the next value is anything else. */
   uint(): number {
     const typeByte = this.#bytes[this.#offset++]!;
     if (typeByte < 0x80) return typeByte;
@@ -252,7 +285,9 @@ export class MsgpackReader {
     return Number.isSafeInteger(value) && value >= 0 ? value : -1;
   }
 
-  /** Aliases what is read; null: something else is there. */
+  /**
+   * Reads a byte string as a view of the input. Returns null if the next value has another type.
+   */
   bytes(): Uint8Array | null {
     const typeByte = this.#bytes[this.#offset++]!;
     if (!(typeByte >= 0xc4 && typeByte <= 0xc6)) return null;
@@ -262,7 +297,7 @@ export class MsgpackReader {
     return this.#bytes.subarray(start, this.#offset);
   }
 
-  /** True, and passes over it, where this byte is the next value. */
+  /** Consumes the next byte if it equals `byte`, and reports whether it did. */
   skipByte(byte: number): boolean {
     if (this.#bytes[this.#offset] !== byte) return false;
     this.#offset++;

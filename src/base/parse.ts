@@ -1,20 +1,22 @@
-/** Purpose. */
-
-// ---------------------------------------------------------------------------------------------
-// Numbers and times as people type them: after a flag, or in the address of a request.
+/** Parses the numbers and durations in command-line options and HTTP query parameters. */
 
 const MAX_DURATION_MS = 24 * 3_600_000;
 
-/** What came of reading one text: a value, or the rule that it breaks. */
+/** The result of parsing user input: a value, or in `rule` the requirement that it violates. */
 export type Parsed<T> =
   | { readonly ok: true; readonly value: T }
   | { readonly ok: false; readonly rule: string };
 
+/** Creates a failed parse result. `rule` tells the user what valid input looks like. */
 export function parseFailure(rule: string): { readonly ok: false; readonly rule: string } {
   return { ok: false, rule };
 }
 
-/** Parses an integer in a range. `subject` is the subject of the error message: "a port". */
+/**
+ * Parses a decimal integer from `min` to `max`, both inclusive.
+ *
+ * @param subject - The subject of the error message, such as "a port".
+ */
 export function parseInteger(
   text: string,
   subject: string,
@@ -30,7 +32,10 @@ export function parseInteger(
   );
 }
 
-/** `500ms`, `5s`, `1.5s`, or a number of milliseconds. Up to a day. */
+/**
+ * Parses a duration such as `500ms`, `5s` or `1.5s` into milliseconds. A number without a unit is
+ * in milliseconds. The default range is 1 ms to one day.
+ */
 export function parseDuration(text: string, minMs = 1, maxMs = MAX_DURATION_MS): Parsed<number> {
   const match = /^(\d{1,12}(?:\.\d{1,6})?)(ms|s)?$/.exec(text);
   if (match === null)

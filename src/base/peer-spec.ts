@@ -1,26 +1,28 @@
-/** Purpose. */
+/** Parses the peer addresses that the user specifies with `--peers`. */
 
 import { defaultPort, isIpv4 } from "./hosts.ts";
 import { MAX_NODE_ID } from "./limits.ts";
 import type { NodeId } from "./types.ts";
 
-// ---------------------------------------------------------------------------------------------
-// Peers as a person types them.
-
-/** A `--peers` element: HOST, HOST:PORT or ID=HOST:PORT. */
+/** One element of `--peers`, written as HOST, HOST:PORT or ID=HOST:PORT. */
 export interface PeerSpec {
+  /** The peer's node ID, or null if the user did not specify it. */
   readonly id: NodeId | null;
+  /** An IPv4 address or a host name. */
   readonly host: string;
-  /** null: 7401 to 7409. */
+  /** The peer's port. If it is null, discovery tries the ports 7401 to 7409. */
   readonly port: number | null;
 }
 
-/** What one may be. */
+/** A description of the accepted forms of a peer, for error messages. */
 export const PEER_SYNTAX =
   "HOST, HOST:PORT or ID=HOST:PORT (where HOST is an IPv4 address or a host name)";
 const PEER_PATTERN = /^(?:(\d+)=)?([a-z0-9_](?:[a-z0-9_.-]{0,251}[a-z0-9_.])?)(?::(\d+))?$/i;
 
-/** Reads one; ID=HOST stands for the id's own port. null: it is none. */
+/**
+ * Parses one element of `--peers`, and returns null if it is invalid. The form ID=HOST implies the
+ * default port of that node ID.
+ */
 export function parsePeer(text: string): PeerSpec | null {
   const [, idText, host = "", portText] = PEER_PATTERN.exec(text.trim()) ?? [];
   const id = idText === undefined ? null : Number(idText);

@@ -1,9 +1,9 @@
-/** A small seeded generator (sfc32): one seed gives the same numbers on every machine. */
+/** A small seeded pseudorandom number generator (sfc32), for runs that must be reproducible. */
 
-/** Each call gives the next number in [0, 1). Not for secrets. */
+/** Returns a pseudorandom number in [0, 1) on each call. Never use these numbers for secrets. */
 export type Random = () => number;
 
-/** `seed` is taken modulo 2^32. */
+/** Creates a generator whose sequence depends only on `seed` modulo 2^32, on every machine. */
 export function seededRandom(seed: number): Random {
   let a = seed | 0;
   let b = 0x9e3779b9 | 0;
@@ -17,7 +17,7 @@ export function seededRandom(seed: number): Random {
     c = (((c << 21) | (c >>> 11)) + sum) | 0;
     return (sum >>> 0) / 4294967296;
   };
-  // The first outputs of neighbouring seeds resemble each other.
+  // Discard the first outputs, because they are similar for similar seeds.
   for (let i = 0; i < 12; i++) next();
   return next;
 }

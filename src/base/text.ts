@@ -1,17 +1,16 @@
-/** Text that somebody else chose, such as the name of a machine or an entry, for a terminal, which
- *  obeys what it is told; and what people type, as values. */
+/**
+ * Escapes and quotes untrusted text, such as a host name or a log entry, so that it is safe to
+ * print on a terminal or to paste into a shell.
+ */
 
-/** Control characters, and those that turn the direction of text or end a line. */
-
-/** Text that somebody else chose, such as the name of a machine or an entry, for a terminal, which
- *  obeys what it is told; and what people type, as values. */
-
-/** Control characters, and those that turn the direction of text or end a line. */
+/** Matches control characters, Unicode line separators and text-direction overrides. */
 const UNSAFE_CHARACTERS = /[\p{Cc}\u2028\u2029\u202a-\u202e\u2066-\u2069]/gu;
 const ESCAPES: Readonly<Record<string, string>> = { "\n": "\\n", "\t": "\\t", "\r": "\\r" };
 
-/** The same text, harmless: such characters are written out, "\x1b". Whatever decodes text of
- *  others applies it, so that no sentence has to. */
+/**
+ * Replaces the characters that could control a terminal with escapes such as "\x1b". Decoders apply
+ * this function to received text, so that code that formats messages does not have to.
+ */
 export function printable(text: string): string {
   return text.replace(UNSAFE_CHARACTERS, (character) => {
     const code = codeOf(character);
@@ -19,7 +18,7 @@ export function printable(text: string): string {
   });
 }
 
-/** JSON as a terminal may see it, too: it means the same to whoever parses it. */
+/** Encodes a value as JSON in which all characters that could control a terminal are escaped. */
 export function printableJson(value: unknown): string {
   return JSON.stringify(value).replace(
     UNSAFE_CHARACTERS,
@@ -27,8 +26,13 @@ export function printableJson(value: unknown): string {
   );
 }
 
-/** A word as a shell needs it, in double quotes where possible because that is what people type. On
- *  Windows both shells take it: neither knows what POSIX does, and one splits words at commas. */
+/**
+ * Quotes an argument for a shell if necessary. Double quotes are preferred, because users are most
+ * familiar with them.
+ *
+ * On Windows the result is valid in both cmd.exe and PowerShell. Neither supports POSIX quoting,
+ * and an unquoted comma can split an argument there.
+ */
 export function shellQuote(argument: string, platform = "linux"): string {
   if (platform === "win32") {
     if (/^[A-Za-z0-9_%+=:./\\-]+$/.test(argument)) return argument;

@@ -1,61 +1,76 @@
-/** The words that every folder shares: who a node is and where an entry stands. */
+/** The basic types that all folders share: IDs, log positions, times and cluster-wide settings. */
 
-/** A node's number, typed by a person: 1 to 999. */
+/** The number that the user assigns to a node, from 1 to 999. */
 export type NodeId = number;
 
-/** A term of leadership, from 1; 0 is "before any term" (§5.1). */
+/** A Raft term (§5.1). Terms start at 1, and 0 means that there has been no term yet. */
 export type Term = number;
 
-/** The place of an entry in the log, from 1; 0 is "before the first entry" (§5.3). */
+/** The position of an entry in the log (§5.3). The first entry has index 1, and 0 means no entry. */
 export type LogIndex = number;
 
-/** 16 random bytes born with a data directory, as 32 lower-case hex digits. */
+/**
+ * The random ID of a data directory, as 32 lowercase hex digits. A wiped or copied directory gets a
+ * new incarnation, so that the cluster does not mistake it for the original member.
+ */
 export type Incarnation = string;
 
-/** 16 random bytes born with a process, as 32 lower-case hex digits. */
+/** The random ID of one run of a process, as 32 lowercase hex digits. */
 export type BootId = string;
 
-/** The first 16 bytes of SHA-256 over the cluster's name and founding record, as 32 hex digits. */
+/** The first 16 bytes of the SHA-256 hash of a cluster's bootstrap record, as 32 hex digits. */
 export type ClusterId = string;
 
-/** Milliseconds on a monotonic clock whose origin means nothing. */
+/** A time in milliseconds on a monotonic clock. Only differences between such times have meaning. */
 export type MonotonicMs = number;
 
-/** Milliseconds since 1970 on a wall clock: informative, may go backwards. */
+/** A wall-clock time in milliseconds since 1970. The wall clock can jump in either direction. */
 export type WallMs = number;
 
-/** One running process of one data directory: what a vote or an acknowledgement is bound to. */
+/** Identifies one run of one node. Every vote and acknowledgment is bound to such an identity. */
 export interface NodeIdentity {
   readonly id: NodeId;
   readonly incarnation: Incarnation;
   readonly bootId: BootId;
 }
 
-/** The sorted (id, incarnation) pairs that founded the cluster, once and for good. Every founder
- *  makes the same one by itself, so nothing local (no time) is in it. */
+/**
+ * The permanent definition of a cluster, from which its cluster ID is computed. Every initial
+ * member must derive the same record independently, so it contains no local data such as a time.
+ */
 export interface BootstrapRecord {
+  /** The name of the cluster. */
   readonly cluster: string;
+  /** The nodes that created the cluster, sorted by node ID. */
   readonly initialMembers: readonly { readonly id: NodeId; readonly incarnation: Incarnation }[];
-  /** The log that this cluster was founded on, by `raft recover` or `raft restore`; null: none. */
-  readonly predecessor: null | {
-    /** The cluster that began the log, however often it was founded on since. */
-    readonly clusterId: ClusterId;
-    /** Its last entry then. */
-    readonly index: LogIndex;
-    readonly term: Term;
-    readonly checksum: number;
-    /** Its last entries at earlier foundings, the oldest first. */
-    readonly earlierIndexes: readonly LogIndex[];
-  };
+  /** The log from which the cluster was restored or recovered. Null if it started with no log. */
+  readonly predecessor: Predecessor | null;
 }
 
-/** What is kept of the log. Both null: everything. */
+/** Describes the log that a cluster inherited through `raft restore` or `raft recover`. */
+export interface Predecessor {
+  /** The ID of the cluster that first created the log, even if the log was restored many times. */
+  readonly clusterId: ClusterId;
+  /** The index of the last inherited entry. */
+  readonly index: LogIndex;
+  /** The term of the last inherited entry. */
+  readonly term: Term;
+  /** The checksum of the last inherited record. */
+  readonly checksum: number;
+  /** The index at which the log ended at each earlier restore or recovery, oldest first. */
+  readonly earlierIndexes: readonly LogIndex[];
+}
+
+/** The limits beyond which the cluster deletes its oldest entries automatically. */
 export interface RetentionPolicy {
-  /** Of records, not of files. */
+  /** The size limit in bytes, counted over the log's records instead of its files. Null if none. */
   readonly bytes: number | null;
+  /** The age limit for entries in milliseconds. Null if there is no age limit. */
   readonly ageMs: number | null;
 }
 
-/** Runs in a node what the world has for it: a timer is over, a datagram has come, a write has
- *  ended. What that throws ends the node and goes no further. */
+/**
+ * Runs a node's callback for an external event, such as a timer, a datagram or a completed write.
+ * If the callback throws, the runner stops the node instead of passing on the exception.
+ */
 export type CallbackRunner = (run: () => void) => void;

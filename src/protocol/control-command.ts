@@ -1,4 +1,8 @@
-/** Purpose. */
+/**
+ * Encodes and decodes control commands. A control command is the payload of an internal entry that
+ * changes the cluster's own state, such as its membership, its retention policy or a lease. Each
+ * command is stored in a record of its own.
+ */
 
 import { writeId } from "../base/ids.ts";
 import { decode, encode, integer, struct, u32 } from "../base/schema.ts";
@@ -10,25 +14,29 @@ import { type LeaseChange, leaseChange } from "./leases.ts";
 import { RECORD_KIND, type RecordKind, payloadsOf } from "./record.ts";
 import { retentionPolicy, members } from "./schemas.ts";
 
-// ---------------------------------------------------------------------------------------------
-// What the cluster says to itself: one payload a record.
-
-/** What a record decides for all members; one of a client, and a no-op, decide nothing. */
+/** A decoded control command. At most one field is set, depending on the kind of the record. */
 export interface ControlCommand {
+  /** The new list of members. */
   readonly members?: readonly Member[];
-  /** Entries below are gone. */
+  /** The index before which all entries are deleted. */
   readonly firstEntry?: LogIndex;
+  /** The new retention policy. */
   readonly retention?: RetentionPolicy;
-  /** What becomes of a name, if it counts for anything (replicated-state.ts). */
+  /** A change to a lease, which has an effect only if it is valid for the lease's current state. */
   readonly change?: LeaseChange;
-  /** What follows may be of that one (format.ts). */
+  /** The format version that is required to read the log after this entry. */
   readonly format?: number;
 }
 
+/** The command of a client entry or a no-op entry, neither of which is a state change. */
 export const NO_COMMAND: ControlCommand = {};
 
-/** Of the record at `offset`, which is of that kind. A string is the reason why a node cannot go on
- *  behind it. */
+/**
+ * Returns the control command in the record at `offset`.
+ *
+ * @returns The command, or a string with the reason why this executable cannot process the log
+ *   beyond this record. The payload is then either malformed or requires a newer release.
+ */
 export function readControlCommand(
   kind: RecordKind,
   bytes: Uint8Array,
@@ -42,8 +50,10 @@ export function readControlCommand(
   return isSupportedFormat(format) ? command : unsupportedFormatReason(format);
 }
 
-/** Reports whether the record at `offset` raises the log to a format that this version cannot
- *  read. This distinguishes the two reasons for which `readControlCommand` fails. */
+/**
+ * Reports whether the record at `offset` raises the log to a format version that this executable
+ * cannot read. This distinguishes the two reasons for which `readControlCommand` fails.
+ */
 export function raisesToUnsupportedFormat(
   kind: RecordKind,
   bytes: Uint8Array,
@@ -54,7 +64,10 @@ export function raisesToUnsupportedFormat(
   return format !== undefined && !isSupportedFormat(format);
 }
 
-/** The same of its payload, for whoever only shows it; null when that is malformed. */
+/**
+ * Decodes the payload of an internal entry, and returns null if it is malformed. Unlike
+ * `readControlCommand`, this function accepts any format version, so it is suitable for display.
+ */
 export function decodeControlCommand(kind: RecordKind, payload: Uint8Array): ControlCommand | null {
   if (kind === RECORD_KIND.configuration) {
     const members = decodeMembers(payload);
@@ -79,17 +92,17 @@ export function decodeControlCommand(kind: RecordKind, payload: Uint8Array): Con
 const trimPayload = struct({ firstEntry: integer(1, Number.MAX_SAFE_INTEGER) });
 const formatPayload = struct({ format: u32 });
 
-/** The payload of a trim record: entries below `firstEntry` are gone once it is committed. */
+/** Encodes the command to delete all entries before `firstEntry`, which takes effect on commit. */
 export function encodeTrim(firstEntry: LogIndex): Uint8Array {
   return encode(trimPayload, { firstEntry });
 }
 
-/** The payload of a record behind which the log may be of that format. */
+/** Encodes the command that raises the log's format version for all later entries. */
 export function encodeFormat(format: number): Uint8Array {
   return encode(formatPayload, { format });
 }
 
-/** The payload of a keep record. */
+/** Encodes the command that sets the retention policy. */
 export function encodeRetention(policy: RetentionPolicy): Uint8Array {
   return encode(retentionPolicy, policy);
 }
@@ -98,7 +111,7 @@ const MEMBER_BYTES = 23;
 
 const ROLE_CODES = { voter: 0, learner: 1, joining: 2 } as const;
 
-/** The payload of a configuration record: MessagePack `[[id, incarnation, role], ...]`. */
+/** Encodes a configuration as the MessagePack array `[[id, incarnation, role], ...]`. */
 export function encodeMembers(members: readonly Member[]): Uint8Array {
   const bytes = new Uint8Array(3 + members.length * MEMBER_BYTES);
   bytes[0] = 0xdc;
@@ -117,7 +130,7 @@ export function encodeMembers(members: readonly Member[]): Uint8Array {
   return bytes;
 }
 
-/** Reads such a payload, whose ids rise; null when it is anything else. */
+/** Decodes a configuration. Returns null if it is malformed or not sorted by node ID. */
 export function decodeMembers(bytes: Uint8Array): readonly Member[] | null {
   const decoded = decode(members, bytes);
   const isSorted =

@@ -1,31 +1,36 @@
-/** What a log needs of an executable: the release that brought the newest kind of record, or form
- *  of head, in it. README.md says how the next one is added.
+/**
+ * Format versions, which prevent an old executable from misreading data from a newer release.
  *
- *  A release is a number here, so that two can be compared: 10203 is 1.2.3. */
+ * The format version of a log is the number of the release that introduced the newest kind of
+ * record or segment header in it. For example, 10203 stands for release 1.2.3. The README of
+ * `storage` explains how to add a version.
+ */
 
-/** That of every new log, until a record raises it: the first release. */
+/** The format version of the first release. Every new log starts with this version. */
 export const FIRST_FORMAT = 10_000;
 
-/** The newest that this executable writes. */
+/** The newest format version that this executable can read and write. */
 export const CURRENT_FORMAT = 10_000;
 
-/** Whether this executable reads it. */
+/** Reports whether this executable can read data of the given format version. */
 export function isSupportedFormat(format: number): boolean {
   return format >= FIRST_FORMAT && format <= CURRENT_FORMAT;
 }
 
-/** Of "1.2.3", as nodes say it of themselves; 0 for anything else. */
+/**
+ * Converts a release such as "1.2.3" to a format version such as 10203, or to 0 if it is invalid.
+ */
 export function versionToFormat(version: string): number {
   const [, major, minor, patch] = /^(\d+)\.(\d\d?)\.(\d\d?)/.exec(version) ?? [];
   return patch === undefined ? 0 : Number(major) * 10_000 + Number(minor) * 100 + Number(patch);
 }
 
-/** "1.2.3" */
+/** Converts a format version such as 10203 to a release such as "1.2.3". */
 export function formatToVersion(format: number): string {
   return [Math.floor(format / 10_000), Math.floor(format / 100) % 100, format % 100].join(".");
 }
 
-/** Why this executable leaves data alone that is whole. */
+/** Returns a message that names the release that is required to read data of the given format. */
 export function unsupportedFormatReason(format: number): string {
   const release =
     format < FIRST_FORMAT
@@ -34,7 +39,7 @@ export function unsupportedFormatReason(format: number): string {
   return `the data requires ${release}`;
 }
 
-/** The same where nothing says which release wrote it. */
+/** Returns the message for intact data that an unknown newer release must have written. */
 export function unknownFormatReason(reason: string): string {
   return `the data requires a newer version of raft (${reason})`;
 }

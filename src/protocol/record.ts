@@ -1,18 +1,28 @@
-/** A record: what one request appended, as the same bytes on every disk and wire.
+/**
+ * Encodes and verifies records. A record stores the entries of one append, and has the same bytes
+ * on disk and on the wire.
  *
- *     0       4        8    9            18          27        29            38
- *     | chain | length | 97 | cf index 8 | cf term 8 | cc kind | cf timeMs 8 | c4 10 client 16 |
- *     56              65
- *     | cf sequence 8 | payloads
+ *     offset  size  content
+ *          0     4  checksum
+ *          4     4  length of the rest of the record, from offset 8
+ *          8     1  0x97
+ *          9   1+8  0xcf, index of the first entry
+ *         18   1+8  0xcf, term
+ *         27   1+1  0xcc, kind
+ *         29   1+8  0xcf, timestamp in milliseconds
+ *         38  2+16  0xc4 0x10, client ID
+ *         56   1+8  0xcf, sequence number of the first entry
+ *         65   1+4  0xdd, number of entries
+ *         70        for each entry: 0xc4, 0xc5 or 0xc6, a length of 1, 2 or 4 bytes, the payload
  *
- *     payloads = dd count4, then count times  c4 n1 bytes | c5 n2 bytes | c6 n4 bytes
+ * Integers are big-endian. The constant bytes are MessagePack type bytes, so any MessagePack
+ * decoder can read a record from offset 8. The checksum is the CRC-32 of everything from offset 4,
+ * seeded with the checksum of the previous record, so it covers the entire log up to this record.
  *
- *  In place of its first sequence a configuration may have the last index that it covers: with one
- *  a cluster begins that was founded on the log of another (successor.ts). Else it has 0 there.
- *
- *  All integers are big-endian, as in MessagePack. `length` counts from offset 8; `checksum` is the
- *  CRC-32 of length and body (offset 4 to the end) seeded with the chain of the record before. From
- *  offset 8 on any MessagePack decoder reads it. */
+ * In a configuration record, the sequence number is normally 0. The first record of a restored or
+ * recovered cluster uses that field for the last index that the record covers (see
+ * storage/directory/successor.ts).
+ */
 
 import { assert } from "../base/assert.ts";
 import { readId, writeId, idToBytes } from "../base/ids.ts";
@@ -20,70 +30,93 @@ import { MAX_ENTRIES_PER_RECORD, MAX_PAYLOADS_BYTES } from "../base/limits.ts";
 import type { ClusterId, LogIndex, Term, WallMs } from "../base/types.ts";
 import { crc32, readU16, readU32, readU64, readU8, writeU16, writeU32, writeU64 } from "./bytes.ts";
 
-/** noop: a leader's first entry; user: what people send; configuration: members; trim: entries
- *  before a first one go; keep: what is kept of the log; claim to position: what becomes of a name
- *  (protocol/leases.ts); format: which release the log needs from there on. A node does not go on behind
- *  a kind that it does not know. */
+/**
+ * The kinds of record, with the numbers that are stored in the log. A node stops processing the log
+ * at a record of an unknown kind.
+ */
 export const RECORD_KIND = {
+  /** Entries that a client appended. */
   user: 0,
+  /** The empty entry that a leader appends at the start of its term (§8). */
   noop: 1,
+  /** A new list of members (§6). */
   configuration: 2,
+  /** The deletion of all entries before an index. */
   trim: 3,
+  /** A new retention policy. */
   retention: 4,
+  /** The acquisition of a lease, which is a lock, a consumer or a run-once job. */
   acquire: 5,
+  /** The release of a lease. */
   release: 6,
+  /** The completion of a run-once job. */
   done: 7,
+  /** The saved position of a consumer in the log. */
   offset: 8,
+  /** An increase of the format version that is required to read the rest of the log. */
   format: 9,
 } as const;
 
+/** The number that identifies the kind of a record. See {@link RECORD_KIND}. */
 export type RecordKind = (typeof RECORD_KIND)[keyof typeof RECORD_KIND];
 
-/** What stands in front of a record's payloads. */
+/** The decoded fields of a record, without its payloads. */
 export interface RecordHeader {
   readonly firstIndex: LogIndex;
-  /** firstIndex + count - 1. */
+  /**
+   * The last index that the record covers. It is `firstIndex + count - 1`, except in the first
+   * record of a restored or recovered cluster, which also covers the skipped indexes.
+   */
   readonly lastIndex: LogIndex;
+  /** The number of entries in the record. */
   readonly count: number;
   readonly term: Term;
   readonly kind: RecordKind;
+  /** The time at which the leader appended the record. */
   readonly timeMs: WallMs;
-  /** 32 hex digits; all zeros for records that no client sent. */
+  /** The session ID of the client, as 32 hex digits. It is `NO_CLIENT` for internal entries. */
   readonly clientId: string;
+  /** The sequence number of the first entry in the client's session. */
   readonly firstSequence: number;
-  /** CRC of this record seeded with the chain before it. */
+  /** The CRC-32 of this record, seeded with the checksum of the previous record. */
   readonly checksum: number;
-  /** Bytes of the whole record, chain and length fields included. */
+  /** The size of the entire record in bytes, including its checksum and length fields. */
   readonly bytes: number;
 }
 
-/** Where the payloads' array begins in a record. */
+/** The offset in a record at which the array of payloads starts. */
 export const PAYLOADS_OFFSET = 65;
-/** The largest record, bytes. */
+/** The maximum size of a record, in bytes. */
 export const MAX_RECORD_BYTES = PAYLOADS_OFFSET + MAX_PAYLOADS_BYTES;
-/** The smallest: one empty payload. Shorter is never a record, so zeros are not a run of valid
- *  ones. */
+/**
+ * The size of a record with one empty entry. Because shorter lengths are invalid, a zero-filled
+ * part of a file never parses as records.
+ */
 const MIN_RECORD_BYTES = PAYLOADS_OFFSET + 5 + 2;
-/** The client of records that no client sent. */
+/** The client ID in records that the cluster itself has appended. */
 export const NO_CLIENT = "00000000000000000000000000000000";
 
 const LENGTH_OFFSET = 4;
 const BODY_OFFSET = 8;
 const TERM_OFFSET = 19;
 
-/** What the leader puts in front of the payloads. */
+/** The header fields that the leader supplies when it creates a record. */
 export type RecordFields = Pick<
   RecordHeader,
   "firstIndex" | "term" | "kind" | "timeMs" | "clientId" | "firstSequence"
 >;
 
-/** The chain before index 1 of a cluster. */
+/** Returns the value that seeds the checksum of the first record in a cluster's log. */
 export function checksumSeed(clusterId: ClusterId): number {
   return crc32(idToBytes(clusterId), 0);
 }
 
-/** Makes the payloads' array, once, where the entries are born; the leader copies these bytes as
- *  they are. The caller keeps to ENTRY_BYTES_MAX, ENTRIES_PER_RECORD_MAX and PAYLOADS_BYTES_MAX. */
+/**
+ * Encodes entries as the payload array of a record. The client does this once, and the leader
+ * copies the result into the record unchanged.
+ *
+ * The caller must observe `MAX_ENTRY_BYTES`, `MAX_ENTRIES_PER_RECORD` and `MAX_PAYLOADS_BYTES`.
+ */
 export function encodePayloads(payloads: readonly Uint8Array[]): Uint8Array {
   let size = 5;
   for (const payload of payloads) size += payloadHeaderBytes(payload.length) + payload.length;
@@ -99,7 +132,7 @@ export function encodePayloads(payloads: readonly Uint8Array[]): Uint8Array {
   return bytes;
 }
 
-/** The bytes that one more payload of `length` bytes adds to the array. */
+/** Returns the number of bytes that an entry of `length` bytes occupies in a payload array. */
 export function payloadBytes(length: number): number {
   return payloadHeaderBytes(length) + length;
 }
@@ -124,8 +157,12 @@ function writePayloadHeader(bytes: Uint8Array, offset: number, length: number): 
   return offset + 5;
 }
 
-/** Walks an array made elsewhere: exact length, canonical widths, every limit. One entry set has
- *  one encoding. Returns how many entries it holds, or why it is none. */
+/**
+ * Validates an untrusted payload array against all limits. Every length must be in its shortest
+ * form, so that a list of entries has exactly one encoding.
+ *
+ * @returns The number of entries, or a string with the reason why the array is invalid.
+ */
 export function checkPayloads(bytes: Uint8Array, maxEntryBytes: number): number | string {
   if (bytes.length > MAX_PAYLOADS_BYTES) return "the entries are too large for one record";
   if (bytes.length < 7 || bytes[0] !== 0xdd) return "the entries are not encoded as an array";
@@ -143,7 +180,7 @@ export function checkPayloads(bytes: Uint8Array, maxEntryBytes: number): number 
   return offset === bytes.length ? count : "unexpected bytes after the last payload";
 }
 
-/** The length of the bin at `offset`; -1 unless it is there in its shortest form. */
+/** Returns the length of the payload at `offset`, or -1 if its header is not canonical. */
 function payloadLength(bytes: Uint8Array, offset: number): number {
   if (offset + 2 > bytes.length) return -1;
   const marker = readU8(bytes, offset);
@@ -157,7 +194,12 @@ function payloadLength(bytes: Uint8Array, offset: number): number {
   return length < 0x1_0000 ? -1 : length;
 }
 
-/** Makes a record; `payloads` as `encodePayloads` gave them, already checked. */
+/**
+ * Encodes a record in a new buffer.
+ *
+ * @param payloads - A valid payload array, as produced by {@link encodePayloads}.
+ * @param checksumBefore - The checksum of the previous record in the log.
+ */
 export function encodeRecord(
   fields: RecordFields,
   payloads: Uint8Array,
@@ -168,8 +210,12 @@ export function encodeRecord(
   return bytes;
 }
 
-/** The same, made where it is to lie: at `at`, where there is room for it. Returns what `readRecordHeader`
- *  would read there: to read it took 7% of a leader's time with records of one entry. */
+/**
+ * Encodes a record into `bytes` at the offset `at`. The caller must provide enough space.
+ *
+ * @returns The record's header, so that the caller need not parse it again. Parsing took 7% of a
+ *   leader's time when each record had one entry.
+ */
 export function writeRecord(
   bytes: Uint8Array,
   at: number,
@@ -220,20 +266,27 @@ function lastIndexOf(
   return kind === RECORD_KIND.configuration ? Math.max(lastIndex, firstSequence) : lastIndex;
 }
 
-/** Whether a cluster was founded by that record, on the log that ends in front of it. */
+/**
+ * Reports whether a record is the first one that a restored or recovered cluster appended. Only
+ * such a record covers more indexes than it has entries.
+ */
 export function startsSuccessorCluster({ firstIndex, lastIndex, count }: RecordHeader): boolean {
   return lastIndex >= firstIndex + count;
 }
 
-/** The record's length if its first 8 bytes at `offset` announce a possible one; else 0. */
+/** Returns the total size that the record at `offset` declares, or 0 if that size is invalid. */
 export function recordBytesAt(bytes: Uint8Array, offset: number): number {
   if (offset + BODY_OFFSET > bytes.length) return 0;
   const size = readU32(bytes, offset + LENGTH_OFFSET) + BODY_OFFSET;
   return size < MIN_RECORD_BYTES || size > MAX_RECORD_BYTES ? 0 : size;
 }
 
-/** Reads what stands before the payloads, checking every field; a string is the reason why it is no
- *  record. Does not check the chain, nor the payloads. */
+/**
+ * Decodes and validates the header of the record at `offset`. Does not verify the checksum or the
+ * payloads.
+ *
+ * @returns The header, or a string with the reason why the header is invalid.
+ */
 export function readRecordHeader(bytes: Uint8Array, offset: number): RecordHeader | string {
   const size = recordBytesAt(bytes, offset);
   if (size === 0) return "invalid record length";
@@ -277,7 +330,12 @@ export function readRecordHeader(bytes: Uint8Array, offset: number): RecordHeade
   };
 }
 
-/** The heads of whole records that this program made; anything else is a bug. */
+/**
+ * Returns the headers of consecutive records that the caller has created or already verified.
+ *
+ * @param lastIndex - Records that start after this index are omitted.
+ * @throws {InvariantError} If a record is malformed.
+ */
 export function recordHeadersOf(
   records: Uint8Array,
   lastIndex = Infinity,
@@ -297,13 +355,15 @@ function isKind(kind: number): kind is RecordKind {
   return kind <= RECORD_KIND.format;
 }
 
-/** The term of the record at the beginning of `bytes`, which was verified. */
+/** Returns the term of the first record in `bytes`. The record must already be verified. */
 export function termOf(bytes: Uint8Array): Term {
   return readU64(bytes, TERM_OFFSET);
 }
 
-/** The chain that the record's bytes give after `checksumBefore`; equal to its first four bytes in a
- *  good one. */
+/**
+ * Computes the checksum of the record at `offset` from its content and the previous record's
+ * checksum. In an intact record, the result equals the first four bytes.
+ */
 export function computeChecksum(
   bytes: Uint8Array,
   offset: number,
@@ -313,15 +373,21 @@ export function computeChecksum(
   return crc32(bytes.subarray(offset + LENGTH_OFFSET, offset + size), checksumBefore);
 }
 
-/** All payloads of the record at `offset`, as views; the record was verified. Null when the array
- *  is malformed. */
+/**
+ * Returns the payloads of the verified record at `offset` as views of `bytes`. Returns null if the
+ * payload array is malformed.
+ */
 export function payloadsOf(bytes: Uint8Array, offset: number): readonly Uint8Array[] | null {
   const payloads: Uint8Array[] = [];
   const collect = (from: number, to: number): void => void payloads.push(bytes.subarray(from, to));
   return forEachPayload(bytes, offset, collect) ? payloads : null;
 }
 
-/** Tells where each of them begins and ends; false when the array is malformed. */
+/**
+ * Calls `visit` with the start and end offset of each payload in the record at `offset`.
+ *
+ * @returns False if the payload array is malformed.
+ */
 export function forEachPayload(
   bytes: Uint8Array,
   offset: number,
@@ -341,8 +407,13 @@ export function forEachPayload(
   return at === end;
 }
 
-/** Checks a run of whole records: lengths, fields, consecutive indexes, terms that never fall, and
- *  the chain from `checksumBefore` on. `offset` is where it went wrong. An empty run is good. */
+/**
+ * Verifies a sequence of zero or more complete records. Their headers must be valid, their indexes
+ * consecutive, their terms non-decreasing and their checksums correct.
+ *
+ * @param checksumBefore - The checksum of the record before the first one in `bytes`.
+ * @returns The headers and the last checksum, or the reason and byte offset of the first defect.
+ */
 export function verifyRecords(
   bytes: Uint8Array,
   checksumBefore: number,

@@ -1,4 +1,9 @@
-/** Purpose. */
+/**
+ * Encodes and decodes requests and responses.
+ *
+ * Appends and their responses have handwritten codecs, because a node handles up to 100,000 of them
+ * per second and the generic schema code is two to four times slower. Both produce the same bytes.
+ */
 
 import { ID_BYTES, readId, writeId } from "../base/ids.ts";
 import {
@@ -28,45 +33,49 @@ import {
 } from "./requests.ts";
 import { APPENDED_CODE, responses, type Response } from "./responses.ts";
 
-/** Returns the frame that precedes an administrative request. Its own request ID is 0, which is
- *  never pending, so the sender ignores the rejection from an older node. */
+/**
+ * Returns the frame that identifies the sender of an administrative request and is sent before that
+ * request. The frame has request ID 0, which is never pending, so the sender ignores the rejection
+ * from an older node that does not support the frame.
+ */
 export function callerFrame(caller: Omit<CallerRequest, "type">) {
   const body = encodeRequest({ type: "caller", ...caller });
   return { type: "request", requestId: 0, hops: 0, body } as const;
 }
 
-/** The bytes of a request, owned by the caller. */
+/** Encodes a request in a new buffer. */
 export function encodeRequest(request: Request): Uint8Array {
   return request.type === "append" ? encodeAppend(request) : encode(requests, request);
 }
 
-/** The request, or why these bytes are none. Byte strings in it alias them: copy what is kept. */
+/**
+ * Decodes and validates a request. Byte strings in the result share memory with `bytes`, so the
+ * caller must copy any that it retains.
+ *
+ * @returns The request, or a string with the reason why the input is invalid.
+ */
 export function decodeRequest(bytes: Uint8Array): Request | string {
   return decodeAppend(bytes) ?? decode(requests, bytes);
 }
 
-/** The bytes of a response, owned by the caller. */
+/** Encodes a response in a new buffer. */
 export function encodeResponse(response: Response): Uint8Array {
   return response.type === "appended" ? encodeAppended(response) : encode(responses, response);
 }
 
-/** The same of a page of the log, whose records are copied only where the frame is made. */
+/** Prepares a page of records for encoding, so that they are copied only once, into the frame. */
 export function packedPage(page: Extract<Response, { type: "records" }>): Packed {
   return new Packed(responses.write(page));
 }
 
-/** The response, or why these bytes are none. */
+/** Decodes and validates a response. Returns a string with the reason if the input is invalid. */
 export function decodeResponse(bytes: Uint8Array): Response | string {
   return decodeAppended(bytes) ?? decode(responses, bytes);
 }
 
-// ---------------------------------------------------------------------------------------------
-// An append and its answer once more: there are 100,000 of them a second, and the
-// schema takes two to four times as long for each. The bytes are the same.
-
 type Appended = Extract<Response, { type: "appended" }>;
 
-/** null: the schema says what it is, or why it is nothing. */
+/** Decodes a valid append request quickly. Returns null to leave all other input to the schema. */
 function decodeAppend(bytes: Uint8Array): Extract<Request, { type: "append" }> | null {
   if (bytes[0] !== 0x97 || bytes[1] !== APPEND_CODE || bytes[2] !== 0xc4 || bytes[3] !== ID_BYTES)
     return null;
@@ -111,7 +120,7 @@ function encodeAppend(request: AppendRequest): Uint8Array {
   return bytes;
 }
 
-/** The same of an answer. */
+/** Decodes a valid `appended` response quickly. Returns null to leave other input to the schema. */
 function decodeAppended(bytes: Uint8Array): Appended | null {
   if (bytes[0] !== 0x98 || bytes[1] !== APPENDED_CODE) return null;
   const reader = new MsgpackReader(bytes, 2);

@@ -1,5 +1,9 @@
-/** What clients ask of nodes, and what nodes answer: the bodies of request and response frames,
- *  field by field. Codes and places are the wire format: never change one, only add. */
+/**
+ * Defines the requests that clients send to nodes. Nodes use the same requests to query each other.
+ *
+ * The numeric codes and the order of the fields are part of the wire format. Add new request types,
+ * but never change an existing one.
+ */
 
 import { readId, idToBytes } from "../base/ids.ts";
 import { MAX_ENTRIES_PER_RECORD, MAX_PAYLOADS_BYTES } from "../base/limits.ts";
@@ -15,7 +19,7 @@ import {
   nullable,
   nodeId,
   struct,
-  text as textUpTo,
+  text,
   type ValueOf,
   variants,
 } from "../base/schema.ts";
@@ -25,11 +29,15 @@ import { address, retentionPolicy } from "./schemas.ts";
 import { messageText } from "./status-report.ts";
 
 const MAX_SUCCESSORS_PER_REQUEST = 64;
-/** From 1 on. */
+/** The schema for an integer of at least 1, such as the index of an existing entry. */
 export const positiveInteger = integer(1, Number.MAX_SAFE_INTEGER);
+/** The schema for the number of entries in one append. */
 export const entryCount = integer(1, MAX_ENTRIES_PER_RECORD);
 
-/** "" travels as no bytes: the leader fills in the one that it has met. */
+/**
+ * The incarnation (data directory ID) of a node to add. An empty string tells the leader to use the
+ * incarnation of the node that is connected under that node ID.
+ */
 const incarnation = transform(
   bytes(16),
   (encoded) => (encoded.length === 16 ? readId(encoded, 0) : encoded.length === 0 ? "" : undefined),
@@ -40,7 +48,7 @@ const membershipChange = transform(
   struct({
     type: choice("addLearner", "promote", "demote", "remove", "replace", "add"),
     id: nodeId,
-    /** Only of whom is let in. */
+    /** The incarnation of the node to add. Null for changes that add no member. */
     incarnation: nullable(incarnation),
   }),
   ({ type, id, incarnation }): MembershipChange | undefined => {
@@ -51,65 +59,85 @@ const membershipChange = transform(
   (change) => ({ incarnation: null, ...change }),
 );
 
+/** The wire code of the `append` request. */
 export const APPEND_CODE = 0;
-/** Appends `count` entries as one record. */
+/** The fields of a request to append `count` entries atomically, as one record. */
 const appendFields = {
+  /** The random ID of the client's session. */
   clientId: id16,
+  /**
+   * The sequence number of the first entry in its session. The leader uses it to detect retries.
+   */
   firstSequence: positiveInteger,
   count: entryCount,
-  /** The commitIndex that the client had last heard when its session began. */
+  /** The latest commit index that the client knew when it started the session. */
   sessionStartIndex: uint,
-  /** Refuse unless the last committed user entry is at this index (0: the log is empty of user
-   *  entries). */
+  /**
+   * The index that the last client entry in the log must have, or 0 if the log must have no client
+   * entries. Null for an unconditional append.
+   */
   ifLast: nullable(uint),
-  /** The MessagePack array of bins, made once by the client. */
+  /** The entries, already encoded by the client with `encodePayloads`. */
   payloads: bytes(MAX_PAYLOADS_BYTES),
 };
 
 /** The maximum number of indexes in one `readEntries` request. */
 export const MAX_POINT_READS_PER_REQUEST = 64;
 
+/** The schema of all requests, with the wire code and the fields of each type. */
 export const requests = variants({
   append: [APPEND_CODE, appendFields],
-  /** Committed records from `from` on (the record that contains it). */
+  /** Reads committed records, starting with the record that contains the index `from`. */
   read: [
     1,
     {
       from: uint,
       maxBytes: uint,
-      /** linearizable: after a ReadIndex round; stale: what this node has committed, at once. */
+      /**
+       * A linearizable read first confirms the commit index with a quorum (thesis §6.4). A stale
+       * read immediately returns what the node knows to be committed.
+       */
       consistency: choice("linearizable", "stale"),
-      /** Hold the answer up to this long while nothing at or after `from` is committed (follow). */
+      /** The maximum time for which the node waits if no entry at or after `from` is committed. */
       waitMs: uint,
     },
   ],
-  /** A follower asks the leader for a read index. */
+  /**
+   * Asks the leader for a confirmed commit index, so that a follower can serve a linearizable read.
+   */
   readIndex: [2, {}],
-  /** Answered by any node, at once: its own view, or that of another one for a client that cannot
-   *  reach it. */
+  /**
+   * Requests a node's status report. If `targetId` is set, the node fetches the report of that
+   * other node for a client that cannot reach it directly.
+   */
   status: [3, { targetId: nullable(uint) }],
-  /** Answered by any node, at once: the leader hint and the commitIndex. */
+  /** Asks any node for the leader and the commit index that it currently knows. */
   leader: [4, {}],
+  /** Stops the node process whose boot ID is `bootId`. */
   stop: [
     5,
     {
       bootId: id16,
       kill: bool,
       by: messageText,
-      /** Whoever leads was meant, not this node by its id: for the sentence that it says. */
+      /** True if the user asked to stop "the leader" and not a node ID. Affects only messages. */
       asLeader: bool,
     },
   ],
+  /** Transfers leadership to node `to` (thesis §3.10), provided that `term` is still current. */
   transfer: [6, { term: uint, to: nullable(nodeId) }],
+  /** Changes the membership, provided that the configuration is still at `configurationIndex`. */
   members: [7, { configurationIndex: uint, change: membershipChange }],
-  /** What is kept of the log from now on. `replacesIndex`: the index of the rule that it replaces, so that
-   *  a late copy changes nothing; null: only asks what would be kept. */
+  /**
+   * Sets the retention policy. `replacesIndex` is the log index of the policy to replace, so that a
+   * delayed retransmission has no effect. If it is null, the request is a dry run.
+   */
   retention: [8, { replacesIndex: nullable(uint), policy: retentionPolicy }],
-  /** Entries before that one go, once. */
+  /** Deletes all entries before the index `firstEntry`. */
   trim: [9, { firstEntry: positiveInteger }],
-  /** How names stand, or what is to become of one. */
+  /** Queries or changes a lease, which is a lock, a consumer or a run-once job. */
   leases: [10, { operation: leaseRequest }],
-  /** An append that enters only while that token has that lock. */
+  /** Appends entries only if the fencing token in `lock` still holds that lock. */
   lockedAppend: [11, { ...appendFields, lock: heldLock }],
   /** Asks a member for its table of client sessions, which a backup needs to remember the request
    *  IDs of trimmed entries. */
@@ -120,11 +148,15 @@ export const requests = variants({
   readEntries: [14, { indexes: list(positiveInteger, MAX_POINT_READS_PER_REQUEST) }],
   /** Names the sender of the administrative request `requestId`, for the node's log. It has no
    *  response. `address` is set by a node that forwards the request. */
-  caller: [15, { requestId: uint, userHost: nullable(textUpTo(128)), address: nullable(address) }],
+  caller: [15, { requestId: uint, userHost: nullable(text(128)), address: nullable(address) }],
 });
+/** Any request that a node can receive. */
 export type Request = ValueOf<typeof requests>;
+/** A request to append entries, with or without a lock as its condition. */
 export type AppendRequest = Extract<Request, { type: "append" | "lockedAppend" }>;
+/** A request to read a page of committed records. */
 export type ReadRequest = Extract<Request, { type: "read" }>;
+/** A request that sets the retention policy or trims the log. */
 export type RetentionRequest = Extract<Request, { type: "retention" | "trim" }>;
 /** The request that names the sender of the next administrative request. */
 export type CallerRequest = Extract<Request, { type: "caller" }>;

@@ -1,4 +1,9 @@
-/** Purpose. */
+/**
+ * Defines the responses that nodes send for the requests in requests.ts.
+ *
+ * The numeric codes, the order of the fields and the order of the rejection codes are part of the
+ * wire format. Add new ones at the end, but never change an existing one.
+ */
 
 import { MAX_ENTRY_BYTES, MAX_MEMBERS } from "../base/limits.ts";
 import {
@@ -23,15 +28,19 @@ import { positiveInteger, entryCount, MAX_POINT_READS_PER_REQUEST } from "./requ
 import { address, configuration } from "./schemas.ts";
 import { messageText, nodeReport } from "./status-report.ts";
 
-/** One answer to a read is at most 1 MiB and one record. */
+/** The decoder's size limit for a page of records. Nodes send at most 1 MiB plus one record. */
 const MAX_PAGE_BYTES = 4 << 20;
 const MAX_REPORT_BYTES = 1 << 20;
 const MAX_TABLE_BYTES = 4 << 20;
 
 const leaderHint = struct({ id: nodeId, term: uint, address: nullable(address) });
+/** The leader that a responding node knows of, so that the client can contact it directly. */
 export type LeaderHint = ValueOf<typeof leaderHint>;
 
-/** Why not. For an append every one of these but "unknown" says that THIS copy was not appended. */
+/**
+ * The reasons for which a node rejects a request. For an append, every code except "unknown"
+ * guarantees that this attempt appended nothing, although an earlier attempt may have.
+ */
 export const rejectionCode = jsonValues(
   choice(
     "not leader",
@@ -40,29 +49,35 @@ export const rejectionCode = jsonValues(
     "not member",
     "busy",
     "transferring",
-    /** A gap: the entries of one client enter in order; `number` is the next sequence. */
+    /** An earlier append of the same session is missing from the log. */
     "out of order",
-    /** The session was forgotten: never executed again. With a `number` the entries are in the log,
-     *  at an index that is no longer known here; without one an earlier copy may be there. */
+    /**
+     * The cluster no longer remembers the result of this append and will not execute it again. If
+     * the response has a `number`, the entries are in the log at an unknown index. Otherwise an
+     * earlier attempt may or may not have appended them.
+     */
     "session expired",
     "last index mismatch",
     "too large",
     "disk full",
-    /** Appended or handed on, and this node can no longer say what became of it. */
+    /** The node appended or forwarded the request, but cannot determine whether it committed. */
     "unknown",
     "configuration changed",
-    /** The boot id or term that the request was bound to is over. */
+    /** The request names a boot ID, term or policy that is no longer current. */
     "outdated",
     "forbidden",
     "corrupt",
     "trimmed",
     "bad request",
     "stopping",
-    /** The lock that an append was bound to is somebody else's, as `messageText` says, or nobody's; since
-     *  when, `number` says: the leader's wall clock. It is final: a token that was given up never
-     *  counts again. */
+    /**
+     * The append's fencing token no longer holds its lock, and never will again. `text` names the
+     * new holder, if any, and `number` is the time of the change on the leader's wall clock.
+     */
     "lock lost",
   ),
+  // These strings are frozen, because they are the keys of the rejection counters that a node sends
+  // as JSON to its HTTP gateway process, which may be of a later release.
   {
     "not bootstrapped": "not founded",
     "out of order": "expected",
@@ -71,12 +86,16 @@ export const rejectionCode = jsonValues(
     corrupt: "damaged",
   },
 );
+/** The reason for which a node rejected a request. */
 export type RejectionCode = ValueOf<typeof rejectionCode>;
 
+/** The wire code of the `appended` response. */
 export const APPENDED_CODE = 0;
 
-/** Describes a byte string that is copied when it is decoded, because the datagram's memory is
- *  reused before the caller sees the response. */
+/**
+ * Creates the schema for a byte string that the decoder copies, because the datagram's buffer is
+ * reused before the caller sees the response.
+ */
 function copiedBytes(maxBytes: number) {
   return transform(
     bytes(maxBytes),
@@ -85,33 +104,41 @@ function copiedBytes(maxBytes: number) {
   );
 }
 
+/** The schema of all responses, with the wire code and the fields of each type. */
 export const responses = variants({
+  /** Confirms that the entries of an append are committed. */
   appended: [
     APPENDED_CODE,
     {
-      /** Of the first entry. */
+      /** The index of the first appended entry. */
       index: positiveInteger,
       count: entryCount,
       term: uint,
       timeMs: uint,
+      /** True if an earlier attempt of the same request had already appended the entries. */
       duplicate: bool,
-      /** Voters that hold it durably, as known when it committed; sorted. */
+      /** The sorted IDs of the voters known to have persisted the entries when they committed. */
       persistedOn: list(nodeId, MAX_MEMBERS),
       commitIndex: uint,
     },
   ],
+  /** A page of committed records, in response to a read. */
   records: [
     1,
     {
-      /** Whole records; the first contains `from` (or empty). */
+      /** Zero or more complete records, the first of which contains the requested index. */
       bytes: bytes(MAX_PAGE_BYTES),
       firstIndex: uint,
-      /** Records beyond commitIndex are never included. lastIndex = firstIndex - 1 when empty. */
+      /** The last index in the page, or `firstIndex - 1` if the page is empty. */
       lastIndex: uint,
+      /** The checksum of the record before the page, which the client needs to verify the page. */
       prevChecksum: u32,
-      /** Linearizable up to here (stale: the commitIndex of this node). */
+      /** The commit index that a quorum confirmed, or the node's own one for a stale read. */
       commitIndex: uint,
-      /** How long ago this node last heard from a leader (0 on the leader); null: never. */
+      /**
+       * The time since the node's last contact with a leader. It is 0 on the leader, and null if
+       * the node has had no such contact.
+       */
       staleMs: nullable(
         transform(
           uint,
@@ -127,32 +154,39 @@ export const responses = variants({
     4,
     { leader: nullable(leaderHint), commitIndex: uint, bootId: id16, configurationIndex: uint },
   ],
+  /** Confirms an administrative request, with a message for the user. */
   done: [5, { text: messageText, configuration: nullable(configuration) }],
   rejected: [
     6,
     {
       code: rejectionCode,
-      /** A sentence for people; may be empty when the code says it all. */
+      /** An explanation for the user. It may be empty if the code is sufficient. */
       text: messageText,
       leader: nullable(leaderHint),
-      /** "expected": the next sequence; "if last": the index of the last user entry; "trimmed": the
-       *  first index. */
+      /**
+       * A detail that depends on the code: the expected sequence number for "out of order", the
+       * index of the last client entry for "last index mismatch", and the first available index for
+       * "trimmed".
+       */
       number: nullable(uint),
     },
   ],
-  /** The first entry that is kept, or would be. */
+  /**
+   * The first index that the log retains after a trim or a policy change, or would in a dry run.
+   */
   retained: [7, { firstEntry: positiveInteger }],
-  /** The rows that were asked for, or the one that was changed, as they are committed. */
+  /** The committed state of the leases that the request queried or changed. */
   leases: [
     8,
     { rows: transform(bytes(MAX_TABLE_BYTES), decodeLeases, encodeLeases), commitIndex: uint },
   ],
-  /** The session table, encoded as in a segment header. */
+  /** The table of client sessions, encoded as in the header of a segment file. */
   sessions: [9, { rows: copiedBytes(MAX_TABLE_BYTES) }],
-  /** The payloads for a non-empty prefix of the requested indexes. */
+  /** The payloads of the requested entries. The node may omit entries at the end, but not all. */
   entries: [
     10,
     { payloads: list(nullable(copiedBytes(MAX_ENTRY_BYTES)), MAX_POINT_READS_PER_REQUEST) },
   ],
 });
+/** Any response that a node can send. */
 export type Response = ValueOf<typeof responses>;

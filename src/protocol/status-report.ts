@@ -1,4 +1,10 @@
-/** Purpose. */
+/**
+ * Defines the status report, in which a node describes itself and its peers for `raft status`.
+ *
+ * The report is sent as JSON between processes of different releases, so all its keys and choice
+ * values are frozen. If a property has been renamed, `jsonKey` or `jsonValues` holds the original
+ * string. A new field needs `withDefault`, because older nodes do not send it.
+ */
 
 import { MAX_MEMBERS } from "../base/limits.ts";
 import {
@@ -14,7 +20,7 @@ import {
   rawText,
   struct,
   withDefault,
-  text as textUpTo,
+  text,
   type ValueOf,
   jsonKey,
   jsonValues,
@@ -23,54 +29,63 @@ import { printable } from "../base/text.ts";
 import { address, configuration, retentionPolicy, predecessor } from "./schemas.ts";
 
 const MAX_PEERS = 1_024;
+/** The maximum number of warnings in one status report. */
 export const MAX_WARNINGS = 8;
+/** The maximum length of a text field in a request, a response or a status report. */
 export const MAX_TEXT_CHARACTERS = 4_096;
-export const messageText = textUpTo(MAX_TEXT_CHARACTERS);
-/** Several of them, each harmless by itself. */
+/** The schema for one line of text that is safe to print on a terminal. */
+export const messageText = text(MAX_TEXT_CHARACTERS);
+/** The schema for text that keeps its line breaks, but has all other control characters escaped. */
 const multilineText = transform(
   rawText(MAX_TEXT_CHARACTERS),
   (value) => value.split("\n").map(printable).join("\n"),
   (value) => value,
 );
 
-/** A process of a restored or recovered cluster that ran under the ID of one of our members. */
 const successorNode = struct({
   clusterId: id16,
   userHost: messageText,
   dataDir: nullable(messageText),
 });
+/** A node of a restored or recovered cluster that has used the ID of a member of this cluster. */
 export type SuccessorNode = ValueOf<typeof successorNode>;
 
-/** What a node knows of another one. */
+/** The information that the reporting node has about one of its peers. */
 const peerReport = struct({
   id: nodeId,
   incarnation: nullable(id16),
   userHost: nullable(messageText),
   address: nullable(address),
   rttMs: nullable(finiteNumber),
-  /** Since the last datagram from it; null: never heard. */
+  /** The time since the last datagram from the peer. Null if none has been received. */
   lastContactMs: nullable(finiteNumber),
+  /** The wall-clock time of the last datagram from the peer. Null if none has been received. */
   lastContactWallMs: jsonKey("lastHeardWallMs", nullable(finiteNumber)),
-  /** It said goodbye and was not heard since. */
+  /** True if the peer announced its shutdown and has sent nothing since. */
   stopped: bool,
-  /** Where its data is; null: in the usual place, or nobody knows. */
+  /** The peer's data directory. Null if the peer uses the default directory or it is unknown. */
   dataDir: nullable(messageText),
-  /** The highest index that it was seen to hold durably; null: nothing seen. */
+  /** The highest index that the peer is known to have persisted. Null if it is unknown. */
   matchIndex: nullable(uint),
   term: nullable(uint),
-  /** In the configuration, or a stranger that waits outside. */
+  /** True if the peer is in the cluster's configuration, and false if it is a non-member. */
   member: bool,
-  /** Set if the last process that was seen under this ID belonged to a successor cluster. */
+  /** Set if the last process with this node ID belonged to a restored or recovered cluster. */
   successor: withDefault<SuccessorNode | undefined>(successorNode, undefined),
 });
+/** The part of a status report that describes one peer of the reporting node. */
 export type PeerReport = ValueOf<typeof peerReport>;
 
 const diskUsage = struct({
+  /** The free space on the disk of the data directory, or 0 if it is unknown. */
   freeBytes: uint,
+  /** The total size of the disk of the data directory, or 0 if it is unknown. */
   diskBytes: uint,
+  /** The total size of the records in the log. */
   logBytes: uint,
+  /** The estimated time until the growing log fills the disk. Null if there is no estimate. */
   fullInMs: nullable(finiteNumber),
-  /** When all old entries had been read from it, the last time since the start; null: not yet. */
+  /** The time at which the node last finished checking its log for corruption, or null if never. */
   scrubbedMs: withDefault(nullable(finiteNumber), null),
 });
 const UNKNOWN_DISK_USAGE = {
@@ -80,59 +95,80 @@ const UNKNOWN_DISK_USAGE = {
   fullInMs: null,
   scrubbedMs: null,
 };
+/** The value of a report's `retention` field if no retention policy has been set. */
 export const NO_RETENTION_POLICY = { index: 0, policy: { bytes: null, ageMs: null } };
 
-/** The conditions that keep a running member from counting toward fault tolerance. */
+/** The conditions that prevent a running member from counting toward fault tolerance. */
 const health = struct({
   /** The age of the oldest unfinished disk write, or 0 if there is none. */
   writePendingMs: finiteNumber,
-  /** Whether its log differs from another member's at a committed index. */
+  /** True if the node's log differs from another member's log at a committed index. */
   diverged: bool,
-  /** Whether it withholds its vote because a recovered cluster has replaced its own. */
+  /** True if the node withholds its vote because a recovered cluster has replaced its cluster. */
   superseded: bool,
-  /** Whether its log has corrupt entries that are not repaired yet. */
+  /** True if the node's log has corrupt entries that have not been repaired yet. */
   corrupt: bool,
-  /** Whether a segment header and its copy are both corrupt, which cannot be repaired. */
+  /** True if a segment header and its spare copy are both corrupt, which cannot be repaired. */
   corruptHeader: bool,
-  /** The first index after all corrupt segments. Null if there are none or the active segment is
-   *  among them. */
+  /**
+   * The first index after all corrupt segment files. Null if no segment is corrupt, or if the
+   * segment that is being written is corrupt.
+   */
   intactFrom: nullable(uint),
-  /** On the leader, the followers that lack entries, and for how long each has acknowledged
-   *  none. */
+  /**
+   * The followers that lack entries, each with the time since it last acknowledged any. Only the
+   * leader fills in this list.
+   */
   stalledPeers: list(struct({ id: nodeId, stalledMs: finiteNumber }), MAX_MEMBERS),
 });
+/** The part of a status report that lists problems that reduce the cluster's fault tolerance. */
 export type NodeHealth = ValueOf<typeof health>;
 
-/** One node's own view of itself and of the others. It travels as JSON, whose unknown names are
- *  left out: a report from a newer node reads as far as this one understands it. */
+/**
+ * The schema of a status report. The decoder ignores unknown keys, so it can read the report of a
+ * newer release.
+ */
 export const nodeReport = struct({
   cluster: messageText,
+  /** The value is "key" if the cluster has a secret key, and "open" if it is unauthenticated. */
   auth: choice("open", "key"),
   clusterId: nullable(id16),
+  /** The wall-clock time at which this node learned that the cluster was bootstrapped. */
   createdAtMs: jsonKey("foundedMs", nullable(finiteNumber)),
-  /** Tells where its log has no entries. */
+  /**
+   * The log from which the cluster was restored or recovered, which locates the skipped indexes.
+   */
   predecessor: jsonKey("parent", withDefault(nullable(predecessor), null)),
-  /** So many voters had the cluster on whose log this one was founded, as far as that is kept; 0:
-   *  nobody knows. */
+  /**
+   * The number of voters in the cluster from which this one was restored or recovered. It is 0 if
+   * that is unknown.
+   */
   predecessorVoters: jsonKey("parentVoters", withDefault(uint, 0)),
   id: nodeId,
   incarnation: id16,
   bootId: id16,
   version: messageText,
-  /** waiting: before founding; outside: founded elsewhere, not (or no longer) a member here. */
+  /**
+   * The state is "waiting" before bootstrap, and "non-member" if the cluster's configuration does
+   * not include this node.
+   */
   state: jsonValues(choice("waiting", "non-member", "member"), { "non-member": "outside" }),
   role: choice("follower", "pre-candidate", "candidate", "leader"),
   term: uint,
   votedFor: nullable(nodeId),
   leader: nullable(nodeId),
   leaderSinceMs: nullable(finiteNumber),
-  /** Of the entries that are kept. */
+  /** The index of the oldest entry that has not been trimmed. */
   firstIndex: uint,
   lastIndex: uint,
-  /** Of its last entry: whose log is more complete. */
+  /**
+   * The term of the last entry. With `lastIndex`, it shows which log is more up to date (§5.4.1).
+   */
   lastTerm: withDefault(uint, 0),
   commitIndex: uint,
-  /** What is to be kept, and the index of the record that says so; 0: none does. */
+  /**
+   * The retention policy, and the index of the entry that set it. The index is 0 if none is set.
+   */
   retention: jsonKey(
     "keep",
     withDefault(
@@ -141,34 +177,36 @@ export const nodeReport = struct({
     ),
   ),
   configuration: nullable(configuration),
+  /** The IDs of the nodes that bootstrap the cluster. */
   initialVoters: jsonKey("founders", list(nodeId, MAX_MEMBERS)),
   syncMs: nullable(finiteNumber),
-  /** The longest time since its start in which nothing left it, though something was due. */
+  /** The longest time for which the node's event loop has stalled while it had work to do. */
   longestPauseMs: finiteNumber,
   address,
   userHost: messageText,
   uptimeMs: finiteNumber,
   executable: messageText,
-  /** Why it does not vote (damage, divergence, lost data), or null. */
+  /** The reason why the node does not vote, such as a corrupt log. Null if the node can vote. */
   votingDisabledReason: jsonKey("mute", nullable(messageText)),
-  /** It does not vote because its disk lost what it had acknowledged: it must be replaced. */
+  /** True if the node's disk has lost acknowledged entries, so that the member must be replaced. */
   lostData: bool,
+  /** True if the data directory is on a network file system. */
   networkDisk: bool,
-  /** False while its disk has no room for more of the log. */
+  /** False if the node's disk has too little free space for new entries. */
   acceptsEntries: bool,
-  /** Where its data is: what is free of how much, 0 if nobody can tell; what the log's records
-   *  take; and how long there is room if the log goes on growing, null: not foreseeable. */
+  /** The size of the log and the free space on the disk that holds it. */
   disk: withDefault(diskUsage, UNKNOWN_DISK_USAGE),
-  /** Where its data is; null: in the usual place. */
+  /** The node's data directory, or null if the node uses the default directory. */
   dataDir: nullable(messageText),
-  /** The absolute path of its data directory; undefined if the node runs an older release. */
+  /** The absolute path of the data directory. Undefined if the node runs an older release. */
   dataPath: withDefault<string | undefined>(messageText, undefined),
-  /** The successor cluster for which it withholds its vote, if any. */
+  /** The ID of the restored or recovered cluster because of which the node withholds its vote. */
   awaitedSuccessor: withDefault<string | undefined>(id16, undefined),
-  /** What stands in its way and only it can see, in sentences. */
+  /** Messages for the user about problems that only this node can detect. */
   warnings: jsonKey("troubles", withDefault(list(multilineText, MAX_WARNINGS), [])),
   peers: list(peerReport, MAX_PEERS),
-  /** Undefined if the node is not a member or runs an older release. */
+  /** The problems that reduce fault tolerance. Undefined for a non-member or an older release. */
   health: withDefault<NodeHealth | undefined>(health, undefined),
 });
+/** One node's view of itself and of its peers. */
 export type NodeReport = ValueOf<typeof nodeReport>;
