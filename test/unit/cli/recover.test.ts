@@ -113,7 +113,7 @@ function sure(answering: readonly number[], ...reports: readonly Partial<NodeRep
   return { isSure: true, answering, reports };
 }
 
-const waiting = { ...sure([3, 3]), successors: [child] };
+const waiting = { ...sure([3, 3]), children: [child] };
 const longer = sure([0], { ...other, lastIndex: 3 });
 const later = sure([0], { ...other, lastIndex: 1, lastTerm: 2 });
 const less = sure([0, 0], { id: 3, userHost: "ana@lab-09", lastIndex: 9, lastTerm: 0 });

@@ -13,10 +13,10 @@ const without1 = status([
 ]);
 
 const mute = row(3, { votingDisabledReason: "its log is not whole" });
-const withMute = { ...all, rows: [row(1, {}), row(2, { role: "leader" }), mute] };
+const withMute = { ...all, nodes: [row(1, {}), row(2, { role: "leader" }), mute] };
 const leftAlone = status([row(2, { role: "leader" }), row(3, { role: "unreachable" })]);
 const others = [row(4, { member: "learner" }), row(9, { member: "none", role: "non-member" })];
-const withOthers = { ...without1, rows: [...without1.nodes, ...others] };
+const withOthers = { ...without1, nodes: [...without1.nodes, ...others] };
 
 it.each<[string, ClusterStatus, number, number[], boolean]>([
   ["one of three", all, 1, [2, 3], false],

@@ -70,8 +70,8 @@ function stage(answers: Partial<LeaseClient> = {}, entries: readonly LogEntry[] 
       (...args: unknown[]) => {
         const place = typeof args[2] === "number" ? ` ${args[2]}` : "";
         calls.push(`${Math.round(time.nowMs)} ${call}${place}`);
-        const options = args[2] as { process?: string } | undefined;
-        if (options?.process !== undefined) claimants.add(options.process);
+        const options = args[2] as { holderId?: string } | undefined;
+        if (options?.holderId !== undefined) claimants.add(options.holderId);
         return (answer as (...given: unknown[]) => unknown)(...args);
       },
     ]),
@@ -159,7 +159,7 @@ describe("raft lock", () => {
     });
     const code = codeOf(runWithLock(holder, "vip", LOCK));
     await time.run(5_900);
-    expect(calls).toEqual([0, 0, 1, 2, 3, 4, 5].map((second) => `${second * 1_000} claim`));
+    expect(calls).toEqual([0, 0, 1, 2, 3, 4, 5].map((second) => `${second * 1_000} acquire`));
     await time.run(200);
     expect(said).toEqual([
       'Waiting for lock "vip", which ana@lab-07 has held since 14:02 (fencing token 4711).',
@@ -177,7 +177,7 @@ describe("raft lock", () => {
     });
     void codeOf(runWithLock(holder, "vip", LOCK));
     await time.run(T - 1);
-    expect(count("holds")).toBe(10);
+    expect(count("renew")).toBe(10);
     expect(runs[0]?.told.slice(0, 3)).toEqual(["confirmed 0", "confirmed 500", "confirmed 1000"]);
   });
 
@@ -188,7 +188,7 @@ describe("raft lock", () => {
     });
     void codeOf(runWithLock(holder, "vip", LOCK));
     await time.run(4 * T - 1);
-    expect([runs[0]?.run.ttlMs, count("holds")]).toEqual([4 * T, 10]);
+    expect([runs[0]?.run.ttlMs, count("renew")]).toEqual([4 * T, 10]);
   });
 
   it("asks on after a signal that it has passed on: the command may need its time (schedule 9)", async () => {
@@ -196,9 +196,9 @@ describe("raft lock", () => {
     const code = codeOf(runWithLock(holder, "vip", LOCK));
     await time.run(1_000);
     signal();
-    const before = count("holds");
+    const before = count("renew");
     await time.run(90_000);
-    expect(count("holds") - before).toBe(180);
+    expect(count("renew") - before).toBe(180);
     expect(count("release")).toBe(0);
     expect(runs[0]?.told).toContain("signal 15");
     runs[0]?.end({ exitCode: 143 });
@@ -215,7 +215,7 @@ describe("raft lock", () => {
     isHeld = true;
     runs[0]?.end(NOT_BEGUN);
     await time.run(10);
-    expect([count("claim"), runs.length]).toEqual([2, 2]);
+    expect([count("acquire"), runs.length]).toEqual([2, 2]);
     runs[1]?.end();
     expect(await time.settled(code)).toBe(0);
   });
@@ -226,9 +226,9 @@ describe("raft lock", () => {
     await time.run(1_000);
     runs[0]?.giveUp();
     await time.run(1);
-    const before = count("holds");
+    const before = count("renew");
     await time.run(1_500);
-    expect([count("holds") - before, count("release")]).toEqual([0, 0]);
+    expect([count("renew") - before, count("release")]).toEqual([0, 0]);
     runs[0]?.end({ exitCode: 137, isLost: true });
     expect(await time.settled(code)).toBe(125);
     expect(count("release")).toBe(1);
@@ -281,7 +281,7 @@ describe("raft lock", () => {
     for (const [claim, code] of answers) {
       const { time, count, holder } = stage({ acquire: claim });
       expect(await time.settled(codeOf(runWithLock(holder, "vip", wish)))).toBe(code);
-      expect(count("claim")).toBe(1);
+      expect(count("acquire")).toBe(1);
     }
   });
 });
@@ -334,7 +334,7 @@ describe("raft once", () => {
       await time.run(signalMs);
       signal();
       expect(await time.settled(code)).toBe(143);
-      expect([runs.length, count("forget")]).toEqual([0, forgotten]);
+      expect([runs.length, count("deleteLease")]).toEqual([0, forgotten]);
       expect(time.nowMs).toBeLessThan(4_000);
     },
   );
@@ -347,7 +347,7 @@ describe("raft once", () => {
     });
     const code = codeOf(runOnce(holder, "backup"));
     await time.run(39_900);
-    expect(count("holds")).toBe(80);
+    expect(count("renew")).toBe(80);
     await time.run(1_100);
     runs[0]?.end();
     expect(await time.settled(code)).toBe(0);
@@ -395,7 +395,7 @@ describe("raft consume", () => {
     });
     void each(holder);
     await time.run(150);
-    expect(count("claim")).toBe(2);
+    expect(count("acquire")).toBe(2);
   });
 
   it("gives each entry to the command, in order, and one that failed again", async () => {
@@ -446,7 +446,7 @@ describe("raft consume", () => {
     runs[1]?.end({ exitCode: 0 });
     expect(await time.settled(code)).toBe(143);
     expect(calls.slice(-2).map((call) => call.replace(/^\d+ /, ""))).toEqual([
-      "setPosition 4801",
+      "saveOffset 4801",
       "release",
     ]);
   });
@@ -486,7 +486,7 @@ describe("raft consume", () => {
       leases: async () => [reader],
     });
     await time.settled(moveConsumer(holder.dependencies.client, "mailer", 4_802));
-    expect(calls).toEqual(["0 names", "0 claim", "0 setPosition 4801"]);
+    expect(calls).toEqual(["0 leases", "0 acquire", "0 saveOffset 4801"]);
   });
 });
 
