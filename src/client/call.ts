@@ -201,9 +201,8 @@ export abstract class Call<R extends Request = Request> {
     this.lastRejection = rejection;
     this.hasEarlierOpenAttempt = this.openAttemptIds.some((other) => other < attemptId);
     if (rejection.code === "unknown") return;
-    // Two rejections also decide all other attempts. Once an entry after `ifLast` is committed,
-    // that condition can never hold again. Likewise, a fencing token never regains a lock that it
-    // has lost.
+    // If an entry after the index `ifLast` is committed, or the caller has lost its lock, then no
+    // other attempt can succeed either, because both conditions are permanent.
     const ifLast = "ifLast" in this.request ? this.request.ifLast : null;
     const isConditionOutdated =
       rejection.code === "last index mismatch" &&

@@ -3,7 +3,7 @@
  *
  * A running node acknowledges every datagram within 50 ms, even if its response to the request
  * takes much longer. The detector therefore measures one thing: how long the node has left a
- * datagram unacknowledged. A slow node is never suspected, and the evidence against a failed node
+ * datagram unacknowledged. A slow response raises no suspicion, and the evidence against a failed node
  * carries over from one call to the next. The longer the wait, the more expensive the reaction:
  *
  *     100 ms   unresponsive   new calls go to the leader through another node
@@ -19,12 +19,20 @@ import type { Connection } from "../transport/types.ts";
 export const SUSPICION_MS = {
   /** Twice the time within which a running node acknowledges a datagram. */
   unresponsive: 100,
-  /** No election finishes sooner. If thousands of clients queried the cluster after every late
-   *  response, an overloaded leader would never catch up. */
+  /**
+   * The delay before the client looks for a new leader. No election finishes sooner, and an
+   * overloaded leader would never catch up if thousands of clients sent queries after every late
+   * response.
+   */
   suspect: 200,
-  /** The node may have restarted at another address. */
+  /**
+   * The delay before the client reruns discovery, in case the node has moved to another address.
+   */
   missing: 500,
-  /** A write that is sent to the node would probably end with an unknown outcome. */
+  /**
+   * The delay before the client withholds new writes, which would otherwise end with an unknown
+   * outcome.
+   */
   down: 1_000,
 } as const;
 

@@ -281,8 +281,8 @@ export class Session {
       this.#group.rpc.tracker.handleSessionExpired(session.sessionStartIndex);
       session.isExpired ||= !session.isRetired;
     }
-    // These two rejections mean that the request's sequence numbers are already in use, so the
-    // request leaves no gap.
+    // A request leaves no gap if the leader rejected it because its sequence numbers are already in
+    // use.
     const isSequenceInUse = code === "bad request" || (code === "session expired" && !isExpired);
     this.#abandon(request, outcome === "not applied" && !isSequenceInUse);
   }
