@@ -110,7 +110,7 @@ describe("a client that no multicast reaches, and that was told where nodes may 
     await expect(third).rejects.toThrow(
       /^the entry was not appended: no leader is reachable from this machine\n.* but nodes . and . are not/,
     );
-    expect(await stage.settled("why", client.diagnoseDelay(null, 5_000))).toMatch(
+    expect((await stage.settled("why", client.diagnoseDelay(null, 5_000)))?.summary).toMatch(
       /^no leader is reachable from this machine\n.* Node . is reachable/,
     );
   });
