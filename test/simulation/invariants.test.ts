@@ -85,9 +85,9 @@ test("Known terms: a core that takes an entry for one of another term is found",
   expect(world.turned(member)).toBeNull();
   const wrong = "node 1 takes entry 2 for one of term 1; its disk has one of term 2";
   expect(world.sampled(member)).toBe(wrong);
-  const started = new DoctoredMember({ durableIndex: 2, chains: [11, 12], termsKnown: false });
+  const started = new DoctoredMember({ durableIndex: 2, chains: [11, 12], areTermsKnown: false });
   expect(world.turned(started)).toBeNull();
-  started.termsKnown = true;
+  started.areTermsKnown = true;
   expect(world.turned(started)).toBe(wrong);
 });
 

@@ -8,14 +8,14 @@
  *
  * A heartbeat that the same turn asks for later (a read came in) leaves before them, and bears a
  * later round: its answer makes them count as lost, so they may be sent once more
- * (src/raft/progress.ts). That costs one append and breaks nothing.
+ * (src/raft/inflight.ts). That costs one append and breaks nothing.
  */
 
 import { buggify } from "../../base/buggify.ts";
 import type { SendAction } from "../../raft/ready.ts";
 
 /** Old records that a follower is sent in a millisecond while others commit, bytes and datagrams:
- *  the smaller a datagram, the more a byte costs (src/raft/progress.ts). */
+ *  the smaller a datagram, the more a byte costs (src/raft/catch-up-limiter.ts). */
 const CATCH_UP_BYTES_PER_MS = 65_536;
 const CATCH_UP_DATAGRAMS_PER_MS = 24;
 

@@ -1,7 +1,7 @@
 /** Delays the writes of a follower that is catching up, so that it syncs larger batches. */
 
 import type { MonotonicMs } from "../../base/types.ts";
-import { Core } from "../../raft/core.ts";
+import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 
 const GROUP_BYTES_MAX = 262_144;

@@ -14,7 +14,7 @@
  */
 
 import type { LogIndex, MonotonicMs, NodeId } from "../../base/types.ts";
-import { Core } from "../../raft/core.ts";
+import type { Core } from "../../raft/core.ts";
 
 const PAUSE_MIN_MS = 1_000;
 const PAUSE_MAX_MS = 300_000;

@@ -51,14 +51,14 @@ export class DoctoredMember {
   firstEntry: LogIndex = 1;
   /** Of the log from entry 1 on. */
   chains: readonly number[] = [];
-  termsKnown = true;
+  areTermsKnown = true;
   sizes: Partial<ReplicaSizes> = {};
   readonly matched = new Map<NodeId, LogIndex>();
   readonly core = this;
   readonly log = this;
   readonly baseIndex = 0;
   readonly damage = [];
-  readonly derivedKnown = true;
+  readonly isStateKnown = true;
   readonly configuration = configurationOf(0, 1, 2, 3);
 
   constructor(looks: Partial<DoctoredMember> = {}) {
@@ -77,7 +77,7 @@ export class DoctoredMember {
     return this.chains.at(-1) ?? 0;
   }
 
-  chainAt(index: LogIndex): ReturnType<NodeMember["log"]["checksumAt"]> {
+  checksumAt(index: LogIndex): ReturnType<NodeMember["log"]["checksumAt"]> {
     const chain = this.chains[index - 1];
     return chain === undefined ? undefined : { checksum: chain, lastIndex: index };
   }
