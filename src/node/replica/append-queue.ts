@@ -27,10 +27,7 @@ import type { Clock } from "../../os/clock.ts";
 import { type HeldLock, formatHolder } from "../../protocol/leases.ts";
 import {
   checkPayloads,
-  encodePayloads,
-  recordHeadersOf,
   PAYLOADS_OFFSET,
-  payloadsOf,
   RECORD_KIND,
   type RecordHeader,
 } from "../../protocol/record.ts";
@@ -43,6 +40,7 @@ import { type Respond, rejection } from "../responses.ts";
 import type { LoopScheduler } from "../scheduler.ts";
 import type { ClusterClock } from "./cluster-clock.ts";
 import type { DiskQuorum } from "./disk-quorum.ts";
+import { findOriginalRecord, hasSamePayloads } from "./duplicate-lookup.ts";
 import { type Held, HeldRequests, isLarge, isConditional } from "./held-requests.ts";
 import type { Reads } from "./reads.ts";
 
@@ -51,19 +49,12 @@ export const WAITERS_MAX = 262_144;
 /** Copies of one request that are answered; older copies go without (one answer settles the
  *  request). */
 const REQUESTERS_PER_RECORD_MAX = 8;
-/** Records looked through, backwards, for the place of an old duplicate. */
-const SEARCH_RECORDS_MAX = 4_096;
-/** They are read in pieces, each an entry longer than the one before. Of large records each is a
- *  piece. */
-const SEARCH_PIECES_MAX = 512;
 
 /** Appended and not yet given to this node's own disk: beyond that it takes no entries. */
 const UNFLUSHED_BYTES_MAX = 32 << 20;
 /** A large request enters when no more than this is appended and not committed, or not written
  *  here. */
 const CALM_BYTES_MAX = 524_288;
-/** Read of the log at once to find a record in it. */
-const PIECE_BYTES = 32_768;
 
 /** A record in this leader's log that is not known to be committed. */
 interface Waiter extends Pick<RecordHeader, "firstIndex" | "lastIndex" | "term" | "timeMs"> {
@@ -332,9 +323,9 @@ export class AppendQueue {
   /** Answers with the place of the original: at once if it is committed, else when it is. */
   #duplicate(request: AppendRequest, answer: Respond): void {
     const { core, log } = this.#deps;
-    const head = this.#find(request);
+    const head = findOriginalRecord(log, request);
     const offset = request.firstSequence - (head?.firstSequence ?? 0);
-    const isHeld = head !== undefined && this.#isIn(head, offset, request);
+    const isHeld = head !== undefined && hasSamePayloads(log, head, offset, request);
     const { lastIndex = 0, lastSequence = 0 } = log.state.sessions.get(request.clientId) ?? {};
     if (!isHeld && log.isReadPending(lastIndex))
       return answer(
@@ -361,59 +352,6 @@ export class AppendQueue {
     const { requesters } = this.#waiterFor(head);
     if (requesters.length >= REQUESTERS_PER_RECORD_MAX) requesters.shift();
     requesters.push(requester);
-  }
-
-  /** The record that holds all of the request's sequences, looked for from the client's last one
-   *  backwards. Each entry has an index of its own: what lies between two sequences of a client is
-   *  passed over, for a record that is no longer in memory is slow to read. */
-  #find(request: AppendRequest): RecordHeader | undefined {
-    const lastWanted = request.firstSequence + request.count - 1;
-    const row = this.#deps.log.state.sessions.get(request.clientId);
-    let index = row === undefined ? 0 : row.lastIndex - (row.lastSequence - lastWanted);
-    let piece: readonly RecordHeader[] = [];
-    for (let pieces = 0, records = 0; index > 0;) {
-      let head = piece.findLast(({ firstIndex }) => firstIndex <= index);
-      if (head === undefined) {
-        if (pieces === SEARCH_PIECES_MAX || records >= SEARCH_RECORDS_MAX) return undefined;
-        pieces += 1;
-        piece = this.#recordsTo(index, pieces);
-        records += piece.length;
-        head = piece.at(-1);
-        if (head === undefined) return undefined;
-      }
-      const isOwn = head.clientId === request.clientId;
-      if (isOwn && head.firstSequence <= request.firstSequence) {
-        const held = lastWanted < head.firstSequence + head.count;
-        return held ? head : undefined;
-      }
-      index = head.firstIndex - (isOwn ? Math.max(1, head.firstSequence - lastWanted) : 1);
-    }
-    return undefined;
-  }
-
-  /** The heads of a piece of the log, `entries` long at most, that ends with the record that
-   *  contains `index`. Empty: it cannot be read. */
-  #recordsTo(index: LogIndex, entries: number): readonly RecordHeader[] {
-    const { log } = this.#deps;
-    for (let before = entries - 1; ;) {
-      const from = Math.max(index - before, log.baseIndex + 1);
-      const read = log.read(from, PIECE_BYTES);
-      const lastIndex = read?.lastIndex ?? from;
-      if (read !== null && lastIndex >= index) return recordHeadersOf(read.bytes, index);
-      if (read === null && (from === index || log.isReadPending(from))) return [];
-      // As many as were in this one, if they are alike.
-      before = Math.min(before >>> 1, lastIndex - from);
-    }
-  }
-
-  /** Whether the payloads of that record from `offset` on are those of the request. */
-  #isIn(head: RecordHeader, offset: number, { count, payloads }: AppendRequest): boolean {
-    const read = this.#deps.log.read(head.firstIndex, 0);
-    const all = read === null ? null : payloadsOf(read.bytes, 0);
-    const held = all?.slice(offset, offset + count) ?? [];
-    // One set of payloads has one encoding. A large one comes again under load: byte by byte in
-    // script would stall the node.
-    return held.length === count && Buffer.compare(encodePayloads(held), payloads) === 0;
   }
 
   /** The waiter of a record that is in the log: this leader's own, or one inherited from an earlier

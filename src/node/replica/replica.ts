@@ -23,7 +23,6 @@ import {
 import type { RetentionRequest } from "../../protocol/requests.ts";
 import type { NodeHealth } from "../../protocol/status-report.ts";
 import { Core } from "../../raft/core.ts";
-import { votersOf } from "../../raft/membership.ts";
 import type { RaftMessage } from "../../raft/messages.ts";
 import type {
   CoreEvent,
@@ -33,7 +32,6 @@ import type {
   SendAction,
 } from "../../raft/ready.ts";
 import type { MembershipChange, RaftTimings } from "../../raft/types.ts";
-import { countEntriesBetween } from "../../storage/directory/successor.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { OpenedStore } from "../../storage/open.ts";
 import type { Endpoint } from "../../transport/endpoint.ts";
@@ -50,15 +48,15 @@ import { type NodeMetrics, DEFAULT_LIMITS } from "../types.ts";
 import { AppendQueue } from "./append-queue.ts";
 import { catchUpBytesPerMs, isOld } from "./catch-up.ts";
 import { ClusterClock } from "./cluster-clock.ts";
+import { CorruptionTracker } from "./corruption-tracker.ts";
 import { DiskQuorum } from "./disk-quorum.ts";
 import { DivergenceCheck } from "./divergence-check.ts";
 import { raftProblem } from "./frame-validation.ts";
 import { GroupCommit } from "./group-commit.ts";
 import type { Pending } from "./internal-entries.ts";
-import { STUCK_TIMEOUTS, LeadershipTransfer } from "./leadership-transfer.ts";
+import { LeadershipTransfer } from "./leadership-transfer.ts";
 import { Names } from "./leases.ts";
 import { Reads } from "./reads.ts";
-import { Repair } from "./repair.ts";
 import { Replication } from "./replication.ts";
 import { Keeping } from "./retention.ts";
 import { Scrubber } from "./scrubber.ts";
@@ -114,24 +112,13 @@ export class Replica {
   readonly #names: Names;
   /** Whoever waits for a record of the cluster itself to be committed. */
   #operators: (Pending & { readonly answer: Respond; readonly term?: Term })[] = [];
-  readonly #repair: Repair;
-  #repairedEntries = 0;
-  #repairedRanges = 0;
-  /** The last index of each corrupt range that has been found and not repaired. The first index
-   *  would not identify a range, because it advances during the repair. */
-  readonly #corruptRangeEnds = new Set<LogIndex>();
+  readonly #corruptionTracker: CorruptionTracker;
   readonly #chainCheck: DivergenceCheck;
   readonly #stallWatch: StallWatch;
   readonly #replication: Replication;
   readonly #groupCommit: GroupCommit;
   /** For followers that are behind. */
   #catchUpOrders: SendAction[] = [];
-  /** What the core takes for damaged, until it is told of the repair. */
-  #damage: "none" | "known members" | "unknown members";
-  /** The term in which that damage was found. No lost entry has a later term. */
-  #damageTerm: Term;
-  /** Since when this leader cannot read entries that it has yet to commit. */
-  #heldUpSinceMs: MonotonicMs = Infinity;
   readonly #handOver: LeadershipTransfer;
   #secondMs: MonotonicMs = 0;
   /** A leader that has sent what this node cannot go on with, and until when it is not heeded. */
@@ -146,9 +133,6 @@ export class Replica {
     this.#groupCommit = new GroupCommit(receiveWindowBytes);
     this.#handOver = new LeadershipTransfer(self.id, timings.electionMaxMs);
     this.log = log;
-    const damaged = log.isStateKnown ? "known members" : "unknown members";
-    this.#damage = store.minCommitIndexToVote === 0 ? "none" : damaged;
-    this.#damageTerm = store.hardState.term;
     this.core = new Core({
       self,
       hardState: store.hardState,
@@ -185,7 +169,14 @@ export class Replica {
     });
     this.#keeping = new Keeping({ core, log, clusterClock, append });
     this.#names = new Names({ timings, core, log, reads, directory, clock, append });
-    this.#repair = new Repair(log);
+    this.#corruptionTracker = new CorruptionTracker({
+      timings,
+      core,
+      store,
+      peers,
+      endpoint,
+      directory,
+    });
     this.scrub = new Scrubber(log, clock);
     this.#chainCheck = new DivergenceCheck(this.core, log);
     this.#stallWatch = new StallWatch(this.core);
@@ -206,16 +197,13 @@ export class Replica {
       this.appends.nextDeadlineMs(),
       this.#names.nextDeadlineMs(),
       this.#keeping.nextDeadlineMs(),
-      this.#repair.nextDeadlineMs(),
+      this.#corruptionTracker.nextDeadlineMs(),
       this.scrub.nextDeadlineMs(),
       this.log.headerScrubber.nextDeadlineMs() + MAINTENANCE_SLACK_MS,
       this.#groupCommit.nextDeadlineMs(),
       this.#secondMs + MAINTENANCE_SLACK_MS,
     );
   }
-
-  // ------------------------------------------------------------------------------------------
-  // What comes in.
 
   /** A node was met, perhaps anew: what it can take at once, and how fast it may catch up. It is
    *  told the time here, for it may lead in a moment, and its first entry has one. */
@@ -275,22 +263,15 @@ export class Replica {
       case "logChecksum":
         if (this.#chainCheck.differs(frame)) this.core.reportDivergence(peer.id, frame.index);
         return;
-      case "repairRequest": {
-        const supply = this.#repair.supply(frame);
-        if (supply !== null) this.#deps.endpoint.send(from, supply);
-        return;
-      }
       case "trimNotice":
         return this.#chainCheck.letGo(frame.firstEntry);
       case "resourceReport":
         this.#clusterClock.handleReport(peer.incarnation, frame.wallMs, nowMs);
         return this.#diskQuorum.handleReport(peer.incarnation, frame.fullAtBytes, nowMs);
+      case "repairRequest":
+        return this.#corruptionTracker.handleRepairRequest(from, frame);
       case "repairResponse":
-        return this.#repair.take(frame, (from, to) => {
-          this.#repairedEntries += this.#countEntries(from, to);
-          this.#repairedRanges += 1;
-          this.#corruptRangeEnds.delete(to);
-        });
+        return this.#corruptionTracker.handleRepairResponse(frame);
       default:
         return;
     }
@@ -336,9 +317,6 @@ export class Replica {
     this.#deps.emit({ type: "notice", topic: "message rejected", text });
   }
 
-  // ------------------------------------------------------------------------------------------
-  // The steps of a turn, in the order in which the loop takes them.
-
   /** What is due by now: elections and heartbeats, requests and reads that have waited too long. */
   tick(nowMs: MonotonicMs): void {
     this.reads.beginTurn();
@@ -350,7 +328,7 @@ export class Replica {
     if (nowMs >= this.#names.nextDeadlineMs()) this.#names.look(nowMs);
     if (nowMs >= this.#keeping.nextDeadlineMs()) this.#keeping.tick(nowMs);
     if (this.#operators.length > 0) this.#answerOperators();
-    this.#lookAtDamage(nowMs);
+    this.#corruptionTracker.tick(nowMs);
     if (nowMs >= this.scrub.nextDeadlineMs()) this.scrub.tick();
     if (nowMs >= this.log.headerScrubber.nextDeadlineMs()) this.log.headerScrubber.tick(nowMs);
     const shouldTransfer =
@@ -411,46 +389,15 @@ export class Replica {
     if (isReady) this.appendOwn(RECORD_KIND.format, encodeFormat(CURRENT_FORMAT));
   }
 
-  /** Counts the entries in an inclusive range, without the index gaps of restores and recoveries. A
-   *  range that only covers a gap counts as the one record that spans it. */
-  #countEntries(from: LogIndex, to: LogIndex): number {
-    const parent = this.#deps.directory.identity.bootstrapRecord?.predecessor ?? null;
-    return Math.max(1, countEntriesBetween(parent, from - 1, to));
-  }
-
   /** What people should know of this member's disk and clock. */
   get facts(): readonly Fact[] {
     const facts: Fact[] = this.core.role === "leader" ? [...this.#keeping.facts] : [];
-    const repaired = this.#repairedEntries;
-    const left = this.log.repair.corruptRanges.reduce(
-      (sum, { from, to }) => sum + this.#countEntries(from, to),
-      0,
-    );
-    const isAlone = left > 0 && votersOf(this.core.configuration).length === 1;
-    // Only a leader can trim the log.
-    const keepFrom = isAlone && this.core.role === "leader" ? this.log.repair.intactFrom : null;
-    if (repaired + left > 0) facts.push({ type: "rot", repaired, left, keepFrom });
-    const headers = this.log.headerScrubber.repaired;
-    if (headers > 0) facts.push({ type: "headers repaired", count: headers });
-    return facts;
+    return [...facts, ...this.#corruptionTracker.facts];
   }
 
   /** The corruption that this member has found and repaired since it started. */
   get corruption(): NodeMetrics["corruption"] {
-    const damage = this.log.repair.corruptRanges;
-    const headers = this.log.headerScrubber;
-    return {
-      entries: {
-        found: this.#repairedRanges + this.#corruptRangeEnds.size,
-        repaired: this.#repairedRanges,
-        unrepaired: damage.length,
-      },
-      header: {
-        found: headers.repaired + headers.unrepairable,
-        repaired: headers.repaired,
-        unrepaired: headers.corrupt.length,
-      },
-    };
+    return this.#corruptionTracker.metrics;
   }
 
   /** Reports the conditions that keep this member, or its followers, from counting toward fault
@@ -574,8 +521,6 @@ export class Replica {
     return orders.reduce((bytes, order) => bytes + this.#fulfil(order, nowMs), 0);
   }
 
-  // ------------------------------------------------------------------------------------------
-
   #send(to: Connection | undefined, frame: Frame): void {
     if (to !== undefined) this.#deps.endpoint.send(to, frame);
   }
@@ -599,66 +544,6 @@ export class Replica {
     const timeMs = this.#clusterClock.timeMs();
     const fields = { firstIndex, term, kind, timeMs, clientId: NO_CLIENT, firstSequence: 0 };
     this.log.append(encodeRecord(fields, encodePayloads([payload]), lastChain));
-  }
-
-  #lookAtDamage(nowMs: MonotonicMs): void {
-    for (const { to } of this.log.repair.corruptRanges) this.#corruptRangeEnds.add(to);
-    if (!this.log.isStateKnown && this.#damage !== "unknown members") {
-      this.#damage = "unknown members";
-      this.#damageTerm = this.core.term;
-      this.core.reportLogCorrupt(true);
-    }
-    // Nobody else may have what this leader cannot send, and its heartbeats keep others from
-    // leading. Not at once: after a start it knows of no commit, until its no-op is on a majority.
-    const { role, commitIndex } = this.core;
-    const isHeldUp =
-      role === "leader" && (this.log.repair.corruptRanges.at(-1)?.to ?? 0) > commitIndex;
-    this.#heldUpSinceMs = isHeldUp ? Math.min(this.#heldUpSinceMs, nowMs) : Infinity;
-    if (nowMs - this.#heldUpSinceMs >= STUCK_TIMEOUTS * this.#deps.timings.electionMaxMs) {
-      this.#damage = "known members";
-      this.#damageTerm = this.core.term;
-      this.core.reportLogCorrupt(false);
-    }
-    if (this.#damage !== "none") this.#noteRepaired();
-    if (this.#damage === "known members") this.#maybeForgetLostEntries();
-    if (nowMs < this.#repair.nextDeadlineMs()) return;
-    const { peers, endpoint } = this.#deps;
-    const met = this.core.configuration.members.flatMap(
-      ({ id, incarnation }) => peers.connectionTo(id, incarnation) ?? [],
-    );
-    const question = this.#repair.ask(met, nowMs);
-    if (question !== null) endpoint.send(question.connection, question.frame);
-  }
-
-  /** Whole again: nothing is missing, and nothing that was acknowledged was truncated meanwhile. */
-  #noteRepaired(): void {
-    const {
-      repair: { corruptRanges: damage },
-      isStateKnown: derivedKnown,
-      lastIndex,
-      lostUpTo: damagedTo,
-      state: { termRuns: runs, configurations },
-    } = this.log;
-    const isWhole = damage.length === 0 && lastIndex >= damagedTo;
-    if (!derivedKnown || (this.#damage === "known members" && !isWhole)) return;
-    this.#damage = isWhole ? "none" : "known members";
-    this.core.reportLogRepaired(runs, configurations, isWhole);
-  }
-
-  /**
-   * Restores the vote once a committed entry of a term after the damage is durable here.
-   *
-   * The leader of that term had every earlier entry that can ever be committed (§5.4.3), and this
-   * log matches the leader's up to that entry. The lost entries that are still missing were
-   * therefore never committed, and there is no need to wait until the log is as long as it was.
-   */
-  #maybeForgetLostEntries(): void {
-    const { core, log } = this;
-    const term = core.termAt(Math.min(core.commitIndex, core.durableIndex)) ?? 0;
-    if (term <= this.#damageTerm || log.isInstalling) return;
-    log.clearLostEntries();
-    this.#damage = "none";
-    core.reportLogRepaired(log.state.termRuns, log.state.configurations, true);
   }
 
   /** A member is its (id, incarnation): another process of that id gets nothing that was meant for
