@@ -1,27 +1,36 @@
-/** The only place that reads a clock, sets a timer or asks the operating system for randomness.
- *  Everything else is given the time and the numbers: so a simulation repeats a run. */
+/**
+ * The only module that reads the system clock. All other code receives a `Clock`, so that a
+ * simulation can substitute virtual time and reproduce a run exactly.
+ */
 
 import type { MonotonicMs, WallMs } from "../base/types.ts";
 
+/** A source of time and timers. */
 export interface Clock {
-  /** Never jumps; origin means nothing. */
+  /** Returns the time on a clock that never jumps. Use it for all timeouts and durations. */
   readonly monotonicMs: () => MonotonicMs;
-  /** Informative only; may jump. */
+  /** Returns the time since 1970. This clock can jump in either direction. */
   readonly wallMs: () => WallMs;
-  /** Calls `run` once after `delayMs` (0 or more). Returns the cancellation. */
+  /** Calls `run` once after `delayMs`. Returns a function that cancels the call. */
   readonly after: (delayMs: number, run: () => void) => () => void;
-  /** Calls `run` once after everything that has already arrived was taken in. */
+  /** Calls `run` once, after the event loop has handled the I/O events that are already pending. */
   readonly defer: (run: () => void) => void;
 }
 
-/** How late periodic maintenance may run. With this slack it shares the wakeup for the next
- *  heartbeat instead of causing one of its own, which costs an idle process more than the work. */
+/**
+ * How late periodic maintenance may run. The slack lets maintenance share the wakeup for the next
+ * heartbeat, because a separate wakeup would cost an idle process more than the work itself.
+ */
 export const MAINTENANCE_SLACK_MS = 100;
 
-/** The same as `clock.after`, but what has arrived by then is taken in first, if `run` asks for a
- *  turn with `defer`. After a pause (a suspended or starved process) the loop runs its timers before
- *  it reads the sockets; without this round in between a node would think its leader silent whose
- *  heartbeats wait there. */
+/**
+ * Calls `run` after `delayMs`, but only once the event loop has also handled pending I/O.
+ *
+ * If a process has been suspended, its timers fire before it reads its sockets. With a plain timer,
+ * a follower would then suspect its leader although heartbeats are waiting in the socket.
+ *
+ * @returns A function that cancels the timer.
+ */
 export function afterPendingIo(clock: Clock, delayMs: number, run: () => void): () => void {
   return clock.after(delayMs, () => clock.defer(run));
 }
@@ -40,6 +49,7 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
   });
 }
 
+/** The real clock of the operating system. */
 export const systemClock: Clock = {
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
@@ -52,12 +62,12 @@ export const systemClock: Clock = {
   },
 };
 
-/** "14:05:02", in the local time zone. */
+/** Formats a wall-clock time as "14:05:02" in the local time zone. */
 export function formatTimeOfDay(wallMs: WallMs): string {
   return new Date(wallMs).toTimeString().slice(0, 8);
 }
 
-/** "14:05" */
+/** Formats a wall-clock time as "14:05" in the local time zone. */
 export function formatHourAndMinute(wallMs: WallMs): string {
   return formatTimeOfDay(wallMs).slice(0, 5);
 }

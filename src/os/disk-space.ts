@@ -1,16 +1,18 @@
-/** Purpose. */
+/** Measures the free space on a disk. */
 
 import * as fs from "node:fs";
 import { dirname } from "node:path";
 import type { DiskSpace } from "./disk.ts";
 
-/** The path, or what is there, and may be seen, of what is above it. */
+/** Returns `path` if it exists, and otherwise its nearest ancestor that this user can see. */
 export function nearestExistingPath(path: string): string {
   return fs.existsSync(path) || path === dirname(path) ? path : nearestExistingPath(dirname(path));
 }
 
-/** What this user may still add to the disk of that path. Some are full though they have room: each
- *  file takes an inode. */
+/**
+ * Returns the number of bytes that this user may still write to the disk that holds `path`, and
+ * whether that disk has free inodes. Without inodes, no file can be created even if bytes are free.
+ */
 export function freeSpaceAt(path: string): ReturnType<typeof freeSpaceOf> {
   return freeSpaceOf(fs.statfsSync(nearestExistingPath(path)));
 }
@@ -23,7 +25,7 @@ function freeSpaceOf({ bavail, bfree, bsize, files, ffree }: fs.StatsFs): {
   return { bytes: blocks * bsize, hasInodes: files === 0 || ffree > 0 };
 }
 
-/** Looks off the loop what is left on the disk of that path; null: nobody can tell. */
+/** Measures the disk that holds `path` in the background, and passes null to `done` on failure. */
 export function queryDiskSpace(path: string, done: (space: DiskSpace | null) => void): void {
   fs.statfs(path, (error, stats) => {
     if (error !== null) return done(null);

@@ -1,70 +1,98 @@
-/** The interface to the files of one directory, and the errors that it reports. file-system.ts
- *  implements it for real disks; simulations and tests have their own implementations. */
+/**
+ * The interface to the files of one directory, and the errors that it reports. real-disk.ts
+ * implements the interface for real disks. Simulations and tests have their own implementations.
+ */
 
 import type { WallMs } from "../base/types.ts";
 
+/**
+ * An open file. Methods that end in `Sync` block the event loop and throw a `DiskFailure` if they
+ * fail. Methods that end in `Async` run in the background.
+ */
 export interface DiskFile {
+  /** The path of the file, relative to the directory of its `Disk`. */
   readonly path: string;
+  /** Returns the size of the file in bytes. */
   size(): number;
-  /** May read fewer bytes at the end of the file. `into`: the memory for it, of that length at
-   *  least; fresh unless given. Throws DiskError. */
+  /**
+   * Reads `length` bytes at `position`, or fewer if the file ends earlier.
+   *
+   * @param into - A buffer of at least `length` bytes for the result. The default is a new buffer.
+   */
   readSync(position: number, length: number, into?: Uint8Array): Uint8Array;
-  /** Writes into the page cache, in the loop. Throws DiskError. */
+  /** Writes bytes to the operating system's page cache. They are not durable until a sync. */
   writeSync(position: number, bytes: Uint8Array): void;
-  /** fdatasync (F_FULLFSYNC on macOS), off the loop. `done(null)` when durable. */
+  /** Makes all earlier writes durable, and then calls `done` with null or with the error. */
   fsyncAsync(done: (error: DiskError | null) => void): void;
-  /** Writes and syncs, both off the loop; the bytes do not change meanwhile. `done(null)` when
-   *  durable. */
+  /**
+   * Writes bytes and makes them durable, and then calls `done` with null or with the error. The
+   * caller must not modify `bytes` until then.
+   */
   writeDurablyAsync(
     position: number,
     bytes: Uint8Array,
     done: (error: DiskError | null) => void,
   ): void;
-  /** Takes the room up to `size` from the disk at once; it reads as zeros. False: the system
-   *  cannot, or there is not enough. */
+  /**
+   * Reserves disk space for the first `size` bytes of the file. New space reads as zeros.
+   *
+   * @returns False if the system does not support preallocation or the disk is too full.
+   */
   allocate(size: number): boolean;
-  /** The same, blocking: start-up and rare turns only. */
+  /** Makes all earlier writes durable. Use it only at startup and for rare events, as it blocks. */
   fsyncSync(): void;
-  /** Cuts off what is behind the first `size` bytes, off the loop. It need not succeed, and may be
-   *  there again after a power cut. */
+  /** Shortens the file to `size` bytes. This may fail silently or be undone by a power loss. */
   truncateAsync(size: number): void;
-  /** What is under way still happens, and nobody is told. Everything else throws from now on. */
+  /**
+   * Closes the file. Operations in flight still complete, but their callbacks are not called. All
+   * later operations throw.
+   */
   close(): void;
 }
 
+/** One directory of files. Paths are relative to it, and failures throw a `DiskFailure`. */
 export interface Disk {
-  /** Opens for reading and writing; `create` makes it when missing. Relative to the data
-   *  directory. */
+  /** Opens a file for reading and writing. If `create` is true, a missing file is created. */
   open(path: string, create: boolean): DiskFile;
+  /** Returns the names of all entries in the directory. */
   list(): readonly string[];
+  /** Reports whether a file exists. */
   exists(path: string): boolean;
+  /** Deletes a file. The deletion is durable after the next sync of the directory. */
   remove(path: string): void;
+  /** Renames a file atomically. The new name is durable after the next sync of the directory. */
   rename(from: string, to: string): void;
-  /** fsync of the directory: new names and removals are durable after it. Blocks: start-up and rare
-   *  turns only. */
+  /**
+   * Makes all earlier file creations, renames and deletions durable. Use it only at startup and for
+   * rare events, because it blocks the event loop.
+   */
   syncDirectory(): void;
-  /** The same, off the loop. */
+  /** Syncs the directory in the background, and then calls `done` with null or with the error. */
   syncDirectoryAsync(done: (error: DiskError | null) => void): void;
-  /** What a copy of the file would not have: its inode and, with `includeBirthTime`, its time of birth. Null:
-   *  there is none. */
+  /**
+   * Returns a string that distinguishes a file from its copies: the inode number, optionally with
+   * the file's creation time. Returns null if the file does not exist.
+   */
   fileId(path: string, includeBirthTime: boolean): string | null;
-  /** When it was last written to, for people only; null where nobody knows. */
+  /** Returns the time of the last write to a file, for display only. Null if it is unknown. */
   modifiedMs(path: string): WallMs | null;
 }
 
-/** What this process may still add to a disk, and the size of all of it, bytes. */
+/** The capacity of a disk. */
 export interface DiskSpace {
+  /** The number of bytes that this process may still write to the disk. */
   readonly freeBytes: number;
   readonly diskBytes: number;
 }
 
-/** A refusal of the operating system. code: "ENOSPC", "EIO", ... */
+/** A failed file operation, as reported by the operating system. */
 export interface DiskError {
+  /** The system's error code, such as "ENOSPC" or "EIO". */
   readonly code: string;
   readonly message: string;
 }
 
-/** What a disk throws: "ENOSPC", "EIO", ... with the file in the message. */
+/** The exception for a failed file operation. Its message starts with the path of the file. */
 export class DiskFailure extends Error implements DiskError {
   override readonly name = "DiskFailure";
   readonly code: string;
@@ -72,7 +100,7 @@ export class DiskFailure extends Error implements DiskError {
   readonly path: string;
   /** The cause of the failure, without the path. */
   readonly reason: string;
-  /** Another user, who may do what was refused to this one; null: that is not the reason. */
+  /** The user who owns the file, if the operation failed for that reason. Otherwise null. */
   readonly owner: string | null;
 
   constructor(code: string, path: string, reason: string, owner: string | null = null) {
@@ -84,8 +112,10 @@ export class DiskFailure extends Error implements DiskError {
   }
 }
 
-/** Any refusal of a disk, and damage that a running node meets, as a DiskFailure. What else carries
- *  no code is a bug of ours and is thrown on. */
+/**
+ * Converts a system error or a `CorruptionError` to a `DiskFailure`. Rethrows any other exception
+ * that has no error code, because it indicates a bug in this program.
+ */
 export function toDiskError(thrown: unknown, path: string): DiskFailure {
   if (thrown instanceof DiskFailure) return thrown;
   if (thrown instanceof CorruptionError) return new DiskFailure("EIO", thrown.file, thrown.message);
@@ -94,12 +124,12 @@ export function toDiskError(thrown: unknown, path: string): DiskFailure {
   return new DiskFailure(String(thrown.code), path, stripSyscall(text));
 }
 
-/** True when the disk is full: the one refusal that is waited out. */
+/** Reports whether an error means that the disk or quota is full, which a node can wait out. */
 export function isDiskFull(error: DiskError): boolean {
   return error.code === "ENOSPC" || error.code === "EDQUOT";
 }
 
-/** What `operation` finds; null if it throws. For looks at the machine that one can do without. */
+/** Returns the result of `operation`, or null if it throws. Use it for optional system queries. */
 export function orNull<T>(operation: () => T): T | null {
   try {
     return operation();
@@ -108,11 +138,15 @@ export function orNull<T>(operation: () => T): T | null {
   }
 }
 
-/** What is on the disk cannot be trusted and cannot be worked around: the node does not start. Exit
- *  code 7. */
+/**
+ * Reports stored data that is corrupt and cannot be worked around. A node does not start with such
+ * data, and commands exit with code 7.
+ */
 export class CorruptionError extends Error {
   override readonly name = "CorruptionError";
+  /** The name of the corrupt file. */
   readonly file: string;
+  /** The byte offset of the corruption in the file. */
   readonly offset: number;
 
   constructor(reason: string, file: string, offset: number) {
@@ -126,7 +160,7 @@ export class CorruptionError extends Error {
  *  it ends the same operations, but the data must not be repaired or reported as corrupt. */
 export class UnsupportedFormatError extends CorruptionError {}
 
-/** "EACCES: permission denied, open '/data/lock'" without the call, whose path is said already. */
+/** Removes the system call and path from a message such as "EACCES: denied, open '/data/lock'". */
 function stripSyscall(text: string): string {
   return text.replace(/, [a-z]+ '[^']*'$/, "");
 }

@@ -1,13 +1,17 @@
-/** Purpose. */
+/**
+ * The only module that obtains random bytes from the operating system. All other code receives an
+ * `Entropy` function, so that a simulation can substitute a seeded generator.
+ */
 
 import { randomBytes } from "node:crypto";
 
-/** `count` unpredictable bytes. */
+/** A function that returns `count` random bytes. */
 export type Entropy = (count: number) => Uint8Array;
 
+/** Returns cryptographically secure random bytes from the operating system. */
 export const systemEntropy: Entropy = (count) => new Uint8Array(randomBytes(count));
 
-/** 16 fresh bytes as 32 hex digits: an incarnation, a boot id, a client id. */
+/** Returns a random 16-byte ID as 32 hex digits, such as a boot ID or a client ID. */
 export function randomId(entropy: Entropy): string {
   return Array.from(entropy(16), (byte) => byte.toString(16).padStart(2, "0")).join("");
 }

@@ -1,4 +1,4 @@
-/** Purpose. */
+/** Turns file system errors into messages that state the cause and the command that fixes it. */
 
 import * as fs from "node:fs";
 import { dirname } from "node:path";
@@ -6,21 +6,28 @@ import { shellQuote } from "../base/text.ts";
 import { nearestExistingPath, freeSpaceAt } from "./disk-space.ts";
 import { DiskFailure, orNull, toDiskError } from "./disk.ts";
 
-/** `rootPath`: what one user must own for it, when that is more than the path. */
+/**
+ * Runs a file operation and converts its system errors to a `DiskFailure` with advice.
+ *
+ * @param rootPath - The directory whose owner the advice should change if permission is denied.
+ */
 export function withDiskErrors<T>(path: string, operation: () => T, rootPath = path): T {
   try {
     return operation();
   } catch (thrown) {
     if (thrown instanceof DiskFailure) throw thrown;
-    throw explainFailure(toDiskError(thrown, path), path, { whole: rootPath });
+    throw explainFailure(toDiskError(thrown, path), path, { rootPath });
   }
 }
 
-/** The refusal in words, with what cures it. `isNew`: a directory was to be made there. */
+/**
+ * Adds the cause and a remedy to the error for a full disk, a read-only disk or denied access.
+ * Returns other errors unchanged. Set `isNew` if the operation was to create the directory `path`.
+ */
 export function explainFailure(
   failure: DiskFailure,
   path: string,
-  { isNew = false, whole: rootPath = path } = {},
+  { isNew = false, rootPath = path } = {},
 ): DiskFailure {
   const { code } = failure;
   const failureWith = (reason: string): DiskFailure => new DiskFailure(code, path, reason);
@@ -48,7 +55,7 @@ export function explainFailure(
   }
 }
 
-/** A refusal for want of permission says whose the place is: that tells what to do. */
+/** Explains a permission error. The remedy depends on which user owns the inaccessible path. */
 function explainPermissionDenied(
   failure: DiskFailure,
   path: string,
@@ -71,7 +78,7 @@ function explainPermissionDenied(
   const owner = userName(uid);
   const ownedBy = `because ${shown} belongs to user ${owner.replace("user ", "")}`;
   const ownName = userName(ownUid).replace("user ", "");
-  // What root has made in a place of this user's was most likely a start with sudo.
+  // A file owned by root in this user's directory was most likely created by a run with sudo.
   if (uid === 0 && fs.statSync(dirname(existingPath)).uid === ownUid)
     return failureWith(
       `${ownedBy}\nTo make yourself its owner:\n    sudo chown -R ${ownName} ${shellQuote(existingPath === path ? rootPath : existingPath)}`,
@@ -83,6 +90,7 @@ function explainPermissionDenied(
   return failureWith(ownedBy, owner);
 }
 
+/** Reports whether this user has the access `mode` to a path, and may enter it if a directory. */
 export function isAccessible(path: string, mode = fs.constants.R_OK | fs.constants.W_OK): boolean {
   const { X_OK } = fs.constants;
   try {
@@ -93,7 +101,7 @@ export function isAccessible(path: string, mode = fs.constants.R_OK | fs.constan
   }
 }
 
-/** Where the disk of that path is mounted. */
+/** Returns the mount point of the file system that holds `path`. */
 function mountPointOf(path: string): string {
   const existing = nearestExistingPath(path);
   const parent = dirname(existing);
@@ -102,7 +110,9 @@ function mountPointOf(path: string): string {
     : mountPointOf(parent);
 }
 
-/** "ana"; "user 1001" where the machine's own list does not name it. */
+/**
+ * Returns the name for a user ID, or a text such as "user 1001" if /etc/passwd does not list it.
+ */
 export function userName(uid: number): string {
   const lines = orNull(() => fs.readFileSync("/etc/passwd", "utf8").split("\n"));
   const line = lines?.find((each) => each.split(":")[2] === String(uid));

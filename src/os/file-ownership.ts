@@ -1,12 +1,17 @@
-/** Purpose. */
+/**
+ * Sets the owner and permissions of new files, and protects root from malicious links when it works
+ * in another user's directory.
+ */
 
 import * as fs from "node:fs";
 import { dirname } from "node:path";
 import { orNull, toDiskError } from "./disk.ts";
 
+/** The permissions of a new directory, which give access only to its owner. */
 export const DIRECTORY_MODE = 0o700;
+/** The permissions of a new file, which give access only to its owner. */
 export const FILE_MODE = 0o600;
-/** The group or everybody may write there. */
+/** The permission bits that allow the group or other users to write. */
 export const OTHERS_WRITE_MODE = 0o022;
 
 /** The user and group that own a file. */
@@ -15,17 +20,21 @@ interface Owner {
   readonly gid: number;
 }
 
-/** Returns the owner that new files in `directory` must be given, or null if they stay with their
- *  creator. Files that root creates in another user's directory go to that user, whose node could
- *  otherwise no longer open its data or its key. */
+/**
+ * Returns the owner that new files in `directory` must be given, or null if they need no change. If
+ * root creates a file in another user's directory, that user must own the file, or else the user's
+ * node could no longer open its data or its key.
+ */
 export function inheritedOwner(directory: string): Owner | null {
   if (process.geteuid?.() !== 0) return null;
   const stat = orNull(() => fs.statSync(directory));
   return stat === null || stat.uid === 0 ? null : stat;
 }
 
-/** Changes the owner of an open file. Returns false if the caller may not, or if the file system
- *  has no owners. */
+/**
+ * Changes the owner of an open file, and reports whether that succeeded. It fails if the caller
+ * lacks permission or the file system has no owners.
+ */
 export function maybeSetOwner(fd: number, owner: Owner | null): boolean {
   if (owner === null) return false;
   try {
@@ -36,7 +45,7 @@ export function maybeSetOwner(fd: number, owner: Owner | null): boolean {
   }
 }
 
-/** Opens an existing file. Root does not write through a link in another user's directory. */
+/** Opens an existing file. Refuses a symbolic link if root writes in another user's directory. */
 export function openExisting(path: string, flags: number): number {
   const { O_RDONLY, O_NOFOLLOW } = fs.constants;
   const mayFollow = flags === O_RDONLY || inheritedOwner(dirname(path)) === null;
@@ -48,8 +57,8 @@ export function openOrCreate(path: string, flags: number): number {
   const { O_CREAT, O_EXCL, O_NOFOLLOW } = fs.constants;
   const owner = inheritedOwner(dirname(path));
   if (owner === null) return fs.openSync(path, flags | O_CREAT, FILE_MODE);
-  // The directory's owner may have planted a link, so root must neither write through a symbolic
-  // link nor give away a file that it did not create.
+  // The directory's owner may have planted a link. Root must therefore neither write through a
+  // symbolic link nor change the owner of a file that it did not create.
   try {
     const fd = fs.openSync(path, flags | O_CREAT | O_EXCL, FILE_MODE);
     maybeSetOwner(fd, owner);
@@ -60,7 +69,7 @@ export function openOrCreate(path: string, flags: number): number {
   }
 }
 
-/** Gives the new directories from `top` down to `directory` the owner inherited by `top`. */
+/** Sets the owner of the new directories from `top` down to `directory` (see `inheritedOwner`). */
 export function setDirectoryOwners(top: string, directory: string): void {
   const owner = inheritedOwner(dirname(top));
   if (owner === null) return;

@@ -1,5 +1,7 @@
-/** The real disk: the only file that touches one. Also the few things that the commands need of
- *  it. */
+/**
+ * Blocking operations on files and directories by path, for commands and for the startup of a node.
+ * A node's log uses the `Disk` interface instead.
+ */
 
 import * as fs from "node:fs";
 import { dirname, resolve } from "node:path";
@@ -16,14 +18,15 @@ import {
   setDirectoryOwners,
 } from "./file-ownership.ts";
 
-/** What Windows says of a file that another program holds; after a second it is the disk's
- *  fault. */
+/** The error codes with which Windows reports that another program has a file open. */
 const FILE_BUSY_CODES = new Set(["EPERM", "EACCES", "EBUSY"]);
 const MAX_FILE_BUSY_RETRIES = 100;
 const FILE_BUSY_RETRY_DELAY_MS = 10;
 
-/** Renames or removes a file. Windows refuses that while a virus scanner or an indexer holds it,
- *  which both do with new files, mostly for some milliseconds. */
+/**
+ * Runs a rename or deletion, and on Windows retries it for up to a second while the file is busy.
+ * Virus scanners and indexers often hold a new file open for a few milliseconds.
+ */
 export function retryWhileFileBusy(change: () => void, platform: string = process.platform): void {
   for (let triesLeft = platform === "win32" ? MAX_FILE_BUSY_RETRIES : 0; ; triesLeft -= 1) {
     try {
@@ -35,6 +38,7 @@ export function retryWhileFileBusy(change: () => void, platform: string = proces
   }
 }
 
+/** Makes file creations, renames and deletions in a directory durable. Does nothing on Windows. */
 export function syncDirectoryAt(directory: string): void {
   if (process.platform === "win32") return;
   const fd = fs.openSync(directory, fs.constants.O_RDONLY);
@@ -45,11 +49,12 @@ export function syncDirectoryAt(directory: string): void {
   }
 }
 
-// ---------------------------------------------------------------------------------------------
-// For the commands.
-
-/** Makes a directory and what is above it; the new ones are private (0700). False when it was
- *  there. Throws DiskFailure. */
+/**
+ * Creates a directory and any missing parents, with mode 0700.
+ *
+ * @returns False if the directory already existed.
+ * @throws {DiskFailure} If the directory cannot be created.
+ */
 export function makeDirectory(directory: string): boolean {
   try {
     const top = fs.mkdirSync(directory, { recursive: true, mode: DIRECTORY_MODE });
@@ -64,26 +69,30 @@ export function makeDirectory(directory: string): boolean {
   }
 }
 
-/** Removes a directory if nothing is in it; else, or where the system refuses, it stays. */
+/** Removes a directory if it is empty. Ignores all errors. */
 export function maybeRemoveDirectory(directory: string): void {
   try {
     fs.rmdirSync(directory);
   } catch {
-    // Somebody has put something there, or it is somebody's working directory.
+    // The directory is not empty, or it is the working directory of another process.
   }
 }
 
-/** The file that stands where a directory was to be, or above it; null: none. */
+/** Returns `path` or one of its ancestors if that is a file and not a directory, or else null. */
 function findBlockingFile(path: string): string | null {
   for (let current = path; current !== dirname(current); current = dirname(current)) {
-    // If it is not there, what is above it may be in the way.
+    // If this path does not exist, one of its ancestors may be the file that blocks it.
     const stat = orNull(() => fs.statSync(current));
     if (stat !== null) return stat.isDirectory() ? null : current;
   }
   return null;
 }
 
-/** True when `path` is an existing directory. Throws DiskFailure when nobody can tell. */
+/**
+ * Reports whether `path` is an existing directory.
+ *
+ * @throws {DiskFailure} If the path cannot be examined.
+ */
 export function isDirectory(path: string): boolean {
   return withDiskErrors(
     path,
@@ -91,8 +100,12 @@ export function isDirectory(path: string): boolean {
   );
 }
 
-/** Throws DiskFailure when this user may not read what is there, with `write` also when it may not
- *  be written to. What else is in the way, such as that nothing is there, shows when it is used. */
+/**
+ * Checks that this user may read a path and, if `write` is true, also write to it. Ignores other
+ * problems, such as a missing file, because they are reported when the path is used.
+ *
+ * @throws {DiskFailure} If permission is denied or the file system is read-only.
+ */
 export function checkAccess(path: string, write: boolean): void {
   const { R_OK, W_OK } = fs.constants;
   try {
@@ -103,16 +116,23 @@ export function checkAccess(path: string, write: boolean): void {
   }
 }
 
-/** Throws DiskFailure when nothing can be added to the disk of that path. */
+/**
+ * Checks that the disk that holds `path` has free space and free inodes.
+ *
+ * @throws {DiskFailure} If the disk is full.
+ */
 export function checkFreeSpace(path: string): void {
-  // Where nobody can tell there is room.
+  // If the free space cannot be measured, assume that the disk is not full.
   const free = orNull(() => freeSpaceAt(path)) ?? { bytes: 1, hasInodes: true };
   if (free.bytes <= 0 || !free.hasInodes)
     throw explainFailure(new DiskFailure("ENOSPC", path, "the disk is full"), path);
 }
 
-/** Names of the directories in `directory`, sorted; none when it is missing or may not be read.
- *  `includesLinks` adds all symbolic links. */
+/**
+ * Returns the sorted names of the subdirectories, or an empty list if `directory` is unreadable.
+ *
+ * @param includesLinks - If true, the result also includes all symbolic links.
+ */
 export function listDirectories(directory: string, includesLinks = false): readonly string[] {
   const found = orNull(() => fs.readdirSync(directory, { withFileTypes: true })) ?? [];
   return found
@@ -121,8 +141,11 @@ export function listDirectories(directory: string, includesLinks = false): reado
     .sort();
 }
 
-/** A small file's bytes and permission bits (0 to 0o777); null when it does not exist. Throws
- *  DiskFailure when it is larger than `maxBytes` or may not be read. */
+/**
+ * Reads an entire file and its permission bits. Returns null if the file does not exist.
+ *
+ * @throws {DiskFailure} If the file is unreadable, not a regular file, or larger than `maxBytes`.
+ */
 export function readSmallFile(
   path: string,
   maxBytes: number,
@@ -137,7 +160,7 @@ export function readSmallFile(
   });
 }
 
-/** The end of a file from byte `from` on, at most `maxBytes` of it; empty when there is nothing. */
+/** Reads the last `maxBytes` bytes of a file, but nothing before the byte offset `from`. */
 export function readTail(path: string, from: number, maxBytes: number): Uint8Array {
   return withDiskErrors(path, () => {
     const fd = fs.openSync(path, "r");
@@ -152,13 +175,16 @@ export function readTail(path: string, from: number, maxBytes: number): Uint8Arr
   });
 }
 
-/** How long a file is, in bytes; 0 when it does not exist. Throws DiskFailure when nobody can
- *  tell. */
+/**
+ * Returns the size of a file in bytes, or 0 if the file does not exist.
+ *
+ * @throws {DiskFailure} If the path cannot be examined.
+ */
 export function fileSize(path: string): number {
   return withDiskErrors(path, () => fs.statSync(path, { throwIfNoEntry: false })?.size ?? 0);
 }
 
-/** Replaces a file whole or not at all, private (0600), durable on return. */
+/** Replaces a file atomically and durably. The new file has mode 0600. */
 export function writeFileAtomically(path: string, bytes: Uint8Array): void {
   const temporaryPath = `${path}.new`;
   removeFile(temporaryPath);
@@ -169,9 +195,13 @@ export function writeFileAtomically(path: string, bytes: Uint8Array): void {
   });
 }
 
-/** Makes a private file (0600), durable on return. Throws DiskFailure, EEXIST where anything has
- *  that name, because its owner could read what is written. If `model` names a file, the new
- *  file gets its owner, group and mode, provided that the caller may assign that owner. */
+/**
+ * Creates a file with mode 0600 and makes it durable.
+ *
+ * @param model - A file whose owner, group and mode to copy, if the caller may assign that owner.
+ * @throws {DiskFailure} With code EEXIST if the path exists. An existing file is never reused,
+ *   because its owner could read the new content.
+ */
 export function writeNewFile(path: string, bytes: Uint8Array, model?: string): void {
   withDiskErrors(path, () => {
     const modelStat = model === undefined ? null : fs.statSync(model);
@@ -191,9 +221,12 @@ export function writeNewFile(path: string, bytes: Uint8Array, model?: string): v
   });
 }
 
-/** Who laid a file, or a link, into a directory that others may write to, when that is neither this
- *  user, nor root, nor whose the directory is: it may be there to be read or written by mistake.
- *  Null: nobody, or nobody can tell. */
+/**
+ * Detects a file or link that another user may have planted in a shared directory.
+ *
+ * @returns The name of the file's owner, if other users can write to the directory and the owner is
+ *   not this user, root or the directory's owner. Otherwise null.
+ */
 export function untrustedOwnerOf(path: string): string | null {
   return withDiskErrors(path, () => {
     const ownUid = process.getuid?.();
@@ -205,18 +238,18 @@ export function untrustedOwnerOf(path: string): string | null {
   });
 }
 
-/** Removes a file, or a link, if it is there. */
+/** Deletes a file or a symbolic link. Does nothing if the path does not exist. */
 export function removeFile(path: string): void {
   withDiskErrors(path, () => retryWhileFileBusy(() => fs.rmSync(path, { force: true })));
 }
 
-/** NFS, SMB (two), CIFS, 9P, Coda, AFS, Ceph, Lustre: what `statfs` calls them. */
+/** The `statfs` type numbers of NFS, SMB, SMB2, CIFS, 9P, Coda, AFS, Ceph and Lustre. */
 const NETWORK_FILE_SYSTEM_TYPES = new Set([
   0x6969, 0x517b, 0xfe534d42, 0xff534d42, 0x01021997, 0x73757245, 0x5346414f, 0x00c36400,
   0x0bd00bd0,
 ]);
 
-/** False also when nobody can tell. */
+/** Reports whether a directory is known to be on a network file system. Works only on Linux. */
 export function isNetworkDisk(directory: string): boolean {
   if (process.platform !== "linux") return false;
   return orNull(() => NETWORK_FILE_SYSTEM_TYPES.has(fs.statfsSync(directory).type >>> 0)) ?? false;
@@ -234,12 +267,14 @@ export function isSameFile(a: string, b: string): boolean {
   return a === b || (fileIdentity(a) !== null && fileIdentity(a) === fileIdentity(b));
 }
 
-/** Returns `path` with all symbolic links resolved, or null if it does not exist or is hidden. */
+/** Returns `path` with all symbolic links resolved, or null if it is missing or inaccessible. */
 export function realPath(path: string): string | null {
   return orNull(() => fs.realpathSync(path));
 }
 
-/** Returns the topmost existing parent of `path` that "others" may not enter, or null. */
+/**
+ * Returns the topmost ancestor of `path` that other users may not enter, or null if none exists.
+ */
 export function inaccessibleParentOf(path: string): string | null {
   const parent = dirname(path);
   if (parent === path) return null;
@@ -253,13 +288,18 @@ export function isPublicExecutable(path: string): boolean {
   return (mode & 0o005) === 0o005 && inaccessibleParentOf(path) === null;
 }
 
-/** Returns true if this user may read what is at `path`. */
+/** Reports whether this user may read the file or directory at `path`. */
 export function isReadable(path: string): boolean {
   return isAccessible(path, fs.constants.R_OK);
 }
 
-/** A descriptor for a log that is only added to, private (0600); for the output of a process in the
- *  background. Throws DiskFailure, also when a stranger laid it there. */
+/**
+ * Opens a file for appending, to receive the output of a background process. A new file has mode
+ * 0600.
+ *
+ * @returns The file descriptor.
+ * @throws {DiskFailure} If the file cannot be opened, or another user may have planted it.
+ */
 export function openAppend(path: string): number {
   const untrustedOwner = untrustedOwnerOf(path);
   if (untrustedOwner !== null)
@@ -273,5 +313,5 @@ export function openAppend(path: string): number {
   );
 }
 
-/** Closes what `openAppend` opened. */
+/** Closes a file descriptor that `openAppend` returned. */
 export const closeDescriptor = fs.closeSync;

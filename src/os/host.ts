@@ -1,4 +1,4 @@
-/** What this machine is called and where it can be reached. */
+/** Information about the local machine: its names, its network interfaces and its CPU time. */
 
 import { existsSync, readdirSync } from "node:fs";
 import { spawnSync } from "node:child_process";
@@ -9,13 +9,13 @@ import { printable } from "../base/text.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import { systemClock } from "./clock.ts";
 
-/** Sealed bytes of a datagram to this very machine, where there is no path to fit. */
+/** The size limit for an encrypted datagram to this machine, where no network MTU applies. */
 export const LOOPBACK_DATAGRAM_BYTES = 60_000;
-/** Sealed bytes that pass every path of a LAN without fragments. */
+/** The size limit for an encrypted datagram that can cross any LAN without IP fragmentation. */
 export const NETWORK_DATAGRAM_BYTES = 1_200;
-/** An address that was this machine's may be another one's after so long. */
+/** How long the local addresses are cached. An address may later move to another machine. */
 const LOCAL_HOSTS_CACHE_MS = 5_000;
-/** What Linux says of each interface. */
+/** The directory in which Linux describes each network interface. */
 const INTERFACES_DIRECTORY = "/sys/class/net";
 
 interface Ipv4Interface {
@@ -27,23 +27,25 @@ interface Ipv4Interface {
 let cachedInterfaces: readonly Ipv4Interface[] = [];
 let cachedHosts: { readonly hosts: readonly string[]; readonly untilMs: MonotonicMs } | null = null;
 
-/** IPv4 interfaces of this machine, the most useful for others first. Bridges that lead only to
- *  what runs here (docker0) stand behind loopback. Where the system refuses to tell, those that it
- *  told last: it needs a free descriptor for that, and a program around a node may have none
- *  left. */
+/**
+ * Returns the IPv4 interfaces of this machine, with the most useful for other machines first.
+ * External interfaces come first, then loopback, then bridges to local containers (docker0).
+ */
 export function ipv4Interfaces(query = networkInterfaces): readonly NetworkInterfaceInfo[] {
-  const rank = ({ entry, isHostOnly: isInner }: Ipv4Interface): number =>
-    entry.internal ? 1 : isInner ? 2 : 0;
+  const rank = ({ entry, isHostOnly }: Ipv4Interface): number =>
+    entry.internal ? 1 : isHostOnly ? 2 : 0;
   return listInterfaces(query)
     .toSorted((a, b) => rank(a) - rank(b))
     .map(({ entry }) => entry);
 }
 
-/** Returns the IPv4 interfaces that can reach other machines: those that are up, have a link, and
- *  are neither loopback nor a bridge to local containers. Empty if this machine has no network. */
+/**
+ * Returns the IPv4 interfaces that can reach other machines. They are up, have a link, and are
+ * neither loopback nor a bridge to local containers. The list is empty if there is no network.
+ */
 export function connectedInterfaces(query = networkInterfaces): readonly NetworkInterfaceInfo[] {
   return listInterfaces(query)
-    .filter(({ entry, isHostOnly: isInner }) => !entry.internal && !isInner)
+    .filter(({ entry, isHostOnly }) => !entry.internal && !isHostOnly)
     .map(({ entry }) => entry);
 }
 
@@ -56,13 +58,17 @@ function listInterfaces(query: typeof networkInterfaces): readonly Ipv4Interface
         .map((entry) => ({ entry, isHostOnly: !entry.internal && isHostOnlyBridge(name) })),
     );
   } catch {
-    // The call needs a free file descriptor and a netlink socket, and may get neither.
+    // The system call needs a free file descriptor and a netlink socket, and may get neither.
   }
   return cachedInterfaces;
 }
 
-/** The addresses of `ipv4Interfaces`; only loopback when asked for, or when there is nothing else.
- *  Each hello and each datagram's size asks for them, and Windows takes up to 100 ms to tell. */
+/**
+ * Returns the IPv4 addresses of this machine in the order of {@link ipv4Interfaces}. The result is
+ * cached, because it is needed for every datagram and Windows takes up to 100 ms to provide it.
+ *
+ * @param loopbackOnly - If true, the result is only 127.0.0.1.
+ */
 export function localHosts(
   loopbackOnly: boolean,
   nowMs = systemClock.monotonicMs(),
@@ -76,8 +82,10 @@ export function localHosts(
   return cachedHosts.hosts;
 }
 
-/** True for a bridge that leads nowhere but to what runs on this machine (docker0, virbr0): neither
- *  wire nor radio is behind it. False when nobody can tell. */
+/**
+ * Reports whether an interface is known to be a bridge without a physical device, such as docker0.
+ * Such a bridge reaches only containers and virtual machines on this host.
+ */
 function isHostOnlyBridge(name: string): boolean {
   try {
     return existsSync(`${INTERFACES_DIRECTORY}/${name}/bridge`) && !hasHardware(name);
@@ -86,14 +94,17 @@ function isHostOnlyBridge(name: string): boolean {
   }
 }
 
-/** The home directory of this account, or of the one that is named; "" when there is none. A shell
- *  knows every account, wherever the system keeps them. */
+/**
+ * Returns the home directory of `user`, by default the current user, or "" if the lookup fails. A
+ * shell does the lookup, because it also finds accounts that are not listed in /etc/passwd.
+ */
 export function homeDirectoryOf(user?: string): string {
   if (user === undefined) return homedir();
   if (!/^[\w.@-]+$/.test(user)) return "";
   return spawnSync("sh", ["-c", `echo ~${user}`], { encoding: "utf8" }).stdout?.trim() ?? "";
 }
 
+/** Reports whether an interface, or any interface below it, is a physical device. */
 function hasHardware(name: string): boolean {
   const files = readdirSync(`${INTERFACES_DIRECTORY}/${name}`);
   const lowerLinks = files.filter((file) => file.startsWith("lower_"));
@@ -102,19 +113,26 @@ function hasHardware(name: string): boolean {
   );
 }
 
-/** "ana@lab-07", or "lab-07" where the user has no name; harmless for the terminals of others. */
+/**
+ * Returns a name such as "ana@lab-07", or only the host name if the user is unknown. Control
+ * characters are escaped, because other machines print the name.
+ */
 export function userAtHost(): string {
   let user = process.env["USER"] ?? process.env["LOGNAME"] ?? "";
   try {
     user = userInfo().username === "unknown" && user !== "" ? user : userInfo().username;
   } catch {
-    // A uid without a passwd entry: what the environment says stands.
+    // The user ID has no passwd entry, so use the name from the environment.
   }
   return printable(user === "" || user === "unknown" ? hostname() : `${user}@${hostname()}`);
 }
 
-/** How large a sealed datagram to an address may be: `configuredBytes` to every address, else what
- *  passes everywhere on a network, and far more to addresses of this machine. */
+/**
+ * Creates a function that returns the size limit in bytes for encrypted datagrams to an address. By
+ * default, addresses of this machine get a much larger limit than remote addresses.
+ *
+ * @param configuredBytes - A limit for all addresses, or null to use the defaults.
+ */
 export function datagramSizeLimits(
   configuredBytes: number | null = null,
   hosts: () => readonly string[] = () => localHosts(false),
@@ -124,7 +142,7 @@ export function datagramSizeLimits(
     isLoopback(host) || hosts().includes(host) ? LOOPBACK_DATAGRAM_BYTES : NETWORK_DATAGRAM_BYTES;
 }
 
-/** Processor time that this process has used. */
+/** Returns the user and system CPU time that this process has used, in milliseconds. */
 export function cpuTimeMs(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1_000;

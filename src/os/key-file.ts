@@ -1,4 +1,4 @@
-/** Purpose. */
+/** The file operations that are specific to the file that holds the secret cluster key. */
 
 import * as fs from "node:fs";
 import { dirname } from "node:path";
@@ -7,9 +7,10 @@ import { withDiskErrors } from "./file-errors.ts";
 import { FILE_MODE, inheritedOwner } from "./file-ownership.ts";
 import { RealFile } from "./real-disk.ts";
 
-/** False where `chmod` changes nothing: FAT and many network shares keep no permissions, and those
- *  of another user's file are not ours to set. They are tried, and are afterwards what they
- *  were. */
+/**
+ * Tests whether `chmod` has an effect on a file, and then restores the file's permissions. It has
+ * none on FAT, on many network shares and on another user's file.
+ */
 export function canChangeMode(path: string): boolean {
   const { mode } = fs.statSync(path);
   try {
@@ -42,7 +43,7 @@ export function rewriteKeyFile(path: string, text: string, isKey: (old: string) 
     try {
       const stat = fs.fstatSync(checked);
       const old = stat.isFile() ? fs.readFileSync(checked, "utf8") : null;
-      // Root must not follow another user's link to a file that shows no sign of being a key.
+      // Root must not overwrite an empty file that it reached through another user's link.
       const isForeignLink =
         inheritedOwner(dirname(path)) !== null && !isSameInode(fs.lstatSync(path), stat);
       if (old === null || (old === "" ? isForeignLink : !isKey(old)))
@@ -64,7 +65,7 @@ export function rewriteKeyFile(path: string, text: string, isKey: (old: string) 
   });
 }
 
-/** Writes `text` over the file that `stat` describes, provided that `path` still leads to it. */
+/** Writes `text` over the file that `stat` describes. Throws if `path` now names another file. */
 function overwrite(path: string, stat: fs.Stats, text: string): void {
   const fd = fs.openSync(path, "r+");
   const file = new RealFile(path, path, fd, (run) => run(), false);

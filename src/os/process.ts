@@ -1,4 +1,4 @@
-/** Purpose. */
+/** Inspects other processes and the running kernel. Most of the functions work only on Linux. */
 
 import * as fs from "node:fs";
 import { dlopen } from "bun:ffi";
@@ -9,8 +9,10 @@ const F_GETLK = 5;
 const FLOCK_WORDS = 8;
 const FLOCK_PID_WORD = 6;
 
-/** The machine's boot id where the system has one: tells machines apart where host names are
- *  cloned. */
+/**
+ * Returns the ID that Linux assigns to the current boot of this machine, or null on other systems.
+ * The ID distinguishes cloned machines that have the same host name.
+ */
 export function machineBootId(): string | null {
   return orNull(() => fs.readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim());
 }
@@ -28,7 +30,7 @@ export function lockOwnerPid(path: string): number | null {
   const fcntl = { args: ["i32", "i32", "ptr"], returns: "i32" } as const;
   const libc = orNull(() => dlopen("libc.so.6", { fcntl }));
   if (libc === null) return null;
-  // A link could lead to a file that an unrelated process has locked.
+  // Do not follow a symbolic link, which could lead to a file that an unrelated process has locked.
   const fd = orNull(() => fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW));
   // A zeroed `struct flock` asks for a lock that conflicts with reading the entire file.
   const flock = new Int32Array(FLOCK_WORDS);
@@ -39,15 +41,17 @@ export function lockOwnerPid(path: string): number | null {
   return succeeded && pid > 0 ? pid : null;
 }
 
-/** True when the process is suspended (Ctrl-Z); false when it is not, or nobody can tell. */
+/** Reports whether a process is known to be suspended, for example by Ctrl-Z. */
 export function isSuspended(pid: number): boolean {
   return processStat(pid)?.[0] === "T";
 }
 
-/** What Linux says of a process behind its name: its state, its parent's pid, and more. Null if it
- *  is gone, and on other systems. */
+/**
+ * Returns the fields of /proc/PID/stat after the process name, starting with the state and the
+ * parent's PID. Returns null if the process has exited or the system is not Linux.
+ */
 export function processStat(pid: number): readonly string[] | null {
   const stat = orNull(() => fs.readFileSync(`/proc/${pid}/stat`, "latin1"));
-  // "4711 (its name) S 4700 ..."
+  // The file has the form "4711 (process name) S 4700 ...".
   return stat?.replace(/^.*\) /s, "").split(" ") ?? null;
 }

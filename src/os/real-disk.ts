@@ -1,4 +1,4 @@
-/** Purpose. */
+/** Implements the `Disk` interface on the file system of the operating system. */
 
 import * as fs from "node:fs";
 import { dlopen } from "bun:ffi";
@@ -18,8 +18,13 @@ import { retryWhileFileBusy, syncDirectoryAt, makeDirectory, isDirectory } from 
 
 const F_FULLFSYNC = 51;
 
-/** Opens a data directory, making it (mode 0700) when `create` is set. `enter` runs whatever
- *  follows the end of a write or sync. Throws DiskFailure. */
+/**
+ * Opens a node's data directory.
+ *
+ * @param create - If true, a missing directory is created with mode 0700.
+ * @param runCallback - Runs the completion callback of every asynchronous operation.
+ * @throws {DiskFailure} If the directory does not exist or cannot be created.
+ */
 export function openRealDisk(
   directory: string,
   create: boolean,
@@ -48,7 +53,10 @@ export function openOfflineDisk(directory: string): Disk {
 
 /** Error codes with which a file system reports that it does not implement a sync. */
 const SYNC_UNSUPPORTED = new Set(["EINVAL", "ENOTSUP", "EOPNOTSUPP", "ENOSYS", "ENOTTY"]);
-/** The same for directories, which some shares also refuse to open or to sync when read-only. */
+/**
+ * Error codes that mean that a directory cannot be synced. Some network shares refuse to open a
+ * directory, or to sync one that was opened read-only.
+ */
 const DIRECTORY_SYNC_UNSUPPORTED = new Set([
   ...SYNC_UNSUPPORTED,
   ...["EBADF", "EISDIR", "EACCES", "EPERM"],
@@ -65,13 +73,15 @@ function trySync(sync: () => void, unsupported: ReadonlySet<string>): boolean {
   }
 }
 
-/** False on macOS when F_FULLFSYNC cannot be called: `raft up` then says so. */
+/** Reports whether a sync reaches stable storage. False only on macOS without F_FULLFSYNC. */
 export function hasFullSync(): boolean {
   return process.platform !== "darwin" || fullSync !== null;
 }
 
-/** macOS: fdatasync stops at the drive's cache there; only fcntl(F_FULLFSYNC) reaches stable
- *  storage. True on success; null when the library cannot be loaded. */
+/**
+ * Syncs a file with fcntl(F_FULLFSYNC) and returns true on success. macOS needs this call because
+ * its fdatasync leaves data in the drive's cache. Null on other systems, or if loading fails.
+ */
 const fullSync = process.platform === "darwin" ? loadFullSync() : null;
 
 function loadFullSync(): ((fd: number) => boolean) | null {
@@ -80,7 +90,7 @@ function loadFullSync(): ((fd: number) => boolean) | null {
   return library && ((fd) => library.symbols.fcntl(fd, F_FULLFSYNC) !== -1);
 }
 
-/** Loaded when it is needed first: few processes write so much. */
+/** The C function fallocate. It is loaded on first use, because most processes never need it. */
 let fallocate: ((fd: number, mode: number, from: number, bytes: number) => number) | undefined;
 
 function tryFallocate(fd: number, bytes: number): boolean {
@@ -89,7 +99,7 @@ function tryFallocate(fd: number, bytes: number): boolean {
   try {
     fallocate ??= dlopen("libc.so.6", { fallocate: { args, returns: "i32" } }).symbols.fallocate;
   } catch {
-    // Zeros are written then.
+    // Without the C library, the caller preallocates the file by writing zeros.
     return false;
   }
   return fallocate(fd, 0, 0, bytes) === 0;
@@ -98,7 +108,7 @@ function tryFallocate(fd: number, bytes: number): boolean {
 class RealDisk implements Disk {
   private readonly directory: string;
   private readonly runCallback: CallbackRunner;
-  /** True for a disk from `openOfflineDisk`. */
+  /** True if this disk was opened with `openOfflineDisk`. */
   private readonly isOffline: boolean;
 
   constructor(directory: string, runCallback: CallbackRunner, isOffline: boolean) {
@@ -113,11 +123,11 @@ class RealDisk implements Disk {
       fullPath,
       () => {
         const { O_RDWR, O_RDONLY } = fs.constants;
-        const { runCallback: enter, isOffline } = this;
-        // What lies on a read-only disk can still be verified.
+        const { runCallback, isOffline } = this;
+        // Fall back to read-only access, so that data on a read-only disk can still be verified.
         const flags = !create && (isOffline || isReadOnly(fullPath)) ? O_RDONLY : O_RDWR;
         const fd = create ? openOrCreate(fullPath, flags) : openExisting(fullPath, flags);
-        return new RealFile(path, fullPath, fd, enter, isOffline);
+        return new RealFile(path, fullPath, fd, runCallback, isOffline);
       },
       this.directory,
     );
@@ -185,15 +195,16 @@ class RealDisk implements Disk {
   }
 }
 
+/** Implements the `DiskFile` interface on a file descriptor. */
 export class RealFile implements DiskFile {
   readonly path: string;
   private readonly fullPath: string;
   private readonly descriptor: number;
   private readonly runCallback: CallbackRunner;
-  /** Writes, syncs and cuts under way. */
+  /** The number of asynchronous writes, syncs and truncations in flight. */
   private pendingOperations = 0;
   private closed = false;
-  /** True for a file of a disk from `openOfflineDisk`. */
+  /** True if this file belongs to a disk that was opened with `openOfflineDisk`. */
   private readonly isOffline: boolean;
 
   constructor(
@@ -210,7 +221,7 @@ export class RealFile implements DiskFile {
     this.runCallback = runCallback;
   }
 
-  /** Another file may have the descriptor of a closed one. */
+  /** The file descriptor. Throws after `close`, because another file may have reused the number. */
   private get fd(): number {
     if (this.closed) throw new DiskFailure("EBADF", this.fullPath, "the file is closed");
     return this.descriptor;
@@ -222,7 +233,7 @@ export class RealFile implements DiskFile {
 
   readSync(position: number, length: number, into?: Uint8Array): Uint8Array {
     return withDiskErrors(this.fullPath, () => {
-      // Not zeroed first: what was not read is cut off below.
+      // The buffer need not be zeroed, because the part that is not filled is never returned.
       const bytes = into ?? new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);
       let bytesRead = 0;
       while (bytesRead < length) {
@@ -313,7 +324,7 @@ export class RealFile implements DiskFile {
     const { fd } = this;
     if (!trySync(() => fs.fdatasyncSync(fd), SYNC_UNSUPPORTED))
       trySync(() => fs.fsyncSync(fd), SYNC_UNSUPPORTED);
-    // On macOS, network shares reject F_FULLFSYNC.
+    // Ignore the result of F_FULLFSYNC, because network shares on macOS reject it.
     fullSync?.(fd);
   }
 
@@ -323,7 +334,7 @@ export class RealFile implements DiskFile {
     fs.ftruncate(fd, size, () => this.completeOperation(null, () => {}));
   }
 
-  /** A sync under way ends first, so that its descriptor is not given to another file. */
+  /** Closes the file once no operation is in flight, so that none can hit a reused descriptor. */
   close(): void {
     if (this.closed) return;
     this.closed = true;
@@ -346,7 +357,7 @@ export class RealFile implements DiskFile {
   }
 }
 
-/** False when it is not there. */
+/** Reports whether a file is on a read-only file system. False if the file does not exist. */
 function isReadOnly(path: string): boolean {
   try {
     fs.accessSync(path, fs.constants.W_OK);

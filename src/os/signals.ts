@@ -1,22 +1,26 @@
-/** The signals that end a command, as shells expect it: whoever was ended by one dies by it, so
- *  that Ctrl-C also ends the loop or the script around the command; and a hang-up of the terminal
- *  that was ignored when the command began (`nohup`) stays ignored. */
+/**
+ * Handles termination signals in the way that shells expect.
+ *
+ * A command that is interrupted by a signal exits by the same signal, so that Ctrl-C also stops the
+ * script that runs the command. If SIGHUP was ignored at startup (`nohup`), it stays ignored.
+ */
 
 import { dlopen } from "bun:ffi";
 import { constants } from "node:os";
 
+/** A signal that asks a command to shut down. */
 export type TerminationSignal = "SIGINT" | "SIGTERM" | "SIGHUP";
 
-/** The C library; musl answers to this name too. Windows has none. */
+/** The name of the C library. musl accepts the glibc name too. Windows has no such library. */
 export const LIBC = process.platform === "darwin" ? "libSystem.B.dylib" : "libc.so.6";
 
-/** Set for what runs in the background: nobody can type Ctrl-C there, and no terminal hangs up. */
+/** The environment variable that marks a background process, which must survive SIGHUP. */
 export const DETACHED_VARIABLE = "RAFT_DETACHED";
 
 /** The signals that were ignored before `onTerminationSignal` installed its handlers. */
 let ignoredBeforeHandlers: readonly number[] = [];
 
-/** Calls `handler` for each of them that comes. */
+/** Calls `handler` on every SIGINT and SIGTERM, and on SIGHUP unless that is to be ignored. */
 export function onTerminationSignal(handler: (signal: TerminationSignal) => void): void {
   const { SIGHUP, SIGINT, SIGTERM } = constants.signals;
   ignoredBeforeHandlers = [SIGHUP, SIGINT, SIGTERM].filter(wasIgnoredAtStartup);
@@ -28,8 +32,10 @@ export function onTerminationSignal(handler: (signal: TerminationSignal) => void
   });
 }
 
-/** Returns only where a process cannot do that: as the first one of a container, and on Windows,
- *  where no shell asks. */
+/**
+ * Terminates this process with a signal. The function returns only if that is impossible, which is
+ * the case on Windows and for PID 1 in a container.
+ */
 export function exitBySignal(signal: TerminationSignal): void {
   if (process.platform === "win32") return;
   process.removeAllListeners(signal);

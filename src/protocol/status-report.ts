@@ -157,6 +157,7 @@ export const nodeReport = struct({
   term: uint,
   votedFor: nullable(nodeId),
   leader: nullable(nodeId),
+  /** The time that has passed since the current leader became known to this node. */
   leaderSinceMs: nullable(finiteNumber),
   /** The index of the oldest entry that has not been trimmed. */
   firstIndex: uint,
@@ -179,6 +180,7 @@ export const nodeReport = struct({
   configuration: nullable(configuration),
   /** The IDs of the nodes that bootstrap the cluster. */
   initialVoters: jsonKey("founders", list(nodeId, MAX_MEMBERS)),
+  /** The recent duration of a disk sync on this node. */
   syncMs: nullable(finiteNumber),
   /** The longest time for which the node's event loop has stalled while it had work to do. */
   longestPauseMs: finiteNumber,

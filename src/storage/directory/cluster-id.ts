@@ -1,4 +1,4 @@
-/** Purpose. */
+/** Derives a cluster's ID and its initial state from its bootstrap record. */
 
 import { createHash } from "node:crypto";
 import type { ClusterId, BootstrapRecord } from "../../base/types.ts";
@@ -8,17 +8,17 @@ import { NO_LEASES } from "../../state/lease-table.ts";
 import type { StateSnapshot } from "../../state/replicated-state.ts";
 import { INITIAL_RETENTION } from "../../state/retention.ts";
 
-// ---------------------------------------------------------------------------------------------
-// The founding record, and the cluster id that follows from it.
-
-/** The canonical text of a founding record; `printf ... | sha256sum` gives the cluster id:
+/**
+ * Returns the text whose SHA-256 hash yields the cluster ID. It consists of these lines:
  *
- *      raft founding 1\n
- *      NAME\n
- *      ID INCARNATION\n            one line a founder, sorted by id
- *      parent none\n               or: parent CLUSTERID INDEX TERM CHAIN\n   (decimal numbers)
+ *     raft founding 1
+ *     NAME
+ *     ID INCARNATION      one line for each initial member, sorted by ID
+ *     parent none         or: parent CLUSTER_ID [EARLIER_INDEX...] INDEX TERM CHECKSUM
  *
- *  An INDEX of each earlier founding on that log, oldest first, stands in front of the last one. */
+ * Numbers are decimal. Every word of this text is frozen, because the cluster ID seeds the log's
+ * checksums and a change would make all existing data directories unreadable.
+ */
 export function canonicalBootstrapText(record: BootstrapRecord): string {
   const initialMembers = [...record.initialMembers].sort((a, b) => a.id - b.id);
   const lines = initialMembers.map((member) => `${member.id} ${member.incarnation}\n`).join("");
@@ -36,10 +36,10 @@ export function canonicalBootstrapText(record: BootstrapRecord): string {
   return `raft founding 1\n${record.cluster}\n${lines}parent ${predecessorText}\n`;
 }
 
-/** Each hello and each beacon says one. */
+/** Caches computed cluster IDs, because every handshake and discovery response contains one. */
 const clusterIdCache = new WeakMap<BootstrapRecord, ClusterId>();
 
-/** The first 16 bytes of SHA-256 over name and record, as hex. */
+/** Returns the cluster ID, which is the first 16 bytes of the bootstrap record's SHA-256 hash. */
 export function clusterIdOf(record: BootstrapRecord): ClusterId {
   const hash = () =>
     createHash("sha256").update(canonicalBootstrapText(record)).digest("hex").slice(0, 32);
@@ -47,15 +47,16 @@ export function clusterIdOf(record: BootstrapRecord): ClusterId {
   return clusterIdCache.get(record)!;
 }
 
-/** The cluster that began a log, which seeds its checksums: this one, unless it was founded on the
- *  log of another. */
+/**
+ * Returns the ID of the cluster that created the log, which seeds the log's checksums. For a
+ * restored or recovered cluster, this is the ID of the original cluster.
+ */
 export function logIdOf(record: BootstrapRecord): ClusterId {
   return record.predecessor?.clusterId ?? clusterIdOf(record);
 }
 
-/** What lies before the first entry. */
+/** Returns the replicated state before the first log entry, in which all initial members vote. */
 export function initialStateOf(record: BootstrapRecord): StateSnapshot {
-  // The configuration that a founding record puts in force: every founder a voter.
   const initialMembers = record.initialMembers.toSorted((a, b) => a.id - b.id);
   const members = initialMembers.map(({ id, incarnation }): Member => ({
     id,

@@ -1,25 +1,27 @@
-/** Purpose. */
+/**
+ * Remembers across restarts how far the log reached when corruption was found in it.
+ *
+ * The terms of corrupt entries are unknown, so a leader may make the node truncate them. The log
+ * then no longer shows that the node has acknowledged more entries than it holds. After a restart,
+ * the node could vote for a candidate that lacks committed entries.
+ *
+ * To prevent this, the node makes the marker durable before it sends any message. It deletes the
+ * marker once the log is durable up to the stored index again, and is intact or known to be
+ * committed that far. The file has one line with the index and one line with its CRC-32.
+ */
 
 import type { LogIndex } from "../../base/types.ts";
 import { type Disk, toDiskError } from "../../os/disk.ts";
 import { textChecksum } from "../../protocol/bytes.ts";
 import { replaceFile } from "./replace-file.ts";
 
-// ---------------------------------------------------------------------------------------------
-// How far a log reached in which damage was found, until nothing depends on it any more.
-//
-//     damaged     index, then a line with its CRC-32
-//
-// What damage hides may be truncated, for its terms are a guess; then no byte of the log tells
-// that this node acknowledged more than it holds. A restart would vote with what is left, and help
-// to elect a leader that lacks what was committed. So the note is durable before the node says a
-// word, and goes once the log is durable again up to there, and whole or known to be committed.
-
+/** The name of the marker file. It is frozen, because existing data directories may contain it. */
 export const CORRUPTION_MARKER_FILE = "damaged";
 
+/** A file that stores the last index that the log had when corruption was found. */
 export class CorruptionMarker {
   readonly #disk: Disk;
-  /** 0: nothing is noted. */
+  /** The index that the marker file stores, or 0 if there is no marker. */
   index: LogIndex;
 
   private constructor(disk: Disk, index: LogIndex) {
@@ -27,18 +29,28 @@ export class CorruptionMarker {
     this.index = index;
   }
 
-  /** At a start over a log that ends at `lastIndex` and is damaged, or not. A log that is whole up
-   *  to what an earlier start noted has got all of it from leaders since. Throws DiskError. */
+  /**
+   * Loads the marker when a node starts, and raises or clears it to match the log. If the log is
+   * intact up to the stored index, leaders have since sent all missing entries.
+   *
+   * @param isCorrupt - Whether this start has found corruption in the log.
+   * @param lastIndex - The last index of the log.
+   * @throws {DiskFailure} If the marker cannot be written.
+   */
   static open(disk: Disk, isCorrupt: boolean, lastIndex: LogIndex): CorruptionMarker {
     const storedIndex = readCorruptionMarker(disk);
     const marker = new CorruptionMarker(disk, storedIndex ?? 0);
-    // One that cannot be read stands for what is here at least.
+    // An unreadable marker is replaced by one that covers at least the current log.
     if (isCorrupt || storedIndex === null || storedIndex > lastIndex) marker.raise(lastIndex);
     else marker.clear();
     return marker;
   }
 
-  /** Durable on return. Throws DiskError. */
+  /**
+   * Durably stores `index` in the marker, unless the stored index is already as high.
+   *
+   * @throws {DiskFailure} If the marker cannot be written.
+   */
   raise(index: LogIndex): void {
     if (index <= this.index) return;
     try {
@@ -51,20 +63,22 @@ export class CorruptionMarker {
     this.index = index;
   }
 
-  /** Need not be durable, nor succeed: a note that comes back does no harm. */
+  /** Deletes the marker file. This may fail or be undone by a crash, as a stale marker is safe. */
   clear(): void {
     if (this.index === 0) return;
     this.index = 0;
     try {
       this.#disk.remove(CORRUPTION_MARKER_FILE);
     } catch (thrown) {
-      // Whatever the disk refuses is harmless here; anything else is a bug and is thrown on.
+      // Ignore disk errors. `toDiskError` rethrows any other exception, which indicates a bug.
       toDiskError(thrown, CORRUPTION_MARKER_FILE);
     }
   }
 }
 
-/** The index; 0: there is no note; null: it cannot be read. */
+/**
+ * Returns the index in the corruption marker, 0 if there is no marker, or null if it is invalid.
+ */
 export function readCorruptionMarker(disk: Disk): LogIndex | null {
   if (!disk.exists(CORRUPTION_MARKER_FILE)) return 0;
   const file = disk.open(CORRUPTION_MARKER_FILE, false);

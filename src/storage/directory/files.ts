@@ -1,13 +1,19 @@
-/** Purpose. */
+/** Distinguishes the files of a node from other files in its data directory. */
 
 import type { Disk } from "../../os/disk.ts";
 import { parseSegmentName } from "../log/file-names.ts";
 import { CORRUPTION_MARKER_FILE } from "./corruption-marker.ts";
 import { HARD_STATE_FILE } from "./hard-state.ts";
 
+/** The name of the file that records the node and cluster that a data directory belongs to. */
 export const IDENTITY_FILE = "identity";
 
-/** Whoever copied these files may have left them in the page cache. Throws DiskError. */
+/**
+ * Makes all files of a node durable. This is needed after a directory has been copied, because the
+ * copying program may have left the data in the page cache.
+ *
+ * @throws {DiskFailure} If a file cannot be synced.
+ */
 export function syncFiles(disk: Disk): void {
   for (const name of disk.list().filter(isNodeFile)) {
     const file = disk.open(name, false);
@@ -17,12 +23,12 @@ export function syncFiles(disk: Disk): void {
   disk.syncDirectory();
 }
 
+/** Reports whether a file name belongs to a log segment or to the stored term and vote. */
 export function isRaftStateFile(name: string): boolean {
   return parseSegmentName(name) !== null || name === HARD_STATE_FILE;
 }
 
-/** The files that this program makes, the lock's apart. Others' files in the directory are never
- *  touched. */
+/** Reports whether a file name is one of those that a node uses for its identity, vote and log. */
 export function isNodeFile(name: string): boolean {
   const fixedNames = [IDENTITY_FILE, HARD_STATE_FILE, CORRUPTION_MARKER_FILE];
   return (
@@ -31,10 +37,16 @@ export function isNodeFile(name: string): boolean {
   );
 }
 
-/** Of the lock, what is in the root of a disk, and this program with its key. */
+/**
+ * Matches other names that may exist in a new data directory: the lock files, hidden files, the
+ * system folders in the root of a disk, and the raft executable with its key.
+ */
 const IGNORED_NAMES = /^lock|^\.|^lost\+found$|^System Volume Information$|^raft(\.exe|\.key)?$/;
 
-/** A file of somebody else's, where nothing of a node may begin. Throws DiskError. */
+/**
+ * Returns the name of a file that is unrelated to raft, if there is any. A node refuses to
+ * initialize a directory that contains such a file.
+ */
 export function findUnrelatedFile(disk: Disk): string | undefined {
   return disk.list().find((name) => !isNodeFile(name) && !IGNORED_NAMES.test(name));
 }

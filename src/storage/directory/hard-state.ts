@@ -1,11 +1,22 @@
-/** What is durable beside the log before this node votes: term and vote, in two slots of their own
- *  4-KiB blocks, and how far a damaged log reached.
+/**
+ * Stores the hard state, which is the current term and vote that a node must persist before it
+ * responds to a request (Figure 2).
  *
- *      0 magic 4             4 crc 4     8 counter 8         16 term 8
- *     24 voted 2 (0 or 1)   26 id 2     28 incarnation 16   44 boot id 16
+ * The file has two slots with the same layout, each in its own 4 KiB block:
  *
- *  The crc covers everything behind it. A change is synced to one slot before anything depends on
- *  it, and to the other before the next change: at rest both are equal, so either alone may rot. */
+ *     offset  size  content
+ *          0     4  magic number "RFHS"
+ *          4     4  CRC-32 of the rest of the slot
+ *          8     8  write counter
+ *         16     8  term
+ *         24     2  1 if the node has voted in this term, otherwise 0
+ *         26     2  node ID of the candidate
+ *         28    16  incarnation of the candidate
+ *         44    16  boot ID of the candidate
+ *
+ * A change is synced to the first slot before the node acts on it, and to the second slot before
+ * the next change. The slots are equal between changes, so the corruption of one loses nothing.
+ */
 
 import { assert } from "../../base/assert.ts";
 import { readId, writeId } from "../../base/ids.ts";
@@ -22,36 +33,39 @@ import {
 import type { HardState } from "../../raft/types.ts";
 import { replaceFile } from "./replace-file.ts";
 
+/** The name of the file that stores the current term and vote. */
 export const HARD_STATE_FILE = "hardstate";
 
-/** What is said when one slot rotted, or a write of it was cut off. */
+/** The message to report if one of the two copies of the term and vote is corrupt or incomplete. */
 export const ONE_INVALID_SLOT_REASON =
   "one of the two copies of the term and vote is invalid, but the other is intact";
-/** The reason to report if the file is missing or neither slot is valid. */
+/** The message to report if the file with the term and vote is missing or entirely corrupt. */
 export const NO_VALID_SLOT_REASON = "the stored term and vote are missing or unreadable";
 
 const BLOCK_BYTES = 4_096;
 const SLOT_BYTES = 60;
 const MAGIC = 0x52464853; // RFHS
 
+/** One of the two stored copies of the term and vote. */
 export interface Slot {
-  /** Where it lies in the file. */
+  /** The byte offset of this copy in the file. */
   readonly offset: number;
-  /** Rises with every change. */
+  /** A counter that increases with every change, so that the newer copy can be identified. */
   readonly counter: number;
   readonly hardState: HardState;
 }
 
-/** The hard state of an open directory. */
+/** Persists the term and vote of a running node. */
 export class HardStateStore {
-  /** The last one given to `write`, durable or not. */
+  /** The term and vote that were last passed to `write`. They may not be durable yet. */
   current: HardState;
   private readonly file: DiskFile;
   private readonly onFatal: (error: DiskError) => void;
   private counter: number;
-  private busy = false;
-  private waiting: { readonly hardState: HardState; readonly done: () => void } | null = null;
-  private stopped = false;
+  private isWriting = false;
+  /** A change that is waiting until the previous change has reached the second slot. */
+  private queuedWrite: { readonly hardState: HardState; readonly done: () => void } | null = null;
+  private isStopped = false;
 
   constructor(
     file: DiskFile,
@@ -65,23 +79,27 @@ export class HardStateStore {
     this.onFatal = onFatal;
   }
 
-  /** Makes a change durable, then calls `done`. At most one at a time: not before `done` of the one
-   *  before. */
+  /**
+   * Makes a new term and vote durable, and then calls `done`. The caller must wait for `done`
+   * before it writes again. If the disk fails, the store calls `onFatal` instead of `done`.
+   */
   write(hardState: HardState, done: () => void): void {
-    assert(this.waiting === null, "another write of the term and vote is in progress");
+    assert(this.queuedWrite === null, "another write of the term and vote is in progress");
     assert(
       hardState.term >= this.current.term,
       `the term cannot decrease from ${this.current.term} to ${hardState.term}`,
     );
     this.current = hardState;
-    if (this.busy) this.waiting = { hardState, done };
+    if (this.isWriting) this.queuedWrite = { hardState, done };
     else this.startWrite(hardState, done);
   }
 
-  /** Rewrites any slot that no longer holds the current state. An intact slot is not touched, so a
-   *  crash during the repair loses nothing. Does nothing while a change is being written. */
+  /**
+   * Repairs a corrupt copy of the term and vote. The intact copy is not touched, so a crash during
+   * the repair loses nothing. Does nothing while a change is being written.
+   */
   scrub(): void {
-    if (this.busy || this.stopped) return;
+    if (this.isWriting || this.isStopped) return;
     const bytes = encodeSlot(this.counter, this.current);
     try {
       for (const offset of [0, BLOCK_BYTES]) {
@@ -94,20 +112,21 @@ export class HardStateStore {
     }
   }
 
+  /** Closes the file. Callbacks of writes in flight are not called. */
   close(): void {
-    this.stopped = true;
+    this.isStopped = true;
     this.file.close();
   }
 
   private startWrite(hardState: HardState, done: () => void): void {
-    this.busy = true;
+    this.isWriting = true;
     this.counter += 1;
     const bytes = encodeSlot(this.counter, hardState);
     this.writeSlot(0, bytes, () => {
       this.writeSlot(1, bytes, () => {
-        this.busy = false;
-        const next = this.waiting;
-        this.waiting = null;
+        this.isWriting = false;
+        const next = this.queuedWrite;
+        this.queuedWrite = null;
         if (next !== null) this.startWrite(next.hardState, next.done);
       });
       done();
@@ -128,22 +147,31 @@ export class HardStateStore {
   }
 
   private fail(error: DiskError): void {
-    if (this.stopped) return;
-    this.stopped = true;
+    if (this.isStopped) return;
+    this.isStopped = true;
     this.onFatal(error);
   }
 }
 
-/** Makes both slots of a new directory, synced. Throws DiskError. */
+/**
+ * Durably creates the file with the term and vote in a new data directory.
+ *
+ * @throws {DiskFailure} If the file cannot be written.
+ */
 export function createHardState(disk: Disk, hardState: HardState): void {
   const bytes = new Uint8Array(2 * BLOCK_BYTES);
   for (const offset of [0, BLOCK_BYTES]) bytes.set(encodeSlot(1, hardState), offset);
   replaceFile(disk, HARD_STATE_FILE, () => bytes);
 }
 
-/** Opens the slots for writing, with the term raised to `minTerm`; both are rewritten and synced,
- *  because what was read may have been in the page cache only. Null when neither can be read: a
- *  wiped node. Throws DiskError. */
+/**
+ * Opens the stored term and vote for writing. Rewrites and syncs both copies, because the values
+ * that were read may have existed only in the page cache.
+ *
+ * @param minTerm - If the stored term is lower, it is raised to this term, with no vote.
+ * @returns Null if the file is missing or both copies are invalid.
+ * @throws {DiskFailure} If the file cannot be read or written.
+ */
 export function openHardState(
   disk: Disk,
   minTerm: number,
@@ -155,7 +183,7 @@ export function openHardState(
   const current = hardState.term >= minTerm ? hardState : { term: minTerm, votedFor: null };
   const counter = newest.counter + 1;
   const bytes = encodeSlot(counter, current);
-  // The slot that is not the newest first: at every moment one of the two is whole.
+  // Overwrite the older slot first, so that one valid slot exists at every moment.
   const file = disk.open(HARD_STATE_FILE, false);
   for (const offset of [BLOCK_BYTES - newest.offset, newest.offset]) {
     file.writeSync(offset, bytes);
@@ -164,8 +192,7 @@ export function openHardState(
   return new HardStateStore(file, current, counter, onFatal);
 }
 
-/** The slots that can be read, the newer first. One is enough; that it is only one is worth
- *  saying. */
+/** Reads the valid copies of the term and vote from disk, newest first. There are zero to two. */
 export function loadSlots(disk: Disk): readonly Slot[] {
   if (!disk.exists(HARD_STATE_FILE)) return [];
   const file = disk.open(HARD_STATE_FILE, false);
@@ -174,7 +201,7 @@ export function loadSlots(disk: Disk): readonly Slot[] {
   return decodeSlots(bytes);
 }
 
-/** The same of the bytes of a whole file. */
+/** Decodes the valid copies of the term and vote from the file's content, newest first. */
 export function decodeSlots(bytes: Uint8Array): readonly Slot[] {
   return [0, BLOCK_BYTES]
     .flatMap((offset) => decodeSlot(bytes, offset) ?? [])

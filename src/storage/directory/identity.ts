@@ -1,9 +1,13 @@
-/** Who a data directory is: one small file of JSON, replaced whole or not at all.
+/**
+ * Reads and writes the identity file, which records the node and the cluster that a data directory
+ * belongs to. The file has one line of JSON and one line with its checksum.
  *
- *  It holds its own inode and time of birth, so a copy of the directory knows that it is one: moved
- *  to another disk, restored from an archive, or a clone. Two with one memory could vote twice, and
- *  nobody can tell whether the original lives. So a copy keeps its log and is somebody else from
- *  its first start on, under a new incarnation, until the members give it the original's place. */
+ * The file also stores its own inode number and creation time, so a node can detect that its
+ * directory was copied, moved to another disk or unpacked from an archive. The original may still
+ * be running, and two nodes with one identity could vote twice in a term. A copy therefore keeps
+ * its log but gets a new incarnation, and is a non-member until the user replaces the original with
+ * it.
+ */
 
 import { DISCOVERY_PORT, defaultPort } from "../../base/hosts.ts";
 import { MAX_MEMBERS } from "../../base/limits.ts";
@@ -42,7 +46,9 @@ import { wipeDisk, finishWipe } from "./wipe.ts";
 
 const MAX_IDENTITY_BYTES = 262_144;
 
-/** Texts by names that are free; in files only. */
+/**
+ * The schema for a JSON object with arbitrary keys and string values. It has no MessagePack form.
+ */
 const stringMap: Schema<Readonly<Record<string, string>>> = {
   write: () => null,
   read: (input) =>
@@ -51,33 +57,38 @@ const stringMap: Schema<Readonly<Record<string, string>>> = {
       : new DecodeError("expected an object with string values"),
 };
 
-/** A member whose node ID was last used by a node of the successor cluster `clusterId`. */
 const successorMember = struct({
   id: nodeId,
-  /** The member's incarnation. The entry does not apply to a node that replaces the member. */
+  /** The member's incarnation, so that this record does not apply to the member's replacement. */
   incarnation: id16,
   clusterId: id16,
   userHost: rawText(1_024),
   dataDir: nullable(rawText(1_024)),
 });
+/** A member whose node ID was last used by a node of a restored or recovered cluster. */
 export type SuccessorMember = ValueOf<typeof successorMember>;
 
+/**
+ * The schema of the identity. All its JSON keys are frozen, because existing data directories
+ * contain them and older releases must be able to read the file after a downgrade.
+ */
 const identityFields = struct({
   cluster: clusterName,
   id: nodeId,
   incarnation: id16,
-  /** The one under which the log was begun, which seeds its checksums. */
+  /** The incarnation that the directory had when its log was created. It seeds log checksums. */
   logIncarnation: id16,
-  /** Rises at every start; the hello says it, so that copied directories are detected. */
+  /** The number of times the node has started. Peers use it to detect a copied directory. */
   bootCount: uint,
+  /** The definition of the cluster. Null until this node has accepted or learned one. */
   bootstrapRecord: jsonKey("founding", nullable(bootstrapRecord)),
-  /** When this directory learned of the founding. */
+  /** The wall-clock time at which this node learned that the cluster was bootstrapped. */
   createdAtMs: jsonKey("foundedMs", nullable(finiteNumber)),
-  /** True once this node has been a member (signed by all, or admitted): it never founds again. */
+  /** True once this node has bootstrapped or joined a cluster. It then never bootstraps again. */
   member: bool,
-  /** Clusters that were founded on this one's log (src/node/bootstrap/bootstrap-record.ts). */
+  /** The clusters that are known to have been restored or recovered from this cluster's log. */
   successors: jsonKey("children", list(successorCluster, MAX_SUCCESSOR_CLUSTERS)),
-  /** Used only for advice in `raft status`. Omitted if there are none. */
+  /** The members last seen in a restored or recovered cluster, for advice in `raft status`. */
   successorMembers: jsonKey(
     "successors",
     withDefault<readonly SuccessorMember[] | undefined>(
@@ -85,37 +96,45 @@ const identityFields = struct({
       undefined,
     ),
   ),
-  /** Last good addresses of others: "host:port" by node id. Hints. */
+  /** The last working "host:port" of each peer by node ID, as a starting point for discovery. */
   addresses: stringMap,
   /** The port to use at the next start. Null stands for 7400 + ID, even if that exceeds 7499. */
   port: nullable(uint),
+  /** The wall-clock time of the node's latest start or clean shutdown. */
   lastUsedMs: finiteNumber,
 });
+/** The content of the identity file, which ties a data directory to one node of one cluster. */
 export type Identity = ValueOf<typeof identityFields>;
 
-/** Why a directory is not opened. */
+/** The reason why a node cannot use a data directory. */
 export type IdentityProblem = {
   readonly problem: "unreadable" | "other cluster" | "other id" | "other files";
+  /** The identity that the directory has, or null if it is missing or unreadable. */
   readonly found: Identity | null;
   readonly reason: string;
   /** True if the identity file is intact but has a format that this version cannot read. */
   readonly isUnsupported?: boolean;
 };
 
-/** `file`: its own inode and time of birth. */
+/** The schema of the identity file. `file` is the file's own inode number and creation time. */
 const identityFile = struct({ file: rawText(64), identity: identityFields });
 
-/** What `raft up` was told, and what a fresh directory becomes. */
+/** The identity that a starting node expects to find, or writes to an empty directory. */
 interface IdentityOptions {
   readonly cluster: string;
   readonly id: NodeId;
   readonly nowMs: WallMs;
-  /** 16 random bytes as hex, used when the directory is fresh. */
+  /** A new random incarnation, which is used if the directory is empty or has been copied. */
   readonly freshIncarnation: Incarnation;
 }
 
-/** Opens the identity at a start: finishes a wipe that was cut off, makes a fresh one, or checks
- *  the one that is there; counts the boot and syncs that. Throws DiskError. */
+/**
+ * Loads and validates the identity when a node starts, and durably increments its boot count.
+ * Creates an identity if the directory is empty, and first completes any interrupted wipe.
+ *
+ * @returns The identity, with `fresh` set if it was created, or the reason why it cannot be used.
+ * @throws {DiskFailure} If the directory cannot be read or written.
+ */
 export function openIdentity(
   disk: Disk,
   options: IdentityOptions,
@@ -148,7 +167,7 @@ export function openIdentity(
     const reason = `it belongs to node ${identity.id}`;
     return { ok: false, problem: "other id", found: identity, reason };
   }
-  // Whoever was moved before holds a member's log.
+  // A directory that was copied earlier is no longer marked as a member, but has a member's log.
   const wasMember = identity.member || identity.incarnation !== identity.logIncarnation;
   const isEmpty = !wasMember && !disk.exists(HARD_STATE_FILE);
   if (isCopy && isEmpty) {
@@ -163,7 +182,7 @@ export function openIdentity(
   return { ok: true, identity: booted, fresh: false };
 }
 
-/** Of a directory that was never a member's. */
+/** Returns the identity of a node that starts for the first time. */
 export function freshIdentity(options: IdentityOptions): Identity {
   return {
     cluster: options.cluster,
@@ -182,8 +201,12 @@ export function freshIdentity(options: IdentityOptions): Identity {
   };
 }
 
-/** Reads and checks the file without changing anything; null when there is none. `isCopy`: it was
- *  written to another file. */
+/**
+ * Reads and validates the identity file without changing anything.
+ *
+ * @returns Null if there is no identity file. `isCopy` is true if the file is a copy of the file
+ *   that the node wrote.
+ */
 export function readIdentity(
   disk: Disk,
 ):
@@ -206,23 +229,31 @@ export function readIdentity(
   return { ok: true, identity: parsed.identity, isCopy: actualFileId !== parsed.file };
 }
 
-/** Whose directory it is by its own word, also of a copy; null when it does not say. */
+/** Returns the stored identity, even of a copied directory. Null if it is missing or invalid. */
 export function tryReadIdentity(disk: Disk): Identity | null {
   const read = readIdentity(disk);
   return read?.ok === true ? read.identity : null;
 }
 
-/** Replaces the identity, durable on return. Throws DiskError. */
+/**
+ * Replaces the identity file atomically and durably.
+ *
+ * @throws {DiskFailure} If the file cannot be written.
+ */
 export function writeIdentity(disk: Disk, identity: Identity): void {
   replaceFile(disk, IDENTITY_FILE, () => encodeIdentityFile(disk, identity, true));
   const written = readIdentity(disk);
-  // Some file systems report the last change as the birth: there the inode alone must do.
+  // Some file systems change a file's creation time later. On those, store only the inode number.
   if (written?.ok !== true || written.isCopy)
     replaceFile(disk, IDENTITY_FILE, () => encodeIdentityFile(disk, identity, false));
 }
 
-/** The same, off the loop. One that is written meanwhile by `writeIdentity` is newer, and stays.
- *  Throws DiskError, as the end of the write does. */
+/**
+ * Replaces the identity file in the background. If `writeIdentity` runs in the meantime, its newer
+ * identity is retained and this one is discarded.
+ *
+ * @throws {DiskFailure} If a blocking step fails, either in this call or when the write completes.
+ */
 export function writeIdentityAsync(
   disk: Disk,
   identity: Identity,
@@ -242,7 +273,7 @@ export function writeIdentityAsync(
   });
 }
 
-/** Of the new file, which is there already. */
+/** Returns the content for the temporary identity file, which must already exist. */
 function encodeIdentityFile(disk: Disk, identity: Identity, includeBirthTime: boolean): Uint8Array {
   const file = disk.fileId(`${IDENTITY_FILE}.new`, includeBirthTime);
   const body = JSON.stringify({
@@ -253,6 +284,7 @@ function encodeIdentityFile(disk: Disk, identity: Identity, includeBirthTime: bo
   return new TextEncoder().encode(`${body}\n${textChecksum(body)}\n`);
 }
 
+/** Parses the identity file. Returns a string with the reason if the file is corrupt. */
 function parseIdentityFile(
   disk: Disk,
 ): { readonly file: string; readonly identity: Identity } | UnsupportedFormatError | string {

@@ -1,7 +1,11 @@
-/** The lock on a data directory: the kernel's, so it is gone with the process however that ends,
- *  and valid across machines that share the directory where the file system passes locks on.
- *  SQLite's exclusive transaction is the one lock that Bun reaches on every platform. A text beside
- *  it names the holder. */
+/**
+ * Locks a data directory, so that only one process can use it at a time.
+ *
+ * The lock is a file lock in the kernel, so it is released however the process exits. It also works
+ * between machines if a shared file system supports locks. It is taken through an exclusive SQLite
+ * transaction, the only file lock that Bun offers on every platform. A second file describes the
+ * process that holds the lock.
+ */
 
 import { Database } from "bun:sqlite";
 import { hostname } from "node:os";
@@ -36,54 +40,71 @@ const MAX_HOLDER_BYTES = 4_096;
 /** The locks that this process holds, each with the `fileIdentity` of its file. The reference also
  *  keeps the garbage collector from closing the database, which would release the lock. */
 const heldLocks = new Map<Database, string | null>();
-/** A command that only looks whether a node runs shares the lock for a moment, on a busy machine
- *  for longer. A start waits so long for it. */
+/**
+ * How long one attempt to lock the directory waits. Commands that check for a running node hold a
+ * shared lock briefly, or for longer on a busy machine.
+ */
 const BUSY_TIMEOUT_MS = 300;
-/** It does so this often, for six seconds in all, as long as nobody holds the lock alone. */
+/** The number of attempts to lock a directory while other processes hold only shared locks. */
 const MAX_LOCK_ATTEMPTS = 20;
 
-/** So often the file may be removed while a start waits for it. */
+/** How many times the lock file may be replaced during `acquireLock` before it gives up. */
 const MAX_LOCK_FILE_REPLACEMENTS = 10;
 
-/** A description of the process that holds a directory. */
+/** The schema of the file `lock.holder`. Its JSON keys are frozen, as other releases read it. */
 const holderFields = struct({
   user: text(MAX_HOLDER_BYTES),
   host: text(MAX_HOLDER_BYTES),
-  /** In the file, the holder's PID in its own PID namespace. In values that this module returns,
-   *  its PID in the caller's namespace, or null if the caller cannot address the process. */
+  /**
+   * The holder's process ID. The file stores the PID from the holder's own PID namespace. This
+   * module returns the PID in the caller's namespace, or null if the holder is not visible there.
+   */
   pid: nullable(uint),
-  /** "10.0.0.7:7401", or "" before it is known. */
+  /**
+   * The node's address, such as "10.0.0.7:7401". It is empty until the node has opened its port.
+   */
   address: text(MAX_HOLDER_BYTES),
-  /** The machine's, not the process's; null where the system has none. */
+  /** The kernel's ID for the current boot of the holder's machine. Null if there is no such ID. */
   machineBootId: nullable(text(MAX_HOLDER_BYTES)),
+  /** The wall-clock time at which the holder started. */
   sinceMs: finiteNumber,
 });
+/** A description of the process that holds the lock on a data directory. */
 export type LockHolder = ValueOf<typeof holderFields>;
 
-/** A directory that this process holds. */
+/** The lock that this process holds on a data directory. */
 export interface DirectoryLock {
   /** The previous holder, if it ended without releasing the lock. */
   readonly crashedHolder?: CrashedHolder | undefined;
-  /** Says more about the holder, such as the address once it is known. */
+  /** Updates the description of this process in the holder file, for example to add its address. */
   updateHolder(changes: Partial<LockHolder>): void;
-  /** `removeFiles`: the lock's own files go too, and the directory, if it was made for this lock and
-   *  nothing is in it. */
+  /**
+   * Releases the lock.
+   *
+   * @param removeFiles - If true, also deletes the lock file and the empty directory, provided that
+   *   `acquireLock` created them.
+   */
   release(removeFiles?: boolean): void;
   /** Releases the lock as a crash would, so that the next holder finds a `crashedHolder`. */
   abandon(): void;
 }
 
-/** A process that left its description behind. */
+/** A process that held the directory lock and exited without releasing it. */
 export interface CrashedHolder {
-  /** Whether it was a node, as opposed to a command such as `raft wipe`. */
+  /** True if the process was a node, and false if it was a command such as `raft wipe`. */
   readonly wasNode: boolean;
   readonly startedMs: number;
-  /** Whether the machine has restarted since. False if that is unknown. */
+  /** True if the machine is known to have restarted since the process took the lock. */
   readonly rebooted: boolean;
 }
 
-/** Takes the lock; the directory is made when missing. `holder` null: held by somebody who left no
- *  text. Throws DiskFailure when the directory cannot be written. */
+/**
+ * Locks a data directory, and creates the directory if it is missing.
+ *
+ * @param holder - The description of this process, for other processes that find the lock taken.
+ * @returns The lock, or else the current holder, which is null if its description is missing.
+ * @throws {DiskFailure} If the directory is not writable.
+ */
 export function acquireLock(
   directory: string,
   holder: LockHolder,
@@ -91,15 +112,16 @@ export function acquireLock(
   | { readonly ok: true; readonly lock: DirectoryLock }
   | { readonly ok: false; readonly holder: LockHolder | null } {
   const isNew = makeDirectory(directory);
-  // It may be somebody else's: only what was made here goes again.
+  // An existing file named "lock" may belong to another program, so it must not be deleted later.
   const isOwnFile = !openRealDisk(directory, false).exists(LOCK_FILE);
-  // SQLite does not say why it cannot open a file.
+  // Check the permissions first, because SQLite does not report why it cannot open a file.
   for (const path of [directory, join(directory, LOCK_FILE)]) checkAccess(path, true);
   const database = lockDatabase(directory);
   if (database === null) return { ok: false, holder: readHolder(directory) };
   heldLocks.set(database, fileIdentity(join(directory, LOCK_FILE)));
   const crashedHolder = readCrashedHolder(directory, holder);
-  // A crash leaves its text: on a full disk that would name a process that is not ours.
+  // Delete the description of a crashed holder first, because it would otherwise remain and name
+  // the wrong process if the disk is too full for the new description.
   removeHolder(directory);
   writeHolder(directory, holder);
   const abandon = (): void => {
@@ -113,7 +135,8 @@ export function acquireLock(
       writeHolder(directory, { ...holder, ...changes }),
     release: (removeFiles = false) => {
       removeHolder(directory);
-      // Otherwise a power loss could bring the file back, and it would be taken for a crash.
+      // Sync the deletion, because a holder file that reappears after a power loss looks like a
+      // crash.
       orNull(() => openRealDisk(directory, false).syncDirectory());
       if (removeFiles && isOwnFile) removeLock(directory);
       abandon();
@@ -123,8 +146,12 @@ export function acquireLock(
   return { ok: true, lock };
 }
 
-/** Who runs on this directory now; null when nobody does. Looking shares the lock with everybody
- *  else who looks: nobody takes a look for a running node. Leaves nothing behind. */
+/**
+ * Checks whether a process holds the lock on a data directory, without creating any file. The check
+ * takes only a shared lock, so concurrent checks do not mistake each other for a node.
+ *
+ * @returns Null if the directory is not locked. `holder` is null if its description is missing.
+ */
 export function lockHolder(directory: string): { readonly holder: LockHolder | null } | null {
   const database = openExistingDatabase(directory);
   if (database === null) return null;
@@ -133,8 +160,10 @@ export function lockHolder(directory: string): { readonly holder: LockHolder | n
   return isFree ? null : { holder: readHolder(directory) };
 }
 
-/** Null when there is none. It is not looked for by reading: closing any other descriptor of the
- *  file would give up the locks that this process holds on it. */
+/**
+ * Opens the lock file read-only, or returns null if it is missing. Only SQLite may open this file,
+ * because closing any other descriptor for it would release this process's locks on it.
+ */
 function openExistingDatabase(directory: string): Database | null {
   try {
     return new Database(join(directory, LOCK_FILE), { readonly: true });
@@ -144,28 +173,29 @@ function openExistingDatabase(directory: string): Database | null {
   }
 }
 
-/** Takes the lock's file away from a directory that holds nothing any more. Only whoever holds the
- *  lock may: what others have open then is no lock, and they notice. Where an open file cannot be
- *  removed (Windows) it stays. */
+/**
+ * Deletes the lock file of an emptied directory, except on Windows if the file is open. The caller
+ * must hold the lock. Processes that are waiting for the deleted file notice this and retry.
+ */
 export function removeLock(directory: string): void {
   removeIfPossible(join(directory, LOCK_FILE));
 }
 
-/** Null when somebody else holds it, or others have looked at it all the time. */
+/** Takes the exclusive lock. Returns null if another process holds it or keeps sharing it. */
 function lockDatabase(directory: string): Database | null {
   const disk = openRealDisk(directory, false);
   for (let file = 0; file < MAX_LOCK_FILE_REPLACEMENTS; file++) {
     if (!disk.exists(LOCK_FILE)) disk.open(LOCK_FILE, true).close();
     const before = lockFileId(disk);
     const database = tryLockFile(directory);
-    // Its holder may have removed it meanwhile, and somebody else have made and locked another.
+    // The lock is void if the file was deleted meanwhile, as another process may lock a new one.
     if (database === null || (before !== null && before === lockFileId(disk))) return database;
     database.close();
   }
   return null;
 }
 
-/** Null when there is none. */
+/** Returns the inode number of the lock file, or null if the file does not exist. */
 function lockFileId(disk: Disk): string | null {
   try {
     return disk.fileId(LOCK_FILE, false);
@@ -191,12 +221,12 @@ function tryLockFile(directory: string): Database | null {
   return null;
 }
 
-/** False when another connection has the lock for itself; others may share it. */
+/** Reports whether no other process holds the exclusive lock. Shared locks do not count. */
 function isUnlocked(database: Database): boolean {
   return runUnlessBusy(() => void database.query("SELECT count(*) FROM sqlite_master").get());
 }
 
-/** False when another connection has the lock. */
+/** Runs an SQLite operation, and returns false if another process's lock blocks it. */
 function runUnlessBusy(work: () => void): boolean {
   try {
     work();
@@ -211,7 +241,7 @@ function hasCode(thrown: unknown, code: string): boolean {
   return thrown instanceof Error && "code" in thrown && String(thrown.code).startsWith(code);
 }
 
-/** On a full disk the holder has no name: it may have come to make room. */
+/** Writes the holder file. Ignores a full disk, because this process may be about to free space. */
 function writeHolder(directory: string, holder: LockHolder): void {
   const text = `${JSON.stringify(toJsonValue(holderFields, holder))}\n`;
   try {
@@ -221,8 +251,10 @@ function writeHolder(directory: string, holder: LockHolder): void {
   }
 }
 
-/** On a disk that has failed the text stays: without the lock it names nobody, and the reason why
- *  the node ends must not be lost over it. */
+/**
+ * Deletes the holder file. Ignores disk errors, because the file means nothing without the lock and
+ * such an error must not hide the reason why the node is stopping.
+ */
 function removeHolder(directory: string): void {
   removeIfPossible(join(directory, HOLDER_FILE));
 }

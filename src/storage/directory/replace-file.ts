@@ -1,11 +1,14 @@
-/** Purpose. */
+/** Replaces small files atomically, by writing a temporary file and renaming it. */
 
 import type { Disk, DiskFile } from "../../os/disk.ts";
 
-// ---------------------------------------------------------------------------------------------
-// Small files are replaced whole or not at all.
-
-/** Durable on return. `contents` may ask about the file that they are for. Throws DiskError. */
+/**
+ * Replaces the file `name` atomically and durably.
+ *
+ * @param contents - Returns the new content. It is called after the temporary file has been
+ *   created, so it can examine that file.
+ * @throws {DiskFailure} If the file cannot be written.
+ */
 export function replaceFile(disk: Disk, name: string, contents: () => Uint8Array): void {
   const file = openReplacement(disk, name);
   file.writeSync(0, contents());
@@ -15,7 +18,7 @@ export function replaceFile(disk: Disk, name: string, contents: () => Uint8Array
   disk.syncDirectory();
 }
 
-/** An empty file that is to take that name. */
+/** Creates the empty temporary file `<name>.new`, and deletes any earlier file of that name. */
 export function openReplacement(disk: Disk, name: string): DiskFile {
   const temporaryName = `${name}.new`;
   if (disk.exists(temporaryName)) disk.remove(temporaryName);

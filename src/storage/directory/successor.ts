@@ -1,12 +1,15 @@
-/** A cluster that was founded on the log of another one, its *child*.
+/**
+ * Defines how a successor cluster continues the log of its predecessor. A successor is a cluster
+ * that `raft restore` or `raft recover` creates from the log of another cluster.
  *
- *      the parent's records, as they are     one record of the child      what it adds
- *      1 ........................ 931,077    931,078 .. 1,000,000,000     1,000,000,001 ...
+ *     predecessor's records    successor's first record    successor's entries
+ *     1 ... 931,077            931,078 ... 1,000,000,000   1,000,000,001 ...
  *
- *  That record, the child's only voter as a configuration, covers a gap of indexes and begins a
- *  term far above: so no index, token or request that the parent's clients were told of can mean
- *  something else here, however far the parent went on. What the parent had decided about keeping
- *  its log ends there. */
+ * The successor's first record is a configuration with a single voter. It skips a large range of
+ * indexes and terms, because the predecessor may have continued beyond the inherited log. An index
+ * or fencing token that the predecessor gave to a client therefore never gets a second meaning. The
+ * record also resets the retention policy.
+ */
 
 import type { BootstrapRecord, LogIndex, Term, WallMs } from "../../base/types.ts";
 import { CorruptionError } from "../../os/disk.ts";
@@ -15,11 +18,13 @@ import { encodePayloads, encodeRecord, NO_CLIENT, RECORD_KIND } from "../../prot
 import type { LogStore } from "../log/store.ts";
 import { initialStateOf, logIdOf } from "./cluster-id.ts";
 
-/** The child's first term is so far above the parent's last. */
+/** The number of terms that a restored or recovered cluster skips after the old cluster's term. */
 const SUCCESSOR_TERM_GAP = 1_000;
 
-/** Where the own entries of a child begin whose parent's log ended at `index`: behind a multiple of
- *  a thousand million. */
+/**
+ * Returns the index of the first new entry in a cluster whose inherited log ends at `index`. The
+ * result is one more than the next multiple of 1,000,000,000.
+ */
 export function successorStartIndex(index: LogIndex): LogIndex {
   return (Math.floor(index / 1_000_000_000) + 1) * 1_000_000_000 + 1;
 }
@@ -32,7 +37,9 @@ export function indexGaps(
   return ends.map((end) => ({ from: end + 1, to: successorStartIndex(end) - 1 }));
 }
 
-/** How many entries there are behind `after`, up to `to`: none has an index of a gap. */
+/**
+ * Counts the entries in the index range (`after`, `to`], without indexes that a restore skipped.
+ */
 export function countEntriesBetween(
   predecessor: BootstrapRecord["predecessor"],
   after: LogIndex,
@@ -43,8 +50,10 @@ export function countEntriesBetween(
   return missing.reduce((entries, count) => entries - Math.max(0, count), to - after);
 }
 
-/** Whether a cluster was founded on what another one had added to its log, be it by way of a third.
- *  Two that were founded on the same are none of each other's. */
+/**
+ * Reports whether the first cluster was restored or recovered from `other`, directly or through
+ * intermediate clusters. Two clusters that were restored from the same log are unrelated.
+ */
 export function isSuccessorOf(
   { cluster, predecessor }: BootstrapRecord,
   other: BootstrapRecord,
@@ -54,7 +63,7 @@ export function isSuccessorOf(
   return other.predecessor === null || predecessor.earlierIndexes.includes(other.predecessor.index);
 }
 
-/** Which of two clusters is a child of the other; null: neither. */
+/** Returns 0 if `first` was restored or recovered from `second`, 1 for the reverse, else null. */
 export function whichIsSuccessor(
   first: BootstrapRecord | null,
   second: BootstrapRecord | null,
@@ -64,8 +73,13 @@ export function whichIsSuccessor(
   return isSuccessorOf(second, first) ? 1 : null;
 }
 
-/** Appends a child's first record where its founder has none yet. `term`: that of the hard state;
- *  `timeMs`: of the newest record. Throws StorageDamage where the parent's log is not whole. */
+/**
+ * Appends the first record of a restored or recovered cluster, unless the log already has it.
+ *
+ * @param term - The node's current term.
+ * @param timeMs - The timestamp of the newest record in the log.
+ * @throws {CorruptionError} If the inherited log is incomplete.
+ */
 export function maybeAppendSuccessorRecord(
   log: LogStore,
   bootstrapRecord: BootstrapRecord,

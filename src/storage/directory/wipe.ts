@@ -1,4 +1,7 @@
-/** Purpose. */
+/**
+ * Deletes a node's data in a crash-safe way. A marker file exists during the wipe, so that the next
+ * start completes an interrupted wipe instead of using partial data.
+ */
 
 import type { Disk } from "../../os/disk.ts";
 import { openRealDisk } from "../../os/real-disk.ts";
@@ -6,24 +9,27 @@ import { parseHeaderCopyName } from "../log/file-names.ts";
 import { isNodeFile } from "./files.ts";
 import { removeLock } from "./lock.ts";
 
-/** While this file is there a wipe has begun and not ended. */
+/** The marker file that exists while a wipe is in progress. */
 const WIPING_FILE = "wiping";
 
-/** Makes a directory fresh: the next start gives it a new incarnation. The caller holds the lock,
- *  whose file goes too, or knows that nobody runs here. A wipe that is cut off is finished by the
- *  next start. Throws DiskError. */
+/**
+ * Deletes a node's data and the lock file, but no unrelated files. The caller must hold the
+ * directory lock or know that no node is running.
+ *
+ * @throws {DiskFailure} If a file cannot be deleted.
+ */
 export function wipeDirectory(directory: string): void {
   wipeDisk(openRealDisk(directory, false));
   removeLock(directory);
 }
 
-/** True when a directory holds nothing of a node, at most the lock's files. Throws DiskError. */
+/** Reports whether a directory is free of node data. The lock files do not count as data. */
 export function hasNoNodeData(directory: string): boolean {
   const names = openRealDisk(directory, false).list();
   return !names.some((name) => isNodeFile(name) || name === WIPING_FILE);
 }
 
-/** The same through an open disk. */
+/** Deletes all files of a node from an open directory, except for the lock files. */
 export function wipeDisk(disk: Disk): void {
   beginWipe(disk);
   for (const name of disk.list())
@@ -32,8 +38,10 @@ export function wipeDisk(disk: Disk): void {
   endWipe(disk);
 }
 
-/** From now on whatever is in the directory goes at the next start, until `endWipe`: also what is
- *  being made there and means nothing before it is whole. Durable on return. */
+/**
+ * Durably marks a directory so that the next start wipes it, unless `endWipe` is called first.
+ * `restore` also uses the mark, because a partly restored log must never be used.
+ */
 export function beginWipe(disk: Disk): void {
   const marker = disk.open(WIPING_FILE, true);
   marker.fsyncSync();
@@ -41,11 +49,12 @@ export function beginWipe(disk: Disk): void {
   disk.syncDirectory();
 }
 
-/** One that was cut off. */
+/** Completes a wipe that was interrupted. Does nothing if there was none. */
 export function finishWipe(disk: Disk): void {
   if (disk.exists(WIPING_FILE)) wipeDisk(disk);
 }
 
+/** Durably removes the mark that `beginWipe` set. */
 export function endWipe(disk: Disk): void {
   disk.remove(WIPING_FILE);
   disk.syncDirectory();

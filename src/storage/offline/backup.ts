@@ -1,5 +1,16 @@
-/** Logs that no node writes to, a stopped node's or a backup: how they are read, how a backup
- *  grows, and how a new cluster is founded on one. */
+/**
+ * Writes a backup by adding closed segment files to it. Existing segments are never changed.
+ * `raft restore` creates the log of the new node in the same way.
+ *
+ * Each segment is written under a temporary name, with its header last, and is renamed once it is
+ * durable. A tool that copies the directory meanwhile therefore sees only complete segments. An
+ * interrupted run leaves at most one temporary file, which the next run replaces.
+ *
+ * Concurrent runs exclude each other without a lock, because many network shares have no working
+ * locks. Each run creates its own temporary file, deletes the temporary files of other runs, and
+ * then checks that the segment does not exist yet. If two runs write the same segment, the later
+ * run either finds the finished segment or has deleted the file that the earlier run would rename.
+ */
 
 import type { BootstrapRecord, LogIndex, Term } from "../../base/types.ts";
 import {
@@ -33,30 +44,19 @@ import { LOG_LIMITS, type LogRead } from "../types.ts";
 import { CLUSTER_NAME_FILE } from "./backup-name.ts";
 import { type LogOwner, logOwnerOf } from "./offline-log.ts";
 
-// ---------------------------------------------------------------------------------------------
-// Adds closed segments to a backup, and never changes one that is there. A restored node's log
-// begins in the same way.
-//
-// A segment is written under the name of one that is being prepared, its head last, and gets its
-// own name when all of it is durable. So whatever copies the directory meanwhile finds whole
-// segments, and a run that was cut off leaves at most that file, which the next one begins
-// anew.
-//
-// Concurrent runs are kept apart without a lock, because many network shares have no working locks.
-// Each run writes under a temporary name of its own. After it has created that file, it deletes the
-// temporary files of other runs, and then checks that the segment does not exist yet. Of two runs
-// that write the same segment, the later one therefore either finds the finished segment or has
-// deleted the file that the earlier one would rename.
-
-/** A segment that has grown so large is closed. */
+/** The size at which a backup closes its current segment file and starts the next one. */
 const MAX_SEGMENT_BYTES = LOG_LIMITS.maxSegmentBytes;
-/** A backup's heads would grow with the number of clients. All but the last one count as forgotten
- *  there; `restore` finds the others again in the records. */
+/**
+ * The number of client sessions in a backup's segment headers. Storing all sessions would make each
+ * header grow with the number of clients, and `restore` rebuilds them from the records.
+ */
 const MAX_SESSIONS_IN_HEADER = 1;
-/** The name of a segment that is being written, with the ID of the run if it has one. */
+/** Matches the name of a segment file that is being written, with an optional run ID. */
 const TEMPORARY_NAME = /^\d{10}\.preparing(\.[0-9a-f]+)?$/;
-/** Names that may exist in a directory that becomes a backup: temporary files, the lock files of
- *  earlier versions, and what file systems, file servers and file managers create by themselves. */
+/**
+ * The names that may exist in a directory that becomes a backup: temporary files, the lock files of
+ * earlier releases, and files that file systems, file servers and file managers create.
+ */
 const IGNORED_NAMES = [
   TEMPORARY_NAME,
   new RegExp(`^${CLUSTER_NAME_FILE}$`),
@@ -68,11 +68,11 @@ const IGNORED_NAMES = [
 
 /** The reason that `BackupWriter.open` returns for the backup of an unrelated cluster. */
 export const OTHER_CLUSTER_REASON = "the directory contains a backup of another cluster";
-/** The reason that `BackupWriter.open` returns for the backup of this cluster's predecessor. */
+/** The reason that `BackupWriter.open` returns for a backup made before a restore or recovery. */
 export const PREDECESSOR_REASON =
   "the directory contains a backup of the older cluster from which this cluster was restored or recovered";
 
-/** Another run of `raft backup` writes to the same directory, so this run must stop. */
+/** The error with which a run of `raft backup` stops if another run writes to its directory. */
 export class ConcurrentBackupError extends DiskFailure {
   constructor() {
     super("EBUSY", ".", "another backup is being written to this directory");
@@ -81,16 +81,16 @@ export class ConcurrentBackupError extends DiskFailure {
 
 const NO_RECORDS = new Uint8Array(0);
 
-/** What the closed segments hold, and the one that is being written. */
+/** Describes the records in a backup, including those in the segment that is being written. */
 interface BackupContents {
   firstIndex: LogIndex;
-  /** The first index that was not trimmed. It may lie inside the first record. */
+  /** The first index that was not trimmed. It may be in the middle of the first record. */
   firstEntry: LogIndex;
   lastIndex: LogIndex;
   lastChecksum: number;
   lastTerm: Term;
   replicatedState: ReplicatedState;
-  /** Null: there is none yet. */
+  /** The header of the newest closed segment, or null if there is none yet. */
   newest: Pick<SegmentHeader, "segmentNumber" | "firstIndex" | "logStart"> | null;
 }
 
@@ -101,11 +101,12 @@ interface OpenSegment {
   /** The temporary name of `file`. */
   readonly name: string;
   readonly file: DiskFile;
-  /** Where the next batch goes, and its number. */
+  /** The byte offset in the file at which the next batch of records will be written. */
   offset: number;
   batchNumber: number;
 }
 
+/** Appends verified records to a backup, or to the new log of a restored node. */
 export class BackupWriter {
   readonly #disk: Disk;
   readonly #owner: LogOwner;
@@ -114,7 +115,7 @@ export class BackupWriter {
   /** The temporary files that existed when this run started. */
   readonly #leftovers: readonly string[];
   #openSegment: OpenSegment | null = null;
-  /** The sessions for the header of the first segment; null if there are none to add. */
+  /** The client sessions for the header of the first segment, or null if there are none to add. */
   #trimmedSessions: Uint8Array | null = null;
 
   private constructor(disk: Disk, owner: LogOwner, contents: BackupContents, runId: string) {
@@ -125,7 +126,7 @@ export class BackupWriter {
     this.#contents = contents;
   }
 
-  /** Begins a log where there is none, as that directory's own. */
+  /** Creates a writer for a new log in a directory that has no segment files. */
   static create(
     disk: Disk,
     owner: LogOwner,
@@ -136,14 +137,19 @@ export class BackupWriter {
     return new BackupWriter(disk, owner, { ...empty, firstEntry: 1, replicatedState }, runId);
   }
 
-  /** Goes on with that cluster's backup, or begins one. A string is the reason why the directory
-   *  cannot be one. `runId`: random hex digits, required if other runs may write to the directory
-   *  concurrently. Throws StorageDamage, or DiskError. */
+  /**
+   * Opens a cluster's backup in order to extend it, or starts a new backup in an empty directory.
+   *
+   * @param runId - Random hex digits. They are required if other runs may write concurrently.
+   * @returns The writer, or a string with the reason why the directory cannot hold this backup.
+   * @throws {CorruptionError} If the end of the existing backup is corrupt.
+   * @throws {DiskFailure} If the directory cannot be read.
+   */
   static open(disk: Disk, bootstrapRecord: BootstrapRecord, runId = ""): BackupWriter | string {
     const owner = { clusterId: logIdOf(bootstrapRecord), incarnation: BACKUP_INCARNATION };
-    const leases = disk.list();
+    const fileNames = disk.list();
     if (listSegmentNames(disk).length === 0) {
-      const other = leases.find((name) => !IGNORED_NAMES.some((known) => known.test(name)));
+      const other = fileNames.find((name) => !IGNORED_NAMES.some((known) => known.test(name)));
       if (other !== undefined) return `the directory contains unrelated files, such as "${other}"`;
       const replicatedState = new ReplicatedState(
         initialStateOf(bootstrapRecord),
@@ -156,24 +162,27 @@ export class BackupWriter {
       return "it is the data directory of a node";
     if (existingOwner.clusterId !== owner.clusterId) return OTHER_CLUSTER_REASON;
     const contents = scanBackup(disk, owner);
-    // A successor shares its predecessor's entries, so matching checksums do not prove that a
-    // backup of only those entries is its own.
+    // A restored cluster shares its old entries with the original cluster. If the backup has only
+    // such entries, matching checksums do not prove which of the two clusters wrote it.
     const isInherited = contents.lastIndex <= (bootstrapRecord.predecessor?.index ?? 0);
     if (isInherited && !wasStartedBy(disk, bootstrapRecord)) return PREDECESSOR_REASON;
     return new BackupWriter(disk, owner, contents, runId);
   }
 
-  /** Reports whether `page`, which starts with the record that contains `lastIndex`, shows the same
-   *  history as this backup. */
+  /**
+   * Reports whether the cluster's log has the same history as this backup. The argument is a page
+   * of that log that starts with the record containing the backup's `lastIndex`.
+   */
   matches({ bytes }: LogRead): boolean {
     return recordHeadersOf(bytes)[0]?.checksum === this.#contents.lastChecksum;
   }
 
+  /** The index of the first entry in the backup. */
   get firstIndex(): LogIndex {
     return Math.max(this.#contents.firstIndex, this.#contents.firstEntry);
   }
 
-  /** Below firstIndex: nothing is there yet. */
+  /** The index of the last entry that was added. It is below `firstIndex` if there is none. */
   get lastIndex(): LogIndex {
     return this.#contents.lastIndex;
   }
@@ -186,28 +195,33 @@ export class BackupWriter {
    * @param firstIndex - The index at which the backup starts.
    */
   setTrimmedSessions(rows: Uint8Array, firstIndex: LogIndex): void {
-    const header = this.#contents.replicatedState.snapshotBefore(firstIndex, 0);
+    const snapshot = this.#contents.replicatedState.snapshotBefore(firstIndex, 0);
     // A client that is missing from `rows` may have appended trimmed entries, so a restored cluster
     // must reject its retries instead of appending them again.
-    const summary = { ...header.summary, evictedUpTo: firstIndex - 1 };
+    const summary = { ...snapshot.summary, evictedUpTo: firstIndex - 1 };
     this.#contents.replicatedState = new ReplicatedState(
-      { ...header, summary },
+      { ...snapshot, summary },
       MAX_SESSIONS_IN_HEADER,
     );
     this.#trimmedSessions = sessionsBefore(rows, firstIndex);
   }
 
-  /** Adds whole records, at least one. A string is the reason why they do not follow what is there;
-   *  then nothing was added. `leases`: the cluster's of late, for a backup that begins behind the
-   *  entries that made them. `firstEntry`: for the first call, the first index that the source has
-   *  not trimmed. Throws DiskError. */
+  /**
+   * Verifies one or more complete records and appends them to the backup.
+   *
+   * @param leases - The cluster's current leases, needed if the entries that created them have been
+   *   trimmed. Used only in the first call for a new backup.
+   * @param firstEntry - The first index that the source has not trimmed. Used only in that call.
+   * @returns Null on success. Otherwise the reason why the records cannot be added.
+   * @throws {DiskFailure} If the backup cannot be written.
+   */
   add(
     { bytes, firstIndex, prevChecksum }: LogRead,
     leases: readonly Lease[] = [],
     firstEntry = firstIndex,
   ): UnsupportedFormatError | string | null {
     const contents = this.#contents;
-    // The log that is copied begins here: it may have let its oldest entries go.
+    // A new backup starts wherever the source log starts, which is after index 1 if it was trimmed.
     if (contents.newest === null && this.#openSegment === null) {
       Object.assign(contents, {
         firstIndex,
@@ -244,31 +258,38 @@ export class BackupWriter {
     return null;
   }
 
-  /** All that was added is durable on return. Throws DiskError. */
+  /**
+   * Finishes the current segment file, so that all added records are durable.
+   *
+   * @throws {DiskFailure} If the segment cannot be written, or another run has interfered.
+   */
   close(): void {
     if (this.#openSegment === null) return;
-    const { header: head, name, file } = this.#openSegment;
-    // A seal: without it the last batch could not be told from one that was cut off.
+    const { header, name, file } = this.#openSegment;
+    // End with an empty batch as a sync marker. Without it, corruption in the last batch would be
+    // indistinguishable from an interrupted write.
     this.#writeBatch(this.#openSegment, NO_RECORDS);
     const segmentBytes = this.#openSegment.offset;
-    file.writeSync(0, encodeSegmentHeader({ ...head, segmentBytes }));
+    file.writeSync(0, encodeSegmentHeader({ ...header, segmentBytes }));
     file.fsyncSync();
-    // Some shares cannot rename an open file.
+    // Close the file first, because some network shares cannot rename an open file.
     file.close();
     try {
-      this.#disk.rename(name, segmentName(head.segmentNumber));
+      this.#disk.rename(name, segmentName(header.segmentNumber));
     } catch (thrown) {
       throw thrown instanceof DiskFailure && thrown.code === "ENOENT"
         ? new ConcurrentBackupError()
         : thrown;
     }
     this.#disk.syncDirectory();
-    this.#contents.newest = head;
+    this.#contents.newest = header;
     this.#openSegment = null;
   }
 
-  /** Gives back the room of what is in no closed segment, where the disk has refused more. Nothing
-   *  can be added afterwards. If the disk refuses this too, the next run deletes the file. */
+  /**
+   * Deletes the unfinished segment file to free its space after a disk error. The writer must not
+   * be used afterwards. If the deletion fails, the next run deletes the file.
+   */
   discard(): void {
     if (this.#openSegment === null) return;
     const { name, file } = this.#openSegment;
@@ -278,19 +299,14 @@ export class BackupWriter {
   }
 
   #startSegment(): OpenSegment {
-    const {
-      newest,
-      firstIndex,
-      lastIndex,
-      lastChecksum: lastChain,
-      lastTerm,
-      replicatedState: derived,
-    } = this.#contents;
+    const { newest, firstIndex, lastIndex, lastChecksum, lastTerm, replicatedState } =
+      this.#contents;
     const { clusterId, incarnation } = this.#owner;
     const segmentNumber = (newest?.segmentNumber ?? 0) + 1;
-    // Files that were deleted here may still be in a copy, or come back.
+    // Keep the original start of the log, because segments that were deleted from this directory
+    // may still exist in a copy of it, or may be put back.
     const logStart = newest?.logStart ?? firstIndex;
-    const state = derived.snapshotBefore(lastIndex + 1, newest?.firstIndex ?? 0);
+    const state = replicatedState.snapshotBefore(lastIndex + 1, newest?.firstIndex ?? 0);
     const sessions = (newest === null ? this.#trimmedSessions : null) ?? state.sessions;
     const header = {
       segmentBytes: 0,
@@ -298,7 +314,7 @@ export class BackupWriter {
       clusterId,
       firstIndex: lastIndex + 1,
       termBefore: lastTerm,
-      checksumBefore: lastChain,
+      checksumBefore: lastChecksum,
       firstBatch: 1,
       logStart,
       firstEntry: this.#contents.firstEntry,
@@ -319,10 +335,10 @@ export class BackupWriter {
     };
   }
 
-  /** Makes sure that no other run can finish the segment that this run has just begun. */
-  #excludeOtherRuns({ header: head, name }: OpenSegment): void {
+  /** Ensures that no other run can finish the segment that this run has just started. */
+  #excludeOtherRuns({ header, name }: OpenSegment): void {
     const disk = this.#disk;
-    const isFinished = (): boolean => disk.exists(segmentName(head.segmentNumber));
+    const isFinished = (): boolean => disk.exists(segmentName(header.segmentNumber));
     const others = temporaryNames(disk).filter((other) => other !== name);
     // Two runs that start together must not delete each other's files, so the lower name wins.
     const yields = others.some((other) => other < name && !this.#leftovers.includes(other));
@@ -373,10 +389,16 @@ function temporaryNames(disk: Disk): readonly string[] {
   return disk.list().filter((name) => TEMPORARY_NAME.test(name));
 }
 
-/** Throws StorageDamage where the end is not whole: what came behind it could not be read. */
+/**
+ * Scans an existing backup to find its last record and the replicated state at that point.
+ *
+ * @throws {CorruptionError} If the end of the backup is corrupt, because records appended after it
+ *   would be unreadable.
+ */
 function scanBackup(disk: Disk, owner: LogOwner): BackupContents {
-  // Listed first, because a segment that a concurrent run adds during the scan is not corrupt.
-  const leases = listSegmentNames(disk);
+  // List the files before the scan, so that a segment that a concurrent run adds in the meantime is
+  // not reported as corrupt.
+  const fileNames = listSegmentNames(disk);
   const { segments, scan } = findLog({ disk, ...owner, limits: LOG_LIMITS });
   const list = new SegmentList(segments);
   const { first, active: last } = list;
@@ -384,7 +406,7 @@ function scanBackup(disk: Disk, owner: LogOwner): BackupContents {
   if (range !== undefined)
     throw new CorruptionError(formatCorruption(range), last.name, range.offset);
   const reached = segments.map(({ name }) => name);
-  const other = leases.find((name) => !reached.includes(name));
+  const other = fileNames.find((name) => !reached.includes(name));
   if (other !== undefined) throw new CorruptionError(INCOMPLETE_FILE_REASON, other, 0);
   const { state: replicatedState } = replayState(segments, last, scan, MAX_SESSIONS_IN_HEADER);
   list.close();

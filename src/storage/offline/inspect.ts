@@ -1,5 +1,7 @@
-/** Looking at a data directory without opening it: for `raft status`, `raft wipe` and `raft
- *  verify`. Nothing is written. */
+/**
+ * Summarizes a data directory or a backup for commands such as `raft status` and `raft wipe`,
+ * without locking or changing it.
+ */
 
 import type { BootstrapRecord, WallMs } from "../../base/types.ts";
 import { type Disk, DiskFailure, UnsupportedFormatError } from "../../os/disk.ts";
@@ -15,33 +17,38 @@ import type { SegmentScan } from "../log/segment-scan.ts";
 import { LOG_LIMITS } from "../types.ts";
 import { isBackupDirectory, type LogOwner, logOwnerOf } from "./offline-log.ts";
 
-/** How often a directory is looked at whose files go away meanwhile. */
+/** The maximum number of scans of a directory in which a running node keeps deleting segments. */
 const MAX_SCAN_ATTEMPTS = 10;
 
-/** What a person is told about a directory before touching it. */
+/** A summary of a data directory or backup, to show to the user before a command changes it. */
 export interface Inspection {
+  /** The directory's identity, or null if the identity file is missing or unreadable. */
   readonly identity: Identity | null;
-  /** Why this executable leaves it alone: another release wrote it. Null: it need not. */
+  /** The reason why this release cannot read the data of another release. Null if it can. */
   readonly unsupportedReason: string | null;
-  /** It is no node's. */
+  /** True if the directory is a backup and not the data directory of a node. */
   readonly isBackup: boolean;
-  /** Entries that can be read; null when that is not known. */
+  /** The number of entries in the log, or null if it is unknown. */
   readonly entries: number | null;
   readonly lastIndex: number | null;
-  /** Of its last entry. */
+  /** The term of the last entry, or null if it is unknown. */
   readonly lastTerm: number | null;
-  /** When it was closed in order; after a crash when its log, term or vote was last written, or
-   *  when it was started, whichever was later. Null: unreadable. */
+  /**
+   * The latest time at which the node started, shut down, or wrote its log or vote. Null if the
+   * identity file is unreadable.
+   */
   readonly lastUsedMs: WallMs | null;
 }
 
-/** Null when the directory does not exist or holds nothing of ours. A running node's directory may
- *  be inspected: what it is writing just now may not be counted. */
+/**
+ * Summarizes a directory. Returns null if it does not exist or has no raft data. If a node is
+ * running in the directory, its most recent entries may not be counted.
+ */
 export function inspect(directory: string): Inspection | null {
   return isDirectory(directory) ? inspectDisk(openOfflineDisk(directory)) : null;
 }
 
-/** The same through an open disk. */
+/** Summarizes an open directory. Returns null if it has no identity file and no log. */
 export function inspectDisk(disk: Disk): Inspection | null {
   if (!disk.exists(IDENTITY_FILE) && listSegmentNames(disk).length === 0) return null;
   const read = readIdentity(disk);
@@ -65,8 +72,10 @@ function lastUseOf(disk: Disk, identity: Identity): WallMs {
   return Math.max(identity.lastUsedMs, ...files.map((name) => disk.modifiedMs(name) ?? 0));
 }
 
-/** Newest first, up to the one that the log ends in: what a running node shows does not take longer
- *  when its log is longer. */
+/**
+ * Finds the last entry of a log. The search starts at the newest segment, so its duration does not
+ * depend on the length of the log.
+ */
 function endOfLog(
   disk: Disk,
   owner: LogOwner,
@@ -97,7 +106,7 @@ function endOfLog(
   });
 }
 
-/** A string is the reason why it cannot be read. */
+/** Scans and closes a segment file. Returns an error instead of throwing, unless it was deleted. */
 function tryScan(segment: SegmentFile): SegmentScan | Error {
   try {
     return segment.scan();
@@ -109,8 +118,12 @@ function tryScan(segment: SegmentFile): SegmentScan | Error {
   }
 }
 
-/** Looks at the segments of a directory. A running node may delete one between the list and the
- *  look: then `scanSegments` begins again. Throws DiskFailure. */
+/**
+ * Calls `scanSegments` with the numbers of all segment files in a directory. Starts over if a
+ * running node deletes one of the files during the call.
+ *
+ * @throws {DiskFailure} If a file cannot be read, or files keep disappearing.
+ */
 export function withSegmentNumbers<T>(
   disk: Disk,
   scanSegments: (segmentNumbers: readonly number[]) => T,
@@ -124,6 +137,7 @@ export function withSegmentNumbers<T>(
   }
 }
 
+/** Reports whether an exception means that a file does not exist. */
 export function isFileMissing(thrown: unknown): boolean {
   return thrown instanceof DiskFailure && thrown.code === "ENOENT";
 }

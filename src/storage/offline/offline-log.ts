@@ -1,4 +1,9 @@
-/** Purpose. */
+/**
+ * Reads a log that no node is writing to, such as a backup or the log of a stopped node. Nothing on
+ * disk is changed.
+ *
+ * A backup is a directory of closed segment files without an identity file or a stored vote.
+ */
 
 import { assert } from "../../base/assert.ts";
 import type { ClusterId, LogIndex } from "../../base/types.ts";
@@ -19,20 +24,15 @@ import { formatCorruption } from "../log/segment-scan.ts";
 import { runToCompletion } from "../log/steps.ts";
 import { type LogOptions, LOG_LIMITS, type LogLimits, type LogRead } from "../types.ts";
 
-// ---------------------------------------------------------------------------------------------
-// The log of a directory that no node writes to: a stopped node's, or a backup. Nothing in it is
-// changed.
-//
-// A backup is a data directory without an identity: closed segments, which any tool may copy.
-
 const CORRUPT_HEADER_REASON = "the segment header is corrupt";
+/** The message for a log that ends earlier than it did before corruption was found in it. */
 export const MISSING_ENTRIES_REASON =
   "the log lost entries to corruption and has not been repaired yet";
 
 /** Returns an error if a node's log had entries after `lastIndex` before corruption was found, and
  *  null otherwise. */
 export function findMissingEntries(disk: Disk, lastIndex: LogIndex): CorruptionError | null {
-  // A note that cannot be read may have named any index.
+  // An unreadable corruption marker may have stored any index, so assume that entries are missing.
   if ((readCorruptionMarker(disk) ?? Infinity) <= lastIndex) return null;
   const reason = `${MISSING_ENTRIES_REASON}; to restore only the remaining entries, use a copy of the directory without this marker file`;
   return new CorruptionError(reason, CORRUPTION_MARKER_FILE, 0);
@@ -44,17 +44,20 @@ export function isBackupDirectory(disk: Disk): boolean {
   return !isNode && listSegmentNames(disk).length > 0;
 }
 
-/** The reason why the segments of a directory without an owner cannot be read. */
+/** Returns the reason why segment files cannot be read if `logOwnerOf` has returned null. */
 export function ownerlessReason(disk: Disk): string {
   return isBackupDirectory(disk)
     ? CORRUPT_HEADER_REASON
     : "the file cannot be checked or read without a valid identity file";
 }
 
-/** What the checksums of a log's batches are seeded with. */
+/** The cluster ID and the incarnation that seed the checksums in a log's segment files. */
 export type LogOwner = Pick<LogOptions, "clusterId" | "incarnation">;
 
-/** Whose log lies there; null: there is none, or nobody can tell. */
+/**
+ * Determines the IDs that are needed to verify the log in a data directory or a backup. Returns
+ * null if there is no log or the IDs cannot be read.
+ */
 export function logOwnerOf(
   disk: Disk,
   identity: Identity | null = tryReadIdentity(disk),
@@ -63,7 +66,7 @@ export function logOwnerOf(
     const { bootstrapRecord, logIncarnation: incarnation } = identity;
     return bootstrapRecord === null ? null : { clusterId: logIdOf(bootstrapRecord), incarnation };
   }
-  // A node's that has lost its identity is no backup.
+  // A node's directory whose identity is lost must not be mistaken for a backup.
   if (disk.exists(IDENTITY_FILE) || disk.exists(HARD_STATE_FILE)) return null;
   for (const name of listSegmentNames(disk)) {
     const file = disk.open(name, false);
@@ -75,18 +78,21 @@ export function logOwnerOf(
   return null;
 }
 
+/** Read-only access to the log in a backup or in the data directory of a stopped node. */
 export class OfflineLog {
+  /** The ID of the cluster that created the log. */
   readonly clusterId: ClusterId;
+  /** The index of the oldest entry that can be read. */
   readonly firstIndex: LogIndex;
-  /** The last entries of a node may never have been committed. */
+  /** The index of the newest entry. In a node's log, the last entries may be uncommitted. */
   readonly lastIndex: LogIndex;
-  /** Why there may have been more behind it; null: there was not. */
+  /** The corruption that may hide entries after `lastIndex`, or null if the log is complete. */
   readonly corruption: CorruptionError | null;
   readonly #segments: SegmentList;
-  /** No turn ends here, so what was read stays as it is. */
-  readonly #memory = new ReadBufferPool();
-  /** The last segment whose header was verified in full. */
-  #verified: SegmentFile | null = null;
+  /** The read buffers. They are never recycled, so the results of earlier reads remain valid. */
+  readonly #buffers = new ReadBufferPool();
+  /** The most recent segment whose entire header has been verified. */
+  #verifiedSegment: SegmentFile | null = null;
 
   private constructor(
     clusterId: ClusterId,
@@ -101,8 +107,13 @@ export class OfflineLog {
     this.lastIndex = lastIndex;
   }
 
-  /** Null: there is none, or no entry in it. With `from` it may begin behind what is damaged in
-   *  front of that entry. Throws StorageDamage, or DiskError. */
+  /**
+   * Opens the log in a directory. Returns null if there is no log or the log has no entries.
+   *
+   * @param from - The first index that the caller needs. Corruption before it may be skipped.
+   * @throws {CorruptionError} If the log cannot be located.
+   * @throws {DiskFailure} If a file cannot be read.
+   */
   static open(disk: Disk, from?: LogIndex, limits: LogLimits = LOG_LIMITS): OfflineLog | null {
     const owner = logOwnerOf(disk);
     const [oldest] = listSegmentNames(disk);
@@ -114,25 +125,29 @@ export class OfflineLog {
     const missing = findMissingEntries(disk, scan.lastIndex);
     if (missing !== null) recordError(missing);
     const list = new SegmentList(segments);
-    // `read` never reaches the last segment if that one holds no entry.
+    // Check the header of an empty last segment here, because `read` never opens that segment.
     if (list.active.firstIndex > scan.lastIndex && !list.active.isHeaderIntact())
       recordError(new CorruptionError(CORRUPT_HEADER_REASON, list.active.name, 0));
     const log = new OfflineLog(owner.clusterId, list, scan.lastIndex, errors[0] ?? null);
     return log.lastIndex < log.firstIndex && log.corruption === null ? null : log;
   }
 
-  /** Whole records from the one that contains `index`, at least one, at most `maxBytes` beyond the
-   *  first. Throws StorageDamage, or DiskError. */
+  /**
+   * Reads the record that contains `index`, and at most `maxBytes` of the records after it.
+   *
+   * @throws {CorruptionError} If the record is corrupt.
+   * @throws {DiskFailure} If a file cannot be read.
+   */
   read(index: LogIndex, maxBytes: number): LogRead {
     const segment = this.#segments.containing(index);
     assert(segment !== undefined, () => `entry ${index} is not in the log`);
-    if (segment !== this.#verified && !segment.isHeaderIntact())
+    if (segment !== this.#verifiedSegment && !segment.isHeaderIntact())
       throw new CorruptionError(CORRUPT_HEADER_REASON, segment.name, 0);
-    this.#verified = segment;
-    const read = (): LogRead | null => segment.read(index, maxBytes, this.#memory);
+    this.#verifiedSegment = segment;
+    const read = (): LogRead | null => segment.read(index, maxBytes, this.#buffers);
     let found = read();
     if (found === null && !segment.isCorruptAt(index)) {
-      runToCompletion(segment.seek(index, this.#memory));
+      runToCompletion(segment.seek(index, this.#buffers));
       found = read();
     }
     this.#segments.markRead(segment);
@@ -142,8 +157,12 @@ export class OfflineLog {
     throw new CorruptionError(reason, segment.name, range?.offset ?? 0);
   }
 
-  /** What the entries in front of the first one have left: clients, locks, readers and jobs. Throws
-   *  StorageDamage, or DiskError. */
+  /**
+   * Returns the replicated state, such as client sessions and leases, that results from the trimmed
+   * entries before `firstIndex`.
+   *
+   * @throws {CorruptionError} If a record that is needed is corrupt.
+   */
   stateBeforeFirstEntry(): StateSnapshot {
     const { first } = this.#segments;
     const state = new ReplicatedState(first.readFullHeader().snapshot!);
@@ -153,23 +172,20 @@ export class OfflineLog {
       state.applyRecords(bytes);
       next = lastIndex + 1;
     }
-    const { leases: names, ...header } = state.snapshotBefore(firstIndex, firstIndex);
-    // A backup that was cut short may know later positions, and a child has those indexes again.
-    const rows = names.rows.map((row) =>
+    const { leases, ...snapshot } = state.snapshotBefore(firstIndex, firstIndex);
+    // Limit consumer offsets to the end of the log. An interrupted backup may store later offsets,
+    // which a restored cluster would assign to different entries.
+    const rows = leases.rows.map((row) =>
       (row.offset ?? 0) > this.lastIndex ? { ...row, offset: this.lastIndex } : row,
     );
-    return { ...header, leases: { ...names, rows } };
+    return { ...snapshot, leases: { ...leases, rows } };
   }
 
+  /** Closes all segment files. */
   close(): void {
     this.#segments.close();
   }
 }
 
-// ---------------------------------------------------------------------------------------------
-// Founds a new cluster of one node on the log of another one (successor.ts): `restore` copies a log to
-// where none is, `recover` takes the one that lies there. The first start of the node then appends
-// what is the new cluster's own.
-
-/** Copied in one step. */
+/** The number of bytes to read at a time when a whole log is copied or replayed. */
 export const READ_CHUNK_BYTES = 1 << 20;

@@ -1,4 +1,8 @@
-/** Purpose. */
+/**
+ * Creates a new single-node cluster from the log of another cluster. `restore` copies a log into an
+ * empty directory, and `recover` reuses the log of a stopped node in place. The node appends the
+ * new cluster's first record when it first starts (see ../directory/successor.ts).
+ */
 
 import { assert } from "../../base/assert.ts";
 import type { BootstrapRecord, Incarnation, LogIndex, NodeId, WallMs } from "../../base/types.ts";
@@ -22,17 +26,24 @@ import { LOG_LIMITS } from "../types.ts";
 import { BackupWriter } from "./backup.ts";
 import { MISSING_ENTRIES_REASON, OfflineLog, READ_CHUNK_BYTES } from "./offline-log.ts";
 
+/** Describes the only member of the new cluster. */
 interface InitialMemberOptions {
   readonly cluster: string;
   readonly id: NodeId;
-  /** 16 random bytes as hex. */
+  /** A new random incarnation for the data directory, as 32 hex digits. */
   readonly incarnation: Incarnation;
   readonly nowMs: WallMs;
 }
 
-/** Rests behind each step, with the last index that is copied. Where it is cut off, the next start
- *  of a node makes the directory empty. Throws StorageDamage where the log is damaged, or
- *  DiskError. */
+/**
+ * Copies a log into an empty data directory and makes that directory the only member of a new
+ * cluster. If the copy is interrupted, the next start of a node wipes the directory.
+ *
+ * @returns A generator that yields the last copied index after each step, and finally returns the
+ *   new identity.
+ * @throws {CorruptionError} If the source log is corrupt.
+ * @throws {DiskFailure} If a file cannot be read or written.
+ */
 export function* restore(
   source: OfflineLog,
   disk: Disk,
@@ -41,8 +52,8 @@ export function* restore(
   if (source.corruption !== null) throw source.corruption;
   beginWipe(disk);
   const owner = { clusterId: source.clusterId, incarnation: member.incarnation };
-  // The old configuration is kept, as in `recover`, so that status knows how many voters the old
-  // cluster had. The new cluster's first record replaces it before the node starts.
+  // Retain the old configuration, so that `raft status` knows how many voters the old cluster had.
+  // The new cluster's first record replaces that configuration before the node runs.
   const copy = BackupWriter.create(
     disk,
     owner,
@@ -67,9 +78,14 @@ export function* restore(
   return identity;
 }
 
-/** Of a stopped node, whose log it leaves as it is, and which has an entry. One rename decides:
- *  until then the directory is the old cluster's, as whose member it has `oldIdentity`. Throws
- *  StorageDamage, or DiskError. */
+/**
+ * Makes a stopped node the only member of a new cluster, and keeps its log, which must not be
+ * empty. The directory belongs to the old cluster until the identity file is atomically replaced.
+ *
+ * @returns The new identity, or the reason why the node's data cannot be opened.
+ * @throws {CorruptionError} If the log is corrupt or has lost entries.
+ * @throws {DiskFailure} If a file cannot be read or written.
+ */
 export function recover(
   disk: Disk,
   oldIdentity: Identity,
@@ -90,7 +106,8 @@ export function recover(
     limits,
     nowMs: 0,
   };
-  // It may be a copy. A start makes durable only what else it reads.
+  // Sync all files, because the directory may be a fresh copy and `openStore` syncs only the files
+  // that it reads.
   syncFiles(disk);
   const store = openStore({ ...options, onFatal });
   if (!store.ok) return store;
@@ -98,7 +115,7 @@ export function recover(
   store.hardStateStore.close();
   const log = OfflineLog.open(disk, undefined, limits);
   assert(log !== null, "the log is empty after it was opened");
-  // What the note says is told below, with all that the start has found.
+  // A corruption marker is reported by the next check, which adds the details from `openStore`.
   if (log.corruption !== null && log.corruption.file !== CORRUPTION_MARKER_FILE)
     throw log.corruption;
   if (store.minCommitIndexToVote > 0) {
@@ -117,7 +134,11 @@ export function recover(
   return identity;
 }
 
-/** `earlierIndexes`: where that log ended when other clusters were founded on it. */
+/**
+ * Returns the bootstrap record of a new cluster that continues `log`.
+ *
+ * @param earlierIndexes - The index at which the log ended at each earlier restore or recovery.
+ */
 function successorRecordFor(
   log: OfflineLog,
   earlierIndexes: readonly LogIndex[],

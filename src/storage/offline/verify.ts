@@ -1,4 +1,4 @@
-/** Purpose. */
+/** Checks every file of a data directory or a backup for corruption, for `raft verify`. */
 
 import { type Disk, CorruptionError, toDiskError } from "../../os/disk.ts";
 import { openOfflineDisk } from "../../os/real-disk.ts";
@@ -30,45 +30,58 @@ import {
   logOwnerOf,
 } from "./offline-log.ts";
 
-/** One line of `raft verify`. */
+/** The result of verifying one file, which `raft verify` prints as one line. */
 export interface FileReport {
   readonly file: string;
-  /** good: all of it verifies. torn: ends in a batch that was never acknowledged; a start cuts
-   *  it. replaced: it is no part of the log any more. in use: a running node writes to it, so it
-   *  was not read. */
+  /**
+   * The condition of the file:
+   *
+   * - "intact": all checksums match.
+   * - "torn": the file ends with an unacknowledged write, which the node discards at startup.
+   * - "prepared": the file is preallocated for a future segment and is still empty.
+   * - "replaced": the file is no longer part of the log.
+   * - "in use": the file was not read, because a running node is writing to it.
+   * - "corrupt": the file has failed verification.
+   */
   readonly state: "intact" | "torn" | "prepared" | "replaced" | "in use" | "corrupt";
   readonly entries: number;
   readonly firstIndex: number | null;
   readonly lastIndex: number | null;
-  /** What is damaged or torn, with its place in the file; null when nothing is. */
+  /** A description of the problem with the file, or null if there is none. */
   readonly reason: string | null;
+  /** The byte offset of the problem in the file, or null if there is none. */
   readonly offset: number | null;
-  /** True if its header is corrupt and the node can repair that from its own copy. */
+  /** True if the segment's header is corrupt and the node can repair it from its spare copy. */
   readonly isHeaderRepairable?: boolean;
-  /** The range from its first to its last corrupt entry, if only entries are corrupt. */
+  /** The range from the first to the last corrupt entry, if nothing but entries is corrupt. */
   readonly corruptRange?: { readonly from: number; readonly to: number };
 }
 
+/** The result of verifying a data directory or a backup. */
 export interface DirectoryReport {
   readonly identity: Identity | null;
-  /** It is no node's. */
+  /** True if the directory is a backup and not the data directory of a node. */
   readonly isBackup: boolean;
-  /** Why the identity cannot be used; null when it can, or is not there. */
+  /** The reason why the identity file cannot be used. Null if it is valid or does not exist. */
   readonly problem: IdentityProblem["problem"] | null;
   readonly files: readonly FileReport[];
-  /** False: exit code 7. */
+  /** True if no file is corrupt. */
   readonly ok: boolean;
 }
 
-/** Reads and verifies everything in a directory; `isRunning`: only the identity and the segments
- *  that its node no longer writes to, all but the newest. Throws DiskFailure when it cannot be
- *  read. */
+/**
+ * Reads and verifies all files in a data directory or a backup.
+ *
+ * @param isRunning - Whether a node is running in the directory. If so, only the identity file and
+ *   the segments that the node no longer writes to are verified.
+ * @throws {DiskFailure} If the directory cannot be read.
+ */
 export function verifyDirectory(directory: string, isRunning = false): DirectoryReport {
   const disk = openOfflineDisk(directory);
   return verifyDisk(disk, LOG_LIMITS, isRunning);
 }
 
-/** The same through an open disk. */
+/** Verifies all files of an open directory. See {@link verifyDirectory}. */
 export function verifyDisk(disk: Disk, limits = LOG_LIMITS, isRunning = false): DirectoryReport {
   const read = readIdentity(disk);
   const identity = read?.ok === true ? read.identity : null;
@@ -85,11 +98,11 @@ export function verifyDisk(disk: Disk, limits = LOG_LIMITS, isRunning = false): 
     const options = { disk, ...owner, limits };
     const segments = verifySegments(options, isRunning);
     files.push(...(isBackup ? segments.map(asBackupFile) : segments));
-    // A directory that was moved is not a member's, but holds a member's log.
+    // A copied directory is no longer marked as a member, but it still has a member's log.
     const hasLog =
       identity === null || identity.member || identity.incarnation !== owner.incarnation;
     if (!isRunning && hasLog) addStartupCorruption(files, options);
-    for (const [at, file] of files.entries()) files[at] = withHeaderRepair(file, options);
+    for (const [i, file] of files.entries()) files[i] = withHeaderRepair(file, options);
   } else if (!isRunning) {
     const reason = ownerlessReason(disk);
     files.push(...logs.map((name) => fileReport(name, "corrupt", reason, 0)));
@@ -104,7 +117,7 @@ const INCOMPLETE_WRITE_REASON =
 const COPIED_REASON =
   "this directory was copied or moved; a node that starts from it keeps its log, but is a non-member until you add it to the cluster again";
 
-/** Its files are whole from the moment on in which they have their names. */
+/** Reports an incomplete file as corrupt, because a backup's files are complete once named. */
 function asBackupFile(file: FileReport): FileReport {
   if (file.state !== "torn" && file.state !== "prepared") return file;
   return { ...file, state: "corrupt", reason: INCOMPLETE_FILE_REASON, offset: file.offset ?? 0 };
@@ -124,19 +137,21 @@ function verifyHardState(disk: Disk): FileReport {
   return fileReport(HARD_STATE_FILE, "intact", slots === 2 ? null : ONE_INVALID_SLOT_REASON);
 }
 
-/** What no file alone shows and a start refuses: a segment that others need and is missing, a head
- *  that was good once. */
+/**
+ * Adds corruption that prevents a start but that no single file reveals, such as a missing segment
+ * file or the loss of a header that was once valid.
+ */
 function addStartupCorruption(files: FileReport[], options: ScanOptions): void {
   const corruption = findStartupCorruption(options);
   if (corruption === null) return;
-  const at = files.findIndex(({ file }) => file === corruption.file);
-  if (files[at]?.state === "corrupt") return;
+  const i = files.findIndex(({ file }) => file === corruption.file);
+  if (files[i]?.state === "corrupt") return;
   const corruptFile = fileReport(corruption.file, "corrupt", corruption.message, corruption.offset);
-  if (at >= 0) files[at] = corruptFile;
+  if (i >= 0) files[i] = corruptFile;
   else files.push(corruptFile);
 }
 
-/** Looks for the log as a start does, short of replaying it; null when it would be found. */
+/** Locates the log as a starting node would, and returns the corruption that it finds, if any. */
 function findStartupCorruption(options: ScanOptions): CorruptionError | null {
   try {
     const { segments, scan } = findLog(options);
@@ -157,9 +172,10 @@ function fileReport(
   return { file, state, entries: 0, firstIndex: null, lastIndex: null, reason, offset };
 }
 
-/** Newest first, because a segment says from where on the older ones no longer count. The one that
- *  a running node writes to is the newest with a head: once the next one has a head, all of a
- *  segment is written. */
+/**
+ * Verifies all segment files from newest to oldest, because each segment's header defines where the
+ * previous segment ends. A running node writes only to the newest segment that has a header.
+ */
 function verifySegments(options: ScanOptions, isRunning: boolean): readonly FileReport[] {
   const reports: FileReport[] = [];
   let next: SegmentFile | null = null;
@@ -168,7 +184,7 @@ function verifySegments(options: ScanOptions, isRunning: boolean): readonly File
   for (const [segmentNumber, found] of all.toReversed()) {
     const name = segmentName(segmentNumber);
     if (!(found instanceof SegmentFile)) {
-      // A running node names the next file when all before it have heads.
+      // A running node creates the next segment file only after all earlier ones have headers.
       const isLost = isRunning || (found === "torn" && next !== null);
       const isInUse = isRunning && reports.length === 0;
       reports.unshift(
@@ -183,7 +199,7 @@ function verifySegments(options: ScanOptions, isRunning: boolean): readonly File
     ) {
       reports.unshift(fileReport(name, "replaced"));
     } else {
-      // Where the one between them is lost, `next` does not say where this one ends.
+      // If a segment between the two is missing, `next` does not show where this segment ends.
       if (next !== null && next.header.previousSegment <= segmentNumber)
         found.endBefore(next.firstIndex, next.header.checksumBefore);
       const verified = verifySegment(found);
@@ -196,7 +212,11 @@ function verifySegments(options: ScanOptions, isRunning: boolean): readonly File
   return reports;
 }
 
-/** `isLost`: something newer says that it had a head. */
+/**
+ * Returns the report for a segment file that has no valid header.
+ *
+ * @param isLost - True if a newer file proves that this file once had a header.
+ */
 function reportHeaderlessSegment(
   name: string,
   found: "blank" | "torn" | CorruptionError,
@@ -242,7 +262,7 @@ function verifySegment(segment: SegmentFile): FileReport {
       offset: scan.torn.offset,
     };
   } catch (thrown) {
-    // A running node has deleted it since the list was made.
+    // A running node has deleted the segment since the directory was listed.
     if (isFileMissing(thrown)) return { ...range, state: "replaced", reason: null, offset: null };
     const isCorruption = thrown instanceof CorruptionError;
     const reason = isCorruption ? thrown.message : toDiskError(thrown, segment.name).message;
