@@ -5,7 +5,7 @@
  * the leader calls `preview` and appends a change only if it would have an effect.
  *
  * The table has no timers. A lease expires when the leader appends a release entry for it
- * (node/replica/leases.ts).
+ * (node/replica/lease-manager.ts).
  */
 
 import { partitionPoint } from "../base/lists.ts";

@@ -1,7 +1,7 @@
 /**
  * The retention state: the latest trim entry and the latest retention policy in the log.
  *
- * The leader decides when to trim (node/replica/retention.ts). The log writer deletes the segments
+ * The leader decides when to trim (node/replica/log-trimmer.ts). The log writer deletes the segments
  * once the trim entry is committed and durable (storage/log/writer.ts).
  */
 

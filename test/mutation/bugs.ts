@@ -112,7 +112,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "follower-read-too-early",
     sentence: "A read is answered before this node has committed up to its read index.",
-    file: "src/node/replica/reads.ts",
+    file: "src/node/replica/read-queue.ts",
     find: "    if (core.commitIndex < index) {\n",
     replace: "    if (index === Infinity) {\n",
     foundBy: [LOADED, "linearizable"],
@@ -221,7 +221,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "lock-confirmed-by-anybody",
     sentence: "A leader that was deposed unawares confirms a lock that is another's by now.",
-    file: "src/node/replica/leases.ts",
+    file: "src/node/replica/lease-manager.ts",
     find: "    this.#parts.reads.offer(\n",
     replace: '    ((_: null, told: Answer) => told({ type: "readIndex", index: 0, term: 0 }))(\n',
     foundBy: ["test/unit/node/names.test.ts"],
@@ -229,7 +229,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "lock-period-begins-before-the-election",
     sentence: "A new leader gives a lock away that the one before has just confirmed.",
-    file: "src/node/replica/leases.ts",
+    file: "src/node/replica/lease-manager.ts",
     find: "Math.max(this.#heardMs.get(token) ?? 0, this.#leadsSinceMs)",
     replace: "(this.#heardMs.get(token) ?? 0)",
     foundBy: ["test/unit/node/names.test.ts", "test/unit/node/lock-leaders.test.ts"],

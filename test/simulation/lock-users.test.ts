@@ -2,7 +2,7 @@
  *  befalls the cluster. */
 
 import { expect, it } from "vitest";
-import { PERIOD_ELECTIONS } from "../../src/node/replica/leases.ts";
+import { PERIOD_ELECTIONS } from "../../src/node/replica/lease-manager.ts";
 import { DEFAULT_TIMINGS } from "../../src/node/types.ts";
 import { NEMESES } from "../support/simulator/nemesis/index.ts";
 import { clockRate } from "../support/simulator/nemesis/processes.ts";

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
-import { ExpirySearches } from "../../src/node/replica/expiry.ts";
+import { ExpirySearches } from "../../src/node/replica/age-limit-search.ts";
 import { Stage } from "../support/simulator/scenario-fixture.ts";
 import { contentsOf } from "../support/storage/log-fixture.ts";
 

@@ -42,7 +42,7 @@ import type { ClusterClock } from "./cluster-clock.ts";
 import type { DiskQuorum } from "./disk-quorum.ts";
 import { findOriginalRecord, hasSamePayloads } from "./duplicate-lookup.ts";
 import { type Held, HeldRequests, isLarge, isConditional } from "./held-requests.ts";
-import type { Reads } from "./reads.ts";
+import type { Reads } from "./read-queue.ts";
 
 /** Records whose requesters wait for an answer. */
 export const WAITERS_MAX = 262_144;

@@ -1,7 +1,7 @@
 /** The core and the log of a leader, as lists in memory. */
 
 import type { AppendQueueDependencies } from "../../../src/node/replica/append-queue.ts";
-import type { ReadsDependencies } from "../../../src/node/replica/reads.ts";
+import type { ReadsDependencies } from "../../../src/node/replica/read-queue.ts";
 import { type Respond, rejection } from "../../../src/node/responses.ts";
 import { readU32 } from "../../../src/protocol/bytes.ts";
 import {

@@ -7,7 +7,7 @@ import {
   firstKept,
   Keeping,
   type KeepingDependencies,
-} from "../../../src/node/replica/retention.ts";
+} from "../../../src/node/replica/log-trimmer.ts";
 import { encodeRetention, encodeTrim } from "../../../src/protocol/control-command.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import { stub } from "../../support/stub.ts";

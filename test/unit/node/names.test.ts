@@ -4,7 +4,7 @@
 import { describe, expect, it, vi } from "vitest";
 import { encode } from "../../../src/base/schema.ts";
 import type { BootstrapRecord } from "../../../src/base/types.ts";
-import { Names, type NamesDependencies } from "../../../src/node/replica/leases.ts";
+import { Names, type NamesDependencies } from "../../../src/node/replica/lease-manager.ts";
 import { type Respond, rejection } from "../../../src/node/responses.ts";
 import { decodeControlCommand } from "../../../src/protocol/control-command.ts";
 import {

@@ -1,7 +1,7 @@
 /** Linearizable reads and long polls against a scripted core and log. */
 
 import { describe, expect, it } from "vitest";
-import { Reads } from "../../../src/node/replica/reads.ts";
+import { Reads } from "../../../src/node/replica/read-queue.ts";
 import type { ReadRequest } from "../../../src/protocol/requests.ts";
 import type { Response } from "../../../src/protocol/responses.ts";
 import { FakeLeader } from "../../support/node/fake-leader.ts";

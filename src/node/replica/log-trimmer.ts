@@ -15,7 +15,7 @@ import type { Response } from "../../protocol/responses.ts";
 import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { ClusterClock } from "./cluster-clock.ts";
-import { ExpirySearches } from "./expiry.ts";
+import { ExpirySearches } from "./age-limit-search.ts";
 import { type Pending, refusal, type AppendInternal } from "./internal-entries.ts";
 
 /** The dependencies of `Keeping`. */

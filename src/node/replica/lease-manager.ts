@@ -30,7 +30,7 @@ import type { LogStore } from "../../storage/log/store.ts";
 import type { DataDirectory } from "../data-directory.ts";
 import type { Respond } from "../responses.ts";
 import { type Pending, refusal, type AppendInternal } from "./internal-entries.ts";
-import type { Reads } from "./reads.ts";
+import type { Reads } from "./read-queue.ts";
 
 /** A lock outlasts the election of another leader if its period has so many election timeouts:
  *  half of it has to. */
