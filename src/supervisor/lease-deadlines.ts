@@ -13,6 +13,8 @@
  * clock rates differ by less than 10% and the kill is delayed by no more than TTL/10.
  */
 
+import { checkArgument, RULES } from "../client/validation.ts";
+
 /** The interval between two renewals, as a fraction of the TTL. */
 export const RENEW_INTERVAL_FRACTION = 1 / 10;
 /** The fraction of the TTL after which work that runs under an unrenewed lease is asked to stop. */
@@ -80,8 +82,10 @@ export class LeaseDeadlines {
   /**
    * @param ttlMs - The TTL that the cluster granted, which can be longer than the requested one.
    *   With Infinity, the work is never stopped.
+   * @throws {RaftError} `INVALID_ARGUMENT` if `ttlMs` is negative or not a number.
    */
   constructor(ttlMs: number) {
+    checkArgument("ttlMs", ttlMs, RULES.duration);
     this.#ttlMs = ttlMs;
   }
 
