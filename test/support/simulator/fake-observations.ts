@@ -57,7 +57,7 @@ export class DoctoredMember {
   readonly core = this;
   readonly log = this;
   readonly baseIndex = 0;
-  readonly damage = [];
+  readonly repair = { corruptRanges: [] };
   readonly isStateKnown = true;
   readonly configuration = configurationOf(0, 1, 2, 3);
 
@@ -73,7 +73,7 @@ export class DoctoredMember {
     return this.chains.length;
   }
 
-  get lastChain(): number {
+  get lastChecksum(): number {
     return this.chains.at(-1) ?? 0;
   }
 
