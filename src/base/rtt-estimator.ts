@@ -35,7 +35,8 @@ export class RttEstimator {
   /**
    * Returns how long to wait for a response: the smoothed round-trip time plus a safety margin.
    *
-   * @param deviations - The margin as a multiple of the mean deviation (K in RFC 6298, which uses 4).
+   * @param deviations - The margin as a multiple of the mean deviation (K in RFC 6298, which uses
+   *   4).
    * @param minMarginMs - The smallest margin, for round trips that hardly vary (G in RFC 6298).
    * @returns The timeout in milliseconds, or null before the first sample.
    */

@@ -432,7 +432,9 @@ interface Percentiles {
   readonly maxUs: number;
 }
 
-/** Creates a histogram of milliseconds that is accurate to 0.1% from one microsecond to one hour. */
+/**
+ * Creates a histogram of milliseconds that is accurate to 0.1% from one microsecond to one hour.
+ */
 export function createLatencyHistogram(): Histogram {
   return new Histogram(exponentialBounds(0.001, 3_600_000, 1.001));
 }

@@ -148,8 +148,8 @@ export class AdminClient extends LeaseClientBase {
     const deadlineMs = this.deadlineMs(options);
     const requested = new Set<string>();
     /**
-     * Asks node `by` for the status report of its peer `targetId`, or for its own report if `targetId` is null.
-     * Each `requestKey` is sent only once.
+     * Asks node `by` for the status report of its peer `targetId`, or for its own report if
+     * `targetId` is null. Each `requestKey` is sent only once.
      */
     const requestReport = (requestKey: string, viaId: NodeId, targetId: NodeId | null): void => {
       if (requested.has(requestKey)) return;

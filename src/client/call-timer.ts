@@ -16,7 +16,9 @@ export class CallTimer {
   #dueMs: MonotonicMs = Infinity;
   #cancelTimer: () => void = () => undefined;
 
-  /** @param onFire - Receives the time at which the timer fired. The sockets have been read since. */
+  /**
+   * @param onFire - Receives the time at which the timer fired. The sockets have been read since.
+   */
   constructor(clock: Clock, onFire: (firedMs: MonotonicMs) => void) {
     this.#clock = clock;
     this.#onFire = onFire;
@@ -31,7 +33,8 @@ export class CallTimer {
     this.#cancelTimer = clock.after(Math.max(0, dueMs - clock.monotonicMs()), () => {
       // A system timer can fire a fraction of a millisecond early.
       const firedMs = Math.max(dueMs, clock.monotonicMs());
-      // Defer twice, because the runtime reads its sockets between two rounds of deferred callbacks.
+      // Defer twice, because the runtime reads its sockets between two rounds of deferred
+      // callbacks.
       clock.defer(() => clock.defer(() => this.#dueMs === dueMs && this.#fire(firedMs)));
     });
   }

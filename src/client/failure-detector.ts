@@ -3,8 +3,9 @@
  *
  * A running node acknowledges every datagram within 50 ms, even if its response to the request
  * takes much longer. The detector therefore measures one thing: how long the node has left a
- * datagram unacknowledged. A slow response raises no suspicion, and the evidence against a failed node
- * carries over from one call to the next. The longer the wait, the more expensive the reaction:
+ * datagram unacknowledged. A slow response raises no suspicion, and the evidence against a failed
+ * node carries over from one call to the next. The longer the wait, the more expensive the
+ * reaction:
  *
  *     100 ms   unresponsive   new calls go to the leader through another node
  *     200 ms   suspect        the client asks the other nodes for the current leader

@@ -30,7 +30,9 @@ const UPLOAD_BYTES_PER_MS = 2_000;
 /** Computes the retry delays of one client from the response times that the client measures. */
 export class RetryPolicy {
   readonly #random: Random;
-  /** The response times of appends, which are slower than other requests because they must commit. */
+  /**
+   * The response times of appends, which are slower than other requests because they must commit.
+   */
   readonly #appendRtt = new RttEstimator();
   readonly #otherRtt = new RttEstimator();
 
@@ -44,7 +46,9 @@ export class RetryPolicy {
     if (longPollMs(request) === 0) this.#estimatorFor(request).addSample(elapsedMs);
   }
 
-  /** Returns the time within which a response normally arrives, or null if none was measured yet. */
+  /**
+   * Returns the time within which a response normally arrives, or null if none was measured yet.
+   */
   responseTimeoutMs(request: Request): number | null {
     return this.#estimatorFor(request).timeoutMs(MARGIN_DEVIATIONS, MIN_MARGIN_MS);
   }

@@ -86,8 +86,8 @@ export class Router {
   /**
    * Returns a filter for the nodes that may serve `call`, or undefined if every node may.
    *
-   * The first successful read binds the client to a cluster permanently. An unbound client therefore
-   * gives discovery time to find a current cluster before it reads from a superseded one.
+   * The first successful read binds the client to a cluster permanently. An unbound client
+   * therefore gives discovery time to find a current cluster before it reads from a superseded one.
    */
   #eligibleNodes({ request, startedMs }: Call, nowMs: MonotonicMs): NodeFilter | undefined {
     if (request.type !== "read") return undefined;

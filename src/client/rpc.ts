@@ -441,8 +441,8 @@ export class RpcClient {
   /**
    * Schedules the next attempt of a call that was rejected or could not be sent.
    *
-   * @param retries - The number of times to double the delay. A call that could not be sent uses the
-   *   default, so its delay grows only with its age and it notices a new leader quickly.
+   * @param retries - The number of times to double the delay. A call that could not be sent uses
+   *   the default, so its delay grows only with its age and it notices a new leader quickly.
    */
   #backOff(call: Call, nowMs: MonotonicMs, retries = 1): void {
     const delayMs = this.#retryPolicy.backoffMs(call.request, retries, nowMs - call.startedMs);
@@ -497,8 +497,10 @@ function isUnsentWrite({ request, target, openAttemptIds }: Call): boolean {
   return target === "leader" && openAttemptIds.length === 0 && isWrite;
 }
 
-/** Reports whether an attempt was sent to the current process and address of a node. If the address
- *  has changed, the node may have received the attempt, but its response may not reach the client. */
+/**
+ * Reports whether an attempt was sent to the current process and address of a node. If the address
+ * has changed, the node may have received the attempt, but its response may not reach the client.
+ */
 function wasSentTo(attempt: Attempt, node: NodeConnection): boolean {
   return attempt.remote === node.remote;
 }

@@ -173,10 +173,7 @@ export function batchLength(submissions: readonly Mergeable[], from: number): nu
  * Reports whether a submission must be sent alone, because it has a request ID or an `ifLast`
  * condition.
  */
-export function needsOwnRequest({
-  requestId: requestId = null,
-  ifLast = null,
-}: BatchConditions): boolean {
+export function needsOwnRequest({ requestId = null, ifLast = null }: BatchConditions): boolean {
   return requestId !== null || ifLast !== null;
 }
 
