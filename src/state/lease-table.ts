@@ -10,7 +10,6 @@
 
 import { partitionPoint } from "../base/lists.ts";
 import type { LogIndex, WallMs } from "../base/types.ts";
-import { isDiskFull } from "../os/disk.ts";
 import {
   type HeldLock,
   isHeldBy,

@@ -106,7 +106,7 @@ export class ReplicatedState {
     }
   }
 
-  /** Reports whether `rollback(index)` is possible. Entries within the snapshot cannot be undone. */
+  /** Reports whether the entries from `index` on can be undone. Entries in the snapshot cannot. */
   canRollback(index: LogIndex): boolean {
     return index >= this.firstAppliedIndex;
   }
@@ -142,7 +142,7 @@ export class ReplicatedState {
   }
 
   /**
-   * Releases the undo information of the entries up to `index`, which must be committed and durable.
+   * Drops the undo information of the entries up to `index`, which must be committed and durable.
    *
    * @returns The summary of the settled part of the log.
    */
@@ -214,7 +214,7 @@ export class ReplicatedState {
     return before === undefined ? within : [before, ...within];
   }
 
-  /** Returns the position in `applied` of the first unsettled record that starts at or after `index`. */
+  /** Returns the position in `applied` of the first unsettled record from `index` on. */
   private positionOfIndex(index: LogIndex): number {
     const position = partitionPoint(this.applied, (applied) => applied.firstIndex < index);
     return Math.max(this.firstUnsettled, position);

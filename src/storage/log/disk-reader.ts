@@ -66,7 +66,7 @@ export class DiskReader {
     return wasSeeking ? this.read(index, maxBytes) : this.catchDiskError(segment, read);
   }
 
-  /** Reads the state snapshot in a segment's header. Returns null if it is missing or unreadable. */
+  /** Reads the state snapshot in a segment's header. Returns null if there is none to read. */
   readStateSnapshot(segment: SegmentFile): StateSnapshot | null {
     return this.catchDiskError(segment, () => segment.readFullHeader().snapshot);
   }

@@ -13,7 +13,6 @@
 import type { ClusterId, LogIndex } from "../../base/types.ts";
 import { type Disk, type DiskFile, isDiskFull, toDiskError } from "../../os/disk.ts";
 import { readRecordHeader, verifyRecords } from "../../protocol/record.ts";
-import { replaceFile } from "../directory/replace-file.ts";
 import type { CorruptRange } from "../types.ts";
 import { encodeBatchHeader } from "./batch-header.ts";
 import type { DiskReader } from "./disk-reader.ts";
@@ -33,7 +32,7 @@ import type { LogWriter } from "./writer.ts";
 /** The data that other members have sent so far for one corrupt range. */
 interface RepairProgress {
   readonly range: SegmentCorruption;
-  /** The snapshot of a member that has trimmed part or all of the range. Null if none has arrived. */
+  /** The snapshot of a member that has trimmed part or all of the range. Otherwise null. */
   readonly snapshotHeader: SegmentHeader | null;
   /** Consecutive chunks of complete records, keyed by the first index of each chunk. */
   readonly chunks: Map<LogIndex, Uint8Array>;
@@ -216,7 +215,7 @@ export class SegmentRepair {
     });
   }
 
-  /** Returns the segment's existing header, or a received snapshot adapted to the segment's file. */
+  /** Returns the segment's existing header, or a received snapshot adapted to its file. */
   private headerForRewrite(segment: SegmentFile, snapshotHeader: SegmentHeader | null): Uint8Array {
     if (snapshotHeader === null)
       return this.deps.log.headerScrubber.read(segment) ?? segment.readHeaderBytes();

@@ -167,17 +167,10 @@ export function* scanSegment(input: ScanInput): Steps<SegmentScan> {
       break;
     }
     const { index: to, checksum: checksumAfter } = endOfCorruption(next, until);
+    const range = { from: index, to, checksumBefore: checksum, checksumAfter, offset, reason };
     if (to < index)
       notes.push(`the sync marker at byte ${offset} is corrupt, but no entries are affected`);
-    else
-      corruptRanges.push({
-        from: index,
-        to,
-        checksumBefore: checksum,
-        checksumAfter,
-        offset,
-        reason,
-      });
+    else corruptRanges.push(range);
     lastBatch = null;
     index = to + 1;
     checksum = checksumAfter;
@@ -186,17 +179,9 @@ export function* scanSegment(input: ScanInput): Steps<SegmentScan> {
     if (next === null) break;
     ({ number } = next);
   }
-  return {
-    records,
-    corruptRanges,
-    lastBatch,
-    nextBatch: number,
-    endOffset: Math.max(offset, batchEnd),
-    lastIndex: index - 1,
-    lastChecksum: checksum,
-    torn,
-    notes,
-  };
+  const endOffset = Math.max(offset, batchEnd);
+  const end = { nextBatch: number, endOffset, lastIndex: index - 1, lastChecksum: checksum };
+  return { records, corruptRanges, lastBatch, torn, notes, ...end };
 }
 
 /**

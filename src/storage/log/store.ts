@@ -45,7 +45,7 @@ export interface LogStart extends WriterStart {
   readonly state: ReplicatedState;
   /** See `LogStore.isStateKnown`. */
   readonly isStateKnown: boolean;
-  /** The last index inherited from the cluster that this one was restored or recovered from, or 0. */
+  /** The last index that a restored or recovered cluster inherited. It is 0 in other clusters. */
   readonly predecessorIndex: LogIndex;
   readonly lostEntries: LostEntries;
 }
@@ -305,7 +305,7 @@ export class LogStore {
    * Reads complete records, starting with the record that contains `index`. The returned bytes are
    * valid only until the end of the current event loop iteration.
    *
-   * @param maxBytes - The size limit of the result. The first record is returned even if it is larger.
+   * @param maxBytes - The size limit of the result. The first record is returned in any case.
    * @returns Null if the entry is not in the log, is corrupt, or has not been located on disk yet.
    *   `isReadPending` identifies the last case.
    */
@@ -365,7 +365,7 @@ export class LogStore {
     return this.headerScrubber.corrupt.includes(this.segments.first);
   }
 
-  /** Whether an installed snapshot has yet to be written. `readSnapshot` must not be called then. */
+  /** Whether an installed snapshot has yet to be written. If so, do not call `readSnapshot`. */
   get isInstalling(): boolean {
     return this.writer.isInstalling;
   }
