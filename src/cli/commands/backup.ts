@@ -1,4 +1,7 @@
-/** `raft backup`: the log as files that never change; each run adds what is new. */
+/**
+ * `raft backup` copies the cluster's log to a directory. Each run adds files with the new entries
+ * and never changes an existing file.
+ */
 
 import type { LogIndex, NodeId } from "../../base/types.ts";
 import type { RaftClient } from "../../client/client.ts";
@@ -37,6 +40,7 @@ const SHARE_UNAVAILABLE = new Set([
   ...["ENOTCONN", "ECONNABORTED", "ECONNRESET", "ETIMEDOUT"],
 ]);
 
+/** The declaration of `raft backup`. */
 export const backupCommand: RaftCommand = {
   name: "backup",
   summary: "Back up the log incrementally to a directory",
@@ -88,9 +92,9 @@ export const backupCommand: RaftCommand = {
   },
 };
 
-/** The outcome of one run. */
+/** The outcome of one run of `raft backup`. */
 interface BackupResult {
-  /** The range of entries in the backup after this run. */
+  /** The indexes of the oldest and the newest entry in the backup after this run. */
   readonly first: LogIndex;
   readonly last: LogIndex;
   /** The first index that this run copied, or would have copied if there had been new entries. */
@@ -121,7 +125,7 @@ async function addTo(
   { client, cluster, hints }: ClientSession,
   context: CommandContext,
 ): Promise<BackupResult> {
-  // Where there is none it says why.
+  // Wait for a leader first. If none is elected, the error from this call explains the cause.
   await client.leader({ wait: true });
   const sources = sourcesOf(await client.status());
   const { bootstrapRecord: founding } = client;
@@ -161,6 +165,11 @@ async function addTo(
   }
 }
 
+/**
+ * Copies the entries that the backup does not have yet, and shows the progress.
+ *
+ * @throws {CommandError} If the cluster's log does not continue the backup's log (exit code 8).
+ */
 async function copyLog(
   copy: BackupWriter,
   client: RaftClient,
@@ -180,7 +189,8 @@ async function copyLog(
   try {
     for await (const page of pagesOf(client, sources, isNew ? undefined : lastIndex + 1, signal)) {
       const isFirstPage = isNew && bytes === 0;
-      // Not before it is known where the copy begins: they must not be older than that.
+      // A new backup also stores the cluster's leases (locks, jobs and consumers). Fetch the leases
+      // after the first page, so that they are not older than the backup's first entry.
       const names = isFirstPage ? await client.leases() : [];
       if (isFirstPage && page.firstIndex > 1)
         copy.setTrimmedSessions(await client.sessionTable(), page.firstIndex);
@@ -204,7 +214,8 @@ async function copyLog(
     }
     copy.close();
   } catch (thrown) {
-    // What came has been checked: the next run goes on behind it.
+    // Unless the disk failed, save the records received so far. They have already been verified,
+    // and the next backup continues after them.
     if (thrown instanceof DiskFailure) copy.discard();
     else copy.close();
     throw thrown;
@@ -223,8 +234,10 @@ async function copyLog(
   };
 }
 
-/** Returns the leader's first retained index, or 0 if it is unknown. Unlike `client.kept`, a status
- *  is available even if this machine reaches only a follower. */
+/**
+ * Returns the leader's first retained index, or 0 if it is unknown. The index comes from the
+ * cluster status because `client.retention` fails if this machine reaches only a follower.
+ */
 function firstRetainedIndex({ nodes: rows, leader }: ClusterStatus): LogIndex {
   return rows.find(({ id }) => id === leader)?.firstIndex ?? 0;
 }
@@ -244,13 +257,13 @@ async function checkLastEntry(
   }
 }
 
-// ---------------------------------------------------------------------------------------------
-// From whom.
-
-/** Undefined: whoever leads. */
+/** The node from which the log is copied. Undefined means the current leader. */
 type Source = NodeId | undefined;
 
-/** Followers first, so that the leader is not slowed. */
+/**
+ * Returns the nodes to copy the log from, in order of preference. Followers come first, so that the
+ * backup does not slow down the leader.
+ */
 function sourcesOf({ nodes: rows }: ClusterStatus): Source[] {
   const followers = rows.filter(
     ({ role, member, votingDisabledReason: mute }) =>
@@ -259,9 +272,17 @@ function sourcesOf({ nodes: rows }: ClusterStatus): Source[] {
   return [...followers.map(({ id }) => id), undefined];
 }
 
-/** The log from `from` on, or all of it. Where the first source fails the next one goes on, until
- *  all have failed in a row, and one of them twice: while a slow disk syncs here nobody takes in
- *  what came, and its time may pass. */
+/**
+ * Reads the log page by page, starting at index `from`, or at the oldest entry if `from` is
+ * undefined. If a read fails, the next node in `sources` continues it.
+ *
+ * The function gives up when all sources have failed in a row, and one of them twice. The extra
+ * attempt is needed because this process handles no responses while it syncs a slow backup disk, so
+ * a request to a healthy node can time out.
+ *
+ * @param sources - The nodes to read from. The array is rotated in place, so that its first element
+ *   is always the node in use.
+ */
 export async function* pagesOf(
   client: RaftClient,
   sources: Source[],
@@ -289,7 +310,10 @@ export async function* pagesOf(
   }
 }
 
-/** What a person can do about it. */
+/**
+ * Converts a known backup failure to a `CommandError` with advice for the user. Returns any other
+ * error unchanged.
+ */
 function explained(thrown: unknown, directory: string): unknown {
   if (thrown instanceof UnsupportedFormatError)
     return new CommandError(

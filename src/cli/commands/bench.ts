@@ -1,5 +1,7 @@
-/** `raft bench`: loads a running cluster, says what it did with the load, and reads back everything
- *  that was acknowledged. */
+/**
+ * `raft bench` appends entries to a running cluster and measures throughput and latency. It then
+ * reads the log to verify every acknowledged entry.
+ */
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import { ENTRY_BYTES_LEAST, EntryForm, runName, type Verification } from "../../bench/entries.ts";
@@ -17,6 +19,7 @@ import { confirmAction } from "../confirmation.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { type Column, renderTable, right } from "../output/table.ts";
 
+/** The declaration of `raft bench`. */
 export const benchCommand: RaftCommand = {
   name: "bench",
   summary: "Measure the throughput and latency of a running cluster",
@@ -117,7 +120,8 @@ async function bench(
   const { client, cluster } = session;
   const { terminal, clock } = context;
   const lastIndex = await lastEntry(session);
-  // Whoever sits before a terminal is asked before a log that is in use is filled for good.
+  // The benchmark's entries stay in the log, so ask an interactive user for confirmation if the log
+  // already has entries.
   if (lastIndex > 0 && !args.isEnabled("yes") && terminal.inputIsTerminal) {
     terminal.say(
       `Cluster "${cluster}" already has entries (up to index ${lastIndex}). The entries that the benchmark appends will remain in its log until the log is trimmed.`,
@@ -142,7 +146,8 @@ async function bench(
     const from = lastIndex === 0 ? "oldest" : lastIndex + 1;
     verdict = await load.written.verify(client.log({ from }));
   } catch (error) {
-    // A cluster that fell silent cannot be read either: why it did is the news.
+    // If the cluster stopped responding during the benchmark, reading the log fails too. Report the
+    // earlier failure, because it shows the cause.
     failure ??= error;
   }
   terminal.progress("");
@@ -150,7 +155,7 @@ async function bench(
   return conclude(session, wish, result, failure, args, context);
 }
 
-/** The index of the last entry; 0: there is none. */
+/** Returns the index of the last client entry in the log, or 0 if there is none. */
 async function lastEntry({
   client,
   isTimeoutSpecified: timeoutGiven,
@@ -162,7 +167,9 @@ async function lastEntry({
   return last;
 }
 
-/** Runs the load; Ctrl-C ends it early. */
+/**
+ * Appends entries for the requested time and returns the statistics. Ctrl-C stops the run early.
+ */
 async function run(
   load: Load,
   { outstanding, rate, seconds }: BenchWish,
@@ -178,15 +185,19 @@ async function run(
     : load.open({ rate, seconds });
 }
 
-/** What it does now. */
+/** Shows the current phase of the benchmark on standard error. */
 function tell(phase: string, { terminal }: CommandContext): void {
   const line = `${capitalized(phase)}...`;
   if (terminal.talkIsTerminal) terminal.progress(line);
   else terminal.say(line);
 }
 
-/** Prints what came of it, and returns or throws accordingly. `failure`: what ended the load or the
- *  reading, or null. */
+/**
+ * Prints the results of the benchmark and returns the exit code.
+ *
+ * @param failure - The error that stopped the appends or the verification, or null.
+ * @throws {CommandError} If the verification found a problem, or the benchmark failed.
+ */
 async function conclude(
   session: ClientSession,
   wish: BenchWish,
@@ -224,35 +235,36 @@ function formatProblems({ problems, problemCount }: Verification): string {
   ].join("\n");
 }
 
-// ---------------------------------------------------------------------------------------------
-// What `raft bench` prints: the load, the figures, what was verified. Pure.
-
-/** What was asked for. */
+/** The load that the user requested on the command line. */
 export interface BenchWish {
-  /** Entries under way; null with a rate. */
+  /** The number of entries to keep in flight. Null if `--rate` was given. */
   readonly outstanding: number | null;
-  /** Entries a second; null in a closed loop. */
+  /** The number of entries to send per second. Null unless `--rate` was given. */
   readonly rate: number | null;
-  /** Bytes of an entry. */
+  /** The size of each entry in bytes. */
   readonly size: number;
   readonly seconds: number;
   readonly clients: number;
 }
 
+/** The measurements of one benchmark run, and the result of verifying its entries. */
 export interface BenchResult {
   readonly cluster: string;
   readonly figures: LoadFigures;
-  /** null: the log could not be read back. */
+  /** The result of checking the acknowledged entries. Null if the log could not be read. */
   readonly verdict: Verification | null;
-  /** Entries that were acknowledged, the warm-up's too. */
+  /** The number of acknowledged entries, including those of the warm-up. */
   readonly acknowledged: number;
-  /** Where they lie; null when there are none. */
+  /** The lowest and highest index of the acknowledged entries. Null if none was acknowledged. */
   readonly span: { readonly firstIndex: number; readonly lastIndex: number } | null;
 }
 
-/** Less than this part of the asked rate is told. */
+/** The report warns if the benchmark reached less than this fraction of the requested rate. */
 const KEPT_UP_PART = 0.99;
-/** Pauses are told from here on: the shortest election timeout. */
+/**
+ * The shortest time without an acknowledgment that the report mentions. It equals the default
+ * minimum election timeout.
+ */
 const PAUSE_TOLD_MS = DEFAULT_TIMINGS.electionMinMs;
 
 const COLUMNS: readonly Column<LoadFigures>[] = [
@@ -265,7 +277,7 @@ const COLUMNS: readonly Column<LoadFigures>[] = [
   right("MAX", (figures) => latencyText(figures.maxUs)),
 ];
 
-/** A sentence on the load, the table, and what became of the entries. */
+/** Formats the benchmark report: the load, a table of measurements, and the verification result. */
 export function renderBench(wish: BenchWish, result: BenchResult): string {
   const { figures } = result;
   const table = renderTable(COLUMNS, [figures]);
@@ -278,7 +290,7 @@ export function renderBench(wish: BenchWish, result: BenchResult): string {
   ].join("\n");
 }
 
-/** One object for programs. Latencies in microseconds. */
+/** Returns the `--json` output of `raft bench`. Latencies are in microseconds. */
 export function benchJson(
   wish: BenchWish,
   result: BenchResult,
@@ -328,7 +340,10 @@ function loadText(wish: BenchWish, result: BenchResult): string {
   return `Cluster "${cluster}": ${from}, ${load}, ${size} bytes per entry. ${duration}`;
 }
 
-/** An open loop that the cluster, or this machine, could not follow. */
+/**
+ * Formats the notes for a run with `--rate`. They include a warning if the cluster or this machine
+ * could not keep up with the rate.
+ */
 function behindLines({ rate }: BenchWish, figures: LoadFigures): readonly string[] {
   if (rate === null) return [];
   const asked = rate * figures.seconds;
@@ -344,7 +359,10 @@ function behindLines({ rate }: BenchWish, figures: LoadFigures): readonly string
   ];
 }
 
-/** A change of leaders, and what else kept every receipt waiting for long. */
+/**
+ * Formats a note about leader changes and the longest time without an acknowledgment. Returns no
+ * lines if the leader did not change and there was no long pause.
+ */
 function pauseLines(figures: LoadFigures): readonly string[] {
   const { leaderMoves, longestPauseMs, longestPauseAtMs } = figures;
   if (leaderMoves === 0 && longestPauseMs < PAUSE_TOLD_MS) return [];
@@ -373,7 +391,7 @@ function fateLines({ size }: BenchWish, result: BenchResult): readonly string[] 
   ];
 }
 
-/** "0.52ms", "12.3ms", "1.90s" */
+/** Formats a latency in microseconds as text such as "0.52ms", "12.3ms" or "1.90s". */
 function latencyText(us: number): string {
   if (us < 10_000) return `${(us / 1_000).toFixed(2)}ms`;
   if (us < 1_000_000) return `${(us / 1_000).toFixed(1)}ms`;

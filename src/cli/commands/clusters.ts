@@ -1,4 +1,4 @@
-/** `raft clusters`: what else is on this network. */
+/** `raft clusters` lists all clusters that respond to discovery on this network. */
 
 import { formatAddress } from "../../base/hosts.ts";
 import { publicAuth } from "../../client/json.ts";
@@ -18,6 +18,7 @@ import {
 } from "../output/name-conflict.ts";
 import { type Column, left, renderTable } from "../output/table.ts";
 
+/** The declaration of `raft clusters`. */
 export const clustersCommand: RaftCommand = {
   name: "clusters",
   summary: "List the clusters discovered on this network",
@@ -85,9 +86,13 @@ export const clustersCommand: RaftCommand = {
   },
 };
 
-/** The maximum number of duplicate names that are examined, because beacons can be forged. */
+/**
+ * The maximum number of duplicate cluster names to investigate. The limit is needed because an
+ * attacker can forge any number of discovery responses.
+ */
 const CONFLICTS_MAX = 4;
 
+/** Two or more running clusters that have the same name. */
 interface NameConflict {
   readonly name: string;
   readonly clusters: readonly ClusterSummary[];
@@ -102,7 +107,7 @@ function hasDuplicateName(one: DiscoveredCluster, all: readonly DiscoveredCluste
   );
 }
 
-/** Queries the nodes of clusters that share a name. Omits those for which the key is missing. */
+/** Queries the nodes of clusters that share a name. Omits clusters whose key this client lacks. */
 async function findConflicts(
   heard: readonly DiscoveredCluster[],
   { client, cluster: ownName, hints: ownHints }: ClientSession,

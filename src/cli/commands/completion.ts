@@ -1,5 +1,7 @@
-/** `raft completion SHELL`: what a shell needs to complete commands and flags, made from the same
- *  values as `--help`. */
+/**
+ * `raft completion SHELL` prints a script that completes commands and options in that shell. The
+ * script is generated from the same declarations as `--help`.
+ */
 
 import type { CommandContext, RaftCommand } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
@@ -7,7 +9,7 @@ import { GUIDE_NAMES } from "../help/guides.ts";
 
 const SHELLS = ["bash", "zsh", "fish"] as const;
 
-/** What is completed of a command. */
+/** The parts of a command's declaration that shell completion needs. */
 type Completed = Pick<RaftCommand, "name" | "summary" | "positionals" | "args">;
 
 /**
@@ -54,8 +56,12 @@ export function createCompletionCommand(
   };
 }
 
-/** zsh reads what bash does once it is told to. Where nothing fits, names of files are offered:
- *  flags do only after a dash. Behind `--` stands a program. */
+/**
+ * Returns the completion script for bash, or for zsh, which runs it through `bashcompinit`.
+ *
+ * The script offers options only after the user has typed a dash, and program names after `--`. If
+ * nothing matches, the shell offers file names.
+ */
 function forBash(commands: readonly Completed[], isZsh: boolean): string {
   const cases = commands.map(
     (command) => `    ${command.name}) offered="${wordsAfter(command).join(" ")}" ;;`,
@@ -96,6 +102,7 @@ function forFish(commands: readonly Completed[]): string {
   return `${lines.join("\n")}\n`;
 }
 
+/** Returns the subcommands and options that can follow the name of a command. */
 function wordsAfter({ args, positionals: words }: Completed): readonly string[] {
   return [...(words.choices ?? []), ...Object.keys(args).map((name) => `--${name}`), "--help"];
 }

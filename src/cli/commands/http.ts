@@ -21,6 +21,7 @@ import { readTokenFile, type TokenFile } from "../host/token-file.ts";
 import { dropLinesIfBlocked, openLogger, readLogSettings } from "../output/logger.ts";
 import { connectToParent } from "../up/gateway-process.ts";
 
+/** The declaration of `raft http`. */
 export const httpCommand: RaftCommand = {
   name: "http",
   summary: "Serve the HTTP API",
@@ -48,7 +49,7 @@ export const httpCommand: RaftCommand = {
   handlesShutdown: true,
   async run(args, context) {
     const logging = readLogSettings(args);
-    // A program that reads JSON must also be able to read why the gateway did not start.
+    // Open the JSON logger early, so that a startup error is also logged as JSON.
     if (logging.format === "json") openLogger({ ...logging, node: null, cluster: null }, context);
     const address = args.readPositional(args.positionals[0], parseHttpAddress);
     args.throwIfInvalid();
@@ -62,7 +63,8 @@ export const httpCommand: RaftCommand = {
     const serve = async ({ client, cluster, auth, explain }: ClientSession): Promise<ExitCode> => {
       const logOptions = { ...logging, node: id, cluster };
       const log = openLogger(logOptions, context);
-      // A parent always reads the pipe.
+      // Under `raft up --http`, the output cannot block, because the parent process always reads
+      // it.
       if (parent === null) dropLinesIfBlocked(logOptions, context);
       const gateway = openOrExplain(address, { client, node, token, version, clock });
       const subject = parent === null ? `the log of cluster "${cluster}"` : "the log";
@@ -72,7 +74,8 @@ export const httpCommand: RaftCommand = {
       if (warning !== null) log({ event: "http.insecure", message: warning });
       if (parent !== null) parent.reportListening();
       else {
-        // The name may be mistyped; or its nodes start later, so this is no reason to end.
+        // Warn if the cluster is unreachable, because its name may be mistyped. Keep the gateway
+        // running, because the nodes may start later.
         void client.status({ timeoutMs: CLIENT_TIMEOUT_MS }).catch((error: unknown) => {
           const failure = explain(error);
           if (failure instanceof CommandError && !signal.aborted)
@@ -109,7 +112,11 @@ const LISTEN_ERRORS: Readonly<Record<string, string>> = {
     "permission denied (EACCES)\nPorts below 1024 usually require root. Choose a higher port, such as 8080.",
 };
 
-/** Throws a CommandError (exit code 8) if the gateway cannot listen on `address`. */
+/**
+ * Starts the HTTP gateway on `address`.
+ *
+ * @throws {CommandError} If the gateway cannot listen on that address (exit code 8).
+ */
 function openOrExplain(address: Address, options: GatewayOptions): Gateway {
   try {
     return openGateway(address, options);

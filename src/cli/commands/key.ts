@@ -31,11 +31,12 @@ import {
 import { findLocalNodes } from "../host/local-nodes.ts";
 import { absolutePath, type HostEnvironment, platformPath, SERVICE_USER } from "../host/paths.ts";
 
-/** Beside the cluster's own. */
+/** The name of the client key file, which is created next to the cluster key file. */
 const CLIENTS_FILE_NAME = "client.key";
 const CHOOSE_ANOTHER_PATH =
   "Move the file away first, or choose another path with --key-file FILE.";
 
+/** The declaration of `raft key`. */
 export const keyCommand: RaftCommand = {
   name: "key",
   summary: "Create, show or rotate the cluster key",
@@ -100,7 +101,8 @@ export const keyCommand: RaftCommand = {
         context,
       );
     const cluster = named ?? defaultCluster(clusters, machine);
-    // A file elsewhere changes nothing until somebody names it.
+    // Other commands start to use the new key automatically only if it is in the default location
+    // and no other key is in use.
     const isUsed = typedPath === null && keyInUse() === null;
     if (isUsed && running.length > 0 && !args.isEnabled("yes")) {
       const nodes = formatList(
@@ -131,7 +133,7 @@ export const keyCommand: RaftCommand = {
   },
 };
 
-/** Where a new key file goes. */
+/** Returns the path for a new key file: the path that the user specified, or else the default. */
 function newPath(typed: string | null, cluster: string, machine: HostEnvironment): string {
   if (typed !== null) return absolutePath(machine, typed);
   const path = serviceKeyPath(machine, cluster) ?? defaultKeyPaths(machine)[0];
@@ -170,7 +172,8 @@ async function rotateKey(
     );
   const key = generateKey(former.cluster, systemEntropy);
   const both = withPreviousKey(key, former);
-  // Another user may have planted an empty file in order to read the key.
+  // Do not write the key into an existing file that belongs to an untrusted user, who may have
+  // created that file in order to read the key.
   const isReusable =
     found !== null || (fileIdentity(path) !== null && untrustedOwnerOf(path) === null);
   if (isReusable) rewrite(path, both);
@@ -234,7 +237,10 @@ function rotationSteps(
   ].join("\n");
 }
 
-/** A part of the key in force, for those who are to be no node and stop none. */
+/**
+ * Derives a client key from the cluster key and writes it to client.key. A client key allows
+ * appending and reading, but not running or stopping a node.
+ */
 async function createClients(
   found: FoundKey | null,
   { machine, terminal, executable }: CommandContext,
@@ -278,12 +284,18 @@ async function createClients(
   return 0;
 }
 
+/** Replaces the contents of an existing key file in place. */
 function rewrite(path: string, key: ClusterKey): void {
   rewriteKeyFile(path, formatKeyFile(key), (old) => parseKeyFile(old).ok);
 }
 
-/** `otherwise`: the advice if the file already exists. `model`: a file whose owner and
- *  mode the new one gets. */
+/**
+ * Writes `key` to a new file.
+ *
+ * @param adviceIfExists - The advice in the error message if the file already exists.
+ * @param templatePath - A file whose owner and mode the new file gets.
+ * @throws {CommandError} If the file already exists (exit code 8).
+ */
 function write(path: string, key: ClusterKey, otherwise: string, model?: string): void {
   try {
     writeNewFile(path, new TextEncoder().encode(formatKeyFile(key)), model);
@@ -320,7 +332,7 @@ async function show(
   return 0;
 }
 
-/** Tells two keys apart without giving either away. */
+/** Formats a short fingerprint that identifies a key without revealing its secret. */
 function fingerprint(key: ClusterKey): string {
   const use = key.node === null ? ", client key (append and read only)" : "";
   return `fingerprint ${keyTagOf({ ...key, previous: null })

@@ -1,5 +1,7 @@
-/** `raft leader`: who leads, as a hint; and `raft transfer-leader`: another voter leads from now
- *  on, without a pause. */
+/**
+ * `raft leader` shows the current leader, and `raft transfer-leader` makes another voter the leader
+ * without waiting for an election timeout (thesis §3.10).
+ */
 
 import { formatAddress } from "../../base/hosts.ts";
 import { parseTimeout } from "../../base/parse.ts";
@@ -11,9 +13,13 @@ import { CLIENT_FLAGS, withClient, type ClientSession } from "../cluster/with-cl
 import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
 
-/** After so long another cluster may be meant. */
+/**
+ * The maximum duration of one attempt of `raft leader --wait`. Each attempt chooses the cluster
+ * again, because the default cluster can change while the command waits.
+ */
 const TRY_MS_MAX = 4 * CLIENT_TIMEOUT_MS;
 
+/** The declaration of `raft leader`. */
 export const leaderCommand: RaftCommand = {
   name: "leader",
   summary: "Show the current leader",
@@ -53,10 +59,11 @@ export const leaderCommand: RaftCommand = {
     const waits = args.isEnabled("wait");
     const endMs = clock.monotonicMs() + args.read("timeout", parseTimeout, Infinity);
     args.throwIfInvalid();
-    // On a busy machine the first one may be too short.
+    // Double the timeout after each attempt, because the first timeout may be too short on a busy
+    // machine.
     for (let tryMs = CLIENT_TIMEOUT_MS; ; tryMs = Math.min(2 * tryMs, TRY_MS_MAX)) {
       const leftMs = endMs - clock.monotonicMs();
-      // Not so that a moment would be left for the last try.
+      // If too little time remains for two full attempts, give all of that time to this attempt.
       const isLast = !waits || leftMs < 2 * tryMs;
       const timeoutMs = isLast ? Math.max(0, leftMs) : tryMs;
       const saysWait = tryMs === CLIENT_TIMEOUT_MS;
@@ -69,7 +76,8 @@ export const leaderCommand: RaftCommand = {
         return 0;
       };
       try {
-        // Each time anew: another cluster may be meant when its nodes have been started here.
+        // Open a new client for each attempt, because nodes that start on this machine in the
+        // meantime can change the default cluster.
         return await withClient(args, context, show, { reportsLongWait: saysWait });
       } catch (error) {
         const isTooEarly =
@@ -81,6 +89,7 @@ export const leaderCommand: RaftCommand = {
   },
 };
 
+/** The declaration of `raft transfer-leader`. */
 export const transferCommand: RaftCommand = {
   name: "transfer-leader",
   summary: "Transfer leadership to another voter",
@@ -108,7 +117,7 @@ export const transferCommand: RaftCommand = {
   },
 };
 
-/** "2  term 7, 10.0.0.5:7402" */
+/** Formats the leader's ID, term and address, such as "2  term 7, 10.0.0.5:7402". */
 function renderLeader({ id, address, term }: LeaderInfo): string {
   return `${id}  term ${term}${address === null ? "" : `, ${formatAddress(address)}`}`;
 }

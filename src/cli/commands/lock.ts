@@ -1,5 +1,12 @@
-/** `raft lock`, `raft once` and `raft consume`: a command runs on one machine at a time, once for a
- *  key, or for every entry. Without a command each lists what there is. */
+/**
+ * The three commands that run a user's program under a lease:
+ *
+ * - `raft lock` runs the program on one machine at a time.
+ * - `raft once` runs the program at most once per key.
+ * - `raft consume` runs the program for each log entry.
+ *
+ * This file reads their options and lists the existing leases. src/supervisor runs the program.
+ */
 
 import { parseDuration } from "../../base/parse.ts";
 import type { BootstrapRecord, LogIndex, WallMs } from "../../base/types.ts";
@@ -57,6 +64,7 @@ const REQUEST_TIMEOUT_FLAG = customFlag(
   "Time to wait for the cluster to respond to each request. It limits neither the wait before COMMAND starts nor the time for which COMMAND runs",
 );
 
+/** The declaration of `raft lock`. */
 export const lockCommand: RaftCommand = {
   name: "lock",
   summary: "Run a command while holding a cluster-wide lock",
@@ -100,6 +108,7 @@ export const lockCommand: RaftCommand = {
   },
 };
 
+/** The declaration of `raft once`. */
 export const onceCommand: RaftCommand = {
   name: "once",
   summary: "Run a command at most once per key across the cluster",
@@ -144,6 +153,7 @@ export const onceCommand: RaftCommand = {
   },
 };
 
+/** The declaration of `raft consume`. */
 export const eachCommand: RaftCommand = {
   name: "consume",
   summary: "Run a command for each entry, resuming from a saved offset",
@@ -208,6 +218,7 @@ export const eachCommand: RaftCommand = {
   },
 };
 
+/** Deletes a consumer or a run-once job for `--delete`. Refuses to delete a job that is running. */
 function forget(
   args: ArgumentReader,
   context: CommandContext,
@@ -236,21 +247,26 @@ function readPeriod(args: ArgumentReader): number {
   );
 }
 
-/** Codes below 124 are the command's own. */
+/**
+ * Rethrows a failure of raft with exit code 125, because codes below 124 are reserved for the
+ * user's program. Usage errors and unexpected exceptions are rethrown unchanged.
+ */
 function throwWithOwnCode(error: unknown): never {
   const isOurs = error instanceof CommandError && !(error instanceof UsageError);
   if (!isOurs || error.exitCode >= EXIT.lockHeld) throw error;
   throw new CommandError(error.message, EXIT.lockFailed, error.details);
 }
 
-/** A name, and what it is compared with. */
+/** A lease, with the current time and log positions that are needed to format its table row. */
 interface Shown {
   readonly row: Lease;
   readonly nowMs: WallMs;
-  /** The first index that counts as lag. In a restored cluster it is the first retained index,
-   *  because index gaps before the start of the log may be unknown. */
+  /**
+   * The first index that counts toward a consumer's lag. In a restored cluster, this is the first
+   * retained index, because gaps in the indexes before the start of the log may be unknown.
+   */
   readonly countFrom: LogIndex;
-  /** Index of the last users' entry; 0: there is none. */
+  /** The index of the last client entry in the log, or 0 if there is none. */
   readonly lastEntry: LogIndex;
   /** The log that the cluster was restored or recovered from, which determines its index gaps. */
   readonly predecessor: BootstrapRecord["predecessor"];
@@ -287,17 +303,24 @@ const COLUMNS: Readonly<Record<LeaseKind, readonly Column<Shown>[]>> = {
   ],
 };
 
+/** Returns the approximate number of entries that a consumer has yet to process. */
 function lagOf(shown: Shown): number {
   const after = Math.max(doneUpTo(shown), shown.countFrom - 1);
   return Math.max(0, countEntriesBetween(shown.predecessor, after, shown.lastEntry));
 }
 
-/** Behind the last entry lie only the cluster's own. */
+/**
+ * Returns the consumer's offset, capped at the index of the last client entry. The saved offset can
+ * be higher, because internal entries may follow that entry.
+ */
 function doneUpTo({ row, lastEntry }: Shown): LogIndex {
   return Math.min(row.offset ?? 0, lastEntry || Infinity);
 }
 
-/** Nobody knows how a job ended whose machine has died, or whether it still runs there. */
+/**
+ * Reports whether the process of an unfinished job has been out of contact for at least the lease's
+ * TTL. Such a job may have ended or may still be running.
+ */
 function isSilent({ done, live, ttlMs }: Lease): boolean {
   return done === null && (live?.lastContactMs ?? 0) >= ttlMs;
 }
@@ -323,7 +346,7 @@ const NOTHING: Readonly<Record<LeaseKind, string>> = {
   consumer: "There are no consumers.",
 };
 
-/** Returns a row with the field names of `--json`, which differ from those on the wire. */
+/** Converts a lease to its `--json` representation. */
 function leaseJson(row: Lease): object {
   const { name, kind, holder, ttlMs, token, offset: position, sinceMs, done, live } = row;
   return {
@@ -340,7 +363,7 @@ function leaseJson(row: Lease): object {
   };
 }
 
-/** The names of a kind as a table. */
+/** Formats a table of locks, run-once jobs or consumers, depending on `kind`. */
 export function renderNames(
   kind: LeaseKind,
   rows: readonly Lease[],
@@ -362,7 +385,8 @@ function list(args: ArgumentReader, context: CommandContext, kind: LeaseKind): P
       if (kind === "consumer")
         for await (const { index } of client.log({ last: 1 })) lastEntry = index;
       const parent = client.bootstrapRecord?.predecessor ?? null;
-      // Unlike `client.kept`, a status is available even if only a follower is reachable.
+      // Take the first retained index from the cluster status, which is available even if only a
+      // follower is reachable.
       const reports = kind === "consumer" && parent !== null ? (await client.status()).reports : [];
       const countFrom = Math.max(1, ...reports.map(({ firstIndex }) => firstIndex));
       const now = { nowMs: clock.wallMs(), countFrom, lastEntry, predecessor: parent };

@@ -1,4 +1,4 @@
-/** `raft log`: what is in the log, up to date unless --stale. */
+/** `raft log` prints or follows the log. Reads are linearizable unless `--stale` is given. */
 
 import { printableJson } from "../../base/text.ts";
 import { entryJson } from "../../client/json.ts";
@@ -14,9 +14,10 @@ import { type LogSelection, readOfflineLog } from "../host/offline-log.ts";
 import { silenceTeller } from "../output/availability.ts";
 import { entryLine } from "../output/receipts.ts";
 
-/** Lines are gathered into writes of about this size. */
+/** The approximate amount of output that is collected before each write. */
 const WRITE_BYTES = 64 * 1_024;
 
+/** The declaration of `raft log`. */
 export const logCommand: RaftCommand = {
   name: "log",
   summary: "Print or follow the log",
@@ -106,6 +107,7 @@ function readOptions(args: ArgumentReader): LogSelection {
   return { from, to, last, node, all: args.isEnabled("all"), stale: args.isEnabled("stale") };
 }
 
+/** Prints the entries of all pages to standard output as text, JSON or raw bytes. */
 async function print(
   pages: AsyncIterable<LogPage>,
   args: ArgumentReader,
@@ -115,13 +117,13 @@ async function print(
   const render = args.isEnabled("json")
     ? (entry: LogEntry) => printableJson(entryJson(entry, args.isEnabled("all")))
     : entryLine;
-  // Text becomes bytes when it leaves, many lines at once.
+  // Collect many lines in one string, so that they are encoded and written together.
   let text = "";
   const write = async (lines: string | Uint8Array = text): Promise<void> => {
     if (lines.length > 0) await terminal.out(lines);
     text = "";
-    // A file takes everything at once: without this the network has no turn, and nodes say again
-    // what has arrived.
+    // Yield to the event loop, because a write to a file completes without yielding. Otherwise the
+    // client would not handle incoming datagrams, and the nodes would retransmit them.
     await new Promise<void>((resolve) => clock.defer(resolve));
   };
   try {

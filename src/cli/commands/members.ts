@@ -1,4 +1,6 @@
-/** `raft members`: who belongs to the cluster, and changes of it, one voter at a time. */
+/**
+ * `raft members` lists the members of the cluster, or changes one member at a time (thesis §4.1).
+ */
 
 import { formatAddress } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
@@ -18,6 +20,7 @@ import { statusText } from "../output/status-report.ts";
 const ACTIONS = ["add", "promote", "remove", "replace"] as const;
 type Action = (typeof ACTIONS)[number];
 
+/** The declaration of `raft members`. */
 export const membersCommand: RaftCommand = {
   name: "members",
   summary: "List, add, promote, remove or replace members",
@@ -99,6 +102,10 @@ export const membersCommand: RaftCommand = {
   },
 };
 
+/**
+ * Requests a membership change, shows the progress of a joining node, and returns the resulting
+ * configuration.
+ */
 async function change(
   { client, timeoutMs, isTimeoutSpecified: timeoutGiven }: ClientSession,
   action: Action,
@@ -112,7 +119,7 @@ async function change(
     first ??= { entries: fact.entries, atMs: nowMs };
     terminal.progress(joiningLine(fact, fact.entries - first.entries, nowMs - first.atMs));
   };
-  // Unless told otherwise a new voter may take as long as it needs to catch up.
+  // Unless the user gave `--timeout`, a new voter may take as long as it needs to catch up.
   const options = { onJoining, signal, ...(timeoutGiven ? { timeoutMs } : {}) };
   try {
     if (action === "remove") return await client.removeMember(id);
@@ -134,7 +141,11 @@ function confirmation(action: Action, id: NodeId, configuration: Configuration):
   }[action];
 }
 
-/** `copied`: so many of its entries in so many ms. */
+/**
+ * Formats the progress line for a node that is copying the log, with the estimated time left.
+ *
+ * @param copied - The number of entries that the node copied during the last `elapsedMs`.
+ */
 export function joiningLine(
   { id, entries, of }: JoiningFact,
   copied: number,

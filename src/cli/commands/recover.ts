@@ -1,5 +1,8 @@
-/** `raft recover`: what a node of this machine holds becomes a new cluster, when the majority of
- *  the old one is lost for good. It shows what is left of that, and asks. */
+/**
+ * `raft recover` creates a new cluster from the log of a surviving node on this machine, after the
+ * old cluster has permanently lost its quorum. Recovery can lose acknowledged entries, so the
+ * command first shows the state of the remaining nodes and asks for confirmation.
+ */
 
 import { join } from "node:path";
 import { type Address, isLoopback, parseAddress } from "../../base/hosts.ts";
@@ -52,6 +55,7 @@ import { factLines } from "../output/status-table.ts";
 const RETURN =
   "If nodes of the original cluster start again and discover the recovered cluster, they stop voting and report any entries that the recovered cluster lacks. However, if a quorum of the original nodes elects a leader before discovering the recovered cluster, both clusters will accept writes (split brain).";
 
+/** The declaration of `raft recover`. */
 export const recoverCommand: RaftCommand = {
   name: "recover",
   summary:
@@ -93,13 +97,22 @@ export const recoverCommand: RaftCommand = {
   },
 };
 
+/** A node on this machine that has a log of the cluster, and could be used for the recovery. */
 interface Holder {
   readonly node: LocalNode;
   readonly identity: Identity;
   readonly data: Inspection;
 }
 
-/** Opens no client of its own. Returns the exit code; throws CommandError. */
+/**
+ * Checks that a recovery is needed, asks for confirmation, and creates a new cluster from the most
+ * up-to-date log on this machine.
+ *
+ * @param dataDir - The value of `--data-dir`, or null to search this machine.
+ * @param isConfirmed - True to skip the confirmation prompt.
+ * @returns The exit code, which is 4 if the user declined.
+ * @throws {CommandError} If the recovery is unnecessary, unsafe or impossible.
+ */
 export async function recoverHere(
   session: ClientSession,
   dataDir: string | null,
@@ -122,7 +135,8 @@ export async function recoverHere(
   }
   const { node, identity, data } = best;
   const next = advice("To start the node:", hints.up(node));
-  // It has not been started since it was founded anew: once more would be another cluster.
+  // If the node was already recovered and has not run since, only repeat the result. Recovering a
+  // second time would create yet another cluster.
   const { bootstrapRecord: founding } = identity;
   const isFounder = founding?.initialMembers.some(
     (each) => each.incarnation === identity.incarnation,
@@ -142,7 +156,7 @@ export async function recoverHere(
       return 4;
     }
   }
-  // Minutes may have passed.
+  // Repeat the checks, because the user may have taken minutes to confirm.
   status = await statusUnlessLed(session);
   context.signal.throwIfAborted();
   if (!ignoresNetwork) checkNetwork(holders, status, context);
@@ -168,8 +182,11 @@ export async function recoverHere(
   }
 }
 
-/** The most complete log first. Without a typed directory also those of nodes that run here with
- *  their data elsewhere, as they say. */
+/**
+ * Returns the nodes on this machine that have a log of the cluster, with the most up-to-date log
+ * first. If `dataDir` is null, the search covers the default data directories and any directories
+ * that running nodes report.
+ */
 function holdersHere(
   cluster: string,
   dataDir: string | null,
@@ -200,7 +217,7 @@ function holdersHere(
 
 type LogEnd = Pick<Inspection, "lastTerm" | "lastIndex">;
 
-/** The most complete log first, as voters compare them (§5.4.1). */
+/** Compares two logs as voters do (§5.4.1), so that the more up-to-date log sorts first. */
 function mostFirst(a: LogEnd, b: LogEnd): number {
   return (b.lastTerm ?? 0) - (a.lastTerm ?? 0) || (b.lastIndex ?? 0) - (a.lastIndex ?? 0);
 }
@@ -209,8 +226,12 @@ function endText({ lastTerm, lastIndex }: LogEnd): string {
   return `last index ${lastIndex}, term ${lastTerm}`;
 }
 
-/** Whoever leads may be of a new cluster that somebody else has just founded. Null: nobody
- *  answers. */
+/**
+ * Returns the status of a cluster that has no leader, or null if no node responds.
+ *
+ * @throws {CommandError} If any cluster with this name has a leader. That includes a new cluster
+ *   that another user has just recovered.
+ */
 async function statusUnlessLed({ client, cluster }: ClientSession): Promise<ClusterStatus | null> {
   const heard = await client.clusters();
   const [leader] = heard.flatMap((one) => (one.cluster === cluster ? (one.leader ?? []) : []));
@@ -282,9 +303,15 @@ function isSameSubnet(one: string, other: string, netmask: string): boolean {
   return subnetOf(one) === subnetOf(other);
 }
 
-/** Voters that answer and are a majority elect somebody, be it after a while; but not where they
- *  wait for a new cluster, which a person may take for a mistake. And whoever answers and holds
- *  more, be it a copy without a vote, has what would be lost. */
+/**
+ * Rejects a recovery that is unnecessary or would lose entries needlessly. There are two cases:
+ *
+ * - A quorum of voters is reachable, so they will eventually elect a leader. The exception is when
+ *   they have stopped voting because of a successor cluster, which the user may consider a mistake.
+ * - Another reachable node has a more up-to-date log, even if that node cannot vote.
+ *
+ * @throws {CommandError} In either case (exit code 8).
+ */
 function refuseToLose(
   { node, identity, data }: Holder,
   status: ClusterStatus | null,
@@ -317,8 +344,16 @@ function refuseToLose(
   throw new CommandError(lines.join("\n"), 8);
 }
 
-/** Reads the whole log, of which a start reads only the end. The new cluster takes no copy from a
- *  node of the old one, and those compare only where their logs end before they advise a wipe. */
+/**
+ * Verifies the surviving node's entire log, of which a starting node reads only the end.
+ *
+ * Corruption must be found before the recovery, because the new cluster cannot repair its log from
+ * nodes of the old cluster. Those nodes also compare only the ends of the logs before they advise a
+ * wipe, so the user could delete the last intact copy.
+ *
+ * @throws {CommandError} If the log is corrupt and the user has not accepted the loss, or if the
+ *   corruption prevents a recovery (exit code 7).
+ */
 function checkDamage(
   node: LocalNode,
   takesDamage: boolean,
@@ -332,7 +367,8 @@ function checkDamage(
   const damaged = files.filter(({ state: verdict }) => verdict === "corrupt");
   const last = damaged.at(-1);
   if (last === undefined) return;
-  // Damage in a head, or in the newest segment, leaves it open where the log ends.
+  // Recovery is impossible if a segment header or the newest segment is corrupt, because the end of
+  // the log is then unknown.
   const newest = files.findLast(
     ({ state: verdict, entries }) => verdict === "in use" || entries > 0,
   );
@@ -376,8 +412,10 @@ function checkDamage(
   throw new CommandError(lines.join("\n"), 7);
 }
 
-/** Whoever answers and has this log, or what a cluster that was founded on it made of it: the terms
- *  of that one are higher. */
+/**
+ * Returns the reports of the reachable nodes that have a copy of this node's log. That includes
+ * nodes of a cluster that was restored or recovered from the log, whose terms are higher.
+ */
 function answering(
   status: ClusterStatus | null,
   { bootstrapRecord: founding }: Identity,
@@ -389,7 +427,10 @@ function answering(
   );
 }
 
-/** Everybody with what he holds or held, and what going on without the others means. */
+/**
+ * Formats the text before the confirmation prompt: the state of each node's log, and the risks of
+ * recovering without the missing nodes.
+ */
 function whatIsLeft(
   best: Holder,
   holders: readonly Holder[],

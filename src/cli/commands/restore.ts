@@ -1,4 +1,4 @@
-/** `raft restore`: a new cluster of one node, with the log of a backup or of a stopped node. */
+/** `raft restore` creates a new one-node cluster from a backup or from a stopped node's log. */
 
 import type { NodeId } from "../../base/types.ts";
 import type { DiscoveredCluster } from "../../client/types.ts";
@@ -41,6 +41,7 @@ import {
 import { openOfflineLog, withCorruptionReport } from "../host/offline-log.ts";
 import { absolutePath, isUserDataDirectory } from "../host/paths.ts";
 
+/** The declaration of `raft restore`. */
 export const restoreCommand: RaftCommand = {
   name: "restore",
   summary: "Create a new cluster from a backup",
@@ -189,8 +190,10 @@ function nameInUseError(
   );
 }
 
-/** Returns the error for a target directory that is not empty. It suggests a wipe only if that
- *  loses no entries and leaves the directory empty. */
+/**
+ * Returns the error for a target directory that is not empty. The message suggests `raft wipe` only
+ * if a wipe would lose no entries and leave the directory empty.
+ */
 function notEmptyError(
   directory: string,
   disk: Disk,
@@ -241,12 +244,15 @@ function corruptBackupAdvice(directory: string, { terminal, executable }: Comman
 /** Groups the intact files of a backup into runs of consecutive files. Each run can be restored. */
 function intactGroups(files: readonly FileReport[]): readonly (readonly FileReport[])[] {
   const intact = files.filter(({ state: verdict }) => verdict === "intact");
-  // Within a run, a file's number and its position in the list increase together.
+  // Consecutive files have the same difference between segment number and list position.
   return [...Map.groupBy(intact, ({ file }, at) => (parseSegmentName(file) ?? 0) - at).values()];
 }
 
-/** Returns the flags of `raft log` that select the entries before and after all corrupt entries.
- *  Returns none if a file is missing or has a corrupt header, because the log may not open then. */
+/**
+ * Returns the options of `raft log` that select the entries before and after the corrupt entries.
+ * Returns no options if a file is missing or has a corrupt header, because `raft log` may then be
+ * unable to open the backup.
+ */
 function readableRanges(files: readonly FileReport[]): readonly string[] {
   const ranges = files
     .filter(({ state: verdict }) => verdict === "corrupt")
@@ -259,7 +265,10 @@ function readableRanges(files: readonly FileReport[]): readonly string[] {
   ];
 }
 
-/** Leaves the directory empty when it fails. */
+/**
+ * Copies the log in the directory `from` to the new node's disk, and returns the node's identity.
+ * If the copy fails or is interrupted, the new data directory is left empty.
+ */
 async function copyHere(
   from: string,
   disk: Disk,

@@ -1,5 +1,8 @@
-/** `raft resume`: ends the wait of nodes whose cluster was replaced by a restored or recovered
- *  cluster that no longer exists. */
+/**
+ * `raft resume` lets the nodes of a superseded cluster vote again. A cluster is superseded when
+ * `raft restore` or `raft recover` creates a successor from its log. Resuming is safe only if that
+ * successor no longer exists.
+ */
 
 import { formatList, formatNodes } from "../../base/lists.ts";
 import type { ClusterId } from "../../base/types.ts";
@@ -17,8 +20,11 @@ import { promptUser } from "../confirmation.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { readLocalIdentity, findLocalNodes } from "../host/local-nodes.ts";
 
-/** How often a node is asked while it reports recent contact with the successor. It does so for 10
- *  seconds after the successor was killed. */
+/**
+ * The maximum number of resume requests to one node. A node responds with "busy" while it has had
+ * recent contact with the successor cluster, which lasts for 10 seconds after the successor's nodes
+ * were killed.
+ */
 const ATTEMPTS_MAX = 24;
 const RETRY_INTERVAL_MS = 500;
 
@@ -29,6 +35,7 @@ const RISKS = [
   "After you resume, locks get lower fencing tokens than the restored or recovered cluster issued, because tokens are log indexes. A resource that has seen one of the higher tokens will reject the new lock holders until you reset the highest token that it has stored.",
 ];
 
+/** The declaration of `raft resume`. */
 export const resumeCommand: RaftCommand = {
   name: "resume",
   summary: "Put the original cluster back into service after an unwanted restore or recovery",
@@ -65,7 +72,7 @@ async function resume(
     return { waiting: nodes.filter((node) => awaitedBy(node).length > 0), successors: ids };
   });
   if (waiting.length === 0) {
-    // Fails with the usual diagnosis if no node responds.
+    // If no node responds, this call throws the standard error for an unreachable cluster.
     await client.status();
     await terminal.out(
       `Nothing to resume: no running node of cluster "${cluster}" has stopped voting because of a restored or recovered cluster.\n`,
@@ -92,7 +99,8 @@ async function resume(
     terminal.say("Nothing was changed.");
     return 4;
   }
-  // Look again, because the user may have taken minutes to answer.
+  // Check again that the successor clusters are gone, because the user may have taken minutes to
+  // confirm.
   await client.survey(async (survey) => {
     const current = await survey.nodes();
     checkSuccessorsAreGone(successors, survey, session, context);
@@ -110,12 +118,15 @@ async function resume(
   return 0;
 }
 
-/** Returns the successor clusters for which a node withholds its vote. */
+/** Returns the IDs of the restored or recovered clusters that made a node stop voting. */
 function awaitedBy({ hello }: SurveyedNode): readonly ClusterId[] {
   return hello.successors.filter(({ resumed }) => !resumed).map(({ clusterId }) => clusterId);
 }
 
-/** Throws a CommandError if a successor is running or has data on this machine. */
+/**
+ * Throws a `CommandError` if a successor (a cluster that was restored or recovered from this one)
+ * is running or has data on this machine.
+ */
 function checkSuccessorsAreGone(
   successors: readonly ClusterId[],
   survey: Survey,
@@ -149,7 +160,10 @@ function checkSuccessorsAreGone(
   }
 }
 
-/** Tells the waiting nodes to resume. One node is enough, because members share the decision. */
+/**
+ * Sends the resume request to the nodes that have stopped voting, until one node accepts it. One
+ * node is enough, because the members share the decision with each other.
+ */
 async function sendResume(
   nodes: readonly SurveyedNode[],
   successors: readonly ClusterId[],

@@ -1,4 +1,7 @@
-/** `raft retention`: shows or sets the retention policy. It asks before it deletes any entries. */
+/**
+ * `raft retention` shows or sets the retention policy. The command asks for confirmation if the new
+ * policy would delete entries immediately.
+ */
 
 import { parseFailure, type Parsed } from "../../base/parse.ts";
 import type { RetentionPolicy } from "../../base/types.ts";
@@ -21,6 +24,7 @@ const ALL: RetentionPolicy = { bytes: null, ageMs: null };
 const SIZES: Readonly<Record<string, number>> = { MB: 1e6, GB: 1e9, TB: 1e12 };
 const AGES: Readonly<Record<string, number>> = { H: HOUR_MS, D: DAY_MS };
 
+/** The declaration of `raft retention`. */
 export const keepCommand: RaftCommand = {
   name: "retention",
   summary: "Show or set the retention policy",
@@ -78,7 +82,10 @@ export const keepCommand: RaftCommand = {
   },
 };
 
-/** Returns a message if setting one limit removes the other one, which is easy to overlook. */
+/**
+ * Returns a note if the new policy sets only a size limit and thereby removes the age limit, or the
+ * reverse. Otherwise returns null.
+ */
 function formatDroppedLimit(before: RetentionPolicy, after: RetentionPolicy): string | null {
   const message = (limit: string): string =>
     `the new policy removes the current ${limit}\nTo keep both limits, give a size and an age in the same command.`;
@@ -89,7 +96,7 @@ function formatDroppedLimit(before: RetentionPolicy, after: RetentionPolicy): st
   return null;
 }
 
-/** null: nothing was typed. */
+/** Reads the retention policy from the positional arguments. Returns null if there are none. */
 function readRule(args: ArgumentReader): RetentionPolicy | null {
   const parts = args.positionals.flatMap((word) => args.readPositional(word, parseKept) ?? []);
   const kinds = new Set(parts.flatMap((part) => Object.keys(part)));
@@ -101,7 +108,7 @@ function readRule(args: ArgumentReader): RetentionPolicy | null {
   return parts.reduce<RetentionPolicy>((rule, part) => ({ ...rule, ...part }), ALL);
 }
 
-/** `30GB`, `12h`, `unlimited`. */
+/** Parses one argument of `raft retention`, such as `30GB`, `12h` or `unlimited`. */
 export function parseKept(text: string): Parsed<Partial<RetentionPolicy>> {
   if (text === "unlimited") return { ok: true, value: {} };
   const [, digits = "", typed = ""] = /^(\d{1,6}(?:\.\d{1,3})?)([a-z]+)$/i.exec(text) ?? [];

@@ -1,4 +1,7 @@
-/** `raft send`: adds entries, each argument one, or one a line from standard input. */
+/**
+ * `raft send` appends entries to the log: one per argument, one per line of standard input, or a
+ * whole file as one entry.
+ */
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import { parseInteger } from "../../base/parse.ts";
@@ -18,9 +21,10 @@ import { absolutePath, type HostEnvironment } from "../host/paths.ts";
 import { formatErrorSummary } from "../output/client-errors.ts";
 import { receiptText } from "../output/receipts.ts";
 
-/** What a shell's bytes become when they are not UTF-8. */
+/** The character that replaces invalid UTF-8 bytes in a command-line argument. */
 const REPLACEMENT = "\uFFFD";
 
+/** The declaration of `raft send`. */
 export const sendCommand: RaftCommand = {
   name: "send",
   summary: "Append entries to the log",
@@ -98,8 +102,10 @@ export const sendCommand: RaftCommand = {
   },
 };
 
-/** Inside `raft lock` an entry is added only while that lock is held. In another cluster it has no
- *  meaning. */
+/**
+ * Returns a session whose appends succeed only while a lock is held, if this command runs inside
+ * `raft lock` or `raft consume`. A lock of a different cluster is ignored.
+ */
 function boundToLock(session: ClientSession, { environment }: HostEnvironment): SenderSession {
   const name = inheritedLock(session.cluster, environment);
   if (name === null) return session;
@@ -117,8 +123,9 @@ function boundToLock(session: ClientSession, { environment }: HostEnvironment): 
   return { ...session, client: { send } };
 }
 
+/** Returns one message for each problem with the entries on the command line. */
 function entryProblems(entries: readonly string[], executable: string): readonly string[] {
-  // It would add two short entries, which nobody wants.
+  // The user almost certainly meant standard input here, not an entry with the text "-".
   if (entries[0] === "-")
     return [
       advice(
@@ -149,6 +156,10 @@ function entryProblems(entries: readonly string[], executable: string): readonly
   });
 }
 
+/**
+ * Appends the entries atomically and prints their indexes. If the outcome is unknown, the error
+ * tells the user how to avoid a duplicate.
+ */
 async function sendEntries(
   { client, timeoutMs, hints }: SenderSession,
   entries: readonly string[] | Uint8Array,
@@ -187,8 +198,11 @@ async function sendEntries(
   return 0;
 }
 
-/** `--file`: the file's bytes as they are. Throws a UsageError when it is no file, is empty, or is
- *  larger than an entry may be. */
+/**
+ * Returns the bytes of the file given with `--file`, unchanged.
+ *
+ * @throws {UsageError} If the path is not a file, or the file is empty or too large for an entry.
+ */
 function readEntry(typed: string, machine: HostEnvironment): Uint8Array {
   const file = readUserFile("the file", absolutePath(machine, typed), MAX_ENTRY_BYTES);
   if (file === null) throw new UsageError(`the file "${typed}" does not exist`, false);

@@ -1,5 +1,7 @@
-/** `raft simulate`: a cluster on virtual time in this process, told line by line. No second machine
- *  is needed to see an election, a partition or a lost datagram. */
+/**
+ * `raft simulate` runs a cluster on simulated time inside this process and prints what happens. It
+ * demonstrates elections, partitions and packet loss on a single machine.
+ */
 
 import { demonstrate, type Demonstration, type Wish } from "../../sim/demonstration.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
@@ -7,6 +9,7 @@ import { pickFlags, SIMULATE } from "../args/options.ts";
 import { parseFraction } from "../args/values.ts";
 import { type RaftCommand, formatCommandLine } from "../command.ts";
 
+/** The declaration of `raft simulate`. */
 export const simulateCommand: RaftCommand = {
   name: "simulate",
   summary: "Run a deterministic simulation with injected faults",
@@ -60,7 +63,8 @@ export const simulateCommand: RaftCommand = {
       tell(nowMs, line, detail) {
         if (!detail || trace) waiting.push(`${seconds(nowMs)}  ${line}`);
       },
-      // Between two slices of the run Ctrl-C is heard, and a slow reader waited for.
+      // Between batches of simulated events, write the pending output and yield to the event loop.
+      // This lets the process handle Ctrl-C and wait for a slow reader of its output.
       async breathe() {
         const lines = waiting.splice(0);
         if (json) trail.push(...lines);
@@ -103,12 +107,12 @@ export function readWish(args: ArgumentReader, wallMs: number): Wish {
   return wish;
 }
 
-/** "   1.612": seconds of the simulated world. */
+/** Formats a simulated time as right-aligned seconds, such as "   1.612". */
 function seconds(nowMs: number): string {
   return (nowMs / 1_000).toFixed(3).padStart(8);
 }
 
-/** What came of it, in a few sentences. */
+/** Formats the summary that is printed at the end of a simulation. */
 function renderVerdict(wish: Wish, verdict: Demonstration): string {
   const { violations, acknowledged, unknown, leaders, lastIndex, faults, events, worldMs } =
     verdict;

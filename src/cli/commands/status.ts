@@ -1,4 +1,4 @@
-/** `raft status`: the cluster in a table, with a verdict and what to do. */
+/** `raft status` shows a table of the nodes, the health of the cluster, and how to fix problems. */
 
 import { isRaftError } from "../../client/errors.ts";
 import type { ClusterStatus } from "../../client/types.ts";
@@ -13,11 +13,15 @@ import { statusText } from "../output/status-report.ts";
 import { checkExitCode } from "../output/status-table.ts";
 
 const WATCH_EVERY_MS = 1_000;
-/** Cursor home, and erase what is below: the old picture goes without a flicker. */
+/**
+ * ANSI escape codes with which `--watch` redraws the screen. Overwriting the old text from the top
+ * avoids the flicker of clearing the screen first.
+ */
 const HOME = "\u001b[H";
 const ERASE_BELOW = "\u001b[J";
 const ERASE_LINE_END = "\u001b[K";
 
+/** The declaration of `raft status`. */
 export const statusCommand: RaftCommand = {
   name: "status",
   summary: "Show the state of each node and the health of the cluster",
@@ -76,7 +80,11 @@ export const statusCommand: RaftCommand = {
   },
 };
 
-/** Fetches the status. If two clusters have the name, throws a CommandError that compares them. */
+/**
+ * Fetches the status of the cluster.
+ *
+ * @throws {CommandError} If several clusters have the same name. The message compares them.
+ */
 async function fetchStatus({ client, cluster, hints }: ClientSession): Promise<ClusterStatus> {
   try {
     return await client.status();
@@ -109,7 +117,10 @@ async function watch(
   return 0;
 }
 
-/** While nobody answers, that is the picture; the watch goes on. */
+/**
+ * Returns the text for one refresh of `--watch`. If the status is unavailable, returns the error
+ * message instead, so that the command keeps running.
+ */
 async function oneLook(
   session: ClientSession,
   context: CommandContext,

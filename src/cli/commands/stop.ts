@@ -1,5 +1,7 @@
-/** `raft stop`: ends a node, after handing over if it leads; --kill ends it at once, as a crash
- *  would. */
+/**
+ * `raft stop` shuts a node down. A leader first transfers its leadership. With `--kill`, the node
+ * exits immediately, as in a crash.
+ */
 
 import { formatNodes } from "../../base/lists.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
@@ -20,9 +22,13 @@ import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
 import { findLocalNodes, filterRunningNodes, type LocalNode } from "../host/local-nodes.ts";
 import { factLines, votersThere } from "../output/status-table.ts";
 
-/** Nodes of this machine answer within this time, or not at all. */
+/**
+ * The status timeout when stopping a node on this machine. A local node that has not responded
+ * within this time is not expected to respond at all.
+ */
 const NEAR_MS = 2_000;
 
+/** The declaration of `raft stop`. */
 export const stopCommand: RaftCommand = {
   name: "stop",
   summary: "Stop a node",
@@ -85,7 +91,7 @@ export const stopCommand: RaftCommand = {
       const stopped: NodeId[] = [];
       const failures: CommandError[] = [];
       for (const [at, id] of ids.entries()) {
-        // Of two under one id only their locks tell which is which.
+        // If two local nodes have the same ID, only their lock files can tell them apart.
         const isTwin = ids.indexOf(id) !== ids.lastIndexOf(id);
         const which = isTwin
           ? { status: null, localNodes: here.slice(at) }
@@ -124,7 +130,8 @@ export const stopCommand: RaftCommand = {
       return 0;
     };
     const wanted = typeof typed === "number" ? typed : null;
-    // Whoever names a node means the cluster that every other command would ask.
+    // If the user specified a node, choose the cluster as every other command does. Otherwise,
+    // choose among the clusters that have a node running on this machine.
     const isNamed = typed !== null && typed !== "all";
     const running = near.flatMap(({ lock: held, cluster }) => (held === null ? [] : cluster));
     const stopOrRedirect = (session: ClientSession): Promise<ExitCode> =>
@@ -139,8 +146,8 @@ export const stopCommand: RaftCommand = {
 };
 
 /**
- * Extends a failure to stop a node, if that node runs on this machine under another cluster name.
- * This happens when a key file, which sets the default name, is added after the node has started.
+ * Adds advice to the error of `raft stop` if the node runs on this machine under another cluster
+ * name. This happens when a key file, which sets the default name, is added after the node started.
  *
  * @param id - The node to stop, or null for any node on this machine.
  */
@@ -167,8 +174,11 @@ function withOtherClusters(
   return new CommandError(message, failure.exitCode, failure.details);
 }
 
-/** That nobody answers, or two clusters do, is no failure when nodes of this machine are meant:
- *  their locks tell of them. */
+/**
+ * Fetches the cluster status before any node is stopped. Returns a client error instead of throwing
+ * it, because local nodes can still be found through their lock files if no node responds or two
+ * clusters have the same name.
+ */
 async function statusBefore(
   { client, timeoutMs }: ClientSession,
   isHere: boolean,
@@ -180,15 +190,21 @@ async function statusBefore(
   });
 }
 
-/** Nodes of this machine are heard that have another key: they may run where nobody looks. */
+/**
+ * Reports whether discovery found a node on this machine that uses a different key. Such a node may
+ * have a data directory that this command does not search.
+ */
 function hidesNodes(error: RaftError): boolean {
   if (error.code !== "UNREACHABLE") return false;
   const { diagnostics: facts, interfaces } = error.details;
   return facts.some((fact) => fact.type === "other key" && interfaces.includes(fact.host));
 }
 
-/** All that run here, or the only one. Throws a UsageError when one is meant, and there are none or
- *  several. */
+/**
+ * Returns the IDs of all running local nodes if `all` is true, or else the ID of the only one.
+ *
+ * @throws {UsageError} If `all` is false and there is not exactly one running local node.
+ */
 function idsMeant(
   here: readonly LocalNode[],
   cluster: string,
@@ -219,19 +235,25 @@ function stoppedText(ids: readonly NodeId[], led: boolean, kill: boolean): strin
   return `${kill ? "Killed" : "Stopped"} ${formatNodes(ids)}${led ? " (the leader)" : ""}.`;
 }
 
-/** What a cluster is left with when nodes of it stop, for programs; nulls: it was not founded, or
- *  nobody knows. */
+/**
+ * The effect on the quorum of stopping some nodes. All fields are null if the cluster has not been
+ * bootstrapped or its status is unknown.
+ */
 export interface Left {
-  /** Those that go on. */
+  /** The IDs of the voters that keep running and count toward a quorum. */
   readonly votersLeft: readonly NodeId[] | null;
-  /** So many add an entry or elect a leader. */
+  /** The number of voters needed to commit an entry or elect a leader. */
   readonly votersNeeded: number | null;
-  /** There was a leader with a majority, and now there are too few. */
+  /** True if the cluster had a leader and a quorum before, and too few voters remain now. */
   readonly takesMajority: boolean | null;
 }
 
-/** A voter that cannot vote helps a leader that stays, and elects none. A stalled voter does not
- *  count at all. */
+/**
+ * Computes whether the cluster still has a quorum after the nodes in `ids` stop.
+ *
+ * A voter whose voting is disabled counts only if the leader keeps running, because that voter can
+ * store entries but cannot elect a new leader. A stalled voter never counts.
+ */
 export function leftWithout(before: ClusterStatus | null, ids: readonly NodeId[]): Left {
   if (before === null || !before.bootstrapped)
     return { votersLeft: null, votersNeeded: null, takesMajority: null };

@@ -1,5 +1,7 @@
-/** `raft up`: one node in the foreground until it is stopped, in the background with -d, or N
- *  with --local. */
+/**
+ * `raft up` runs one node in the foreground until the node is stopped. With `-d` it runs the node
+ * in the background, and with `--local N` it runs a cluster of N nodes on this machine.
+ */
 
 import { spawn } from "node:child_process";
 import { formatAddress } from "../../base/hosts.ts";
@@ -54,6 +56,7 @@ import { runLocal, withoutDuplicates } from "../up/local-cluster.ts";
 import { isLocalChild, readUpSettings, UP_FLAGS, type UpSettings } from "../up/node-options.ts";
 import { printUnit } from "../up/service-setup.ts";
 
+/** The declaration of `raft up`. */
 export const upCommand: RaftCommand = {
   name: "up",
   summary: "Start a node",
@@ -91,7 +94,7 @@ export const upCommand: RaftCommand = {
   async run(args, context) {
     const logging = readLogSettings(args);
     const format = isLocalChild(context.machine) ? "json" : logging.format;
-    // A program that reads JSON must also be able to read why the node did not start.
+    // Open the JSON logger early, so that a startup error is also logged as JSON.
     if (format === "json" && !args.isEnabled("print-systemd-unit"))
       openLogger({ ...logging, format, node: null, cluster: null }, context);
     const settings = readUpSettings(args, logging, context);
@@ -110,8 +113,13 @@ export const upCommand: RaftCommand = {
   },
 };
 
-/** Under sudo, a node whose data the user has would begin anew beside it, in root's home: a second
- *  cluster of that name. Throws a CommandError (exit 8). */
+/**
+ * Refuses to start a node under sudo if the invoking user already has data for that node. The node
+ * would otherwise start empty in root's home directory, and could create a second cluster with the
+ * same name.
+ *
+ * @throws {CommandError} With exit code 8.
+ */
 function refuseSudo({ nodes }: UpSettings, context: CommandContext): void {
   const { machine } = context;
   for (const { id, dataDir, key } of nodes) {
@@ -131,8 +139,10 @@ function refuseSudo({ nodes }: UpSettings, context: CommandContext): void {
   }
 }
 
-/** A node that begins empty in the usual place, while its data lies where the person works, was
- *  probably meant to go on with that. */
+/**
+ * Warns if a node starts with an empty default data directory although this machine has data for
+ * the same node elsewhere. The user probably meant to continue with that data.
+ */
 function warnOfOtherData(
   { nodes, hints }: UpSettings,
   log: Logger,
@@ -175,7 +185,7 @@ function warnOfOtherClusters(
   }
 }
 
-/** Starts the node, tells what happens to it, and ends when it has ended. */
+/** Starts the node and its optional HTTP gateway, logs its events, and waits until it stops. */
 async function runNode(
   settings: UpSettings,
   log: Logger,
@@ -204,7 +214,8 @@ async function runNode(
   let gateway: GatewayProcess | null = null;
   const onEvent: NodeEventListener = (event, wallMs) => {
     if (event.type !== "ready" || gateway === null) return logEvent(event, wallMs);
-    // Scripts send their first HTTP request when they see this line.
+    // Delay the "ready" message until the gateway has started, because scripts send their first
+    // HTTP request when they see that message.
     void gateway.started.then(() => logEvent(event, clock.wallMs()));
   };
   const beforeStop = gatewayArgs === null ? undefined : async () => gateway?.stop();
@@ -218,14 +229,15 @@ async function runNode(
   const stop = (): void => void node.stop();
   if (signal.aborted) stop();
   signal.addEventListener("abort", stop, { once: true });
-  // However the parent ends, the pipe to this process ends then.
+  // A node of `--local` stops when its standard input closes, which happens however its parent
+  // process exits.
   if (isChild) process.stdin.on("end", stop).on("error", stop).resume();
   const end = await node.ended;
   if (end.type !== "killed") await gateway?.stop();
   return exitCodeOfEnd(end);
 }
 
-/** A node that cannot start says why in a sentence of its own. */
+/** Starts the node. Converts a `StartError` to a `CommandError` that explains the cause. */
 async function startOrExplain(options: NodeOptions, context: CommandContext): Promise<RunningNode> {
   try {
     return await startNode(options);
@@ -244,7 +256,7 @@ function exitCodeOfEnd(end: NodeEnd): ExitCode {
     case "killed":
       return 0;
     case "id in use":
-      // The node has said so, with what to type.
+      // The error message is empty because the node has already logged the problem and its remedy.
       throw new CommandError("", 8);
     case "disk":
       throw new CommandError(end.text, 7);
@@ -253,11 +265,10 @@ function exitCodeOfEnd(end: NodeEnd): ExitCode {
   }
 }
 
-// ---------------------------------------------------------------------------------------------
-// `raft up -d`: the same command in the background, its log beside the data, its process id
-// printed. A line on its stdout says that a node takes part.
-
-/** What a node says before it is a member that knows the leader, or waits for others. */
+/**
+ * The events that a node can report before its startup is complete. After any other logged event, a
+ * background node writes a line to standard output, for which `raft up -d` waits.
+ */
 const BEGINNING: readonly NodeEvent["type"][] = [
   ...([
     "started",
@@ -270,15 +281,26 @@ const BEGINNING: readonly NodeEvent["type"][] = [
   ] as const),
 ];
 
-/** A node that has begun to wait hears within this time that its id is in use. */
+/**
+ * The time for which `raft up -d` keeps watching a node after its startup. Within this time, the
+ * node finds out whether another node already uses its ID.
+ */
 const CLASH_MS = 500;
-/** One that reads a long log, or cannot tell how it stands, is left to itself after this time. */
+/**
+ * The maximum time that `raft up -d` waits for the node's startup. A node that is still reading a
+ * long log, or has not determined its state, keeps running in the background.
+ */
 const START_MS = 30_000;
-/** As much of the log is shown then. */
+/** The maximum amount of a background node's log file that `raft up -d` shows. */
 const LAST_WORDS_LINES = 30;
 const LAST_WORDS_BYTES = 16_384;
 
-/** Starts this command again without -d and outside this terminal. */
+/**
+ * Implements `raft up -d`: runs the same command without `-d` as a background process, waits for
+ * its startup, and prints its process ID. The process logs to a file next to the data directory.
+ *
+ * @throws {CommandError} If the background process exits during startup.
+ */
 async function detach(
   settings: UpSettings,
   log: Logger,
@@ -289,7 +311,8 @@ async function detach(
   const { nodes, hints, isParent } = settings;
   const [{ id, key, dataDir: directory }] = nodes;
   const logFile = join(dirname(directory), isParent ? "local.log" : `${id}.log`);
-  // A start that is bound to be refused leaves the running node's log alone.
+  // If the node is already running, report that before opening its log file, so that the failed
+  // start adds nothing to that file.
   if (isParent) {
     const allRun = nodes.every(({ dataDir }) => readLockState(dataDir) !== null);
     if (allRun) return runLocal(settings, log, context);
@@ -345,8 +368,13 @@ async function detach(
   return 0;
 }
 
-/** The log beside that data directory, open to be written to, and how many bytes it has. What is in
- *  the way of the data is said as a start in the foreground says it. */
+/**
+ * Creates the data directory and opens the log file of a background node for appending.
+ *
+ * @returns The file descriptor, and the size of the file in bytes before this start.
+ * @throws {CommandError} If the file or directory is unusable. A problem with the directory gets
+ *   the same message as in a foreground start.
+ */
 function openLog(
   log: string,
   directory: string,
@@ -355,7 +383,8 @@ function openLog(
   try {
     makeDirectory(directory);
     checkAccess(directory, true);
-    // Else nothing that it says would be in the log.
+    // Check for free space now, because on a full disk the background process could not write its
+    // error to the log file.
     checkFreeSpace(directory);
   } catch (error) {
     throw new CommandError(
@@ -374,15 +403,16 @@ function openLog(
   }
 }
 
-/** The last lines of a log that begins anywhere. */
+/** Returns the last lines in the tail of a log file. The tail may start in the middle of a line. */
 export function lastWords(bytes: Uint8Array): readonly string[] {
   const text = new TextDecoder().decode(bytes).trimEnd();
-  // If the log was longer, the first line may be incomplete.
+  // If the log file was longer than the part that was read, drop the first line, which may be
+  // incomplete.
   const lines = text === "" ? [] : text.split("\n").slice(bytes.length < LAST_WORDS_BYTES ? 0 : 1);
   return lines.slice(-LAST_WORDS_LINES).map(printable);
 }
 
-/** What was typed, without -d and --detach (`-dv` is `-v`). */
+/** Returns the command-line arguments without `-d` and `--detach`. `-dv` becomes `-v`. */
 export function withoutDetach(typed: readonly string[]): readonly string[] {
   return typed
     .map((word) => (/^-[dv]+$/.test(word) ? word.replaceAll("d", "") : word))

@@ -1,5 +1,7 @@
-/** `raft verify`: reads everything that stopped nodes of this machine hold, and what running ones
- *  no longer write to, and says whether it is sound. */
+/**
+ * `raft verify` checks data directories and backups on this machine for corruption. For a running
+ * node, it skips the files that the node is still writing.
+ */
 
 import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
@@ -21,6 +23,7 @@ import { CORRUPT_BACKUP_ADVICE } from "../host/offline-log.ts";
 import { isUserDataDirectory, type HostEnvironment } from "../host/paths.ts";
 import { type Column, left, renderTable } from "../output/table.ts";
 
+/** The declaration of `raft verify`. */
 export const verifyCommand: RaftCommand = {
   name: "verify",
   summary: "Check a data directory or backup for corruption",
@@ -72,7 +75,10 @@ export const verifyCommand: RaftCommand = {
   },
 };
 
-/** What a command needs to mean this directory: nothing where it would look anyway. */
+/**
+ * Returns the `--data-dir` option that selects the node's directory in a suggested command, or ""
+ * if the node uses the default directory.
+ */
 function dataFlag({ cluster, id, directory }: LocalNode, machine: HostEnvironment): string {
   if (isUserDataDirectory(machine, directory, cluster, id)) return "";
   return ` --data-dir ${shellQuote(directory, machine.platform)}`;
@@ -87,7 +93,7 @@ const STATUS_NAMES: Readonly<Record<FileReport["state"], string>> = {
   corrupt: "corrupt",
 };
 
-/** Explanations of the statuses that have no reason of their own. */
+/** Explanations of the file statuses for which the verification gives no reason of its own. */
 const STATUS_LEGEND = [
   ["prepared", "A preallocated file is empty and reserves disk space for future entries."],
   ["replaced", "An obsolete file is no longer part of the log. The node deletes it by itself."],
@@ -104,8 +110,12 @@ function entriesOf({ firstIndex, lastIndex, entries }: FileReport): string {
   return `${firstIndex} to ${lastIndex}`;
 }
 
-/** A heading, a table of files, one line for each file that is not whole, and the verdict; of a
- *  node that runs as far as it can be checked. `flag`: names its directory in commands. */
+/**
+ * Formats the result for one directory: a heading, a table of files, the reason why a file is not
+ * intact, and a conclusion with advice.
+ *
+ * @param flag - The `--data-dir` option to add to suggested commands, or "".
+ */
 export function renderReport(
   { id, cluster, directory, lock: held }: LocalNode,
   report: DirectoryReport,
@@ -134,7 +144,7 @@ export function renderReport(
   return [head, renderTable(COLUMNS, files), ...reasons, ok ? sound : damaged].join("\n");
 }
 
-/** Of a node that runs. */
+/** Formats the advice for corruption in the data of a running node. */
 function damageIn(id: NodeId, { problem, files }: DirectoryReport, hints: Hints): string {
   if (problem === null && hasOnlyRepairableHeaders(files))
     return "Corruption found in a segment header. No action is needed: the node checks its headers regularly and will repair this one from a spare copy.";
@@ -153,8 +163,12 @@ function hasOnlyRepairableHeaders(files: readonly FileReport[]): boolean {
   return files.every((file) => file.state !== "corrupt" || file.isHeaderRepairable === true);
 }
 
-/** Entries come back from another member's copy when they are read; without identity, hard state or
- *  a segment's head a node does not start. */
+/**
+ * Formats the advice for corruption in a backup or in the data of a stopped node.
+ *
+ * A node repairs corrupt entries from another member when it reads them. However, it cannot start
+ * without its identity, its hard state (term and vote) and its segment headers.
+ */
 function damagedText(
   { identity, isBackup, files }: DirectoryReport,
   hints: Hints,

@@ -1,11 +1,12 @@
-/** `raft version`: which executable this is. */
+/** `raft version` prints the version, commit and platform of this executable. */
 
 import { FLAGS } from "../args/options.ts";
 import type { RaftCommand } from "../command.ts";
 
-/** Compiled in by the build; not there when run from source. */
+/** The Git commit, which the build compiles in. Undefined when raft runs from source. */
 declare const RAFT_COMMIT: string | undefined;
 
+/** The declaration of `raft version`. */
 export const versionCommand: RaftCommand = {
   name: "version",
   summary: "Print version information",

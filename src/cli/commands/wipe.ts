@@ -1,5 +1,7 @@
-/** `raft wipe`: makes stopped nodes of this machine new again. It asks, and shows what would be
- *  lost. */
+/**
+ * `raft wipe` deletes the data of stopped nodes on this machine. It first shows what will be lost
+ * and asks for confirmation.
+ */
 
 import { formatList, formatNodes } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
@@ -25,6 +27,7 @@ import {
 } from "../host/local-nodes.ts";
 import { absolutePath } from "../host/paths.ts";
 
+/** The declaration of `raft wipe`. */
 export const wipeCommand: RaftCommand = {
   name: "wipe",
   summary: "Delete the data of a stopped node",
@@ -86,10 +89,15 @@ export const wipeCommand: RaftCommand = {
   },
 };
 
-/** null: the only one there is. */
+/** The argument of `raft wipe`. Null selects the only node on this machine. */
 type WipeTarget = NodeId | "all" | null;
 
-/** The node in a typed directory, even when the file that says whose it is cannot be read. */
+/**
+ * Returns the node in the directory given with `--data-dir`, even if its identity file is
+ * unreadable.
+ *
+ * @throws {CommandError} If the directory is not a data directory or belongs to another node.
+ */
 function nodeOf(directory: string, typed: WipeTarget, cluster: string | null): LocalNode {
   const id = typed === "all" ? null : typed;
   checkAccess(directory, false);
@@ -107,8 +115,12 @@ function nodeOf(directory: string, typed: WipeTarget, cluster: string | null): L
   );
 }
 
-/** The only node on this machine that was meant, or all of one cluster. Throws with the choice when
- *  there are none or several. */
+/**
+ * Selects the local nodes to wipe: the one node that matches, or all nodes of one cluster.
+ *
+ * @throws {CommandError} If no node matches, or if the choice is ambiguous. The message lists the
+ *   alternatives.
+ */
 export function chooseNodes(
   here: readonly LocalNode[],
   cluster: string | null,
@@ -139,7 +151,7 @@ export function chooseNodes(
   );
 }
 
-/** What would be lost. */
+/** Describes the data that wiping a node would delete, for the confirmation prompt. */
 function describeNode(node: LocalNode, executable: string): readonly string[] {
   const data = tryInspect(node.directory);
   const lines = [
@@ -155,7 +167,8 @@ function describeNode(node: LocalNode, executable: string): readonly string[] {
       `  Cluster:   ${createdMs === null ? "never bootstrapped" : `created ${dayAndTime(createdMs)}`}`,
     );
   if (lastUsedMs !== null) lines.push(`  Last used: ${dayAndTime(lastUsedMs)}`);
-  // A node whose cluster has been replaced is not a member of the new cluster.
+  // Explain how to rejoin only if the node's cluster has not been replaced by a restored or
+  // recovered cluster, of which the node would not be a member.
   if (identity?.member === true && awaitedSuccessorOf(identity.successors) === undefined) {
     lines.push(
       advice(

@@ -7,7 +7,11 @@ import type { ClientSession } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
 import { sayByDay } from "./terminal.ts";
 
-/** Whoever follows the log is told once that nothing new can come, and once that it can again. */
+/**
+ * Returns a callback for `raft log --follow` that prints one warning when the cluster becomes
+ * unavailable, and one message when it is available again. The callback takes the error that makes
+ * the cluster unavailable, or null once the cluster responds.
+ */
 export function silenceTeller(
   { explain }: Pick<ClientSession, "explain">,
   { terminal, clock }: Pick<CommandContext, "terminal" | "clock">,

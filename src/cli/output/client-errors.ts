@@ -25,7 +25,8 @@ const COMMAND_LINE_ADVICE: Readonly<Partial<Record<RaftErrorCode, string>>> = {
 
 /** Formats what failed, the commands that can fix the cause, and whether a retry is safe. */
 export function formatClientError(error: RaftError, hints = DEFAULT_HINTS): string {
-  // An error that wraps another one reports a partly completed operation, so its advice must stay.
+  // Keep the library's advice if the error wraps another `RaftError`, because that advice describes
+  // a partly completed operation.
   const replacement = error.cause instanceof RaftError ? null : COMMAND_LINE_ADVICE[error.code];
   return lines(formatErrorSummary(error, hints), replacement ?? error.advice ?? false);
 }
@@ -41,7 +42,8 @@ function suggestedCommands(error: RaftError, hints: Hints): string | null {
   if (error.code === "AMBIGUOUS_CLUSTER") return twoClustersAdvice(hints);
   const limitBytes = diskFullOf(error)?.keepBytes ?? null;
   if (limitBytes === null) return null;
-  // The advice continues the paragraph about the disks, which an unknown outcome nests more deeply.
+  // Indent the advice to match the message's paragraph about full disks. An `OUTCOME_UNKNOWN`
+  // message indents that paragraph more deeply.
   const indent = " ".repeat(error.code === "OUTCOME_UNKNOWN" ? 4 : 2);
   return retentionAdvice(limitBytes, hints).replace(/^/gm, indent);
 }

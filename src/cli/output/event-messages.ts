@@ -36,25 +36,34 @@ import { successorStartIndex } from "../../storage/directory/successor.ts";
 import { DIAGNOSTIC_EVENTS, type EventName } from "./log-events.ts";
 import type { LogRecord } from "./logger.ts";
 
-/** Returns the records for one event. The list is empty if the event has just been logged. */
+/**
+ * Converts a node event to log records. Returns no records if the event should not be logged, for
+ * example because it repeats a recent message.
+ */
 export type Narrator = (event: NodeEvent, wallMs: WallMs) => readonly LogRecord[];
 
-/** The time for which a diagnostic or a note is not repeated. Several peers can cause the same. */
+/**
+ * The time for which an identical diagnostic or notice is not logged again. Several peers can cause
+ * the same message.
+ */
 const REPEAT_INTERVAL_MS = 5_000;
 /** The number of messages that are remembered in order to detect repetitions. */
 const RECENT_MESSAGES_MAX = 64;
-/** The number of rejected administrative requests that are logged per interval. A client needs no
- *  permission to cause them. */
+/**
+ * The maximum number of rejected administrative requests that are logged per interval. The limit is
+ * needed because a client without admin permission can cause any number of rejections.
+ */
 const REJECTIONS_MAX = 20;
 const REJECTIONS_INTERVAL_MS = 10_000;
 
-/** The events of these types. */
+/** The variants of `NodeEvent` that have one of the given types. */
 type EventOf<Type extends NodeEvent["type"]> = Extract<NodeEvent, { readonly type: Type }>;
 
 /**
- * Creates the narrator of node `self`.
+ * Creates the function that converts the events of node `self` to log records.
  *
- * @param ending - "Ctrl-C", or the command that stops the node if it has no terminal.
+ * @param stopHint - How the user stops the node: "Ctrl-C", or a command if the node has no
+ *   terminal.
  */
 export function createNarrator(
   self: NodeId,
@@ -80,14 +89,16 @@ export function createNarrator(
       return records.filter((record) => isNew(record, timeMs));
     if (event.type === "admin" && event.outcome.type === "rejected")
       return records.flatMap((record) => limitRejections(record, timeMs));
-    // A problem that returns after a recovery is logged again, however soon.
+    // After a recovery, forget the recent messages, so that a problem that returns is logged again.
     if (event.type === "quorum restored" || event.type === "peer recovered") recentMs.clear();
     return records;
   };
 }
 
-/** Returns a filter that passes a limited number of records per interval, and marks the last
- *  one. */
+/**
+ * Returns a filter that passes a limited number of log records per interval. The last record that
+ * passes gets a notice that further records are omitted.
+ */
 function createRejectionLimit(): (record: LogRecord, wallMs: WallMs) => readonly LogRecord[] {
   let [sinceMs, count] = [-Infinity, 0];
   return (record, wallMs) => {
@@ -99,7 +110,10 @@ function createRejectionLimit(): (record: LogRecord, wallMs: WallMs) => readonly
   };
 }
 
-/** Nodes that are started together meet in a moment. */
+/**
+ * Reports whether an event is not worth logging under `raft up --local`. Those nodes start
+ * together, so they connect to each other almost immediately.
+ */
 function isExpected(event: NodeEvent): boolean {
   const waits =
     event.type === "diagnostic" &&
@@ -236,9 +250,6 @@ function describeLeadership(
   }
 }
 
-// ---------------------------------------------------------------------------------------------
-// Diagnostics.
-
 function diagnosticName(fact: Fact): EventName {
   if (fact.type === "silent" && fact.stopped) return "peer.stopped";
   if (fact.type === "rot" && fact.left === 0) return "storage.repaired";
@@ -249,7 +260,8 @@ function diagnosticDurationMs({
   diagnostic: fact,
   durationSeconds: seconds,
 }: EventOf<"diagnostic">): number {
-  // A peer has already been silent for some time when the node detects it.
+  // Count from the last contact, because a peer has already been unreachable for some time when the
+  // node detects the problem.
   if (fact.type === "silent" && fact.sinceMs !== null) return Math.round(fact.silentMs);
   return seconds * 1_000;
 }
@@ -287,9 +299,6 @@ function formatTime(wallMs: WallMs): string | null {
   return new Date(wallMs).toJSON();
 }
 
-// ---------------------------------------------------------------------------------------------
-// Start and shutdown.
-
 function describeStart(event: EventOf<"started">, hints: Hints): readonly LogRecord[] {
   const {
     version,
@@ -302,7 +311,7 @@ function describeStart(event: EventOf<"started">, hints: Hints): readonly LogRec
     unavailablePort: portTaken,
   } = event;
   const address = formatAddress(event.address);
-  // The nodes of `--local` produce identical text, so that their terminal shows it once.
+  // All nodes of `--local` log the same text here, so that the parent process prints it only once.
   const [subject, directory] =
     hints.local === null
       ? [`node ${id} of cluster "${cluster}" on ${address}`, dataDir]
@@ -341,7 +350,8 @@ function describeOrigin(
   parent: NonNullable<BootstrapRecord["predecessor"]>,
 ): LogRecord {
   const original = `cluster ${shortId(parent.clusterId)}`;
-  // Only the ID of the first cluster is stored, not those of the clusters in between.
+  // After repeated restores or recoveries, only the original cluster's ID is known. The IDs of the
+  // clusters in between are not stored.
   const source =
     parent.earlierIndexes.length === 0
       ? original
@@ -410,7 +420,10 @@ function describeBootstrap(event: EventOf<"bootstrapped">, { hints, self }: Voic
   return record("bootstrap.completed", `${heading} ${formatNodes(voters)}; ${tolerance}`, fields);
 }
 
-/** Scripts wait for a message that starts with "ready:". */
+/**
+ * Formats the message that the node accepts requests. The message must start with "ready:", because
+ * scripts wait for that text.
+ */
 function formatReady({ hints, ending }: Voice): string {
   const commands = [`${hints.command("send")} "hello"`, hints.command("status")];
   const subject = hints.local === null ? "this node" : "the cluster";
@@ -428,9 +441,6 @@ function describeShutdown({ leader, transferMs: handedOverMs }: EventOf<"stoppin
   const message = `shutting down after transferring leadership to node ${leader} in ${durationMs} ms`;
   return record("node.stopping", message, { leader, durationMs });
 }
-
-// ---------------------------------------------------------------------------------------------
-// Membership and administrative requests.
 
 function describeMembers({
   configuration: { index, members },
@@ -450,11 +460,13 @@ function describeStopRequest(event: EventOf<"stop requested">, self: NodeId): Lo
   return record("node.stop_requested", message, { ...callerFields(caller), kill });
 }
 
+/** The log event and the wording for one kind of administrative request. */
 interface ActionText {
-  /** The event that reports success. */
+  /** The log event that reports the success of the request. */
   readonly event: EventName;
-  /** The action as it follows "asked to", and as it follows the name of the caller. */
+  /** The phrase for a request that did not succeed, such as "add node 4 to the cluster". */
   readonly request: string;
+  /** The phrase for a request that succeeded, such as "added node 4 to the cluster". */
   readonly result: string;
   readonly fields?: LogRecord["fields"];
 }

@@ -128,10 +128,12 @@ export const EVENT_LEVELS = {
 export type EventName = keyof typeof EVENT_LEVELS;
 
 /**
- * The events that report each diagnostic and its end.
+ * The log events that report the start and the end of each diagnostic (a problem that a node has
+ * detected).
  *
- * The end is null if another event reports it more precisely. For example, a follower stops
- * reporting an unreachable peer as soon as there is a leader, even if that peer is still down.
+ * The end event is null if another event reports the end more precisely. For example, a follower
+ * stops reporting an unreachable peer as soon as there is a leader, even if that peer is still
+ * down.
  */
 export const DIAGNOSTIC_EVENTS: Readonly<
   Record<Fact["type"], readonly [start: EventName, end: EventName | null]>

@@ -31,7 +31,7 @@ import { droppedText, sayByDay } from "./terminal.ts";
 /** One event, ready to be logged. */
 export interface LogRecord {
   readonly event: EventName;
-  /** The text for people. It may have several lines. */
+  /** The human-readable message, which may have several lines. */
   readonly message: string;
   /** Additional fields for the JSON format. `node` and `cluster` override those of the logger. */
   readonly fields?: Readonly<Record<string, unknown>>;
@@ -50,11 +50,11 @@ export interface LogSettings {
 
 /** The logging options, and the origin of the events. */
 export interface LoggerOptions extends LogSettings {
-  /** Null for a process that runs no node itself. */
+  /** The ID of the node that logs the events. Null if this process runs no node itself. */
   readonly node: NodeId | null;
-  /** Null if the process failed before it determined the cluster. */
+  /** The name of the cluster. Null if the process has not determined its cluster yet. */
   readonly cluster: string | null;
-  /** Whether a line of text names its node, because several nodes share the output. */
+  /** True if each line of text starts with a node ID, because several nodes share the output. */
   readonly showsNode?: boolean;
 }
 
@@ -75,15 +75,18 @@ function parseChoice<Word extends string>(words: readonly Word[]): (text: string
   };
 }
 
-/** Creates a logger that writes to standard error. From now on, it also logs the error that ends
- *  the command. */
+/**
+ * Creates a logger that writes to standard error. If the command later fails, its error is also
+ * written through this logger.
+ */
 export function openLogger(options: LoggerOptions, context: CommandContext): Logger {
   const { terminal, clock } = context;
   const isForTerminal = options.format === "text" && terminal.talkIsTerminal;
   const write = isForTerminal ? sayByDay(terminal, clock) : terminal.writeLine;
   const format = chooseFormat(options, context);
   const reporter: ConsolaReporter = { log: (entry) => write(format(toLine(entry), options)) };
-  // Repetitions are limited where the events arise. consola's throttle would delay and reword them.
+  // Disable consola's throttling, which would delay and reword repeated messages. The code that
+  // produces the events already limits repetitions.
   const consola = createConsola({
     level: LogLevels[options.level],
     throttle: 0,
@@ -136,9 +139,6 @@ function isEventName(value: unknown): value is EventName {
   return typeof value === "string" && Object.hasOwn(EVENT_LEVELS, value);
 }
 
-// ---------------------------------------------------------------------------------------------
-// The formats.
-
 /** An event that has passed the level filter. */
 interface Line {
   readonly timeMs: WallMs;
@@ -184,8 +184,10 @@ function nodeLabel({ fields: { node } }: Line, { showsNode }: LoggerOptions): st
   return showsNode === true && typeof node === "number" ? `node ${node} | ` : "";
 }
 
-/** Formats an RFC 3339 timestamp in the local time zone, which the times inside messages also
- *  use. */
+/**
+ * Formats an RFC 3339 timestamp. It uses the local time zone, to match the times that appear inside
+ * log messages.
+ */
 function formatTimestamp(timeMs: WallMs): string {
   const offsetMs = -new Date(timeMs).getTimezoneOffset() * 60_000;
   const local = new Date(timeMs + offsetMs).toISOString();
@@ -196,8 +198,10 @@ function formatTimestamp(timeMs: WallMs): string {
 
 const PLAIN_LINE = /^\d{4}-\d\d-\d\dT(\d\d:\d\d:\d\d)\S+ ([A-Z]+) +\[[\w.]+\] (node \d+ \| )?(.*)$/;
 
-/** Converts a line of the plain format to the terminal format. Other lines are returned
- *  unchanged. */
+/**
+ * Converts a log line from the plain format (for files) to the shorter format for terminals.
+ * Returns any other line unchanged.
+ */
 export function shortenPlainLine(line: string): string {
   const [, time, level, node = "", text = ""] = PLAIN_LINE.exec(line) ?? [];
   if (time === undefined) return line;

@@ -25,7 +25,9 @@ const BLOCK_TAGS = /^(h\d|p|pre|ul|ol|table|blockquote|hr|html)$/;
 const UNDERLINES: Readonly<Record<string, string>> = { h1: "=", h2: "-" };
 const CODE_INDENT = "    ";
 const COLUMN_GAP = "  ";
-/** The minimum width of a table's last column. With less, each row is printed as a list. */
+/**
+ * The minimum width of a table's last column. If less space remains, each row is printed as a list.
+ */
 const LAST_COLUMN_WIDTH_MIN = 24;
 const NO_BREAK_SPACE = "\u00a0";
 
@@ -37,7 +39,7 @@ const NO_BREAK_SPACE = "\u00a0";
  * @param columns - The width at which prose is wrapped.
  */
 export function formatMarkdown(markdown: string, executable: string, columns: number): string {
-  // The result is a tree of plain objects, so React itself is not needed.
+  // `Bun.markdown.react` returns a tree of plain objects, so React itself is not needed.
   const document = Bun.markdown.react(markdown) as MarkdownElement;
   const lines = new Formatter(executable).blocks(childrenOf(document), columns);
   return lines
@@ -55,7 +57,7 @@ class Formatter {
 
   /** Formats a sequence of blocks, with an empty line between them. */
   blocks(nodes: readonly MarkdownNode[], columns: number): string[] {
-    // An item of a tight list starts with text that is not inside a paragraph.
+    // In a Markdown list without blank lines, an item's text is not wrapped in a paragraph element.
     const text = nodes.filter((node) => !isBlock(node));
     const blocks = nodes.filter(isBlock).map((node) => this.#block(node, columns));
     if (text.length > 0) return [...wrap(this.#inline(text), columns), ...blocks.flat()];
@@ -94,7 +96,10 @@ class Formatter {
     return items.some((lines) => lines.includes("")) ? joinBlocks(items) : items.flat();
   }
 
-  /** Aligns the columns and wraps the last one. Prints each row as a list if that does not fit. */
+  /**
+   * Formats a table with aligned columns, and wraps the last column. If the table is too wide,
+   * formats each row as a list instead.
+   */
   #table(table: MarkdownElement, columns: number): string[] {
     const [titles = [], ...body] = childrenOf(table)
       .flatMap(childrenOf)

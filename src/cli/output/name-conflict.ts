@@ -14,7 +14,7 @@ import { clusterIdOf, logIdOf } from "../../storage/directory/cluster-id.ts";
 import { isSuccessorOf } from "../../storage/directory/successor.ts";
 import { type Column, left, renderTable, right } from "./table.ts";
 
-/** What the running nodes of one cluster report about it. */
+/** The state of one cluster, as reported by its running nodes. */
 export interface ClusterSummary {
   readonly clusterId: ClusterId;
   readonly bootstrapRecord: BootstrapRecord;
@@ -23,13 +23,16 @@ export interface ClusterSummary {
   readonly members: readonly NodeId[];
   readonly leader: NodeId | null;
   readonly lastIndex: LogIndex;
-  /** Whether its nodes withhold their votes because another cluster has replaced it. */
+  /** True if the cluster's nodes have stopped voting because another cluster has replaced it. */
   readonly isSuperseded: boolean;
-  /** The reports of its running nodes, with the most complete log first. */
+  /** The status reports of the cluster's running nodes, with the most up-to-date log first. */
   readonly reports: readonly NodeReport[];
 }
 
-/** Groups the nodes that have a log by cluster ID. Predecessors come before their successors. */
+/**
+ * Groups the nodes that have a log by cluster ID, and summarizes each cluster. A restored or
+ * recovered cluster is listed after the cluster that it was created from.
+ */
 export function summarizeClusters(nodes: readonly SurveyedNode[]): readonly ClusterSummary[] {
   const withLog = nodes.filter(
     ({ hello, report }) => hello.bootstrapRecord && report.configuration,
@@ -71,7 +74,7 @@ const COLUMNS: readonly Column<ClusterSummary>[] = [
   ),
 ];
 
-/** Formats a table of two or more clusters named `name`, followed by the ways to resolve that. */
+/** Formats a table of the clusters that share `name`, and the steps that resolve the conflict. */
 export function formatNameConflict(
   name: string,
   clusters: readonly ClusterSummary[],
@@ -91,7 +94,8 @@ export function formatNameConflict(
     ...clusters.flatMap((cluster) => formatOrigin(cluster, clusters)),
   ];
   if (new Set(clusters.map(({ bootstrapRecord: founding }) => logIdOf(founding))).size > 1) {
-    // The key needs a file of its own, because raft.key may already hold the key that both use.
+    // Suggest a separate file for the new key, because raft.key may already hold the key that both
+    // clusters use.
     const keyFile = `--key-file ${name}-separate.key`;
     lines.push(
       `To run unrelated clusters on one network, give one of them a key of its own: create a key file, copy it to all machines of that cluster, and use ${keyFile} for its nodes and clients. To create the file:`,
@@ -164,7 +168,8 @@ function formatRemoval(
   const keptNode = kept.reports[0]!;
   if (kept.isSuperseded)
     step(keptNode, `put cluster ${keptId} back into service`, hints.command("resume"));
-  // One node at a time, because a full set of new nodes would bootstrap yet another cluster.
+  // The nodes must rejoin one at a time, because a full set of empty nodes would bootstrap yet
+  // another cluster.
   for (const node of rejoining(kept, removed)) {
     const action = kept.members.includes(node.id) ? "replace" : "add";
     step(node, `start node ${node.id} again with an empty data directory`, hints.up(node));
@@ -177,7 +182,10 @@ function formatRemoval(
   return lines;
 }
 
-/** Returns the nodes of related clusters whose IDs no running node of `kept` uses. */
+/**
+ * Returns the nodes of the `removed` clusters that should join the `kept` cluster. A node qualifies
+ * if its log has the same origin, and no running node of `kept` has its ID.
+ */
 function rejoining(kept: ClusterSummary, removed: readonly ClusterSummary[]): readonly PeerName[] {
   const related = removed.filter(
     ({ bootstrapRecord: founding }) => logIdOf(founding) === logIdOf(kept.bootstrapRecord),

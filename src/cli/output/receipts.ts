@@ -1,4 +1,4 @@
-/** What `send` and `log` print: receipts, the summary of a long input, entries. Pure. */
+/** Formats append results for `raft send`, and log entries for `raft log`. Performs no I/O. */
 
 import { formatNodes } from "../../base/lists.ts";
 import { printable } from "../../base/text.ts";
@@ -9,7 +9,7 @@ import { cutText, entriesText, retentionText } from "../../diagnostics/format.ts
 import { formatToVersion } from "../../protocol/format.ts";
 import { type LeaseChange, UNKNOWN_OUTCOME } from "../../protocol/leases.ts";
 
-/** How much of an entry a receipt repeats. */
+/** The maximum number of terminal columns of an entry's text that `raft send` repeats. */
 const ECHO_COLUMNS_MAX = 40;
 
 /** Formats one line per entry, as JSON or as "42  term 2, committed in 1.4ms, stored on nodes 1 and
@@ -33,7 +33,10 @@ export function receiptText(
   return Array.from({ length: count }, (_, at) => `${lineOf(at)}\n`).join("");
 }
 
-/** The line for an entry that was added before, nobody knows where any more. */
+/**
+ * Formats the result line for an entry that an earlier attempt appended, if the entry's index is no
+ * longer known.
+ */
 export function placelessReceipt(asJson: boolean): string {
   const unknown = { index: null, term: null, timeMs: null, duplicate: true };
   return `${asJson ? JSON.stringify(unknown) : "-  already committed by an earlier attempt, index unknown"}\n`;
@@ -43,7 +46,7 @@ function holdersText({ persistedOn: holders }: AppendResult): string {
   return holders.length === 0 ? "a quorum of voters" : formatNodes(holders);
 }
 
-/** Formats the result of `send -`. Other clients' entries may lie between the two indexes. */
+/** Formats the summary that `raft send -` prints after it has appended all lines of its input. */
 export function summaryLine(
   { entries, firstIndex, lastIndex }: Record<"entries" | "firstIndex" | "lastIndex", number>,
   tookMs: number,
@@ -54,7 +57,7 @@ export function summaryLine(
   return `Appended ${entriesText(entries)} at ${span} in ${formatLatency(tookMs)}.${between}`;
 }
 
-/** One line of `raft log`: the index and the entry, harmless for a terminal. */
+/** Formats one line of `raft log`: the index and the entry, with control characters escaped. */
 export function entryLine(entry: LogEntry): string {
   return `${entry.index}  ${entryBody(entry)}`;
 }
@@ -107,7 +110,7 @@ function changeText(change: LeaseChange): string {
   }
 }
 
-/** Bytes that are not text: ASCII as it is, the rest as \xNN. */
+/** Formats binary data. Printable ASCII characters stay unchanged, and other bytes become \xNN. */
 function escapedBytes(bytes: Uint8Array): string {
   const escaped = (byte: number): string => `\\x${byte.toString(16).padStart(2, "0")}`;
   return Array.from(bytes, (byte) =>

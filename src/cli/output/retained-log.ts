@@ -28,7 +28,11 @@ export type Retained = Omit<RetentionInfo, "bytes"> & { readonly bytes: number |
 /** The index and timestamp of an entry. `timeMs` is null if the entry is corrupt. */
 export type Dated = Pick<LogEntry, "index"> & { readonly timeMs: number | null };
 
-/** Describes the retained log. `oldest` is its first user entry, or null if it has none. */
+/**
+ * Describes the part of the log that has not been trimmed.
+ *
+ * @param oldest - The first client entry in the log, or null if there is none.
+ */
 export function formatRetained(
   { firstIndex, lastIndex, gaps, bytes }: Retained,
   oldest: Dated | null,
@@ -57,16 +61,20 @@ export function formatRetainedJson(cluster: string, log: Retained): string {
   return JSON.stringify({ cluster, ...log.policy, ...entries });
 }
 
+/** Returns a line that says which entries have been trimmed, or "" if the log is complete. */
 export function formatTrimmed(firstIndex: LogIndex): string {
   return firstIndex > 1 ? `Entries before index ${firstIndex} have been trimmed.\n` : "";
 }
 
-/** Returns "entry 2" or "entries 2 to 4". */
+/** Formats a range of indexes as "entry 2" or "entries 2 to 4". */
 export function formatRange(first: LogIndex, last: LogIndex): string {
   return first < last ? `entries ${first} to ${last}` : `entry ${first}`;
 }
 
-/** Returns " (written on 26 Dec)" or a range of days, or "" if either entry is corrupt. */
+/**
+ * Formats the day or range of days on which two entries were written, such as " (written on 26
+ * Dec)". Returns "" if either entry is corrupt.
+ */
 export function formatWritten(oldest: Dated, newest: Dated): string {
   if (oldest.timeMs === null || newest.timeMs === null) return "";
   const [first, last] = [dayOf(oldest.timeMs), dayOf(newest.timeMs)];

@@ -1,4 +1,7 @@
-/** Formats the output of `raft status` and `raft members`, with what this machine knows. */
+/**
+ * Produces the output of `raft status` and `raft members`. Adds information from this machine, such
+ * as suspended nodes and a missing network connection, to the cluster's status.
+ */
 
 import { isLoopback } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
@@ -18,7 +21,11 @@ import {
 import { renderStatus } from "./status-table.ts";
 import { terminalColumns } from "./terminal.ts";
 
-/** The table, the verdict, and what to do. */
+/**
+ * Formats the cluster status as JSON, or as a table followed by the health summary and advice.
+ *
+ * @param removed - The node that the current command has just removed, if any.
+ */
 export function statusText(
   status: ClusterStatus,
   { hints }: ClientSession,

@@ -1,5 +1,9 @@
-/** `raft status`: one row per configured member, always; then strangers; then the verdict; then
- *  what is amiss, and what to do. Pure. */
+/**
+ * Formats a cluster status for `raft status`. Performs no I/O.
+ *
+ * The table has one row for each member, even an unreachable one, followed by running non-members.
+ * After the table come a health summary and a paragraph for each problem, with its remedy.
+ */
 
 import { formatAddress, isLoopback } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
@@ -16,38 +20,45 @@ import type { ExitCode } from "../exit-codes.ts";
 import { type Column, left, renderTable, right } from "./table.ts";
 import { styleText } from "node:util";
 
-/** The maximum width of the table, which has more columns than any other. */
+/** The maximum width of the status table, which has more columns than raft's other tables. */
 const TABLE_WIDTH_MAX = 110;
 
-/** The five things that can be said of a cluster; the fifth is that nobody answers
- *  (with-client.ts). */
+/** The overall state of a reachable cluster. If no node responds, the command fails instead. */
 export type Verdict = "healthy" | "degraded" | "no leader" | "not founded";
 
-/** What to say of a cluster in one word. */
+/** Classifies the overall state of a cluster. */
 export function verdictOf(status: ClusterStatus): Verdict {
   if (!status.bootstrapped) return "not founded";
   if (status.leader === null || !hasQuorum(status)) return "no leader";
   return status.healthy ? "healthy" : "degraded";
 }
 
-/** A leader that is left alone needs a moment to find out; whoever asks can tell at once. */
+/**
+ * Reports whether a quorum of voters is reachable. An isolated leader needs some time to notice
+ * that it has lost its quorum, so the presence of a leader does not prove that there is a quorum.
+ */
 function hasQuorum(status: ClusterStatus): boolean {
   return votersThere(status).length >= majorityOf(status.voters);
 }
 
-/** The voters that answer, or that another node heard just now. */
+/** Returns the voters that responded, or that another node has had recent contact with. */
 export function votersThere({ nodes: rows }: ClusterStatus): readonly NodeStatus[] {
   return rows.filter(({ member, reachable: there }) => member === "voter" && there);
 }
 
-/** What `status --check` exits with. */
+/** Returns the exit code of `raft status --check` for a cluster status. */
 export function checkExitCode(status: ClusterStatus): ExitCode {
   const codes = { healthy: 0, degraded: 6, "no leader": 4, "not founded": 4 } as const;
   return codes[verdictOf(status)];
 }
 
-/** The whole screen, without a final newline. `suspended`: nodes that are suspended on this
- *  machine, each with how it is woken. `removed` is a node that this command has just removed. */
+/**
+ * Formats the table, the health summary and the problems, without a final newline.
+ *
+ * @param suspended - The nodes whose processes are suspended on this machine, each with the
+ *   instruction that resumes it.
+ * @param removed - The node that the current command has just removed, if any.
+ */
 export function renderStatus(
   status: ClusterStatus,
   hints: Hints,
@@ -66,8 +77,10 @@ export function renderStatus(
   ].join("\n\n");
 }
 
-/** Points to the procedure for a member that will not come back. It names a guide instead of a
- *  command, because the member may only be unreachable, and the procedures can discard data. */
+/**
+ * Formats advice for a member that may be permanently lost. The advice names a guide instead of a
+ * command, because the member may only be unreachable, and the procedures can discard data.
+ */
 function permanentLossLines(
   facts: readonly Fact[],
   status: ClusterStatus,
@@ -84,7 +97,7 @@ function permanentLossLines(
   return [advice(`${sentence} in the operations guide:`, `${hints.executable} help operations`)];
 }
 
-/** Formats each fact as a paragraph. */
+/** Formats each diagnostic (a detected problem and its remedy) as a paragraph. */
 export function factLines(
   facts: readonly Fact[],
   status: ClusterStatus,
@@ -128,7 +141,10 @@ function dash(value: number | null, text: (value: number) => string = String): s
   return value === null ? "-" : text(value);
 }
 
-/** For a cluster whose nodes may be those of one `up --local`. */
+/**
+ * Adapts the suggested commands to the way the nodes were started: together by `raft up --local`,
+ * or separately with their own data directories.
+ */
 function localHints({ cluster, nodes: rows, reports }: ClusterStatus, hints: Hints): Hints {
   const addresses = rows.flatMap(({ address }) => address?.host ?? []);
   if (addresses.length > 0 && addresses.every(isLoopback)) {
@@ -137,7 +153,8 @@ function localHints({ cluster, nodes: rows, reports }: ClusterStatus, hints: Hin
   }
   return hints.with({
     areElsewhere: rows.some(({ dataDir }) => dataDir !== null),
-    // Where a copy answers beside the original, the id alone does not say whose data is meant.
+    // If two nodes respond with the same ID because a data directory was copied, the ID does not
+    // identify a directory.
     directoryOf: (id) => {
       const [one, another] = reports.filter((report) => report.id === id);
       return another === undefined ? (one?.dataDir ?? null) : null;
@@ -145,9 +162,13 @@ function localHints({ cluster, nodes: rows, reports }: ClusterStatus, hints: Hin
   });
 }
 
-/** The nodes of `up --local` were started together and are started together again. They are known
- *  by the name that such a cluster has unless another was typed; then each is started by itself,
- *  which works too. Null for all others. */
+/**
+ * Returns command suggestions that restart all nodes with one `raft up --local`, or null if the
+ * cluster does not appear to have been started that way.
+ *
+ * Such a cluster is recognized by its default name and its node IDs 1 to N. For a local cluster
+ * with another name, the suggestions start each node separately, which also works.
+ */
 export function togetherHints(
   cluster: string,
   founders: readonly NodeId[],
@@ -156,7 +177,7 @@ export function togetherHints(
 ): Hints | null {
   const together = founders.length > 0 && founders.every((id, at) => id === at + 1);
   if (cluster !== LOCAL_CLUSTER || !together) return null;
-  // Their directories lie side by side.
+  // The data directories of a local cluster differ only in the node ID at the end of the path.
   const [known = null] = nodes.flatMap(({ dataDir }) => dataDir ?? []);
   const directoryOf = (id: NodeId): string | null => known?.replace(/\d+$/, String(id)) ?? null;
   return hints.forLocal(founders.length).with({ directoryOf });

@@ -1,32 +1,45 @@
-/** Tables that fit a terminal: columns two spaces apart; where a line would be too long, those that
- *  can be missed are left out, and the last one is cut. Pure. */
+/**
+ * Formats tables that fit the terminal. If a table is too wide, optional columns are omitted and
+ * the last column is truncated. Performs no I/O.
+ */
 
 import { styleText } from "node:util";
 import { cutText } from "../../diagnostics/format.ts";
 import { terminalColumns } from "./terminal.ts";
 
-/** The default maximum width of a table. */
+/** The default maximum width of a table, in terminal columns. */
 export const TABLE_COLUMNS_MAX = 100;
 const GAP = "  ";
-/** The last column is never cut below this. */
+/** The last column of a table is never truncated to less than this width. */
 const LAST_COLUMN_MIN = 8;
-/** On a narrow terminal others give way until the last one has this, if it needs it. */
+/**
+ * On a narrow terminal, optional columns are omitted until the last column has this width or fits
+ * completely.
+ */
 const LAST_COLUMN_WANTED = 16;
 
-/** Only where a person looks: the runtime looks at stdout. They say nothing that the words do
- *  not. */
+/**
+ * The color of a table cell. Colors appear only if standard output is a terminal, so they must not
+ * carry information that the text lacks.
+ */
 type Colour = "red" | "green" | "yellow";
 
+/** The definition of one table column, for rows of type `Row`. */
 export interface Column<Row> {
   readonly title: string;
   readonly align: "left" | "right";
+  /** Returns the text of this column for a row. */
   readonly cell: (row: Row) => string;
+  /** Returns the color of this column for a row, or null for the default color. */
   readonly colour?: (row: Row) => Colour | null;
-  /** The order in which columns are left out on a narrow terminal, starting with 1. */
+  /**
+   * The order in which columns are omitted on a narrow terminal, starting with 1. A column without
+   * this field is always shown.
+   */
   readonly givesWay?: number;
 }
 
-/** A column of words. */
+/** Creates a left-aligned table column, for text. */
 export function left<Row>(
   title: string,
   cell: Column<Row>["cell"],
@@ -35,14 +48,17 @@ export function left<Row>(
   return { title, align: "left", cell, ...more };
 }
 
-/** A column of numbers. */
+/** Creates a right-aligned table column, for numbers. */
 export function right<Row>(...column: Parameters<typeof left<Row>>): Column<Row> {
   return { ...left(...column), align: "right" };
 }
 
-/** Header and rows, without a final newline and without spaces at the ends of lines.
- *  `columnsMax`: how wide the terminal is, Infinity where there is none. `widthMax` limits the
- *  table on wider terminals. */
+/**
+ * Formats a header line and one line per row, without trailing spaces or a final newline.
+ *
+ * @param terminalWidth - The width of the terminal, or Infinity if the output is not a terminal.
+ * @param maxWidth - The maximum width of the table on a wider terminal.
+ */
 export function renderTable<Row>(
   all: readonly Column<Row>[],
   rows: readonly Row[],
@@ -52,7 +68,8 @@ export function renderTable<Row>(
   const columns = columnsMax < widthMax ? fitting(all, rows, columnsMax) : all;
   const cells = rows.map((row) => columns.map((column) => column.cell(row)));
   const widths = columns.map((column) => widthOf(column, rows));
-  // An id column of one digit still has the width of its title, so only the last column can be cut.
+  // Only the last column is truncated to fit. The others keep the width of their title or widest
+  // cell.
   const before = widthBefore(widths);
   const lastMax = Math.max(LAST_COLUMN_MIN, Math.min(widthMax, columnsMax) - before);
   widths[widths.length - 1] = Math.min(widths.at(-1) ?? 0, lastMax);
@@ -79,7 +96,7 @@ export function renderTable<Row>(
   return [header, ...body].join("\n");
 }
 
-/** The columns for which there is room; those that may be left out go in their order. */
+/** Returns the columns that fit the terminal, after omitting optional columns in `dropOrder`. */
 function fitting<Row>(
   all: readonly Column<Row>[],
   rows: readonly Row[],
@@ -101,7 +118,7 @@ function widthOf<Row>({ title, cell }: Column<Row>, rows: readonly Row[]): numbe
   return Math.max(title.length, ...rows.map((row) => Bun.stringWidth(cell(row))));
 }
 
-/** What all but the last column take, with their gaps. */
+/** Returns the total width of all columns except the last, including the gaps between columns. */
 function widthBefore(widths: readonly number[]): number {
   return widths.slice(0, -1).reduce((sum, width) => sum + width + GAP.length, 0);
 }

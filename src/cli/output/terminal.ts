@@ -1,4 +1,7 @@
-/** The two streams of a command: results on stdout, talk on stderr. */
+/**
+ * Gives a command access to its standard streams. Results go to standard output, and messages for
+ * the user go to standard error.
+ */
 
 import { createInterface } from "node:readline";
 import type { Writable } from "node:stream";
@@ -7,48 +10,58 @@ import { Worker } from "node:worker_threads";
 import { brokenAtWords, countText, cutText, dayOf, labeled } from "../../diagnostics/format.ts";
 import { type Clock, systemClock } from "../../os/clock.ts";
 
+/** The standard input, output and error of a command. Tests replace this interface with a fake. */
 export interface Terminal {
-  /** A result. Resolves when it has left this process, or never will: await it where much is
-   *  written. */
+  /**
+   * Writes a result to standard output. Resolves when the write has completed or failed, so a
+   * caller that writes a lot should await each call.
+   */
   out(text: string | Uint8Array): Promise<void>;
-  /** Resolves when everything written has left this process. */
+  /** Resolves when all pending output has been written. */
   flush(): Promise<void>;
-  /** A line for people, on stderr. */
+  /** Prints a message for the user to standard error, wrapped to the width of the terminal. */
   say(line: string): void;
   /** Writes a line to stderr exactly as given, without wrapping it. */
   readonly writeLine: (line: string) => void;
   /** Prevents a blocked output from stalling this process. Messages that do not fit the buffer are
    *  dropped, and a line from `formatDropped` takes their place. */
   neverBlock(formatDropped?: (count: number) => string): void;
-  /** Replaces the last line on stderr; only where that is a terminal. Empty text removes it. */
+  /**
+   * Replaces the progress line on standard error, or removes it if `text` is empty. Does nothing
+   * unless standard error is a terminal.
+   */
   progress(text: string): void;
-  /** Asks on stderr and reads one line; null at the end of input. */
+  /** Prints a question to standard error and reads one line. Returns null at the end of input. */
   ask(question: string): Promise<string | null>;
+  /** The bytes of standard input. */
   readonly input: AsyncIterable<Uint8Array>;
-  /** Ends `input` where it is. */
+  /** Closes standard input without reading the rest of it. */
   endInput(): void;
   readonly inputIsTerminal: boolean;
   readonly outIsTerminal: boolean;
   readonly talkIsTerminal: boolean;
 }
 
-/** Why results did not arrive; `reason` null: nobody reads them any more (`raft log | head`). */
+/** A failure to write to standard output. */
 export interface ResultsLost {
+  /** The error message. Null if the reader closed the pipe, as in `raft log | head`. */
   readonly reason: string | null;
 }
 
 /**
- * The process's own streams. `onLost` is called once, when stdout takes nothing more.
+ * Returns a `Terminal` for the standard streams of this process.
  *
  * Each stream is opened on first use, because opening `process.stdout` or `process.stderr` makes a
  * pipe non-blocking for every process that shares it, such as the command of `raft lock`.
+ *
+ * @param onFailure - Called once, when the first write to standard output fails.
  */
 export function openTerminal(onLost: (lost: ResultsLost) => void): Terminal {
   const talkIsTerminal = isatty(2);
   let thread: OutputThread | null = null;
   let results: Results | null = null;
   let openedStderr: NodeJS.WriteStream | null = null;
-  // A terminal that was closed takes no more talk: that alone is no reason to fail.
+  // Ignore errors on standard error, because a closed terminal is no reason for a command to fail.
   const stderr = () => (openedStderr ??= process.stderr.on("error", () => undefined));
   const columns = () => (talkIsTerminal ? terminalColumns(stderr()) : Infinity);
   const writeLine = (line: string): void => {
@@ -87,15 +100,20 @@ export function openTerminal(onLost: (lost: ResultsLost) => void): Terminal {
   };
 }
 
-/** How wide the terminal is on which a person reads results, or the talk beside them. Infinity: it
- *  is a file or a pipe, or the terminal does not say. May change while it is watched. */
+/**
+ * Returns the current width of the terminal that `stream` writes to. Returns Infinity if the stream
+ * is a file or a pipe, or if the terminal does not report its width.
+ */
 export function terminalColumns(stream: NodeJS.WriteStream = process.stdout): number {
   const { isTTY, columns } = stream;
   return isTTY && columns > 0 ? columns : Infinity;
 }
 
-/** Says lines of something that runs for days: before the first line of another day, that day. A
- *  file, to which every start adds, gets the first day too. */
+/**
+ * Returns a function that prints messages for a long-running command, and prints the date before
+ * the first message of each new day. If standard error is not a terminal, the date also precedes
+ * the very first message, because successive runs may append to the same file.
+ */
 export function sayByDay(terminal: Terminal, clock: Clock): (line: string) => void {
   const today = (): string => `${dayOf(clock.wallMs())} ${new Date(clock.wallMs()).getFullYear()}`;
   let told = terminal.talkIsTerminal ? today() : null;
@@ -107,9 +125,12 @@ export function sayByDay(terminal: Terminal, clock: Clock): (line: string) => vo
   };
 }
 
-/** What is written to stdout, up to the first refusal: results with a gap would pass for whole. */
+/**
+ * Writes to standard output until the first failure, and discards all later writes. Otherwise,
+ * output with a missing part could be mistaken for complete output.
+ */
 export class Results {
-  /** Settled when everything so far has been taken or refused. */
+  /** A promise that resolves when all writes so far have completed or failed. */
   written: Promise<void> = Promise.resolve();
   readonly #stream: Writable;
   readonly #onLost: (lost: ResultsLost) => void;
@@ -118,10 +139,12 @@ export class Results {
   constructor(stream: Writable, onLost: (lost: ResultsLost) => void) {
     this.#stream = stream;
     this.#onLost = onLost;
-    // Every write is told what became of it; the event does not come for each.
+    // Ignore the stream's error event, which is not emitted for every failed write. The callback of
+    // each write handles the error instead.
     stream.on("error", () => undefined);
   }
 
+  /** Writes `text`, and resolves when the write has completed or failed. Never rejects. */
   write(text: string | Uint8Array): Promise<void> {
     if (this.#isLost) return this.written;
     this.written = new Promise((resolve) => {
@@ -141,26 +164,24 @@ export class Results {
   }
 }
 
-// ---------------------------------------------------------------------------------------------
-// Output that never holds a node up. A terminal stopped by Ctrl-S, a pipe whose reader sleeps, a
-// slow serial line and a hanging disk block whoever writes to them, signal handlers included: so
-// a thread of its own writes, and this process ends without it when it has to.
-
-/** So much text waits for a reader; what comes then is left out, and counted. */
+/**
+ * The maximum amount of text that waits to be written. Further messages are dropped and counted.
+ */
 const WAITING_CHARACTERS_MAX = 256 * 1024;
-/** The last lines have this long, in all, to be taken when the process ends. */
+/** The total time for which an exiting process waits for its pending output to be written. */
 const LAST_LINES_MS = 1_000;
 
-/** What both threads count, in shared memory. */
+/** The positions of the two counters in the array that both threads share. */
 const WAITING_CHARACTERS = 0;
 const LEFT_OUT_MESSAGES = 1;
 
+/** A request from the main thread to the worker thread to write some text. */
 interface Message {
   readonly descriptor: 1 | 2;
   readonly text: string | Uint8Array;
-  /** So many messages before it were not written. */
+  /** The number of messages that were dropped immediately before this message. */
   readonly leftOut: number;
-  /** The line for stderr that reports those messages, if there are any. */
+  /** The line for standard error that reports the dropped messages, or "" if none were dropped. */
   readonly notice: string;
 }
 
@@ -169,6 +190,14 @@ export function droppedText(count: number): string {
   return `dropped ${countText(count, "message")} here because the output was blocked or could not be written`;
 }
 
+/**
+ * Writes to standard output and standard error on a worker thread, so that output never blocks a
+ * node.
+ *
+ * A write can block if the terminal was paused with Ctrl-S, the reader of a pipe is suspended, a
+ * serial line is slow, or a disk hangs. On the main thread, that would block signal handlers too.
+ * If necessary, the process exits without waiting for the worker thread.
+ */
 export class OutputThread {
   readonly #counts = new Int32Array(new SharedArrayBuffer(8));
   readonly #thread = new Worker(`(${writeWhatComes})()`, { eval: true, workerData: this.#counts });
@@ -181,14 +210,20 @@ export class OutputThread {
     process.once("exit", () => this.flush());
   }
 
-  /** Writes whole lines to stdout (1) or stderr (2), some time. */
+  /**
+   * Queues complete lines for standard output (1) or standard error (2). Drops the text if the
+   * queue is full.
+   */
   write(descriptor: 1 | 2, text: string | Uint8Array): void {
     if (Atomics.load(this.#counts, WAITING_CHARACTERS) + text.length <= WAITING_CHARACTERS_MAX)
       this.#post(descriptor, text);
     else Atomics.add(this.#counts, LEFT_OUT_MESSAGES, 1);
   }
 
-  /** Waits, at the end of the process, until everything is written or the time for that is over. */
+  /**
+   * Blocks until all queued output is written, for at most one second across all calls. Used when
+   * the process exits.
+   */
   flush(): void {
     if (Atomics.load(this.#counts, LEFT_OUT_MESSAGES) > 0) this.#post(2, "");
     this.#deadlineMs ??= systemClock.monotonicMs() + LAST_LINES_MS;
@@ -200,10 +235,12 @@ export class OutputThread {
     }
   }
 
-  /** What was left out before this text is said in front of it. */
+  /**
+   * Sends text to the worker thread, together with a notice about any messages dropped before it.
+   */
   #post(descriptor: 1 | 2, text: string | Uint8Array): void {
     const leftOut = Atomics.exchange(this.#counts, LEFT_OUT_MESSAGES, 0);
-    // One more, so that an empty text is waited for too.
+    // Add one to the length, so that `flush` also waits for a message whose text is empty.
     Atomics.add(this.#counts, WAITING_CHARACTERS, text.length + 1);
     const notice = leftOut === 0 ? "" : `${this.#formatDropped(leftOut)}\n`;
     const message: Message = { descriptor, text, leftOut, notice };
@@ -211,8 +248,10 @@ export class OutputThread {
   }
 }
 
-/** Runs in the thread, which gets only the text of this function: it can use nothing of this
- *  file. */
+/**
+ * Runs in the worker thread and writes each message that it receives. The worker gets only the
+ * source text of this function, so the function cannot use anything else in this file.
+ */
 function writeWhatComes(): void {
   const { writeSync } = process.getBuiltinModule("node:fs");
   const { parentPort, workerData } = process.getBuiltinModule("node:worker_threads");
@@ -222,7 +261,8 @@ function writeWhatComes(): void {
       try {
         rest = rest.subarray(writeSync(descriptor, rest));
       } catch (error) {
-        // A full pipe, where whoever shares it has asked not to wait for it.
+        // EAGAIN means that the pipe is full and another process has made it non-blocking. Wait
+        // briefly and retry.
         const isFull = error instanceof Error && "code" in error && error.code === "EAGAIN";
         if (!isFull) throw error;
         Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
@@ -236,7 +276,8 @@ function writeWhatComes(): void {
       missing = 0;
       write(descriptor, text);
     } catch {
-      // Nobody reads any more, or the disk is full, perhaps not for ever.
+      // The reader has closed the pipe, or the disk is full. Count the message as dropped and
+      // continue, because the failure may be temporary.
       Atomics.add(counts, 1, missing + 1);
     }
     Atomics.sub(counts, 0, text.length + 1);

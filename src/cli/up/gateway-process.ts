@@ -25,28 +25,36 @@ import type { CommandContext } from "../command.ts";
 import type { LogLevel } from "../output/log-events.ts";
 import { type Logger, type LogRecord, parseChildLine } from "../output/logger.ts";
 
-/** Holds the `ParentInfo` as JSON in the child's environment. */
+/** The environment variable in which the gateway process receives its `ParentInfo` as JSON. */
 const PARENT_VARIABLE = "RAFT_GATEWAY_OF";
 
-/** The delay before a restart doubles from the first value to the second. */
+/** The delay before restarting the gateway starts at this minimum and doubles after each exit. */
 const RESTART_DELAY_MS_MIN = 100;
 const RESTART_DELAY_MS_MAX = 10_000;
-/** The child needs up to 1.25 s to drain, and `raft stop` waits 2 s for the node to exit. */
+/**
+ * The time after which a stopping gateway is killed. The gateway needs up to 1.25 s to finish its
+ * requests, and `raft stop` waits 2 s for the node to exit.
+ */
 const STOP_TIMEOUT_MS = 1_750;
-/** The time for which the parent delays its "ready" message if the child is slow to start. */
+/** The maximum time for which the node delays its "ready" message while the gateway starts. */
 const START_TIMEOUT_MS = 5_000;
 
-/** The parent's node. Both fields are null for `up --local`, whose parent process has no node. */
+/**
+ * What the gateway process knows about the node in its parent process. Both IDs are null for
+ * `up --local`, whose parent process runs no node.
+ */
 interface ParentInfo {
   readonly nodeId: NodeId | null;
-  /** The only cluster that the child may serve; also null before bootstrap. */
+  /** The only cluster that the gateway may serve. Null if the parent has no bootstrapped node. */
   readonly clusterId: ClusterId | null;
-  /** Whether the parent responds to "metrics". If the executable is replaced while the node runs, a
-   *  restarted child can be of a later release than its parent. */
+  /**
+   * True if the parent process responds to "metrics" requests. An older parent may not, and the
+   * gateway can be newer than its parent if the executable was replaced while the node was running.
+   */
   readonly hasMetrics?: boolean;
 }
 
-/** How to start the gateway. */
+/** The settings with which `raft up --http` starts its gateway process. */
 export interface GatewaySettings {
   /** The arguments of `raft http`. */
   readonly args: readonly string[];
@@ -56,9 +64,12 @@ export interface GatewaySettings {
 
 type Node = Pick<RunningNode, "report" | "stats" | "metrics">;
 
-/** The parent's side: starts the gateway and restarts it whenever it exits, until `stop`. */
+/** Starts the HTTP gateway as a child process, and restarts it after each exit until `stop`. */
 export class GatewayProcess {
-  /** Resolves when the first child is listening or has failed, and after 5 s at the latest. */
+  /**
+   * A promise that resolves when the first gateway process is listening or has failed, or after 5
+   * s.
+   */
   readonly started: Promise<void>;
   readonly #settings: GatewaySettings;
   readonly #node: Node | null;
@@ -68,7 +79,10 @@ export class GatewayProcess {
   readonly #stopping = new AbortController();
   readonly #supervising: Promise<void>;
   #child: ChildProcessWithoutNullStreams | null = null;
-  /** What was logged since a child last listened. A start that keeps failing is logged once. */
+  /**
+   * The messages logged since a gateway process was last listening. They are remembered so that a
+   * start that keeps failing is logged only once.
+   */
   readonly #logged = new Set<string>();
 
   constructor(settings: GatewaySettings, node: Node | null, context: CommandContext, log: Logger) {
@@ -107,7 +121,10 @@ export class GatewayProcess {
     }
   }
 
-  /** Runs one child and resolves to a description of its exit. Rejects if it cannot be started. */
+  /**
+   * Runs one gateway process and resolves to a description of how it exited. Rejects if the process
+   * cannot be started.
+   */
   #runChild(): Promise<string> {
     return new Promise((resolve, reject) => {
       const child = this.#spawn();
@@ -117,7 +134,8 @@ export class GatewayProcess {
       let isListening = false;
       createInterface({ input: child.stderr }).on("line", (line) => {
         const parsed = parseChildLine(line);
-        // The failure ends only the gateway, not the process whose log this is.
+        // Log the child's `process.failed` event as `http.failed`, because only the gateway has
+        // failed and the parent process keeps running.
         const record: LogRecord =
           parsed.event === "process.failed" ? { ...parsed, event: "http.failed" } : parsed;
         if (isListening) this.#log(record);
@@ -156,7 +174,8 @@ export class GatewayProcess {
       env: {
         ...machine.environment,
         [PARENT_VARIABLE]: JSON.stringify(parent),
-        // These are not flags, because the executable may have been replaced by an older release.
+        // Pass the log settings as variables instead of options, because the executable may have
+        // been replaced by an older release that lacks those options.
         RAFT_LOG_FORMAT: "json",
         RAFT_LOG_LEVEL: logLevel,
         ...(loopbackOnly && { [LOOPBACK_VARIABLE]: "1" }),
@@ -174,16 +193,16 @@ export class GatewayProcess {
 
 async function takeSnapshot(node: Node, kind: SnapshotKind): Promise<NodeSnapshot> {
   if (kind === "snapshot") return { report: node.report(), measures: node.stats() };
-  // A node that is never scraped does not load prom-client.
+  // Import lazily, so that a node whose metrics are never requested does not load prom-client.
   const { formatProcessMetrics } = await import("./process-metrics.ts");
   const processMetrics = await formatProcessMetrics();
   const metrics = await node.metrics();
   return { report: node.report(), measures: node.stats(), metrics, processMetrics };
 }
 
-/** The child's side of the pipes. */
+/** The gateway process's connection to its parent, `raft up --http`. */
 export interface ParentLink extends ParentInfo {
-  /** Resolves when the parent tells this process to stop, or has exited. */
+  /** A promise that resolves when the parent tells the gateway to stop, or exits. */
   readonly closed: Promise<void>;
   /** Tells the parent that the gateway accepts connections. */
   readonly reportListening: () => void;
@@ -195,7 +214,8 @@ export interface ParentLink extends ParentInfo {
 export function connectToParent({ machine, terminal }: CommandContext): ParentLink | null {
   const info = machine.environment[PARENT_VARIABLE];
   if (info === undefined) return null;
-  // A stopped process would not notice that the pipe was closed.
+  // Have the kernel kill this process when the parent exits, because a suspended process would not
+  // notice that its pipe was closed.
   dieWithParent();
   const parent = JSON.parse(info) as ParentInfo;
   const pending = new Map<SnapshotKind, PromiseWithResolvers<NodeSnapshot>>();
@@ -237,7 +257,10 @@ function decodeSnapshot(line: string): NodeSnapshot | null {
   return mapRejectionCodes({ ...parsed, report }, (code) => rejectionCode.read(code));
 }
 
-/** Converts the keys of the rejection counters, and drops a counter if `convert` returns an error. */
+/**
+ * Converts the keys of the snapshot's counters of rejected appends. Drops a counter if `convert`
+ * does not return a string for its key.
+ */
 function mapRejectionCodes(
   snapshot: NodeSnapshot,
   convert: (code: string) => unknown,

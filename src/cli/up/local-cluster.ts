@@ -1,5 +1,9 @@
-/** `raft up --local N`: N nodes, one process each, in one terminal. What they say is told here,
- *  once each, with the node's number in front. They end when this process ends, however it ends. */
+/**
+ * Runs the N nodes of `raft up --local N`, each as a child process.
+ *
+ * The parent process merges the nodes' log messages and labels each message with its node ID. The
+ * nodes stop when the parent exits, even if it is killed.
+ */
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
@@ -14,14 +18,19 @@ import { type Logger, parseChildLine } from "../output/logger.ts";
 import { GatewayProcess } from "./gateway-process.ts";
 import { CHILD_VARIABLE, type UpSettings } from "./node-options.ts";
 
-/** What several nodes say of one happening within this time is told once. */
+/** The time within which identical log messages from different nodes are printed only once. */
 const SAME_HAPPENING_MS = 5_000;
-/** Sentences that are remembered for that. */
+/** The maximum number of log messages that are remembered in order to detect duplicates. */
 const TOLD_MAX = 1_000;
-/** Nodes that were asked to stop hand over and sync; after this they are ended. */
+/** The time that stopping nodes get to transfer leadership and sync, before they are killed. */
 const STOP_MS = 5_000;
 
-/** Starts the nodes that do not run yet; ends when all of them have ended. */
+/**
+ * Starts the nodes of the local cluster that are not running yet, and waits until they exit.
+ *
+ * @throws {CommandError} If a node fails, or the existing data belongs to a cluster of another
+ *   size.
+ */
 export async function runLocal(
   settings: UpSettings,
   log: Logger,
@@ -61,12 +70,16 @@ export async function runLocal(
   await gateway?.stop();
   const failed = codes.find((code) => code !== 0);
   if (failed === undefined || signal.aborted) return 0;
-  // The node itself has said why.
+  // The error message is empty because the failed node has already logged the cause.
   throw new CommandError("", failed);
 }
 
-/** A cluster of another size is not gone on with by mistake: its nodes would take the new ones for
- *  strangers. Throws a CommandError (exit 8). */
+/**
+ * Checks that any existing data belongs to a cluster with the requested nodes. Otherwise, the
+ * existing nodes would treat the additional nodes as non-members.
+ *
+ * @throws {CommandError} If the existing cluster has other initial members (exit code 8).
+ */
 function refuseOtherSize({ nodes, hints }: UpSettings): void {
   const [{ key }] = nodes;
   for (const { dataDir, dataDirArgument: dataDirTyped } of nodes) {
@@ -96,16 +109,16 @@ interface Child {
   readonly exit: Promise<ExitCode>;
 }
 
-/** The same command as this one, for one of its nodes. */
+/** Starts node `id` as a child process that runs this same command line with `--id` added. */
 function startChild(id: NodeId, context: CommandContext, log: Logger): Child {
   const [command = "", ...first] = context.selfCommand;
   const child = spawn(command, [...first, ...context.argv.toSpliced(1, 0, `--id=${id}`)], {
     argv0: process.argv0,
     windowsHide: true,
-    // In the background its stdout tells whoever waits for that that it takes part.
+    // The node inherits standard output, on which it tells `raft up -d` that it has started.
     stdio: ["pipe", "inherit", "pipe"],
     env: { ...context.machine.environment, [CHILD_VARIABLE]: String(process.pid) },
-    // Ctrl-C reaches the parent only, which then ends its children in order.
+    // Ctrl-C reaches only the parent process, which then stops its children in the right order.
     detached: true,
   });
   child.stdin.on("error", () => undefined);
@@ -138,7 +151,8 @@ export function withoutDuplicates(log: Logger, clock: Pick<Clock, "monotonicMs">
     const { event, message, fields = {} } = record;
     const { node, term } = fields;
     const atMs = clock.monotonicMs();
-    // Only the leader's own message lists the votes.
+    // Treat all messages about the leader of one term as duplicates. Their texts differ, because
+    // only the leader's own message lists the votes.
     const namesLeader = event === "leader.elected" || event === "leader.following";
     const key = namesLeader ? `leader ${String(term)}` : message;
     const previous = logged.get(key);

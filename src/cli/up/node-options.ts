@@ -1,4 +1,4 @@
-/** Everything that was typed after `raft up`, checked as a whole. */
+/** Declares the options of `raft up`, validates them, and converts them to node settings. */
 
 import { type Address, formatAddress, isLoopback } from "../../base/hosts.ts";
 import { MAX_MEMBERS, MIN_MTU_BYTES } from "../../base/limits.ts";
@@ -35,6 +35,7 @@ import { readTokenFile } from "../host/token-file.ts";
 import type { LogLevel } from "../output/log-events.ts";
 import type { LogSettings } from "../output/logger.ts";
 
+/** The command-line options of `raft up`, in the order of its help. */
 export const UP_FLAGS = {
   ...pickFlags("id", "local", "size", "voters"),
   cluster: customFlag(
@@ -53,17 +54,22 @@ export const UP_FLAGS = {
   ...pickFlags("mtu", "heartbeat-interval", "election-timeout", "log-level", "log-format"),
 };
 
-/** Set in the environment of the nodes of `--local`: each is a process of its own, and has in
- *  `--id` which of them it is. */
+/**
+ * The environment variable that marks a process as a node started by `raft up --local`. Such a
+ * process gets its node ID from `--id`.
+ */
 export const CHILD_VARIABLE = "RAFT_CHILD_OF";
 
 const HEARTBEAT_MS_MIN = 10;
 const HEARTBEAT_MS_MAX = 5_000;
 const ELECTION_MS_MAX = 60_000;
-/** Two heartbeats may be lost before anybody campaigns. */
+/**
+ * The election timeout must last at least this many heartbeat intervals, so that two lost
+ * heartbeats do not start an election.
+ */
 const HEARTBEATS_PER_ELECTION_MIN = 3;
 
-/** Flags that mean one node of several machines. */
+/** The options that configure a single node, and therefore cannot be combined with `--local`. */
 const OF_ONE_NODE = [
   "id",
   "size",
@@ -75,16 +81,18 @@ const OF_ONE_NODE = [
   "print-systemd-unit",
 ] as const;
 
+/** The options for starting one node, except for the event listener that `raft up` adds later. */
 export type NodeSettings = Omit<NodeOptions, "onEvent">;
 
+/** The validated settings of one `raft up` command. */
 export interface UpSettings {
-  /** Those that are to run here. */
+  /** The nodes to run. There is exactly one, unless this is the parent process of `--local`. */
   readonly nodes: readonly [NodeSettings, ...NodeSettings[]];
-  /** They run in processes of their own, which this one starts. */
+  /** True for the parent process of `--local`, which starts one child process per node. */
   readonly isParent: boolean;
-  /** This is such a process. */
+  /** True if the parent process of `--local` started this process to run one node. */
   readonly isChild: boolean;
-  /** The key file in use; null for an open cluster. */
+  /** The path of the key file in use. Null if the cluster has no authentication. */
   readonly keyPath: string | null;
   readonly hints: Hints;
   readonly logLevel: LogLevel;
@@ -97,8 +105,12 @@ export function isLocalChild({ environment }: HostEnvironment): boolean {
   return (environment[CHILD_VARIABLE] ?? "") !== "";
 }
 
-/** Throws one UsageError with every problem, or a CommandError about the key or the place of the
- *  data. */
+/**
+ * Reads and validates the options of `raft up`, and loads the cluster key.
+ *
+ * @throws {UsageError} If any options are invalid. The message lists all problems.
+ * @throws {CommandError} If the key or the location of the data is unusable.
+ */
 export function readUpSettings(
   reader: ArgumentReader,
   logging: LogSettings,
@@ -125,7 +137,7 @@ export function readUpSettings(
   const http = reader.read("http", parseHttpAddress, null);
   if (reader.isSpecified("http-token-file") && !reader.isSpecified("http"))
     reader.problems.push("--http-token-file has no effect without --http");
-  // All problems of flags are said before any of files.
+  // Report all invalid options before reading any file.
   reader.throwIfInvalid();
   const { cluster, key, keyPath, hints } = readTarget(
     reader,
@@ -192,14 +204,15 @@ function readGatewayArgs(
   return [
     formatAddress(address),
     `--cluster=${cluster}`,
-    // Overrides RAFT_TIMEOUT, which `raft up` does not use.
+    // The explicit timeout keeps the gateway from inheriting RAFT_TIMEOUT, which does not apply to
+    // `raft up`.
     `--timeout=${DEFAULT_SEND_TIMEOUT_MS}ms`,
     ...(keyPath === null ? [] : [`--key-file=${keyPath}`]),
     ...(tokenFile === null ? [] : [`--http-token-file=${tokenFile.path}`]),
   ];
 }
 
-/** What a node is told by flags alone. */
+/** Reads the node settings that depend only on command-line options, and not on any file. */
 function readNodeFlags(reader: ArgumentReader) {
   const timings = readTimings(reader);
   const port = reader.readInteger("port", "a port", 1, 65_535);

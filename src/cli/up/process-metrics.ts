@@ -33,10 +33,11 @@ for (const [name, microseconds] of [
 ] as const)
   (registry.getSingleMetric(name) as Counter).inc(microseconds / 1e6);
 
-// This is the size of the data segment. Bun reserves gigabytes there that it never uses.
+// Remove the heap metric, which is misleading. It measures the data segment, in which Bun reserves
+// gigabytes that it never uses.
 registry.removeSingleMetric("process_heap_bytes");
 
-/** Returns the current values in the Prometheus text format. */
+/** Returns the current CPU, memory and file descriptor metrics in the Prometheus text format. */
 export function formatProcessMetrics(): Promise<string> {
   return registry.metrics();
 }

@@ -35,11 +35,11 @@ import {
 import { type NodeSettings, UP_FLAGS, type UpSettings } from "./node-options.ts";
 import { formatInstallCommands, formatSystemdUnit } from "./systemd-unit.ts";
 
-/** Where the executable is installed if the service cannot run it in place. */
+/** The path at which the executable is installed if the service cannot run it in place. */
 const INSTALLED_EXECUTABLE = "/usr/local/bin/raft";
-/** Directories that the unit hides from the service, or that do not outlast a reboot. */
+/** Matches the directories that systemd hides from the service, or that a reboot empties. */
 const UNAVAILABLE_PATH = /^\/(home|root|run|tmp|var\/tmp|dev)\//;
-/** Flags that are left out of the service's command, or that are given another value there. */
+/** The options of `raft up` that the service's command line omits or sets to another value. */
 const REPLACED_FLAGS = new Set([
   "print-systemd-unit",
   "cluster",
@@ -47,14 +47,17 @@ const REPLACED_FLAGS = new Set([
   "key-file",
   "http-token-file",
 ]);
-/** Variables that affect a node and have no flag. */
+/**
+ * The environment variables that are copied into the systemd unit, because they affect a node and
+ * have no command-line option.
+ */
 const CARRIED_VARIABLES = [LOOPBACK_VARIABLE, MULTICAST_PORT_VARIABLE];
 const UNPRIVILEGED_PORT_MIN = 1_024;
 
 /**
- * Prints the unit for the node in `settings`. Changes nothing.
+ * Prints the systemd unit for the node, and the commands that install it. Changes no files.
  *
- * @throws {CommandError} If the data directory cannot become this service's.
+ * @throws {CommandError} If the service cannot use the data directory.
  */
 export async function printUnit(
   args: ArgumentReader,
@@ -71,7 +74,8 @@ export async function printUnit(
   const isUsable = !UNAVAILABLE_PATH.test(self) && isPublicExecutable(self);
   const executable = isUsable || script.length > 0 ? self : INSTALLED_EXECUTABLE;
   const serviceKey = join(configDirectory, KEY_FILE_NAME);
-  // The installed key may have been rotated since it was copied from the user's.
+  // Prefer a key that is already installed for the service, because it may have been rotated since
+  // it was copied from the user's key file.
   const keepsKey = args.text("key-file") === null && fileIdentity(serviceKey) !== null;
   const secrets = [
     { flag: "--key-file", from: keepsKey ? serviceKey : keyPath, to: serviceKey },
@@ -117,8 +121,11 @@ export async function printUnit(
   return 0;
 }
 
-/** Returns the specified directory, or else the one that already holds this node's data, or else
- *  the service's state directory. Symbolic links are resolved. */
+/**
+ * Chooses the service's data directory and resolves symbolic links. The choice is the directory
+ * that the user specified, or else the one that already has the node's data, or else the service's
+ * state directory.
+ */
 function chooseDataDirectory(
   node: NodeSettings,
   isSpecified: boolean,

@@ -6,7 +6,7 @@ import type { NodeId } from "../../base/types.ts";
 import { serviceName } from "../../diagnostics/command-suggestions.ts";
 import { SERVICE_USER } from "../host/paths.ts";
 
-/** Everything that determines a node's unit. All paths are absolute. */
+/** The settings from which a node's systemd unit is generated. All paths are absolute. */
 export interface SystemdService {
   readonly id: NodeId;
   readonly cluster: string;
@@ -16,7 +16,10 @@ export interface SystemdService {
   readonly environment: readonly string[];
   /** The directory in which other commands look for the service's data. */
   readonly stateDirectory: string;
-  /** The directory that holds the data. If it differs, `stateDirectory` is a link to it. */
+  /**
+   * The directory that holds the node's data. `stateDirectory` is either the same path or a
+   * symbolic link to this directory.
+   */
   readonly dataDirectory: string;
   /** The topmost parent of `dataDirectory` that the service's user may not enter, if any. */
   readonly closedParent: string | null;
@@ -26,13 +29,13 @@ export interface SystemdService {
   readonly hasPrivilegedPort: boolean;
 }
 
-/** What must happen on this machine before the unit can start. */
+/** The steps that are needed on this machine before the systemd service can start. */
 export interface Preparation {
-  /** The command that stops a node which now runs on the data directory, or null. */
+  /** The command that stops a node that is already using the data directory, or null. */
   readonly stopCommand: string | null;
-  /** The executable, if the service cannot run it where it is. */
+  /** The copy to make of the executable. Null if the service can run the executable in place. */
   readonly executable: FileCopy | null;
-  /** The key and other secret files. */
+  /** The copies to make of the key file and the HTTP token file. */
   readonly secrets: readonly FileCopy[];
 }
 
@@ -114,8 +117,9 @@ function storageDirectives(service: SystemdService): readonly string[] {
   const { id, cluster, stateDirectory, dataDirectory, closedParent } = service;
   if (dataDirectory === stateDirectory)
     return [`StateDirectory=raft/${cluster}/${id}`, "StateDirectoryMode=0700"];
-  // The bind mount makes the directory visible even inside a home directory. It fails if the
-  // directory is missing, so the node never starts empty on the disk below an absent mount.
+  // A bind mount makes the data directory visible to the service even inside a home directory. The
+  // mount fails if the directory is missing, so the node never starts with empty data when its disk
+  // is not mounted.
   return [
     ...(closedParent === null ? [] : [`TemporaryFileSystem=${quote(closedParent)}:ro`]),
     `BindPaths=${quote(dataDirectory)}`,
@@ -131,7 +135,8 @@ export function formatInstallCommands(
   const { stateDirectory, dataDirectory, configDirectory, environment } = service;
   const name = serviceName(service.cluster, service.id);
   const owner = ["-o", SERVICE_USER, "-g", SERVICE_USER];
-  // Existing data stays where it is, because data that moves to another disk loses its vote.
+  // Link to the existing data instead of moving it, because a node whose data moves to another disk
+  // can no longer vote.
   const linkData = [
     sudo("install", "-d", ...owner, "-m", "700", dataDirectory),
     sudo("chown", "-R", `${SERVICE_USER}:${SERVICE_USER}`, dataDirectory),
