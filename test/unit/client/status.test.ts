@@ -119,7 +119,7 @@ describe("another process under a member's id", () => {
   });
 
   it("is shown as the leader hears it when it does not answer", () => {
-    expect(short(seenByLeader, report(3)).at(-1)).toBe("2 none outside null null");
+    expect(short(seenByLeader, report(3)).at(-1)).toBe("2 none non-member null null");
   });
 
   it("is not seen in the one that the member has replaced, which was silent before it began", () => {
@@ -164,10 +164,10 @@ describe("before founding", () => {
     const status = merge(report(5, { ...waits, state: "non-member" }));
     expect(status).toMatchObject({ waitingFor: [1, 2, 3], disagreement: null });
     expect(status.nodes.map(({ id, role }) => `${id} ${role}`)).toEqual([
-      "1 unheard",
-      "2 unheard",
-      "3 unheard",
-      "5 outside",
+      "1 undiscovered",
+      "2 undiscovered",
+      "3 undiscovered",
+      "5 non-member",
     ]);
   });
 });
@@ -183,7 +183,7 @@ it("voters that came back without their data are lost when the others are no maj
 
 it("a node that was removed stands outside, whatever it takes itself for", () => {
   const removed = report(4, { role: "pre-candidate", leader: null });
-  expect(short(leader, report(3), removed).at(-1)).toBe("4 none outside 57 null");
+  expect(short(leader, report(3), removed).at(-1)).toBe("4 none non-member 57 null");
 });
 
 describe("status", () => {
@@ -215,8 +215,8 @@ describe("status", () => {
       ],
     };
     expect(short(seen, report(3), outside).slice(3)).toEqual([
-      "9 none outside null null",
-      "22 none outside null null",
+      "9 none non-member null null",
+      "22 none non-member null null",
     ]);
   });
 
