@@ -116,7 +116,7 @@ export const ipv4 = scalar(
   (input): input is string => typeof input === "string" && isIpv4(input),
 );
 
-/** Creates the schema for a string that is read unchanged. Use {@link text} if it will be printed. */
+/** Creates the schema for a string that is read unchanged. Use {@link text} for display. */
 export function rawText(maxCharacters: number): Schema<string> {
   const isValid = (input: unknown): input is string =>
     typeof input === "string" && input.length <= maxCharacters;
@@ -236,7 +236,7 @@ export function list<T>(item: Schema<T>, maxItems: number): Schema<readonly T[]>
   };
 }
 
-/** Makes a JSON field optional, so that input from an older release that lacks it is still valid. */
+/** Makes a JSON field optional, so that input from an older release without it is valid. */
 export function withDefault<T>(schema: Schema<T>, defaultValue: T): Schema<T> {
   return { ...schema, read: (input) => (input === undefined ? defaultValue : schema.read(input)) };
 }

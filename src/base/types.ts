@@ -6,7 +6,7 @@ export type NodeId = number;
 /** A Raft term (§5.1). Terms start at 1, and 0 means that there has been no term yet. */
 export type Term = number;
 
-/** The position of an entry in the log (§5.3). The first entry has index 1, and 0 means no entry. */
+/** The position of an entry in the log (§5.3). Indexes start at 1, and 0 means no entry. */
 export type LogIndex = number;
 
 /**
@@ -21,7 +21,7 @@ export type BootId = string;
 /** The first 16 bytes of the SHA-256 hash of a cluster's bootstrap record, as 32 hex digits. */
 export type ClusterId = string;
 
-/** A time in milliseconds on a monotonic clock. Only differences between such times have meaning. */
+/** A time in milliseconds on a monotonic clock. Only differences between two times matter. */
 export type MonotonicMs = number;
 
 /** A wall-clock time in milliseconds since 1970. The wall clock can jump in either direction. */

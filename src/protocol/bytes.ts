@@ -2,6 +2,7 @@
 
 import { crc32 } from "node:zlib";
 
+/** Computes the CRC-32 of bytes or text, optionally seeded with an earlier checksum. */
 export { crc32 };
 
 /** Returns the CRC-32 of a string as eight hex digits, for use in human-readable files. */

@@ -85,7 +85,7 @@ const diskUsage = struct({
   logBytes: uint,
   /** The estimated time until the growing log fills the disk. Null if there is no estimate. */
   fullInMs: nullable(finiteNumber),
-  /** The time at which the node last finished checking its log for corruption, or null if never. */
+  /** The wall-clock end of the last check of the log for corruption. Null if none has ended. */
   scrubbedMs: withDefault(nullable(finiteNumber), null),
 });
 const UNKNOWN_DISK_USAGE = {
