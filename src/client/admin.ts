@@ -148,7 +148,7 @@ export class AdminClient extends LeaseClientBase {
     const deadlineMs = this.deadlineMs(options);
     const requested = new Set<string>();
     /**
-     * Asks node `by` for the status report of its peer `targetId`, or for its own report if
+     * Asks node `viaId` for the status report of its peer `targetId`, or for its own report if
      * `targetId` is null. Each `requestKey` is sent only once.
      */
     const requestReport = (requestKey: string, viaId: NodeId, targetId: NodeId | null): void => {

@@ -497,7 +497,8 @@ function diagnoseTimeout(rejection: Rejection | null, context: FailureContext): 
   const quorum = `Electing a leader requires a quorum of ${needed} out of ${countText(voters, "voter")}.`;
   const electing =
     voters - ids.length < needed ? "" : " That is a quorum, but no leader has been elected yet.";
-  const summary = `${heading}\n${quorum} ${asParagraph(`${reachable}${missing}`)}${electing}${caveat}`;
+  const reachability = asParagraph(`${reachable}${missing}`);
+  const summary = `${heading}\n${quorum} ${reachability}${electing}${caveat}`;
   const details = { status: isLeaderDenied && status.leader === null ? status : null };
   return new RaftError("NO_LEADER", summary, { details });
 }

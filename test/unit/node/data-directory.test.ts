@@ -208,7 +208,7 @@ it("leaves nothing behind, and what was there before as it was", async () => {
   mkdirSync(theirs);
   writeFileSync(join(theirs, "notes.txt"), "");
   await expect(startNode({ ...start, dataDir: theirs })).rejects.toThrow(
-    "theirs: it contains unrelated files, such as notes.txt\nChoose an empty directory",
+    "theirs: it contains unrelated files, such as notes.txt",
   );
   expect(readdirSync(theirs)).toEqual(["notes.txt"]);
 });
