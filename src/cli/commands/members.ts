@@ -120,7 +120,7 @@ async function change(
     terminal.progress(joiningLine(fact, fact.entries - first.entries, nowMs - first.atMs));
   };
   // Unless the user gave `--timeout`, a new voter may take as long as it needs to catch up.
-  const options = { onJoining, signal, ...(timeoutGiven ? { timeoutMs } : {}) };
+  const options = { onProgress: onJoining, signal, ...(timeoutGiven ? { timeoutMs } : {}) };
   try {
     if (action === "remove") return await client.removeMember(id);
     if (action === "add") return await client.addMember(id, { learner, ...options });
