@@ -40,7 +40,7 @@ export interface DispatcherDependencies {
   /** Returns the discovery service, or null until its sockets are open. */
   readonly discovery: () => Pick<Discovery, "receive"> | null;
   /** Returns the replica, or null until this node has bootstrapped or joined a cluster. */
-  readonly replica: () => Pick<Replica, "takeFrame" | "met"> | null;
+  readonly replica: () => Pick<Replica, "handleFrame" | "handleConnection"> | null;
   /** Starts the replica, unless `record` is null or the replica is already running. */
   readonly startReplica: (record: BootstrapRecord | null) => void;
   readonly emit: Emit;
@@ -94,7 +94,7 @@ export class Dispatcher {
       const text = this.#messageTrace.line(options.id, remote.identity.id, message, bytes);
       if (text !== null) this.#deps.emit({ type: "trace", source: "message", text });
     }
-    replica?.takeFrame(connection, remote.identity, frame, nowMs);
+    replica?.handleFrame(connection, remote.identity, frame, nowMs);
   }
 
   /**
@@ -110,7 +110,7 @@ export class Dispatcher {
     peers.handleHello(hello, connection.remote.address, nowMs);
     this.#deps.startReplica(bootstrapper.handleHello(hello));
     bootstrapper.maybeSendMembership(connection, hello);
-    this.#deps.replica()?.met(connection, isNew, nowMs);
+    this.#deps.replica()?.handleConnection(connection, isNew, nowMs);
     if (isNew) endpoint.helloChanged(nowMs);
     this.#deps.maintenance.checkSoon();
     scheduler.schedule();

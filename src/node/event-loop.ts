@@ -13,7 +13,7 @@ import { Announcer } from "./announcer.ts";
 import type { Emit } from "./events.ts";
 import type { Maintenance } from "./maintenance.ts";
 import type { PauseMonitor } from "./pause-monitor.ts";
-import { CATCH_UP_BYTES_A_TURN } from "./replica/catch-up.ts";
+import { MAX_CATCH_UP_BYTES_PER_ITERATION } from "./replica/catch-up.ts";
 import type { Replica } from "./replica/replica.ts";
 import type { LoopScheduler } from "./scheduler.ts";
 
@@ -71,7 +71,7 @@ export class EventLoop {
   /** Fires the replica's timers, and then processes the core's output until there is none left. */
   #advanceCore(replica: Replica, nowMs: MonotonicMs): void {
     replica.tick(nowMs);
-    while (this.#processReady(replica, nowMs) || replica.appends.release(nowMs));
+    while (this.#processReady(replica, nowMs) || replica.appends.releaseHeldRequests(nowMs));
   }
 
   /**
@@ -84,18 +84,19 @@ export class EventLoop {
     const ready = replica.core.takeReady();
     // First, start the writes. Log entries are written in one batch at the end of the iteration.
     if (ready.hardState !== null) replica.writeHardState(ready.hardState);
-    if (ready.internalEntry !== null) replica.appendOfCore(ready.internalEntry);
+    if (ready.internalEntry !== null) replica.appendInternalEntry(ready.internalEntry);
     // Second, queue the messages for the other members.
     for (const message of ready.messages) replica.send(message);
     for (const action of ready.sends) replica.sendEntries(action, nowMs);
-    for (const action of ready.snapshots) replica.sendHead(action);
+    for (const action of ready.snapshots) replica.sendSnapshot(action);
     // Finally, report events, and respond to the clients that wait for a commit or a read.
     for (const event of ready.events) {
-      replica.leaderChanged(event, nowMs);
+      replica.handleCoreEvent(event, nowMs);
       this.#deps.onCoreEvent(event, nowMs);
     }
-    if (ready.committed !== null) replica.committed(ready.committed, nowMs);
-    for (const { readId, index } of ready.reads) replica.reads.indexKnown(readId, index, nowMs);
+    if (ready.committed !== null) replica.handleCommit(ready.committed, nowMs);
+    for (const { readId, index } of ready.reads)
+      replica.reads.handleReadIndex(readId, index, nowMs);
     return ready.sends.length > 0;
   }
 
@@ -106,7 +107,7 @@ export class EventLoop {
   #writeAndCatchUp(replica: Replica, nowMs: MonotonicMs): void {
     const { endpoint, scheduler } = this.#deps;
     replica.writeRecords(nowMs);
-    if (replica.owesOld) {
+    if (replica.hasPendingCatchUp) {
       this.#sendCatchUp(replica, nowMs);
       endpoint.flush(nowMs);
     }
@@ -118,9 +119,9 @@ export class EventLoop {
 
   /** Sends committed entries to lagging followers, up to the byte limit for one iteration. */
   #sendCatchUp(replica: Replica, nowMs: MonotonicMs): void {
-    for (let bytes = 0; replica.owesOld;) {
-      bytes += replica.sendOld(nowMs);
-      if (bytes >= CATCH_UP_BYTES_A_TURN) return this.#deps.scheduler.schedule();
+    for (let bytes = 0; replica.hasPendingCatchUp;) {
+      bytes += replica.sendCatchUp(nowMs);
+      if (bytes >= MAX_CATCH_UP_BYTES_PER_ITERATION) return this.#deps.scheduler.schedule();
       this.#processReady(replica, nowMs);
     }
   }

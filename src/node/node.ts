@@ -102,7 +102,7 @@ export class RaftNode implements RunningNode {
       receiveWindowBytes,
       maxDatagramBytes,
       hello: () => this.#description.hello(),
-      pendingRequestBytes: () => this.#replica?.appends.heldBytes ?? 0,
+      pendingRequestBytes: () => this.#replica?.appends.pendingRequestBytes ?? 0,
       transmit: (datagram, address, plaintext) => socket.send(datagram, address, plaintext),
       onHello: (connection, hello, isNew) => this.dispatcher.handleHello(connection, hello, isNew),
       onFrame: (connection, frame, nowMs) => this.dispatcher.handleFrame(connection, frame, nowMs),
@@ -303,7 +303,7 @@ export class RaftNode implements RunningNode {
       longestSilenceMs: replica?.core.status().longestContactGapMs ?? 0,
       leaderChanges: this.#leaderChanges,
       syncs: replica?.log.syncLatency ?? new Histogram(LATENCY_BOUNDS_MS),
-      appends: replica?.appends.took ?? new Histogram(LATENCY_BOUNDS_MS),
+      appends: replica?.appends.commitLatency ?? new Histogram(LATENCY_BOUNDS_MS),
     };
   }
 
@@ -379,7 +379,8 @@ export class RaftNode implements RunningNode {
       diagnostics: this.#diagnostics,
       emit,
     });
-    for (const connection of this.#endpoint.connections()) replica.met(connection, true, nowMs);
+    for (const connection of this.#endpoint.connections())
+      replica.handleConnection(connection, true, nowMs);
     this.#scheduler.schedule();
   }
 

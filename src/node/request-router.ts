@@ -181,23 +181,23 @@ export class RequestRouter {
     }
     if (this.#deps.shutdown.isShuttingDown)
       return respond(rejection("stopping", "the node is shutting down"));
-    if (request.type === "read") return replica.reads.offer(request, respond, nowMs);
+    if (request.type === "read") return replica.reads.handleRequest(request, respond, nowMs);
     if (request.type === "readEntries")
-      return replica.reads.offerEntries(request.indexes, respond, nowMs);
+      return replica.reads.handleEntriesRequest(request.indexes, respond, nowMs);
     if (request.type === "readIndex") {
       if (replica.core.role !== "leader") return respond(rejection("not leader"));
-      return replica.reads.offer(null, respond, nowMs);
+      return replica.reads.handleRequest(null, respond, nowMs);
     }
-    if (request.type === "sessions") return replica.reads.offerSessions(respond, nowMs);
+    if (request.type === "sessions") return replica.reads.handleSessionsRequest(respond, nowMs);
     const needsAdmin = !NON_ADMIN_REQUESTS.has(request.type);
     if (needsAdmin && !this.#deps.peers.isAdmin(from)) return respond(this.#forbidden(from));
     if (replica.core.role !== "leader") return forward();
     switch (request.type) {
       case "append":
       case "lockedAppend":
-        return replica.appends.offer(request, respond, nowMs);
+        return replica.appends.handleRequest(request, respond, nowMs);
       case "leases":
-        return replica.offerName(request.operation, respond, nowMs);
+        return replica.handleLeaseRequest(request.operation, respond, nowMs);
       case "transfer":
         return respond(this.#handleTransfer(replica, request.term, request.to, nowMs));
       case "members":
@@ -210,7 +210,7 @@ export class RequestRouter {
         );
       case "retention":
       case "trim":
-        return replica.offerKeep(request, respond);
+        return replica.handleRetentionRequest(request, respond);
     }
   }
 
@@ -337,7 +337,7 @@ export class RequestRouter {
       const text = `there is nothing to replace: node ${id} is already a member with its current data directory`;
       return respond(rejection("busy", text));
     }
-    replica.offerConfiguration(change, configurationIndex, respond);
+    replica.handleMembershipChange(change, configurationIndex, respond);
   }
 
   /** Returns the rejection for a connection that lacks administrative permission. */

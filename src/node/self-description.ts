@@ -145,7 +145,7 @@ export class SelfDescription {
       executable: options.executable,
       networkDisk: directory.networkDisk,
       acceptsEntries: directory.availableBytes > 0,
-      disk: { ...this.#diskUsage(), scrubbedMs: replica?.scrub.endedMs ?? null },
+      disk: { ...this.#diskUsage(), scrubbedMs: replica?.scrubber.lastPassEndedMs ?? null },
       dataDir: advertisedDataDir(options),
       dataPath: options.dataDir,
       awaitedSuccessor: awaitedSuccessorOf(directory.identity.successors)?.clusterId,

@@ -2,7 +2,7 @@
  *  befalls the cluster. */
 
 import { expect, it } from "vitest";
-import { PERIOD_ELECTIONS } from "../../src/node/replica/lease-manager.ts";
+import { MIN_TTL_ELECTION_TIMEOUTS } from "../../src/node/replica/lease-manager.ts";
 import { DEFAULT_TIMINGS } from "../../src/node/types.ts";
 import { NEMESES } from "../support/simulator/nemesis/index.ts";
 import { clockRate } from "../support/simulator/nemesis/processes.ts";
@@ -29,7 +29,7 @@ it(
     let begun = 0;
     for (const plan of quickPlans().take(SEEDS)) {
       const { electionMaxMs } = plan.timings;
-      const faultsMs = PERIODS * PERIOD_ELECTIONS * electionMaxMs;
+      const faultsMs = PERIODS * MIN_TTL_ELECTION_TIMEOUTS * electionMaxMs;
       const quiet = { clients: 1, outstanding: 1, thinkMs: 200, locks: true };
       const outcome = await simulate({ ...plan, ...quiet, faultsMs });
       expect(outcome.violations, `seed ${plan.seed}`).toEqual([]);

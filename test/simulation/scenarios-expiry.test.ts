@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
-import { ExpirySearches } from "../../src/node/replica/age-limit-search.ts";
+import { AgeLimitSearches } from "../../src/node/replica/age-limit-search.ts";
 import { Stage } from "../support/simulator/scenario-fixture.ts";
 import { contentsOf } from "../support/storage/log-fixture.ts";
 
@@ -100,7 +100,7 @@ describe("retention by age", () => {
 describe("ExpirySearches", () => {
   it("advances at most once in 1% of the age limit, even if segments expire in between", () => {
     const log = { commitIndex: 0, read: () => null, isReadPending: () => false };
-    const searches = new ExpirySearches(log);
+    const searches = new AgeLimitSearches(log);
     const ageMs = 1_000_000;
     expect(searches.firstUnexpired(10, ageMs, 0)).toBe(10);
     expect(searches.firstUnexpired(20, ageMs, 10_000)).toBe(10);

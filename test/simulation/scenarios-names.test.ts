@@ -43,7 +43,7 @@ describe("a lock", () => {
     const answer = (response: Response): void => void told.push(response);
     const { log } = stage.member(old.id);
     const ask = { type: "acquire", name: "vip", kind: "lock", ...rest } as const;
-    stage.member(old.id).offerName(ask, answer, stage.cluster.nowMs);
+    stage.member(old.id).handleLeaseRequest(ask, answer, stage.cluster.nowMs);
     expect(log.state.leases.get("vip")?.holder).toEqual(holder);
     await stage.until("another leads", () => stage.leader() !== old && stage.leader() !== null);
     expect((await claim(ben, BEN)).acquired).toBe(true);

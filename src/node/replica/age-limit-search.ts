@@ -7,13 +7,13 @@ import type { LogStore } from "../../storage/log/store.ts";
 
 /** A result is reused for this share of the age limit, so an entry may outlive the limit by 1%.
  *  Every trim begins a segment, and this keeps their number at about a hundred. */
-const REUSE_SHARE = 0.01;
+const REUSE_FRACTION = 0.01;
 /** The minimum time for which a result is reused, so that short limits do not trim constantly. */
-const REUSE_MIN_MS = 1_500;
+const MIN_REUSE_MS = 1_500;
 /** The time that a search has to finish, and its caller to collect the result. */
 const COLLECT_TIMEOUT_MS = 60_000;
 /** The number of age limits with a search: the policy's, and some that operators are trying. */
-const SEARCHES_MAX = 4;
+const MAX_SEARCHES = 4;
 /** The number of reads, of `STEP_BYTES` each, in one step of a search. */
 const READS_PER_STEP = 4;
 
@@ -29,7 +29,7 @@ interface Search {
 }
 
 /** Runs searches in small steps, because a segment takes too long to read in one iteration. */
-export class ExpirySearches {
+export class AgeLimitSearches {
   readonly #log: Log;
   /** The searches by their age limit, the least recently used one first. */
   readonly #searches = new Map<number, Search>();
@@ -54,9 +54,9 @@ export class ExpirySearches {
   firstUnexpired(from: LogIndex, ageMs: number, wallMs: WallMs): LogIndex | null {
     let search = this.#searches.get(ageMs);
     const elapsedMs = wallMs - (search?.startedMs ?? 0);
-    const lifetimeMinMs = search?.isCollected === true ? REUSE_MIN_MS : COLLECT_TIMEOUT_MS;
+    const minLifetimeMs = search?.isCollected === true ? MIN_REUSE_MS : COLLECT_TIMEOUT_MS;
     // A search that began at a later time used a clock that has since been set back.
-    const isOutdated = elapsedMs < 0 || elapsedMs > Math.max(lifetimeMinMs, ageMs * REUSE_SHARE);
+    const isOutdated = elapsedMs < 0 || elapsedMs > Math.max(minLifetimeMs, ageMs * REUSE_FRACTION);
     if (search === undefined || isOutdated) {
       const steps = skipExpired(this.#log, from, wallMs - ageMs);
       search = { startedMs: wallMs, steps, result: null, isCollected: false };
@@ -65,7 +65,7 @@ export class ExpirySearches {
     this.#searches.delete(ageMs);
     this.#searches.set(ageMs, search);
     const [oldest] = this.#searches.keys();
-    if (this.#searches.size > SEARCHES_MAX) this.#searches.delete(oldest!);
+    if (this.#searches.size > MAX_SEARCHES) this.#searches.delete(oldest!);
     search.isCollected = search.result !== null;
     return search.result;
   }
@@ -91,7 +91,7 @@ function advance(search: Search): void {
  * that has seen every user entry would be told that it had missed some.
  */
 function* skipExpired(log: Log, from: LogIndex, cutoffMs: WallMs): Steps<LogIndex> {
-  const { commitIndex: commitIndex } = log;
+  const { commitIndex } = log;
   let first = from;
   for (let next = from; next <= commitIndex;) {
     const page = log.read(next, STEP_BYTES);

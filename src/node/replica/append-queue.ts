@@ -41,37 +41,37 @@ import type { LoopScheduler } from "../scheduler.ts";
 import type { ClusterClock } from "./cluster-clock.ts";
 import type { DiskQuorum } from "./disk-quorum.ts";
 import { findOriginalRecord, hasSamePayloads } from "./duplicate-lookup.ts";
-import { type Held, HeldRequests, isLarge, isConditional } from "./held-requests.ts";
-import type { Reads } from "./read-queue.ts";
+import { type HeldRequest, HeldRequests, isLarge, isConditional } from "./held-requests.ts";
+import type { ReadQueue } from "./read-queue.ts";
 
 /** Records whose requesters wait for an answer. */
-export const WAITERS_MAX = 262_144;
+export const MAX_PENDING_RECORDS = 262_144;
 /** Copies of one request that are answered; older copies go without (one answer settles the
  *  request). */
-const REQUESTERS_PER_RECORD_MAX = 8;
+const MAX_ATTEMPTS_PER_RECORD = 8;
 
 /** Appended and not yet given to this node's own disk: beyond that it takes no entries. */
-const UNFLUSHED_BYTES_MAX = 32 << 20;
+const MAX_UNFLUSHED_BYTES = 32 << 20;
 /** A large request enters when no more than this is appended and not committed, or not written
  *  here. */
-const CALM_BYTES_MAX = 524_288;
+const MAX_BACKLOG_FOR_LARGE_REQUEST_BYTES = 524_288;
 
 /** A record in this leader's log that is not known to be committed. */
-interface Waiter extends Pick<RecordHeader, "firstIndex" | "lastIndex" | "term" | "timeMs"> {
-  readonly requesters: {
-    readonly answer: Respond;
+interface PendingRecord extends Pick<RecordHeader, "firstIndex" | "lastIndex" | "term" | "timeMs"> {
+  readonly attempts: {
+    readonly respond: Respond;
     readonly offset: number;
     readonly count: number;
     readonly duplicate: boolean;
   }[];
   /** When it entered the log; absent: that was under an earlier leader. */
-  readonly sinceMs?: MonotonicMs;
+  readonly appendedMs?: MonotonicMs;
 }
 
 /** What becomes of a request; a response refuses it. */
 type Decision = "append" | "duplicate" | "hold" | Response;
 
-const UNDECIDED = "the leader is still waiting for an earlier entry to be committed";
+const AWAITING_COMMIT_TEXT = "the leader is still waiting for an earlier entry to be committed";
 
 /** The dependencies of `AppendQueue`. */
 export interface AppendQueueDependencies {
@@ -90,7 +90,7 @@ export interface AppendQueueDependencies {
     | "read"
     | "isReadPending"
   >;
-  readonly reads: Pick<Reads, "offer">;
+  readonly reads: Pick<ReadQueue, "handleRequest">;
   readonly diskQuorum: Pick<DiskQuorum, "isFull">;
   readonly clusterClock: Pick<ClusterClock, "timeMs">;
   readonly clock: Pick<Clock, "monotonicMs">;
@@ -100,73 +100,74 @@ export interface AppendQueueDependencies {
 export class AppendQueue {
   readonly #deps: AppendQueueDependencies;
   /** Sorted by index; those before #waitersFrom have been answered. */
-  #waiters: Waiter[] = [];
-  #waitersFrom = 0;
+  #pending: PendingRecord[] = [];
+  #pendingStart = 0;
   readonly #held = new HeldRequests();
 
   /** From the log to the disks of a majority, ms. */
-  readonly took = new Histogram(LATENCY_BOUNDS_MS);
+  readonly commitLatency = new Histogram(LATENCY_BOUNDS_MS);
 
   constructor(deps: AppendQueueDependencies) {
     this.#deps = deps;
   }
 
   /** Takes one request of a client; call only on the leader. It is answered once, now or later. */
-  offer(request: AppendRequest, answer: Respond, nowMs: MonotonicMs): void {
+  handleRequest(request: AppendRequest, respond: Respond, nowMs: MonotonicMs): void {
     const count = checkPayloads(request.payloads, MAX_ENTRY_BYTES);
     if (typeof count === "string")
-      return answer(rejection("bad request", `the request is malformed (${count})`));
+      return respond(rejection("bad request", `the request is malformed (${count})`));
     if (count !== request.count)
-      return answer(rejection("bad request", "the request is malformed (wrong entry count)"));
+      return respond(rejection("bad request", "the request is malformed (wrong entry count)"));
     const decision = this.#decide(request, null);
-    if (decision === "hold") this.#hold(request, answer, nowMs);
-    else if (this.#settle(decision, request, answer, nowMs))
-      this.#releaseHeld(request.clientId, nowMs);
+    if (decision === "hold") this.#hold(request, respond, nowMs);
+    else if (this.#applyDecision(decision, request, respond, nowMs))
+      this.#releaseHeldOfClient(request.clientId, nowMs);
   }
 
   /** Everything up to `commitIndex` is committed here. */
-  committed(commitIndex: LogIndex, nowMs: MonotonicMs): void {
-    while (this.#waitersFrom < this.#waiters.length) {
-      const waiter = this.#waiters[this.#waitersFrom]!;
-      if (commitIndex < waiter.lastIndex) break;
-      const { firstIndex, term, sinceMs } = waiter;
+  handleCommit(commitIndex: LogIndex, nowMs: MonotonicMs): void {
+    while (this.#pendingStart < this.#pending.length) {
+      const record = this.#pending[this.#pendingStart]!;
+      if (commitIndex < record.lastIndex) break;
+      const { firstIndex, term, appendedMs } = record;
       const found = this.#deps.core.termAt(firstIndex);
       assert(found === term, () => `a leader's entry ${firstIndex} of term ${term}, not ${found}`);
-      this.#waitersFrom++;
-      if (sinceMs !== undefined) this.took.add(nowMs - sinceMs);
-      this.#appended(waiter);
+      this.#pendingStart++;
+      if (appendedMs !== undefined) this.commitLatency.add(nowMs - appendedMs);
+      this.#acknowledge(record);
     }
-    this.#compact();
+    this.#dropAcknowledged();
   }
 
   /** Lets in what waited for the fate of an uncommitted entry, or until little was on its way. Call
    *  in every turn. Returns whether any entered. */
-  release(nowMs: MonotonicMs): boolean {
+  releaseHeldRequests(nowMs: MonotonicMs): boolean {
     if (this.#held.count === 0) return false;
     const { lastIndex } = this.#deps.log;
-    for (const clientId of this.#held.comparing()) this.#releaseHeld(clientId, nowMs);
+    for (const clientId of this.#held.clientsToRecheck())
+      this.#releaseHeldOfClient(clientId, nowMs);
     return this.#deps.log.lastIndex > lastIndex;
   }
 
   /** This node no longer leads. What was held was never appended; what was appended may still
    *  commit, which the next leader tells whoever asks again. */
-  leadershipLost(): void {
-    for (const { answer } of this.#held.takeExpired(Infinity)) answer(rejection("not leader"));
-    const waiters = this.#waiters.splice(0).slice(this.#waitersFrom);
-    this.#waitersFrom = 0;
-    for (const { requesters } of waiters)
-      for (const { answer } of requesters) answer(rejection("unknown"));
+  handleLeadershipLost(): void {
+    for (const { respond } of this.#held.takeExpired(Infinity)) respond(rejection("not leader"));
+    const records = this.#pending.splice(0).slice(this.#pendingStart);
+    this.#pendingStart = 0;
+    for (const { attempts } of records)
+      for (const { respond } of attempts) respond(rejection("unknown"));
   }
 
   /** Call at nextDeadlineMs. */
   tick(nowMs: MonotonicMs): void {
     if (nowMs < this.#held.nextDeadlineMs) return;
     for (const held of this.#held.takeExpired(nowMs)) {
-      const { request, answer, readIndex } = held;
+      const { request, respond, readIndex } = held;
       const decision = this.#decide(request, readIndex, true);
-      if (decision === "hold") this.#refuseHeld(held);
-      else if (this.#settle(decision, request, answer, nowMs))
-        this.#releaseHeld(request.clientId, nowMs);
+      if (decision === "hold") this.#rejectHeld(held);
+      else if (this.#applyDecision(decision, request, respond, nowMs))
+        this.#releaseHeldOfClient(request.clientId, nowMs);
     }
   }
 
@@ -175,11 +176,11 @@ export class AppendQueue {
   }
 
   /** Clients' requests in memory, from their arrival until they are committed, and written here. */
-  get heldBytes(): number {
-    return this.#held.bytes + this.#pendingBytes;
+  get pendingRequestBytes(): number {
+    return this.#held.bytes + this.#backlogBytes;
   }
 
-  get #pendingBytes(): number {
+  get #backlogBytes(): number {
     const { core, log } = this.#deps;
     return Math.max(core.uncommittedBytes, log.unflushedBytes);
   }
@@ -187,63 +188,63 @@ export class AppendQueue {
   /** Requests that wait for their turn, and records that wait for commitment, with those that did a
    *  moment ago. */
   get sizes(): { readonly held: number; readonly waiting: number } {
-    return { held: this.#held.count, waiting: this.#waiters.length };
+    return { held: this.#held.count, waiting: this.#pending.length };
   }
 
   /** True when the request entered the log now. */
-  #settle(
+  #applyDecision(
     decision: Exclude<Decision, "hold">,
     request: AppendRequest,
-    answer: Respond,
+    respond: Respond,
     nowMs: MonotonicMs,
   ): boolean {
-    if (decision === "append") return this.#append(request, answer, nowMs);
-    if (decision === "duplicate") this.#duplicate(request, answer);
-    else answer(decision);
+    if (decision === "append") return this.#append(request, respond, nowMs);
+    if (decision === "duplicate") this.#handleDuplicate(request, respond);
+    else respond(decision);
     return false;
   }
 
   /** What has a condition asks at once for the round that a refusal needs. */
-  #hold(request: AppendRequest, answer: Respond, nowMs: MonotonicMs): void {
-    const held = this.#held.add(request, answer, nowMs);
-    if (held === null) this.#refuseHeld({ request, answer });
-    else if (isConditional(request)) this.#askMembers(held);
+  #hold(request: AppendRequest, respond: Respond, nowMs: MonotonicMs): void {
+    const held = this.#held.add(request, respond, nowMs);
+    if (held === null) this.#rejectHeld({ request, respond });
+    else if (isConditional(request)) this.#requestReadIndex(held);
   }
 
   /** Whether this node still leads, in a round sent from now on. */
-  #askMembers(held: Held): void {
+  #requestReadIndex(held: HeldRequest): void {
     const { reads, clock, scheduler } = this.#deps;
-    const answer = (response: Response): void => {
+    const respond = (response: Response): void => {
       const index = response.type === "readIndex" ? response.index : null;
-      this.#confirmed(held, index, clock.monotonicMs());
+      this.#handleReadIndex(held, index, clock.monotonicMs());
       scheduler.schedule();
     };
-    reads.offer(null, answer, clock.monotonicMs());
+    reads.handleRequest(null, respond, clock.monotonicMs());
   }
 
-  #confirmed(held: Held, index: LogIndex | null, nowMs: MonotonicMs): void {
+  #handleReadIndex(held: HeldRequest, index: LogIndex | null, nowMs: MonotonicMs): void {
     if (!this.#held.has(held)) return;
     held.readIndex = index;
     if (index === null) {
       this.#held.remove(held);
-      held.answer(
+      held.respond(
         rejection("busy", "the leader could not confirm its leadership with a quorum in time"),
       );
     }
-    this.#releaseHeld(held.request.clientId, nowMs);
+    this.#releaseHeldOfClient(held.request.clientId, nowMs);
   }
 
   /** The rules of a session, in the order that matters: a duplicate is recognised before anything
-   *  refuses it. `readIndex`: see Held. `isOver`: it has waited for long enough. */
-  #decide(request: AppendRequest, readIndex: LogIndex | null, isOver = false): Decision {
+   *  refuses it. `readIndex`: see Held. `isHoldExpired`: it has waited for long enough. */
+  #decide(request: AppendRequest, readIndex: LogIndex | null, isHoldExpired = false): Decision {
     const { core, log, diskQuorum } = this.#deps;
-    const row = log.state.sessions.get(request.clientId);
-    const sequence = checkSequence(request, row, log.state.summary.evictedUpTo);
+    const session = log.state.sessions.get(request.clientId);
+    const sequence = checkSequence(request, session, log.state.summary.evictedUpTo);
     if (sequence === "duplicate") return "duplicate";
     if (sequence === "overlap")
       return rejection(
         "bad request",
-        `this request ID was already used for a request with fewer entries, which ended at index ${row?.lastIndex ?? 0}; choose a different request ID`,
+        `this request ID was already used for a request with fewer entries, which ended at index ${session?.lastIndex ?? 0}; choose a different request ID`,
       );
     if (sequence === "expired") {
       // Nobody can be born later than what this leader knows to be committed.
@@ -256,12 +257,18 @@ export class AppendQueue {
     if (sequence === "early") return "hold";
     if (!log.acceptsEntries || diskQuorum.isFull()) return rejection("disk full");
     // A majority may be faster than this node's own disk, for long.
-    const isBusy = log.unflushedBytes > UNFLUSHED_BYTES_MAX || this.#waiters.length >= WAITERS_MAX;
+    const isBusy =
+      log.unflushedBytes > MAX_UNFLUSHED_BYTES || this.#pending.length >= MAX_PENDING_RECORDS;
     if (isBusy || buggify("busy append")) return rejection("busy");
-    if (isLarge(request) && !isOver && this.#pendingBytes > CALM_BYTES_MAX) return "hold";
-    const byLock =
+    if (
+      isLarge(request) &&
+      !isHoldExpired &&
+      this.#backlogBytes > MAX_BACKLOG_FOR_LARGE_REQUEST_BYTES
+    )
+      return "hold";
+    const lockDecision =
       request.type === "lockedAppend" ? this.#decideLock(request.lock, readIndex) : "append";
-    if (byLock !== "append" || request.ifLast === null) return byLock;
+    if (lockDecision !== "append" || request.ifLast === null) return lockDecision;
     return this.#decideIfLast(request.ifLast, readIndex);
   }
 
@@ -272,141 +279,143 @@ export class AppendQueue {
     if (log.state.leases.isHeld(lock)) return "append";
     const isKnown = readIndex !== null && readIndex <= core.commitIndex;
     if (!isKnown || log.state.leases.isHeld(lock, core.commitIndex)) return "hold";
-    const row = log.state.leases.get(lock.name, core.commitIndex);
-    return rejection("lock lost", formatHolder(lock.name, row), row?.sinceMs);
+    const lease = log.state.leases.get(lock.name, core.commitIndex);
+    return rejection("lock lost", formatHolder(lock.name, lease), lease?.sinceMs);
   }
 
   /** Compares with the last user entry in the log, but refuses only on a committed one, and only
    *  after a round: a leader that was deposed unawares does not know of what came since. */
   #decideIfLast(ifLast: LogIndex, readIndex: LogIndex | null): Decision {
     const { core, log } = this.#deps;
-    const last = log.state.summary.lastClientIndex;
-    if (last === ifLast) return "append";
+    const lastClientIndex = log.state.summary.lastClientIndex;
+    if (lastClientIndex === ifLast) return "append";
     if (readIndex === null || readIndex > core.commitIndex) return "hold";
-    const committed = log.state.summaryAt(core.commitIndex).lastClientIndex;
+    const handleCommit = log.state.summaryAt(core.commitIndex).lastClientIndex;
     // After a restart the log tells of entries that nobody has said to be committed.
-    const isKnown = committed <= core.commitIndex;
-    if (!isKnown || (committed <= ifLast && committed !== last)) return "hold";
-    return rejection("last index mismatch", "", committed);
+    const isKnown = handleCommit <= core.commitIndex;
+    if (!isKnown || (handleCommit <= ifLast && handleCommit !== lastClientIndex)) return "hold";
+    return rejection("last index mismatch", "", handleCommit);
   }
 
   /** The record is made once, here: the payloads are copied into it and never again. */
-  #append(request: AppendRequest, answer: Respond, nowMs: MonotonicMs): boolean {
+  #append(request: AppendRequest, respond: Respond, nowMs: MonotonicMs): boolean {
     const { core, log, clusterClock } = this.#deps;
     const { clientId, firstSequence, payloads } = request;
     const proposed = core.propose(request.count, PAYLOADS_OFFSET + payloads.length);
     if (!proposed.ok) {
-      answer(rejection(proposed.reason));
+      respond(rejection(proposed.reason));
       return false;
     }
     const { firstIndex, term } = proposed;
     const timeMs = clusterClock.timeMs();
     const kind = RECORD_KIND.user;
     log.appendNew({ firstIndex, term, kind, timeMs, clientId, firstSequence }, payloads);
-    const previous = this.#waiters.at(-1);
+    const previous = this.#pending.at(-1);
     assert(
       previous === undefined || previous.lastIndex < firstIndex,
       () => `appended at ${firstIndex} behind ${previous?.lastIndex}`,
     );
-    const requesters = [{ answer, offset: 0, count: request.count, duplicate: false }];
-    this.#waiters.push({
+    const attempts = [{ respond, offset: 0, count: request.count, duplicate: false }];
+    this.#pending.push({
       firstIndex,
       lastIndex: firstIndex + request.count - 1,
       term,
       timeMs,
-      requesters,
-      sinceMs: nowMs,
+      attempts,
+      appendedMs: nowMs,
     });
     return true;
   }
 
   /** Answers with the place of the original: at once if it is committed, else when it is. */
-  #duplicate(request: AppendRequest, answer: Respond): void {
+  #handleDuplicate(request: AppendRequest, respond: Respond): void {
     const { core, log } = this.#deps;
-    const head = findOriginalRecord(log, request);
-    const offset = request.firstSequence - (head?.firstSequence ?? 0);
-    const isHeld = head !== undefined && hasSamePayloads(log, head, offset, request);
+    const header = findOriginalRecord(log, request);
+    const offset = request.firstSequence - (header?.firstSequence ?? 0);
+    const isSameContent = header !== undefined && hasSamePayloads(log, header, offset, request);
     const { lastIndex = 0, lastSequence = 0 } = log.state.sessions.get(request.clientId) ?? {};
-    if (!isHeld && log.isReadPending(lastIndex))
-      return answer(
+    if (!isSameContent && log.isReadPending(lastIndex))
+      return respond(
         rejection(
           "unknown",
           "the entry is already in the log, and the leader is still looking up its index",
         ),
       );
-    if (head === undefined) {
+    if (header === undefined) {
       // Until then another leader may overwrite it.
-      if (lastIndex > core.commitIndex) return answer(rejection("unknown", UNDECIDED));
+      if (lastIndex > core.commitIndex) return respond(rejection("unknown", AWAITING_COMMIT_TEXT));
       const text = "the entry is already in the log, but its index is no longer known";
-      return answer(rejection("session expired", text, lastSequence));
+      return respond(rejection("session expired", text, lastSequence));
     }
     // A name that a person chose may have been used for something else.
-    if (!isHeld) {
-      const index = head.firstIndex + offset;
+    if (!isSameContent) {
+      const index = header.firstIndex + offset;
       const text = `this request ID was already used for a different entry, at index ${index}; choose a different request ID`;
-      return answer(rejection("bad request", text, index));
+      return respond(rejection("bad request", text, index));
     }
-    const requester = { answer, offset, count: request.count, duplicate: true };
-    if (head.lastIndex <= core.commitIndex)
-      return this.#appended({ ...head, requesters: [requester] });
-    const { requesters } = this.#waiterFor(head);
-    if (requesters.length >= REQUESTERS_PER_RECORD_MAX) requesters.shift();
-    requesters.push(requester);
+    const attempt = { respond, offset, count: request.count, duplicate: true };
+    if (header.lastIndex <= core.commitIndex)
+      return this.#acknowledge({ ...header, attempts: [attempt] });
+    const { attempts } = this.#pendingRecordFor(header);
+    if (attempts.length >= MAX_ATTEMPTS_PER_RECORD) attempts.shift();
+    attempts.push(attempt);
   }
 
   /** The waiter of a record that is in the log: this leader's own, or one inherited from an earlier
    *  term. */
-  #waiterFor(head: RecordHeader): Waiter {
-    const isBefore = (waiter: Waiter) => waiter.firstIndex < head.firstIndex;
-    const at = Math.max(this.#waitersFrom, partitionPoint(this.#waiters, isBefore));
-    const found = this.#waiters[at];
-    if (found?.firstIndex === head.firstIndex && found.term === head.term) return found;
-    const { firstIndex, lastIndex, term, timeMs } = head;
-    const waiter: Waiter = { firstIndex, lastIndex, term, timeMs, requesters: [] };
-    this.#waiters.splice(at, 0, waiter);
-    return waiter;
+  #pendingRecordFor(header: RecordHeader): PendingRecord {
+    const isBefore = (record: PendingRecord) => record.firstIndex < header.firstIndex;
+    const position = Math.max(this.#pendingStart, partitionPoint(this.#pending, isBefore));
+    const found = this.#pending[position];
+    if (found?.firstIndex === header.firstIndex && found.term === header.term) return found;
+    const { firstIndex, lastIndex, term, timeMs } = header;
+    const record: PendingRecord = { firstIndex, lastIndex, term, timeMs, attempts: [] };
+    this.#pending.splice(position, 0, record);
+    return record;
   }
 
   /** What that client has held follows as far as it can, in order. */
-  #releaseHeld(clientId: string, nowMs: MonotonicMs): void {
+  #releaseHeldOfClient(clientId: string, nowMs: MonotonicMs): void {
     for (;;) {
       const next = this.#held.first(clientId);
       if (next === undefined) return;
-      const { request, answer, readIndex } = next;
+      const { request, respond, readIndex } = next;
       const decision = this.#decide(request, readIndex);
       if (decision === "hold") return;
       this.#held.remove(next);
-      this.#settle(decision, request, answer, nowMs);
+      this.#applyDecision(decision, request, respond, nowMs);
     }
   }
 
-  #refuseHeld({ request, answer }: Pick<Held, "request" | "answer">): void {
+  #rejectHeld({ request, respond }: Pick<HeldRequest, "request" | "respond">): void {
     const expected = (this.#deps.log.state.sessions.get(request.clientId)?.lastSequence ?? 0) + 1;
     const isGap = request.firstSequence > expected;
-    answer(isGap ? rejection("out of order", "", expected) : rejection("busy", UNDECIDED));
+    respond(
+      isGap ? rejection("out of order", "", expected) : rejection("busy", AWAITING_COMMIT_TEXT),
+    );
   }
 
-  #appended(record: Waiter): void {
-    const { firstIndex, lastIndex, term, timeMs, requesters } = record;
+  #acknowledge(record: PendingRecord): void {
+    const { firstIndex, lastIndex, term, timeMs, attempts } = record;
     const { core } = this.#deps;
     const { commitIndex } = core;
-    const holders = core.persistedOn(lastIndex);
+    const persistedOn = core.persistedOn(lastIndex);
     const type = "appended" as const;
-    for (const { answer, offset, count, duplicate } of requesters) {
+    for (const { respond, offset, count, duplicate } of attempts) {
       const index = firstIndex + offset;
-      answer({ type, index, count, term, timeMs, duplicate, persistedOn: holders, commitIndex });
+      respond({ type, index, count, term, timeMs, duplicate, persistedOn, commitIndex });
     }
   }
 
   /** Drops the answered front once it is the larger part: constant work per record. */
-  #compact(): void {
+  #dropAcknowledged(): void {
     if (
-      this.#waitersFrom < this.#waiters.length &&
-      this.#waitersFrom < Math.max(1_024, this.#waiters.length / 2) &&
+      this.#pendingStart < this.#pending.length &&
+      this.#pendingStart < Math.max(1_024, this.#pending.length / 2) &&
       !buggify("early trim")
     )
       return;
-    this.#waiters = this.#waiters.slice(this.#waitersFrom);
-    this.#waitersFrom = 0;
+    this.#pending = this.#pending.slice(this.#pendingStart);
+    this.#pendingStart = 0;
   }
 }

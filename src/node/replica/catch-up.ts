@@ -16,22 +16,22 @@ import type { SendAction } from "../../raft/ready.ts";
 
 /** Old records that a follower is sent in a millisecond while others commit, bytes and datagrams:
  *  the smaller a datagram, the more a byte costs (src/raft/catch-up-limiter.ts). */
-const CATCH_UP_BYTES_PER_MS = 65_536;
-const CATCH_UP_DATAGRAMS_PER_MS = 24;
+const MAX_CATCH_UP_BYTES_PER_MS = 65_536;
+const MAX_CATCH_UP_DATAGRAMS_PER_MS = 24;
 
 /** The pace for a peer that is sent datagrams of so many bytes. */
 export function catchUpBytesPerMs(maxDatagramBytes: number): number {
   if (buggify("slow catch-up")) return 100;
-  return Math.min(CATCH_UP_BYTES_PER_MS, CATCH_UP_DATAGRAMS_PER_MS * maxDatagramBytes);
+  return Math.min(MAX_CATCH_UP_BYTES_PER_MS, MAX_CATCH_UP_DATAGRAMS_PER_MS * maxDatagramBytes);
 }
 
 /** After so much another turn goes on. */
-export const CATCH_UP_BYTES_A_TURN = 65_536;
+export const MAX_CATCH_UP_BYTES_PER_ITERATION = 65_536;
 /** So much travels in one append even where a datagram is smaller, in parts: an append costs the
  *  same for one record as for many. */
 export const CATCH_UP_APPEND_BYTES = 32_768;
 
 /** Whether what is ordered is committed already. */
-export function isOld(order: SendAction): boolean {
-  return order.fromIndex <= order.commitIndex;
+export function isCatchUp(action: SendAction): boolean {
+  return action.fromIndex <= action.commitIndex;
 }

@@ -16,9 +16,9 @@ import { majorityOf, votersOf } from "../../raft/membership.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 
 /** Further apart than this a clock is set wrongly: one that is ahead would make all entries old. */
-const CLOCKS_APART_MS = 3_600_000;
+const MAX_CLOCK_SKEW_MS = 3_600_000;
 /** One that was set just now, as after a start, may be set right soon. */
-const STEADY_MS = 3_600_000;
+const MIN_STEADY_DURATION_MS = 3_600_000;
 
 /** The dependencies of `ClusterClock`. */
 export interface ClusterClockDependencies {
@@ -32,46 +32,46 @@ export interface ClusterClockDependencies {
 export class ClusterClock {
   readonly #deps: ClusterClockDependencies;
   /** The offset of each other member's wall clock from this process's monotonic clock. */
-  readonly #peerAheadMs = new Map<Incarnation, number>();
+  readonly #peerOffsetsMs = new Map<Incarnation, number>();
   /** How far the log's time is ahead of the monotonic one. */
-  #aheadMs: number;
-  /** When this node started, or the log's time last jumped by more than `CLOCKS_APART_MS`. */
-  #steadyMs: MonotonicMs;
+  #offsetMs: number;
+  /** When this node started, or the log's time last jumped by more than `MAX_CLOCK_SKEW_MS`. */
+  #steadySinceMs: MonotonicMs;
 
   constructor(deps: ClusterClockDependencies) {
     this.#deps = deps;
     const { clock } = deps;
-    this.#steadyMs = clock.monotonicMs();
-    this.#aheadMs = clock.wallMs() - this.#steadyMs;
+    this.#steadySinceMs = clock.monotonicMs();
+    this.#offsetMs = clock.wallMs() - this.#steadySinceMs;
   }
 
   /** The log's time, for a record that is written now. */
   timeMs(): WallMs {
-    return Math.floor(this.#deps.clock.monotonicMs() + this.#aheadMs);
+    return Math.floor(this.#deps.clock.monotonicMs() + this.#offsetMs);
   }
 
   /** Records the time that a peer has reported. Ignores the report if the peer is not a member. */
   handleReport(incarnation: Incarnation, wallMs: WallMs, nowMs: MonotonicMs): void {
     const { members } = this.#deps.core.configuration;
     if (!members.some((member) => member.incarnation === incarnation)) return;
-    this.#peerAheadMs.set(incarnation, wallMs - nowMs);
+    this.#peerOffsetsMs.set(incarnation, wallMs - nowMs);
     this.update(nowMs);
   }
 
   /** Compares the clocks of the voters and adjusts the time of the log. Call once a second. */
   update(nowMs: MonotonicMs): void {
-    const aheadMs = this.#commonAheadMs(nowMs);
-    if (Math.abs(aheadMs - this.#aheadMs) > CLOCKS_APART_MS) this.#steadyMs = nowMs;
-    this.#aheadMs = aheadMs;
+    const offsetMs = this.#chooseOffsetMs(nowMs);
+    if (Math.abs(offsetMs - this.#offsetMs) > MAX_CLOCK_SKEW_MS) this.#steadySinceMs = nowMs;
+    this.#offsetMs = offsetMs;
   }
 
   /** The log's time if a majority of the voters has about the same, else null. */
   agreedTimeMs(): WallMs | null {
     const voters = votersOf(this.#deps.core.configuration);
-    const alike = voters.filter(({ incarnation }) => {
-      return Math.abs(this.#aheadOf(incarnation) - this.#aheadMs) <= CLOCKS_APART_MS;
+    const agreeing = voters.filter(({ incarnation }) => {
+      return Math.abs(this.#offsetOf(incarnation) - this.#offsetMs) <= MAX_CLOCK_SKEW_MS;
     });
-    return alike.length >= majorityOf(voters.length) ? this.timeMs() : null;
+    return agreeing.length >= majorityOf(voters.length) ? this.timeMs() : null;
   }
 
   /**
@@ -83,27 +83,32 @@ export class ClusterClock {
    * entries have expired by then on any clock.
    */
   steadyTimeMs(nowMs: MonotonicMs, ageMs: number): WallMs | null {
-    return nowMs - this.#steadyMs < Math.min(STEADY_MS, ageMs) ? null : this.agreedTimeMs();
+    return nowMs - this.#steadySinceMs < Math.min(MIN_STEADY_DURATION_MS, ageMs)
+      ? null
+      : this.agreedTimeMs();
   }
 
-  #commonAheadMs(nowMs: MonotonicMs): number {
+  #chooseOffsetMs(nowMs: MonotonicMs): number {
     const { core, log, self } = this.#deps;
-    const ownMs = this.#aheadOf(self.incarnation);
-    const all = votersOf(core.configuration)
-      .map((voter) => this.#aheadOf(voter.incarnation))
+    const localMs = this.#offsetOf(self.incarnation);
+    const offsetsMs = votersOf(core.configuration)
+      .map((voter) => this.#offsetOf(voter.incarnation))
       .filter(Number.isFinite)
       .toSorted((a, b) => a - b);
     // One that is in the middle, or two.
-    const [lowMs = ownMs, highMs = ownMs] = [all[(all.length - 1) >> 1], all[all.length >> 1]];
-    const isBehind = nowMs + lowMs + CLOCKS_APART_MS < log.state.summary.newestTimeMs;
-    const middleMs = isBehind ? highMs : lowMs;
-    return Math.abs(middleMs - ownMs) > CLOCKS_APART_MS ? middleMs : ownMs;
+    const [lowMs = localMs, highMs = localMs] = [
+      offsetsMs[(offsetsMs.length - 1) >> 1],
+      offsetsMs[offsetsMs.length >> 1],
+    ];
+    const isBeforeNewestRecord = nowMs + lowMs + MAX_CLOCK_SKEW_MS < log.state.summary.newestTimeMs;
+    const medianMs = isBeforeNewestRecord ? highMs : lowMs;
+    return Math.abs(medianMs - localMs) > MAX_CLOCK_SKEW_MS ? medianMs : localMs;
   }
 
   /** Infinity: it has not told its time. */
-  #aheadOf(incarnation: Incarnation): number {
+  #offsetOf(incarnation: Incarnation): number {
     const { clock, self } = this.#deps;
     if (incarnation === self.incarnation) return clock.wallMs() - clock.monotonicMs();
-    return this.#peerAheadMs.get(incarnation) ?? Infinity;
+    return this.#peerOffsetsMs.get(incarnation) ?? Infinity;
   }
 }

@@ -21,8 +21,8 @@ import type { Connection } from "../../transport/types.ts";
 import type { DataDirectory } from "../data-directory.ts";
 import type { Peers } from "../peers.ts";
 import type { NodeMetrics } from "../types.ts";
-import { STUCK_TIMEOUTS } from "./leadership-transfer.ts";
-import { Repair } from "./repair.ts";
+import { STUCK_ELECTION_TIMEOUTS } from "./leadership-transfer.ts";
+import { PeerRepair } from "./repair.ts";
 
 /** The dependencies of `CorruptionTracker`. */
 export interface CorruptionTrackerDependencies {
@@ -38,7 +38,7 @@ export interface CorruptionTrackerDependencies {
 export class CorruptionTracker {
   readonly #deps: CorruptionTrackerDependencies;
   readonly #log: LogStore;
-  readonly #repair: Repair;
+  readonly #repair: PeerRepair;
   /**
    * The corruption that was last reported to the Raft core. "membership unknown" means that the
    * corrupt entries may contain a membership change.
@@ -63,7 +63,7 @@ export class CorruptionTracker {
     const { log, hardState, minCommitIndexToVote } = deps.store;
     this.#deps = deps;
     this.#log = log;
-    this.#repair = new Repair(log);
+    this.#repair = new PeerRepair(log);
     const corruption = log.isStateKnown ? "membership known" : "membership unknown";
     this.#reported = minCommitIndexToVote === 0 ? "none" : corruption;
     this.#corruptionTerm = hardState.term;
@@ -88,7 +88,7 @@ export class CorruptionTracker {
     const isBlocked =
       core.role === "leader" && (log.repair.corruptRanges.at(-1)?.to ?? 0) > core.commitIndex;
     this.#blockedSinceMs = isBlocked ? Math.min(this.#blockedSinceMs, nowMs) : Infinity;
-    if (nowMs - this.#blockedSinceMs >= STUCK_TIMEOUTS * timings.electionMaxMs) {
+    if (nowMs - this.#blockedSinceMs >= STUCK_ELECTION_TIMEOUTS * timings.electionMaxMs) {
       this.#reported = "membership known";
       this.#corruptionTerm = core.term;
       core.reportLogCorrupt(false);
@@ -105,13 +105,13 @@ export class CorruptionTracker {
 
   /** Sends another member the records that it needs for a repair, if the local log has them. */
   handleRepairRequest(from: Connection, frame: Extract<Frame, { type: "repairRequest" }>): void {
-    const response = this.#repair.supply(frame);
+    const response = this.#repair.handleRequest(frame);
     if (response !== null) this.#deps.endpoint.send(from, response);
   }
 
   /** Repairs the local log with records from another member, and counts the repaired entries. */
   handleRepairResponse(frame: Extract<Frame, { type: "repairResponse" }>): void {
-    this.#repair.take(frame, (from, to) => {
+    this.#repair.handleResponse(frame, (from, to) => {
       this.#repairedEntries += this.#countEntries(from, to);
       this.#repairedRanges += 1;
       this.#corruptRangeEnds.delete(to);
@@ -127,9 +127,9 @@ export class CorruptionTracker {
       (sum, { from, to }) => sum + this.#countEntries(from, to),
       0,
     );
-    const isAlone = left > 0 && votersOf(core.configuration).length === 1;
+    const isOnlyVoter = left > 0 && votersOf(core.configuration).length === 1;
     // Suggest a trim past the corruption only on the leader, because only a leader can trim.
-    const keepFrom = isAlone && core.role === "leader" ? this.#log.repair.intactFrom : null;
+    const keepFrom = isOnlyVoter && core.role === "leader" ? this.#log.repair.intactFrom : null;
     if (repaired + left > 0) facts.push({ type: "rot", repaired, left, keepFrom });
     const headers = this.#log.headerScrubber.repaired;
     if (headers > 0) facts.push({ type: "headers repaired", count: headers });
@@ -189,7 +189,7 @@ export class CorruptionTracker {
     const connections = core.configuration.members.flatMap(
       ({ id, incarnation }) => peers.connectionTo(id, incarnation) ?? [],
     );
-    const request = this.#repair.ask(connections, nowMs);
+    const request = this.#repair.nextRequest(connections, nowMs);
     if (request !== null) endpoint.send(request.connection, request.frame);
   }
 

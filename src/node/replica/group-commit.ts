@@ -4,11 +4,11 @@ import type { MonotonicMs } from "../../base/types.ts";
 import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 
-const GROUP_BYTES_MAX = 262_144;
+const MAX_GROUP_BYTES = 262_144;
 /** The leader sends no more than the window before it hears what is durable here: a batch has to be
  *  written while the next one comes in. */
 const BATCHES_PER_WINDOW = 4;
-const GROUP_WAIT_MS = 4;
+const MAX_GROUP_DELAY_MS = 4;
 
 /** Lets a follower that is behind write in large batches.
  *
@@ -18,27 +18,27 @@ const GROUP_WAIT_MS = 4;
  *  this very disk. */
 export class GroupCommit {
   /** A batch of this size waits no longer. */
-  readonly #enoughBytes: number;
-  #untilMs: MonotonicMs = Infinity;
+  readonly #targetBytes: number;
+  #deadlineMs: MonotonicMs = Infinity;
 
   /** `receiveWindowBytes`: what others may have in flight to this node. */
   constructor(receiveWindowBytes: number) {
-    this.#enoughBytes = Math.min(GROUP_BYTES_MAX, receiveWindowBytes / BATCHES_PER_WINDOW);
+    this.#targetBytes = Math.min(MAX_GROUP_BYTES, receiveWindowBytes / BATCHES_PER_WINDOW);
   }
 
   /** True: do not write yet, but call again at the latest at `nextDeadlineMs`. */
-  goesOn(core: Core, log: LogStore, nowMs: MonotonicMs): boolean {
-    const { unflushedBytes, isFlushing: writing } = log;
-    const isWanted = core.role !== "follower" || core.commitIndex < core.lastIndex;
-    if (!isWanted && !writing && unflushedBytes !== 0 && unflushedBytes < this.#enoughBytes) {
-      if (this.#untilMs === Infinity) this.#untilMs = nowMs + GROUP_WAIT_MS;
-      if (nowMs < this.#untilMs) return true;
+  shouldDelayWrite(core: Core, log: LogStore, nowMs: MonotonicMs): boolean {
+    const { unflushedBytes, isFlushing } = log;
+    const isUrgent = core.role !== "follower" || core.commitIndex < core.lastIndex;
+    if (!isUrgent && !isFlushing && unflushedBytes !== 0 && unflushedBytes < this.#targetBytes) {
+      if (this.#deadlineMs === Infinity) this.#deadlineMs = nowMs + MAX_GROUP_DELAY_MS;
+      if (nowMs < this.#deadlineMs) return true;
     }
-    this.#untilMs = Infinity;
+    this.#deadlineMs = Infinity;
     return false;
   }
 
   nextDeadlineMs(): MonotonicMs {
-    return this.#untilMs;
+    return this.#deadlineMs;
   }
 }

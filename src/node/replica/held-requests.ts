@@ -8,72 +8,76 @@ import type { AppendRequest } from "../../protocol/requests.ts";
 import type { Respond } from "../responses.ts";
 
 /** Later requests of one client kept until the earlier ones arrive. */
-const HELD_PER_CLIENT_MAX = 16;
-export const HELD_MAX = 4_096;
-const HELD_BYTES_MAX = 64 << 20;
+const MAX_HELD_PER_CLIENT = 16;
+export const MAX_HELD_REQUESTS = 4_096;
+const MAX_HELD_BYTES = 64 << 20;
 /** A gap that lasts longer is a lost datagram: the client is told what is expected. */
-const HOLD_MS = 200;
+const HOLD_TIMEOUT_MS = 200;
 /** Where there is always much on its way, one of the large requests enters each time. */
-const LARGE_EVERY_MS = 100;
+const LARGE_REQUEST_INTERVAL_MS = 100;
 
-export interface Held {
+export interface HeldRequest {
   readonly request: AppendRequest;
-  readonly answer: Respond;
-  readonly untilMs: MonotonicMs;
+  readonly respond: Respond;
+  readonly deadlineMs: MonotonicMs;
   /** What was acknowledged before it arrived ends here, at the latest; null: not known yet. */
   readIndex: LogIndex | null;
 }
 
 export class HeldRequests {
   /** Sorted by sequence. */
-  readonly #byClient = new Map<string, Held[]>();
+  readonly #byClient = new Map<string, HeldRequest[]>();
   count = 0;
   bytes = 0;
   /** A lower bound of when the next one is over. */
   nextDeadlineMs: MonotonicMs = Infinity;
 
   /** null when there is no room. */
-  add(request: AppendRequest, answer: Respond, nowMs: MonotonicMs): Held | null {
+  add(request: AppendRequest, respond: Respond, nowMs: MonotonicMs): HeldRequest | null {
     const queue = this.#byClient.get(request.clientId) ?? [];
-    const isCopy = ({ request: { firstSequence } }: Held): boolean =>
+    const isRetransmission = ({ request: { firstSequence } }: HeldRequest): boolean =>
       firstSequence === request.firstSequence && isLarge(request);
-    const before = queue.find(isCopy);
+    const earlierAttempt = queue.find(isRetransmission);
     // The answer to the later copy settles both.
-    if (before !== undefined) this.remove(before);
+    if (earlierAttempt !== undefined) this.remove(earlierAttempt);
     const bytes = request.payloads.length;
-    const full = this.count >= HELD_MAX || this.bytes + bytes > HELD_BYTES_MAX;
-    if (full || queue.length >= HELD_PER_CLIENT_MAX) return null;
-    const at = queue.findIndex((other) => other.request.firstSequence > request.firstSequence);
+    const isFull = this.count >= MAX_HELD_REQUESTS || this.bytes + bytes > MAX_HELD_BYTES;
+    if (isFull || queue.length >= MAX_HELD_PER_CLIENT) return null;
+    const position = queue.findIndex(
+      (other) => other.request.firstSequence > request.firstSequence,
+    );
     // The payloads alias a datagram whose buffer is used again (and a Buffer's slice would alias it
     // too).
     const copy = { ...request, payloads: new Uint8Array(request.payloads) };
-    const dueMs = isLarge(request) ? this.#afterLarge(nowMs) : nowMs + HOLD_MS;
-    const untilMs = before?.untilMs ?? dueMs;
-    const held = { request: copy, answer, untilMs, readIndex: null };
-    queue.splice(at < 0 ? queue.length : at, 0, held);
+    const dueMs = isLarge(request) ? this.#nextLargeDeadlineMs(nowMs) : nowMs + HOLD_TIMEOUT_MS;
+    const deadlineMs = earlierAttempt?.deadlineMs ?? dueMs;
+    const held = { request: copy, respond, deadlineMs, readIndex: null };
+    queue.splice(position < 0 ? queue.length : position, 0, held);
     this.#byClient.set(request.clientId, queue);
     this.count++;
     this.bytes += bytes;
-    this.nextDeadlineMs = Math.min(this.nextDeadlineMs, untilMs);
+    this.nextDeadlineMs = Math.min(this.nextDeadlineMs, deadlineMs);
     return held;
   }
 
-  #afterLarge(nowMs: MonotonicMs): MonotonicMs {
+  #nextLargeDeadlineMs(nowMs: MonotonicMs): MonotonicMs {
     const large = [...this.#byClient.values()].flat().filter(({ request }) => isLarge(request));
-    return Math.max(nowMs, ...large.map(({ untilMs }) => untilMs)) + LARGE_EVERY_MS;
+    return (
+      Math.max(nowMs, ...large.map(({ deadlineMs }) => deadlineMs)) + LARGE_REQUEST_INTERVAL_MS
+    );
   }
 
-  has(held: Held): boolean {
+  has(held: HeldRequest): boolean {
     return this.#byClient.get(held.request.clientId)?.includes(held) ?? false;
   }
 
   /** The next one of a client. */
-  first(clientId: string): Held | undefined {
+  first(clientId: string): HeldRequest | undefined {
     return this.#byClient.get(clientId)?.[0];
   }
 
   /** Clients whose next one waits for more than their order. */
-  comparing(): readonly string[] {
+  clientsToRecheck(): readonly string[] {
     return [...this.#byClient].flatMap(([clientId, [first]]) =>
       first !== undefined && (isLarge(first.request) || isConditional(first.request))
         ? clientId
@@ -81,7 +85,7 @@ export class HeldRequests {
     );
   }
 
-  remove(held: Held): void {
+  remove(held: HeldRequest): void {
     const { clientId } = held.request;
     const queue = this.#byClient.get(clientId) ?? [];
     queue.splice(queue.indexOf(held), 1);
@@ -90,21 +94,23 @@ export class HeldRequests {
     this.bytes -= held.request.payloads.length;
   }
 
-  takeExpired(nowMs: MonotonicMs): readonly Held[] {
+  takeExpired(nowMs: MonotonicMs): readonly HeldRequest[] {
     const all = [...this.#byClient.values()].flat();
-    const expired = all.filter(({ untilMs }) => untilMs <= nowMs);
+    const expired = all.filter(({ deadlineMs }) => deadlineMs <= nowMs);
     for (const held of expired) this.remove(held);
-    const rest = all.map(({ untilMs }) => untilMs).filter((untilMs) => untilMs > nowMs);
-    this.nextDeadlineMs = Math.min(...rest);
+    const remainingDeadlinesMs = all
+      .map(({ deadlineMs }) => deadlineMs)
+      .filter((deadlineMs) => deadlineMs > nowMs);
+    this.nextDeadlineMs = Math.min(...remainingDeadlinesMs);
     return expired;
   }
 }
 
 /** Larger than what a client merges out of small entries. */
-const LARGE_BYTES = 393_216;
+const LARGE_REQUEST_BYTES = 393_216;
 
 export function isLarge({ payloads }: AppendRequest): boolean {
-  return payloads.length > LARGE_BYTES;
+  return payloads.length > LARGE_REQUEST_BYTES;
 }
 
 /** Whether it is for the log to decide if it enters. */

@@ -12,12 +12,12 @@ import { rejection } from "../responses.ts";
 export type AppendInternal = (kind: RecordKind, payload: Uint8Array) => LogIndex | null;
 
 /** An answer, and the index that has to be committed before it is true. */
-export interface Pending {
+export interface PendingResponse {
   readonly index: LogIndex;
   readonly response: Response;
 }
 
 /** Nothing to wait for. */
-export function refusal(...why: Parameters<typeof rejection>): Pending {
-  return { index: 0, response: rejection(...why) };
+export function immediateRejection(...args: Parameters<typeof rejection>): PendingResponse {
+  return { index: 0, response: rejection(...args) };
 }

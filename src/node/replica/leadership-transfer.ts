@@ -16,11 +16,11 @@
 import type { LogIndex, MonotonicMs, NodeId } from "../../base/types.ts";
 import type { Core } from "../../raft/core.ts";
 
-const PAUSE_MIN_MS = 1_000;
-const PAUSE_MAX_MS = 300_000;
+const MIN_BACKOFF_MS = 1_000;
+const MAX_BACKOFF_MS = 300_000;
 /** Entries wait for so many of the longest election timeouts, and none is committed: twice as long
  *  as a leader's own disk may take, for one slow disk is no reason to move. */
-export const STUCK_TIMEOUTS = 8;
+export const STUCK_ELECTION_TIMEOUTS = 8;
 
 type Leader = Pick<
   Core,
@@ -28,54 +28,56 @@ type Leader = Pick<
 >;
 
 export class LeadershipTransfer {
-  readonly #stuckMs: number;
-  #pauseMs = PAUSE_MIN_MS;
-  #notBeforeMs: MonotonicMs = 0;
+  readonly #stuckTimeoutMs: number;
+  #backoffMs = MIN_BACKOFF_MS;
+  #nextAttemptMs: MonotonicMs = 0;
   /** Whose turn was the last one for a full disk, this node's at first. One may fail. */
-  #lastTo: NodeId;
+  #lastTransferee: NodeId;
   #commitIndex: LogIndex = 0;
   /** Since when another voter holds what is not committed. */
   #waitingSinceMs: MonotonicMs = 0;
 
-  constructor(self: NodeId, electionMaxMs: number) {
-    this.#lastTo = self;
-    this.#stuckMs = STUCK_TIMEOUTS * electionMaxMs;
+  constructor(localId: NodeId, electionMaxMs: number) {
+    this.#lastTransferee = localId;
+    this.#stuckTimeoutMs = STUCK_ELECTION_TIMEOUTS * electionMaxMs;
   }
 
-  /** Call in every turn. `heirs`: voters that have room, if this node's disk is full or its
+  /** Call in every turn. `transferees`: voters that have room, if this node's disk is full or its
    *  snapshot is corrupt; else null. */
-  maybeTransfer(core: Leader, heirs: readonly NodeId[] | null, nowMs: MonotonicMs): void {
-    if (heirs === null && !this.#isStuck(core, nowMs)) {
-      this.#pauseMs = PAUSE_MIN_MS;
-      this.#notBeforeMs = 0;
+  maybeTransfer(core: Leader, transferees: readonly NodeId[] | null, nowMs: MonotonicMs): void {
+    if (transferees === null && !this.#isStuck(core, nowMs)) {
+      this.#backoffMs = MIN_BACKOFF_MS;
+      this.#nextAttemptMs = 0;
       return;
     }
-    if (core.role !== "leader" || nowMs < this.#notBeforeMs) return;
-    const isOrdered =
-      heirs === null
+    if (core.role !== "leader" || nowMs < this.#nextAttemptMs) return;
+    const isStarted =
+      transferees === null
         ? core.transferLeadership(null, nowMs).ok
-        : this.#orderNext(core, heirs, nowMs);
-    if (!isOrdered) return;
-    this.#notBeforeMs = nowMs + this.#pauseMs;
-    this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MAX_MS);
+        : this.#transferToNext(core, transferees, nowMs);
+    if (!isStarted) return;
+    this.#nextAttemptMs = nowMs + this.#backoffMs;
+    this.#backoffMs = Math.min(2 * this.#backoffMs, MAX_BACKOFF_MS);
   }
 
   #isStuck(core: Leader, nowMs: MonotonicMs): boolean {
     const { role, commitIndex, configuration } = core;
-    const isHeld = configuration.members.some(
-      ({ id, role: part }) => part === "voter" && (core.matchIndexOf(id) ?? 0) > commitIndex,
+    const isVoterAheadOfCommit = configuration.members.some(
+      (member) => member.role === "voter" && (core.matchIndexOf(member.id) ?? 0) > commitIndex,
     );
-    if (role !== "leader" || !isHeld || commitIndex !== this.#commitIndex) {
+    if (role !== "leader" || !isVoterAheadOfCommit || commitIndex !== this.#commitIndex) {
       this.#commitIndex = commitIndex;
       this.#waitingSinceMs = nowMs;
     }
-    return nowMs - this.#waitingSinceMs >= this.#stuckMs;
+    return nowMs - this.#waitingSinceMs >= this.#stuckTimeoutMs;
   }
 
-  #orderNext(core: Leader, heirs: readonly NodeId[], nowMs: MonotonicMs): boolean {
-    const next = heirs.filter((id) => id > this.#lastTo);
-    const to = [...next, ...heirs].find((id) => core.transferLeadership(id, nowMs).ok);
-    this.#lastTo = to ?? this.#lastTo;
-    return to !== undefined;
+  #transferToNext(core: Leader, transferees: readonly NodeId[], nowMs: MonotonicMs): boolean {
+    const higherIds = transferees.filter((id) => id > this.#lastTransferee);
+    const transferee = [...higherIds, ...transferees].find(
+      (id) => core.transferLeadership(id, nowMs).ok,
+    );
+    this.#lastTransferee = transferee ?? this.#lastTransferee;
+    return transferee !== undefined;
   }
 }

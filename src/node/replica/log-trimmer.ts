@@ -15,11 +15,15 @@ import type { Response } from "../../protocol/responses.ts";
 import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { ClusterClock } from "./cluster-clock.ts";
-import { ExpirySearches } from "./age-limit-search.ts";
-import { type Pending, refusal, type AppendInternal } from "./internal-entries.ts";
+import { AgeLimitSearches } from "./age-limit-search.ts";
+import {
+  type PendingResponse,
+  immediateRejection,
+  type AppendInternal,
+} from "./internal-entries.ts";
 
-/** The dependencies of `Keeping`. */
-export interface KeepingDependencies {
+/** The dependencies of `LogTrimmer`. */
+export interface LogTrimmerDependencies {
   readonly core: Pick<Core, "term" | "commitIndex" | "termAt">;
   readonly log: LogStore;
   readonly clusterClock: Pick<ClusterClock, "agreedTimeMs" | "steadyTimeMs">;
@@ -27,80 +31,83 @@ export interface KeepingDependencies {
 }
 
 /** All of it is for the leader to ask. */
-export class Keeping {
-  readonly #deps: KeepingDependencies;
-  readonly #searches: ExpirySearches;
-  #stepAtMs: MonotonicMs = 0;
+export class LogTrimmer {
+  readonly #deps: LogTrimmerDependencies;
+  readonly #searches: AgeLimitSearches;
+  #nextStepMs: MonotonicMs = 0;
   /** Whether expired entries wait until the clock has been steady for long enough. */
   #isDelayed = false;
 
-  constructor(deps: KeepingDependencies) {
+  constructor(deps: LogTrimmerDependencies) {
     this.#deps = deps;
-    this.#searches = new ExpirySearches(deps.log);
+    this.#searches = new AgeLimitSearches(deps.log);
   }
 
   /** An operator's wish. A copy of an earlier one is answered as that one is. */
-  offer(request: RetentionRequest): Pending {
+  handleRequest(request: RetentionRequest): PendingResponse {
     const { log, clusterClock } = this.#deps;
     // Until then nobody knows which of the inherited records stay.
-    if (!this.#isSettled()) return refusal("busy", UNSETTLED);
-    if (request.type === "trim") return this.#offerTrim(request.firstEntry);
-    const { replacesIndex: after, policy: rule } = request;
-    const firstEntry = this.#firstRetained(rule, clusterClock.agreedTimeMs());
+    if (!this.#hasCommittedInTerm()) return immediateRejection("busy", NO_COMMIT_IN_TERM_TEXT);
+    if (request.type === "trim") return this.#handleTrimRequest(request.firstEntry);
+    const { replacesIndex, policy } = request;
+    const firstEntry = this.#firstRetained(policy, clusterClock.agreedTimeMs());
     if (firstEntry === null)
-      return refusal("busy", "the leader is still searching the log for expired entries");
-    const response = { type: "retained", firstEntry } as const;
-    const before = log.state.summary.retention;
-    if (after === null) return { index: 0, response };
-    const isRepeated = isSame(before.policy, rule);
-    if (!isRepeated && before.index !== after)
-      return refusal(
-        "outdated",
-        `another client changed the retention policy in the meantime, at index ${before.index}`,
+      return immediateRejection(
+        "busy",
+        "the leader is still searching the log for expired entries",
       );
-    const policy = isRepeated
-      ? { index: before.index, response }
-      : this.#append(RECORD_KIND.retention, encodeRetention(rule), response);
-    if (policy.response.type === "rejected") return policy;
+    const response = { type: "retained", firstEntry } as const;
+    const current = log.state.summary.retention;
+    if (replacesIndex === null) return { index: 0, response };
+    const isRepeated = isSamePolicy(current.policy, policy);
+    if (!isRepeated && current.index !== replacesIndex)
+      return immediateRejection(
+        "outdated",
+        `another client changed the retention policy in the meantime, at index ${current.index}`,
+      );
+    const policyChange = isRepeated
+      ? { index: current.index, response }
+      : this.#append(RECORD_KIND.retention, encodeRetention(policy), response);
+    if (policyChange.response.type === "rejected") return policyChange;
     // The operator has confirmed what is deleted, so this trim does not wait for a steady clock.
-    const trim = this.#letGo(firstEntry);
-    return { index: Math.max(policy.index, trim.index), response: trim.response };
+    const trim = this.#trimBefore(firstEntry);
+    return { index: Math.max(policyChange.index, trim.index), response: trim.response };
   }
 
   /** Lets go of what the rule no longer keeps. Call once a second. */
-  look(nowMs: MonotonicMs): void {
+  applyRetentionPolicy(nowMs: MonotonicMs): void {
     const { core, log, clusterClock } = this.#deps;
-    const { index, policy: rule } = log.state.summary.retention;
+    const { index, policy } = log.state.summary.retention;
     this.#isDelayed = false;
-    if (!this.#isSettled() || index > core.commitIndex) return;
-    const steadyMs = clusterClock.steadyTimeMs(nowMs, rule.ageMs ?? 0);
-    const due = this.#firstRetained(rule, clusterClock.agreedTimeMs());
-    const firstEntry = steadyMs === null ? this.#firstRetained(rule, null) : due;
+    if (!this.#hasCommittedInTerm() || index > core.commitIndex) return;
+    const steadyMs = clusterClock.steadyTimeMs(nowMs, policy.ageMs ?? 0);
+    const firstByPolicy = this.#firstRetained(policy, clusterClock.agreedTimeMs());
+    const firstEntry = steadyMs === null ? this.#firstRetained(policy, null) : firstByPolicy;
     if (firstEntry === null) return;
-    this.#isDelayed = due !== null && due > firstEntry;
-    this.#letGo(firstEntry);
+    this.#isDelayed = firstByPolicy !== null && firstByPolicy > firstEntry;
+    this.#trimBefore(firstEntry);
   }
 
   /** Returns when `tick` is due. */
   nextDeadlineMs(): MonotonicMs {
-    return this.#searches.isBusy ? this.#stepAtMs : Infinity;
+    return this.#searches.isBusy ? this.#nextStepMs : Infinity;
   }
 
   /** Continues the search for expired entries. */
   tick(nowMs: MonotonicMs): void {
-    this.#stepAtMs = nowMs + STEP_INTERVAL_MS;
+    this.#nextStepMs = nowMs + STEP_INTERVAL_MS;
     this.#searches.step();
   }
 
   /** The reasons why this leader does not delete entries by age. */
   get facts(): readonly Fact[] {
-    if (this.isTimeless) return [{ type: "clocks apart" }];
-    const { policy: rule } = this.#deps.log.state.summary.retention;
-    return this.#isDelayed ? [{ type: "retention delayed", policy: rule }] : [];
+    if (this.lacksAgreedTime) return [{ type: "clocks apart" }];
+    const { policy } = this.#deps.log.state.summary.retention;
+    return this.#isDelayed ? [{ type: "retention delayed", policy }] : [];
   }
 
   /** True while entries should go by their age, and do not, for nobody knows what time it is. */
-  get isTimeless(): boolean {
+  get lacksAgreedTime(): boolean {
     const { log, clusterClock } = this.#deps;
     return (
       log.state.summary.retention.policy.ageMs !== null && clusterClock.agreedTimeMs() === null
@@ -109,13 +116,13 @@ export class Keeping {
 
   /** Returns the first index that a policy retains, or null while that is being determined. If
    *  `wallMs` is null, only the size limit applies. */
-  #firstRetained(rule: RetentionPolicy, wallMs: WallMs | null): LogIndex | null {
+  #firstRetained(policy: RetentionPolicy, wallMs: WallMs | null): LogIndex | null {
     const { core, log } = this.#deps;
-    const bySize = Math.max(firstKept(rule, log, core, null), log.firstEntry);
-    if (rule.ageMs === null || wallMs === null) return bySize;
-    const boundary = firstKept(rule, log, core, wallMs);
+    const bySize = Math.max(firstRetainedBySegment(policy, log, core, null), log.firstEntry);
+    if (policy.ageMs === null || wallMs === null) return bySize;
+    const boundary = firstRetainedBySegment(policy, log, core, wallMs);
     const bySegments = this.#isWorthTrimming(boundary) ? this.#retainForConsumers(boundary) : 0;
-    const byAge = this.#searches.firstUnexpired(Math.max(bySize, bySegments), rule.ageMs, wallMs);
+    const byAge = this.#searches.firstUnexpired(Math.max(bySize, bySegments), policy.ageMs, wallMs);
     return byAge === null ? null : Math.max(bySize, byAge);
   }
 
@@ -123,10 +130,12 @@ export class Keeping {
    *  them takes a trim record and a segment that expire in turn, so an idle log would never stop
    *  writing. */
   #isWorthTrimming(firstEntry: LogIndex): boolean {
-    const expired = this.#deps.log.closedSegments.filter((one) => one.lastIndex < firstEntry);
+    const expired = this.#deps.log.closedSegments.filter(
+      (segment) => segment.lastIndex < firstEntry,
+    );
     return (
       expired.some(({ firstIndex, lastClientIndex }) => lastClientIndex >= firstIndex) ||
-      expired.reduce((sum, { recordBytes }) => sum + recordBytes, 0) >= INTERNAL_TRIM_BYTES_MIN
+      expired.reduce((sum, { recordBytes }) => sum + recordBytes, 0) >= MIN_INTERNAL_TRIM_BYTES
     );
   }
 
@@ -134,28 +143,31 @@ export class Keeping {
    *  before it. That consumer would otherwise fail at its next start, having missed nothing. */
   #retainForConsumers(firstEntry: LogIndex): LogIndex {
     const { closedSegments } = this.#deps.log;
-    const names = this.#deps.log.state.leases;
+    const leases = this.#deps.log.state.leases;
     const last = closedSegments.find(({ lastIndex }) => lastIndex === firstEntry - 1);
     if (last === undefined) return firstEntry;
-    const offsetMin = Math.max(last.lastClientIndex, firstEntry - CONSUMER_RETAINED_RECORDS_MAX);
-    const offsets = [...names.active].flatMap(({ offset: position }) => position ?? []);
+    const minOffset = Math.max(
+      last.lastClientIndex,
+      firstEntry - MAX_RECORDS_RETAINED_FOR_CONSUMER,
+    );
+    const offsets = [...leases.active].flatMap(({ offset }) => offset ?? []);
     return Math.min(
       firstEntry,
-      ...offsets.filter((offset) => offset >= offsetMin).map((at) => at + 1),
+      ...offsets.filter((offset) => offset >= minOffset).map((offset) => offset + 1),
     );
   }
 
-  #offerTrim(firstEntry: LogIndex): Pending {
+  #handleTrimRequest(firstEntry: LogIndex): PendingResponse {
     const { core } = this.#deps;
     if (firstEntry > core.commitIndex) {
       // Lowered instead, it would let go more with each copy.
       const text = `cannot trim before index ${firstEntry} because the last committed index is ${core.commitIndex}`;
-      return refusal("bad request", text);
+      return immediateRejection("bad request", text);
     }
-    return this.#letGo(firstEntry);
+    return this.#trimBefore(firstEntry);
   }
 
-  #letGo(firstEntry: LogIndex): Pending {
+  #trimBefore(firstEntry: LogIndex): PendingResponse {
     const { log } = this.#deps;
     const { trim } = log.state.summary;
     // A restored log may begin later than any of its trim records says.
@@ -165,13 +177,13 @@ export class Keeping {
     return this.#append(RECORD_KIND.trim, encodeTrim(firstEntry), response);
   }
 
-  #append(kind: RecordKind, payload: Uint8Array, response: Response): Pending {
+  #append(kind: RecordKind, payload: Uint8Array, response: Response): PendingResponse {
     const index = this.#deps.append(kind, payload);
-    return index === null ? refusal("busy") : { index, response };
+    return index === null ? immediateRejection("busy") : { index, response };
   }
 
   /** Everything that this leader inherited is committed. */
-  #isSettled(): boolean {
+  #hasCommittedInTerm(): boolean {
     const { core } = this.#deps;
     return core.termAt(core.commitIndex) === core.term;
   }
@@ -180,16 +192,16 @@ export class Keeping {
 /** The interval between two steps of a search for expired entries. */
 const STEP_INTERVAL_MS = 2;
 /** The maximum number of expired internal records that are retained for an idle consumer. */
-const CONSUMER_RETAINED_RECORDS_MAX = 10_000;
+const MAX_RECORDS_RETAINED_FOR_CONSUMER = 10_000;
 /** The minimum size of expired internal records that justifies a trim by itself. */
-const INTERNAL_TRIM_BYTES_MIN = 65_536;
-const UNSETTLED = "the new leader has not yet committed an entry in its term";
+const MIN_INTERNAL_TRIM_BYTES = 65_536;
+const NO_COMMIT_IN_TERM_TEXT = "the new leader has not yet committed an entry in its term";
 
 /** The first entry that a rule keeps. Whole segments go, the oldest first: while so many bytes of
  *  records are left without them, or while all in them is too old. What goes is committed, and one
  *  entry that is stays, unless the segment still stores deleted entries. If `wallMs` is null, the
  *  age limit is ignored. */
-export function firstKept(
+export function firstRetainedBySegment(
   { bytes, ageMs }: RetentionPolicy,
   {
     closedSegments,
@@ -202,20 +214,20 @@ export function firstKept(
   wallMs: WallMs | null,
 ): LogIndex {
   let { firstEntry } = summary.trim;
-  let leftBytes = recordBytes;
+  let remainingBytes = recordBytes;
   for (const { firstIndex, lastIndex, recordBytes: segmentBytes, newestTimeMs } of closedSegments) {
-    leftBytes -= segmentBytes;
+    remainingBytes -= segmentBytes;
     if (lastIndex < firstEntry) continue;
-    const isTooMuch = bytes !== null && leftBytes >= bytes;
+    const isOverSizeLimit = bytes !== null && remainingBytes >= bytes;
     const isTooOld = ageMs !== null && wallMs !== null && newestTimeMs + ageMs < wallMs;
     const mayBeLast = isTooOld && firstIndex < summary.trim.firstEntry;
     const lastDeletable = mayBeLast ? commitIndex : commitIndex - 1;
-    if (lastIndex > lastDeletable || !(isTooMuch || isTooOld)) break;
+    if (lastIndex > lastDeletable || !(isOverSizeLimit || isTooOld)) break;
     firstEntry = lastIndex + 1;
   }
   return firstEntry;
 }
 
-function isSame(one: RetentionPolicy, other: RetentionPolicy): boolean {
-  return one.bytes === other.bytes && one.ageMs === other.ageMs;
+function isSamePolicy(a: RetentionPolicy, b: RetentionPolicy): boolean {
+  return a.bytes === b.bytes && a.ageMs === b.ageMs;
 }

@@ -21,122 +21,130 @@ import type { Peers } from "../peers.ts";
 import { type Respond, rejection } from "../responses.ts";
 
 /** Reads waiting at once; more are refused as "busy". */
-const READS_MAX = 10_000;
+const MAX_PENDING_READS = 10_000;
 /** One answer; longer ranges are asked for again. */
-const ANSWER_BYTES_MAX = 1 << 20;
+const MAX_RESPONSE_BYTES = 1 << 20;
 /** A long poll is held no longer, whatever was asked. */
-const WAIT_MS_MAX = 30_000;
+const MAX_LONG_POLL_MS = 30_000;
 /** A read that waits for its index is given up after this and asked again by the client. */
-const INDEX_WAIT_MS = 2_000;
+const READ_TIMEOUT_MS = 2_000;
 /** ... and sooner where the leader does not answer. */
-const LEADER_WAIT_MS = 1_000;
+const LEADER_TIMEOUT_MS = 1_000;
 /** Answered in one turn: many readers that ask at once would hold the loop for longer than an
  *  election timeout. */
-const TURN_BYTES_MAX = 1 << 20;
+const MAX_BYTES_PER_ITERATION = 1 << 20;
 /** Finding a small record on disk costs about as much as reading this many bytes. */
 const SEEK_COST_BYTES = 16 << 10;
 /** What waits for a later turn, or for an old record that the log still looks for, is tried again
  *  after this. */
-const NEXT_TURN_MS = 1;
+const RETRY_DELAY_MS = 1;
 
-interface Waiting {
-  readonly answer: Respond;
+interface PendingRead {
+  readonly respond: Respond;
   /** null: the asker wants the read index itself. */
   readonly request: ReadRequest | null;
   /** Unknown until the round (or the leader) has answered. */
   index: LogIndex | null;
-  readonly giveUpMs: MonotonicMs;
+  readonly deadlineMs: MonotonicMs;
   /** When a long poll answers empty, or what waits for a later turn is tried again. */
   pollUntilMs: MonotonicMs;
 }
 
-/** The dependencies of `Reads`. */
-export interface ReadsDependencies {
+/** The dependencies of `ReadQueue`. */
+export interface ReadQueueDependencies {
   readonly core: Pick<Core, "role" | "term" | "leader" | "commitIndex" | "readIndex">;
   readonly log: Pick<LogStore, "firstEntry" | "read" | "isReadPending" | "state">;
   readonly peers: Pick<Peers, "leaderConnection">;
   readonly outgoing: Pick<OutgoingRequests, "send">;
 }
 
-export class Reads {
+export class ReadQueue {
   /** When this node last heard from a leader of its term; null: never in this process. */
-  leaderHeardMs: MonotonicMs | null = null;
-  readonly #deps: ReadsDependencies;
-  readonly #waiting = new Map<number, Waiting>();
+  lastLeaderContactMs: MonotonicMs | null = null;
+  readonly #deps: ReadQueueDependencies;
+  readonly #pending = new Map<number, PendingRead>();
   #nextId = 1;
-  #turnBytes = 0;
+  #iterationBytes = 0;
 
-  constructor(deps: ReadsDependencies) {
+  constructor(deps: ReadQueueDependencies) {
     this.#deps = deps;
   }
 
   /** Call at the beginning of every turn. */
-  beginTurn(): void {
-    this.#turnBytes = 0;
+  beginIteration(): void {
+    this.#iterationBytes = 0;
   }
 
   /** Takes a read, or (request null) another node's wish for a read index. Answers now or later,
    *  once. */
-  offer(request: ReadRequest | null, answer: Respond, nowMs: MonotonicMs): void {
-    if (this.#waiting.size >= READS_MAX || buggify("busy read"))
-      return answer(rejection("busy", "the node has too many pending reads"));
+  handleRequest(request: ReadRequest | null, respond: Respond, nowMs: MonotonicMs): void {
+    if (this.#pending.size >= MAX_PENDING_READS || buggify("busy read"))
+      return respond(rejection("busy", "the node has too many pending reads"));
     const { core } = this.#deps;
     const id = this.#nextId++;
-    const waiting: Waiting = {
-      answer,
+    const pending: PendingRead = {
+      respond,
       request,
       index: request?.consistency === "stale" ? core.commitIndex : null,
-      giveUpMs: nowMs + INDEX_WAIT_MS,
-      pollUntilMs: nowMs + Math.min(request?.waitMs ?? 0, WAIT_MS_MAX),
+      deadlineMs: nowMs + READ_TIMEOUT_MS,
+      pollUntilMs: nowMs + Math.min(request?.waitMs ?? 0, MAX_LONG_POLL_MS),
     };
-    if (waiting.index === null && !this.#askIndex(id, request, nowMs))
-      return answer(rejection(core.leader === null ? "no leader" : "not leader"));
-    this.#waiting.set(id, waiting);
-    if (waiting.index !== null) this.#settle(id, waiting, nowMs);
+    if (pending.index === null && !this.#requestReadIndex(id, request, nowMs))
+      return respond(rejection(core.leader === null ? "no leader" : "not leader"));
+    this.#pending.set(id, pending);
+    if (pending.index !== null) this.#maybeRespond(id, pending, nowMs);
   }
 
   /** Accepts a linearizable read of single entries. It waits and fails like a read of the first
    *  one; of the others, the response has as many as this turn allows. */
-  offerEntries(indexes: readonly LogIndex[], answer: Respond, nowMs: MonotonicMs): void {
+  handleEntriesRequest(indexes: readonly LogIndex[], respond: Respond, nowMs: MonotonicMs): void {
     const [from] = indexes;
     if (from === undefined)
-      return answer(rejection("bad request", "the read request contains no index"));
-    const respond: Respond = (response) =>
-      answer(
+      return respond(rejection("bad request", "the read request contains no index"));
+    const onResponse: Respond = (response) =>
+      respond(
         response.type === "records"
-          ? { type: "entries", payloads: this.#payloads(indexes, response.bytes) }
+          ? { type: "entries", payloads: this.#readPayloads(indexes, response.bytes) }
           : response,
       );
     const consistency = "linearizable";
-    this.offer({ type: "read", from, maxBytes: 0, consistency, waitMs: 0 }, respond, nowMs);
+    this.handleRequest(
+      { type: "read", from, maxBytes: 0, consistency, waitMs: 0 },
+      onResponse,
+      nowMs,
+    );
   }
 
   /** Accepts a read of the session table. Like a linearizable read of the log, it waits until this
    *  node has every entry that was committed before the request. */
-  offerSessions(answer: Respond, nowMs: MonotonicMs): void {
-    const respond: Respond = (response) =>
-      answer(
+  handleSessionsRequest(respond: Respond, nowMs: MonotonicMs): void {
+    const onResponse: Respond = (response) =>
+      respond(
         response.type === "records"
           ? { type: "sessions", rows: this.#deps.log.state.sessions.encode() }
           : response,
       );
     const from = Number.MAX_SAFE_INTEGER;
     const consistency = "linearizable";
-    this.offer({ type: "read", from, maxBytes: 0, consistency, waitMs: 0 }, respond, nowMs);
+    this.handleRequest(
+      { type: "read", from, maxBytes: 0, consistency, waitMs: 0 },
+      onResponse,
+      nowMs,
+    );
   }
 
   /** Returns the payloads for a prefix of `indexes`, given the record that holds the first. */
-  #payloads(indexes: readonly LogIndex[], first: Uint8Array): (Uint8Array | null)[] {
+  #readPayloads(indexes: readonly LogIndex[], firstRecord: Uint8Array): (Uint8Array | null)[] {
     const { core, log } = this.#deps;
-    const payloads = userPayloadsAt(first, indexes);
-    while (payloads.length < indexes.length && this.#turnBytes < TURN_BYTES_MAX) {
+    const payloads = userPayloadsAt(firstRecord, indexes);
+    while (payloads.length < indexes.length && this.#iterationBytes < MAX_BYTES_PER_ITERATION) {
       const index = indexes[payloads.length]!;
       if (index > core.commitIndex) payloads.push(null);
       else {
         const read = index < log.firstEntry ? null : log.read(index, 0);
         if (read === null) break;
-        this.#turnBytes += Math.max(read.bytes.length, SEEK_COST_BYTES);
-        const { bytes } = upTo(read, core.commitIndex);
+        this.#iterationBytes += Math.max(read.bytes.length, SEEK_COST_BYTES);
+        const { bytes } = committedPrefix(read, core.commitIndex);
         payloads.push(...userPayloadsAt(bytes, indexes.slice(payloads.length)));
       }
     }
@@ -145,109 +153,114 @@ export class Reads {
 
   /** Another node leads. What waits for an index from the one before, which may be dead, asks
    *  again. */
-  leaderChanged(nowMs: MonotonicMs): void {
-    for (const [id, { index, request }] of this.#waiting)
-      if (index === null) this.#askIndex(id, request, nowMs);
+  handleLeaderChange(nowMs: MonotonicMs): void {
+    for (const [id, { index, request }] of this.#pending)
+      if (index === null) this.#requestReadIndex(id, request, nowMs);
   }
 
-  #askIndex(id: number, request: ReadRequest | null, nowMs: MonotonicMs): boolean {
+  #requestReadIndex(id: number, request: ReadRequest | null, nowMs: MonotonicMs): boolean {
     const { core, peers, outgoing } = this.#deps;
     if (core.role === "leader") return core.readIndex(id, nowMs);
     const leader = peers.leaderConnection();
     if (request === null || leader === undefined) return false;
-    const asker: ResponseHandler = (response, atMs) =>
-      this.indexKnown(id, response?.type === "readIndex" ? response.index : null, atMs);
-    return outgoing.send(leader, { type: "readIndex" }, asker, nowMs + LEADER_WAIT_MS);
+    const onResponse: ResponseHandler = (response, atMs) =>
+      this.handleReadIndex(id, response?.type === "readIndex" ? response.index : null, atMs);
+    return outgoing.send(leader, { type: "readIndex" }, onResponse, nowMs + LEADER_TIMEOUT_MS);
   }
 
   /** The round or the leader has answered; null: it could not. */
-  indexKnown(id: number, index: LogIndex | null, nowMs: MonotonicMs): void {
-    const waiting = this.#waiting.get(id);
-    if (waiting === undefined || waiting.index !== null) return;
+  handleReadIndex(id: number, index: LogIndex | null, nowMs: MonotonicMs): void {
+    const pending = this.#pending.get(id);
+    if (pending === undefined || pending.index !== null) return;
     if (index === null)
       return this.#finish(
         id,
-        waiting,
+        pending,
         rejection("no leader", "the leader changed during the read"),
       );
-    waiting.index = index;
-    this.#settle(id, waiting, nowMs);
+    pending.index = index;
+    this.#maybeRespond(id, pending, nowMs);
   }
 
   /** Call when commitIndex rose and at nextDeadlineMs. */
-  sweep(nowMs: MonotonicMs): void {
-    for (const [id, waiting] of this.#waiting) {
-      if (waiting.index !== null) this.#settle(id, waiting, nowMs);
-      else if (nowMs >= Math.max(waiting.giveUpMs, waiting.pollUntilMs)) {
+  processPending(nowMs: MonotonicMs): void {
+    for (const [id, pending] of this.#pending) {
+      if (pending.index !== null) this.#maybeRespond(id, pending, nowMs);
+      else if (nowMs >= Math.max(pending.deadlineMs, pending.pollUntilMs)) {
         const text = "the leader could not confirm its leadership with a quorum in time";
-        this.#finish(id, waiting, rejection("no leader", text));
+        this.#finish(id, pending, rejection("no leader", text));
       }
     }
   }
 
   nextDeadlineMs(): MonotonicMs {
-    let deadlineMs = Infinity;
+    let earliestMs = Infinity;
     const { commitIndex } = this.#deps.core;
-    for (const { index, giveUpMs, pollUntilMs } of this.#waiting.values()) {
-      const behind = index === null || index > commitIndex;
-      deadlineMs = Math.min(deadlineMs, behind ? Math.max(giveUpMs, pollUntilMs) : pollUntilMs);
+    for (const { index, deadlineMs, pollUntilMs } of this.#pending.values()) {
+      const awaitsCommit = index === null || index > commitIndex;
+      earliestMs = Math.min(
+        earliestMs,
+        awaitsCommit ? Math.max(deadlineMs, pollUntilMs) : pollUntilMs,
+      );
     }
-    return deadlineMs;
+    return earliestMs;
   }
 
-  #settle(id: number, waiting: Waiting, nowMs: MonotonicMs): void {
+  #maybeRespond(id: number, pending: PendingRead, nowMs: MonotonicMs): void {
     const { core } = this.#deps;
-    const index = waiting.index ?? Infinity;
+    const index = pending.index ?? Infinity;
     if (core.commitIndex < index) {
-      if (nowMs < Math.max(waiting.giveUpMs, waiting.pollUntilMs)) return;
+      if (nowMs < Math.max(pending.deadlineMs, pending.pollUntilMs)) return;
       const text =
         "the node that received the read lags behind the leader and did not catch up in time";
-      return this.#finish(id, waiting, rejection("busy", text));
+      return this.#finish(id, pending, rejection("busy", text));
     }
-    if (waiting.request === null) {
-      return this.#finish(id, waiting, { type: "readIndex", index, term: core.term });
+    if (pending.request === null) {
+      return this.#finish(id, pending, { type: "readIndex", index, term: core.term });
     }
-    const { from } = waiting.request;
-    if (from > core.commitIndex && nowMs < waiting.pollUntilMs) return;
-    const isLater = this.#turnBytes >= TURN_BYTES_MAX;
-    const answer = isLater ? null : this.#records(waiting.request, nowMs);
-    if (isLater || (answer === null && nowMs < waiting.giveUpMs))
-      waiting.pollUntilMs = nowMs + NEXT_TURN_MS;
+    const { from } = pending.request;
+    if (from > core.commitIndex && nowMs < pending.pollUntilMs) return;
+    const isOverBudget = this.#iterationBytes >= MAX_BYTES_PER_ITERATION;
+    const response = isOverBudget ? null : this.#readRecords(pending.request, nowMs);
+    if (isOverBudget || (response === null && nowMs < pending.deadlineMs))
+      pending.pollUntilMs = nowMs + RETRY_DELAY_MS;
     else
       this.#finish(
         id,
-        waiting,
-        answer ?? rejection("busy", `the node is still locating entry ${from} on its disk`),
+        pending,
+        response ?? rejection("busy", `the node is still locating entry ${from} on its disk`),
       );
   }
 
-  #finish(id: number, waiting: Waiting, response: Response): void {
-    this.#waiting.delete(id);
-    waiting.answer(response);
+  #finish(id: number, pending: PendingRead, response: Response): void {
+    this.#pending.delete(id);
+    pending.respond(response);
   }
 
   /** Null: the log still looks for them. */
-  #records({ from, maxBytes: bytesMax }: ReadRequest, nowMs: MonotonicMs): Response | null {
+  #readRecords({ from, maxBytes }: ReadRequest, nowMs: MonotonicMs): Response | null {
     const { core, log } = this.#deps;
     const commitIndex = core.commitIndex;
     if (from < log.firstEntry) return rejection("trimmed", "", log.firstEntry);
-    const empty = from > commitIndex;
-    const read = empty ? null : log.read(from, Math.min(bytesMax, ANSWER_BYTES_MAX));
-    if (!empty && read === null) {
+    const isEmpty = from > commitIndex;
+    const read = isEmpty ? null : log.read(from, Math.min(maxBytes, MAX_RESPONSE_BYTES));
+    if (!isEmpty && read === null) {
       if (log.isReadPending(from)) return null;
       return rejection(
         "corrupt",
         `entry ${from} is corrupt on the node that received the read, and has not been repaired yet`,
       );
     }
-    const whole =
-      read === null ? { bytes: new Uint8Array(0), lastIndex: from - 1 } : upTo(read, commitIndex);
-    this.#turnBytes += whole.bytes.length;
+    const committed =
+      read === null
+        ? { bytes: new Uint8Array(0), lastIndex: from - 1 }
+        : committedPrefix(read, commitIndex);
+    this.#iterationBytes += committed.bytes.length;
     return {
       type: "records",
-      bytes: whole.bytes,
+      bytes: committed.bytes,
       firstIndex: read?.firstIndex ?? from,
-      lastIndex: whole.lastIndex,
+      lastIndex: committed.lastIndex,
       prevChecksum: read?.prevChecksum ?? 0,
       commitIndex,
       staleMs: this.#staleMs(nowMs),
@@ -257,17 +270,17 @@ export class Reads {
   /** Since this node last heard from a leader, ms; 0 on the leader; null: never. */
   #staleMs(nowMs: MonotonicMs): number | null {
     if (this.#deps.core.role === "leader") return 0;
-    return this.leaderHeardMs === null ? null : nowMs - this.leaderHeardMs;
+    return this.lastLeaderContactMs === null ? null : nowMs - this.lastLeaderContactMs;
   }
 }
 
 /** Returns the payloads for the leading `indexes` that `record` holds, or `[null]` if it has no
  *  user entry at the first one. */
 function userPayloadsAt(record: Uint8Array, indexes: readonly LogIndex[]): (Uint8Array | null)[] {
-  const head = readRecordHeader(record, 0);
-  if (typeof head === "string" || head.kind !== RECORD_KIND.user) return [null];
+  const header = readRecordHeader(record, 0);
+  if (typeof header === "string" || header.kind !== RECORD_KIND.user) return [null];
   const payloads: Uint8Array[] = [];
-  let index = head.firstIndex;
+  let index = header.firstIndex;
   forEachPayload(record, 0, (from, to) => {
     if (index++ === indexes[payloads.length]) payloads.push(record.subarray(from, to));
   });
@@ -275,16 +288,19 @@ function userPayloadsAt(record: Uint8Array, indexes: readonly LogIndex[]): (Uint
 }
 
 /** The leading records that are committed as a whole; mostly all are. */
-function upTo(read: LogRead, commitIndex: LogIndex): Pick<LogRead, "bytes" | "lastIndex"> {
+function committedPrefix(
+  read: LogRead,
+  commitIndex: LogIndex,
+): Pick<LogRead, "bytes" | "lastIndex"> {
   if (read.lastIndex <= commitIndex) return read;
   const { bytes } = read;
   let offset = 0;
   let lastIndex = read.firstIndex - 1;
   while (offset < bytes.length) {
-    const head = readRecordHeader(bytes, offset);
-    if (typeof head === "string" || head.lastIndex > commitIndex) break;
-    lastIndex = head.lastIndex;
-    offset += head.bytes;
+    const header = readRecordHeader(bytes, offset);
+    if (typeof header === "string" || header.lastIndex > commitIndex) break;
+    lastIndex = header.lastIndex;
+    offset += header.bytes;
   }
   return { bytes: bytes.subarray(0, offset), lastIndex };
 }

@@ -46,22 +46,22 @@ import { type Respond, rejection } from "../responses.ts";
 import type { LoopScheduler } from "../scheduler.ts";
 import { type NodeMetrics, DEFAULT_LIMITS } from "../types.ts";
 import { AppendQueue } from "./append-queue.ts";
-import { catchUpBytesPerMs, isOld } from "./catch-up.ts";
+import { catchUpBytesPerMs, isCatchUp } from "./catch-up.ts";
 import { ClusterClock } from "./cluster-clock.ts";
 import { CorruptionTracker } from "./corruption-tracker.ts";
 import { DiskQuorum } from "./disk-quorum.ts";
 import { DivergenceCheck } from "./divergence-check.ts";
-import { raftProblem } from "./frame-validation.ts";
+import { validateRaftFrame } from "./frame-validation.ts";
 import { GroupCommit } from "./group-commit.ts";
-import type { Pending } from "./internal-entries.ts";
+import type { PendingResponse } from "./internal-entries.ts";
 import { LeadershipTransfer } from "./leadership-transfer.ts";
-import { Names } from "./lease-manager.ts";
-import { Reads } from "./read-queue.ts";
+import { LeaseManager } from "./lease-manager.ts";
+import { ReadQueue } from "./read-queue.ts";
 import { Replication } from "./replication.ts";
-import { Keeping } from "./log-trimmer.ts";
+import { LogTrimmer } from "./log-trimmer.ts";
 import { Scrubber } from "./scrubber.ts";
 import { StallWatch } from "./stall-watch.ts";
-import { assertTermHeld } from "./term-check.ts";
+import { assertStoredTermMatches } from "./term-check.ts";
 
 /** How much a member holds in memory, for whoever looks on, such as a simulation. */
 export interface ReplicaSizes {
@@ -98,9 +98,9 @@ export interface ReplicaDependencies {
 export class Replica {
   readonly core: Core;
   readonly log: LogStore;
-  readonly reads: Reads;
+  readonly reads: ReadQueue;
   readonly appends: AppendQueue;
-  readonly scrub: Scrubber;
+  readonly scrubber: Scrubber;
   /** The highest index that a leader is known to have committed. It exceeds this node's commit
    *  index while the node catches up. */
   leaderCommitIndex: LogIndex = 0;
@@ -108,21 +108,21 @@ export class Replica {
   readonly #store: OpenedStore;
   readonly #diskQuorum: DiskQuorum;
   readonly #clusterClock: ClusterClock;
-  readonly #keeping: Keeping;
-  readonly #names: Names;
+  readonly #trimmer: LogTrimmer;
+  readonly #leases: LeaseManager;
   /** Whoever waits for a record of the cluster itself to be committed. */
-  #operators: (Pending & { readonly answer: Respond; readonly term?: Term })[] = [];
+  #pendingChanges: (PendingResponse & { readonly respond: Respond; readonly term?: Term })[] = [];
   readonly #corruptionTracker: CorruptionTracker;
-  readonly #chainCheck: DivergenceCheck;
+  readonly #divergenceCheck: DivergenceCheck;
   readonly #stallWatch: StallWatch;
   readonly #replication: Replication;
   readonly #groupCommit: GroupCommit;
   /** For followers that are behind. */
-  #catchUpOrders: SendAction[] = [];
-  readonly #handOver: LeadershipTransfer;
-  #secondMs: MonotonicMs = 0;
+  #catchUpActions: SendAction[] = [];
+  readonly #leadershipTransfer: LeadershipTransfer;
+  #nextPeriodicTasksMs: MonotonicMs = 0;
   /** A leader that has sent what this node cannot go on with, and until when it is not heeded. */
-  #unheeded: { readonly id: NodeId; readonly untilMs: MonotonicMs } = { id: 0, untilMs: 0 };
+  #ignoredLeader: { readonly id: NodeId; readonly untilMs: MonotonicMs } = { id: 0, untilMs: 0 };
 
   constructor(deps: ReplicaDependencies, store: OpenedStore) {
     const { self, clock, entropy, timings, receiveWindowBytes } = deps;
@@ -131,7 +131,7 @@ export class Replica {
     this.#deps = deps;
     this.#store = store;
     this.#groupCommit = new GroupCommit(receiveWindowBytes);
-    this.#handOver = new LeadershipTransfer(self.id, timings.electionMaxMs);
+    this.#leadershipTransfer = new LeadershipTransfer(self.id, timings.electionMaxMs);
     this.log = log;
     this.core = new Core({
       self,
@@ -150,8 +150,8 @@ export class Replica {
       nowMs: clock.monotonicMs(),
     });
     const { core } = this;
-    const append = this.appendOwn.bind(this);
-    const reads = new Reads({ core, log, peers, outgoing });
+    const append = this.proposeInternalEntry.bind(this);
+    const reads = new ReadQueue({ core, log, peers, outgoing });
     const diskQuorum = new DiskQuorum({ self, core, log, directory });
     const clusterClock = new ClusterClock({ self, clock, core, log });
     this.reads = reads;
@@ -167,8 +167,8 @@ export class Replica {
       clock,
       scheduler,
     });
-    this.#keeping = new Keeping({ core, log, clusterClock, append });
-    this.#names = new Names({ timings, core, log, reads, directory, clock, append });
+    this.#trimmer = new LogTrimmer({ core, log, clusterClock, append });
+    this.#leases = new LeaseManager({ timings, core, log, reads, directory, clock, append });
     this.#corruptionTracker = new CorruptionTracker({
       timings,
       core,
@@ -177,8 +177,8 @@ export class Replica {
       endpoint,
       directory,
     });
-    this.scrub = new Scrubber(log, clock);
-    this.#chainCheck = new DivergenceCheck(this.core, log);
+    this.scrubber = new Scrubber(log, clock);
+    this.#divergenceCheck = new DivergenceCheck(this.core, log);
     this.#stallWatch = new StallWatch(this.core);
   }
 
@@ -195,19 +195,19 @@ export class Replica {
       this.log.nextDeadlineMs(),
       this.reads.nextDeadlineMs(),
       this.appends.nextDeadlineMs(),
-      this.#names.nextDeadlineMs(),
-      this.#keeping.nextDeadlineMs(),
+      this.#leases.nextDeadlineMs(),
+      this.#trimmer.nextDeadlineMs(),
       this.#corruptionTracker.nextDeadlineMs(),
-      this.scrub.nextDeadlineMs(),
+      this.scrubber.nextDeadlineMs(),
       this.log.headerScrubber.nextDeadlineMs() + MAINTENANCE_SLACK_MS,
       this.#groupCommit.nextDeadlineMs(),
-      this.#secondMs + MAINTENANCE_SLACK_MS,
+      this.#nextPeriodicTasksMs + MAINTENANCE_SLACK_MS,
     );
   }
 
   /** A node was met, perhaps anew: what it can take at once, and how fast it may catch up. It is
    *  told the time here, for it may lead in a moment, and its first entry has one. */
-  met(connection: Connection, isNew: boolean, nowMs: MonotonicMs): void {
+  handleConnection(connection: Connection, isNew: boolean, nowMs: MonotonicMs): void {
     const { remote } = connection;
     if (remote.kind !== "node") return;
     this.#deps.endpoint.send(connection, this.#resourceReport());
@@ -218,53 +218,58 @@ export class Replica {
   }
 
   /** An operator's change of members. Answered once it is committed, or refused. */
-  offerConfiguration(change: MembershipChange, expectedIndex: LogIndex, answer: Respond): void {
+  handleMembershipChange(
+    change: MembershipChange,
+    expectedIndex: LogIndex,
+    respond: Respond,
+  ): void {
     const proposed = this.core.proposeConfiguration(change, expectedIndex);
     if (!proposed.ok)
-      return answer(rejection(CONFIGURATION_REFUSALS[proposed.kind], proposed.reason));
+      return respond(rejection(MEMBERSHIP_REJECTION_CODES[proposed.kind], proposed.reason));
     const { configuration, term } = proposed;
-    this.appendOfCore({ ...configuration, term });
+    this.appendInternalEntry({ ...configuration, term });
     const response = { type: "done", text: "", configuration } as const;
-    this.#operators.push({ index: configuration.index, term, response, answer });
+    this.#pendingChanges.push({ index: configuration.index, term, response, respond });
   }
 
   /** An operator's wish about what is kept of the log. Answered once it is committed, or
    *  refused. */
-  offerKeep(request: RetentionRequest, answer: Respond): void {
-    const pending = this.#keeping.offer(request);
-    const isTrial = request.type === "retention" && request.replacesIndex === null;
-    if (isTrial) answer(pending.response);
-    else this.#answerWhenTrue(pending, answer);
+  handleRetentionRequest(request: RetentionRequest, respond: Respond): void {
+    const pending = this.#trimmer.handleRequest(request);
+    const isDryRun = request.type === "retention" && request.replacesIndex === null;
+    if (isDryRun) respond(pending.response);
+    else this.#respondWhenEffective(pending, respond);
   }
 
   /** What a client wants to know of names, or to become of one. */
-  offerName(ask: LeaseRequest, answer: Respond, nowMs: MonotonicMs): void {
-    const pending = this.#names.offer(ask, answer, nowMs);
-    if (pending !== null) this.#answerWhenTrue(pending, answer);
+  handleLeaseRequest(request: LeaseRequest, respond: Respond, nowMs: MonotonicMs): void {
+    const pending = this.#leases.handleRequest(request, respond, nowMs);
+    if (pending !== null) this.#respondWhenEffective(pending, respond);
   }
 
-  #answerWhenTrue(pending: Pending, answer: Respond): void {
-    if (this.#hasTakenEffect(pending)) answer(pending.response);
-    else this.#operators.push({ ...pending, answer });
+  #respondWhenEffective(pending: PendingResponse, respond: Respond): void {
+    if (this.#hasTakenEffect(pending)) respond(pending.response);
+    else this.#pendingChanges.push({ ...pending, respond });
   }
 
   /** Reports whether a request is committed and the entries that it deletes can no longer be read
    *  on this node. */
-  #hasTakenEffect({ index, response }: Pending): boolean {
+  #hasTakenEffect({ index, response }: PendingResponse): boolean {
     const firstEntry = response.type === "retained" ? response.firstEntry : 0;
     return index <= this.core.commitIndex && firstEntry <= this.log.firstEntry;
   }
 
   /** A frame of a met node. Requests and responses are not the member's. */
-  takeFrame(from: Connection, peer: NodeIdentity, frame: Frame, nowMs: MonotonicMs): void {
+  handleFrame(from: Connection, peer: NodeIdentity, frame: Frame, nowMs: MonotonicMs): void {
     switch (frame.type) {
       case "raft":
-        return this.#takeRaft(peer, frame, nowMs);
+        return this.#handleRaftFrame(peer, frame, nowMs);
       case "logChecksum":
-        if (this.#chainCheck.differs(frame)) this.core.reportDivergence(peer.id, frame.index);
+        if (this.#divergenceCheck.isDivergent(frame))
+          this.core.reportDivergence(peer.id, frame.index);
         return;
       case "trimNotice":
-        return this.#chainCheck.letGo(frame.firstEntry);
+        return this.#divergenceCheck.handleTrimNotice(frame.firstEntry);
       case "resourceReport":
         this.#clusterClock.handleReport(peer.incarnation, frame.wallMs, nowMs);
         return this.#diskQuorum.handleReport(peer.incarnation, frame.fullAtBytes, nowMs);
@@ -277,74 +282,79 @@ export class Replica {
     }
   }
 
-  #takeRaft(peer: NodeIdentity, frame: Extract<Frame, { type: "raft" }>, nowMs: MonotonicMs): void {
+  #handleRaftFrame(
+    peer: NodeIdentity,
+    frame: Extract<Frame, { type: "raft" }>,
+    nowMs: MonotonicMs,
+  ): void {
     const { message } = frame;
-    const problem = raftProblem(frame, this.log);
-    if (problem !== null) return this.#dropped(peer.id, "a Raft message", problem);
+    const problem = validateRaftFrame(frame, this.log);
+    if (problem !== null) return this.#reportInvalidMessage(peer.id, "a Raft message", problem);
     recordLogPosition(this.#deps.peers.logPositions, peer, message);
-    const isLeaders = LEADERS_OWN.has(message.type);
-    if (isLeaders && peer.id === this.#unheeded.id && nowMs < this.#unheeded.untilMs) return;
+    const isFromLeader = LEADER_MESSAGE_TYPES.has(message.type);
+    if (isFromLeader && peer.id === this.#ignoredLeader.id && nowMs < this.#ignoredLeader.untilMs)
+      return;
     // The trim that caused a snapshot is itself a committed entry after that snapshot.
-    if (message.type === "installSnapshot") this.#noteLeaderCommit(message.lastIncludedIndex + 1);
+    if (message.type === "installSnapshot") this.#recordLeaderCommit(message.lastIncludedIndex + 1);
     if (message.type === "append") {
-      this.#noteLeaderCommit(message.leaderCommit);
-      const damage = this.#replication.takeAppend(peer, frame, message, nowMs);
-      if (damage !== null) {
+      this.#recordLeaderCommit(message.leaderCommit);
+      const corruption = this.#replication.handleAppendEntries(peer, frame, message, nowMs);
+      if (corruption !== null) {
         // A majority that cannot take it elects another one meanwhile.
         const { electionMaxMs } = this.#deps.timings;
-        this.#unheeded = { id: peer.id, untilMs: nowMs + 2 * electionMaxMs };
-        return this.#dropped(peer.id, "an AppendEntries request", damage);
+        this.#ignoredLeader = { id: peer.id, untilMs: nowMs + 2 * electionMaxMs };
+        return this.#reportInvalidMessage(peer.id, "an AppendEntries request", corruption);
       }
     } else {
       // A snapshot replaces the log, too, unless the log holds its last entry.
       if (message.type === "installSnapshot")
-        assertTermHeld(this.core, this.log, message.lastIncludedIndex);
-      const order = this.core.step(peer, message, nowMs);
-      if (order?.installSnapshot === true && frame.bytes !== undefined)
+        assertStoredTermMatches(this.core, this.log, message.lastIncludedIndex);
+      const action = this.core.step(peer, message, nowMs);
+      if (action?.installSnapshot === true && frame.bytes !== undefined)
         this.log.installSnapshot(new Uint8Array(frame.bytes));
       if (message.type === "heartbeatReply")
-        this.#chainCheck.peerCommitted(peer.id, message.commitIndex);
+        this.#divergenceCheck.recordPeerCommit(peer.id, message.commitIndex);
     }
-    if (isLeaders && message.term === this.core.term) this.reads.leaderHeardMs = nowMs;
+    if (isFromLeader && message.term === this.core.term) this.reads.lastLeaderContactMs = nowMs;
   }
 
-  #noteLeaderCommit(index: LogIndex): void {
+  #recordLeaderCommit(index: LogIndex): void {
     this.leaderCommitIndex = Math.max(this.leaderCommitIndex, index);
   }
 
-  #dropped(from: NodeId, what: string, reason: string): void {
-    const text = `rejected ${what} from node ${from} because it is invalid: ${reason}`;
+  #reportInvalidMessage(from: NodeId, description: string, reason: string): void {
+    const text = `rejected ${description} from node ${from} because it is invalid: ${reason}`;
     this.#deps.emit({ type: "notice", topic: "message rejected", text });
   }
 
   /** What is due by now: elections and heartbeats, requests and reads that have waited too long. */
   tick(nowMs: MonotonicMs): void {
-    this.reads.beginTurn();
+    this.reads.beginIteration();
     this.core.reportLogTrimmed(this.log.baseIndex, this.log.baseTerm);
     if (nowMs >= this.core.nextDeadlineMs()) this.core.tick(nowMs);
     if (nowMs >= this.log.nextDeadlineMs()) this.log.tick(nowMs);
     if (nowMs >= this.appends.nextDeadlineMs()) this.appends.tick(nowMs);
-    if (nowMs >= this.reads.nextDeadlineMs()) this.reads.sweep(nowMs);
-    if (nowMs >= this.#names.nextDeadlineMs()) this.#names.look(nowMs);
-    if (nowMs >= this.#keeping.nextDeadlineMs()) this.#keeping.tick(nowMs);
-    if (this.#operators.length > 0) this.#answerOperators();
+    if (nowMs >= this.reads.nextDeadlineMs()) this.reads.processPending(nowMs);
+    if (nowMs >= this.#leases.nextDeadlineMs()) this.#leases.expireLeases(nowMs);
+    if (nowMs >= this.#trimmer.nextDeadlineMs()) this.#trimmer.tick(nowMs);
+    if (this.#pendingChanges.length > 0) this.#respondToEffectiveChanges();
     this.#corruptionTracker.tick(nowMs);
-    if (nowMs >= this.scrub.nextDeadlineMs()) this.scrub.tick();
+    if (nowMs >= this.scrubber.nextDeadlineMs()) this.scrubber.tick();
     if (nowMs >= this.log.headerScrubber.nextDeadlineMs()) this.log.headerScrubber.tick(nowMs);
     const shouldTransfer =
       !this.log.acceptsEntries || this.log.isSnapshotCorrupt || buggify("yield");
-    this.#handOver.maybeTransfer(
+    this.#leadershipTransfer.maybeTransfer(
       this.core,
       shouldTransfer ? this.#diskQuorum.votersWithSpace(nowMs) : null,
       nowMs,
     );
-    if (nowMs >= this.#secondMs) this.#everySecond(nowMs);
+    if (nowMs >= this.#nextPeriodicTasksMs) this.#runPeriodicTasks(nowMs);
   }
 
   /** Members tell each other of their machines, for each may lead next; a leader lets go of what is
    *  not kept any more, and compares its log with those of its followers. */
-  #everySecond(nowMs: MonotonicMs): void {
-    this.#secondMs = nowMs + SECOND_MS;
+  #runPeriodicTasks(nowMs: MonotonicMs): void {
+    this.#nextPeriodicTasksMs = nowMs + PERIODIC_TASKS_INTERVAL_MS;
     this.#clusterClock.update(nowMs);
     this.#diskQuorum.update(nowMs);
     this.#store.hardStateStore.scrub();
@@ -354,7 +364,8 @@ export class Replica {
     this.#stallWatch.sample(nowMs);
     this.#maybeRaiseFormat(nowMs);
     this.#applyRetention(nowMs);
-    for (const { to, frame } of this.#chainCheck.due()) this.#send(this.#connectionTo(to), frame);
+    for (const { to, frame } of this.#divergenceCheck.framesToSend())
+      this.#send(this.#connectionTo(to), frame);
   }
 
   /** Returns the frame that reports this node's wall clock and disk limit to another member. */
@@ -366,13 +377,16 @@ export class Replica {
   /** Trims the log if the retention policy requires it, and reports the trim once it is
    *  committed. */
   #applyRetention(nowMs: MonotonicMs): void {
-    const before = this.log.state.summary.trim.index;
-    this.#keeping.look(nowMs);
+    const previousTrimIndex = this.log.state.summary.trim.index;
+    this.#trimmer.applyRetentionPolicy(nowMs);
     const { index, firstEntry } = this.log.state.summary.trim;
-    if (index === before) return;
-    this.#answerWhenTrue({ index, response: { type: "retained", firstEntry } }, ({ type }) => {
-      if (type === "retained") this.#deps.emit({ type: "trimmed", firstIndex: firstEntry });
-    });
+    if (index === previousTrimIndex) return;
+    this.#respondWhenEffective(
+      { index, response: { type: "retained", firstEntry } },
+      ({ type }) => {
+        if (type === "retained") this.#deps.emit({ type: "trimmed", firstIndex: firstEntry });
+      },
+    );
   }
 
   /** What this release has brought is written once all members are here and know it. Until then
@@ -381,17 +395,20 @@ export class Replica {
     if (this.log.state.summary.format >= CURRENT_FORMAT) return;
     const { self, peers } = this.#deps;
     const isReady = this.core.configuration.members.every(({ id, incarnation }) => {
-      const met = peers.connectionTo(id, incarnation);
-      if (met?.remote.kind !== "node" || nowMs - met.lastContactMs > SECOND_MS)
+      const handleConnection = peers.connectionTo(id, incarnation);
+      if (
+        handleConnection?.remote.kind !== "node" ||
+        nowMs - handleConnection.lastContactMs > PERIODIC_TASKS_INTERVAL_MS
+      )
         return id === self.id;
-      return versionToFormat(met.remote.hello.version) >= CURRENT_FORMAT;
+      return versionToFormat(handleConnection.remote.hello.version) >= CURRENT_FORMAT;
     });
-    if (isReady) this.appendOwn(RECORD_KIND.format, encodeFormat(CURRENT_FORMAT));
+    if (isReady) this.proposeInternalEntry(RECORD_KIND.format, encodeFormat(CURRENT_FORMAT));
   }
 
   /** What people should know of this member's disk and clock. */
   get facts(): readonly Fact[] {
-    const facts: Fact[] = this.core.role === "leader" ? [...this.#keeping.facts] : [];
+    const facts: Fact[] = this.core.role === "leader" ? [...this.#trimmer.facts] : [];
     return [...facts, ...this.#corruptionTracker.facts];
   }
 
@@ -426,17 +443,17 @@ export class Replica {
 
   /** Appends a record of the cluster itself, such as a trim, that is no change of members. Gives
    *  its index; null: this node does not lead, or takes nothing now. */
-  appendOwn(kind: RecordKind, payload: Uint8Array): LogIndex | null {
+  proposeInternalEntry(kind: RecordKind, payload: Uint8Array): LogIndex | null {
     const proposed = this.core.propose(1, PAYLOADS_OFFSET + payload.length);
     if (!proposed.ok) return null;
-    this.#appendOwn(kind, proposed.firstIndex, proposed.term, payload);
+    this.#appendInternalRecord(kind, proposed.firstIndex, proposed.term, payload);
     return proposed.firstIndex;
   }
 
   /** A record that the core has made: the first of a leader, or other members. */
-  appendOfCore({ index, term, members }: InternalEntry): void {
-    if (members === null) this.#appendOwn(RECORD_KIND.noop, index, term, EMPTY);
-    else this.#appendOwn(RECORD_KIND.configuration, index, term, encodeMembers(members));
+  appendInternalEntry({ index, term, members }: InternalEntry): void {
+    if (members === null) this.#appendInternalRecord(RECORD_KIND.noop, index, term, EMPTY);
+    else this.#appendInternalRecord(RECORD_KIND.configuration, index, term, encodeMembers(members));
   }
 
   send({ to, replyTo, message }: OutgoingMessage): void {
@@ -446,13 +463,13 @@ export class Replica {
   }
 
   /** Entries for a follower. Old ones wait until everything else has left. */
-  sendEntries(order: SendAction, nowMs: MonotonicMs): void {
-    if (isOld(order)) this.#catchUpOrders.push(order);
-    else this.#fulfil(order, nowMs);
+  sendEntries(action: SendAction, nowMs: MonotonicMs): void {
+    if (isCatchUp(action)) this.#catchUpActions.push(action);
+    else this.#sendAppendEntries(action, nowMs);
   }
 
   /** The head of this log, for a follower that is further behind than the log reaches. */
-  sendHead({ to, term, round }: Ready["snapshots"][number]): void {
+  sendSnapshot({ to, term, round }: Ready["snapshots"][number]): void {
     const connection = this.#connectionTo(to);
     const lastIndex = this.log.baseIndex;
     const lastTerm = this.core.termAt(lastIndex);
@@ -472,33 +489,34 @@ export class Replica {
   }
 
   /** The core has taken or lost the lead, or follows another leader. */
-  leaderChanged(event: CoreEvent, nowMs: MonotonicMs): void {
-    if (event.type === "role") this.#names.leads(event.role === "leader" ? nowMs : null);
+  handleCoreEvent(event: CoreEvent, nowMs: MonotonicMs): void {
+    if (event.type === "role")
+      this.#leases.handleRoleChange(event.role === "leader" ? nowMs : null);
     if (event.type === "role" && event.role !== "leader") {
-      this.appends.leadershipLost();
+      this.appends.handleLeadershipLost();
       const text = "the node lost leadership before it could confirm the change";
-      for (const { index, term, response, answer } of this.#operators.splice(0)) {
+      for (const { index, term, response, respond } of this.#pendingChanges.splice(0)) {
         // A leader that removes itself steps down at the moment when the change is committed.
         const isCommitted =
           term !== undefined && index <= this.core.commitIndex && this.core.termAt(index) === term;
-        answer(isCommitted ? response : rejection("unknown", text));
+        respond(isCommitted ? response : rejection("unknown", text));
       }
     }
-    if (event.type === "leader" && event.leader !== null) this.reads.leaderChanged(nowMs);
+    if (event.type === "leader" && event.leader !== null) this.reads.handleLeaderChange(nowMs);
   }
 
   /** Whoever waited for an entry up to there is answered. */
-  committed(commitIndex: LogIndex, nowMs: MonotonicMs): void {
+  handleCommit(commitIndex: LogIndex, nowMs: MonotonicMs): void {
     this.log.markCommitted(commitIndex);
-    this.appends.committed(commitIndex, nowMs);
-    if (this.#operators.length > 0) this.#answerOperators();
-    this.reads.sweep(nowMs);
+    this.appends.handleCommit(commitIndex, nowMs);
+    if (this.#pendingChanges.length > 0) this.#respondToEffectiveChanges();
+    this.reads.processPending(nowMs);
   }
 
   /** Everything appended starts towards the disk, unless a write is in flight or what is committed
    *  already waits for more (GroupCommit). */
   writeRecords(nowMs: MonotonicMs): void {
-    if (this.#groupCommit.goesOn(this.core, this.log, nowMs)) return;
+    if (this.#groupCommit.shouldDelayWrite(this.core, this.log, nowMs)) return;
     const { clock, scheduler } = this.#deps;
     this.log.flush(
       () => this.core.reportLogWriteStarted(),
@@ -510,48 +528,53 @@ export class Replica {
   }
 
   /** True while followers wait for old entries. */
-  get owesOld(): boolean {
-    return this.#catchUpOrders.length > 0;
+  get hasPendingCatchUp(): boolean {
+    return this.#catchUpActions.length > 0;
   }
 
   /** Old entries for followers that are behind. Returns their bytes. */
-  sendOld(nowMs: MonotonicMs): number {
-    const orders = this.#catchUpOrders;
-    this.#catchUpOrders = [];
-    return orders.reduce((bytes, order) => bytes + this.#fulfil(order, nowMs), 0);
+  sendCatchUp(nowMs: MonotonicMs): number {
+    const actions = this.#catchUpActions;
+    this.#catchUpActions = [];
+    return actions.reduce((bytes, action) => bytes + this.#sendAppendEntries(action, nowMs), 0);
   }
 
   #send(to: Connection | undefined, frame: Frame): void {
     if (to !== undefined) this.#deps.endpoint.send(to, frame);
   }
 
-  #fulfil(order: SendAction, nowMs: MonotonicMs): number {
-    return this.#replication.fulfilSendOrder(order, this.#connectionTo(order.to), nowMs);
+  #sendAppendEntries(action: SendAction, nowMs: MonotonicMs): number {
+    return this.#replication.sendAppendEntries(action, this.#connectionTo(action.to), nowMs);
   }
 
-  #answerOperators(): void {
-    // After a change of role the same indexes may hold other records; `leaderChanged` responds.
+  #respondToEffectiveChanges(): void {
+    // After a change of role the same indexes may hold other records; `handleLeaderChange` responds.
     if (this.core.role !== "leader") return;
-    const decided = this.#operators.filter((pending) => this.#hasTakenEffect(pending));
-    this.#operators = this.#operators.filter((pending) => !this.#hasTakenEffect(pending));
-    for (const { answer, response } of decided) answer(response);
+    const effective = this.#pendingChanges.filter((pending) => this.#hasTakenEffect(pending));
+    this.#pendingChanges = this.#pendingChanges.filter((pending) => !this.#hasTakenEffect(pending));
+    for (const { respond, response } of effective) respond(response);
   }
 
   /** A record that no client sent. The core has counted it already. */
-  #appendOwn(kind: RecordKind, firstIndex: LogIndex, term: Term, payload: Uint8Array): void {
-    const { lastIndex, lastChecksum: lastChain } = this.log;
+  #appendInternalRecord(
+    kind: RecordKind,
+    firstIndex: LogIndex,
+    term: Term,
+    payload: Uint8Array,
+  ): void {
+    const { lastIndex, lastChecksum } = this.log;
     assert(firstIndex === lastIndex + 1, `own record at ${firstIndex} after ${lastIndex}`);
     const timeMs = this.#clusterClock.timeMs();
     const fields = { firstIndex, term, kind, timeMs, clientId: NO_CLIENT, firstSequence: 0 };
-    this.log.append(encodeRecord(fields, encodePayloads([payload]), lastChain));
+    this.log.append(encodeRecord(fields, encodePayloads([payload]), lastChecksum));
   }
 
   /** A member is its (id, incarnation): another process of that id gets nothing that was meant for
    *  it. */
   #connectionTo(id: NodeId): Connection | undefined {
-    const named = this.core.configuration.members.find((member) => member.id === id);
-    if (named === undefined) return undefined;
-    return this.#deps.peers.connectionTo(id, named.incarnation);
+    const configured = this.core.configuration.members.find((member) => member.id === id);
+    if (configured === undefined) return undefined;
+    return this.#deps.peers.connectionTo(id, configured.incarnation);
   }
 
   /** Who asked may not be in this node's configuration (yet): a member that was replaced while this
@@ -562,15 +585,15 @@ export class Replica {
 }
 
 const EMPTY = new Uint8Array(0);
-const SECOND_MS = 1_000;
+const PERIODIC_TASKS_INTERVAL_MS = 1_000;
 
-const CONFIGURATION_REFUSALS = {
+const MEMBERSHIP_REJECTION_CODES = {
   "not leader": "not leader",
   retryable: "configuration changed",
   invalid: "bad request",
 } as const;
 
-const LEADERS_OWN: ReadonlySet<RaftMessage["type"]> = new Set([
+const LEADER_MESSAGE_TYPES: ReadonlySet<RaftMessage["type"]> = new Set([
   "append",
   "heartbeat",
   "installSnapshot",

@@ -9,67 +9,67 @@ import type { LogIndex, MonotonicMs, WallMs } from "../../base/types.ts";
 import type { Clock } from "../../os/clock.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 
-const ROUND_MS = 86_400_000;
+const PASS_INTERVAL_MS = 86_400_000;
 /** A start is work enough for a machine. */
-const FIRST_MS = 5_000;
+const FIRST_PASS_DELAY_MS = 5_000;
 /** Of records, in one step. */
-const STEP_BYTES = 131_072;
+const SCRUB_STEP_BYTES = 131_072;
 /** It rests for so many times as long as a step took: with the turn around it, that is less than 2%
  *  of a core. */
-const REST_TIMES = 70;
-const REST_MS_MIN = 50;
+const PAUSE_FACTOR = 70;
+const MIN_PAUSE_MS = 50;
 
 export class Scrubber {
   readonly #log: LogStore;
   readonly #clock: Clock;
-  #beganMs: MonotonicMs;
-  #stepAtMs: MonotonicMs;
+  #passStartedMs: MonotonicMs;
+  #nextStepMs: MonotonicMs;
   /** What is left of this round. */
-  #next: LogIndex = 1;
-  #last: LogIndex;
+  #nextIndex: LogIndex = 1;
+  #lastIndex: LogIndex;
   /** When the last round ended; null: none has since the start. */
-  endedMs: WallMs | null = null;
+  lastPassEndedMs: WallMs | null = null;
 
   constructor(log: LogStore, clock: Clock) {
     this.#log = log;
     this.#clock = clock;
-    this.#beganMs = this.#stepAtMs = clock.monotonicMs() + FIRST_MS;
-    this.#last = log.closedSegments.at(-1)?.lastIndex ?? 0;
+    this.#passStartedMs = this.#nextStepMs = clock.monotonicMs() + FIRST_PASS_DELAY_MS;
+    this.#lastIndex = log.closedSegments.at(-1)?.lastIndex ?? 0;
   }
 
   nextDeadlineMs(): MonotonicMs {
-    return this.#stepAtMs;
+    return this.#nextStepMs;
   }
 
   /** One step. Call at nextDeadlineMs. */
   tick(): void {
     const startMs = this.#clock.monotonicMs();
     // The first round was laid out at the start.
-    if (this.#next > this.#last && this.endedMs !== null) {
-      this.#beganMs = startMs;
-      this.#next = 1;
+    if (this.#nextIndex > this.#lastIndex && this.lastPassEndedMs !== null) {
+      this.#passStartedMs = startMs;
+      this.#nextIndex = 1;
       // This includes the active segment, which in a quiet log may never be closed.
-      this.#last = this.#log.durableIndex;
+      this.#lastIndex = this.#log.durableIndex;
     }
-    if (this.#next <= this.#last) this.#next = this.#readOn(this.#next);
+    if (this.#nextIndex <= this.#lastIndex) this.#nextIndex = this.#verifyFrom(this.#nextIndex);
     const endMs = this.#clock.monotonicMs();
-    this.#stepAtMs = endMs + Math.max(REST_MS_MIN, REST_TIMES * (endMs - startMs));
-    if (this.#next <= this.#last) return;
-    this.endedMs = this.#clock.wallMs();
-    this.#stepAtMs = Math.max(this.#stepAtMs, this.#beganMs + ROUND_MS);
+    this.#nextStepMs = endMs + Math.max(MIN_PAUSE_MS, PAUSE_FACTOR * (endMs - startMs));
+    if (this.#nextIndex <= this.#lastIndex) return;
+    this.lastPassEndedMs = this.#clock.wallMs();
+    this.#nextStepMs = Math.max(this.#nextStepMs, this.#passStartedMs + PASS_INTERVAL_MS);
   }
 
   /** Gives the next index to read. */
-  #readOn(next: LogIndex): LogIndex {
+  #verifyFrom(next: LogIndex): LogIndex {
     const index = Math.max(next, this.#log.baseIndex + 1);
     // A truncation may have ended it earlier.
     if (index > this.#log.durableIndex) return Infinity;
-    const read = this.#log.readFromDisk(index, STEP_BYTES);
+    const read = this.#log.readFromDisk(index, SCRUB_STEP_BYTES);
     if (read !== null) return read.lastIndex + 1;
     if (this.#log.isReadPending(index)) return index;
-    const damaged = this.#log.repair.corruptRanges.find(
+    const corruptRange = this.#log.repair.corruptRanges.find(
       ({ from, to }) => from <= index && index <= to,
     );
-    return (damaged?.to ?? index) + 1;
+    return (corruptRange?.to ?? index) + 1;
   }
 }

@@ -15,17 +15,17 @@ import type { LogStore } from "../../storage/log/store.ts";
 
 /** Ends this node, as a bug does, when its own record at `index` is of another term than its core
  *  remembers. Says nothing where the terms are a guess, or the record cannot be read. */
-export function assertTermHeld(core: Core, log: LogStore, index: LogIndex): void {
+export function assertStoredTermMatches(core: Core, log: LogStore, index: LogIndex): void {
   const read = core.areTermsKnown ? log.read(index, 1) : null;
-  if (read !== null) assertTermIs(core, index, termOf(read.bytes));
+  if (read !== null) assertTermMatches(core, index, termOf(read.bytes));
 }
 
 /** The same for a record that was read already and is of `term`. */
-export function assertTermIs(core: Core, index: LogIndex, term: Term): void {
-  const remembered = core.termAt(index);
+export function assertTermMatches(core: Core, index: LogIndex, term: Term): void {
+  const coreTerm = core.termAt(index);
   assert(
-    remembered === undefined || remembered === term,
-    `the files of this node contradict each other: entry ${index} is stored with term ${term}, but the log's metadata says term ${remembered}. ` +
+    coreTerm === undefined || coreTerm === term,
+    `the files of this node contradict each other: entry ${index} is stored with term ${term}, but the log's metadata says term ${coreTerm}. ` +
       "The node stopped without truncating or sending any entry. Wipe this node and replace it as a member",
   );
 }

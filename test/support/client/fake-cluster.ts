@@ -108,7 +108,7 @@ export class FakeCluster {
 
   /** A new term under `id`; what is not committed beyond `keep` entries is lost. */
   elect(id: number, keep = Infinity): void {
-    if (this.leader !== null) this.#queue.leadershipLost();
+    if (this.leader !== null) this.#queue.handleLeadershipLost();
     this.host.truncate(this.host.commitIndex + 1 + keep);
     this.host.term++;
     this.host.noop();
@@ -376,7 +376,7 @@ export class FakeCluster {
   #append(request: AppendRequest, answer: (response: Response) => void): void {
     const told = (response: Response): void =>
       answer(response.type === "rejected" ? { ...response, leader: this.#hint } : response);
-    this.#queue.offer(request, told, this.time.nowMs);
+    this.#queue.handleRequest(request, told, this.time.nowMs);
     this.#commitSoon();
     const dueMs = this.#queue.nextDeadlineMs();
     if (dueMs < Infinity)
@@ -388,8 +388,8 @@ export class FakeCluster {
     this.time.after(this.commitMs, () => {
       if (this.leader === null || this.host.term !== term) return;
       this.host.commitIndex = Math.max(this.host.commitIndex, lastIndex);
-      this.#queue.committed(this.host.commitIndex, this.time.nowMs);
-      this.#queue.release(this.time.nowMs);
+      this.#queue.handleCommit(this.host.commitIndex, this.time.nowMs);
+      this.#queue.releaseHeldRequests(this.time.nowMs);
       this.host.answerRounds(this.host.commitIndex, this.time.nowMs);
     });
   }

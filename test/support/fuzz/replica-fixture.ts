@@ -93,7 +93,7 @@ export class MemberWorld {
 
   deliver({ from, to, frame }: Sent): void {
     const { member, connections } = this.part(to);
-    member.takeFrame(connections.get(from)!, identityOf(from), frame, this.nowMs);
+    member.handleFrame(connections.get(from)!, identityOf(from), frame, this.nowMs);
   }
 
   /** A client's next entry, at whoever leads. */
@@ -108,7 +108,7 @@ export class MemberWorld {
       payloads: encodePayloads([payload]),
     };
     const request = { type: "append", clientId, firstSequence, ...rest } as const;
-    member.appends.offer(request, () => {}, this.nowMs);
+    member.appends.handleRequest(request, () => {}, this.nowMs);
   }
 
   #open(id: number): Part {
@@ -144,7 +144,8 @@ export class MemberWorld {
       emit: ignore,
     });
     const member: Replica = new Replica(deps, store);
-    for (const connection of connections.values()) member.met(connection, true, this.nowMs);
+    for (const connection of connections.values())
+      member.handleConnection(connection, true, this.nowMs);
     return { self, loop: loopAround(member, deps, connections), member, connections };
   }
 
@@ -155,7 +156,7 @@ export class MemberWorld {
     const answer = (response: Response): void => {
       if (!isLost()) this.#tasks.push(() => asker(response, this.nowMs));
     };
-    if (!isLost()) this.part(leader).member.reads.offer(null, answer, this.nowMs);
+    if (!isLost()) this.part(leader).member.reads.handleRequest(null, answer, this.nowMs);
     return true;
   }
 

@@ -36,13 +36,13 @@ export class QueueStage {
     };
     const request: AppendRequest =
       lock === undefined ? { type: "append", ...given } : { type: "lockedAppend", ...given, lock };
-    this.queue.offer(request, (response) => void this.told.push({ name, response }), nowMs);
+    this.queue.handleRequest(request, (response) => void this.told.push({ name, response }), nowMs);
   };
 
   readonly commit = (index = this.leader.lastIndex): void => {
     this.leader.commitIndex = index;
-    this.queue.committed(index, 0);
-    this.queue.release(0);
+    this.queue.handleCommit(index, 0);
+    this.queue.releaseHeldRequests(0);
   };
 
   /** In a line each. */

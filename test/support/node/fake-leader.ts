@@ -1,7 +1,7 @@
 /** The core and the log of a leader, as lists in memory. */
 
 import type { AppendQueueDependencies } from "../../../src/node/replica/append-queue.ts";
-import type { ReadsDependencies } from "../../../src/node/replica/read-queue.ts";
+import type { ReadQueueDependencies } from "../../../src/node/replica/read-queue.ts";
 import { type Respond, rejection } from "../../../src/node/responses.ts";
 import { readU32 } from "../../../src/protocol/bytes.ts";
 import {
@@ -51,11 +51,11 @@ export class FakeLeader {
   readonly names = new LeaseTable(NO_LEASES);
 
   /** What a queue before it is given. */
-  get deps(): AppendQueueDependencies & ReadsDependencies {
+  get deps(): AppendQueueDependencies & ReadQueueDependencies {
     return {
       core: this,
-      log: stub<AppendQueueDependencies["log"] & ReadsDependencies["log"]>(this),
-      reads: { offer: (_, answer) => void this.rounds.push(answer) },
+      log: stub<AppendQueueDependencies["log"] & ReadQueueDependencies["log"]>(this),
+      reads: { handleRequest: (_, answer) => void this.rounds.push(answer) },
       diskQuorum: { isFull: () => this.isShort },
       clusterClock: { timeMs: () => 0 },
       clock: { monotonicMs: () => this.nowMs },

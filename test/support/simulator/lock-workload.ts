@@ -10,7 +10,7 @@ import type { LogIndex, MonotonicMs } from "../../../src/base/types.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
 import { RaftError } from "../../../src/client/errors.ts";
 import type { AcquireResult, AcquireOptions } from "../../../src/client/leases.ts";
-import { PERIOD_ELECTIONS } from "../../../src/node/replica/lease-manager.ts";
+import { MIN_TTL_ELECTION_TIMEOUTS } from "../../../src/node/replica/lease-manager.ts";
 import { type HeldLock, DEFAULT_TTL_MS } from "../../../src/protocol/leases.ts";
 import { between, pick } from "../../../src/sim/random-streams.ts";
 import { LeaseTable, NO_LEASES } from "../../../src/state/lease-table.ts";
@@ -56,7 +56,7 @@ export class LockUsers {
     this.#operations = operations;
     this.#random = cluster.stream("lock users");
     this.#untilMs = untilMs;
-    this.#ttlMs = Math.max(DEFAULT_TTL_MS, PERIOD_ELECTIONS * cluster.electionMs);
+    this.#ttlMs = Math.max(DEFAULT_TTL_MS, MIN_TTL_ELECTION_TIMEOUTS * cluster.electionMs);
     this.#somebody = cluster.addClient();
   }
 

@@ -29,7 +29,7 @@ function play(seed: number): void {
   pass(world, END_MS);
   const types = answers.map((told) => told.map(({ type }) => type).join(", "));
   expect(types.filter((told) => told === "" || told.includes(","))).toEqual([]);
-  expect(world.parts.map(({ member }) => member.appends.heldBytes)).toEqual([0, 0, 0]);
+  expect(world.parts.map(({ member }) => member.appends.pendingRequestBytes)).toEqual([0, 0, 0]);
 }
 
 function pass(world: MemberWorld, ms: number): void {
@@ -46,7 +46,11 @@ function ask(world: MemberWorld, step: number, answer: Respond): boolean {
     const consistency = rolls.pick(["stale", "linearizable"] as const);
     const from = core.commitIndex + rolls.below(3);
     const waitMs = rolls.below(500);
-    reads.offer({ type: "read", from, maxBytes: 1_000, consistency, waitMs }, answer, nowMs);
+    reads.handleRequest(
+      { type: "read", from, maxBytes: 1_000, consistency, waitMs },
+      answer,
+      nowMs,
+    );
     return true;
   }
   if (core.role !== "leader") return false;
@@ -54,7 +58,7 @@ function ask(world: MemberWorld, step: number, answer: Respond): boolean {
     const { index, members } = core.configuration;
     const { id, role } = rolls.pick(members);
     const change: MembershipChange = { type: role === "learner" ? "promote" : "demote", id };
-    member.offerConfiguration(change, index, answer);
+    member.handleMembershipChange(change, index, answer);
     return true;
   }
   // A large one that comes again takes the place of its first copy.
@@ -67,7 +71,7 @@ function ask(world: MemberWorld, step: number, answer: Respond): boolean {
     : null;
   const payloads = encodePayloads([new Uint8Array(isLarge ? 400_000 : 10)]);
   const request = { clientId, firstSequence, count: 1, sessionStartIndex: 0, ifLast, payloads };
-  member.appends.offer({ type: "append", ...request }, answer, nowMs);
+  member.appends.handleRequest({ type: "append", ...request }, answer, nowMs);
   return true;
 }
 
@@ -83,7 +87,7 @@ it("a read that a follower asked of a leader that died is answered by the next o
   const told: Response[] = [];
   const read = { type: "read", from: 1, maxBytes: 1, consistency: "linearizable" } as const;
   const answer = (response: Response): void => void told.push(response);
-  follower?.member.reads.offer({ ...read, waitMs: 0 }, answer, world.nowMs);
+  follower?.member.reads.handleRequest({ ...read, waitMs: 0 }, answer, world.nowMs);
   pass(world, 1_900);
   expect(told).toMatchObject([{ type: "records" }]);
 });

@@ -222,7 +222,7 @@ describe("the leader's append queue", () => {
       for (const first of [1, 2]) offer(A, first);
       offer(B, 2);
       commit(1);
-      queue.leadershipLost();
+      queue.handleLeadershipLost();
       expect(answers()).toEqual(["a1 at 1 t1", "b2 not leader", "a2 unknown"]);
       expect(queue.nextDeadlineMs()).toBe(Infinity);
       leader.truncate(2);
@@ -261,7 +261,7 @@ function leader(disk = new MemoryDisk(), firstIndex = 1) {
     const given = { clientId, firstSequence, sessionStartIndex: 1, count: 1, ifLast: null };
     const told: Response[] = [];
     const request = { type: "append", ...given, payloads: encodePayloads([payload]) } as const;
-    queue.offer(request, (response) => void told.push(response), 1);
+    queue.handleRequest(request, (response) => void told.push(response), 1);
     return told[0] ?? null;
   };
   return { log, offer };
@@ -312,7 +312,7 @@ class Stage {
   goesOn(nowMs: number): boolean {
     const { role, commitIndex, unflushedBytes, writing } = this;
     const core = { role, commitIndex, lastIndex: 7 } as Core;
-    return this.groupCommit.goesOn(
+    return this.groupCommit.shouldDelayWrite(
       core,
       { unflushedBytes, isFlushing: writing } as LogStore,
       nowMs,
@@ -352,7 +352,7 @@ it("never waits for as much as the leader may have in flight to it", () => {
   const groupCommit = new GroupCommit(212_992);
   const core = { role: "follower", commitIndex: 7, lastIndex: 7 } as Core;
   const goesOn = (unflushedBytes: number): boolean =>
-    groupCommit.goesOn(core, { unflushedBytes, isFlushing: false } as LogStore, 100);
+    groupCommit.shouldDelayWrite(core, { unflushedBytes, isFlushing: false } as LogStore, 100);
   expect(goesOn(50_000)).toBe(true);
   expect(goesOn(212_992 / 4)).toBe(false);
 });

@@ -101,7 +101,7 @@ const breaks: readonly (readonly [string, Break])[] = [
   [
     "a datagram comes in",
     ({ replica: member }, client) => {
-      Object.assign(member!.appends, { offer: broken });
+      Object.assign(member!.appends, { handleRequest: broken });
       return client.send("x");
     },
   ],

@@ -40,7 +40,7 @@ describe("--if-last", () => {
     leader.answerRounds(null);
     expect(answers()).toEqual(["unheard busy"]);
     offer(B, 1, { ifLast, name: "deposed" });
-    queue.leadershipLost();
+    queue.handleLeadershipLost();
     leader.answerRounds();
     expect(answers()).toEqual(["deposed not leader"]);
     expect(queue.sizes).toEqual({ held: 0, waiting: 0 });

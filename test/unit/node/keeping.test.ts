@@ -4,9 +4,9 @@
 import { describe, expect, it } from "vitest";
 import type { RetentionPolicy } from "../../../src/base/types.ts";
 import {
-  firstKept,
-  Keeping,
-  type KeepingDependencies,
+  firstRetainedBySegment,
+  LogTrimmer,
+  type LogTrimmerDependencies,
 } from "../../../src/node/replica/log-trimmer.ts";
 import { encodeRetention, encodeTrim } from "../../../src/protocol/control-command.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
@@ -58,7 +58,9 @@ describe("the first entry that is kept", () => {
     ["never falls", { bytes: 8 }, logOf([4, 4, 4], 2, 15), 32, null, 15],
     ["counts no more what goes already", { bytes: 4 }, logOf([4, 4, 4], 2, 11), 32, null, 21],
   ])("%s", (_, rule, log, commitIndex, wallMs, expected) => {
-    expect(firstKept({ ...ALL, ...rule }, log, { commitIndex }, wallMs)).toBe(expected);
+    expect(firstRetainedBySegment({ ...ALL, ...rule }, log, { commitIndex }, wallMs)).toBe(
+      expected,
+    );
   });
 });
 
@@ -71,7 +73,7 @@ function leader(log = logOf([4, 4, 4], 2)) {
   const clusterClock = { agreedTimeMs: () => time.agreed, steadyTimeMs: () => time.steady };
   const append = (kind: number, payload: Uint8Array): number =>
     32 + written.push({ kind, payload });
-  const keeping = new Keeping(stub<KeepingDependencies>({ core, log, clusterClock, append }));
+  const keeping = new LogTrimmer(stub<LogTrimmerDependencies>({ core, log, clusterClock, append }));
   return { core, log, written, keeping, time };
 }
 
@@ -82,36 +84,36 @@ describe("a rule that is typed", () => {
   it("is told what it would let go, and changes nothing while it is tried", () => {
     const { keeping, written } = leader();
     const answer = { index: 0, response: { type: "retained", firstEntry: 11 } };
-    expect(keeping.offer({ ...request, replacesIndex: null })).toEqual(answer);
+    expect(keeping.handleRequest({ ...request, replacesIndex: null })).toEqual(answer);
     expect(written).toEqual([]);
   });
 
   it("is written once, however often it comes, and no late copy of it replaces the next one", () => {
     const { keeping, written, log } = leader();
     const answer = { index: 34, response: { type: "retained", firstEntry: 11 } };
-    expect(keeping.offer(request)).toEqual(answer);
+    expect(keeping.handleRequest(request)).toEqual(answer);
     log.state.summary.retention = { index: 33, policy: rule };
     log.state.summary.trim = { index: 34, firstEntry: 11 };
-    expect(keeping.offer(request)).toEqual(answer);
+    expect(keeping.handleRequest(request)).toEqual(answer);
     expect(written).toEqual([
       { kind: RECORD_KIND.retention, payload: encodeRetention(rule) },
       { kind: RECORD_KIND.trim, payload: encodeTrim(11) },
     ]);
     log.state.summary.retention = { index: 40, policy: ALL };
-    expect(keeping.offer(request).response).toMatchObject({ code: "outdated" });
+    expect(keeping.handleRequest(request).response).toMatchObject({ code: "outdated" });
     expect(written).toHaveLength(2);
   });
 
   it("lets entries go once it is committed, and does not say so twice", () => {
     const { keeping, written, log } = leader();
     log.state.summary.retention = { index: 33, policy: rule };
-    keeping.look(0);
+    keeping.applyRetentionPolicy(0);
     expect(written).toEqual([]);
     log.state.summary.retention = { index: 32, policy: rule };
-    keeping.look(0);
+    keeping.applyRetentionPolicy(0);
     expect(written).toEqual([{ kind: RECORD_KIND.trim, payload: encodeTrim(11) }]);
     log.state.summary.trim = { index: 33, firstEntry: 11 };
-    keeping.look(1_000);
+    keeping.applyRetentionPolicy(1_000);
     expect(written).toHaveLength(1);
   });
 
@@ -119,8 +121,8 @@ describe("a rule that is typed", () => {
     const { keeping, written, log, core } = leader();
     log.state.summary.retention = { index: 5, policy: rule };
     core.commitIndex = 31;
-    keeping.look(0);
-    expect(keeping.offer(request).response).toMatchObject({ code: "busy" });
+    keeping.applyRetentionPolicy(0);
+    expect(keeping.handleRequest(request).response).toMatchObject({ code: "busy" });
     expect(written).toEqual([]);
   });
 });
@@ -130,16 +132,16 @@ describe("entries that are let go once", () => {
     const { keeping, written, log } = leader();
     const request = { type: "trim", firstEntry: 15 } as const;
     const answer = { index: 33, response: { type: "retained", firstEntry: 15 } };
-    expect(keeping.offer(request)).toEqual(answer);
+    expect(keeping.handleRequest(request)).toEqual(answer);
     log.state.summary.trim = { index: 33, firstEntry: 15 };
-    expect(keeping.offer(request)).toEqual(answer);
-    expect(keeping.offer({ ...request, firstEntry: 2 })).toEqual(answer);
+    expect(keeping.handleRequest(request)).toEqual(answer);
+    expect(keeping.handleRequest({ ...request, firstEntry: 2 })).toEqual(answer);
     expect(written).toEqual([{ kind: RECORD_KIND.trim, payload: encodeTrim(15) }]);
   });
 
   it("are committed ones: more is refused, not lowered, or each copy would let go more", () => {
     const { keeping, written } = leader();
-    expect(keeping.offer({ type: "trim", firstEntry: 33 }).response).toMatchObject({
+    expect(keeping.handleRequest({ type: "trim", firstEntry: 33 }).response).toMatchObject({
       code: "bad request",
       text: "cannot trim before index 33 because the last committed index is 32",
     });
@@ -149,13 +151,13 @@ describe("entries that are let go once", () => {
 
 it("entries go by their age once most voters have agreed on the time for long enough", () => {
   const { keeping, log, written, time } = leader();
-  expect(keeping.isTimeless).toBe(false);
+  expect(keeping.lacksAgreedTime).toBe(false);
   log.state.summary.retention = { index: 5, policy: { bytes: null, ageMs: 5 } };
-  keeping.look(0);
-  expect([keeping.isTimeless, written.length]).toEqual([false, 0]);
+  keeping.applyRetentionPolicy(0);
+  expect([keeping.lacksAgreedTime, written.length]).toEqual([false, 0]);
   time.steady = 8;
-  keeping.look(0);
+  keeping.applyRetentionPolicy(0);
   expect(written).toEqual([{ kind: RECORD_KIND.trim, payload: encodeTrim(21) }]);
   time.agreed = null;
-  expect(keeping.isTimeless).toBe(true);
+  expect(keeping.lacksAgreedTime).toBe(true);
 });

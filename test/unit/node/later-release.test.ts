@@ -42,7 +42,8 @@ it("they refuse that record, elect another leader, and it is taken back", () => 
   until(() => world.parts.some(isLeader));
   const leader = world.parts.find(isLeader)!;
   later = leader;
-  const index = leader.member.appendOwn(RECORD_KIND.format, encodeFormat(LATER)) ?? Infinity;
+  const index =
+    leader.member.proposeInternalEntry(RECORD_KIND.format, encodeFormat(LATER)) ?? Infinity;
   expect(leader.member.log.state.summary.format).toBe(LATER);
   until(() => world.parts.every(({ member: { core } }) => core.commitIndex >= index));
   expect(world.parts.map(({ member }) => member.log.state.summary.format)).toEqual([

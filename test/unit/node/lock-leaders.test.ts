@@ -37,7 +37,7 @@ class Lab {
 
   ask(ask: LeaseRequest): readonly Response[] {
     const told: Response[] = [];
-    this.leader!.offerName(ask, (response) => void told.push(response), this.world.nowMs);
+    this.leader!.handleLeaseRequest(ask, (response) => void told.push(response), this.world.nowMs);
     return told;
   }
 
@@ -93,7 +93,7 @@ it("2: a token that was released is nobody's, though its release is trimmed", ()
   lab.until(() => lab.held(lab.leader!) === undefined);
   const { core, log } = lab.leader!;
   lab.until(() => core.commitIndex === log.lastIndex);
-  lab.leader!.offerKeep({ type: "trim", firstEntry: core.commitIndex }, () => {});
+  lab.leader!.handleRetentionRequest({ type: "trim", firstEntry: core.commitIndex }, () => {});
   lab.until(() => log.firstEntry > lab.token);
   const told = lab.ask({ type: "get", name: "vip", token: lab.token });
   lab.until(() => told.length > 0);

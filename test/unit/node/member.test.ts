@@ -32,7 +32,7 @@ it("tells an operator what became of an order once that is decided, or that nobo
     };
     const answer = (response: Response): void =>
       void answers.push(response.type === "rejected" ? response.code : response.type);
-    member.offerKeep(request as RetentionRequest, answer);
+    member.handleRetentionRequest(request as RetentionRequest, answer);
   };
   keep(7);
   world.turn(10);

@@ -4,7 +4,10 @@
 import { describe, expect, it, vi } from "vitest";
 import { encode } from "../../../src/base/schema.ts";
 import type { BootstrapRecord } from "../../../src/base/types.ts";
-import { Names, type NamesDependencies } from "../../../src/node/replica/lease-manager.ts";
+import {
+  LeaseManager,
+  type LeaseManagerDependencies,
+} from "../../../src/node/replica/lease-manager.ts";
 import { type Respond, rejection } from "../../../src/node/responses.ts";
 import { decodeControlCommand } from "../../../src/protocol/control-command.ts";
 import {
@@ -49,21 +52,21 @@ class Leader {
     bootstrapRecord: { predecessor: null as Stub<BootstrapRecord["predecessor"]> },
     createdAtMs: 2 * HOUR_MS,
   };
-  readonly names = new Names(
-    stub<NamesDependencies>({
+  readonly names = new LeaseManager(
+    stub<LeaseManagerDependencies>({
       directory: { identity: this.identity },
       timings: this.timings,
       core: this.core,
       log: this.log,
-      reads: { offer: (_, answer) => void this.rounds.push(answer) },
+      reads: { handleRequest: (_, answer) => void this.rounds.push(answer) },
       clock: { monotonicMs: () => this.nowMs, wallMs: () => this.wallMs },
       append: this.append.bind(this),
     }),
   );
 
   constructor() {
-    this.names.leads(0);
-    this.names.look(0);
+    this.names.handleRoleChange(0);
+    this.names.expireLeases(0);
   }
 
   append(kind: RecordKind, payload: Uint8Array): number {
@@ -75,13 +78,15 @@ class Leader {
 
   /** The token of a claim that was written; null: it was not. */
   claim(holder: typeof ANA, kind?: LeaseKind): number | null {
-    return this.names.offer(claim(holder, kind), () => {}, this.nowMs)?.index ?? null;
+    return this.names.handleRequest(claim(holder, kind), () => {}, this.nowMs)?.index ?? null;
   }
 
   /** What is said to a question once a round confirms this leader, or (false) deposes it. */
   ask(ask: LeaseRequest, isConfirmed = true): Response | undefined {
     const told: Response[] = [];
-    expect(this.names.offer(ask, (response) => void told.push(response), this.nowMs)).toBeNull();
+    expect(
+      this.names.handleRequest(ask, (response) => void told.push(response), this.nowMs),
+    ).toBeNull();
     this.answerRounds(isConfirmed);
     return told[0];
   }
@@ -100,7 +105,7 @@ class Leader {
   pass(toMs: number): void {
     while (this.names.nextDeadlineMs() <= toMs) {
       this.nowMs = Math.max(this.nowMs, this.names.nextDeadlineMs());
-      this.names.look(this.nowMs);
+      this.names.expireLeases(this.nowMs);
     }
     this.nowMs = toMs;
   }
@@ -152,7 +157,7 @@ describe("a lock is given to another", () => {
   it("T after the last question of its holder came, whenever that is answered", () => {
     const { leader, token } = claimed();
     leader.pass(0.9 * T);
-    leader.names.offer(look(token), () => {}, leader.nowMs);
+    leader.names.handleRequest(look(token), () => {}, leader.nowMs);
     leader.pass(1.5 * T);
     leader.answerRounds();
     expectLostAt(leader, 1.9 * T);
@@ -162,9 +167,9 @@ describe("a lock is given to another", () => {
     const leader = new Leader();
     leader.claim(ANA);
     leader.pass(0.5 * T);
-    leader.names.leads(null);
+    leader.names.handleRoleChange(null);
     leader.pass(0.8 * T);
-    leader.names.leads(leader.nowMs);
+    leader.names.handleRoleChange(leader.nowMs);
     expectLostAt(leader, 1.8 * T);
   });
 
@@ -172,7 +177,11 @@ describe("a lock is given to another", () => {
     const { leader, token } = claimed();
     for (let atMs = 1_000; atMs < T; atMs += 1_000) {
       leader.pass(atMs);
-      leader.names.offer({ type: "wait", name: "vip", token, waitMs: 2_000 }, () => {}, atMs);
+      leader.names.handleRequest(
+        { type: "wait", name: "vip", token, waitMs: 2_000 },
+        () => {},
+        atMs,
+      );
       leader.ask(claim(BEN));
       leader.ask(look(0));
       leader.ask(look(7));
@@ -204,7 +213,7 @@ describe("a question", () => {
   it("7: whose round ends after the release is not answered with yes", () => {
     const { leader, token } = claimed();
     const told: Response[] = [];
-    leader.names.offer(look(token), (response) => void told.push(response), leader.nowMs);
+    leader.names.handleRequest(look(token), (response) => void told.push(response), leader.nowMs);
     leader.pass(T);
     leader.answerRounds();
     expect(told).toEqual([]);
@@ -235,7 +244,11 @@ describe("a question", () => {
     const told: Response[] = [];
     const wait = { type: "wait", name: "vip", token, waitMs: 1_000 } as const;
     const ask = (): null =>
-      leader.names.offer(wait, (response) => void told.push(response), leader.nowMs) as null;
+      leader.names.handleRequest(
+        wait,
+        (response) => void told.push(response),
+        leader.nowMs,
+      ) as null;
     ask();
     leader.pass(999);
     expect(told).toEqual([]);
@@ -244,7 +257,11 @@ describe("a question", () => {
     leader.pass(1_000);
     expect(told).toMatchObject([{ rows: [{ holder: ANA }] }]);
     ask();
-    leader.names.offer({ type: "release", name: "vip", token, deletes: false }, () => {}, 1_000);
+    leader.names.handleRequest(
+      { type: "release", name: "vip", token, deletes: false },
+      () => {},
+      1_000,
+    );
     leader.pass(1_001);
     expect(told.length).toBe(1);
     leader.commit();
@@ -259,7 +276,7 @@ describe("a question", () => {
     let told = 0;
     for (let atMs = 0; atMs < 1_000; atMs++) {
       leader.pass(atMs);
-      leader.names.offer(wait, () => void told++, atMs);
+      leader.names.handleRequest(wait, () => void told++, atMs);
     }
     leader.pass(2_100);
     leader.answerRounds();
@@ -302,7 +319,7 @@ describe("the leader of a restored cluster", () => {
 
 describe("a leader with 1,024 unfinished jobs", () => {
   const startJob = (leader: Leader, name: string) =>
-    leader.names.offer({ ...claim(ANA, "once"), name }, () => {}, leader.nowMs);
+    leader.names.handleRequest({ ...claim(ANA, "once"), name }, () => {}, leader.nowMs);
 
   function leaderWithFullTable(): Leader {
     const leader = new Leader();

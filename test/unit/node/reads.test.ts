@@ -1,7 +1,7 @@
 /** Linearizable reads and long polls against a scripted core and log. */
 
 import { describe, expect, it } from "vitest";
-import { Reads } from "../../../src/node/replica/read-queue.ts";
+import { ReadQueue } from "../../../src/node/replica/read-queue.ts";
 import type { ReadRequest } from "../../../src/protocol/requests.ts";
 import type { Response } from "../../../src/protocol/responses.ts";
 import { FakeLeader } from "../../support/node/fake-leader.ts";
@@ -11,12 +11,12 @@ function setUp(...sizes: readonly number[]) {
   const leader = new FakeLeader();
   for (const size of sizes) leader.push("a".repeat(32), 1, size);
   leader.commitIndex = leader.lastIndex;
-  const reads = new Reads(leader.deps);
+  const reads = new ReadQueue(leader.deps);
   const answers: Response[] = [];
   const offer = (change: Partial<ReadRequest> = {}): void => {
     const from = { from: 1, maxBytes: 1 << 20, waitMs: 0 };
     const request = { type: "read", consistency: "linearizable", ...from, ...change } as const;
-    reads.offer(request, (response) => void answers.push(response), 0);
+    reads.handleRequest(request, (response) => void answers.push(response), 0);
   };
   return { leader, reads, answers, offer };
 }
@@ -26,7 +26,7 @@ describe("a linearizable read", () => {
     const { leader, reads, answers, offer } = setUp(2, 3, 1);
     leader.firstEntry = 6;
     for (let from = 1; from <= 6; from++) offer({ from });
-    for (const readId of leader.askedHere) reads.indexKnown(readId, 6, 1);
+    for (const readId of leader.askedHere) reads.handleReadIndex(readId, 6, 1);
     const refusals = answers.slice(0, -1);
     expect(refusals).toHaveLength(5);
     for (const refusal of refusals) expect(refusal).toMatchObject({ code: "trimmed", number: 6 });
@@ -36,13 +36,13 @@ describe("a linearizable read", () => {
   it("does not hold the loop with many others: each turn answers some", () => {
     const { leader, reads, answers, offer } = setUp(...Array.from({ length: 50 }, () => 1_000));
     for (let reader = 0; reader < 30; reader++) offer();
-    for (const readId of leader.askedHere) reads.indexKnown(readId, 50_000, 1);
+    for (const readId of leader.askedHere) reads.handleReadIndex(readId, 50_000, 1);
     expect(answers.length).toBeGreaterThan(0);
     expect(answers.length).toBeLessThan(15);
     for (let turn = 1; turn < 5; turn++) {
       const nowMs = turn * 1_000;
-      reads.beginTurn();
-      reads.sweep(nowMs);
+      reads.beginIteration();
+      reads.processPending(nowMs);
       if (answers.length < 30) expect(reads.nextDeadlineMs()).toBe(nowMs + 1);
     }
     expect(answers.filter(({ type }) => type === "records")).toHaveLength(30);
@@ -72,9 +72,9 @@ describe("a stale read", () => {
     for (const from of [3, 6]) offer({ consistency, from, waitMs: 1_000 });
     expect([answers, reads.nextDeadlineMs()]).toEqual([[], 1_000]);
     leader.commitIndex = 5;
-    reads.sweep(10);
+    reads.processPending(10);
     expect(answers).toMatchObject([{ firstIndex: 3, lastIndex: 5 }]);
-    reads.sweep(1_000);
+    reads.processPending(1_000);
     expect(answers[1]).toMatchObject({ type: "records", firstIndex: 6, lastIndex: 5 });
   });
 });

@@ -1,7 +1,7 @@
 /** Asking other members for what this disk lost, and the search for it. */
 
 import { describe, expect, it } from "vitest";
-import { Repair } from "../../../src/node/replica/repair.ts";
+import { PeerRepair } from "../../../src/node/replica/repair.ts";
 import { Scrubber } from "../../../src/node/replica/scrubber.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
 import type { Connection } from "../../../src/transport/types.ts";
@@ -11,7 +11,7 @@ const PEERS = [{}, {}] as unknown as readonly Connection[];
 const ANSWER = { type: "repairResponse", firstIndex: 5, bytes: new Uint8Array(0) } as const;
 
 /** A log whose entries `from` to 7 are missing; an answer brings `brings` of them. */
-function setUp(): { repair: Repair; log: { from: number; brings: number } } {
+function setUp(): { repair: PeerRepair; log: { from: number; brings: number } } {
   const log = { from: 5, brings: 0 };
   const store = {
     get corruptRanges() {
@@ -22,13 +22,13 @@ function setUp(): { repair: Repair; log: { from: number; brings: number } } {
       if (log.from > 7) repaired();
     },
   };
-  return { repair: new Repair({ repair: store } as unknown as LogStore), log };
+  return { repair: new PeerRepair({ repair: store } as unknown as LogStore), log };
 }
 
 /** What an answer heals. */
-function taken(repair: Repair): readonly number[] | null {
+function taken(repair: PeerRepair): readonly number[] | null {
   let range: readonly number[] | null = null;
-  repair.take(ANSWER, (from, to) => (range = [from, to]));
+  repair.handleResponse(ANSWER, (from, to) => (range = [from, to]));
   return range;
 }
 
@@ -36,28 +36,30 @@ describe("repair", () => {
   it("asks on at once as long as answers bring something", () => {
     const { repair, log } = setUp();
     log.brings = 2;
-    expect(repair.ask(PEERS, 0)?.frame).toMatchObject({ from: 5, to: 7 });
+    expect(repair.nextRequest(PEERS, 0)?.frame).toMatchObject({ from: 5, to: 7 });
     expect(taken(repair)).toBeNull();
-    expect(repair.ask(PEERS, 1)?.frame).toMatchObject({ from: 7, to: 7 });
+    expect(repair.nextRequest(PEERS, 1)?.frame).toMatchObject({ from: 7, to: 7 });
     expect(taken(repair)).toEqual([7, 7]);
-    expect(repair.ask(PEERS, 2)).toBeNull();
+    expect(repair.nextRequest(PEERS, 2)).toBeNull();
     expect(repair.nextDeadlineMs()).toBe(Infinity);
   });
 
   it("asks the next member a second later when an answer brought nothing", () => {
     const { repair } = setUp();
-    const first = repair.ask(PEERS, 0)?.connection;
+    const first = repair.nextRequest(PEERS, 0)?.connection;
     expect(taken(repair)).toBeNull();
-    expect(repair.ask(PEERS, 1)).toBeNull();
+    expect(repair.nextRequest(PEERS, 1)).toBeNull();
     expect(repair.nextDeadlineMs()).toBe(1_000);
-    expect(repair.ask(PEERS, 1_000)?.connection).not.toBe(first);
+    expect(repair.nextRequest(PEERS, 1_000)?.connection).not.toBe(first);
   });
 });
 
 it("what was let go is answered with the head of this log, up to the last entry in front of it", () => {
   const log = { baseIndex: 10, firstEntry: 12, readSnapshot: () => ANSWER.bytes, read: () => null };
-  const repair = new Repair(log as unknown as LogStore);
-  const supplied = [10, 11].map((from) => repair.supply({ type: "repairRequest", from, to: 20 }));
+  const repair = new PeerRepair(log as unknown as LogStore);
+  const supplied = [10, 11].map((from) =>
+    repair.handleRequest({ type: "repairRequest", from, to: 20 }),
+  );
   expect(supplied).toMatchObject([{ type: "repairResponse", firstIndex: 11 }, null]);
 });
 
@@ -89,7 +91,7 @@ it("finds what has rotted though nobody reads it, and takes less than 2% of a co
   const scrub = new Scrubber(slow, { ...clock, after: () => () => {}, defer: () => {} });
   /** Runs until a round has ended; gives the part of that time that went into it. */
   const round = (): number => {
-    const { endedMs } = scrub;
+    const { lastPassEndedMs: endedMs } = scrub;
     const beganMs = scrub.nextDeadlineMs();
     for (let workedMs = 0; ;) {
       const turnMs = scrub.nextDeadlineMs();
@@ -98,7 +100,7 @@ it("finds what has rotted though nobody reads it, and takes less than 2% of a co
       scrub.tick();
       log.releaseReadBuffers();
       workedMs += nowMs - turnMs + TURN_MS;
-      if (scrub.endedMs !== endedMs) return workedMs / (nowMs - beganMs);
+      if (scrub.lastPassEndedMs !== endedMs) return workedMs / (nowMs - beganMs);
     }
   };
   // What is written since the start has its turn on the next day.

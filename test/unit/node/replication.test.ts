@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { DivergenceCheck } from "../../../src/node/replica/divergence-check.ts";
-import { raftProblem } from "../../../src/node/replica/frame-validation.ts";
+import { validateRaftFrame } from "../../../src/node/replica/frame-validation.ts";
 import {
   Replication,
   type ReplicationDependencies,
@@ -110,7 +110,7 @@ function append(
 function take({ core, log }: ReturnType<typeof follower>, frame: ReturnType<typeof append>) {
   if (frame.message.type !== "append") throw new Error("an append");
   const replication = new Replication(stub<ReplicationDependencies>({ core, log }));
-  return replication.takeAppend(PEER, frame, frame.message, 0);
+  return replication.handleAppendEntries(PEER, frame, frame.message, 0);
 }
 
 const first = record(1, 1, "one", SEED);
@@ -195,7 +195,7 @@ describe("a node that remembers wrong terms", () => {
       const leads = Object.assign(core, { role: "leader", term: 2, reportSent: () => {} });
       const order = { to: 2, term: 2, round: 7, fromIndex, maxBytes: 1_024, commitIndex: 1 };
       const deps = stub<ReplicationDependencies>({ core: leads, log });
-      new Replication(deps).fulfilSendOrder(order, undefined, 5);
+      new Replication(deps).sendAppendEntries(order, undefined, 5);
     };
     expect(wrong([1, 1, 2], 3)).not.toThrow();
     expect(wrong([1, 1, 1], 3)).toThrow(WRONG);
@@ -204,7 +204,7 @@ describe("a node that remembers wrong terms", () => {
     expect(wrong([1, 1, 1], 4)).toThrow(WRONG);
     const { core, log } = follower(held, [1, 1, 1], null);
     const check = { type: "logChecksum", index: 3, term: 2, checksum: chainOf(third) } as const;
-    expect(() => new DivergenceCheck(core, log).differs(check)).toThrow(WRONG);
+    expect(() => new DivergenceCheck(core, log).isDivergent(check)).toThrow(WRONG);
   });
 });
 
@@ -236,7 +236,7 @@ describe("a leader's send order", () => {
     });
     const connection = isMet ? ({ remote: {} } as Connection) : undefined;
     const replication = new Replication(deps);
-    replication.fulfilSendOrder({ ...order, ...change }, connection, 5);
+    replication.sendAppendEntries({ ...order, ...change }, connection, 5);
     return { told, frames, read };
   }
 
@@ -278,24 +278,24 @@ describe("the comparison of committed chains", () => {
     const check = new DivergenceCheck(core, log);
     const at = (index: number, chain: number) =>
       ({ type: "logChecksum", index, term: 1, checksum: chain }) as const;
-    expect(check.differs(at(2, chainOf(second)))).toBe(false);
-    expect(check.differs(at(2, chainOf(second) ^ 1))).toBe(true);
-    expect(check.differs(at(3, 1))).toBe(false);
+    expect(check.isDivergent(at(2, chainOf(second)))).toBe(false);
+    expect(check.isDivergent(at(2, chainOf(second) ^ 1))).toBe(true);
+    expect(check.isDivergent(at(3, 1))).toBe(false);
     const behind = { commitIndex: 1, termAt: () => 1 } as unknown as Core;
-    expect(new DivergenceCheck(behind, log).differs(at(2, 1))).toBe(false);
+    expect(new DivergenceCheck(behind, log).isDivergent(at(2, 1))).toBe(false);
     const seeking = { checksumAt: () => undefined } as unknown as LogStore;
-    expect(new DivergenceCheck(core, seeking).differs(at(2, 1))).toBe(false);
+    expect(new DivergenceCheck(core, seeking).isDivergent(at(2, 1))).toBe(false);
   });
 
   it("lets go what a leader keeps no more, as far as its log was found to be this one", () => {
     const { core, log, done } = follower([first, second, third], [1, 1, 2], null);
     const check = new DivergenceCheck(core, log);
     const differs = (chain: number): boolean =>
-      check.differs({ type: "logChecksum", index: 2, term: 1, checksum: chain });
-    check.letGo(9);
+      check.isDivergent({ type: "logChecksum", index: 2, term: 1, checksum: chain });
+    check.handleTrimNotice(9);
     expect([differs(chainOf(second) ^ 1), differs(chainOf(second))]).toEqual([true, false]);
-    check.letGo(9);
-    check.letGo(1);
+    check.handleTrimNotice(9);
+    check.handleTrimNotice(1);
     expect(done).toEqual([0, 2, 1].map((index) => `let go before ${index}`));
   });
 
@@ -304,14 +304,16 @@ describe("the comparison of committed chains", () => {
     const leader = { commitIndex: 2, termAt: () => 1 } as unknown as Core;
     const check = new DivergenceCheck(leader, log);
     const sent = () =>
-      check.due().map(({ to, frame }) => [to, frame.type === "logChecksum" && frame.index]);
-    check.peerCommitted(2, 1);
-    check.peerCommitted(3, 5);
+      check
+        .framesToSend()
+        .map(({ to, frame }) => [to, frame.type === "logChecksum" && frame.index]);
+    check.recordPeerCommit(2, 1);
+    check.recordPeerCommit(3, 5);
     expect(sent()).toEqual([
       [2, 1],
       [3, 2],
     ]);
-    check.peerCommitted(2, 2);
+    check.recordPeerCommit(2, 2);
     expect(sent()).toEqual([
       [2, 2],
       [3, 2],
@@ -364,7 +366,7 @@ const configuration = { index: 0, members: [] };
 
 function snapshot(bytes: Uint8Array, lastIndex = 0, lastTerm = 0): string | null {
   const message = snapshotMessage(1, lastIndex, lastTerm, configuration);
-  return raftProblem({ type: "raft", message, bytes }, log);
+  return validateRaftFrame({ type: "raft", message, bytes }, log);
 }
 
 describe("a snapshot's head", () => {

@@ -120,8 +120,8 @@ it.each([
 it("whoever may send may use locks", () => {
   const asked: string[] = [];
   const member = {
-    offerName: ({ type }: { type: string }) => void asked.push(type),
-    appends: { offer: ({ type }: { type: string }) => void asked.push(type) },
+    handleLeaseRequest: ({ type }: { type: string }) => void asked.push(type),
+    appends: { handleRequest: ({ type }: { type: string }) => void asked.push(type) },
   };
   const lock = { name: "vip", token: 4 };
   const append = {
@@ -199,8 +199,11 @@ describe("members replace", () => {
         },
         member: {
           core: { role: "leader", configuration: { index: 1, members } },
-          offerConfiguration: (_: unknown, index: number, answer: (response: Response) => void) =>
-            answer({ type: "done", text: `compared with ${index}`, configuration: null }),
+          handleMembershipChange: (
+            _: unknown,
+            index: number,
+            answer: (response: Response) => void,
+          ) => answer({ type: "done", text: `compared with ${index}`, configuration: null }),
         },
       },
     );

@@ -2,8 +2,8 @@
 
 import { MAX_PAYLOADS_BYTES } from "../../../../src/base/limits.ts";
 import type { LogIndex, MonotonicMs, Term } from "../../../../src/base/types.ts";
-import { WAITERS_MAX } from "../../../../src/node/replica/append-queue.ts";
-import { HELD_MAX } from "../../../../src/node/replica/held-requests.ts";
+import { MAX_PENDING_RECORDS } from "../../../../src/node/replica/append-queue.ts";
+import { MAX_HELD_REQUESTS } from "../../../../src/node/replica/held-requests.ts";
 import type { Replica } from "../../../../src/node/replica/replica.ts";
 import { DEFAULT_LIMITS } from "../../../../src/node/types.ts";
 import type { Role } from "../../../../src/raft/types.ts";
@@ -73,14 +73,14 @@ export const firstEntry: Invariant = {
 export const boundedMemory: Invariant = {
   name: "Bounded memory",
   watch({ cluster: { plan } }) {
-    const { maxSessions: maxSessions, maxCacheBytes: maxCacheBytes } = plan.limits;
+    const { maxSessions, maxCacheBytes } = plan.limits;
     // What is not durable yet stays: no more than clients have under way, and a page.
     const underWay = plan.clients * plan.outstanding + 2;
     return {
       sampled({ id }, { core, sizes }) {
         const limits: readonly (readonly [what: string, is: number, most: number])[] = [
-          ["requests held", sizes.held, HELD_MAX],
-          ["records waiting", sizes.waiting, WAITERS_MAX],
+          ["requests held", sizes.held, MAX_HELD_REQUESTS],
+          ["records waiting", sizes.waiting, MAX_PENDING_RECORDS],
           ["sessions", sizes.sessions, maxSessions],
           ["bytes of records", sizes.cacheBytes, maxCacheBytes + underWay * MAX_PAYLOADS_BYTES],
           ["connections", sizes.connections, MAX_CLIENT_CONNECTIONS + MAX_NODE_CONNECTIONS],

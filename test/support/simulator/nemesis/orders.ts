@@ -96,5 +96,5 @@ export const trim: Nemesis = {
 
 /** False: this member does not lead, or takes nothing now. */
 export function letGo(member: Replica, firstEntry: LogIndex): boolean {
-  return member.appendOwn(RECORD_KIND.trim, encodeTrim(firstEntry)) !== null;
+  return member.proposeInternalEntry(RECORD_KIND.trim, encodeTrim(firstEntry)) !== null;
 }
