@@ -15,7 +15,7 @@ export async function promptUser(
   context: CommandContext,
 ): Promise<string | null> {
   const { terminal, argv, signal } = context;
-  if (!terminal.inputIsTerminal) {
+  if (!terminal.stdinIsTerminal) {
     const optionsEnd = argv.includes("--") ? argv.indexOf("--") : argv.length;
     const retryCommand = formatCommandLine({
       ...context,
@@ -32,7 +32,7 @@ export async function promptUser(
       once: true,
     });
   });
-  return Promise.race([terminal.ask(question), interrupted]);
+  return Promise.race([terminal.prompt(question), interrupted]);
 }
 
 /**
@@ -48,6 +48,6 @@ export async function confirmAction(
 ): Promise<boolean> {
   const answer = await promptUser(`${question} [y/N] `, context);
   if (/^y(es)?$/i.test(answer ?? "")) return true;
-  context.terminal.say(declinedMessage);
+  context.terminal.printMessage(declinedMessage);
   return false;
 }

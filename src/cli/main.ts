@@ -21,7 +21,7 @@ import { CommandError, EXIT, UsageError, type ExitCode } from "./exit-codes.ts";
 import { formatGuide, GUIDE_NAMES, GUIDES } from "./help/guides.ts";
 import { formatCommandHelp, formatMainHelp } from "./help/usage.ts";
 import { type HostEnvironment, formatExecutable } from "./host/paths.ts";
-import { openTerminal, type ResultsLost } from "./output/terminal.ts";
+import { openTerminal, type OutputFailure } from "./output/terminal.ts";
 import { loadAllCommands, loadCommand, NAMES_AND_ALIASES } from "./registry.ts";
 
 /** The time that an interrupted command with side effects gets to report how far it came. */
@@ -81,7 +81,7 @@ const exitCode = await dispatch(context.argv);
 await terminal.flush();
 const finalExitCode = reportLostOutput(
   exitCode,
-  outputLoss.signal.reason as ResultsLost | undefined,
+  outputLoss.signal.reason as OutputFailure | undefined,
 );
 await terminal.flush();
 exit(finalExitCode);
@@ -178,12 +178,12 @@ function exitCodeAfterAbort(signal: AbortSignal, result: ExitCode, afterMs = 0):
  * Reports a failed write to standard output, and returns the final exit code. A reader that closed
  * the pipe, as in `raft log | head`, is not a failure.
  */
-function reportLostOutput(exitCode: number, lost: ResultsLost | undefined): number {
+function reportLostOutput(exitCode: number, lost: OutputFailure | undefined): number {
   if (lost === undefined || lost.reason === null) return exitCode;
   const hasSucceeded = hasSideEffects && exitCode === 0;
   const outcome = hasSucceeded ? "The command itself succeeded, but its output" : "The output";
   const message = `cannot write to standard output: ${lost.reason}\n${outcome} is incomplete.`;
-  terminal.say(labeled("error", message));
+  terminal.printMessage(labeled("error", message));
   if (exitCode !== 0) return exitCode;
   return hasSucceeded ? EXIT.outcomeUnknown : EXIT.notApplied;
 }
@@ -198,11 +198,11 @@ function reportError(error: unknown, invocation: string, argv: readonly string[]
       exitCode === EXIT.internalError && error instanceof Error ? error.stack : undefined,
     );
   else if (wantsJson(argv))
-    void terminal.out(`${JSON.stringify({ error: message, ...details })}\n`);
+    void terminal.writeOutput(`${JSON.stringify({ error: message, ...details })}\n`);
   else if (failure instanceof UsageError) {
-    for (const problem of failure.problems) terminal.say(labeled("error", problem));
-    if (failure.suggestsHelp) terminal.say(`Run '${invocation} --help' for usage.`);
-  } else if (message !== "") terminal.say(labeled("error", message));
+    for (const problem of failure.problems) terminal.printMessage(labeled("error", problem));
+    if (failure.suggestsHelp) terminal.printMessage(`Run '${invocation} --help' for usage.`);
+  } else if (message !== "") terminal.printMessage(labeled("error", message));
   return interruption.signal.aborted ? EXIT.interrupted : exitCode;
 }
 
@@ -283,6 +283,6 @@ async function formatOverview(): Promise<string> {
 }
 
 function print(text: string): ExitCode {
-  void terminal.out(`${text}\n`);
+  void terminal.writeOutput(`${text}\n`);
   return 0;
 }

@@ -22,12 +22,12 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandLoader>>>> 
   "Cluster management": {
     members: async () => (await import("./commands/members.ts")).membersCommand,
     leader: async () => (await import("./commands/leader.ts")).leaderCommand,
-    "transfer-leader": async () => (await import("./commands/leader.ts")).transferCommand,
+    "transfer-leader": async () => (await import("./commands/leader.ts")).transferLeaderCommand,
     clusters: async () => (await import("./commands/clusters.ts")).clustersCommand,
     key: async () => (await import("./commands/key.ts")).keyCommand,
   },
   "Data management": {
-    retention: async () => (await import("./commands/retention.ts")).keepCommand,
+    retention: async () => (await import("./commands/retention.ts")).retentionCommand,
     trim: async () => (await import("./commands/trim.ts")).trimCommand,
     backup: async () => (await import("./commands/backup.ts")).backupCommand,
     restore: async () => (await import("./commands/restore.ts")).restoreCommand,
@@ -39,7 +39,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandLoader>>>> 
   Coordination: {
     lock: async () => (await import("./commands/lock.ts")).lockCommand,
     once: async () => (await import("./commands/lock.ts")).onceCommand,
-    consume: async () => (await import("./commands/lock.ts")).eachCommand,
+    consume: async () => (await import("./commands/lock.ts")).consumeCommand,
   },
   Tools: {
     http: async () => (await import("./commands/http.ts")).httpCommand,

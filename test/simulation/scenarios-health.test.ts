@@ -2,7 +2,7 @@
  *  works. */
 
 import { describe, expect, it } from "vitest";
-import { checkExitCode, renderStatus } from "../../src/cli/output/status-table.ts";
+import { checkExitCode, formatStatus } from "../../src/cli/output/status-table.ts";
 import type { RaftClient } from "../../src/client/client.ts";
 import type { ClusterStatus } from "../../src/client/types.ts";
 import { Hints } from "../../src/diagnostics/command-suggestions.ts";
@@ -23,7 +23,7 @@ async function startCluster(nodes = 3) {
 }
 
 function textOf(status: ClusterStatus): string {
-  return renderStatus(status, new Hints("raft"));
+  return formatStatus(status, new Hints("raft"));
 }
 
 function setSyncMs(machine: Machine, syncMs: number): void {

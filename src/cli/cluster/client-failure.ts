@@ -21,7 +21,7 @@ import {
   describeSuspendedNodes,
 } from "../host/local-nodes.ts";
 import { formatClientError, formatErrorSummary } from "../output/client-errors.ts";
-import { factLines, togetherHints } from "../output/status-table.ts";
+import { formatDiagnosticParagraphs, suggestionsForLocalCluster } from "../output/status-table.ts";
 import { inheritedClusterId } from "./inherited-cluster.ts";
 import type { ClusterTarget } from "./target.ts";
 import { type LocalNodeSummary, formatUnreachable } from "./unreachable-message.ts";
@@ -75,7 +75,7 @@ export function explainClientError(
     else if (status !== null) {
       const facts = diagnoseCluster(status, suspended);
       const reasons = facts.filter(({ type }) => NO_LEADER_CAUSES.has(type));
-      lines.push(...factLines(reasons, status, hints));
+      lines.push(...formatDiagnosticParagraphs(reasons, status, hints));
     }
   }
   return withMessage(lines.join("\n"));
@@ -103,7 +103,7 @@ export function summarizeLocalNodes(
     .map(({ directory }) => readInitialVoters(directory))
     .find((ids) => ids !== null);
   const [{ cluster } = { cluster: "" }] = nodes;
-  const sharedHints = togetherHints(cluster, initialVoters ?? [], nodes, hints);
+  const sharedHints = suggestionsForLocalCluster(cluster, initialVoters ?? [], nodes, hints);
   const suspended = describeSuspendedNodes(nodes, cluster);
   return nodes.flatMap((node): LocalNodeSummary | [] => {
     const { id, lock, directory, dataDir } = node;

@@ -11,7 +11,11 @@ import { advice, entriesText, labeled, shellQuote } from "../../diagnostics/form
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
-import { placelessReceipt, receiptText, summaryLine } from "../output/receipts.ts";
+import {
+  formatDuplicateWithoutIndex,
+  formatAppendResult,
+  formatAppendSummary,
+} from "../output/receipts.ts";
 import type { ClientSession } from "./with-client.ts";
 
 /**
@@ -103,27 +107,32 @@ export class StdinSender {
   async run(): Promise<ExitCode> {
     const { terminal, clock, signal } = this.#context;
     const startedMs = clock.monotonicMs();
-    if (terminal.inputIsTerminal) terminal.say("Type one entry per line. Press Ctrl-D to finish.");
+    if (terminal.stdinIsTerminal)
+      terminal.printMessage("Type one entry per line. Press Ctrl-D to finish.");
     signal.addEventListener("abort", () => terminal.endInput(), { once: true });
     // Warn if lines are waiting for a full batch, because the user may assume that they were sent.
     const isBuffering = () => this.#requestId !== undefined && this.#batchesSent === 0;
     const cancel = clock.after(
       BUFFERING_NOTICE_DELAY_MS,
-      () => isBuffering() && terminal.say(labeled("note", BUFFERING_NOTICE)),
+      () => isBuffering() && terminal.printMessage(labeled("note", BUFFERING_NOTICE)),
     );
     const problem = await Promise.race([this.#sendAll(), this.#waitForInterrupt()]).finally(cancel);
-    terminal.progress("");
+    terminal.showProgress("");
     if (this.#failure !== null) throw this.#toCommandError(this.#failure.error);
     if (problem !== null)
       throw new CommandError(`${problem}\n${this.#formatProgress(false)}`, EXIT.usage);
     if (signal.aborted) {
-      terminal.say(`Interrupted. ${this.#formatProgress(this.#linesSent > this.#linesAppended)}`);
+      terminal.printMessage(
+        `Interrupted. ${this.#formatProgress(this.#linesSent > this.#linesAppended)}`,
+      );
       return EXIT.interrupted;
     }
     if (this.#skippedLines > 0)
-      terminal.say(`Skipped ${entriesText(this.#skippedLines)} ${SKIPPED_EXPLANATION}`);
+      terminal.printMessage(`Skipped ${entriesText(this.#skippedLines)} ${SKIPPED_EXPLANATION}`);
     if (this.#skippedLines === 0 || this.#acknowledged.entries > 0)
-      terminal.say(summaryLine(this.#acknowledged, clock.monotonicMs() - startedMs));
+      terminal.printMessage(
+        formatAppendSummary(this.#acknowledged, clock.monotonicMs() - startedMs),
+      );
     return 0;
   }
 
@@ -249,16 +258,17 @@ export class StdinSender {
     acknowledged.entries += result.count;
     acknowledged.lastIndex = result.index + result.count - 1;
     const isQuiet = this.#args.isEnabled("quiet");
-    if (!isQuiet) await terminal.out(receiptText(result, this.#args.isEnabled("json")));
-    if (isQuiet || !terminal.outIsTerminal)
-      terminal.progress(`Appended ${entriesText(acknowledged.entries)} so far`);
+    if (!isQuiet)
+      await terminal.writeOutput(formatAppendResult(result, this.#args.isEnabled("json")));
+    if (isQuiet || !terminal.stdoutIsTerminal)
+      terminal.showProgress(`Appended ${entriesText(acknowledged.entries)} so far`);
   }
 
   async #skipLines(lines: number): Promise<void> {
     this.#skippedLines += lines;
     if (!this.#args.isEnabled("quiet"))
-      await this.#context.terminal.out(
-        placelessReceipt(this.#args.isEnabled("json")).repeat(lines),
+      await this.#context.terminal.writeOutput(
+        formatDuplicateWithoutIndex(this.#args.isEnabled("json")).repeat(lines),
       );
   }
 

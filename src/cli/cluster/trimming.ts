@@ -10,8 +10,8 @@ import type { CommandContext } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
 import { formatClientError, formatErrorSummary } from "../output/client-errors.ts";
 import {
-  type Retained,
-  type Dated,
+  type RetainedLog,
+  type DatedEntry,
   formatRetained,
   formatTrimmed,
   formatWritten,
@@ -35,11 +35,11 @@ export async function confirmTrim(
   if (isConfirmed) return "deletes";
   const to = firstIndex - 1;
   const newest = (await readFirstEntry(client, { to, last: 1 }, to)) ?? oldest;
-  context.terminal.say(
+  context.terminal.printMessage(
     `This will permanently delete all log entries before index ${firstIndex}${formatWritten(oldest, newest)}.`,
   );
   for (const warning of await consumerWarnings(client, newest.index))
-    context.terminal.say(labeled("warning", warning));
+    context.terminal.printMessage(labeled("warning", warning));
   return (await confirmAction("Continue?", "Nothing was changed.", context))
     ? "deletes"
     : "declined";
@@ -73,7 +73,7 @@ async function consumerWarnings(
 export function readFirstEntryFrom(
   client: Pick<RaftClient, "log">,
   from: LogIndex,
-): Promise<Dated | null> {
+): Promise<DatedEntry | null> {
   return readFirstEntry(client, { from }, from);
 }
 
@@ -83,7 +83,7 @@ async function readFirstEntry(
   client: Pick<RaftClient, "log">,
   range: LogOptions,
   fallbackIndex: LogIndex,
-): Promise<Dated | null> {
+): Promise<DatedEntry | null> {
   try {
     const next = await client.log(range).next();
     return next.done === true ? null : next.value;
@@ -98,7 +98,7 @@ async function readFirstEntry(
  *  because its error would say that nothing was changed. */
 export async function formatAfterChange(
   client: Pick<RaftClient, "log">,
-  log: Retained,
+  log: RetainedLog,
 ): Promise<string> {
   try {
     return formatRetained(log, await readFirstEntryFrom(client, log.firstIndex));

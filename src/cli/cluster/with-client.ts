@@ -147,7 +147,7 @@ function scheduleWaitNotice(
   hints: Hints,
   { clock, terminal }: CommandContext,
 ): () => void {
-  if (!terminal.talkIsTerminal) return () => {};
+  if (!terminal.stderrIsTerminal) return () => {};
   const startMs = clock.monotonicMs();
   const cancellation = new AbortController();
   const report = async (): Promise<void> => {
@@ -156,7 +156,7 @@ function scheduleWaitNotice(
     const reason = await client.diagnoseDelay(targetNodeId, clock.monotonicMs() - startMs);
     if (reason === null) return report();
     if (!cancellation.signal.aborted)
-      terminal.say(asParagraph(`still waiting: ${formatErrorSummary(reason, hints)}`));
+      terminal.printMessage(asParagraph(`still waiting: ${formatErrorSummary(reason, hints)}`));
   };
   void report();
   return () => cancellation.abort();

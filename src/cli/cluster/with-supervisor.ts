@@ -11,7 +11,7 @@ import type { RunOptions, SupervisorOutcome } from "../../supervisor/types.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
-import { silenceTeller } from "../output/availability.ts";
+import { createAvailabilityReporter } from "../output/availability.ts";
 import {
   formatLeaseEvent,
   formatProcessEvent,
@@ -48,8 +48,9 @@ export async function withSupervisor(
   terminal.neverBlock();
   const peers = args.text("peers");
   // cron mails all output, so `raft once` reports progress only to a terminal.
-  const isQuiet = !program.isBoundToLease && !terminal.talkIsTerminal && !args.isEnabled("verbose");
-  const printProgress = isQuiet ? () => {} : (line: string) => terminal.say(line);
+  const isQuiet =
+    !program.isBoundToLease && !terminal.stderrIsTerminal && !args.isEnabled("verbose");
+  const printProgress = isQuiet ? () => {} : (line: string) => terminal.printMessage(line);
   const supervise = async (session: ClientSession): Promise<number> => {
     const { client, cluster, hints } = session;
     if (inheritedLock(cluster, machine.environment) === program.name)
@@ -75,7 +76,7 @@ export async function withSupervisor(
         runner.catchSignals(handler);
       },
       onEvent: (event) => printProgress(formatLeaseEvent(event, file, hints)),
-      onUnavailable: isQuiet ? () => {} : silenceTeller(session, context),
+      onUnavailable: isQuiet ? () => {} : createAvailabilityReporter(session, context),
     });
     return reportOutcome(await task(supervisor), file, hints, printProgress);
   };
@@ -114,7 +115,7 @@ function createRunner(
       clock,
       selfCommand,
       environment: machine.environment,
-      onEvent: (event) => terminal.say(formatProcessEvent(event, file, program.name)),
+      onEvent: (event) => terminal.printMessage(formatProcessEvent(event, file, program.name)),
     });
   } catch (error) {
     throw error instanceof ExecutableLookupError ? lookupFailure(error) : error;

@@ -32,10 +32,11 @@ import { CORRUPT_BACKUP_ADVICE } from "../host/offline-log.ts";
 import { absolutePath } from "../host/paths.ts";
 import { formatRange } from "../output/retained-log.ts";
 
-const ANOTHER = "Leave the existing directory as it is, and back up to a new, empty directory.";
+const NEW_DIRECTORY_ADVICE =
+  "Leave the existing directory as it is, and back up to a new, empty directory.";
 
 /** Error codes with which a network share reports that it has lost its server. */
-const SHARE_UNAVAILABLE = new Set([
+const SHARE_UNAVAILABLE_CODES = new Set([
   ...["ESTALE", "EHOSTDOWN", "EHOSTUNREACH", "ENETUNREACH"],
   ...["ENOTCONN", "ECONNABORTED", "ECONNRESET", "ETIMEDOUT"],
 ]);
@@ -83,10 +84,11 @@ export const backupCommand: RaftCommand = {
   async run(args, context) {
     const directory = absolutePath(context.machine, args.positionals[0] ?? "");
     return withClient(args, context, async (session) => {
-      const result = await addTo(directory, session, context);
+      const result = await backUp(directory, session, context);
       if (args.isEnabled("json"))
-        await context.terminal.out(`${formatJson(session.cluster, directory, result)}\n`);
-      else if (!args.isEnabled("quiet")) await context.terminal.out(`${formatResult(result)}\n`);
+        await context.terminal.writeOutput(`${formatJson(session.cluster, directory, result)}\n`);
+      else if (!args.isEnabled("quiet"))
+        await context.terminal.writeOutput(`${formatResult(result)}\n`);
       return 0;
     });
   },
@@ -101,7 +103,7 @@ interface BackupResult {
   readonly firstAdded: LogIndex;
   readonly addedEntries: number;
   readonly addedBytes: number;
-  readonly source: Source;
+  readonly source: BackupSource;
   readonly tookMs: number;
 }
 
@@ -120,28 +122,28 @@ function formatJson(cluster: string, directory: string, result: BackupResult): s
 }
 
 /** Starts or extends the backup in `directory`. */
-async function addTo(
+async function backUp(
   directory: string,
   { client, cluster, hints }: ClientSession,
   context: CommandContext,
 ): Promise<BackupResult> {
   // Wait for a leader first. If none is elected, the error from this call explains the cause.
   await client.leader({ wait: true });
-  const sources = sourcesOf(await client.status());
-  const { bootstrapRecord: founding } = client;
-  if (founding === null)
+  const sources = chooseSources(await client.status());
+  const { bootstrapRecord } = client;
+  if (bootstrapRecord === null)
     throw new CommandError(
       `cannot back up cluster "${cluster}": it has not been bootstrapped yet, so it has no log`,
       4,
     );
-  const isCreated = makeDirectory(directory);
+  const wasCreated = makeDirectory(directory);
   try {
     const disk = openOfflineDisk(directory);
-    const copy = BackupWriter.open(disk, founding, randomId(systemEntropy));
-    if (copy === OTHER_CLUSTER_REASON || copy === PREDECESSOR_REASON) {
-      const id = shortId(clusterIdOf(founding));
+    const writer = BackupWriter.open(disk, bootstrapRecord, randomId(systemEntropy));
+    if (writer === OTHER_CLUSTER_REASON || writer === PREDECESSOR_REASON) {
+      const id = shortId(clusterIdOf(bootstrapRecord));
       const lines = [
-        `cannot back up cluster "${cluster}" (ID ${id}) to ${directory}: ${copy}`,
+        `cannot back up cluster "${cluster}" (ID ${id}) to ${directory}: ${writer}`,
         advice(
           "Nothing was changed. Keep the existing backup, and back up this cluster to a new directory:",
           hints.command("backup NEW-DIR"),
@@ -153,15 +155,18 @@ async function addTo(
       ];
       throw new CommandError(lines.join("\n"), 8);
     }
-    if (typeof copy === "string")
-      throw new CommandError(`cannot back up to ${directory}: ${copy}\n${ANOTHER}`, 8);
-    const result = await copyLog(copy, client, sources, context);
+    if (typeof writer === "string")
+      throw new CommandError(
+        `cannot back up to ${directory}: ${writer}\n${NEW_DIRECTORY_ADVICE}`,
+        8,
+      );
+    const result = await copyLog(writer, client, sources, context);
     maybeWriteClusterName(disk, cluster);
     return result;
-  } catch (thrown) {
-    throw explained(thrown, directory);
+  } catch (error) {
+    throw toCommandError(error, directory);
   } finally {
-    if (isCreated) maybeRemoveDirectory(directory);
+    if (wasCreated) maybeRemoveDirectory(directory);
   }
 }
 
@@ -171,33 +176,38 @@ async function addTo(
  * @throws {CommandError} If the cluster's log does not continue the backup's log (exit code 8).
  */
 async function copyLog(
-  copy: BackupWriter,
+  writer: BackupWriter,
   client: RaftClient,
-  sources: Source[],
+  sources: BackupSource[],
   { clock, terminal, signal }: CommandContext,
 ): Promise<BackupResult> {
   const startedMs = clock.monotonicMs();
-  const { lastIndex } = copy;
-  const isNew = lastIndex < copy.firstIndex;
-  const entriesUpTo = (index: LogIndex): number =>
+  const { lastIndex } = writer;
+  const isNew = lastIndex < writer.firstIndex;
+  const countAddedEntries = (index: LogIndex): number =>
     countEntriesBetween(
       client.bootstrapRecord?.predecessor ?? null,
-      Math.max(lastIndex, copy.firstIndex - 1),
+      Math.max(lastIndex, writer.firstIndex - 1),
       index,
     );
   let bytes = 0;
   try {
-    for await (const page of pagesOf(client, sources, isNew ? undefined : lastIndex + 1, signal)) {
+    for await (const page of readRecordPages(
+      client,
+      sources,
+      isNew ? undefined : lastIndex + 1,
+      signal,
+    )) {
       const isFirstPage = isNew && bytes === 0;
       // A new backup also stores the cluster's leases (locks, jobs and consumers). Fetch the leases
       // after the first page, so that they are not older than the backup's first entry.
-      const names = isFirstPage ? await client.leases() : [];
+      const leases = isFirstPage ? await client.leases() : [];
       if (isFirstPage && page.firstIndex > 1)
-        copy.setTrimmedSessions(await client.sessionTable(), page.firstIndex);
+        writer.setTrimmedSessions(await client.sessionTable(), page.firstIndex);
       // The first record may begin with entries that have been trimmed.
       const trimmedTo = isFirstPage ? firstRetainedIndex(await client.status()) : 0;
       const firstEntry = Math.max(page.firstIndex, Math.min(trimmedTo, page.lastIndex));
-      const problem = copy.add(page, names, firstEntry);
+      const problem = writer.add(page, leases, firstEntry);
       if (problem instanceof UnsupportedFormatError)
         throw new CommandError(
           `cannot copy the cluster's log: ${problem.message}\nRun the backup with the same version of raft as the nodes.`,
@@ -205,29 +215,31 @@ async function copyLog(
         );
       if (problem !== null)
         throw new CommandError(
-          `cannot extend the backup: its entries do not match the cluster's log (${problem})\nThe backup probably belongs to another cluster that was restored or recovered from the same log. ${ANOTHER}`,
+          `cannot extend the backup: its entries do not match the cluster's log (${problem})\nThe backup probably belongs to another cluster that was restored or recovered from the same log. ${NEW_DIRECTORY_ADVICE}`,
           8,
         );
       bytes += page.bytes.length;
-      const part = entriesUpTo(page.lastIndex) / Math.max(1, entriesUpTo(page.commitIndex));
-      terminal.progress(`Backing up: ${Math.floor(part * 100)}% (${sizeText(bytes)})`);
+      const fraction =
+        countAddedEntries(page.lastIndex) / Math.max(1, countAddedEntries(page.commitIndex));
+      terminal.showProgress(`Backing up: ${Math.floor(fraction * 100)}% (${sizeText(bytes)})`);
     }
-    copy.close();
-  } catch (thrown) {
+    writer.close();
+  } catch (error) {
     // Unless the disk failed, save the records received so far. They have already been verified,
     // and the next backup continues after them.
-    if (thrown instanceof DiskFailure) copy.discard();
-    else copy.close();
-    throw thrown;
+    if (error instanceof DiskFailure) writer.discard();
+    else writer.close();
+    throw error;
   } finally {
-    terminal.progress("");
+    terminal.showProgress("");
   }
-  if (bytes === 0) await checkLastEntry(copy, pagesOf(client, sources, lastIndex, signal));
+  if (bytes === 0)
+    await checkLastEntry(writer, readRecordPages(client, sources, lastIndex, signal));
   return {
-    first: copy.firstIndex,
-    last: copy.lastIndex,
-    firstAdded: isNew ? copy.firstIndex : lastIndex + 1,
-    addedEntries: entriesUpTo(copy.lastIndex),
+    first: writer.firstIndex,
+    last: writer.lastIndex,
+    firstAdded: isNew ? writer.firstIndex : lastIndex + 1,
+    addedEntries: countAddedEntries(writer.lastIndex),
     addedBytes: bytes,
     source: sources[0],
     tookMs: Math.round(clock.monotonicMs() - startedMs),
@@ -238,36 +250,36 @@ async function copyLog(
  * Returns the leader's first retained index, or 0 if it is unknown. The index comes from the
  * cluster status because `client.retention` fails if this machine reaches only a follower.
  */
-function firstRetainedIndex({ nodes: rows, leader }: ClusterStatus): LogIndex {
-  return rows.find(({ id }) => id === leader)?.firstIndex ?? 0;
+function firstRetainedIndex({ nodes, leader }: ClusterStatus): LogIndex {
+  return nodes.find(({ id }) => id === leader)?.firstIndex ?? 0;
 }
 
 /** Compares the backup's last entry with the cluster's, because two clusters that were restored
  *  from the same backup have different entries at the same indexes. */
 async function checkLastEntry(
-  copy: BackupWriter,
+  writer: BackupWriter,
   pages: AsyncIterable<RecordsResponse>,
 ): Promise<void> {
   for await (const page of pages) {
-    if (copy.matches(page)) return;
+    if (writer.matches(page)) return;
     throw new CommandError(
-      `cannot extend the backup: it belongs to another cluster\n${ANOTHER}`,
+      `cannot extend the backup: it belongs to another cluster\n${NEW_DIRECTORY_ADVICE}`,
       8,
     );
   }
 }
 
 /** The node from which the log is copied. Undefined means the current leader. */
-type Source = NodeId | undefined;
+type BackupSource = NodeId | undefined;
 
 /**
  * Returns the nodes to copy the log from, in order of preference. Followers come first, so that the
  * backup does not slow down the leader.
  */
-function sourcesOf({ nodes: rows }: ClusterStatus): Source[] {
-  const followers = rows.filter(
-    ({ role, member, votingDisabledReason: mute }) =>
-      role === "follower" && member !== "none" && mute === null,
+function chooseSources({ nodes }: ClusterStatus): BackupSource[] {
+  const followers = nodes.filter(
+    ({ role, member, votingDisabledReason }) =>
+      role === "follower" && member !== "none" && votingDisabledReason === null,
   );
   return [...followers.map(({ id }) => id), undefined];
 }
@@ -283,9 +295,9 @@ function sourcesOf({ nodes: rows }: ClusterStatus): Source[] {
  * @param sources - The nodes to read from. The array is rotated in place, so that its first element
  *   is always the node in use.
  */
-export async function* pagesOf(
+export async function* readRecordPages(
   client: RaftClient,
-  sources: Source[],
+  sources: BackupSource[],
   from: LogIndex | undefined,
   signal: AbortSignal,
 ): AsyncGenerator<RecordsResponse, void> {
@@ -314,35 +326,35 @@ export async function* pagesOf(
  * Converts a known backup failure to a `CommandError` with advice for the user. Returns any other
  * error unchanged.
  */
-function explained(thrown: unknown, directory: string): unknown {
-  if (thrown instanceof UnsupportedFormatError)
+function toCommandError(error: unknown, directory: string): unknown {
+  if (error instanceof UnsupportedFormatError)
     return new CommandError(
-      `cannot back up to ${directory}: ${thrown.message}\n${UNSUPPORTED_FORMAT_ADVICE}`,
+      `cannot back up to ${directory}: ${error.message}\n${UNSUPPORTED_FORMAT_ADVICE}`,
       8,
     );
-  if (thrown instanceof CorruptionError) {
-    const corruption = corruptionText(directory, thrown, thrown.message);
+  if (error instanceof CorruptionError) {
+    const corruption = corruptionText(directory, error, error.message);
     return new CommandError(`cannot extend the backup: ${corruption}\n${CORRUPT_BACKUP_ADVICE}`, 7);
   }
-  if (thrown instanceof ConcurrentBackupError)
+  if (error instanceof ConcurrentBackupError)
     return new CommandError(
       `this backup stopped because another one is writing to ${directory}\nThe directory is intact. Run this command again when the other backup has finished.`,
       4,
     );
-  if (thrown instanceof DiskFailure && SHARE_UNAVAILABLE.has(thrown.code))
+  if (error instanceof DiskFailure && SHARE_UNAVAILABLE_CODES.has(error.code))
     return new CommandError(
-      `the backup is incomplete because the network share is unavailable: ${thrown.message}\nRun this command again when the share is available. The backup will continue where it stopped.`,
+      `the backup is incomplete because the network share is unavailable: ${error.message}\nRun this command again when the share is available. The backup will continue where it stopped.`,
       4,
     );
-  if (thrown instanceof DiskFailure && isDiskFull(thrown))
+  if (error instanceof DiskFailure && isDiskFull(error))
     return new CommandError(
-      `the backup is incomplete: ${thrown.message}\nThen run this command again. The backup will continue where it stopped.`,
+      `the backup is incomplete: ${error.message}\nThen run this command again. The backup will continue where it stopped.`,
       4,
     );
-  if (isRaftError(thrown, "TRIMMED"))
+  if (isRaftError(error, "TRIMMED"))
     return new CommandError(
-      `cannot extend the backup in ${directory}: the cluster has trimmed entries that were not backed up yet\nThe log now starts at index ${thrown.details.firstIndex}, so the backup would have a gap. ${ANOTHER}`,
+      `cannot extend the backup in ${directory}: the cluster has trimmed entries that were not backed up yet\nThe log now starts at index ${error.details.firstIndex}, so the backup would have a gap. ${NEW_DIRECTORY_ADVICE}`,
       8,
     );
-  return thrown;
+  return error;
 }

@@ -17,7 +17,7 @@ import { CLIENT_FLAGS, type ClientSession, withClient } from "../cluster/with-cl
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
-import { type Column, renderTable, right } from "../output/table.ts";
+import { type Column, formatTable, right } from "../output/table.ts";
 
 /** The declaration of `raft bench`. */
 export const benchCommand: RaftCommand = {
@@ -70,15 +70,15 @@ export const benchCommand: RaftCommand = {
   exitCodes: [3, 4, 5, 7, 8, 130],
   hasSideEffects: true,
   async run(args, context) {
-    const wish = readWish(args);
-    return withClient(args, context, (session) => bench(session, wish, args, context), {
+    const options = readBenchOptions(args);
+    return withClient(args, context, (session) => runBenchmark(session, options, args, context), {
       defaultTimeoutMs: BENCH.defaultEntryTimeoutMs,
     });
   },
 };
 
 /** Reads the options of `raft bench` and applies their defaults. */
-export function readWish(args: ArgumentReader): BenchWish {
+export function readBenchOptions(args: ArgumentReader): BenchOptions {
   const clients = args.readInteger("clients", "the number of clients", 1, BENCH.maxClients) ?? 1;
   const outstanding = args.readInteger(
     "outstanding",
@@ -95,35 +95,35 @@ export function readWish(args: ArgumentReader): BenchWish {
     (text) => parseSeconds(text, BENCH.minSeconds, BENCH.maxSeconds),
     BENCH.defaultSeconds,
   );
-  const underWay = outstanding ?? Math.max(BENCH.defaultOutstanding, clients);
+  const inFlight = outstanding ?? Math.max(BENCH.defaultOutstanding, clients);
   if (rate !== null && outstanding !== null)
     args.problems.push(
       "--outstanding and --rate cannot be combined, because they are alternative ways to set the load",
     );
-  if (rate === null && underWay < clients)
+  if (rate === null && inFlight < clients)
     args.problems.push(
-      `--outstanding ${underWay} is too low, because each of the ${clients} clients needs at least one entry in flight`,
+      `--outstanding ${inFlight} is too low, because each of the ${clients} clients needs at least one entry in flight`,
     );
-  if (rate === null && underWay * size > BENCH.maxOutstandingBytes)
+  if (rate === null && inFlight * size > BENCH.maxOutstandingBytes)
     args.problems.push(
-      `${underWay} entries of ${size} bytes exceed the limit of ${BENCH.maxOutstandingBytes >> 20} MiB in flight; reduce --outstanding or --entry-size`,
+      `${inFlight} entries of ${size} bytes exceed the limit of ${BENCH.maxOutstandingBytes >> 20} MiB in flight; reduce --outstanding or --entry-size`,
     );
-  return { outstanding: rate === null ? underWay : null, rate, size, seconds, clients };
+  return { outstanding: rate === null ? inFlight : null, rate, size, seconds, clients };
 }
 
-async function bench(
+async function runBenchmark(
   session: ClientSession,
-  wish: BenchWish,
+  options: BenchOptions,
   args: ArgumentReader,
   context: CommandContext,
 ): Promise<ExitCode> {
   const { client, cluster } = session;
   const { terminal, clock } = context;
-  const lastIndex = await lastEntry(session);
+  const lastIndex = await readLastEntryIndex(session);
   // The benchmark's entries stay in the log, so ask an interactive user for confirmation if the log
   // already has entries.
-  if (lastIndex > 0 && !args.isEnabled("yes") && terminal.inputIsTerminal) {
-    terminal.say(
+  if (lastIndex > 0 && !args.isEnabled("yes") && terminal.stdinIsTerminal) {
+    terminal.printMessage(
       `Cluster "${cluster}" already has entries (up to index ${lastIndex}). The entries that the benchmark appends will remain in its log until the log is trimmed.`,
     );
     if (
@@ -132,38 +132,38 @@ async function bench(
       return 4;
   }
   const load = new Load({
-    targets: Array.from({ length: wish.clients }, () => client.session()),
-    form: new EntryForm(runName(systemEntropy(5)), wish.size),
+    targets: Array.from({ length: options.clients }, () => client.session()),
+    form: new EntryForm(runName(systemEntropy(5)), options.size),
     clock,
     timeoutMs: session.timeoutMs,
   });
-  const figures = await run(load, wish, context);
+  const stats = await run(load, options, context);
   const { acknowledged, span } = load.written;
-  let verdict: Verification | null = null;
-  let failure: unknown = figures.failure;
+  let verification: Verification | null = null;
+  let failure: unknown = stats.failure;
   try {
-    tell("verifying the log", context);
+    showPhase("verifying the log", context);
     const from = lastIndex === 0 ? "oldest" : lastIndex + 1;
-    verdict = await load.written.verify(client.log({ from }));
+    verification = await load.written.verify(client.log({ from }));
   } catch (error) {
     // If the cluster stopped responding during the benchmark, reading the log fails too. Report the
     // earlier failure, because it shows the cause.
     failure ??= error;
   }
-  terminal.progress("");
-  const result = { cluster, figures, verdict, acknowledged, span };
-  return conclude(session, wish, result, failure, args, context);
+  terminal.showProgress("");
+  const result = { cluster, stats, verification, acknowledged, span };
+  return reportResult(session, options, result, failure, args, context);
 }
 
 /** Returns the index of the last client entry in the log, or 0 if there is none. */
-async function lastEntry({
+async function readLastEntryIndex({
   client,
-  isTimeoutSpecified: timeoutGiven,
+  isTimeoutSpecified,
   timeoutMs,
 }: ClientSession): Promise<number> {
   let last = 0;
-  const patienceMs = timeoutGiven ? timeoutMs : CLIENT_TIMEOUT_MS;
-  for await (const { index } of client.log({ last: 1, timeoutMs: patienceMs })) last = index;
+  const readTimeoutMs = isTimeoutSpecified ? timeoutMs : CLIENT_TIMEOUT_MS;
+  for await (const { index } of client.log({ last: 1, timeoutMs: readTimeoutMs })) last = index;
   return last;
 }
 
@@ -172,11 +172,11 @@ async function lastEntry({
  */
 async function run(
   load: Load,
-  { outstanding, rate, seconds }: BenchWish,
+  { outstanding, rate, seconds }: BenchOptions,
   context: CommandContext,
 ): Promise<LoadFigures> {
   const { clock, signal } = context;
-  load.onPhase = (phase) => tell(phase, context);
+  load.onPhase = (phase) => showPhase(phase, context);
   const stop = (): void => load.stop();
   signal.addEventListener("abort", stop, { once: true });
   if (signal.aborted) clock.defer(stop);
@@ -186,10 +186,10 @@ async function run(
 }
 
 /** Shows the current phase of the benchmark on standard error. */
-function tell(phase: string, { terminal }: CommandContext): void {
+function showPhase(phase: string, { terminal }: CommandContext): void {
   const line = `${capitalized(phase)}...`;
-  if (terminal.talkIsTerminal) terminal.progress(line);
-  else terminal.say(line);
+  if (terminal.stderrIsTerminal) terminal.showProgress(line);
+  else terminal.printMessage(line);
 }
 
 /**
@@ -198,20 +198,21 @@ function tell(phase: string, { terminal }: CommandContext): void {
  * @param failure - The error that stopped the appends or the verification, or null.
  * @throws {CommandError} If the verification found a problem, or the benchmark failed.
  */
-async function conclude(
+async function reportResult(
   session: ClientSession,
-  wish: BenchWish,
+  options: BenchOptions,
   result: BenchResult,
   failure: unknown,
   args: ArgumentReader,
   { terminal, signal }: CommandContext,
 ): Promise<ExitCode> {
-  const { verdict } = result;
-  const json = benchJson(wish, result, signal.aborted);
+  const { verification } = result;
+  const json = benchJson(options, result, signal.aborted);
   const isJson = args.isEnabled("json");
-  const broken = verdict === null || verdict.problemCount === 0 ? null : formatProblems(verdict);
-  if (!isJson) await terminal.out(`${renderBench(wish, result)}\n`);
-  if (broken !== null) throw new CommandError(broken, 7, json);
+  const problemReport =
+    verification === null || verification.problemCount === 0 ? null : formatProblems(verification);
+  if (!isJson) await terminal.writeOutput(`${formatBenchReport(options, result)}\n`);
+  if (problemReport !== null) throw new CommandError(problemReport, 7, json);
   if (failure !== null) {
     const explained = session.explain(failure);
     if (!(explained instanceof CommandError)) throw explained;
@@ -221,7 +222,7 @@ async function conclude(
       json,
     );
   }
-  if (isJson) await terminal.out(`${JSON.stringify(json)}\n`);
+  if (isJson) await terminal.writeOutput(`${JSON.stringify(json)}\n`);
   return signal.aborted ? 130 : 0;
 }
 
@@ -236,7 +237,7 @@ function formatProblems({ problems, problemCount }: Verification): string {
 }
 
 /** The load that the user requested on the command line. */
-export interface BenchWish {
+export interface BenchOptions {
   /** The number of entries to keep in flight. Null if `--rate` was given. */
   readonly outstanding: number | null;
   /** The number of entries to send per second. Null unless `--rate` was given. */
@@ -250,9 +251,9 @@ export interface BenchWish {
 /** The measurements of one benchmark run, and the result of verifying its entries. */
 export interface BenchResult {
   readonly cluster: string;
-  readonly figures: LoadFigures;
+  readonly stats: LoadFigures;
   /** The result of checking the acknowledged entries. Null if the log could not be read. */
-  readonly verdict: Verification | null;
+  readonly verification: Verification | null;
   /** The number of acknowledged entries, including those of the warm-up. */
   readonly acknowledged: number;
   /** The lowest and highest index of the acknowledged entries. Null if none was acknowledged. */
@@ -260,83 +261,83 @@ export interface BenchResult {
 }
 
 /** The report warns if the benchmark reached less than this fraction of the requested rate. */
-const KEPT_UP_PART = 0.99;
+const MIN_RATE_FRACTION = 0.99;
 /**
  * The shortest time without an acknowledgment that the report mentions. It equals the default
  * minimum election timeout.
  */
-const PAUSE_TOLD_MS = DEFAULT_TIMINGS.electionMinMs;
+const MIN_REPORTED_PAUSE_MS = DEFAULT_TIMINGS.electionMinMs;
 
 const COLUMNS: readonly Column<LoadFigures>[] = [
-  right("ENTRIES/S", (figures) => String(Math.round(figures.entriesPerSecond))),
-  right("BYTES/S", (figures) => sizeText(figures.bytesPerSecond)),
-  right("P50", (figures) => latencyText(figures.p50Us)),
-  right("P90", (figures) => latencyText(figures.p90Us)),
-  right("P99", (figures) => latencyText(figures.p99Us)),
-  right("P99.9", (figures) => latencyText(figures.p999Us)),
-  right("MAX", (figures) => latencyText(figures.maxUs)),
+  right("ENTRIES/S", (stats) => String(Math.round(stats.entriesPerSecond))),
+  right("BYTES/S", (stats) => sizeText(stats.bytesPerSecond)),
+  right("P50", (stats) => formatLatencyCell(stats.p50Us)),
+  right("P90", (stats) => formatLatencyCell(stats.p90Us)),
+  right("P99", (stats) => formatLatencyCell(stats.p99Us)),
+  right("P99.9", (stats) => formatLatencyCell(stats.p999Us)),
+  right("MAX", (stats) => formatLatencyCell(stats.maxUs)),
 ];
 
 /** Formats the benchmark report: the load, a table of measurements, and the verification result. */
-export function renderBench(wish: BenchWish, result: BenchResult): string {
-  const { figures } = result;
-  const table = renderTable(COLUMNS, [figures]);
-  const told = [table, "", ...behindLines(wish, figures), ...pauseLines(figures)];
+export function formatBenchReport(options: BenchOptions, result: BenchResult): string {
+  const { stats } = result;
+  const table = formatTable(COLUMNS, [stats]);
+  const measurements = [table, "", ...formatRateNotes(options, stats), ...formatPauseNotes(stats)];
   return [
-    loadText(wish, result),
+    formatLoad(options, result),
     "",
-    ...(figures.timed === 0 ? [] : told),
-    ...fateLines(wish, result),
+    ...(stats.timed === 0 ? [] : measurements),
+    ...formatVerification(options, result),
   ].join("\n");
 }
 
 /** Returns the `--json` output of `raft bench`. Latencies are in microseconds. */
 export function benchJson(
-  wish: BenchWish,
+  options: BenchOptions,
   result: BenchResult,
   interrupted: boolean,
 ): Record<string, unknown> {
-  const { figures, verdict, acknowledged, span, cluster } = result;
-  const measured = (value: number): number | null => (figures.timed === 0 ? null : value);
+  const { stats, verification, acknowledged, span, cluster } = result;
+  const measured = (value: number): number | null => (stats.timed === 0 ? null : value);
   return {
-    entriesPerSecond: Math.round(figures.entriesPerSecond),
-    bytesPerSecond: Math.round(figures.bytesPerSecond),
-    p50Us: measured(figures.p50Us),
-    p90Us: measured(figures.p90Us),
-    p99Us: measured(figures.p99Us),
-    p999Us: measured(figures.p999Us),
-    maxUs: measured(figures.maxUs),
-    leaderChanges: figures.leaderMoves,
-    longestPauseUs: measured(Math.round(figures.longestPauseMs * 1_000)),
-    longestPauseAtSeconds: measured(Math.round(figures.longestPauseAtMs) / 1_000),
-    verified: verdict?.problemCount === 0 && verdict.verified === acknowledged,
+    entriesPerSecond: Math.round(stats.entriesPerSecond),
+    bytesPerSecond: Math.round(stats.bytesPerSecond),
+    p50Us: measured(stats.p50Us),
+    p90Us: measured(stats.p90Us),
+    p99Us: measured(stats.p99Us),
+    p999Us: measured(stats.p999Us),
+    maxUs: measured(stats.maxUs),
+    leaderChanges: stats.leaderMoves,
+    longestPauseUs: measured(Math.round(stats.longestPauseMs * 1_000)),
+    longestPauseAtSeconds: measured(Math.round(stats.longestPauseAtMs) / 1_000),
+    verified: verification?.problemCount === 0 && verification.verified === acknowledged,
     cluster,
-    clients: wish.clients,
-    entrySize: wish.size,
-    ...(wish.rate === null ? { outstanding: wish.outstanding } : { rate: wish.rate }),
-    seconds: figures.seconds,
-    entries: figures.entries,
+    clients: options.clients,
+    entrySize: options.size,
+    ...(options.rate === null ? { outstanding: options.outstanding } : { rate: options.rate }),
+    seconds: stats.seconds,
+    entries: stats.entries,
     acknowledged,
     firstIndex: span?.firstIndex ?? null,
     lastIndex: span?.lastIndex ?? null,
-    ...(wish.rate === null ? {} : { unsent: figures.unsent, sendDelayP50Us: figures.lateP50Us }),
+    ...(options.rate === null ? {} : { unsent: stats.unsent, sendDelayP50Us: stats.lateP50Us }),
     interrupted,
   };
 }
 
-function loadText(wish: BenchWish, result: BenchResult): string {
-  const { outstanding, rate, size, clients } = wish;
-  const { cluster, figures } = result;
+function formatLoad(options: BenchOptions, result: BenchResult): string {
+  const { outstanding, rate, size, clients } = options;
+  const { cluster, stats } = result;
   const from = countText(clients, "client");
   const load =
     rate === null
       ? `${entriesText(outstanding ?? 0)} in flight`
       : `${entriesText(rate)} per second`;
-  const cutShort = figures.seconds < wish.seconds ? ` of the requested ${wish.seconds} s` : "";
+  const shortfall = stats.seconds < options.seconds ? ` of the requested ${options.seconds} s` : "";
   const duration =
-    figures.timed === 0
+    stats.timed === 0
       ? "Nothing was measured."
-      : `Measured for ${figures.seconds.toFixed(1)} s${cutShort}.`;
+      : `Measured for ${stats.seconds.toFixed(1)} s${shortfall}.`;
   return `Cluster "${cluster}": ${from}, ${load}, ${size} bytes per entry. ${duration}`;
 }
 
@@ -344,16 +345,16 @@ function loadText(wish: BenchWish, result: BenchResult): string {
  * Formats the notes for a run with `--rate`. They include a warning if the cluster or this machine
  * could not keep up with the rate.
  */
-function behindLines({ rate }: BenchWish, figures: LoadFigures): readonly string[] {
+function formatRateNotes({ rate }: BenchOptions, stats: LoadFigures): readonly string[] {
   if (rate === null) return [];
-  const asked = rate * figures.seconds;
+  const requestedEntries = rate * stats.seconds;
   const unsent =
-    figures.unsent === 0 ? "" : ` Scheduled entries that were never sent: ${figures.unsent}.`;
+    stats.unsent === 0 ? "" : ` Scheduled entries that were never sent: ${stats.unsent}.`;
   return [
     "Latency is measured from the time at which each entry was scheduled to be sent.",
-    ...(figures.entries < asked * KEPT_UP_PART
+    ...(stats.entries < requestedEntries * MIN_RATE_FRACTION
       ? [
-          `Only ${Math.round((figures.entries / asked) * 100)}% of the requested rate was reached.${unsent}`,
+          `Only ${Math.round((stats.entries / requestedEntries) * 100)}% of the requested rate was reached.${unsent}`,
         ]
       : []),
   ];
@@ -363,27 +364,27 @@ function behindLines({ rate }: BenchWish, figures: LoadFigures): readonly string
  * Formats a note about leader changes and the longest time without an acknowledgment. Returns no
  * lines if the leader did not change and there was no long pause.
  */
-function pauseLines(figures: LoadFigures): readonly string[] {
-  const { leaderMoves, longestPauseMs, longestPauseAtMs } = figures;
-  if (leaderMoves === 0 && longestPauseMs < PAUSE_TOLD_MS) return [];
+function formatPauseNotes(stats: LoadFigures): readonly string[] {
+  const { leaderMoves, longestPauseMs, longestPauseAtMs } = stats;
+  if (leaderMoves === 0 && longestPauseMs < MIN_REPORTED_PAUSE_MS) return [];
   const times = leaderMoves === 1 ? "once" : `${leaderMoves} times`;
-  const moved = leaderMoves === 0 ? "" : `The leader changed ${times}. `;
-  const at = (longestPauseAtMs / 1_000).toFixed(1);
+  const leaderChangeNote = leaderMoves === 0 ? "" : `The leader changed ${times}. `;
+  const startSeconds = (longestPauseAtMs / 1_000).toFixed(1);
   return [
-    `${moved}The longest time without an acknowledgment was ${formatLatency(longestPauseMs)}, starting ${at} s into the measurement.`,
+    `${leaderChangeNote}The longest time without an acknowledgment was ${formatLatency(longestPauseMs)}, starting ${startSeconds} s into the measurement.`,
   ];
 }
 
-function fateLines({ size }: BenchWish, result: BenchResult): readonly string[] {
-  const { verdict, acknowledged, span } = result;
+function formatVerification({ size }: BenchOptions, result: BenchResult): readonly string[] {
+  const { verification, acknowledged, span } = result;
   if (span === null) return ["No entries were acknowledged."];
   const count = `${entriesText(acknowledged)}, between index ${span.firstIndex} and ${span.lastIndex}`;
   const outcome =
-    verdict === null
+    verification === null
       ? "NOT verified, because the log could not be read."
-      : verdict.problemCount === 0
+      : verification.problemCount === 0
         ? "Verified: each acknowledged entry is in the log exactly once."
-        : `NOT verified: ${verdict.verified} of ${acknowledged} acknowledged entries were found intact at the right index.`;
+        : `NOT verified: ${verification.verified} of ${acknowledged} acknowledged entries were found intact at the right index.`;
   return [
     `Acknowledged, including the warm-up: ${count}.`,
     outcome,
@@ -392,7 +393,7 @@ function fateLines({ size }: BenchWish, result: BenchResult): readonly string[] 
 }
 
 /** Formats a latency in microseconds as text such as "0.52ms", "12.3ms" or "1.90s". */
-function latencyText(us: number): string {
+function formatLatencyCell(us: number): string {
   if (us < 10_000) return `${(us / 1_000).toFixed(2)}ms`;
   if (us < 1_000_000) return `${(us / 1_000).toFixed(1)}ms`;
   return `${(us / 1_000_000).toFixed(2)}s`;

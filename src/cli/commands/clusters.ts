@@ -16,7 +16,7 @@ import {
   formatNameConflict,
   summarizeClusters,
 } from "../output/name-conflict.ts";
-import { type Column, left, renderTable } from "../output/table.ts";
+import { type Column, left, formatTable } from "../output/table.ts";
 
 /** The declaration of `raft clusters`. */
 export const clustersCommand: RaftCommand = {
@@ -57,19 +57,19 @@ export const clustersCommand: RaftCommand = {
   exitCodes: [3, 130],
   async run(args, context) {
     const show = async (session: ClientSession): Promise<ExitCode> => {
-      const heard = await session.client.clusters();
-      if (heard.length === 0)
+      const discovered = await session.client.clusters();
+      if (discovered.length === 0)
         throw new CommandError("no cluster was discovered on this network", 3, { clusters: [] });
-      const conflicts = await findConflicts(heard, session);
+      const conflicts = await findConflicts(discovered, session);
       const summaries = conflicts.flatMap(({ clusters }) => clusters);
-      const clusters = heard.map((cluster) => {
+      const clusters = discovered.map((cluster) => {
         const summary = summaries.find(({ clusterId }) => clusterId === cluster.clusterId);
         const nodes = cluster.nodes.map((one) => ({ ...one, address: formatAddress(one.address) }));
         const { voters = null, lastIndex = null } = summary ?? {};
         return { ...cluster, auth: publicAuth(cluster.auth), voters, lastIndex, nodes };
       });
-      const rows = heard.map((cluster) => {
-        if (cluster.clusterId === null || !hasDuplicateName(cluster, heard)) return cluster;
+      const rows = discovered.map((cluster) => {
+        if (cluster.clusterId === null || !hasDuplicateName(cluster, discovered)) return cluster;
         return { ...cluster, cluster: `${cluster.cluster} (${shortId(cluster.clusterId)})` };
       });
       const byName = rows.toSorted((a, b) => (a.cluster < b.cluster ? -1 : 1));
@@ -78,8 +78,8 @@ export const clustersCommand: RaftCommand = {
       );
       const text = args.isEnabled("json")
         ? JSON.stringify({ clusters })
-        : [renderTable(COLUMNS, byName), ...advice].join("\n\n");
-      await context.terminal.out(`${text}\n`);
+        : [formatTable(COLUMNS, byName), ...advice].join("\n\n");
+      await context.terminal.writeOutput(`${text}\n`);
       return 0;
     };
     return withClient(args, context, show, { isForAllClusters: true });
@@ -90,7 +90,7 @@ export const clustersCommand: RaftCommand = {
  * The maximum number of duplicate cluster names to investigate. The limit is needed because an
  * attacker can forge any number of discovery responses.
  */
-const CONFLICTS_MAX = 4;
+const MAX_CONFLICTS = 4;
 
 /** Two or more running clusters that have the same name. */
 interface NameConflict {
@@ -109,12 +109,14 @@ function hasDuplicateName(one: DiscoveredCluster, all: readonly DiscoveredCluste
 
 /** Queries the nodes of clusters that share a name. Omits clusters whose key this client lacks. */
 async function findConflicts(
-  heard: readonly DiscoveredCluster[],
+  discovered: readonly DiscoveredCluster[],
   { client, cluster: ownName, hints: ownHints }: ClientSession,
 ): Promise<readonly NameConflict[]> {
-  const duplicates = heard.filter((one) => one.clusterId !== null && hasDuplicateName(one, heard));
+  const duplicates = discovered.filter(
+    (one) => one.clusterId !== null && hasDuplicateName(one, discovered),
+  );
   const targets = new Map(duplicates.map((one) => [`${one.cluster} ${one.auth}`, one]));
-  const pending = [...targets.values()].slice(0, CONFLICTS_MAX).map(async (target) => {
+  const pending = [...targets.values()].slice(0, MAX_CONFLICTS).map(async (target) => {
     const name = target.cluster;
     const nodes = await client.survey((survey) => survey.nodes(), target);
     const base = name === ownName ? ownHints : new Hints(ownHints.executable, ` --cluster ${name}`);
@@ -125,15 +127,15 @@ async function findConflicts(
   return (await Promise.all(pending)).filter(({ clusters }) => clusters.length > 1);
 }
 
-function accessText({ version, keyDiffers, auth }: DiscoveredCluster): string {
+function formatAccess({ version, keyDiffers, auth }: DiscoveredCluster): string {
   if (version !== "same") return `incompatible (${version})`;
   if (auth === "open") return "no authentication";
   return keyDiffers ? "different key" : "key required";
 }
 
 const COLUMNS: readonly Column<DiscoveredCluster>[] = [
-  left("CLUSTER", (heard) => heard.cluster),
-  left("ACCESS", accessText),
+  left("CLUSTER", (discovered) => discovered.cluster),
+  left("ACCESS", formatAccess),
   left("STATE", formatClusterState),
   left("NODES", ({ nodes }) => nodes.map((node) => `${node.id} (${node.userHost})`).join(", ")),
 ];

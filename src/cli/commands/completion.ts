@@ -10,7 +10,7 @@ import { GUIDE_NAMES } from "../help/guides.ts";
 const SHELLS = ["bash", "zsh", "fish"] as const;
 
 /** The parts of a command's declaration that shell completion needs. */
-type Completed = Pick<RaftCommand, "name" | "summary" | "positionals" | "args">;
+type CommandSyntax = Pick<RaftCommand, "name" | "summary" | "positionals" | "args">;
 
 /**
  * Creates the declaration of `raft completion`.
@@ -48,9 +48,11 @@ export function createCompletionCommand(
         positionals,
         args: {},
       };
-      const commands: readonly Completed[] = [help, ...all];
+      const commands: readonly CommandSyntax[] = [help, ...all];
       const [shell] = args.positionals;
-      await terminal.out(shell === "fish" ? forFish(commands) : forBash(commands, shell === "zsh"));
+      await terminal.writeOutput(
+        shell === "fish" ? formatFishScript(commands) : formatBashScript(commands, shell === "zsh"),
+      );
       return 0;
     },
   };
@@ -62,9 +64,9 @@ export function createCompletionCommand(
  * The script offers options only after the user has typed a dash, and program names after `--`. If
  * nothing matches, the shell offers file names.
  */
-function forBash(commands: readonly Completed[], isZsh: boolean): string {
+function formatBashScript(commands: readonly CommandSyntax[], isZsh: boolean): string {
   const cases = commands.map(
-    (command) => `    ${command.name}) offered="${wordsAfter(command).join(" ")}" ;;`,
+    (command) => `    ${command.name}) offered="${listCompletions(command).join(" ")}" ;;`,
   );
   return [
     ...(isZsh ? ["autoload -U +X bashcompinit && bashcompinit"] : []),
@@ -83,19 +85,19 @@ function forBash(commands: readonly Completed[], isZsh: boolean): string {
   ].join("\n");
 }
 
-function forFish(commands: readonly Completed[]): string {
+function formatFishScript(commands: readonly CommandSyntax[]): string {
   const quote = (text: string): string => `'${text.replace(/[\\']/g, "\\$&")}'`;
   const lines = commands.flatMap((command) => {
-    const isTyped = `__fish_seen_subcommand_from ${command.name}`;
+    const condition = `__fish_seen_subcommand_from ${command.name}`;
     return [
       `complete -c raft -n __fish_use_subcommand -f -a ${command.name} -d ${quote(command.summary)}`,
       ...(command.positionals.choices ?? []).map(
-        (word) => `complete -c raft -n ${quote(isTyped)} -a ${word}`,
+        (choice) => `complete -c raft -n ${quote(condition)} -a ${choice}`,
       ),
       ...Object.entries(command.args).map(([name, { alias, type, description }]) => {
         const short = alias === undefined ? "" : ` -s ${alias}`;
-        const takes = type === "string" ? " -r" : "";
-        return `complete -c raft -n ${quote(isTyped)} -l ${name}${short}${takes} -d ${quote(description)}`;
+        const requiresValue = type === "string" ? " -r" : "";
+        return `complete -c raft -n ${quote(condition)} -l ${name}${short}${requiresValue} -d ${quote(description)}`;
       }),
     ];
   });
@@ -103,6 +105,10 @@ function forFish(commands: readonly Completed[]): string {
 }
 
 /** Returns the subcommands and options that can follow the name of a command. */
-function wordsAfter({ args, positionals: words }: Completed): readonly string[] {
-  return [...(words.choices ?? []), ...Object.keys(args).map((name) => `--${name}`), "--help"];
+function listCompletions({ args, positionals }: CommandSyntax): readonly string[] {
+  return [
+    ...(positionals.choices ?? []),
+    ...Object.keys(args).map((name) => `--${name}`),
+    "--help",
+  ];
 }

@@ -66,11 +66,11 @@ export const httpCommand: RaftCommand = {
       // Under `raft up --http`, the output cannot block, because the parent process always reads
       // it.
       if (parent === null) dropLinesIfBlocked(logOptions, context);
-      const gateway = openOrExplain(address, { client, node, token, version, clock });
+      const gateway = startGateway(address, { client, node, token, version, clock });
       const subject = parent === null ? `the log of cluster "${cluster}"` : "the log";
       for (const message of formatAddresses(subject, address, token !== null, localHosts(false)))
         log({ event: "http.listening", message, fields: { address: formatAddress(address) } });
-      const warning = formatWarning(auth === "key", tokenFile);
+      const warning = formatAccessWarning(auth === "key", tokenFile);
       if (warning !== null) log({ event: "http.insecure", message: warning });
       if (parent !== null) parent.reportListening();
       else {
@@ -117,7 +117,7 @@ const LISTEN_ERRORS: Readonly<Record<string, string>> = {
  *
  * @throws {CommandError} If the gateway cannot listen on that address (exit code 8).
  */
-function openOrExplain(address: Address, options: GatewayOptions): Gateway {
+function startGateway(address: Address, options: GatewayOptions): Gateway {
   try {
     return openGateway(address, options);
   } catch (error) {
@@ -139,12 +139,12 @@ export function formatAddresses(
   machineHosts: readonly string[],
 ): readonly string[] {
   const hosts = host === "0.0.0.0" ? [...new Set(["127.0.0.1", ...machineHosts])] : [host];
-  const urls = (some: readonly string[], path: string): string =>
-    some.map((one) => `http://${one}:${port}${path}`).join(" and ");
+  const urls = (urlHosts: readonly string[], path: string): string =>
+    urlHosts.map((urlHost) => `http://${urlHost}:${port}${path}`).join(" and ");
   if (hasToken)
     return [`serving ${subject} at ${urls(hosts, "/log")} (requests need the bearer token)`];
   const local = hosts.filter(isLoopback);
-  const remote = hosts.filter((one) => !isLoopback(one));
+  const remote = hosts.filter((urlHost) => !isLoopback(urlHost));
   const lines = local.length > 0 ? [`serving ${subject} at ${urls(local, "/log")}`] : [];
   if (remote.length === 0) return lines;
   return [
@@ -154,8 +154,8 @@ export function formatAddresses(
 }
 
 /** Returns a warning if other users of this machine can access the log, and otherwise null. */
-function formatWarning(isKeyed: boolean, tokenFile: TokenFile | null): string | null {
-  if (tokenFile === null && isKeyed)
+function formatAccessWarning(hasClusterKey: boolean, tokenFile: TokenFile | null): string | null {
+  if (tokenFile === null && hasClusterKey)
     return "every user of this machine can read and write the log over HTTP without the cluster key\nTo require a bearer token, restart with --http-token-file FILE. See 'raft help http'.";
   if (tokenFile?.isWorldReadable !== true) return null;
   const fix = advice(

@@ -32,7 +32,7 @@ import { findLocalNodes } from "../host/local-nodes.ts";
 import { absolutePath, type HostEnvironment, platformPath, SERVICE_USER } from "../host/paths.ts";
 
 /** The name of the client key file, which is created next to the cluster key file. */
-const CLIENTS_FILE_NAME = "client.key";
+const CLIENT_KEY_FILE_NAME = "client.key";
 const CHOOSE_ANOTHER_PATH =
   "Move the file away first, or choose another path with --key-file FILE.";
 
@@ -84,27 +84,23 @@ export const keyCommand: RaftCommand = {
   hasSideEffects: true,
   async run(args, context) {
     const { machine, terminal, executable } = context;
-    const named = args.read("cluster", parseClusterName, null);
+    const specifiedCluster = args.read("cluster", parseClusterName, null);
     const [action] = args.positionals;
     args.throwIfInvalid();
-    const typedPath = args.text("key-file");
-    const keyInUse = (): FoundKey | null =>
-      findClusterKey({ specifiedCluster: named, specifiedPath: typedPath, candidates: [] }, machine)
-        .found;
-    if (action === "show") return show(keyInUse(), context);
-    if (action === "client") return createClients(keyInUse(), context);
-    const running = findLocalNodes(machine).filter(({ lock: held }) => held !== null);
+    const specifiedPath = args.text("key-file");
+    const findActiveKey = (): FoundKey | null =>
+      findClusterKey({ specifiedCluster, specifiedPath, candidates: [] }, machine).found;
+    if (action === "show") return showKey(findActiveKey(), context);
+    if (action === "client") return createClientKey(findActiveKey(), context);
+    const running = findLocalNodes(machine).filter(({ lock }) => lock !== null);
     const clusters = running.map((node) => node.cluster);
     if (action === "rotate")
-      return rotateKey(
-        { specifiedCluster: named, specifiedPath: typedPath, candidates: clusters },
-        context,
-      );
-    const cluster = named ?? defaultCluster(clusters, machine);
+      return rotateKey({ specifiedCluster, specifiedPath, candidates: clusters }, context);
+    const cluster = specifiedCluster ?? defaultCluster(clusters, machine);
     // Other commands start to use the new key automatically only if it is in the default location
     // and no other key is in use.
-    const isUsed = typedPath === null && keyInUse() === null;
-    if (isUsed && running.length > 0 && !args.isEnabled("yes")) {
+    const becomesActive = specifiedPath === null && findActiveKey() === null;
+    if (becomesActive && running.length > 0 && !args.isEnabled("yes")) {
       const nodes = formatList(
         [...groupBy(running, (node) => node.cluster)].map(
           ([name, group]) => `${formatNodes(group.map(({ id }) => id))} of cluster "${name}"`,
@@ -112,19 +108,19 @@ export const keyCommand: RaftCommand = {
       );
       const warning = advice(
         `${nodes} ${running.length === 1 ? "is" : "are"} running on this machine without a key\nOnce the key exists, raft commands will use it and can no longer reach nodes that run without it. Stop those nodes first, or add a key while they keep running:`,
-        `${executable} key rotate${named === null ? "" : ` --cluster ${named}`}`,
+        `${executable} key rotate${specifiedCluster === null ? "" : ` --cluster ${specifiedCluster}`}`,
       );
-      terminal.say(labeled("warning", warning));
+      terminal.printMessage(labeled("warning", warning));
       if (!(await confirmAction("Create the key anyway?", "No key was created.", context)))
         return 4;
     }
-    const path = newPath(typedPath, cluster, machine);
+    const path = chooseNewKeyPath(specifiedPath, cluster, machine);
     const key = generateKey(cluster, systemEntropy);
-    write(path, key, CHOOSE_ANOTHER_PATH);
-    await terminal.out(`${path}\n`);
-    terminal.say(
+    createKeyFile(path, key, CHOOSE_ANOTHER_PATH);
+    await terminal.writeOutput(`${path}\n`);
+    terminal.printMessage(
       [
-        `Created a key for cluster "${cluster}" (${fingerprint(key)}). Keep it secret: anyone who has it can read, write and stop the cluster.`,
+        `Created a key for cluster "${cluster}" (${formatFingerprint(key)}). Keep it secret: anyone who has it can read, write and stop the cluster.`,
         `Copy ${path} to every machine that runs a node or a client. Name the copy raft.key, and put it in the same directory as the raft executable.`,
         "If any nodes are already running without a key, stop them with Ctrl-C and start them again, so that they load the new key. Until then, commands that use the key cannot reach those nodes.",
       ].join("\n"),
@@ -134,8 +130,12 @@ export const keyCommand: RaftCommand = {
 };
 
 /** Returns the path for a new key file: the path that the user specified, or else the default. */
-function newPath(typed: string | null, cluster: string, machine: HostEnvironment): string {
-  if (typed !== null) return absolutePath(machine, typed);
+function chooseNewKeyPath(
+  specifiedPath: string | null,
+  cluster: string,
+  machine: HostEnvironment,
+): string {
+  if (specifiedPath !== null) return absolutePath(machine, specifiedPath);
   const path = serviceKeyPath(machine, cluster) ?? defaultKeyPaths(machine)[0];
   if (path !== undefined) return path;
   throw new UsageError(
@@ -150,39 +150,40 @@ async function rotateKey(
   search: KeySearch,
   { machine, terminal, executable }: CommandContext,
 ): Promise<ExitCode> {
-  const typed = search.specifiedPath === null ? null : absolutePath(machine, search.specifiedPath);
-  const isNew = typed !== null && fileSize(typed) === 0;
+  const specifiedPath =
+    search.specifiedPath === null ? null : absolutePath(machine, search.specifiedPath);
+  const isNew = specifiedPath !== null && fileSize(specifiedPath) === 0;
   const { cluster, found } = isNew
     ? {
         cluster: search.specifiedCluster ?? defaultCluster(search.candidates ?? [], machine),
         found: null,
       }
     : findClusterKey(search, machine);
-  const former = found?.key ?? unauthenticatedKey(cluster);
-  const path = found?.path ?? newPath(typed, cluster, machine);
-  if (former.node === null)
+  const previousKey = found?.key ?? unauthenticatedKey(cluster);
+  const path = found?.path ?? chooseNewKeyPath(specifiedPath, cluster, machine);
+  if (previousKey.node === null)
     throw new CommandError(
       `cannot rotate the key: ${path} is a client key\nRun this command with the cluster key, which is the key file that the nodes use.`,
       8,
     );
-  if (former.previous !== null)
+  if (previousKey.previous !== null)
     throw new CommandError(
       `a key rotation is already in progress: ${path} contains both a new key and the previous key\nFinish that rotation first. When all nodes and clients use the new key, delete the line that starts with "former" from every copy of the file, and restart the nodes one at a time.`,
       8,
     );
-  const key = generateKey(former.cluster, systemEntropy);
-  const both = withPreviousKey(key, former);
+  const key = generateKey(previousKey.cluster, systemEntropy);
+  const rotatingKey = withPreviousKey(key, previousKey);
   // Do not write the key into an existing file that belongs to an untrusted user, who may have
   // created that file in order to read the key.
   const isReusable =
     found !== null || (fileIdentity(path) !== null && untrustedOwnerOf(path) === null);
-  if (isReusable) rewrite(path, both);
-  else write(path, both, CHOOSE_ANOTHER_PATH);
-  await terminal.out(`${path}\n`);
+  if (isReusable) replaceKeyFile(path, rotatingKey);
+  else createKeyFile(path, rotatingKey, CHOOSE_ANOTHER_PATH);
+  await terminal.writeOutput(`${path}\n`);
   const isService = path === serviceKeyPath(machine, cluster);
-  const flags = typed === null ? "" : ` --key-file ${shellQuote(path)}`;
-  const command = (words: string): string => `${executable} ${words}${flags}`;
-  terminal.say(rotationSteps(both, path, isService, command));
+  const flags = specifiedPath === null ? "" : ` --key-file ${shellQuote(path)}`;
+  const command = (subcommand: string): string => `${executable} ${subcommand}${flags}`;
+  terminal.printMessage(formatRotationSteps(rotatingKey, path, isService, command));
   return 0;
 }
 
@@ -193,11 +194,11 @@ async function rotateKey(
  * @param isService - Whether the nodes run as systemd services.
  * @param command - Returns the full command line for a raft subcommand.
  */
-function rotationSteps(
+function formatRotationSteps(
   key: ClusterKey,
   path: string,
   isService: boolean,
-  command: (words: string) => string,
+  command: (subcommand: string) => string,
 ): string {
   const isFirstKey = key.auth === "open";
   const copy = isService
@@ -226,12 +227,12 @@ function rotationSteps(
     `Delete the line that starts with "former" from every copy of the key file, so that ${isFirstKey ? "clients without a key are" : "the previous key is"} no longer accepted. Then restart the nodes again, one at a time.`,
   ];
   return [
-    `Started a key rotation for cluster "${key.cluster}". ${path} now contains the new key (${fingerprint(key)}).`,
+    `Started a key rotation for cluster "${key.cluster}". ${path} now contains the new key (${formatFingerprint(key)}).`,
     isFirstKey
       ? "The cluster continues to accept clients without a key until you complete these steps:"
       : "The previous key remains valid until you complete these steps:",
     "",
-    ...steps.map((step, at) => `${at + 1}. ${step.replaceAll("\n", "\n   ")}`),
+    ...steps.map((step, index) => `${index + 1}. ${step.replaceAll("\n", "\n   ")}`),
     "",
     "You do not need to restart long-running client commands such as 'raft lock', 'raft consume' and 'raft http', because they reload their key file automatically.",
   ].join("\n");
@@ -241,7 +242,7 @@ function rotationSteps(
  * Derives a client key from the cluster key and writes it to client.key. A client key allows
  * appending and reading, but not running or stopping a node.
  */
-async function createClients(
+async function createClientKey(
   found: FoundKey | null,
   { machine, terminal, executable }: CommandContext,
 ): Promise<ExitCode> {
@@ -258,15 +259,15 @@ async function createClients(
       8,
     );
   const { dirname, join } = platformPath(machine);
-  const path = join(dirname(found.path), CLIENTS_FILE_NAME);
+  const path = join(dirname(found.path), CLIENT_KEY_FILE_NAME);
   const key = toClientKey(found.key);
-  const there = readUserFile(CLIENTS_FILE_NAME, path, MAX_KEY_FILE_BYTES);
-  const holds = (source: ClusterKey | null): boolean =>
+  const existingFile = readUserFile(CLIENT_KEY_FILE_NAME, path, MAX_KEY_FILE_BYTES);
+  const isDerivedFrom = (source: ClusterKey | null): boolean =>
     source !== null &&
-    new TextDecoder().decode(there?.bytes) === formatKeyFile(toClientKey(source));
-  if (holds(found.key.previous)) rewrite(path, key);
-  else if (there === null || holds(key))
-    write(
+    new TextDecoder().decode(existingFile?.bytes) === formatKeyFile(toClientKey(source));
+  if (isDerivedFrom(found.key.previous)) replaceKeyFile(path, key);
+  else if (existingFile === null || isDerivedFrom(key))
+    createKeyFile(
       path,
       key,
       "It already contains the current client key, so you can copy it to the client machines.",
@@ -277,15 +278,15 @@ async function createClients(
       `${path} already exists and was not derived from the current cluster key\nMove the file away, then run this command again.`,
       8,
     );
-  await terminal.out(`${path}\n`);
-  terminal.say(
+  await terminal.writeOutput(`${path}\n`);
+  terminal.printMessage(
     `Created a client key for cluster "${found.key.cluster}". It allows appending and reading, but not running a node, stopping a node or changing the cluster.\nCopy ${path} to each client machine. Name the copy raft.key, and put it in the same directory as the raft executable.`,
   );
   return 0;
 }
 
 /** Replaces the contents of an existing key file in place. */
-function rewrite(path: string, key: ClusterKey): void {
+function replaceKeyFile(path: string, key: ClusterKey): void {
   rewriteKeyFile(path, formatKeyFile(key), (old) => parseKeyFile(old).ok);
 }
 
@@ -296,28 +297,33 @@ function rewrite(path: string, key: ClusterKey): void {
  * @param templatePath - A file whose owner and mode the new file gets.
  * @throws {CommandError} If the file already exists (exit code 8).
  */
-function write(path: string, key: ClusterKey, otherwise: string, model?: string): void {
+function createKeyFile(
+  path: string,
+  key: ClusterKey,
+  adviceIfExists: string,
+  templatePath?: string,
+): void {
   try {
-    writeNewFile(path, new TextEncoder().encode(formatKeyFile(key)), model);
-  } catch (thrown) {
-    if (!(thrown instanceof DiskFailure) || thrown.code !== "EEXIST") throw thrown;
+    writeNewFile(path, new TextEncoder().encode(formatKeyFile(key)), templatePath);
+  } catch (error) {
+    if (!(error instanceof DiskFailure) || error.code !== "EEXIST") throw error;
     throw new CommandError(
-      `${path} already exists and was not overwritten, because it may be in use\n${otherwise}`,
+      `${path} already exists and was not overwritten, because it may be in use\n${adviceIfExists}`,
       8,
     );
   }
 }
 
-async function show(
+async function showKey(
   found: FoundKey | null,
   { machine, terminal, executable }: CommandContext,
 ): Promise<ExitCode> {
   if (found === null) {
     const paths = defaultKeyPaths(machine);
-    terminal.say(
+    terminal.printMessage(
       `No key file was found${paths.length === 0 ? "" : ` at ${formatList(paths, "or")}`}.`,
     );
-    terminal.say(
+    terminal.printMessage(
       advice(
         "Without a key, a cluster has no authentication: anyone on this network can read, write, falsify and stop it. To create a key:",
         `${executable} key new`,
@@ -326,16 +332,16 @@ async function show(
     return 0;
   }
   const rotating = found.key.previous === null ? "" : ", key rotation in progress";
-  await terminal.out(
-    `${found.path}  cluster "${found.key.cluster}", ${fingerprint(found.key)}${rotating}\n`,
+  await terminal.writeOutput(
+    `${found.path}  cluster "${found.key.cluster}", ${formatFingerprint(found.key)}${rotating}\n`,
   );
   return 0;
 }
 
 /** Formats a short fingerprint that identifies a key without revealing its secret. */
-function fingerprint(key: ClusterKey): string {
-  const use = key.node === null ? ", client key (append and read only)" : "";
+function formatFingerprint(key: ClusterKey): string {
+  const scope = key.node === null ? ", client key (append and read only)" : "";
   return `fingerprint ${keyTagOf({ ...key, previous: null })
     .toString(16)
-    .padStart(8, "0")}${use}`;
+    .padStart(8, "0")}${scope}`;
 }

@@ -17,7 +17,7 @@ import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
  * The maximum duration of one attempt of `raft leader --wait`. Each attempt chooses the cluster
  * again, because the default cluster can change while the command waits.
  */
-const TRY_MS_MAX = 4 * CLIENT_TIMEOUT_MS;
+const MAX_ATTEMPT_MS = 4 * CLIENT_TIMEOUT_MS;
 
 /** The declaration of `raft leader`. */
 export const leaderCommand: RaftCommand = {
@@ -56,41 +56,41 @@ export const leaderCommand: RaftCommand = {
   exitCodes: [3, 4, 130],
   async run(args, context) {
     const { terminal, clock, signal } = context;
-    const waits = args.isEnabled("wait");
-    const endMs = clock.monotonicMs() + args.read("timeout", parseTimeout, Infinity);
+    const shouldWait = args.isEnabled("wait");
+    const deadlineMs = clock.monotonicMs() + args.read("timeout", parseTimeout, Infinity);
     args.throwIfInvalid();
     // Double the timeout after each attempt, because the first timeout may be too short on a busy
     // machine.
-    for (let tryMs = CLIENT_TIMEOUT_MS; ; tryMs = Math.min(2 * tryMs, TRY_MS_MAX)) {
-      const leftMs = endMs - clock.monotonicMs();
+    for (let attemptMs = CLIENT_TIMEOUT_MS; ; attemptMs = Math.min(2 * attemptMs, MAX_ATTEMPT_MS)) {
+      const remainingMs = deadlineMs - clock.monotonicMs();
       // If too little time remains for two full attempts, give all of that time to this attempt.
-      const isLast = !waits || leftMs < 2 * tryMs;
-      const timeoutMs = isLast ? Math.max(0, leftMs) : tryMs;
-      const saysWait = tryMs === CLIENT_TIMEOUT_MS;
+      const isLastAttempt = !shouldWait || remainingMs < 2 * attemptMs;
+      const timeoutMs = isLastAttempt ? Math.max(0, remainingMs) : attemptMs;
+      const reportsLongWait = attemptMs === CLIENT_TIMEOUT_MS;
       const show = async ({ client }: ClientSession): Promise<ExitCode> => {
-        const leader = await client.leader(waits ? { wait: true, timeoutMs } : {});
+        const leader = await client.leader(shouldWait ? { wait: true, timeoutMs } : {});
         const text = args.isEnabled("json")
           ? JSON.stringify(leaderJson(leader))
-          : renderLeader(leader);
-        await terminal.out(`${text}\n`);
+          : formatLeader(leader);
+        await terminal.writeOutput(`${text}\n`);
         return 0;
       };
       try {
         // Open a new client for each attempt, because nodes that start on this machine in the
         // meantime can change the default cluster.
-        return await withClient(args, context, show, { reportsLongWait: saysWait });
+        return await withClient(args, context, show, { reportsLongWait });
       } catch (error) {
-        const isTooEarly =
+        const isRetryable =
           error instanceof CommandError &&
           (error.exitCode === EXIT.unreachable || error.exitCode === EXIT.notApplied);
-        if (!isTooEarly || isLast || signal.aborted) throw error;
+        if (!isRetryable || isLastAttempt || signal.aborted) throw error;
       }
     }
   },
 };
 
 /** The declaration of `raft transfer-leader`. */
-export const transferCommand: RaftCommand = {
+export const transferLeaderCommand: RaftCommand = {
   name: "transfer-leader",
   summary: "Transfer leadership to another voter",
   notes: [
@@ -106,18 +106,18 @@ export const transferCommand: RaftCommand = {
   exitCodes: [3, 4, 5, 8, 130],
   hasSideEffects: true,
   async run(args, context) {
-    const to = args.readPositional(args.positionals[0], parseNodeId);
+    const transferee = args.readPositional(args.positionals[0], parseNodeId);
     return withClient(args, context, async ({ client }) => {
-      const leader = await client.transferLeadership(to);
+      const leader = await client.transferLeadership(transferee);
       const when = leader.wasAlreadyLeader ? "already" : "now";
-      context.terminal.say(`Node ${leader.id} is ${when} the leader.`);
-      await context.terminal.out(`${renderLeader(leader)}\n`);
+      context.terminal.printMessage(`Node ${leader.id} is ${when} the leader.`);
+      await context.terminal.writeOutput(`${formatLeader(leader)}\n`);
       return 0;
     });
   },
 };
 
 /** Formats the leader's ID, term and address, such as "2  term 7, 10.0.0.5:7402". */
-function renderLeader({ id, address, term }: LeaderInfo): string {
+function formatLeader({ id, address, term }: LeaderInfo): string {
   return `${id}  term ${term}${address === null ? "" : `, ${formatAddress(address)}`}`;
 }

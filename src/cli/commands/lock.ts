@@ -32,9 +32,9 @@ import { withSupervisor } from "../cluster/with-supervisor.ts";
 import type { CommandContext, JsonHelp, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, UsageError, EXIT } from "../exit-codes.ts";
 import { unknownConsumerError } from "../output/supervisor-messages.ts";
-import { type Column, left, renderTable, right } from "../output/table.ts";
+import { type Column, left, formatTable, right } from "../output/table.ts";
 
-const JSON_FIELDS: JsonHelp = {
+const LEASES_JSON_HELP: JsonHelp = {
   shape:
     "{leases: [{name, kind, holder: {process, userHost}, ttlMs, token, offset, sinceMs, done: {exit, tookMs}, lastContactMs, waiting}]}",
   fields: [
@@ -84,7 +84,7 @@ export const lockCommand: RaftCommand = {
     ...CLIENT_FLAGS,
     timeout: REQUEST_TIMEOUT_FLAG,
   },
-  json: JSON_FIELDS,
+  json: LEASES_JSON_HELP,
   examples: [
     ["lock api --restart -- python3 service.py", "Run a service on only one machine at a time"],
     ["lock", "List the locks and their holders"],
@@ -93,8 +93,8 @@ export const lockCommand: RaftCommand = {
   hasSideEffects: true,
   async run(args, context) {
     const [name, ...command] = args.positionals;
-    if (name === undefined) return list(args, context, "lock");
-    const ttlMs = readPeriod(args);
+    if (name === undefined) return listLeases(args, context, "lock");
+    const ttlMs = readTtlMs(args);
     const shouldWait = !args.isEnabled("no-wait");
     const shouldRestart = args.isEnabled("restart");
     if (shouldRestart && !shouldWait)
@@ -104,7 +104,7 @@ export const lockCommand: RaftCommand = {
       context,
       { name, isBoundToLease: true, argv: command },
       (supervisor) => runWithLock(supervisor, name, { ttlMs, shouldWait, shouldRestart }),
-    ).catch(throwWithOwnCode);
+    ).catch(rethrowWithReservedCode);
   },
 };
 
@@ -135,7 +135,7 @@ export const onceCommand: RaftCommand = {
       "Print progress even if standard error is not a terminal, and a stack trace after an internal error",
     ),
   },
-  json: JSON_FIELDS,
+  json: LEASES_JSON_HELP,
   examples: [
     ['once "backup 2026-12-24" -- /usr/local/bin/backup.sh', "Run the backup on only one machine"],
     ["once", "List the jobs with their machines, durations and exit codes"],
@@ -144,17 +144,17 @@ export const onceCommand: RaftCommand = {
   hasSideEffects: true,
   async run(args, context) {
     const [key, ...command] = args.positionals;
-    if (key === undefined) return list(args, context, "once");
-    if (args.isEnabled("delete")) return forget(args, context, key, "once");
+    if (key === undefined) return listLeases(args, context, "once");
+    if (args.isEnabled("delete")) return deleteLease(args, context, key, "once");
     const program = { name: key, isBoundToLease: false, argv: command };
     return withSupervisor(args, context, program, (supervisor) => runOnce(supervisor, key)).catch(
-      throwWithOwnCode,
+      rethrowWithReservedCode,
     );
   },
 };
 
 /** The declaration of `raft consume`. */
-export const eachCommand: RaftCommand = {
+export const consumeCommand: RaftCommand = {
   name: "consume",
   summary: "Run a command for each entry, resuming from a saved offset",
   notes: [
@@ -181,7 +181,7 @@ export const eachCommand: RaftCommand = {
     ...CLIENT_FLAGS,
     timeout: REQUEST_TIMEOUT_FLAG,
   },
-  json: JSON_FIELDS,
+  json: LEASES_JSON_HELP,
   examples: [
     ["consume mailer -- ./send-mail.py", "Process each entry that is appended from now on"],
     [
@@ -198,10 +198,10 @@ export const eachCommand: RaftCommand = {
   hasSideEffects: true,
   async run(args, context) {
     const [name, ...command] = args.positionals;
-    if (name === undefined) return list(args, context, "consumer");
-    const ttlMs = readPeriod(args);
+    if (name === undefined) return listLeases(args, context, "consumer");
+    const ttlMs = readTtlMs(args);
     const from = args.read("from", parseIndex, null);
-    if (args.isEnabled("delete")) return forget(args, context, name, "consumer");
+    if (args.isEnabled("delete")) return deleteLease(args, context, name, "consumer");
     if (command.length > 0 || from === null)
       return withSupervisor(
         args,
@@ -212,34 +212,36 @@ export const eachCommand: RaftCommand = {
     return withClient(args, context, async ({ client }) => {
       const result = await moveConsumer(client, name, from);
       if (result.type === "not found") throw unknownConsumerError(name, result.consumers);
-      context.terminal.say(`Consumer "${name}" will continue at index ${result.nextIndex}.`);
+      context.terminal.printMessage(
+        `Consumer "${name}" will continue at index ${result.nextIndex}.`,
+      );
       return 0;
     });
   },
 };
 
 /** Deletes a consumer or a run-once job for `--delete`. Refuses to delete a job that is running. */
-function forget(
+function deleteLease(
   args: ArgumentReader,
   context: CommandContext,
   name: string,
   kind: LeaseKind,
 ): Promise<ExitCode> {
   return withClient(args, context, async ({ client }) => {
-    const rows = kind === "once" ? await client.leases(kind) : [];
-    const job = rows.find((row) => row.name === name);
-    if (job !== undefined && job.done === null && !isSilent(job))
+    const leases = kind === "once" ? await client.leases(kind) : [];
+    const job = leases.find((lease) => lease.name === name);
+    if (job !== undefined && job.done === null && !isUnresponsive(job))
       throw new CommandError(
         `cannot delete job "${name}": it is still running\nA job can only be deleted if it is unfinished and the process that runs it has stopped responding.`,
         8,
       );
     await client.deleteLease(name, kind);
-    context.terminal.say(`Deleted ${formatLease({ kind, name })}.`);
+    context.terminal.printMessage(`Deleted ${formatLease({ kind, name })}.`);
     return 0;
   });
 }
 
-function readPeriod(args: ArgumentReader): number {
+function readTtlMs(args: ArgumentReader): number {
   return args.read(
     "ttl",
     (text) => parseDuration(text, DEFAULT_TTL_MS, MAX_TTL_MS),
@@ -251,15 +253,15 @@ function readPeriod(args: ArgumentReader): number {
  * Rethrows a failure of raft with exit code 125, because codes below 124 are reserved for the
  * user's program. Usage errors and unexpected exceptions are rethrown unchanged.
  */
-function throwWithOwnCode(error: unknown): never {
-  const isOurs = error instanceof CommandError && !(error instanceof UsageError);
-  if (!isOurs || error.exitCode >= EXIT.lockHeld) throw error;
+function rethrowWithReservedCode(error: unknown): never {
+  const isRaftFailure = error instanceof CommandError && !(error instanceof UsageError);
+  if (!isRaftFailure || error.exitCode >= EXIT.lockHeld) throw error;
   throw new CommandError(error.message, EXIT.lockFailed, error.details);
 }
 
 /** A lease, with the current time and log positions that are needed to format its table row. */
-interface Shown {
-  readonly row: Lease;
+interface LeaseView {
+  readonly lease: Lease;
   readonly nowMs: WallMs;
   /**
    * The first index that counts toward a consumer's lag. In a restored cluster, this is the first
@@ -272,130 +274,137 @@ interface Shown {
   readonly predecessor: BootstrapRecord["predecessor"];
 }
 
-const NAME = left<Shown>("NAME", ({ row }) => row.name);
-const HOLDER = left<Shown>("HOLDER", ({ row }) => row.holder?.userHost ?? "-");
-const HEARD = right<Shown>("LAST CONTACT", ({ row: { live } }) =>
+const NAME_COLUMN = left<LeaseView>("NAME", ({ lease }) => lease.name);
+const HOLDER_COLUMN = left<LeaseView>("HOLDER", ({ lease }) => lease.holder?.userHost ?? "-");
+const LAST_CONTACT_COLUMN = right<LeaseView>("LAST CONTACT", ({ lease: { live } }) =>
   live ? formatDuration(live.lastContactMs, "compact") : "-",
 );
 
-const COLUMNS: Readonly<Record<LeaseKind, readonly Column<Shown>[]>> = {
+const COLUMNS: Readonly<Record<LeaseKind, readonly Column<LeaseView>[]>> = {
   lock: [
-    NAME,
-    HOLDER,
-    right("HELD FOR", ({ row, nowMs }) => formatDuration(nowMs - row.sinceMs, "short")),
-    right("TOKEN", ({ row }) => String(row.token)),
-    HEARD,
-    right("WAITING", ({ row }) => String(row.live?.waiting ?? 0)),
+    NAME_COLUMN,
+    HOLDER_COLUMN,
+    right("HELD FOR", ({ lease, nowMs }) => formatDuration(nowMs - lease.sinceMs, "short")),
+    right("TOKEN", ({ lease }) => String(lease.token)),
+    LAST_CONTACT_COLUMN,
+    right("WAITING", ({ lease }) => String(lease.live?.waiting ?? 0)),
   ],
   once: [
-    { ...NAME, title: "KEY" },
-    { ...HOLDER, title: "RUN BY" },
-    right("STARTED", ({ row }) => dayAndTime(row.sinceMs)),
-    right("DURATION", jobTook),
-    left("EXIT CODE", jobEnd),
+    { ...NAME_COLUMN, title: "KEY" },
+    { ...HOLDER_COLUMN, title: "RUN BY" },
+    right("STARTED", ({ lease }) => dayAndTime(lease.sinceMs)),
+    right("DURATION", formatJobDuration),
+    left("EXIT CODE", formatJobOutcome),
   ],
   consumer: [
-    NAME,
-    HOLDER,
-    HEARD,
-    right("OFFSET", (shown) => String(doneUpTo(shown))),
-    right("LAG", (shown) => String(lagOf(shown))),
+    NAME_COLUMN,
+    HOLDER_COLUMN,
+    LAST_CONTACT_COLUMN,
+    right("OFFSET", (view) => String(displayedOffset(view))),
+    right("LAG", (view) => String(lagOf(view))),
   ],
 };
 
 /** Returns the approximate number of entries that a consumer has yet to process. */
-function lagOf(shown: Shown): number {
-  const after = Math.max(doneUpTo(shown), shown.countFrom - 1);
-  return Math.max(0, countEntriesBetween(shown.predecessor, after, shown.lastEntry));
+function lagOf(view: LeaseView): number {
+  const after = Math.max(displayedOffset(view), view.countFrom - 1);
+  return Math.max(0, countEntriesBetween(view.predecessor, after, view.lastEntry));
 }
 
 /**
  * Returns the consumer's offset, capped at the index of the last client entry. The saved offset can
  * be higher, because internal entries may follow that entry.
  */
-function doneUpTo({ row, lastEntry }: Shown): LogIndex {
-  return Math.min(row.offset ?? 0, lastEntry || Infinity);
+function displayedOffset({ lease, lastEntry }: LeaseView): LogIndex {
+  return Math.min(lease.offset ?? 0, lastEntry || Infinity);
 }
 
 /**
  * Reports whether the process of an unfinished job has been out of contact for at least the lease's
  * TTL. Such a job may have ended or may still be running.
  */
-function isSilent({ done, live, ttlMs }: Lease): boolean {
+function isUnresponsive({ done, live, ttlMs }: Lease): boolean {
   return done === null && (live?.lastContactMs ?? 0) >= ttlMs;
 }
 
-function jobTook({ row, nowMs }: Shown): string {
-  return isSilent(row) || hasUnknownOutcome(row)
+function formatJobDuration({ lease, nowMs }: LeaseView): string {
+  return isUnresponsive(lease) || hasUnknownOutcome(lease)
     ? "-"
-    : formatDuration(row.done?.tookMs ?? nowMs - row.sinceMs, "compact");
+    : formatDuration(lease.done?.tookMs ?? nowMs - lease.sinceMs, "compact");
 }
 
-function jobEnd({ row, nowMs }: Shown): string {
-  if (hasUnknownOutcome(row)) return "unknown";
-  if (row.done !== null) return String(row.done.exit);
-  if (!isSilent(row)) return "still running";
-  return `no contact since ${momentOf(nowMs - (row.live?.lastContactMs ?? 0), nowMs)}`;
+function formatJobOutcome({ lease, nowMs }: LeaseView): string {
+  if (hasUnknownOutcome(lease)) return "unknown";
+  if (lease.done !== null) return String(lease.done.exit);
+  if (!isUnresponsive(lease)) return "still running";
+  return `no contact since ${momentOf(nowMs - (lease.live?.lastContactMs ?? 0), nowMs)}`;
 }
 
-const SILENT_JOBS = `a job marked "no contact" may have stopped partway, or may still be running\nCheck the machine that ran it, because raft does not retry jobs.`;
+const UNRESPONSIVE_JOB_NOTE = `a job marked "no contact" may have stopped partway, or may still be running\nCheck the machine that ran it, because raft does not retry jobs.`;
 
-const NOTHING: Readonly<Record<LeaseKind, string>> = {
+const EMPTY_LIST_MESSAGES: Readonly<Record<LeaseKind, string>> = {
   lock: "No locks are held.",
   once: "No jobs have run.",
   consumer: "There are no consumers.",
 };
 
 /** Converts a lease to its `--json` representation. */
-function leaseJson(row: Lease): object {
-  const { name, kind, holder, ttlMs, token, offset: position, sinceMs, done, live } = row;
+function leaseJson(lease: Lease): object {
+  const { name, kind, holder, ttlMs, token, offset, sinceMs, done, live } = lease;
   return {
     name,
     kind,
     holder,
     ttlMs,
     token,
-    offset: position,
+    offset,
     sinceMs,
-    done: hasUnknownOutcome(row) ? { exit: null, tookMs: null } : done,
+    done: hasUnknownOutcome(lease) ? { exit: null, tookMs: null } : done,
     lastContactMs: live?.lastContactMs ?? null,
     waiting: live?.waiting ?? null,
   };
 }
 
 /** Formats a table of locks, run-once jobs or consumers, depending on `kind`. */
-export function renderNames(
+export function formatLeaseTable(
   kind: LeaseKind,
-  rows: readonly Lease[],
-  common: Omit<Shown, "row">,
+  leases: readonly Lease[],
+  common: Omit<LeaseView, "lease">,
 ): string {
-  const shown = rows.map((row) => ({ row, ...common }));
-  return renderTable(COLUMNS[kind], shown);
+  const view = leases.map((lease) => ({ lease, ...common }));
+  return formatTable(COLUMNS[kind], view);
 }
 
-function list(args: ArgumentReader, context: CommandContext, kind: LeaseKind): Promise<ExitCode> {
+function listLeases(
+  args: ArgumentReader,
+  context: CommandContext,
+  kind: LeaseKind,
+): Promise<ExitCode> {
   const { terminal, clock } = context;
   return withClient(args, context, async ({ client, hints }) => {
-    const names = await client.leases(kind);
+    const leases = await client.leases(kind);
     if (args.isEnabled("json")) {
-      await terminal.out(`${JSON.stringify({ leases: names.map(leaseJson) })}\n`);
-    } else if (names.length === 0) terminal.say(NOTHING[kind]);
+      await terminal.writeOutput(`${JSON.stringify({ leases: leases.map(leaseJson) })}\n`);
+    } else if (leases.length === 0) terminal.printMessage(EMPTY_LIST_MESSAGES[kind]);
     else {
       let lastEntry = 0;
       if (kind === "consumer")
         for await (const { index } of client.log({ last: 1 })) lastEntry = index;
-      const parent = client.bootstrapRecord?.predecessor ?? null;
+      const predecessor = client.bootstrapRecord?.predecessor ?? null;
       // Take the first retained index from the cluster status, which is available even if only a
       // follower is reachable.
-      const reports = kind === "consumer" && parent !== null ? (await client.status()).reports : [];
+      const reports =
+        kind === "consumer" && predecessor !== null ? (await client.status()).reports : [];
       const countFrom = Math.max(1, ...reports.map(({ firstIndex }) => firstIndex));
-      const now = { nowMs: clock.wallMs(), countFrom, lastEntry, predecessor: parent };
-      const table = renderNames(kind, names, now);
-      await terminal.out(`${table}\n`);
-      if (kind === "once" && names.some(isSilent)) {
+      const common = { nowMs: clock.wallMs(), countFrom, lastEntry, predecessor };
+      const table = formatLeaseTable(kind, leases, common);
+      await terminal.writeOutput(`${table}\n`);
+      if (kind === "once" && leases.some(isUnresponsive)) {
         const rerun = "To run the job again, give it a different name (KEY), or first delete it:";
         const command = hints.command("once KEY --delete");
-        terminal.say(labeled("note", `${SILENT_JOBS} ${advice(rerun, command)}`));
+        terminal.printMessage(
+          labeled("note", `${UNRESPONSIVE_JOB_NOTE} ${advice(rerun, command)}`),
+        );
       }
     }
     return 0;

@@ -11,11 +11,11 @@ import { CLIENT_FLAGS, withClient, type ClientSession } from "../cluster/with-cl
 import type { CommandContext, RaftCommand } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
 import { type LogSelection, readOfflineLog } from "../host/offline-log.ts";
-import { silenceTeller } from "../output/availability.ts";
-import { entryLine } from "../output/receipts.ts";
+import { createAvailabilityReporter } from "../output/availability.ts";
+import { formatEntryLine } from "../output/receipts.ts";
 
 /** The approximate amount of output that is collected before each write. */
-const WRITE_BYTES = 64 * 1_024;
+const WRITE_BATCH_BYTES = 64 * 1_024;
 
 /** The declaration of `raft log`. */
 export const logCommand: RaftCommand = {
@@ -65,21 +65,26 @@ export const logCommand: RaftCommand = {
   exitCodes: [3, 4, 7, 8, 130],
   async run(args, context) {
     const options = readOptions(args);
-    const typed = args.text("offline");
+    const offlineDirectory = args.text("offline");
     args.throwIfInvalid();
-    if (typed !== null) return print(readOfflineLog(typed, options, context), args, context);
+    if (offlineDirectory !== null)
+      return printEntries(readOfflineLog(offlineDirectory, options, context), args, context);
     const show = (session: ClientSession): Promise<ExitCode> => {
       const { client, timeoutMs } = session;
-      const onSilence = silenceTeller(session, context);
+      const onUnavailable = createAvailabilityReporter(session, context);
       const from = options.from ?? "oldest";
-      const asked: FollowOptions = {
+      const followOptions: FollowOptions = {
         ...options,
         from,
         timeoutMs,
         signal: context.signal,
-        onUnavailable: onSilence,
+        onUnavailable,
       };
-      return print(client.pages({ ...asked, follow: args.isEnabled("follow") }), args, context);
+      return printEntries(
+        client.pages({ ...followOptions, follow: args.isEnabled("follow") }),
+        args,
+        context,
+      );
     };
     return withClient(args, context, show, { targetNodeId: options.node ?? null });
   },
@@ -99,28 +104,28 @@ function readOptions(args: ArgumentReader): LogSelection {
     args.problems.push("--raw and --json cannot be used together");
   if (args.isEnabled("follow") && to !== undefined)
     args.problems.push("--follow and --to cannot be used together");
-  const asking = (["follow", "node", "stale"] as const).find((name) => args.isSpecified(name));
-  if (args.isSpecified("offline") && asking !== undefined)
+  const onlineFlag = (["follow", "node", "stale"] as const).find((name) => args.isSpecified(name));
+  if (args.isSpecified("offline") && onlineFlag !== undefined)
     args.problems.push(
-      `--offline and --${asking} cannot be used together, because --${asking} requires a running cluster`,
+      `--offline and --${onlineFlag} cannot be used together, because --${onlineFlag} requires a running cluster`,
     );
   return { from, to, last, node, all: args.isEnabled("all"), stale: args.isEnabled("stale") };
 }
 
 /** Prints the entries of all pages to standard output as text, JSON or raw bytes. */
-async function print(
+async function printEntries(
   pages: AsyncIterable<LogPage>,
   args: ArgumentReader,
   { terminal, clock }: CommandContext,
 ): Promise<ExitCode> {
   const isRaw = args.isEnabled("raw");
-  const render = args.isEnabled("json")
+  const formatEntry = args.isEnabled("json")
     ? (entry: LogEntry) => printableJson(entryJson(entry, args.isEnabled("all")))
-    : entryLine;
+    : formatEntryLine;
   // Collect many lines in one string, so that they are encoded and written together.
   let text = "";
   const write = async (lines: string | Uint8Array = text): Promise<void> => {
-    if (lines.length > 0) await terminal.out(lines);
+    if (lines.length > 0) await terminal.writeOutput(lines);
     text = "";
     // Yield to the event loop, because a write to a file completes without yielding. Otherwise the
     // client would not handle incoming datagrams, and the nodes would retransmit them.
@@ -130,8 +135,8 @@ async function print(
     for await (const page of pages) {
       if (isRaw) await write(page.lines());
       for (const entry of isRaw ? [] : page.entries()) {
-        text += `${render(entry)}\n`;
-        if (text.length >= WRITE_BYTES) await write();
+        text += `${formatEntry(entry)}\n`;
+        if (text.length >= WRITE_BATCH_BYTES) await write();
       }
       if (args.isEnabled("follow")) await write();
     }

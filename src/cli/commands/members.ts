@@ -15,10 +15,10 @@ import { customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";
 import { CLIENT_FLAGS, withClient, type ClientSession } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
-import { statusText } from "../output/status-report.ts";
+import { formatStatusReport } from "../output/status-report.ts";
 
 const ACTIONS = ["add", "promote", "remove", "replace"] as const;
-type Action = (typeof ACTIONS)[number];
+type MemberAction = (typeof ACTIONS)[number];
 
 /** The declaration of `raft members`. */
 export const membersCommand: RaftCommand = {
@@ -80,23 +80,25 @@ export const membersCommand: RaftCommand = {
       args.problems.push("--learner can be used only with 'members add'");
     return withClient(args, context, async (session) => {
       if (id !== null) {
-        const changed = await change(
+        const configuration = await changeMembership(
           session,
-          action as Action,
+          action as MemberAction,
           id,
           args.isEnabled("learner"),
           context,
         );
         if (!args.isEnabled("json"))
-          context.terminal.say(confirmation(action as Action, id, changed));
+          context.terminal.printMessage(
+            formatConfirmation(action as MemberAction, id, configuration),
+          );
       }
       const status = await session.client.status();
       const isJson = args.isEnabled("json");
       const removed = action === "remove" ? id : null;
       const text = isJson
-        ? membersJson(status)
-        : statusText(status, session, context, false, removed);
-      await context.terminal.out(`${text}\n`);
+        ? formatMembersJson(status)
+        : formatStatusReport(status, session, context, false, removed);
+      await context.terminal.writeOutput(`${text}\n`);
       return 0;
     });
   },
@@ -106,32 +108,42 @@ export const membersCommand: RaftCommand = {
  * Requests a membership change, shows the progress of a joining node, and returns the resulting
  * configuration.
  */
-async function change(
-  { client, timeoutMs, isTimeoutSpecified: timeoutGiven }: ClientSession,
-  action: Action,
+async function changeMembership(
+  { client, timeoutMs, isTimeoutSpecified }: ClientSession,
+  action: MemberAction,
   id: NodeId,
   learner: boolean,
   { terminal, clock, signal }: CommandContext,
 ): Promise<Configuration> {
-  let first: { readonly entries: number; readonly atMs: number } | null = null;
-  const onJoining = (fact: JoiningFact): void => {
+  let firstSample: { readonly entries: number; readonly atMs: number } | null = null;
+  const onJoining = (progress: JoiningFact): void => {
     const nowMs = clock.monotonicMs();
-    first ??= { entries: fact.entries, atMs: nowMs };
-    terminal.progress(joiningLine(fact, fact.entries - first.entries, nowMs - first.atMs));
+    firstSample ??= { entries: progress.entries, atMs: nowMs };
+    terminal.showProgress(
+      formatJoinProgress(
+        progress,
+        progress.entries - firstSample.entries,
+        nowMs - firstSample.atMs,
+      ),
+    );
   };
   // Unless the user gave `--timeout`, a new voter may take as long as it needs to catch up.
-  const options = { onProgress: onJoining, signal, ...(timeoutGiven ? { timeoutMs } : {}) };
+  const options = { onProgress: onJoining, signal, ...(isTimeoutSpecified ? { timeoutMs } : {}) };
   try {
     if (action === "remove") return await client.removeMember(id);
     if (action === "add") return await client.addMember(id, { learner, ...options });
     if (action === "promote") return await client.promoteMember(id, options);
     return await client.replaceMember(id, options);
   } finally {
-    terminal.progress("");
+    terminal.showProgress("");
   }
 }
 
-function confirmation(action: Action, id: NodeId, configuration: Configuration): string {
+function formatConfirmation(
+  action: MemberAction,
+  id: NodeId,
+  configuration: Configuration,
+): string {
   const role = memberOf(configuration, id)?.role === "learner" ? "learner" : "voter";
   return {
     add: `Added node ${id} as a ${role}.`,
@@ -146,17 +158,17 @@ function confirmation(action: Action, id: NodeId, configuration: Configuration):
  *
  * @param copied - The number of entries that the node copied during the last `elapsedMs`.
  */
-export function joiningLine(
+export function formatJoinProgress(
   { id, entries, of }: JoiningFact,
   copied: number,
-  spentMs: number,
+  elapsedMs: number,
 ): string {
-  const perMs = copied / Math.max(1, spentMs);
-  const left = `, ${Math.round(1_000 * perMs)}/s, ${formatDuration((of - entries) / perMs, "compact")} left`;
-  return `Node ${id} is joining: copied ${entries} of ${entriesText(of)}${copied > 0 ? left : ""} (Ctrl-C only stops waiting)`;
+  const entriesPerMs = copied / Math.max(1, elapsedMs);
+  const estimate = `, ${Math.round(1_000 * entriesPerMs)}/s, ${formatDuration((of - entries) / entriesPerMs, "compact")} left`;
+  return `Node ${id} is joining: copied ${entries} of ${entriesText(of)}${copied > 0 ? estimate : ""} (Ctrl-C only stops waiting)`;
 }
 
-function membersJson(status: ClusterStatus): string {
+function formatMembersJson(status: ClusterStatus): string {
   const rows = status.nodes.map(({ id, member, role, stopped, address, host }) => ({
     id,
     member,

@@ -50,9 +50,9 @@ import {
 } from "../host/local-nodes.ts";
 import { withCorruptionReport } from "../host/offline-log.ts";
 import { absolutePath } from "../host/paths.ts";
-import { factLines } from "../output/status-table.ts";
+import { formatDiagnosticParagraphs } from "../output/status-table.ts";
 
-const RETURN =
+const SPLIT_BRAIN_WARNING =
   "If nodes of the original cluster start again and discover the recovered cluster, they stop voting and report any entries that the recovered cluster lacks. However, if a quorum of the original nodes elects a leader before discovering the recovered cluster, both clusters will accept writes (split brain).";
 
 /** The declaration of `raft recover`. */
@@ -66,7 +66,7 @@ export const recoverCommand: RaftCommand = {
     "After the recovery, start the surviving node with `raft up`, then add other nodes with `raft members add`. For the full procedure, see `raft help operations`.",
     "If this machine is not connected to the other members' network, they may seem lost although they are still running. `raft recover` therefore fails in that case, even with --yes. To skip this check, add --ignore-network.",
     "The command first checks the surviving node's entire log. If it finds corrupt entries, it stops without changing anything. To recover anyway and lose the corrupt entries, add --discard-corrupt.",
-    RETURN,
+    SPLIT_BRAIN_WARNING,
     ...successorNotes("recovered", "the surviving node's log"),
   ],
   positionals: { usage: "", min: 0, max: 0 },
@@ -89,8 +89,8 @@ export const recoverCommand: RaftCommand = {
   hasSideEffects: true,
   async run(args, context) {
     const run = (session: ClientSession): Promise<ExitCode> =>
-      recoverHere(session, args.text("data-dir"), args.isEnabled("yes"), context, {
-        takesDamage: args.isEnabled("discard-corrupt"),
+      recoverCluster(session, args.text("data-dir"), args.isEnabled("yes"), context, {
+        discardsCorrupt: args.isEnabled("discard-corrupt"),
         ignoresNetwork: args.isEnabled("ignore-network"),
       });
     return withClient(args, context, run, { reportsLongWait: false });
@@ -98,7 +98,7 @@ export const recoverCommand: RaftCommand = {
 };
 
 /** A node on this machine that has a log of the cluster, and could be used for the recovery. */
-interface Holder {
+interface Survivor {
   readonly node: LocalNode;
   readonly identity: Identity;
   readonly data: Inspection;
@@ -113,18 +113,18 @@ interface Holder {
  * @returns The exit code, which is 4 if the user declined.
  * @throws {CommandError} If the recovery is unnecessary, unsafe or impossible.
  */
-export async function recoverHere(
+export async function recoverCluster(
   session: ClientSession,
   dataDir: string | null,
-  isSure: boolean,
+  isConfirmed: boolean,
   context: CommandContext,
-  { takesDamage = false, ignoresNetwork = false } = {},
+  { discardsCorrupt = false, ignoresNetwork = false } = {},
 ): Promise<ExitCode> {
   const { cluster, hints } = session;
   const { terminal, executable, clock } = context;
-  let status = await statusUnlessLed(session);
-  const holders = holdersHere(cluster, dataDir, status, context);
-  const [best] = holders;
+  let status = await fetchLeaderlessStatus(session);
+  const survivors = findSurvivors(cluster, dataDir, status, context);
+  const [best] = survivors;
   if (best === undefined) {
     const lines = [
       `cannot recover: no log of cluster "${cluster}" was found on this machine`,
@@ -134,48 +134,49 @@ export async function recoverHere(
     throw new CommandError(lines.join("\n"), 2);
   }
   const { node, identity, data } = best;
-  const next = advice("To start the node:", hints.up(node));
+  const startAdvice = advice("To start the node:", hints.up(node));
   // If the node was already recovered and has not run since, only repeat the result. Recovering a
   // second time would create yet another cluster.
-  const { bootstrapRecord: founding } = identity;
-  const isFounder = founding?.initialMembers.some(
-    (each) => each.incarnation === identity.incarnation,
+  const { bootstrapRecord } = identity;
+  const isInitialMember = bootstrapRecord?.initialMembers.some(
+    (member) => member.incarnation === identity.incarnation,
   );
-  if (isFounder === true && founding?.predecessor?.index === data.lastIndex) {
-    await terminal.out(`${recoveredText(identity)}\n${next}\n`);
+  if (isInitialMember === true && bootstrapRecord?.predecessor?.index === data.lastIndex) {
+    await terminal.writeOutput(`${formatRecovered(identity)}\n${startAdvice}\n`);
     return 0;
   }
-  if (!ignoresNetwork) checkNetwork(holders, status, context);
-  refuseToLose(best, status, session);
-  for (const line of whatIsLeft(best, holders, status, session)) terminal.say(line);
-  checkDamage(node, takesDamage, session, context);
-  if (!isSure) {
+  if (!ignoresNetwork) checkNetwork(survivors, status, context);
+  checkRecoveryIsNeeded(best, status, session);
+  for (const line of formatRemainingNodes(best, survivors, status, session))
+    terminal.printMessage(line);
+  checkCorruption(node, discardsCorrupt, session, context);
+  if (!isConfirmed) {
     const answer = await promptUser(`To recover, type the cluster name (${cluster}): `, context);
     if (answer !== cluster) {
-      terminal.say("Nothing was changed.");
+      terminal.printMessage("Nothing was changed.");
       return 4;
     }
   }
   // Repeat the checks, because the user may have taken minutes to confirm.
-  status = await statusUnlessLed(session);
+  status = await fetchLeaderlessStatus(session);
   context.signal.throwIfAborted();
-  if (!ignoresNetwork) checkNetwork(holders, status, context);
-  refuseToLose(best, status, session);
-  const around = { session, status, localNodes: [node], context };
-  if (node.lock !== null) await stopNode(node.id, false, around);
+  if (!ignoresNetwork) checkNetwork(survivors, status, context);
+  checkRecoveryIsNeeded(best, status, session);
+  const stopOptions = { session, status, localNodes: [node], context };
+  if (node.lock !== null) await stopNode(node.id, false, stopOptions);
   const lock = lockDataDirectory(node.directory, clock);
   try {
-    const born = { incarnation: randomId(systemEntropy), nowMs: clock.wallMs() };
+    const creation = { incarnation: randomId(systemEntropy), nowMs: clock.wallMs() };
     const disk = openRealDisk(node.directory, false);
-    const made = withCorruptionReport(node.directory, () => recover(disk, identity, born));
-    if ("ok" in made) {
+    const result = withCorruptionReport(node.directory, () => recover(disk, identity, creation));
+    if ("ok" in result) {
       const problem =
-        made.problem === "refused"
-          ? made.reason
-          : corruptionText(node.directory, made, made.reason);
+        result.problem === "refused"
+          ? result.reason
+          : corruptionText(node.directory, result, result.reason);
       throw new CommandError(`cannot recover from node ${node.id}: ${problem}`, 7);
     }
-    await terminal.out(`${recoveredText(made)}\n${next}\n`);
+    await terminal.writeOutput(`${formatRecovered(result)}\n${startAdvice}\n`);
     return 0;
   } finally {
     lock.release();
@@ -187,23 +188,25 @@ export async function recoverHere(
  * first. If `dataDir` is null, the search covers the default data directories and any directories
  * that running nodes report.
  */
-function holdersHere(
+function findSurvivors(
   cluster: string,
   dataDir: string | null,
   status: ClusterStatus | null,
   { machine, executable }: CommandContext,
-): readonly Holder[] {
-  const inUse = (usual: readonly LocalNode[]): readonly LocalNode[] => {
-    const told = status?.reports.flatMap((report) => report.dataDir ?? []);
-    const running = filterRunningNodes(findLocalNodes(machine, told), cluster);
-    return running.filter(({ directory }) => !usual.some((node) => node.directory === directory));
+): readonly Survivor[] {
+  const findRunningElsewhere = (defaultNodes: readonly LocalNode[]): readonly LocalNode[] => {
+    const reportedDirectories = status?.reports.flatMap((report) => report.dataDir ?? []);
+    const running = filterRunningNodes(findLocalNodes(machine, reportedDirectories), cluster);
+    return running.filter(
+      ({ directory }) => !defaultNodes.some((node) => node.directory === directory),
+    );
   };
-  const usual = dataDir === null ? listDefaultNodesChecked(machine, cluster) : [];
+  const defaultNodes = dataDir === null ? listDefaultNodesChecked(machine, cluster) : [];
   const nodes =
     dataDir === null
-      ? [...usual, ...inUse(usual)]
+      ? [...defaultNodes, ...findRunningElsewhere(defaultNodes)]
       : [readLocalNode(absolutePath(machine, dataDir), { cluster, id: 1 })];
-  const holders = nodes.flatMap((node) => {
+  const survivors = nodes.flatMap((node) => {
     if (node === null || node.cluster !== cluster) return [];
     const data = tryInspect(node.directory);
     const identity = data?.identity ?? null;
@@ -212,17 +215,17 @@ function holdersHere(
     if (holder !== null && isElsewhere(holder)) throw nodeRunningError("recover", node, executable);
     return (data.lastIndex ?? 0) === 0 ? [] : { node, identity, data };
   });
-  return holders.toSorted((a, b) => mostFirst(a.data, b.data));
+  return survivors.toSorted((a, b) => compareLogs(a.data, b.data));
 }
 
 type LogEnd = Pick<Inspection, "lastTerm" | "lastIndex">;
 
 /** Compares two logs as voters do (§5.4.1), so that the more up-to-date log sorts first. */
-function mostFirst(a: LogEnd, b: LogEnd): number {
+function compareLogs(a: LogEnd, b: LogEnd): number {
   return (b.lastTerm ?? 0) - (a.lastTerm ?? 0) || (b.lastIndex ?? 0) - (a.lastIndex ?? 0);
 }
 
-function endText({ lastTerm, lastIndex }: LogEnd): string {
+function formatLogEnd({ lastTerm, lastIndex }: LogEnd): string {
   return `last index ${lastIndex}, term ${lastTerm}`;
 }
 
@@ -232,9 +235,12 @@ function endText({ lastTerm, lastIndex }: LogEnd): string {
  * @throws {CommandError} If any cluster with this name has a leader. That includes a new cluster
  *   that another user has just recovered.
  */
-async function statusUnlessLed({ client, cluster }: ClientSession): Promise<ClusterStatus | null> {
-  const heard = await client.clusters();
-  const [leader] = heard.flatMap((one) => (one.cluster === cluster ? (one.leader ?? []) : []));
+async function fetchLeaderlessStatus({
+  client,
+  cluster,
+}: ClientSession): Promise<ClusterStatus | null> {
+  const discovered = await client.clusters();
+  const [leader] = discovered.flatMap((one) => (one.cluster === cluster ? (one.leader ?? []) : []));
   if (leader !== undefined) {
     const text = `there is nothing to recover: cluster "${cluster}" has a leader, node ${leader.id}`;
     throw new CommandError(text, 8);
@@ -248,23 +254,23 @@ async function statusUnlessLed({ client, cluster }: ClientSession): Promise<Clus
 /** Throws a CommandError if the other members may be unreachable only because this machine is not
  *  connected to their network. */
 function checkNetwork(
-  holders: readonly Holder[],
+  survivors: readonly Survivor[],
   status: ClusterStatus | null,
   context: CommandContext,
 ): void {
   const own = ipv4Interfaces().map(({ address }) => address);
   const isRemote = ({ host }: Address): boolean => !isLoopback(host) && !own.includes(host);
-  const responders = (status?.reports ?? []).filter(({ id }) => !isHolder(id, holders));
+  const responders = (status?.reports ?? []).filter(({ id }) => !isSurvivor(id, survivors));
   if (responders.some(({ address }) => isRemote(address))) return;
   const known = [
-    ...Object.entries(holders[0]?.identity.addresses ?? {}).map(([id, text]) => ({
+    ...Object.entries(survivors[0]?.identity.addresses ?? {}).map(([id, text]) => ({
       id: Number(id),
       address: parseAddress(text),
     })),
     ...(status?.nodes ?? []),
   ];
   const hosts = known.flatMap(({ id, address }) =>
-    address !== null && isRemote(address) && !isHolder(id, holders) ? address.host : [],
+    address !== null && isRemote(address) && !isSurvivor(id, survivors) ? address.host : [],
   );
   const interfaces = connectedInterfaces();
   const isOnLink = (host: string): boolean =>
@@ -288,8 +294,8 @@ function checkNetwork(
   throw new CommandError(lines.join("\n"), 8);
 }
 
-function isHolder(id: NodeId, holders: readonly Holder[]): boolean {
-  return holders.some(({ node }) => node.id === id);
+function isSurvivor(id: NodeId, survivors: readonly Survivor[]): boolean {
+  return survivors.some(({ node }) => node.id === id);
 }
 
 /** Reports whether two IPv4 addresses are in the same subnet. */
@@ -298,7 +304,7 @@ function isSameSubnet(one: string, other: string, netmask: string): boolean {
   const subnetOf = (address: string): string =>
     address
       .split(".")
-      .map((octet, at) => Number(octet) & (mask[at] ?? 0))
+      .map((octet, index) => Number(octet) & (mask[index] ?? 0))
       .join(".");
   return subnetOf(one) === subnetOf(other);
 }
@@ -312,8 +318,8 @@ function isSameSubnet(one: string, other: string, netmask: string): boolean {
  *
  * @throws {CommandError} In either case (exit code 8).
  */
-function refuseToLose(
-  { node, identity, data }: Holder,
+function checkRecoveryIsNeeded(
+  { node, identity, data }: Survivor,
   status: ClusterStatus | null,
   { cluster, hints }: ClientSession,
 ): void {
@@ -330,16 +336,16 @@ function refuseToLose(
     ];
     throw new CommandError(lines.join("\n"), 8);
   }
-  const [most] = answering(status, identity).toSorted(mostFirst);
-  if (most === undefined || mostFirst(most, data) >= 0) return;
+  const [newest] = reportsWithSameLog(status, identity).toSorted(compareLogs);
+  if (newest === undefined || compareLogs(newest, data) >= 0) return;
   const lines = [
-    `cannot recover from node ${node.id}: node ${most.id} has a more up-to-date log`,
-    `Node ${most.id}: ${endText(most)}. Node ${node.id}: ${endText(data)}.`,
+    `cannot recover from node ${node.id}: node ${newest.id} has a more up-to-date log`,
+    `Node ${newest.id}: ${formatLogEnd(newest)}. Node ${node.id}: ${formatLogEnd(data)}.`,
     advice(
-      `To recover from node ${most.id}, run this ${onHost(most, false)}:`,
-      hints.recover(most),
+      `To recover from node ${newest.id}, run this ${onHost(newest, false)}:`,
+      hints.recover(newest),
     ),
-    `To recover from node ${node.id} anyway, and lose the entries that only node ${most.id} has, stop node ${most.id} and run this command again.`,
+    `To recover from node ${node.id} anyway, and lose the entries that only node ${newest.id} has, stop node ${newest.id} and run this command again.`,
   ];
   throw new CommandError(lines.join("\n"), 8);
 }
@@ -354,35 +360,37 @@ function refuseToLose(
  * @throws {CommandError} If the log is corrupt and the user has not accepted the loss, or if the
  *   corruption prevents a recovery (exit code 7).
  */
-function checkDamage(
+function checkCorruption(
   node: LocalNode,
-  takesDamage: boolean,
+  discardsCorrupt: boolean,
   { hints }: ClientSession,
   context: CommandContext,
 ): void {
   const { terminal, executable } = context;
-  terminal.progress(`Checking the log of node ${node.id} for corruption...`);
+  terminal.showProgress(`Checking the log of node ${node.id} for corruption...`);
   const { files } = verifyDirectory(node.directory, node.lock !== null);
-  terminal.progress("");
-  const damaged = files.filter(({ state: verdict }) => verdict === "corrupt");
-  const last = damaged.at(-1);
+  terminal.showProgress("");
+  const corruptFiles = files.filter(({ state }) => state === "corrupt");
+  const last = corruptFiles.at(-1);
   if (last === undefined) return;
   // Recovery is impossible if a segment header or the newest segment is corrupt, because the end of
   // the log is then unknown.
-  const newest = files.findLast(
-    ({ state: verdict, entries }) => verdict === "in use" || entries > 0,
+  const newest = files.findLast(({ state, entries }) => state === "in use" || entries > 0);
+  const isRecoverable =
+    last !== newest && corruptFiles.every(({ lastIndex }) => lastIndex !== null);
+  const findings = corruptFiles.map(
+    ({ file, reason }) => `${join(node.directory, file)}: ${reason}`,
   );
-  const mayGoOn = last !== newest && damaged.every(({ lastIndex }) => lastIndex !== null);
-  const found = damaged.map(({ file, reason }) => `${join(node.directory, file)}: ${reason}`);
-  const corruption = [`the log of node ${node.id} is corrupt`, ...found].join("\n");
+  const corruption = [`the log of node ${node.id} is corrupt`, ...findings].join("\n");
   const intactFrom = (last.lastIndex ?? 0) + 1;
-  const price = advice(
+  const consequences = advice(
     `The recovered cluster will not have the corrupt entries. Other old nodes may have the only intact copies, so save their logs before you wipe those nodes.\nNo node can join the recovered cluster while its log has a corrupt part, because a joining node must copy the whole log. After you start node ${node.id}, delete all entries before index ${intactFrom}, including the intact ones:`,
     hints.command(`trim --before ${intactFrom}`),
   );
-  if (mayGoOn && takesDamage) return terminal.say(labeled("warning", `${corruption}\n${price}`));
+  if (isRecoverable && discardsCorrupt)
+    return terminal.printMessage(labeled("warning", `${corruption}\n${consequences}`));
   const directory = shellQuote(node.directory);
-  const alternatives = mayGoOn
+  const alternatives = isRecoverable
     ? [
         advice(
           "Alternatively, start this node and another surviving node. They repair each other's logs, even without a quorum. Try the recovery again when the following command finds no corruption:",
@@ -392,7 +400,7 @@ function checkDamage(
           "If this is the only copy of the log, you can recover without the corrupt entries:",
           `${formatCommandLine(context)} --discard-corrupt`,
         ),
-        price,
+        consequences,
       ]
     : [
         advice(
@@ -416,14 +424,14 @@ function checkDamage(
  * Returns the reports of the reachable nodes that have a copy of this node's log. That includes
  * nodes of a cluster that was restored or recovered from the log, whose terms are higher.
  */
-function answering(
+function reportsWithSameLog(
   status: ClusterStatus | null,
-  { bootstrapRecord: founding }: Identity,
+  { bootstrapRecord }: Identity,
 ): readonly NodeReport[] {
-  const own = founding === null ? null : logIdOf(founding);
+  const own = bootstrapRecord === null ? null : logIdOf(bootstrapRecord);
   return (status?.reports ?? []).filter(
-    ({ clusterId, predecessor: parent, lastIndex }) =>
-      (parent?.clusterId ?? clusterId) === own && lastIndex > 0,
+    ({ clusterId, predecessor, lastIndex }) =>
+      (predecessor?.clusterId ?? clusterId) === own && lastIndex > 0,
   );
 }
 
@@ -431,28 +439,30 @@ function answering(
  * Formats the text before the confirmation prompt: the state of each node's log, and the risks of
  * recovering without the missing nodes.
  */
-function whatIsLeft(
-  best: Holder,
-  holders: readonly Holder[],
+function formatRemainingNodes(
+  best: Survivor,
+  survivors: readonly Survivor[],
   status: ClusterStatus | null,
   { cluster, hints }: ClientSession,
 ): readonly string[] {
-  const here = holders.map(({ node: { id }, data }) => {
+  const localLines = survivors.map(({ node: { id }, data }) => {
     const used = data.lastUsedMs === null ? "" : `, last used ${dayAndTime(data.lastUsedMs)}`;
-    return `  Node ${id} (on this machine): ${endText(data)}${used}`;
+    return `  Node ${id} (on this machine): ${formatLogEnd(data)}${used}`;
   });
-  const isHere = (id: NodeId): boolean => isHolder(id, holders);
-  const present = answering(status, best.identity)
-    .filter(({ id }) => !isHere(id))
-    .map((report) => `  Node ${report.id} (running ${onHost(report, false)}): ${endText(report)}`);
-  const silent = (status === null ? [] : diagnoseCluster(status)).filter(
-    (fact) => fact.type === "silent" && !isHere(fact.peer.id),
+  const isLocal = (id: NodeId): boolean => isSurvivor(id, survivors);
+  const remoteLines = reportsWithSameLog(status, best.identity)
+    .filter(({ id }) => !isLocal(id))
+    .map(
+      (report) => `  Node ${report.id} (running ${onHost(report, false)}): ${formatLogEnd(report)}`,
+    );
+  const unreachable = (status === null ? [] : diagnoseCluster(status)).filter(
+    (diagnostic) => diagnostic.type === "silent" && !isLocal(diagnostic.peer.id),
   );
   return [
     `Cluster "${cluster}" has no leader as seen from this machine. State of its nodes:`,
-    ...here,
-    ...present,
-    ...(status === null ? [] : factLines(silent, status, hints)),
+    ...localLines,
+    ...remoteLines,
+    ...(status === null ? [] : formatDiagnosticParagraphs(unreachable, status, hints)),
     "If you can start enough voters to form a quorum, start them instead of recovering, because recovery can lose entries.",
     "Nodes that do not respond may still be running, cut off by a failed switch or a firewall. Check their machines before you recover.",
     ...(awaitedSuccessorOf(best.identity.successors) === undefined
@@ -464,12 +474,12 @@ function whatIsLeft(
           ),
         ]),
     `Recovery makes node ${best.node.id} the only member of a new cluster. Any acknowledged entries that are not in its log will be lost.`,
-    RETURN,
+    SPLIT_BRAIN_WARNING,
   ];
 }
 
-function recoveredText({ cluster, id, bootstrapRecord: founding }: Identity): string {
-  const now = founding === null ? "" : shortId(clusterIdOf(founding));
-  const index = founding?.predecessor?.index ?? 0;
-  return `Recovered the log up to index ${index}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${now}). New entries start at index ${successorStartIndex(index)}.`;
+function formatRecovered({ cluster, id, bootstrapRecord }: Identity): string {
+  const clusterId = bootstrapRecord === null ? "" : shortId(clusterIdOf(bootstrapRecord));
+  const index = bootstrapRecord?.predecessor?.index ?? 0;
+  return `Recovered the log up to index ${index}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${clusterId}). New entries start at index ${successorStartIndex(index)}.`;
 }

@@ -83,16 +83,17 @@ export const restoreCommand: RaftCommand = {
         "--id is required: specify the ID of the restored node, for example --id 1",
       );
     const run = (session: ClientSession): Promise<ExitCode> =>
-      restoreHere(id, args, session, context);
+      restoreCluster(id, args, session, context);
     const { machine } = context;
-    const original = originalName(absolutePath(machine, args.positionals[0] ?? ""));
+    const original = readOriginalName(absolutePath(machine, args.positionals[0] ?? ""));
     // The name of an installed service takes precedence, because that service will run the node.
-    const running = original === null || installedClusters(machine).length === 1 ? [] : [original];
-    return withClient(args, context, run, { isForAllClusters: true, candidateClusters: running });
+    const candidateClusters =
+      original === null || installedClusters(machine).length === 1 ? [] : [original];
+    return withClient(args, context, run, { isForAllClusters: true, candidateClusters });
   },
 };
 
-async function restoreHere(
+async function restoreCluster(
   id: NodeId,
   args: ArgumentReader,
   { client, cluster, keyPath, hints: defaultHints }: ClientSession,
@@ -102,11 +103,11 @@ async function restoreHere(
   const [from = ""] = args.positionals;
   const dataDir = args.text("data-dir");
   const hints = defaultHints.namingCluster(cluster);
-  const heard = await client.clusters();
-  const namesakes = heard.filter((other) => other.cluster === cluster);
-  if (namesakes.length > 0) throw nameInUseError(cluster, namesakes, hints);
+  const discovered = await client.clusters();
+  const sameNameClusters = discovered.filter((other) => other.cluster === cluster);
+  if (sameNameClusters.length > 0) throw nameInUseError(cluster, sameNameClusters, hints);
   if (!args.loopbackOnly() && connectedInterfaces().length === 0)
-    terminal.say(
+    terminal.printMessage(
       labeled(
         "warning",
         `this machine has no network connection, so it cannot check whether cluster "${cluster}" is still running elsewhere\nIf that cluster is running, do not start the restored node on its network.`,
@@ -114,8 +115,8 @@ async function restoreHere(
     );
   const directory =
     dataDir === null ? defaultDataDirectory(machine, cluster, id) : absolutePath(machine, dataDir);
-  const isUsual = dataDir === null && isUserDataDirectory(machine, directory, cluster, id);
-  const node = { id, dataDir: isUsual ? null : directory };
+  const isDefault = dataDir === null && isUserDataDirectory(machine, directory, cluster, id);
+  const node = { id, dataDir: isDefault ? null : directory };
   const lock = lockDataDirectory(directory, clock);
   let identity: Identity | null = null;
   try {
@@ -123,37 +124,37 @@ async function restoreHere(
     finishWipe(disk);
     if (!hasNoNodeData(directory) || findUnrelatedFile(disk) !== undefined)
       throw notEmptyError(directory, disk, cluster, node, hints);
-    identity = await copyHere(from, disk, { cluster, id }, context);
+    identity = await copyLog(from, disk, { cluster, id }, context);
   } catch (error) {
     if (!(error instanceof CommandError) || error.exitCode !== EXIT.corrupt) throw error;
     const isBackup = tryInspect(absolutePath(machine, from))?.isBackup === true;
-    const next = isBackup
-      ? corruptBackupAdvice(absolutePath(machine, from), context)
+    const nextStep = isBackup
+      ? formatCorruptBackupAdvice(absolutePath(machine, from), context)
       : advice(
           "Restore from the data of another node, or check whether this data can be repaired:",
           `${hints.executable} verify ${shellQuote(from)}`,
         );
-    throw new CommandError(`${error.message}\nNothing was restored. ${next}`, 7);
+    throw new CommandError(`${error.message}\nNothing was restored. ${nextStep}`, 7);
   } finally {
     lock.release(identity === null);
   }
-  const { bootstrapRecord: founding } = identity;
-  const upTo = founding?.predecessor?.index ?? 0;
-  const name = founding === null ? "" : shortId(clusterIdOf(founding));
+  const { bootstrapRecord } = identity;
+  const lastIndex = bootstrapRecord?.predecessor?.index ?? 0;
+  const name = bootstrapRecord === null ? "" : shortId(clusterIdOf(bootstrapRecord));
   const access =
     keyPath === null
       ? "It has no authentication."
       : `Nodes and clients authenticate with the key in ${keyPath}.`;
   const start = advice("To start the node:", hints.up(node));
-  await terminal.out(
-    `Restored the log up to index ${upTo}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${name}). ${access}\n${start}\n`,
+  await terminal.writeOutput(
+    `Restored the log up to index ${lastIndex}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${name}). ${access}\n${start}\n`,
   );
-  if (keyPath === null) terminal.say(labeled("warning", formatMissingKey(cluster, hints)));
+  if (keyPath === null) terminal.printMessage(labeled("warning", formatMissingKey(cluster, hints)));
   return 0;
 }
 
 /** Returns the name of the cluster that a backup or data directory belongs to, if it is known. */
-function originalName(directory: string): string | null {
+function readOriginalName(directory: string): string | null {
   const name =
     readLocalIdentity(directory)?.cluster ??
     orNull(() => readClusterName(openOfflineDisk(directory)));
@@ -174,14 +175,14 @@ function formatMissingKey(cluster: string, hints: Hints): string {
 /** Returns the error for nodes that already run under the name of the new cluster. */
 function nameInUseError(
   cluster: string,
-  namesakes: readonly DiscoveredCluster[],
+  sameNameClusters: readonly DiscoveredCluster[],
   hints: Hints,
 ): CommandError {
-  const nodes = namesakes.flatMap((one) => one.nodes);
+  const nodes = sameNameClusters.flatMap((other) => other.nodes);
   const names = nodes.map((node) => peerText({ ...node, dataDir: null }, true));
   const listed = firstFew(names, `${hints.executable} clusters`).join(", ");
   const [verb, them] = nodes.length === 1 ? ["is", "that node"] : ["are", "those nodes"];
-  const reason = namesakes.some(({ clusterId }) => clusterId !== null)
+  const reason = sameNameClusters.some(({ clusterId }) => clusterId !== null)
     ? "Clients refuse to work if they discover two clusters with the same name."
     : "That cluster has not been bootstrapped and has no entries, but if it were bootstrapped, there would be two clusters with the same name.";
   return new CommandError(
@@ -202,25 +203,28 @@ function notEmptyError(
   hints: Hints,
 ): CommandError {
   const { identity, entries } = tryInspect(directory) ?? {};
-  const isOwn = identity?.cluster === cluster && identity.id === node.id;
-  const next =
-    isOwn && entries === 0 && findUnrelatedFile(disk) === undefined
+  const isSameNode = identity?.cluster === cluster && identity.id === node.id;
+  const nextStep =
+    isSameNode && entries === 0 && findUnrelatedFile(disk) === undefined
       ? advice(
           `It belongs to node ${node.id} of cluster "${cluster}", which has no entries. Delete that node's data, and then restore again:`,
           hints.wipe(node),
         )
       : "Move the directory elsewhere first, or choose another directory with --data-dir DIR.";
   return new CommandError(
-    `cannot restore into ${directory}: the directory is not empty\n${next}`,
+    `cannot restore into ${directory}: the directory is not empty\n${nextStep}`,
     8,
   );
 }
 
 /** Verifies a backup that could not be restored, and explains which parts of it are usable. */
-function corruptBackupAdvice(directory: string, { terminal, executable }: CommandContext): string {
-  terminal.progress("Checking which files of the backup are intact...");
+function formatCorruptBackupAdvice(
+  directory: string,
+  { terminal, executable }: CommandContext,
+): string {
+  terminal.showProgress("Checking which files of the backup are intact...");
   const { files, ok } = verifyDirectory(directory);
-  terminal.progress("");
+  terminal.showProgress("");
   const lines = ["If you have an intact copy of that file, put it in the backup and try again."];
   if (ok) return lines.join("\n");
   const groups = intactGroups(files).map((group) => {
@@ -243,9 +247,14 @@ function corruptBackupAdvice(directory: string, { terminal, executable }: Comman
 
 /** Groups the intact files of a backup into runs of consecutive files. Each run can be restored. */
 function intactGroups(files: readonly FileReport[]): readonly (readonly FileReport[])[] {
-  const intact = files.filter(({ state: verdict }) => verdict === "intact");
+  const intact = files.filter(({ state }) => state === "intact");
   // Consecutive files have the same difference between segment number and list position.
-  return [...Map.groupBy(intact, ({ file }, at) => (parseSegmentName(file) ?? 0) - at).values()];
+  return [
+    ...Map.groupBy(
+      intact,
+      ({ file }, position) => (parseSegmentName(file) ?? 0) - position,
+    ).values(),
+  ];
 }
 
 /**
@@ -254,9 +263,7 @@ function intactGroups(files: readonly FileReport[]): readonly (readonly FileRepo
  * unable to open the backup.
  */
 function readableRanges(files: readonly FileReport[]): readonly string[] {
-  const ranges = files
-    .filter(({ state: verdict }) => verdict === "corrupt")
-    .map((file) => file.corruptRange);
+  const ranges = files.filter(({ state }) => state === "corrupt").map((file) => file.corruptRange);
   const [first, last] = [ranges[0], ranges.at(-1)];
   if (first === undefined || last === undefined || ranges.includes(undefined)) return [];
   return [
@@ -269,7 +276,7 @@ function readableRanges(files: readonly FileReport[]): readonly string[] {
  * Copies the log in the directory `from` to the new node's disk, and returns the node's identity.
  * If the copy fails or is interrupted, the new data directory is left empty.
  */
-async function copyHere(
+async function copyLog(
   from: string,
   disk: Disk,
   node: { readonly cluster: string; readonly id: NodeId },
@@ -277,20 +284,20 @@ async function copyHere(
 ): Promise<Identity> {
   const { clock, terminal, signal } = context;
   const source = openOfflineLog(from, context);
-  const born = { incarnation: randomId(systemEntropy), nowMs: clock.wallMs() };
-  const steps = restore(source.log, disk, { ...node, ...born });
+  const creation = { incarnation: randomId(systemEntropy), nowMs: clock.wallMs() };
+  const steps = restore(source.log, disk, { ...node, ...creation });
   try {
     for (;;) {
       const step = withCorruptionReport(source.directory, () => steps.next());
       if (step.done === true) return step.value;
-      terminal.progress(`Restoring: ${Math.floor((100 * step.value) / source.log.lastIndex)}%`);
+      terminal.showProgress(`Restoring: ${Math.floor((100 * step.value) / source.log.lastIndex)}%`);
       await new Promise<void>((resolve) => clock.defer(resolve));
       signal.throwIfAborted();
     }
-  } catch (thrown) {
+  } catch (error) {
     wipeDisk(disk);
-    throw thrown;
+    throw error;
   } finally {
-    terminal.progress("");
+    terminal.showProgress("");
   }
 }

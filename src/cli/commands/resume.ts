@@ -25,7 +25,7 @@ import { readLocalIdentity, findLocalNodes } from "../host/local-nodes.ts";
  * recent contact with the successor cluster, which lasts for 10 seconds after the successor's nodes
  * were killed.
  */
-const ATTEMPTS_MAX = 24;
+const MAX_ATTEMPTS = 24;
 const RETRY_INTERVAL_MS = 500;
 
 const RISKS = [
@@ -67,36 +67,39 @@ async function resume(
   const { terminal } = context;
   const { waiting, successors } = await client.survey(async (survey) => {
     const nodes = await survey.nodes();
-    const ids = [...new Set(nodes.flatMap(awaitedBy))];
+    const ids = [...new Set(nodes.flatMap(awaitedSuccessorIds))];
     checkSuccessorsAreGone(ids, survey, session, context);
-    return { waiting: nodes.filter((node) => awaitedBy(node).length > 0), successors: ids };
+    return {
+      waiting: nodes.filter((node) => awaitedSuccessorIds(node).length > 0),
+      successors: ids,
+    };
   });
   if (waiting.length === 0) {
     // If no node responds, this call throws the standard error for an unreachable cluster.
     await client.status();
-    await terminal.out(
+    await terminal.writeOutput(
       `Nothing to resume: no running node of cluster "${cluster}" has stopped voting because of a restored or recovered cluster.\n`,
     );
     return 0;
   }
-  const names = formatList(successors.map(shortId));
+  const successorIds = formatList(successors.map(shortId));
   const nodes = formatNodes(waiting.map(({ hello }) => hello.id));
-  terminal.say(
-    `In cluster "${cluster}", ${nodes} stopped voting because a restored or recovered cluster (ID ${names}) replaced theirs. No node of that new cluster responds. Resuming makes the original nodes vote again.`,
+  terminal.printMessage(
+    `In cluster "${cluster}", ${nodes} stopped voting because a restored or recovered cluster (ID ${successorIds}) replaced theirs. No node of that new cluster responds. Resuming makes the original nodes vote again.`,
   );
   if (!isLoopbackOnly && connectedInterfaces().length === 0)
-    terminal.say(
+    terminal.printMessage(
       labeled(
         "warning",
         "this machine has no network connection, so other machines were not checked",
       ),
     );
-  for (const risk of RISKS) terminal.say(`  ${risk}`);
+  for (const risk of RISKS) terminal.printMessage(`  ${risk}`);
   if (
     !isConfirmed &&
     (await promptUser(`To resume, type the cluster name (${cluster}): `, context)) !== cluster
   ) {
-    terminal.say("Nothing was changed.");
+    terminal.printMessage("Nothing was changed.");
     return 4;
   }
   // Check again that the successor clusters are gone, because the user may have taken minutes to
@@ -114,12 +117,12 @@ async function resume(
     leader === null
       ? advice("It has no leader yet. To see which nodes are unreachable:", hints.command("status"))
       : `Node ${leader.id} is the leader.`;
-  await terminal.out(`Resumed cluster "${cluster}". ${state}\n`);
+  await terminal.writeOutput(`Resumed cluster "${cluster}". ${state}\n`);
   return 0;
 }
 
 /** Returns the IDs of the restored or recovered clusters that made a node stop voting. */
-function awaitedBy({ hello }: SurveyedNode): readonly ClusterId[] {
+function awaitedSuccessorIds({ hello }: SurveyedNode): readonly ClusterId[] {
   return hello.successors.filter(({ resumed }) => !resumed).map(({ clusterId }) => clusterId);
 }
 
@@ -144,9 +147,9 @@ function checkSuccessorsAreGone(
       8,
     );
   for (const node of findLocalNodes(machine)) {
-    const founding = readLocalIdentity(node.directory)?.bootstrapRecord ?? null;
-    if (founding === null || !successors.includes(clusterIdOf(founding))) continue;
-    const id = shortId(clusterIdOf(founding));
+    const bootstrapRecord = readLocalIdentity(node.directory)?.bootstrapRecord ?? null;
+    if (bootstrapRecord === null || !successors.includes(clusterIdOf(bootstrapRecord))) continue;
+    const id = shortId(clusterIdOf(bootstrapRecord));
     const lines = [
       `cannot resume: the new cluster that replaced this one (ID ${id}) still has data in ${node.directory} and could be started again`,
       advice(
@@ -171,9 +174,9 @@ async function sendResume(
   { signal }: CommandContext,
 ): Promise<void> {
   let failure: CommandError | null = null;
-  for (const node of nodes.filter((each) => awaitedBy(each).length > 0)) {
+  for (const node of nodes.filter((candidate) => awaitedSuccessorIds(candidate).length > 0)) {
     let response: Response | null = null;
-    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+    for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
       signal.throwIfAborted();
       response = await survey.request(node.connection, { type: "resume", successors });
       if (response?.type !== "rejected" || response.code !== "busy") break;

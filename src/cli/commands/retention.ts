@@ -15,17 +15,17 @@ import type { RaftCommand } from "../command.ts";
 import {
   formatRetained,
   formatRetainedJson,
-  type Retained,
+  type RetainedLog,
   RETAINED_JSON_HELP,
   TRIMMED_ENTRIES_NOTE,
 } from "../output/retained-log.ts";
 
-const ALL: RetentionPolicy = { bytes: null, ageMs: null };
-const SIZES: Readonly<Record<string, number>> = { MB: 1e6, GB: 1e9, TB: 1e12 };
-const AGES: Readonly<Record<string, number>> = { H: HOUR_MS, D: DAY_MS };
+const UNLIMITED: RetentionPolicy = { bytes: null, ageMs: null };
+const SIZE_UNIT_BYTES: Readonly<Record<string, number>> = { MB: 1e6, GB: 1e9, TB: 1e12 };
+const AGE_UNIT_MS: Readonly<Record<string, number>> = { H: HOUR_MS, D: DAY_MS };
 
 /** The declaration of `raft retention`. */
-export const keepCommand: RaftCommand = {
+export const retentionCommand: RaftCommand = {
   name: "retention",
   summary: "Show or set the retention policy",
   notes: [
@@ -51,32 +51,32 @@ export const keepCommand: RaftCommand = {
   exitCodes: [3, 4, 5, 8, 130],
   hasSideEffects: true,
   async run(args, context) {
-    const rule = readRule(args);
+    const policy = readPolicy(args);
     return withClient(args, context, async ({ client, cluster }) => {
       const before = await client.retention();
-      let after: Retained = before;
-      if (rule !== null) {
-        const dropped = formatDroppedLimit(before.policy, rule);
-        if (dropped !== null) context.terminal.say(labeled("note", dropped));
-        const planned = await client.setRetention(rule, { dryRun: true });
+      let after: RetainedLog = before;
+      if (policy !== null) {
+        const dropped = formatDroppedLimit(before.policy, policy);
+        if (dropped !== null) context.terminal.printMessage(labeled("note", dropped));
+        const planned = await client.setRetention(policy, { dryRun: true });
         const plan = await confirmTrim(client, before, planned, args.isEnabled("yes"), context);
         if (plan === "declined") return 4;
-        const firstIndex = await client.setRetention(rule);
+        const firstIndex = await client.setRetention(policy);
         after = {
           ...before,
           firstIndex,
-          policy: rule,
+          policy,
           bytes: plan === "deletes" ? null : before.bytes,
         };
       }
       const describeLog = async (): Promise<string> =>
-        rule === null
+        policy === null
           ? formatRetained(after, await readFirstEntryFrom(client, after.firstIndex))
           : formatAfterChange(client, after);
       const text = args.isEnabled("json")
         ? formatRetainedJson(cluster, after)
         : `${formatPolicy(after.policy)}\n${await describeLog()}`;
-      await context.terminal.out(`${text}\n`);
+      await context.terminal.writeOutput(`${text}\n`);
       return 0;
     });
   },
@@ -97,24 +97,26 @@ function formatDroppedLimit(before: RetentionPolicy, after: RetentionPolicy): st
 }
 
 /** Reads the retention policy from the positional arguments. Returns null if there are none. */
-function readRule(args: ArgumentReader): RetentionPolicy | null {
-  const parts = args.positionals.flatMap((word) => args.readPositional(word, parseKept) ?? []);
-  const kinds = new Set(parts.flatMap((part) => Object.keys(part)));
-  if (parts.length === 2 && kinds.size < 2)
+function readPolicy(args: ArgumentReader): RetentionPolicy | null {
+  const limits = args.positionals.flatMap(
+    (argument) => args.readPositional(argument, parseRetentionLimit) ?? [],
+  );
+  const kinds = new Set(limits.flatMap((limit) => Object.keys(limit)));
+  if (limits.length === 2 && kinds.size < 2)
     args.problems.push(
       `invalid retention policy "${args.positionals.join(" ")}": specify a size, an age, one of each, or "unlimited"`,
     );
-  if (parts.length === 0) return null;
-  return parts.reduce<RetentionPolicy>((rule, part) => ({ ...rule, ...part }), ALL);
+  if (limits.length === 0) return null;
+  return limits.reduce<RetentionPolicy>((policy, limit) => ({ ...policy, ...limit }), UNLIMITED);
 }
 
 /** Parses one argument of `raft retention`, such as `30GB`, `12h` or `unlimited`. */
-export function parseKept(text: string): Parsed<Partial<RetentionPolicy>> {
+export function parseRetentionLimit(text: string): Parsed<Partial<RetentionPolicy>> {
   if (text === "unlimited") return { ok: true, value: {} };
-  const [, digits = "", typed = ""] = /^(\d{1,6}(?:\.\d{1,3})?)([a-z]+)$/i.exec(text) ?? [];
-  const unit = typed.toUpperCase();
-  const bytes = Math.round(Number(digits) * (SIZES[unit] ?? 0));
-  const ageMs = Math.round(Number(digits) * (AGES[unit] ?? 0));
+  const [, digits = "", suffix = ""] = /^(\d{1,6}(?:\.\d{1,3})?)([a-z]+)$/i.exec(text) ?? [];
+  const unit = suffix.toUpperCase();
+  const bytes = Math.round(Number(digits) * (SIZE_UNIT_BYTES[unit] ?? 0));
+  const ageMs = Math.round(Number(digits) * (AGE_UNIT_MS[unit] ?? 0));
   if (bytes > 0) return { ok: true, value: { bytes } };
   if (ageMs > 0) return { ok: true, value: { ageMs } };
   return parseFailure(

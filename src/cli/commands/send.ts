@@ -19,10 +19,10 @@ import { CommandError, type ExitCode, UsageError, exitCodeOf } from "../exit-cod
 import { readUserFile } from "../host/key-file.ts";
 import { absolutePath, type HostEnvironment } from "../host/paths.ts";
 import { formatErrorSummary } from "../output/client-errors.ts";
-import { receiptText } from "../output/receipts.ts";
+import { formatAppendResult } from "../output/receipts.ts";
 
 /** The character that replaces invalid UTF-8 bytes in a command-line argument. */
-const REPLACEMENT = "\uFFFD";
+const REPLACEMENT_CHARACTER = "\uFFFD";
 
 /** The declaration of `raft send`. */
 export const sendCommand: RaftCommand = {
@@ -77,27 +77,27 @@ export const sendCommand: RaftCommand = {
   exitCodes: [3, 4, 5, 8, 130],
   hasSideEffects: true,
   async run(args, context) {
-    const { positionals: words } = args;
+    const { positionals } = args;
     const ifLast = args.readInteger("if-last", "an index", 0, Number.MAX_SAFE_INTEGER) ?? undefined;
     const requestId = args.text("request-id") ?? undefined;
     const file = args.text("file");
-    const isInput = words.length === 1 && words[0] === "-";
+    const readsStdin = positionals.length === 1 && positionals[0] === "-";
     if (requestId === "") args.problems.push("--request-id must not be empty");
     if (file === "") args.problems.push("--file requires a file name");
-    if (!isInput) args.problems.push(...entryProblems(words, context.executable));
+    if (!readsStdin) args.problems.push(...findEntryProblems(positionals, context.executable));
     else if (ifLast !== undefined)
       args.problems.push("--if-last cannot be used when entries are read from standard input (-)");
     args.throwIfInvalid();
-    const entries = file === null ? words : readEntry(file, context.machine);
-    const add = (session: ClientSession): Promise<ExitCode> => {
-      const bound = boundToLock(session, context.machine);
-      return isInput
+    const entries = file === null ? positionals : readEntryFile(file, context.machine);
+    const append = (session: ClientSession): Promise<ExitCode> => {
+      const bound = bindToLock(session, context.machine);
+      return readsStdin
         ? new StdinSender(bound, args, context, requestId).run()
         : sendEntries(bound, entries, { ifLast, requestId }, args, context);
     };
-    return withClient(args, context, add, {
+    return withClient(args, context, append, {
       defaultTimeoutMs: DEFAULT_SEND_TIMEOUT_MS,
-      reportsLongWait: !isInput,
+      reportsLongWait: !readsStdin,
     });
   },
 };
@@ -106,7 +106,7 @@ export const sendCommand: RaftCommand = {
  * Returns a session whose appends succeed only while a lock is held, if this command runs inside
  * `raft lock` or `raft consume`. A lock of a different cluster is ignored.
  */
-function boundToLock(session: ClientSession, { environment }: HostEnvironment): SenderSession {
+function bindToLock(session: ClientSession, { environment }: HostEnvironment): SenderSession {
   const name = inheritedLock(session.cluster, environment);
   if (name === null) return session;
   const { RAFT_LOCK_TOKEN: text = "" } = environment;
@@ -117,14 +117,14 @@ function boundToLock(session: ClientSession, { environment }: HostEnvironment): 
   const send: SenderSession["client"]["send"] = (entries, options) =>
     session.client.send(entries, { ...options, lock }).catch((error: unknown) => {
       if (!isRaftError(error, "LEASE_LOST")) throw error;
-      const why = `This command was started under lock "${name}" by 'raft lock' or 'raft consume', so it can append only while that lock is held.`;
-      throw new RaftError(error.code, `${error.summary}\n${why}`, { advice: error.advice });
+      const explanation = `This command was started under lock "${name}" by 'raft lock' or 'raft consume', so it can append only while that lock is held.`;
+      throw new RaftError(error.code, `${error.summary}\n${explanation}`, { advice: error.advice });
     });
   return { ...session, client: { send } };
 }
 
 /** Returns one message for each problem with the entries on the command line. */
-function entryProblems(entries: readonly string[], executable: string): readonly string[] {
+function findEntryProblems(entries: readonly string[], executable: string): readonly string[] {
   // The user almost certainly meant standard input here, not an entry with the text "-".
   if (entries[0] === "-")
     return [
@@ -133,22 +133,22 @@ function entryProblems(entries: readonly string[], executable: string): readonly
         `${executable} send - < FILE`,
       ),
     ];
-  return entries.flatMap((entry, at) => {
-    const which = entries.length === 1 ? "the entry" : `entry ${at + 1}`;
+  return entries.flatMap((entry, position) => {
+    const subject = entries.length === 1 ? "the entry" : `entry ${position + 1}`;
     if (entry === "")
       return [
         advice(
-          `${which} is empty\nAn entry on the command line must have at least one byte. To append an empty entry, send an empty line on standard input:`,
+          `${subject} is empty\nAn entry on the command line must have at least one byte. To append an empty entry, send an empty line on standard input:`,
           `echo | ${executable} send -`,
         ),
       ];
     const bytes = Buffer.byteLength(entry);
     if (bytes > MAX_ENTRY_BYTES)
-      return [`${which} has ${bytes} bytes, but the limit is ${MAX_ENTRY_BYTES} bytes`];
-    if (entry.includes(REPLACEMENT))
+      return [`${subject} has ${bytes} bytes, but the limit is ${MAX_ENTRY_BYTES} bytes`];
+    if (entry.includes(REPLACEMENT_CHARACTER))
       return [
         advice(
-          `${which} is not valid UTF-8\nTo append binary data, put it in a file and run:`,
+          `${subject} is not valid UTF-8\nTo append binary data, put it in a file and run:`,
           `${executable} send --file FILE`,
         ),
       ];
@@ -167,9 +167,9 @@ async function sendEntries(
   args: ArgumentReader,
   { terminal, signal }: CommandContext,
 ): Promise<ExitCode> {
-  let receipt: AppendResult;
+  let result: AppendResult;
   try {
-    receipt = await client.send(entries, { ...options, timeoutMs, signal });
+    result = await client.send(entries, { ...options, timeoutMs, signal });
   } catch (error) {
     if (!(error instanceof RaftError)) throw error;
     if (error.isRetryable && signal.aborted)
@@ -185,8 +185,8 @@ async function sendEntries(
       throw new CommandError(message, 5, { requestId, clusterReplaced: true });
     }
     const file = args.text("file");
-    const again = file === null ? ["--", ...args.positionals] : ["--file", file];
-    const typed = ["--request-id", requestId, ...again].map(shellQuote).join(" ");
+    const entryArgs = file === null ? ["--", ...args.positionals] : ["--file", file];
+    const typed = ["--request-id", requestId, ...entryArgs].map(shellQuote).join(" ");
     const message = advice(
       `${summary}\nThe append may or may not have been committed. To retry without creating a duplicate:`,
       `${hints.command("send")} ${typed}`,
@@ -194,7 +194,7 @@ async function sendEntries(
     throw new CommandError(message, 5, { requestId });
   }
   if (args.isEnabled("quiet")) return 0;
-  await terminal.out(receiptText(receipt, args.isEnabled("json"), args.positionals));
+  await terminal.writeOutput(formatAppendResult(result, args.isEnabled("json"), args.positionals));
   return 0;
 }
 
@@ -203,7 +203,7 @@ async function sendEntries(
  *
  * @throws {UsageError} If the path is not a file, or the file is empty or too large for an entry.
  */
-function readEntry(typed: string, machine: HostEnvironment): Uint8Array {
+function readEntryFile(typed: string, machine: HostEnvironment): Uint8Array {
   const file = readUserFile("the file", absolutePath(machine, typed), MAX_ENTRY_BYTES);
   if (file === null) throw new UsageError(`the file "${typed}" does not exist`, false);
   if (file.bytes.length > 0) return file.bytes;

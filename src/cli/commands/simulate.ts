@@ -53,41 +53,41 @@ export const simulateCommand: RaftCommand = {
   handlesShutdown: true,
   async run(args, context) {
     const { terminal, signal } = context;
-    const wish = readWish(args, context.clock.wallMs());
+    const options = readSimulateOptions(args, context.clock.wallMs());
     const json = args.isEnabled("json");
     const trace = args.isEnabled("trace");
     args.throwIfInvalid();
-    const trail: string[] = [];
-    const waiting: string[] = [];
-    const verdict = await demonstrate(wish, {
+    const traceLines: string[] = [];
+    const pendingLines: string[] = [];
+    const result = await demonstrate(options, {
       tell(nowMs, line, detail) {
-        if (!detail || trace) waiting.push(`${seconds(nowMs)}  ${line}`);
+        if (!detail || trace) pendingLines.push(`${formatSeconds(nowMs)}  ${line}`);
       },
       // Between batches of simulated events, write the pending output and yield to the event loop.
       // This lets the process handle Ctrl-C and wait for a slow reader of its output.
       async breathe() {
-        const lines = waiting.splice(0);
-        if (json) trail.push(...lines);
-        else await terminal.out(lines.map((line) => `${line}\n`).join(""));
+        const lines = pendingLines.splice(0);
+        if (json) traceLines.push(...lines);
+        else await terminal.writeOutput(lines.map((line) => `${line}\n`).join(""));
         await new Promise<void>((resolve) => context.clock.defer(resolve));
       },
       isOver: () => signal.aborted,
     });
-    const seed = args.isSpecified("seed") ? "" : ` --seed ${wish.seed}`;
+    const seed = args.isSpecified("seed") ? "" : ` --seed ${options.seed}`;
     const text = json
-      ? JSON.stringify(asJson(wish, verdict, trace ? trail : null))
-      : `\n${renderVerdict(wish, verdict)}\nTo repeat this run:\n    ${formatCommandLine(context)}${seed}`;
-    await terminal.out(`${text}\n`);
-    if (verdict.violations.length > 0) return 1;
-    return verdict.finished ? 0 : 130;
+      ? JSON.stringify(simulationJson(options, result, trace ? traceLines : null))
+      : `\n${formatSummary(options, result)}\nTo repeat this run:\n    ${formatCommandLine(context)}${seed}`;
+    await terminal.writeOutput(`${text}\n`);
+    if (result.violations.length > 0) return 1;
+    return result.finished ? 0 : 130;
   },
 };
 
 /** Reads the options of `raft simulate`. The default seed is derived from `wallMs`. */
-export function readWish(args: ArgumentReader, wallMs: number): Wish {
-  const part = (name: "loss" | "duplicate" | "reorder"): number =>
+export function readSimulateOptions(args: ArgumentReader, wallMs: number): Wish {
+  const readFraction = (name: "loss" | "duplicate" | "reorder"): number =>
     args.read(name, parseFraction, 0);
-  const wish = {
+  const options = {
     seed: args.readInteger("seed", "the seed", 0, SIMULATE.maxSeed) ?? Math.floor(wallMs) % 100_000,
     nodes:
       args.readInteger("nodes", "the number of nodes", 1, SIMULATE.maxNodes) ??
@@ -98,36 +98,35 @@ export function readWish(args: ArgumentReader, wallMs: number): Wish {
     crashes: args.readInteger("crash", "the number of crashes", 0, SIMULATE.maxFaults) ?? 0,
     partitions:
       args.readInteger("partition", "the number of partitions", 0, SIMULATE.maxFaults) ?? 0,
-    loss: part("loss"),
-    duplicate: part("duplicate"),
-    reorder: part("reorder"),
+    loss: readFraction("loss"),
+    duplicate: readFraction("duplicate"),
+    reorder: readFraction("reorder"),
   };
-  if (wish.nodes === 1 && wish.partitions > 0)
+  if (options.nodes === 1 && options.partitions > 0)
     args.problems.push("--partition requires at least two nodes");
-  return wish;
+  return options;
 }
 
 /** Formats a simulated time as right-aligned seconds, such as "   1.612". */
-function seconds(nowMs: number): string {
+function formatSeconds(nowMs: number): string {
   return (nowMs / 1_000).toFixed(3).padStart(8);
 }
 
 /** Formats the summary that is printed at the end of a simulation. */
-function renderVerdict(wish: Wish, verdict: Demonstration): string {
-  const { violations, acknowledged, unknown, leaders, lastIndex, faults, events, worldMs } =
-    verdict;
+function formatSummary(options: Wish, result: Demonstration): string {
+  const { violations, acknowledged, unknown, leaders, lastIndex, faults, events, worldMs } = result;
   const counts = Object.entries(FAULT_LABELS).flatMap(([fault, label]) => {
     const count = faults[fault as keyof typeof faults];
     return count === 0 ? [] : [`${label}: ${count}`];
   });
   return [
-    `Entries acknowledged: ${acknowledged} of ${wish.entries}`,
+    `Entries acknowledged: ${acknowledged} of ${options.entries}`,
     ...(unknown === 0 ? [] : [`Entries whose outcome the client never learned: ${unknown}`]),
     `Leaders elected: ${leaders}`,
     ...counts,
     `Simulated time: ${(worldMs / 1_000).toFixed(1)} s (${events} events)`,
     "",
-    ...(verdict.finished ? [] : ["The run was interrupted."]),
+    ...(result.finished ? [] : ["The run was interrupted."]),
     lastIndex === null
       ? "The nodes did not have the same committed log when the run ended."
       : `All nodes have the same log, committed up to index ${lastIndex}.`,
@@ -147,14 +146,18 @@ const FAULT_LABELS: Readonly<Record<keyof Demonstration["faults"], string>> = {
   delayed: "Datagrams delayed",
 };
 
-function asJson(wish: Wish, verdict: Demonstration, lines: readonly string[] | null): object {
-  const { worldMs, ...results } = verdict;
+function simulationJson(
+  options: Wish,
+  result: Demonstration,
+  lines: readonly string[] | null,
+): object {
+  const { worldMs, ...results } = result;
   const trace = lines === null ? {} : { trace: lines.map((line) => line.trimStart()) };
   return {
-    ...wish,
+    ...options,
     ...results,
     simulatedMs: worldMs,
-    safe: verdict.violations.length === 0,
+    safe: result.violations.length === 0,
     ...trace,
   };
 }

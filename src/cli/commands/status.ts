@@ -9,15 +9,15 @@ import { CLIENT_FLAGS, withClient, type ClientSession } from "../cluster/with-cl
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { formatNameConflict, summarizeClusters } from "../output/name-conflict.ts";
-import { statusText } from "../output/status-report.ts";
+import { formatStatusReport } from "../output/status-report.ts";
 import { checkExitCode } from "../output/status-table.ts";
 
-const WATCH_EVERY_MS = 1_000;
+const WATCH_INTERVAL_MS = 1_000;
 /**
  * ANSI escape codes with which `--watch` redraws the screen. Overwriting the old text from the top
  * avoids the flicker of clearing the screen first.
  */
-const HOME = "\u001b[H";
+const CURSOR_HOME = "\u001b[H";
 const ERASE_BELOW = "\u001b[J";
 const ERASE_LINE_END = "\u001b[K";
 
@@ -68,12 +68,14 @@ export const statusCommand: RaftCommand = {
   ],
   exitCodes: [3, 4, 6, 8, 130],
   async run(args, context) {
-    const showJson = args.isEnabled("json");
+    const asJson = args.isEnabled("json");
     const isWatch = args.isEnabled("watch");
     const show = async (session: ClientSession): Promise<ExitCode> => {
-      if (isWatch) return watch(session, context, showJson);
+      if (isWatch) return watch(session, context, asJson);
       const status = await fetchStatus(session);
-      await context.terminal.out(`${statusText(status, session, context, showJson)}\n`);
+      await context.terminal.writeOutput(
+        `${formatStatusReport(status, session, context, asJson)}\n`,
+      );
       return args.isEnabled("check") ? checkExitCode(status) : 0;
     };
     return withClient(args, context, show, { reportsLongWait: !isWatch });
@@ -99,20 +101,24 @@ async function fetchStatus({ client, cluster, hints }: ClientSession): Promise<C
 async function watch(
   session: ClientSession,
   context: CommandContext,
-  showJson: boolean,
+  asJson: boolean,
 ): Promise<ExitCode> {
   const { terminal, signal } = context;
-  const redraw = terminal.outIsTerminal && !showJson;
-  if (redraw) await terminal.out(HOME + ERASE_BELOW);
+  const redraw = terminal.stdoutIsTerminal && !asJson;
+  if (redraw) await terminal.writeOutput(CURSOR_HOME + ERASE_BELOW);
   while (!signal.aborted) {
-    const text = await oneLook(session, context, showJson);
+    const text = await fetchStatusText(session, context, asJson);
     if (signal.aborted) break;
     // Tables in a file or a pipe have an empty line between them.
-    const picture = redraw
-      ? HOME + text.replaceAll("\n", ERASE_LINE_END + "\n") + ERASE_LINE_END + "\n" + ERASE_BELOW
-      : `${text}\n${showJson ? "" : "\n"}`;
-    await terminal.out(picture);
-    await sleep(systemClock, WATCH_EVERY_MS, signal);
+    const output = redraw
+      ? CURSOR_HOME +
+        text.replaceAll("\n", ERASE_LINE_END + "\n") +
+        ERASE_LINE_END +
+        "\n" +
+        ERASE_BELOW
+      : `${text}\n${asJson ? "" : "\n"}`;
+    await terminal.writeOutput(output);
+    await sleep(systemClock, WATCH_INTERVAL_MS, signal);
   }
   return 0;
 }
@@ -121,17 +127,17 @@ async function watch(
  * Returns the text for one refresh of `--watch`. If the status is unavailable, returns the error
  * message instead, so that the command keeps running.
  */
-async function oneLook(
+async function fetchStatusText(
   session: ClientSession,
   context: CommandContext,
-  showJson: boolean,
+  asJson: boolean,
 ): Promise<string> {
   try {
-    return statusText(await fetchStatus(session), session, context, showJson);
+    return formatStatusReport(await fetchStatus(session), session, context, asJson);
   } catch (error) {
     const failure = session.explain(error);
     if (!(failure instanceof CommandError)) throw failure;
-    return showJson
+    return asJson
       ? JSON.stringify({ error: failure.message, ...failure.details })
       : labeled("error", failure.message);
   }

@@ -20,13 +20,13 @@ import { CLIENT_FLAGS, withClient, type ClientSession } from "../cluster/with-cl
 import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
 import { findLocalNodes, filterRunningNodes, type LocalNode } from "../host/local-nodes.ts";
-import { factLines, votersThere } from "../output/status-table.ts";
+import { formatDiagnosticParagraphs, listReachableVoters } from "../output/status-table.ts";
 
 /**
  * The status timeout when stopping a node on this machine. A local node that has not responded
  * within this time is not expected to respond at all.
  */
-const NEAR_MS = 2_000;
+const LOCAL_STATUS_TIMEOUT_MS = 2_000;
 
 /** The declaration of `raft stop`. */
 export const stopCommand: RaftCommand = {
@@ -68,36 +68,43 @@ export const stopCommand: RaftCommand = {
   exitCodes: [3, 4, 5, 8, 130],
   hasSideEffects: true,
   async run(args, context) {
-    const typed = args.readPositional(args.positionals[0], parseNodeIdOr("leader", "all"));
+    const target = args.readPositional(args.positionals[0], parseNodeIdOr("leader", "all"));
     const kill = args.isEnabled("kill");
     const { machine, terminal, clock } = context;
-    const near = findLocalNodes(machine);
+    const localNodes = findLocalNodes(machine);
     const stop = async (session: ClientSession): Promise<ExitCode> => {
       const { client, cluster, hints, explain } = session;
-      const all = typed === "all";
-      const isHere =
-        typed === null || all || filterRunningNodes(near, cluster).some(({ id }) => id === typed);
-      const answer = await statusBefore(session, isHere);
-      const before = answer instanceof RaftError ? null : answer;
-      const told = before?.nodes.flatMap(({ dataDir }) => dataDir ?? []) ?? [];
-      const here = filterRunningNodes(
-        findLocalNodes(machine, [...told, ...client.dataDirs]),
+      const all = target === "all";
+      const isLocal =
+        target === null ||
+        all ||
+        filterRunningNodes(localNodes, cluster).some(({ id }) => id === target);
+      const statusOrError = await tryFetchStatus(session, isLocal);
+      const before = statusOrError instanceof RaftError ? null : statusOrError;
+      const reportedDirectories = before?.nodes.flatMap(({ dataDir }) => dataDir ?? []) ?? [];
+      const runningNodes = filterRunningNodes(
+        findLocalNodes(machine, [...reportedDirectories, ...client.dataDirs]),
         cluster,
       );
       const ids: readonly (NodeId | "leader")[] =
-        typed === null || all ? idsMeant(here, cluster, hints, all) : [typed];
-      const isFound = here.some(({ id }) => ids.includes(id));
-      if (!isFound && answer instanceof RaftError && (!all || hidesNodes(answer))) throw answer;
+        target === null || all ? selectLocalIds(runningNodes, cluster, hints, all) : [target];
+      const isFound = runningNodes.some(({ id }) => ids.includes(id));
+      if (
+        !isFound &&
+        statusOrError instanceof RaftError &&
+        (!all || hasLocalNodeWithOtherKey(statusOrError))
+      )
+        throw statusOrError;
       const stopped: NodeId[] = [];
       const failures: CommandError[] = [];
-      for (const [at, id] of ids.entries()) {
+      for (const [position, id] of ids.entries()) {
         // If two local nodes have the same ID, only their lock files can tell them apart.
-        const isTwin = ids.indexOf(id) !== ids.lastIndexOf(id);
-        const which = isTwin
-          ? { status: null, localNodes: here.slice(at) }
-          : { status: before, localNodes: here };
+        const isDuplicateId = ids.indexOf(id) !== ids.lastIndexOf(id);
+        const lookup = isDuplicateId
+          ? { status: null, localNodes: runningNodes.slice(position) }
+          : { status: before, localNodes: runningNodes };
         try {
-          stopped.push(await stopNode(id, kill, { session, context, ...which }));
+          stopped.push(await stopNode(id, kill, { session, context, ...lookup }));
         } catch (thrown) {
           if (!all) throw thrown;
           const error = explain(thrown);
@@ -105,42 +112,47 @@ export const stopCommand: RaftCommand = {
           failures.push(error);
         }
       }
-      const { votersLeft, votersNeeded, takesMajority } = leftWithout(before, stopped);
+      const { remainingVoters, quorum, quorumLost } = computeQuorumImpact(before, stopped);
       const result = {
         id: stopped.length === 1 ? stopped[0] : null,
         ids: stopped,
         killed: kill,
-        remainingVoters: votersLeft,
-        quorum: votersNeeded,
-        quorumLost: takesMajority,
+        remainingVoters,
+        quorum,
+        quorumLost,
       };
       if (!args.isEnabled("json")) {
-        if (stopped.length > 0) terminal.say(stoppedText(stopped, typed === "leader", kill));
+        if (stopped.length > 0)
+          terminal.printMessage(formatStopped(stopped, target === "leader", kill));
         if (ids.length === 0)
-          terminal.say(`No node of cluster "${cluster}" is running on this machine.`);
-        if (before !== null && takesMajority === true)
-          terminal.say(labeled("warning", quorumLostText(before, stopped, hints, clock.wallMs())));
+          terminal.printMessage(`No node of cluster "${cluster}" is running on this machine.`);
+        if (before !== null && quorumLost === true)
+          terminal.printMessage(
+            labeled("warning", formatQuorumLost(before, stopped, hints, clock.wallMs())),
+          );
       }
       const [failure, ...others] = failures;
       if (failure !== undefined) {
         const messages = [failure.message, ...others.map(({ message }) => asParagraph(message))];
         throw new CommandError(messages.join("\n"), failure.exitCode, result);
       }
-      if (args.isEnabled("json")) await terminal.out(`${JSON.stringify(result)}\n`);
+      if (args.isEnabled("json")) await terminal.writeOutput(`${JSON.stringify(result)}\n`);
       return 0;
     };
-    const wanted = typeof typed === "number" ? typed : null;
+    const targetNodeId = typeof target === "number" ? target : null;
     // If the user specified a node, choose the cluster as every other command does. Otherwise,
     // choose among the clusters that have a node running on this machine.
-    const isNamed = typed !== null && typed !== "all";
-    const running = near.flatMap(({ lock: held, cluster }) => (held === null ? [] : cluster));
+    const isNodeSpecified = target !== null && target !== "all";
+    const running = localNodes.flatMap(({ lock, cluster }) => (lock === null ? [] : cluster));
     const stopOrRedirect = (session: ClientSession): Promise<ExitCode> =>
       stop(session).catch((error: unknown) => {
-        throw typed === "leader" ? error : withOtherClusters(error, wanted, near, session);
+        throw target === "leader"
+          ? error
+          : withOtherClusters(error, targetNodeId, localNodes, session);
       });
     return withClient(args, context, stopOrRedirect, {
-      targetNodeId: wanted,
-      candidateClusters: isNamed ? undefined : running,
+      targetNodeId,
+      candidateClusters: isNodeSpecified ? undefined : running,
     });
   },
 };
@@ -154,11 +166,11 @@ export const stopCommand: RaftCommand = {
 function withOtherClusters(
   error: unknown,
   id: NodeId | null,
-  near: readonly LocalNode[],
+  localNodes: readonly LocalNode[],
   { cluster, hints, explain }: ClientSession,
 ): unknown {
-  const running = [...new Set(near.map((node) => node.cluster))]
-    .flatMap((name) => filterRunningNodes(near, name))
+  const running = [...new Set(localNodes.map((node) => node.cluster))]
+    .flatMap((name) => filterRunningNodes(localNodes, name))
     .filter((node) => (id ?? node.id) === node.id);
   if (running.length === 0 || running.some((node) => node.cluster === cluster)) return error;
   // Omit "It is safe to retry", because a retry would fail again, unless the outcome is unknown.
@@ -179,11 +191,11 @@ function withOtherClusters(
  * it, because local nodes can still be found through their lock files if no node responds or two
  * clusters have the same name.
  */
-async function statusBefore(
+async function tryFetchStatus(
   { client, timeoutMs }: ClientSession,
-  isHere: boolean,
+  isLocal: boolean,
 ): Promise<ClusterStatus | RaftError> {
-  const options = isHere ? { timeoutMs: Math.min(timeoutMs, NEAR_MS) } : {};
+  const options = isLocal ? { timeoutMs: Math.min(timeoutMs, LOCAL_STATUS_TIMEOUT_MS) } : {};
   return client.status(options).catch((error: unknown) => {
     if (error instanceof RaftError) return error;
     throw error;
@@ -194,10 +206,12 @@ async function statusBefore(
  * Reports whether discovery found a node on this machine that uses a different key. Such a node may
  * have a data directory that this command does not search.
  */
-function hidesNodes(error: RaftError): boolean {
+function hasLocalNodeWithOtherKey(error: RaftError): boolean {
   if (error.code !== "UNREACHABLE") return false;
-  const { diagnostics: facts, interfaces } = error.details;
-  return facts.some((fact) => fact.type === "other key" && interfaces.includes(fact.host));
+  const { diagnostics, interfaces } = error.details;
+  return diagnostics.some(
+    (diagnostic) => diagnostic.type === "other key" && interfaces.includes(diagnostic.host),
+  );
 }
 
 /**
@@ -205,13 +219,13 @@ function hidesNodes(error: RaftError): boolean {
  *
  * @throws {UsageError} If `all` is false and there is not exactly one running local node.
  */
-function idsMeant(
-  here: readonly LocalNode[],
+function selectLocalIds(
+  runningNodes: readonly LocalNode[],
   cluster: string,
   hints: Hints,
   all: boolean,
 ): readonly NodeId[] {
-  const running = here.map((node) => node.id);
+  const running = runningNodes.map((node) => node.id);
   if (all || running.length === 1) return running;
   if (running.length === 0)
     throw new UsageError(
@@ -221,7 +235,7 @@ function idsMeant(
       ),
       false,
     );
-  const commands = [...running, "all"].map((word) => hints.command(`stop ${word}`));
+  const commands = [...running, "all"].map((argument) => hints.command(`stop ${argument}`));
   throw new UsageError(
     advice(
       `${formatNodes(running)} of cluster "${cluster}" are running on this machine\nChoose which to stop with one of these commands:`,
@@ -231,21 +245,21 @@ function idsMeant(
   );
 }
 
-function stoppedText(ids: readonly NodeId[], led: boolean, kill: boolean): string {
-  return `${kill ? "Killed" : "Stopped"} ${formatNodes(ids)}${led ? " (the leader)" : ""}.`;
+function formatStopped(ids: readonly NodeId[], wasLeader: boolean, kill: boolean): string {
+  return `${kill ? "Killed" : "Stopped"} ${formatNodes(ids)}${wasLeader ? " (the leader)" : ""}.`;
 }
 
 /**
  * The effect on the quorum of stopping some nodes. All fields are null if the cluster has not been
  * bootstrapped or its status is unknown.
  */
-export interface Left {
+export interface QuorumImpact {
   /** The IDs of the voters that keep running and count toward a quorum. */
-  readonly votersLeft: readonly NodeId[] | null;
+  readonly remainingVoters: readonly NodeId[] | null;
   /** The number of voters needed to commit an entry or elect a leader. */
-  readonly votersNeeded: number | null;
+  readonly quorum: number | null;
   /** True if the cluster had a leader and a quorum before, and too few voters remain now. */
-  readonly takesMajority: boolean | null;
+  readonly quorumLost: boolean | null;
 }
 
 /**
@@ -254,43 +268,53 @@ export interface Left {
  * A voter whose voting is disabled counts only if the leader keeps running, because that voter can
  * store entries but cannot elect a new leader. A stalled voter never counts.
  */
-export function leftWithout(before: ClusterStatus | null, ids: readonly NodeId[]): Left {
+export function computeQuorumImpact(
+  before: ClusterStatus | null,
+  ids: readonly NodeId[],
+): QuorumImpact {
   if (before === null || !before.bootstrapped)
-    return { votersLeft: null, votersNeeded: null, takesMajority: null };
-  const there = votersThere(before);
-  const rest = there.filter((row) => !ids.includes(row.id));
+    return { remainingVoters: null, quorum: null, quorumLost: null };
+  const reachable = listReachableVoters(before);
+  const notStopped = reachable.filter((row) => !ids.includes(row.id));
   const leaderStays = before.leader !== null && !ids.includes(before.leader);
-  const left = rest
+  const remainingVoters = notStopped
     .filter(
-      ({ votingDisabledReason: mute, stalledMs }) =>
-        stalledMs === null && (mute === null || leaderStays),
+      ({ votingDisabledReason, stalledMs }) =>
+        stalledMs === null && (votingDisabledReason === null || leaderStays),
     )
     .map(({ id }) => id);
-  const needed = majorityOf(before.voters);
-  const hadMajority = before.leader !== null && there.length >= needed;
+  const quorum = majorityOf(before.voters);
+  const hadQuorum = before.leader !== null && reachable.length >= quorum;
   return {
-    votersLeft: left,
-    votersNeeded: needed,
-    takesMajority: hadMajority && left.length < needed,
+    remainingVoters,
+    quorum,
+    quorumLost: hadQuorum && remainingVoters.length < quorum,
   };
 }
 
 /** Formats the warning that stopping `ids` has cost the cluster its quorum, with the commands that
  *  start the missing voters again. */
-function quorumLostText(
+function formatQuorumLost(
   before: ClusterStatus,
   ids: readonly NodeId[],
   hints: Hints,
   nowMs: WallMs,
 ): string {
-  const silence = { sinceMs: nowMs, silentMs: 0, stopped: true, suspended: null, left: null };
-  const gone = before.nodes.filter(({ id, member }) => ids.includes(id) && member === "voter");
-  const facts = gone.map((row): Fact => ({ type: "silent", peer: peerNameOfRow(row), ...silence }));
-  for (const fact of diagnoseCluster(before))
-    if (fact.type === "silent" && !ids.includes(fact.peer.id)) facts.push(fact);
+  const stoppedState = { sinceMs: nowMs, silentMs: 0, stopped: true, suspended: null, left: null };
+  const stoppedVoters = before.nodes.filter(
+    ({ id, member }) => ids.includes(id) && member === "voter",
+  );
+  const diagnostics = stoppedVoters.map((row): Fact => ({
+    type: "silent",
+    peer: peerNameOfRow(row),
+    ...stoppedState,
+  }));
+  for (const diagnostic of diagnoseCluster(before))
+    if (diagnostic.type === "silent" && !ids.includes(diagnostic.peer.id))
+      diagnostics.push(diagnostic);
   return [
     "the cluster has lost its quorum",
     "No acknowledged entries are lost, but nothing can be appended until enough voters are running again.",
-    ...factLines(facts, before, hints),
+    ...formatDiagnosticParagraphs(diagnostics, before, hints),
   ].join("\n");
 }

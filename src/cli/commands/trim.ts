@@ -49,7 +49,7 @@ export const trimCommand: RaftCommand = {
       const text = args.isEnabled("json")
         ? formatRetainedJson(cluster, after)
         : await formatAfterChange(client, after);
-      await context.terminal.out(`${text}\n`);
+      await context.terminal.writeOutput(`${text}\n`);
       return 0;
     });
   },

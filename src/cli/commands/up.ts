@@ -42,7 +42,7 @@ import {
   directoryInUseError,
 } from "../host/local-nodes.ts";
 import { isUserDataDirectory, platformPath, sudoUserDataDirectory } from "../host/paths.ts";
-import { createNarrator } from "../output/event-messages.ts";
+import { createEventFormatter } from "../output/event-messages.ts";
 import {
   dropLinesIfBlocked,
   type Logger,
@@ -52,7 +52,7 @@ import {
   shortenPlainLine,
 } from "../output/logger.ts";
 import { GatewayProcess } from "../up/gateway-process.ts";
-import { runLocal, withoutDuplicates } from "../up/local-cluster.ts";
+import { runLocalCluster, withoutDuplicates } from "../up/local-cluster.ts";
 import { isLocalChild, readUpSettings, UP_FLAGS, type UpSettings } from "../up/node-options.ts";
 import { printUnit } from "../up/service-setup.ts";
 
@@ -70,7 +70,7 @@ export const upCommand: RaftCommand = {
     usage: "--id N | --local N",
     min: 0,
     max: 0,
-    suggestFor: (word) => (parseNodeId(word).ok ? `--id ${word}` : null),
+    suggestFor: (argument) => (parseNodeId(argument).ok ? `--id ${argument}` : null),
   },
   args: UP_FLAGS,
   examples: [
@@ -104,12 +104,12 @@ export const upCommand: RaftCommand = {
     const source = { node: isParent ? null : id, cluster: key.cluster, showsNode: isParent };
     const options: LoggerOptions = { ...logging, format, ...source };
     const log = openLogger(options, context);
-    refuseSudo(settings, context);
+    checkSudoUserData(settings, context);
     if (args.isEnabled("detach")) return detach(settings, log, context);
     dropLinesIfBlocked(options, context);
     if (!isParent) return runNode(settings, log, context);
     const localLog = format === "json" ? log : withoutDuplicates(log, context.clock);
-    return runLocal(settings, localLog, context);
+    return runLocalCluster(settings, localLog, context);
   },
 };
 
@@ -120,18 +120,18 @@ export const upCommand: RaftCommand = {
  *
  * @throws {CommandError} With exit code 8.
  */
-function refuseSudo({ nodes }: UpSettings, context: CommandContext): void {
+function checkSudoUserData({ nodes }: UpSettings, context: CommandContext): void {
   const { machine } = context;
   for (const { id, dataDir, key } of nodes) {
     const { cluster } = key;
-    const theirs = sudoUserDataDirectory(machine, cluster, id);
+    const userData = sudoUserDataDirectory(machine, cluster, id);
     const isNew =
       isUserDataDirectory(machine, dataDir, cluster, id) && readLocalIdentity(dataDir) === null;
-    if (theirs === null || !isNew || readLocalIdentity(theirs.directory) === null) continue;
+    if (userData === null || !isNew || readLocalIdentity(userData.directory) === null) continue;
     throw new CommandError(
       advice(
-        `cannot start node ${id} of cluster "${cluster}" with sudo, because its data belongs to user ${theirs.user}\n` +
-          `The data is in ${theirs.directory}. With sudo, the node would start with an empty data directory. Run it as ${theirs.user}, without sudo:`,
+        `cannot start node ${id} of cluster "${cluster}" with sudo, because its data belongs to user ${userData.user}\n` +
+          `The data is in ${userData.directory}. With sudo, the node would start with an empty data directory. Run it as ${userData.user}, without sudo:`,
         formatCommandLine(context),
       ),
       8,
@@ -148,10 +148,10 @@ function warnOfOtherData(
   log: Logger,
   { machine }: CommandContext,
 ): void {
-  const [{ id, key, dataDir, dataDirArgument: dataDirTyped }] = nodes;
-  if (dataDirTyped !== null || readLocalIdentity(dataDir) !== null) return;
+  const [{ id, key, dataDir, dataDirArgument }] = nodes;
+  if (dataDirArgument !== null || readLocalIdentity(dataDir) !== null) return;
   const other = findLocalNodes(machine).find(
-    (near) => near.id === id && near.cluster === key.cluster && near.directory !== dataDir,
+    (node) => node.id === id && node.cluster === key.cluster && node.directory !== dataDir,
   );
   if (other === undefined) return;
   const message = advice(
@@ -169,11 +169,11 @@ function warnOfOtherClusters(
   log: Logger,
   { machine, executable }: CommandContext,
 ): void {
-  const [{ id, key, dataDir, dataDirArgument: dataDirTyped }] = nodes;
-  if (dataDirTyped !== null || readInitialVoters(dataDir) !== null) return;
+  const [{ id, key, dataDir, dataDirArgument }] = nodes;
+  if (dataDirArgument !== null || readInitialVoters(dataDir) !== null) return;
   for (const other of findLocalNodes(machine)) {
-    const { cluster, directory, lock: held } = other;
-    if (other.id !== id || cluster === key.cluster || held !== null) continue;
+    const { cluster, directory, lock } = other;
+    if (other.id !== id || cluster === key.cluster || lock !== null) continue;
     // It is normal to try `raft up --local` before starting a real cluster.
     if (cluster === LOCAL_CLUSTER || readInitialVoters(directory) === null) continue;
     const message = advice(
@@ -201,15 +201,15 @@ async function runNode(
   const isDetached = context.machine.environment[DETACHED_VARIABLE] !== undefined;
   const service = serviceNameOf(options.dataDir);
   const stopService = service === null ? undefined : `sudo systemctl stop ${service}`;
-  const ending = isDetached ? hints.command(`stop ${options.id}`) : stopService;
-  const narrate = createNarrator(options.id, options.key.cluster, hints, ending);
+  const stopHint = isDetached ? hints.command(`stop ${options.id}`) : stopService;
+  const formatEvent = createEventFormatter(options.id, options.key.cluster, hints, stopHint);
   let isReported = !isDetached;
   const logEvent: NodeEventListener = (event, wallMs) => {
-    const records = narrate(event, wallMs);
+    const records = formatEvent(event, wallMs);
     for (const record of records) log(record);
-    if (isReported || records.length === 0 || BEGINNING.includes(event.type)) return;
+    if (isReported || records.length === 0 || STARTUP_EVENTS.includes(event.type)) return;
     isReported = true;
-    void terminal.out(`${event.type}\n`);
+    void terminal.writeOutput(`${event.type}\n`);
   };
   let gateway: GatewayProcess | null = null;
   const onEvent: NodeEventListener = (event, wallMs) => {
@@ -219,11 +219,11 @@ async function runNode(
     void gateway.started.then(() => logEvent(event, clock.wallMs()));
   };
   const beforeStop = gatewayArgs === null ? undefined : async () => gateway?.stop();
-  const node = await startOrExplain({ ...options, onEvent, beforeStop }, context);
+  const node = await startNodeOrThrow({ ...options, onEvent, beforeStop }, context);
   if (gatewayArgs !== null) {
     const { peers, listen, loopbackOnly } = options;
-    const own = formatAddress({ host: listen ?? "127.0.0.1", port: node.address.port });
-    const args = [...gatewayArgs, `--peers=${[own, ...peers].join(",")}`];
+    const ownAddress = formatAddress({ host: listen ?? "127.0.0.1", port: node.address.port });
+    const args = [...gatewayArgs, `--peers=${[ownAddress, ...peers].join(",")}`];
     gateway = new GatewayProcess({ args, loopbackOnly, logLevel }, node, context, log);
   }
   const stop = (): void => void node.stop();
@@ -234,11 +234,14 @@ async function runNode(
   if (isChild) process.stdin.on("end", stop).on("error", stop).resume();
   const end = await node.ended;
   if (end.type !== "killed") await gateway?.stop();
-  return exitCodeOfEnd(end);
+  return exitCodeAfterShutdown(end);
 }
 
 /** Starts the node. Converts a `StartError` to a `CommandError` that explains the cause. */
-async function startOrExplain(options: NodeOptions, context: CommandContext): Promise<RunningNode> {
+async function startNodeOrThrow(
+  options: NodeOptions,
+  context: CommandContext,
+): Promise<RunningNode> {
   try {
     return await startNode(options);
   } catch (error) {
@@ -250,7 +253,7 @@ async function startOrExplain(options: NodeOptions, context: CommandContext): Pr
   }
 }
 
-function exitCodeOfEnd(end: NodeEnd): ExitCode {
+function exitCodeAfterShutdown(end: NodeEnd): ExitCode {
   switch (end.type) {
     case "stopped":
     case "killed":
@@ -269,7 +272,7 @@ function exitCodeOfEnd(end: NodeEnd): ExitCode {
  * The events that a node can report before its startup is complete. After any other logged event, a
  * background node writes a line to standard output, for which `raft up -d` waits.
  */
-const BEGINNING: readonly NodeEvent["type"][] = [
+const STARTUP_EVENTS: readonly NodeEvent["type"][] = [
   ...([
     "started",
     "unclean shutdown",
@@ -285,15 +288,15 @@ const BEGINNING: readonly NodeEvent["type"][] = [
  * The time for which `raft up -d` keeps watching a node after its startup. Within this time, the
  * node finds out whether another node already uses its ID.
  */
-const CLASH_MS = 500;
+const DUPLICATE_ID_WAIT_MS = 500;
 /**
  * The maximum time that `raft up -d` waits for the node's startup. A node that is still reading a
  * long log, or has not determined its state, keeps running in the background.
  */
-const START_MS = 30_000;
+const STARTUP_TIMEOUT_MS = 30_000;
 /** The maximum amount of a background node's log file that `raft up -d` shows. */
-const LAST_WORDS_LINES = 30;
-const LAST_WORDS_BYTES = 16_384;
+const MAX_LOG_TAIL_LINES = 30;
+const MAX_LOG_TAIL_BYTES = 16_384;
 
 /**
  * Implements `raft up -d`: runs the same command without `-d` as a background process, waits for
@@ -314,22 +317,23 @@ async function detach(
   // If the node is already running, report that before opening its log file, so that the failed
   // start adds nothing to that file.
   if (isParent) {
-    const allRun = nodes.every(({ dataDir }) => readLockState(dataDir) !== null);
-    if (allRun) return runLocal(settings, log, context);
+    const areAllRunning = nodes.every(({ dataDir }) => readLockState(dataDir) !== null);
+    if (areAllRunning) return runLocalCluster(settings, log, context);
   } else {
-    const wanted = { cluster: key.cluster, id };
-    const held = readLockState(directory);
-    const here = readLocalNode(directory, wanted) ?? {
-      ...wanted,
+    const requested = { cluster: key.cluster, id };
+    const lock = readLockState(directory);
+    const localNode = readLocalNode(directory, requested) ?? {
+      ...requested,
       directory,
       dataDir: null,
-      lock: held,
+      lock,
     };
-    if (here.lock !== null) throw directoryInUseError(here, context.executable, wanted);
+    if (localNode.lock !== null)
+      throw directoryInUseError(localNode, context.executable, requested);
   }
-  const { file, before } = openLog(logFile, directory, context);
-  const [command = "", ...first] = context.selfCommand;
-  const child = spawn(command, [...first, ...withoutDetach(context.argv)], {
+  const { file, before } = openLogFile(logFile, directory, context);
+  const [command = "", ...selfArgs] = context.selfCommand;
+  const child = spawn(command, [...selfArgs, ...withoutDetach(context.argv)], {
     argv0: process.argv0,
     windowsHide: true,
     detached: true,
@@ -342,28 +346,29 @@ async function detach(
   });
   closeDescriptor(file);
   context.signal.addEventListener("abort", () => child.kill(), { once: true });
-  const takesPart = new Promise((resolve) => child.stdout?.once("data", resolve));
-  const early = await Promise.race([
+  const startupReported = new Promise((resolve) => child.stdout?.once("data", resolve));
+  const startupResult = await Promise.race([
     exited,
-    takesPart
-      .then(() => sleep(systemClock, CLASH_MS, context.signal))
+    startupReported
+      .then(() => sleep(systemClock, DUPLICATE_ID_WAIT_MS, context.signal))
       .then(() => "running" as const),
-    sleep(systemClock, START_MS).then(() => "running" as const),
+    sleep(systemClock, STARTUP_TIMEOUT_MS).then(() => "running" as const),
   ]);
-  for (const line of lastWords(readTail(logFile, before, LAST_WORDS_BYTES)))
-    terminal.writeLine(terminal.talkIsTerminal ? shortenPlainLine(line) : line);
+  for (const line of logTailLines(readTail(logFile, before, MAX_LOG_TAIL_BYTES)))
+    terminal.writeLine(terminal.stderrIsTerminal ? shortenPlainLine(line) : line);
   const location = `Log file: ${shellQuote(logFile, machine.platform)}`;
-  if (early !== "running") {
-    const outcome = early === null ? "was killed by a signal" : `exited with code ${early}`;
+  if (startupResult !== "running") {
+    const outcome =
+      startupResult === null ? "was killed by a signal" : `exited with code ${startupResult}`;
     const message = `the background process ${outcome} during startup\n${location}`;
-    throw new CommandError(message, (early ?? 1) as ExitCode);
+    throw new CommandError(message, (startupResult ?? 1) as ExitCode);
   }
   const { pid } = child;
-  await terminal.out(`${pid}\n`);
-  const next = isParent
+  await terminal.writeOutput(`${pid}\n`);
+  const stopAdvice = isParent
     ? advice("To stop all nodes:", hints.command("stop all"))
     : advice("To stop the node:", hints.command(`stop ${id}`));
-  const message = `running in the background as process ${pid}\n${location}\n${next}`;
+  const message = `running in the background as process ${pid}\n${location}\n${stopAdvice}`;
   log({ event: "node.detached", message, fields: { pid, logFile } });
   return 0;
 }
@@ -375,7 +380,7 @@ async function detach(
  * @throws {CommandError} If the file or directory is unusable. A problem with the directory gets
  *   the same message as in a foreground start.
  */
-function openLog(
+function openLogFile(
   log: string,
   directory: string,
   context: CommandContext,
@@ -404,17 +409,18 @@ function openLog(
 }
 
 /** Returns the last lines in the tail of a log file. The tail may start in the middle of a line. */
-export function lastWords(bytes: Uint8Array): readonly string[] {
+export function logTailLines(bytes: Uint8Array): readonly string[] {
   const text = new TextDecoder().decode(bytes).trimEnd();
   // If the log file was longer than the part that was read, drop the first line, which may be
   // incomplete.
-  const lines = text === "" ? [] : text.split("\n").slice(bytes.length < LAST_WORDS_BYTES ? 0 : 1);
-  return lines.slice(-LAST_WORDS_LINES).map(printable);
+  const lines =
+    text === "" ? [] : text.split("\n").slice(bytes.length < MAX_LOG_TAIL_BYTES ? 0 : 1);
+  return lines.slice(-MAX_LOG_TAIL_LINES).map(printable);
 }
 
 /** Returns the command-line arguments without `-d` and `--detach`. `-dv` becomes `-v`. */
-export function withoutDetach(typed: readonly string[]): readonly string[] {
-  return typed
-    .map((word) => (/^-[dv]+$/.test(word) ? word.replaceAll("d", "") : word))
-    .filter((word) => word !== "-" && word !== "--detach");
+export function withoutDetach(argv: readonly string[]): readonly string[] {
+  return argv
+    .map((argument) => (/^-[dv]+$/.test(argument) ? argument.replaceAll("d", "") : argument))
+    .filter((argument) => argument !== "-" && argument !== "--detach");
 }

@@ -21,7 +21,7 @@ import { findNodesWithData } from "../host/data-search.ts";
 import type { LocalNode } from "../host/local-nodes.ts";
 import { CORRUPT_BACKUP_ADVICE } from "../host/offline-log.ts";
 import { isUserDataDirectory, type HostEnvironment } from "../host/paths.ts";
-import { type Column, left, renderTable } from "../output/table.ts";
+import { type Column, left, formatTable } from "../output/table.ts";
 
 /** The declaration of `raft verify`. */
 export const verifyCommand: RaftCommand = {
@@ -57,21 +57,26 @@ export const verifyCommand: RaftCommand = {
   exitCodes: [7, 8, 130],
   async run(args, context) {
     const { terminal, machine } = context;
-    const [word] = args.positionals;
-    if (word !== undefined && args.isSpecified("data-dir"))
+    const [argument] = args.positionals;
+    if (argument !== undefined && args.isSpecified("data-dir"))
       args.problems.push(
         "specify the directory either as an argument or with --data-dir, not both",
       );
     const cluster = readSpecifiedCluster(args, context);
-    const typed = word ?? args.text("data-dir");
-    let isSound = true;
-    for (const node of findNodesWithData(typed, cluster, machine)) {
+    const specifiedDirectory = argument ?? args.text("data-dir");
+    let isIntact = true;
+    for (const node of findNodesWithData(specifiedDirectory, cluster, machine)) {
       const report = verifyDirectory(node.directory, node.lock !== null);
-      isSound &&= report.ok;
-      const text = renderReport(node, report, context.executable, dataFlag(node, machine));
-      await terminal.out(`${text}\n`);
+      isIntact &&= report.ok;
+      const text = formatDirectoryReport(
+        node,
+        report,
+        context.executable,
+        formatDataDirFlag(node, machine),
+      );
+      await terminal.writeOutput(`${text}\n`);
     }
-    return isSound ? 0 : 7;
+    return isIntact ? 0 : 7;
   },
 };
 
@@ -79,7 +84,10 @@ export const verifyCommand: RaftCommand = {
  * Returns the `--data-dir` option that selects the node's directory in a suggested command, or ""
  * if the node uses the default directory.
  */
-function dataFlag({ cluster, id, directory }: LocalNode, machine: HostEnvironment): string {
+function formatDataDirFlag(
+  { cluster, id, directory }: LocalNode,
+  machine: HostEnvironment,
+): string {
   if (isUserDataDirectory(machine, directory, cluster, id)) return "";
   return ` --data-dir ${shellQuote(directory, machine.platform)}`;
 }
@@ -101,11 +109,11 @@ const STATUS_LEGEND = [
 
 const COLUMNS: readonly Column<FileReport>[] = [
   left("FILE", ({ file }) => file),
-  left("STATUS", ({ state: verdict }) => STATUS_NAMES[verdict]),
-  left("ENTRIES", entriesOf),
+  left("STATUS", ({ state }) => STATUS_NAMES[state]),
+  left("ENTRIES", formatEntryRange),
 ];
 
-function entriesOf({ firstIndex, lastIndex, entries }: FileReport): string {
+function formatEntryRange({ firstIndex, lastIndex, entries }: FileReport): string {
   if (firstIndex === null || lastIndex === null || entries <= 0) return "-";
   return `${firstIndex} to ${lastIndex}`;
 }
@@ -116,36 +124,45 @@ function entriesOf({ firstIndex, lastIndex, entries }: FileReport): string {
  *
  * @param flag - The `--data-dir` option to add to suggested commands, or "".
  */
-export function renderReport(
-  { id, cluster, directory, lock: held }: LocalNode,
+export function formatDirectoryReport(
+  { id, cluster, directory, lock }: LocalNode,
   report: DirectoryReport,
   executable: string,
   flag = "",
 ): string {
   const { identity, isBackup, files, ok } = report;
-  const state = held === null ? "" : " (running)";
-  const isKnown = held !== null || identity !== null;
+  const state = lock === null ? "" : " (running)";
+  const isKnown = lock !== null || identity !== null;
   const name = isKnown ? `Node ${id} of cluster "${cluster}"${state}` : "Unidentified node";
-  const head = `${isBackup ? "Backup" : name} in ${directory}`;
-  if (files.every(({ state: verdict }) => verdict === "in use" || verdict === "prepared"))
-    return `${head}\nNothing was checked, because the node is still writing to its files. To check them, stop the node first.`;
+  const heading = `${isBackup ? "Backup" : name} in ${directory}`;
+  if (files.every(({ state }) => state === "in use" || state === "prepared"))
+    return `${heading}\nNothing was checked, because the node is still writing to its files. To check them, stop the node first.`;
   const reasons = files.flatMap(({ file, offset, reason }) => {
-    const place = offset === null ? "" : ` at byte ${offset}`;
-    return reason === null ? [] : `  ${file}${place}: ${reason}`;
+    const location = offset === null ? "" : ` at byte ${offset}`;
+    return reason === null ? [] : `  ${file}${location}: ${reason}`;
   });
   for (const [status, meaning] of STATUS_LEGEND)
-    if (files.some(({ state: verdict }) => verdict === status)) reasons.push(`  ${meaning}`);
-  const sound =
-    held === null
+    if (files.some(({ state }) => state === status)) reasons.push(`  ${meaning}`);
+  const intactText =
+    lock === null
       ? "No corruption found."
       : "No corruption found. Files that are in use were not checked.";
   const hints = new Hints(executable, clusterFlag(cluster));
-  const damaged = held === null ? damagedText(report, hints, flag) : damageIn(id, report, hints);
-  return [head, renderTable(COLUMNS, files), ...reasons, ok ? sound : damaged].join("\n");
+  const corruptText =
+    lock === null
+      ? formatStoppedNodeAdvice(report, hints, flag)
+      : formatRunningNodeAdvice(id, report, hints);
+  return [heading, formatTable(COLUMNS, files), ...reasons, ok ? intactText : corruptText].join(
+    "\n",
+  );
 }
 
 /** Formats the advice for corruption in the data of a running node. */
-function damageIn(id: NodeId, { problem, files }: DirectoryReport, hints: Hints): string {
+function formatRunningNodeAdvice(
+  id: NodeId,
+  { problem, files }: DirectoryReport,
+  hints: Hints,
+): string {
   if (problem === null && hasOnlyRepairableHeaders(files))
     return "Corruption found in a segment header. No action is needed: the node checks its headers regularly and will repair this one from a spare copy.";
   return problem === null
@@ -169,16 +186,16 @@ function hasOnlyRepairableHeaders(files: readonly FileReport[]): boolean {
  * A node repairs corrupt entries from another member when it reads them. However, it cannot start
  * without its identity, its hard state (term and vote) and its segment headers.
  */
-function damagedText(
+function formatStoppedNodeAdvice(
   { identity, isBackup, files }: DirectoryReport,
   hints: Hints,
   flag: string,
 ): string {
   if (isBackup) return `Corruption found. ${CORRUPT_BACKUP_ADVICE}`;
   const id = identity?.id ?? "ID";
-  const refused = files.some(
-    ({ file, state: verdict, firstIndex, isHeaderRepairable }) =>
-      verdict === "corrupt" &&
+  const cannotStart = files.some(
+    ({ file, state, firstIndex, isHeaderRepairable }) =>
+      state === "corrupt" &&
       firstIndex === null &&
       file !== CORRUPTION_MARKER_FILE &&
       isHeaderRepairable !== true,
@@ -191,7 +208,7 @@ function damagedText(
     );
   const wipe = hints.command(`wipe ${id}`, flag);
   const replace = hints.command(`members replace ${id}`);
-  if (refused)
+  if (cannotStart)
     return `Corruption found. The node cannot start with this data.\n${rejoinAdvice(wipe, up, replace)}`;
   return [
     advice(

@@ -32,7 +32,7 @@ export const versionCommand: RaftCommand = {
     const text = args.isEnabled("json")
       ? JSON.stringify({ version, commit, platform, arch, bun: Bun.version })
       : `raft ${version} (${commit === null ? "" : `commit ${commit}, `}${platform} ${arch}, Bun ${Bun.version})`;
-    await terminal.out(`${text}\n`);
+    await terminal.writeOutput(`${text}\n`);
     return 0;
   },
 };

@@ -57,7 +57,7 @@ export const wipeCommand: RaftCommand = {
   ],
   exitCodes: [4, 7, 8, 130],
   async run(args, context) {
-    const typed = args.readPositional(args.positionals[0], parseNodeIdOr("all"));
+    const target = args.readPositional(args.positionals[0], parseNodeIdOr("all"));
     const cluster = readSpecifiedCluster(args, context);
     const dataDir = args.text("data-dir");
     const nodes =
@@ -65,11 +65,11 @@ export const wipeCommand: RaftCommand = {
         ? chooseNodes(
             listDefaultNodesChecked(context.machine, cluster),
             cluster,
-            typed,
+            target,
             context.executable,
           )
-        : [nodeOf(absolutePath(context.machine, dataDir), typed, cluster)];
-    const running = nodes.find(({ lock: held }) => held !== null);
+        : [readSpecifiedNode(absolutePath(context.machine, dataDir), target, cluster)];
+    const running = nodes.find(({ lock }) => lock !== null);
     if (running !== undefined) {
       const ids = filterRunningNodes(nodes, running.cluster).map(({ id }) => id);
       if (ids.length < 2) throw nodeRunningError("wipe the data", running, context.executable);
@@ -81,10 +81,10 @@ export const wipeCommand: RaftCommand = {
     }
     if (!args.isEnabled("yes")) {
       for (const line of nodes.flatMap((node) => describeNode(node, context.executable)))
-        context.terminal.say(line);
+        context.terminal.printMessage(line);
       if (!(await confirmAction("Delete this data?", "Nothing was deleted.", context))) return 4;
     }
-    for (const node of nodes) wipe(node, context);
+    for (const node of nodes) wipeNode(node, context);
     return 0;
   },
 };
@@ -98,8 +98,12 @@ type WipeTarget = NodeId | "all" | null;
  *
  * @throws {CommandError} If the directory is not a data directory or belongs to another node.
  */
-function nodeOf(directory: string, typed: WipeTarget, cluster: string | null): LocalNode {
-  const id = typed === "all" ? null : typed;
+function readSpecifiedNode(
+  directory: string,
+  target: WipeTarget,
+  cluster: string | null,
+): LocalNode {
+  const id = target === "all" ? null : target;
   checkAccess(directory, false);
   const node = readLocalNode(directory, { cluster: cluster ?? DEFAULT_CLUSTER, id: id ?? 1 });
   if (node === null) throw new CommandError(`${directory} is not a raft data directory`, 2);
@@ -122,29 +126,31 @@ function nodeOf(directory: string, typed: WipeTarget, cluster: string | null): L
  *   alternatives.
  */
 export function chooseNodes(
-  here: readonly LocalNode[],
+  localNodes: readonly LocalNode[],
   cluster: string | null,
-  typed: WipeTarget,
+  target: WipeTarget,
   executable: string,
 ): readonly LocalNode[] {
-  const id = typed === "all" ? null : typed;
-  const matching = here.filter(
+  const id = target === "all" ? null : target;
+  const matching = localNodes.filter(
     (node) => (cluster ?? node.cluster) === node.cluster && (id ?? node.id) === node.id,
   );
   if (matching.length === 0) {
-    const which = id === null ? "any node" : `node ${id}`;
-    const meant = cluster === null ? which : `${which} of cluster "${cluster}"`;
-    const others = here.map((node) => `node ${node.id} of cluster "${node.cluster}"`);
+    const nodeText = id === null ? "any node" : `node ${id}`;
+    const subject = cluster === null ? nodeText : `${nodeText} of cluster "${cluster}"`;
+    const others = localNodes.map((node) => `node ${node.id} of cluster "${node.cluster}"`);
     const found = others.length === 0 ? "" : `\nThis machine has data for ${formatList(others)}.`;
     throw new CommandError(
-      `no data for ${meant} was found on this machine${found}\nIf the data is not in the default location, add --data-dir DIR.`,
+      `no data for ${subject} was found on this machine${found}\nIf the data is not in the default location, add --data-dir DIR.`,
       2,
     );
   }
-  const of = chooseOnlyCluster(matching.map((node) => node.cluster));
-  if (matching.length === 1 || typed === "all") return matching;
-  const words = [...matching.map((node) => node.id), "all"];
-  const commands = words.map((word) => `${executable} wipe ${word}${clusterFlag(of)}`);
+  const chosenCluster = chooseOnlyCluster(matching.map((node) => node.cluster));
+  if (matching.length === 1 || target === "all") return matching;
+  const choices = [...matching.map((node) => node.id), "all"];
+  const commands = choices.map(
+    (choice) => `${executable} wipe ${choice}${clusterFlag(chosenCluster)}`,
+  );
   throw new UsageError(
     `several nodes have data on this machine\n${advice("To choose what to delete, run one of these commands:", ...commands)}`,
     false,
@@ -180,14 +186,14 @@ function describeNode(node: LocalNode, executable: string): readonly string[] {
   return lines;
 }
 
-function wipe(node: LocalNode, { terminal, clock }: CommandContext): void {
+function wipeNode(node: LocalNode, { terminal, clock }: CommandContext): void {
   const lock = lockDataDirectory(node.directory, clock);
   try {
     wipeDirectory(node.directory);
   } finally {
     lock.release();
   }
-  terminal.say(
+  terminal.printMessage(
     `Wiped node ${node.id} of cluster "${node.cluster}". If you start it again, it will be a new, empty node.`,
   );
 }

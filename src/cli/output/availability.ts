@@ -5,27 +5,27 @@ import { labeled } from "../../diagnostics/format.ts";
 import { formatTimeOfDay } from "../../os/clock.ts";
 import type { ClientSession } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
-import { sayByDay } from "./terminal.ts";
+import { createDatedPrinter } from "./terminal.ts";
 
 /**
  * Returns a callback for `raft log --follow` that prints one warning when the cluster becomes
  * unavailable, and one message when it is available again. The callback takes the error that makes
  * the cluster unavailable, or null once the cluster responds.
  */
-export function silenceTeller(
+export function createAvailabilityReporter(
   { explain }: Pick<ClientSession, "explain">,
   { terminal, clock }: Pick<CommandContext, "terminal" | "clock">,
 ): (reason: RaftError | null) => void {
-  const say = sayByDay(terminal, clock);
-  let isSilent = false;
+  const print = createDatedPrinter(terminal, clock);
+  let isUnavailable = false;
   return (reason) => {
-    if (isSilent === (reason !== null)) return;
-    isSilent = reason !== null;
+    if (isUnavailable === (reason !== null)) return;
+    isUnavailable = reason !== null;
     const explained = reason === null ? null : explain(reason, false);
     const text =
       explained instanceof Error
         ? labeled("warning", `waiting for the cluster: ${explained.message}`)
         : "The cluster is available again.";
-    say(`${formatTimeOfDay(clock.wallMs())}  ${text}`);
+    print(`${formatTimeOfDay(clock.wallMs())}  ${text}`);
   };
 }

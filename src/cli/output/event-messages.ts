@@ -40,7 +40,7 @@ import type { LogRecord } from "./logger.ts";
  * Converts a node event to log records. Returns no records if the event should not be logged, for
  * example because it repeats a recent message.
  */
-export type Narrator = (event: NodeEvent, wallMs: WallMs) => readonly LogRecord[];
+export type EventFormatter = (event: NodeEvent, wallMs: WallMs) => readonly LogRecord[];
 
 /**
  * The time for which an identical diagnostic or notice is not logged again. Several peers can cause
@@ -48,12 +48,12 @@ export type Narrator = (event: NodeEvent, wallMs: WallMs) => readonly LogRecord[
  */
 const REPEAT_INTERVAL_MS = 5_000;
 /** The number of messages that are remembered in order to detect repetitions. */
-const RECENT_MESSAGES_MAX = 64;
+const MAX_RECENT_MESSAGES = 64;
 /**
  * The maximum number of rejected administrative requests that are logged per interval. The limit is
  * needed because a client without admin permission can cause any number of rejections.
  */
-const REJECTIONS_MAX = 20;
+const MAX_LOGGED_REJECTIONS = 20;
 const REJECTIONS_INTERVAL_MS = 10_000;
 
 /** The variants of `NodeEvent` that have one of the given types. */
@@ -65,25 +65,25 @@ type EventOf<Type extends NodeEvent["type"]> = Extract<NodeEvent, { readonly typ
  * @param stopHint - How the user stops the node: "Ctrl-C", or a command if the node has no
  *   terminal.
  */
-export function createNarrator(
+export function createEventFormatter(
   self: NodeId,
   cluster: string,
   hints: Hints,
-  ending = "Ctrl-C",
-): Narrator {
-  const voice = { ...commandVoice(cluster, hints), self, ending };
+  stopHint = "Ctrl-C",
+): EventFormatter {
+  const context = { ...commandVoice(cluster, hints), self, ending: stopHint };
   const recentMs = new Map<string, WallMs>();
   const isNew = ({ message }: LogRecord, wallMs: WallMs): boolean => {
     if (Math.abs(wallMs - (recentMs.get(message) ?? -Infinity)) < REPEAT_INTERVAL_MS) return false;
-    if (recentMs.size >= RECENT_MESSAGES_MAX) recentMs.clear();
+    if (recentMs.size >= MAX_RECENT_MESSAGES) recentMs.clear();
     recentMs.set(message, wallMs);
     return true;
   };
   const limitRejections = createRejectionLimit();
   return (event, timeMs) => {
-    if (hints.local !== null && isExpected(event)) return [];
+    if (hints.local !== null && isRoutineLocalEvent(event)) return [];
     const described =
-      event.type === "started" ? describeStart(event, hints) : describe(event, voice);
+      event.type === "started" ? describeStart(event, hints) : describe(event, context);
     const records = [described ?? []].flat().map((record) => ({ ...record, timeMs }));
     if (event.type === "diagnostic" || event.type === "notice")
       return records.filter((record) => isNew(record, timeMs));
@@ -104,7 +104,7 @@ function createRejectionLimit(): (record: LogRecord, wallMs: WallMs) => readonly
   return (record, wallMs) => {
     if (Math.abs(wallMs - sinceMs) >= REJECTIONS_INTERVAL_MS) [sinceMs, count] = [wallMs, 0];
     count += 1;
-    if (count !== REJECTIONS_MAX) return count < REJECTIONS_MAX ? [record] : [];
+    if (count !== MAX_LOGGED_REJECTIONS) return count < MAX_LOGGED_REJECTIONS ? [record] : [];
     const notice = `Many requests are being rejected, so further rejections are not logged for up to ${REJECTIONS_INTERVAL_MS / 1_000} s.`;
     return [{ ...record, message: `${record.message}\n${notice}` }];
   };
@@ -114,15 +114,15 @@ function createRejectionLimit(): (record: LogRecord, wallMs: WallMs) => readonly
  * Reports whether an event is not worth logging under `raft up --local`. Those nodes start
  * together, so they connect to each other almost immediately.
  */
-function isExpected(event: NodeEvent): boolean {
-  const waits =
+function isRoutineLocalEvent(event: NodeEvent): boolean {
+  const hasStartedWaiting =
     event.type === "diagnostic" &&
     event.diagnostic.type === "not founded" &&
     event.durationSeconds === 0;
-  return event.type === "peer connected" || waits;
+  return event.type === "peer connected" || hasStartedWaiting;
 }
 
-const NOTE_EVENTS: Readonly<Record<NoticeTopic, EventName>> = {
+const NOTICE_EVENTS: Readonly<Record<NoticeTopic, EventName>> = {
   "unsafe sync": "disk.sync_unsafe",
   "network down": "network.down",
   "network up": "network.up",
@@ -132,7 +132,7 @@ const NOTE_EVENTS: Readonly<Record<NoticeTopic, EventName>> = {
   "message rejected": "peer.message_rejected",
 };
 
-const OWN_ROLES = {
+const ROLE_MESSAGES = {
   voter: "this node is now a voter",
   joining: "this node is joining the cluster and becomes a voter once it has copied the log",
   learner: "this node is now a learner, which receives the log but does not vote",
@@ -142,23 +142,23 @@ function record(event: EventName, message: string, fields: LogRecord["fields"] =
   return { event, message, fields };
 }
 
-function describe(event: Exclude<NodeEvent, EventOf<"started">>, voice: Voice): LogRecord | null {
+function describe(event: Exclude<NodeEvent, EventOf<"started">>, context: Voice): LogRecord | null {
   switch (event.type) {
     case "notice":
-      return record(NOTE_EVENTS[event.topic], event.text);
+      return record(NOTICE_EVENTS[event.topic], event.text);
     case "trace":
       return record(event.source === "message" ? "raft.message" : "raft.state", event.text);
     case "diagnostic":
       return record(
         diagnosticName(event.diagnostic),
-        sentenceOf(event.diagnostic, voice, event.durationSeconds),
+        sentenceOf(event.diagnostic, context, event.durationSeconds),
         {
           ...diagnosticFields(event.diagnostic),
           durationMs: diagnosticDurationMs(event),
         },
       );
     case "diagnostic resolved":
-      return describeDiagnosticEnd(event.diagnostic, voice);
+      return describeDiagnosticEnd(event.diagnostic, context);
     case "unclean shutdown":
       return describeUncleanShutdown(event);
     case "peer connected":
@@ -168,17 +168,17 @@ function describe(event: Exclude<NodeEvent, EventOf<"started">>, voice: Voice): 
         peerFields(event.peer),
       );
     case "bootstrapped":
-      return describeBootstrap(event, voice);
+      return describeBootstrap(event, context);
     case "role changed":
-      return record("member.role_changed", OWN_ROLES[event.role], { role: event.role });
+      return record("member.role_changed", ROLE_MESSAGES[event.role], { role: event.role });
     case "members changed":
       return describeMembers(event);
     case "ready":
-      return record("node.ready", formatReady(voice));
+      return record("node.ready", formatReady(context));
     case "stopping":
       return describeShutdown(event);
     case "stop requested":
-      return describeStopRequest(event, voice.self);
+      return describeStopRequest(event, context.self);
     case "admin":
       return describeAdminRequest(event);
     case "trimmed":
@@ -250,44 +250,50 @@ function describeLeadership(
   }
 }
 
-function diagnosticName(fact: Fact): EventName {
-  if (fact.type === "silent" && fact.stopped) return "peer.stopped";
-  if (fact.type === "rot" && fact.left === 0) return "storage.repaired";
-  return DIAGNOSTIC_EVENTS[fact.type][0];
+function diagnosticName(diagnostic: Fact): EventName {
+  if (diagnostic.type === "silent" && diagnostic.stopped) return "peer.stopped";
+  if (diagnostic.type === "rot" && diagnostic.left === 0) return "storage.repaired";
+  return DIAGNOSTIC_EVENTS[diagnostic.type][0];
 }
 
-function diagnosticDurationMs({
-  diagnostic: fact,
-  durationSeconds: seconds,
-}: EventOf<"diagnostic">): number {
+function diagnosticDurationMs({ diagnostic, durationSeconds }: EventOf<"diagnostic">): number {
   // Count from the last contact, because a peer has already been unreachable for some time when the
   // node detects the problem.
-  if (fact.type === "silent" && fact.sinceMs !== null) return Math.round(fact.silentMs);
-  return seconds * 1_000;
+  if (diagnostic.type === "silent" && diagnostic.sinceMs !== null)
+    return Math.round(diagnostic.silentMs);
+  return durationSeconds * 1_000;
 }
 
-function diagnosticFields(fact: Fact): LogRecord["fields"] {
-  if (fact.type === "no majority")
-    return { unreachable: fact.ids, quorum: fact.needed, voters: fact.voters };
-  if (fact.type === "rot") return { corruptEntries: fact.left, repairedEntries: fact.repaired };
-  if (fact.type === "silent")
+function diagnosticFields(diagnostic: Fact): LogRecord["fields"] {
+  if (diagnostic.type === "no majority")
+    return { unreachable: diagnostic.ids, quorum: diagnostic.needed, voters: diagnostic.voters };
+  if (diagnostic.type === "rot")
+    return { corruptEntries: diagnostic.left, repairedEntries: diagnostic.repaired };
+  if (diagnostic.type === "silent")
     return {
-      ...peerFields(fact.peer),
-      lastContactAt: fact.sinceMs === null ? null : formatTime(fact.sinceMs),
-      ...(fact.left !== null && { reachableVoters: fact.left.here, voters: fact.left.of }),
+      ...peerFields(diagnostic.peer),
+      lastContactAt: diagnostic.sinceMs === null ? null : formatTime(diagnostic.sinceMs),
+      ...(diagnostic.left !== null && {
+        reachableVoters: diagnostic.left.here,
+        voters: diagnostic.left.of,
+      }),
     };
-  if ("peer" in fact) return peerFields(fact.peer);
-  if ("peers" in fact) return { peers: fact.peers.map(({ id }) => id) };
-  if ("ids" in fact) return { peers: fact.ids };
-  return "host" in fact ? { peerAddress: fact.host } : {};
+  if ("peer" in diagnostic) return peerFields(diagnostic.peer);
+  if ("peers" in diagnostic) return { peers: diagnostic.peers.map(({ id }) => id) };
+  if ("ids" in diagnostic) return { peers: diagnostic.ids };
+  return "host" in diagnostic ? { peerAddress: diagnostic.host } : {};
 }
 
-function describeDiagnosticEnd(fact: Fact, voice: Voice): LogRecord | null {
-  const [, event] = DIAGNOSTIC_EVENTS[fact.type];
+function describeDiagnosticEnd(diagnostic: Fact, context: Voice): LogRecord | null {
+  const [, event] = DIAGNOSTIC_EVENTS[diagnostic.type];
   if (event === null) return null;
-  const [summary] = sentenceOf(fact, voice).split("\n");
-  const message = endOf(fact) ?? `this node no longer detects the following problem: ${summary}`;
-  return record(event, message, { diagnostic: diagnosticName(fact), ...diagnosticFields(fact) });
+  const [summary] = sentenceOf(diagnostic, context).split("\n");
+  const message =
+    endOf(diagnostic) ?? `this node no longer detects the following problem: ${summary}`;
+  return record(event, message, {
+    diagnostic: diagnosticName(diagnostic),
+    ...diagnosticFields(diagnostic),
+  });
 }
 
 function peerFields({ id, address }: PeerName): LogRecord["fields"] {
@@ -305,10 +311,10 @@ function describeStart(event: EventOf<"started">, hints: Hints): readonly LogRec
     id,
     cluster,
     clusterId,
-    predecessor: parent,
+    predecessor,
     dataDir,
     existingState: past,
-    unavailablePort: portTaken,
+    unavailablePort,
   } = event;
   const address = formatAddress(event.address);
   // All nodes of `--local` log the same text here, so that the parent process prints it only once.
@@ -331,10 +337,11 @@ function describeStart(event: EventOf<"started">, hints: Hints): readonly LogRec
       entries: past?.entries ?? 0,
     }),
   ];
-  if (clusterId !== null && parent !== null) records.push(describeOrigin(clusterId, parent));
-  if (portTaken !== null && hints.local === null) {
+  if (clusterId !== null && predecessor !== null)
+    records.push(describeOrigin(clusterId, predecessor));
+  if (unavailablePort !== null && hints.local === null) {
     const { port } = event.address;
-    const message = `UDP port ${portTaken} is already in use, so this node uses port ${port} instead\nThe node has saved this choice and will use port ${port} again after a restart.`;
+    const message = `UDP port ${unavailablePort} is already in use, so this node uses port ${port} instead\nThe node has saved this choice and will use port ${port} again after a restart.`;
     records.push(record("network.port_in_use", message, { port }));
   }
   if (event.networkDisk) {
@@ -347,19 +354,19 @@ function describeStart(event: EventOf<"started">, hints: Hints): readonly LogRec
 
 function describeOrigin(
   clusterId: ClusterId,
-  parent: NonNullable<BootstrapRecord["predecessor"]>,
+  predecessor: NonNullable<BootstrapRecord["predecessor"]>,
 ): LogRecord {
-  const original = `cluster ${shortId(parent.clusterId)}`;
+  const original = `cluster ${shortId(predecessor.clusterId)}`;
   // After repeated restores or recoveries, only the original cluster's ID is known. The IDs of the
   // clusters in between are not stored.
   const source =
-    parent.earlierIndexes.length === 0
+    predecessor.earlierIndexes.length === 0
       ? original
       : `an earlier restored or recovered copy of ${original}`;
   return record(
     "cluster.origin",
-    `this cluster (${shortId(clusterId)}) was restored or recovered from ${source}, up to index ${parent.index}\nNew entries start at index ${successorStartIndex(parent.index)}. The gap is intentional, so that no index of the original cluster is reused.`,
-    { clusterId, originalClusterId: parent.clusterId, lastInheritedIndex: parent.index },
+    `this cluster (${shortId(clusterId)}) was restored or recovered from ${source}, up to index ${predecessor.index}\nNew entries start at index ${successorStartIndex(predecessor.index)}. The gap is intentional, so that no index of the original cluster is reused.`,
+    { clusterId, originalClusterId: predecessor.clusterId, lastInheritedIndex: predecessor.index },
   );
 }
 
@@ -378,8 +385,8 @@ function formatAuthentication(
   hints: Hints,
 ): string {
   if (auth === "key") return "Nodes and clients authenticate with a key.";
-  const where = isLoopback(address.host) ? "machine" : "network";
-  const risk = `No authentication: anyone on this ${where} can read, write or falsify the log and stop the cluster.`;
+  const scope = isLoopback(address.host) ? "machine" : "network";
+  const risk = `No authentication: anyone on this ${scope} can read, write or falsify the log and stop the cluster.`;
   const command = `${hints.executable} key new${clusterFlag(cluster)}`;
   if (hints.local !== null) return advice(`${risk} To create a cluster key:`, command);
   return advice(
@@ -401,22 +408,22 @@ function describeUncleanShutdown(event: EventOf<"unclean shutdown">): LogRecord 
 }
 
 function describeBootstrap(event: EventOf<"bootstrapped">, { hints, self }: Voice): LogRecord {
-  const { cluster, clusterId, initialMembers: founders, faultTolerance: canLose } = event;
-  const voters = founders.map(({ id }) => id);
+  const { cluster, clusterId, initialMembers, faultTolerance } = event;
+  const voters = initialMembers.map(({ id }) => id);
   const heading = `bootstrapped cluster "${cluster}" (${shortId(clusterId)}) with`;
   const fields = { clusterId, members: voters };
   if (event.hasMixedUsers) {
     const message = advice(
-      `${heading} nodes that were started by different users: ${formatList(founders.map((peer) => peerText(peer)))}\n` +
+      `${heading} nodes that were started by different users: ${formatList(initialMembers.map((peer) => peerText(peer)))}\n` +
         "Nodes on one network form a cluster automatically if they use the same cluster name. If you did not intend to share a cluster, stop this node and start it with another name:",
       hints.upInCluster(self, "NAME"),
     );
     return record("bootstrap.mixed_users", message, fields);
   }
   const tolerance =
-    canLose === 0
+    faultTolerance === 0
       ? "it cannot tolerate the failure of any node"
-      : `it tolerates the failure of any ${numberWord(canLose)} ${canLose === 1 ? "node" : "nodes"}`;
+      : `it tolerates the failure of any ${numberWord(faultTolerance)} ${faultTolerance === 1 ? "node" : "nodes"}`;
   return record("bootstrap.completed", `${heading} ${formatNodes(voters)}; ${tolerance}`, fields);
 }
 
@@ -424,20 +431,20 @@ function describeBootstrap(event: EventOf<"bootstrapped">, { hints, self }: Voic
  * Formats the message that the node accepts requests. The message must start with "ready:", because
  * scripts wait for that text.
  */
-function formatReady({ hints, ending }: Voice): string {
+function formatReady({ hints, ending: stopHint }: Voice): string {
   const commands = [`${hints.command("send")} "hello"`, hints.command("status")];
   const subject = hints.local === null ? "this node" : "the cluster";
   const heading = `ready: ${subject} accepts requests`;
-  if (ending === "Ctrl-C")
+  if (stopHint === "Ctrl-C")
     return advice(`${heading} (press Ctrl-C to stop it)\nTry it in another terminal:`, ...commands);
   const usage = advice(`${heading}\nTo append an entry and check the cluster:`, ...commands);
-  if (hints.local !== null || ending === null) return usage;
-  return `${usage}\n${advice("To stop this node:", ending)}`;
+  if (hints.local !== null || stopHint === null) return usage;
+  return `${usage}\n${advice("To stop this node:", stopHint)}`;
 }
 
-function describeShutdown({ leader, transferMs: handedOverMs }: EventOf<"stopping">): LogRecord {
-  if (leader === null || handedOverMs === null) return record("node.stopping", "shutting down");
-  const durationMs = Math.round(handedOverMs);
+function describeShutdown({ leader, transferMs }: EventOf<"stopping">): LogRecord {
+  if (leader === null || transferMs === null) return record("node.stopping", "shutting down");
+  const durationMs = Math.round(transferMs);
   const message = `shutting down after transferring leadership to node ${leader} in ${durationMs} ms`;
   return record("node.stopping", message, { leader, durationMs });
 }
@@ -475,27 +482,27 @@ function describeAdminRequest({
   action,
   caller,
   outcome,
-  previousPolicy: previousRule,
+  previousPolicy,
 }: EventOf<"admin">): LogRecord {
-  const { event, request, result, fields: details } = describeAction(action, previousRule);
-  const who = formatCaller(caller);
+  const { event, request, result, fields: details } = describeAction(action, previousPolicy);
+  const callerText = formatCaller(caller);
   const fields = { ...callerFields(caller), ...details };
   if (outcome.type === "done") {
     const { firstIndex } = outcome;
-    if (firstIndex === null) return record(event, `${who} ${result}`, fields);
+    if (firstIndex === null) return record(event, `${callerText} ${result}`, fields);
     const isImplied = action.type === "trim" && action.firstEntry === firstIndex;
     const start = isImplied ? "" : `; the log now starts at index ${firstIndex}`;
-    return record(event, `${who} ${result}${start}`, { ...fields, firstIndex });
+    return record(event, `${callerText} ${result}${start}`, { ...fields, firstIndex });
   }
   const { reason } = outcome;
   const failure = { ...fields, action: event, reason };
   if (outcome.type === "rejected")
     return record(
       "admin.rejected",
-      `rejected a request from ${who} to ${request}: ${reason}`,
+      `rejected a request from ${callerText} to ${request}: ${reason}`,
       failure,
     );
-  const message = `a request from ${who} to ${request} may or may not take effect: ${reason}`;
+  const message = `a request from ${callerText} to ${request} may or may not take effect: ${reason}`;
   return record("admin.outcome_unknown", message, failure);
 }
 
@@ -508,7 +515,7 @@ const MEMBER_ACTIONS = {
   replace: ["member.replaced", "replace", "replaced", " with a new node that has the same ID"],
 } as const;
 
-function describeAction(action: AdminRequest, previousRule?: RetentionPolicy): ActionText {
+function describeAction(action: AdminRequest, previousPolicy?: RetentionPolicy): ActionText {
   const text = (event: EventName, verb: string, past: string, rest: string, fields = {}) => ({
     event,
     fields,
@@ -528,14 +535,15 @@ function describeAction(action: AdminRequest, previousRule?: RetentionPolicy): A
       return text("leader.transfer_requested", "transfer", "asked to transfer", rest, fields);
     }
     case "retention": {
-      const { policy: rule } = action;
-      const fields = { maxBytes: rule.bytes, maxAgeMs: rule.ageMs };
-      const rest = `the retention policy to "${retentionText(rule)}"`;
-      if (previousRule === undefined) return text("retention.changed", "set", "set", rest, fields);
-      const change = `${rest} (previously "${retentionText(previousRule)}")`;
+      const { policy } = action;
+      const fields = { maxBytes: policy.bytes, maxAgeMs: policy.ageMs };
+      const rest = `the retention policy to "${retentionText(policy)}"`;
+      if (previousPolicy === undefined)
+        return text("retention.changed", "set", "set", rest, fields);
+      const change = `${rest} (previously "${retentionText(previousPolicy)}")`;
       const previous = {
-        previousMaxBytes: previousRule.bytes,
-        previousMaxAgeMs: previousRule.ageMs,
+        previousMaxBytes: previousPolicy.bytes,
+        previousMaxAgeMs: previousPolicy.ageMs,
       };
       return text("retention.changed", "set", "set", change, { ...fields, ...previous });
     }

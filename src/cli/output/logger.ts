@@ -26,7 +26,7 @@ import {
   type LogFormat,
   type LogLevel,
 } from "./log-events.ts";
-import { droppedText, sayByDay } from "./terminal.ts";
+import { formatDroppedNotice, createDatedPrinter } from "./terminal.ts";
 
 /** One event, ready to be logged. */
 export interface LogRecord {
@@ -66,12 +66,14 @@ export function readLogSettings(reader: ArgumentReader): LogSettings {
   return { level: reader.isEnabled("verbose") ? "debug" : level, format };
 }
 
-function parseChoice<Word extends string>(words: readonly Word[]): (text: string) => Parsed<Word> {
+function parseChoice<Word extends string>(
+  choices: readonly Word[],
+): (text: string) => Parsed<Word> {
   return (text) => {
-    const word = words.find((each) => each === text);
-    return word === undefined
-      ? parseFailure(`expected ${formatList(words, "or")}`)
-      : { ok: true, value: word };
+    const choice = choices.find((candidate) => candidate === text);
+    return choice === undefined
+      ? parseFailure(`expected ${formatList(choices, "or")}`)
+      : { ok: true, value: choice };
   };
 }
 
@@ -81,8 +83,8 @@ function parseChoice<Word extends string>(words: readonly Word[]): (text: string
  */
 export function openLogger(options: LoggerOptions, context: CommandContext): Logger {
   const { terminal, clock } = context;
-  const isForTerminal = options.format === "text" && terminal.talkIsTerminal;
-  const write = isForTerminal ? sayByDay(terminal, clock) : terminal.writeLine;
+  const isForTerminal = options.format === "text" && terminal.stderrIsTerminal;
+  const write = isForTerminal ? createDatedPrinter(terminal, clock) : terminal.writeLine;
   const format = chooseFormat(options, context);
   const reporter: ConsolaReporter = { log: (entry) => write(format(toLine(entry), options)) };
   // Disable consola's throttling, which would delay and reword repeated messages. The code that
@@ -106,7 +108,7 @@ export function dropLinesIfBlocked(options: LoggerOptions, context: CommandConte
   const format = chooseFormat(options, context);
   const event = "process.lines_dropped";
   context.terminal.neverBlock((count) => {
-    const message = droppedText(count);
+    const message = formatDroppedNotice(count);
     const timeMs = context.clock.wallMs();
     return format(
       { timeMs, level: EVENT_LEVELS[event], event, message, fields: { count } },
@@ -140,7 +142,7 @@ function isEventName(value: unknown): value is EventName {
 }
 
 /** An event that has passed the level filter. */
-interface Line {
+interface LogLine {
   readonly timeMs: WallMs;
   readonly level: string;
   readonly event: string;
@@ -148,31 +150,34 @@ interface Line {
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
-type Format = (line: Line, options: LoggerOptions) => string;
+type LineFormatter = (line: LogLine, options: LoggerOptions) => string;
 
-function toLine({ date, type, tag, args }: LogObject): Line {
-  const [message, fields] = args as [string, Line["fields"]];
+function toLine({ date, type, tag, args }: LogObject): LogLine {
+  const [message, fields] = args as [string, LogLine["fields"]];
   return { timeMs: date.getTime(), level: type, event: tag, message, fields };
 }
 
-function chooseFormat({ format }: LogSettings, { terminal }: CommandContext): Format {
+function chooseFormat({ format }: LogSettings, { terminal }: CommandContext): LineFormatter {
   if (format === "json") return formatJson;
-  return terminal.talkIsTerminal ? formatForTerminal : formatPlain;
+  return terminal.stderrIsTerminal ? formatForTerminal : formatPlain;
 }
 
-const formatJson: Format = ({ timeMs, level, event, message, fields }, { node, cluster }) => {
+const formatJson: LineFormatter = (
+  { timeMs, level, event, message, fields },
+  { node, cluster },
+) => {
   const time = new Date(timeMs).toISOString();
   return JSON.stringify({ time, level, event, node, cluster, message, ...fields });
 };
 
-const formatPlain: Format = (line, options) => {
+const formatPlain: LineFormatter = (line, options) => {
   const level = line.level.toUpperCase().padEnd("ERROR".length);
   const prefix = `${formatTimestamp(line.timeMs)} ${level} [${line.event}] ${nodeLabel(line, options)}`;
   const [first, ...rest] = line.message.split("\n").filter((text) => text !== "");
   return [`${prefix}${first ?? ""}`, ...rest.map((text) => `${prefix}  ${text}`)].join("\n");
 };
 
-const formatForTerminal: Format = (line, options) => {
+const formatForTerminal: LineFormatter = (line, options) => {
   const { level, message } = line;
   const prefix = `${nodeLabel(line, options)}${formatTimeOfDay(line.timeMs)}  `;
   const label = level === "warn" ? "warning" : level === "error" ? level : null;
@@ -180,7 +185,7 @@ const formatForTerminal: Format = (line, options) => {
   return prefix + text.replaceAll("\n", `\n${" ".repeat(prefix.length)}`);
 };
 
-function nodeLabel({ fields: { node } }: Line, { showsNode }: LoggerOptions): string {
+function nodeLabel({ fields: { node } }: LogLine, { showsNode }: LoggerOptions): string {
   return showsNode === true && typeof node === "number" ? `node ${node} | ` : "";
 }
 

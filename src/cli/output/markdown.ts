@@ -28,7 +28,7 @@ const COLUMN_GAP = "  ";
 /**
  * The minimum width of a table's last column. If less space remains, each row is printed as a list.
  */
-const LAST_COLUMN_WIDTH_MIN = 24;
+const MIN_LAST_COLUMN_WIDTH = 24;
 const NO_BREAK_SPACE = "\u00a0";
 
 /**
@@ -91,7 +91,7 @@ class Formatter {
   #list(list: MarkdownElement, columns: number): string[] {
     const items = childrenOf(list).map((item, position) => {
       const marker = list.type === "ol" ? `${(list.props.start ?? 1) + position}. ` : "- ";
-      return hang(marker, this.blocks(childrenOf(item), columns - marker.length));
+      return hangingIndent(marker, this.blocks(childrenOf(item), columns - marker.length));
     });
     return items.some((lines) => lines.includes("")) ? joinBlocks(items) : items.flat();
   }
@@ -112,9 +112,9 @@ class Formatter {
         .map((cell, column) => cell + " ".repeat((widths[column] ?? 0) - Bun.stringWidth(cell)))
         .reduce((line, cell) => line + cell + COLUMN_GAP, "");
     const available = columns - Bun.stringWidth(startOf(titles));
-    if (available < Math.min(widths.at(-1) ?? 0, LAST_COLUMN_WIDTH_MIN)) {
+    if (available < Math.min(widths.at(-1) ?? 0, MIN_LAST_COLUMN_WIDTH)) {
       const labeled = (cell: string, column: number) =>
-        hang(column === 0 ? "- " : "  ", wrap(`${titles[column]}: ${cell}`, columns - 2));
+        hangingIndent(column === 0 ? "- " : "  ", wrap(`${titles[column]}: ${cell}`, columns - 2));
       return joinBlocks(body.map((row) => row.flatMap(labeled)));
     }
     const rule = widths.map((width, column) =>
@@ -122,7 +122,7 @@ class Formatter {
     );
     return rows
       .toSpliced(1, 0, rule)
-      .flatMap((row) => hang(startOf(row), wrap(row.at(-1) ?? "", available)));
+      .flatMap((row) => hangingIndent(startOf(row), wrap(row.at(-1) ?? "", available)));
   }
 
   #inline(nodes: readonly MarkdownNode[]): string {
@@ -178,7 +178,7 @@ function indent(lines: readonly string[], prefix: string): string[] {
 }
 
 /** Puts `prefix` before the first line and aligns the other lines with the first. */
-function hang(prefix: string, [first = "", ...rest]: readonly string[]): string[] {
+function hangingIndent(prefix: string, [first = "", ...rest]: readonly string[]): string[] {
   return [prefix + first, ...indent(rest, " ".repeat(Bun.stringWidth(prefix)))];
 }
 

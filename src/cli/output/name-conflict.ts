@@ -12,7 +12,7 @@ import type { NodeReport } from "../../protocol/status-report.ts";
 import { votersOf } from "../../raft/membership.ts";
 import { clusterIdOf, logIdOf } from "../../storage/directory/cluster-id.ts";
 import { isSuccessorOf } from "../../storage/directory/successor.ts";
-import { type Column, left, renderTable, right } from "./table.ts";
+import { type Column, left, formatTable, right } from "./table.ts";
 
 /** The state of one cluster, as reported by its running nodes. */
 export interface ClusterSummary {
@@ -57,8 +57,8 @@ export function summarizeClusters(nodes: readonly SurveyedNode[]): readonly Clus
       reports,
     };
   });
-  const origin = ({ bootstrapRecord: founding }: ClusterSummary): LogIndex =>
-    founding.predecessor?.index ?? 0;
+  const origin = ({ bootstrapRecord }: ClusterSummary): LogIndex =>
+    bootstrapRecord.predecessor?.index ?? 0;
   return summaries.toSorted((a, b) => origin(a) - origin(b));
 }
 
@@ -68,7 +68,7 @@ const COLUMNS: readonly Column<ClusterSummary>[] = [
   left("LEADER", ({ leader }) => String(leader ?? "none")),
   right("LAST INDEX", ({ lastIndex }) => String(lastIndex)),
   left("RUNNING NODES", ({ reports }) =>
-    byId(reports)
+    sortById(reports)
       .map(({ id, userHost }) => `${id} (${userHost})`)
       .join(", "),
   ),
@@ -89,11 +89,11 @@ export function formatNameConflict(
     `${count} clusters are named "${name}"`,
     `Their logs are separate and cannot be merged.${effect}`,
     "",
-    renderTable(COLUMNS, clusters),
+    formatTable(COLUMNS, clusters),
     "",
     ...clusters.flatMap((cluster) => formatOrigin(cluster, clusters)),
   ];
-  if (new Set(clusters.map(({ bootstrapRecord: founding }) => logIdOf(founding))).size > 1) {
+  if (new Set(clusters.map(({ bootstrapRecord }) => logIdOf(bootstrapRecord))).size > 1) {
     // Suggest a separate file for the new key, because raft.key may already hold the key that both
     // clusters use.
     const keyFile = `--key-file ${name}-separate.key`;
@@ -110,18 +110,18 @@ export function formatNameConflict(
 }
 
 function formatOrigin(
-  { clusterId, bootstrapRecord: founding, isSuperseded }: ClusterSummary,
+  { clusterId, bootstrapRecord, isSuperseded }: ClusterSummary,
   all: readonly ClusterSummary[],
 ): readonly string[] {
   const lines: string[] = [];
   const id = shortId(clusterId);
   if (isSuperseded) lines.push(`Cluster ${id} has been replaced, so its nodes do not vote.`);
-  if (founding.predecessor === null) return lines;
-  const source = all.findLast((other) => isSuccessorOf(founding, other.bootstrapRecord));
+  if (bootstrapRecord.predecessor === null) return lines;
+  const source = all.findLast((other) => isSuccessorOf(bootstrapRecord, other.bootstrapRecord));
   const from = source === undefined ? "" : ` from cluster ${shortId(source.clusterId)}`;
   return [
     ...lines,
-    `Cluster ${id} was restored or recovered${from} at index ${founding.predecessor.index}.`,
+    `Cluster ${id} was restored or recovered${from} at index ${bootstrapRecord.predecessor.index}.`,
   ];
 }
 
@@ -136,9 +136,9 @@ function formatRemoval(
   const lines = [
     `To keep cluster ${keptId} and permanently delete ${removed.length === 1 ? "cluster" : "clusters"} ${removedIds}:`,
   ];
-  const step = (site: PeerName, action: string, ...commands: string[]): void =>
+  const step = (node: PeerName, action: string, ...commands: string[]): void =>
     void lines.push(
-      `  On ${hostText(site)}, ${action}:`,
+      `  On ${hostText(node)}, ${action}:`,
       ...commands.map((command) => `      ${command}`),
     );
   for (const { clusterId, reports, members } of removed) {
@@ -170,7 +170,7 @@ function formatRemoval(
     step(keptNode, `put cluster ${keptId} back into service`, hints.command("resume"));
   // The nodes must rejoin one at a time, because a full set of empty nodes would bootstrap yet
   // another cluster.
-  for (const node of rejoining(kept, removed)) {
+  for (const node of findRejoiningNodes(kept, removed)) {
     const action = kept.members.includes(node.id) ? "replace" : "add";
     step(node, `start node ${node.id} again with an empty data directory`, hints.up(node));
     step(
@@ -186,15 +186,20 @@ function formatRemoval(
  * Returns the nodes of the `removed` clusters that should join the `kept` cluster. A node qualifies
  * if its log has the same origin, and no running node of `kept` has its ID.
  */
-function rejoining(kept: ClusterSummary, removed: readonly ClusterSummary[]): readonly PeerName[] {
+function findRejoiningNodes(
+  kept: ClusterSummary,
+  removed: readonly ClusterSummary[],
+): readonly PeerName[] {
   const related = removed.filter(
-    ({ bootstrapRecord: founding }) => logIdOf(founding) === logIdOf(kept.bootstrapRecord),
+    ({ bootstrapRecord }) => logIdOf(bootstrapRecord) === logIdOf(kept.bootstrapRecord),
   );
-  const nodes = new Map(related.flatMap(({ reports }) => reports.map((one) => [one.id, one])));
+  const nodes = new Map(
+    related.flatMap(({ reports }) => reports.map((report) => [report.id, report])),
+  );
   for (const { id } of kept.reports) nodes.delete(id);
-  return byId([...nodes.values()]);
+  return sortById([...nodes.values()]);
 }
 
-function byId(reports: readonly NodeReport[]): readonly NodeReport[] {
+function sortById(reports: readonly NodeReport[]): readonly NodeReport[] {
   return reports.toSorted((a, b) => a.id - b.id);
 }

@@ -10,44 +10,44 @@ import { formatToVersion } from "../../protocol/format.ts";
 import { type LeaseChange, UNKNOWN_OUTCOME } from "../../protocol/leases.ts";
 
 /** The maximum number of terminal columns of an entry's text that `raft send` repeats. */
-const ECHO_COLUMNS_MAX = 40;
+const MAX_ECHO_COLUMNS = 40;
 
 /** Formats one line per entry, as JSON or as "42  term 2, committed in 1.4ms, stored on nodes 1 and
  *  3". If there are several `entries`, each line ends with its entry, so that the user notices
  *  missing shell quotes. */
-export function receiptText(
-  receipt: AppendResult,
+export function formatAppendResult(
+  result: AppendResult,
   asJson: boolean,
   entries: readonly string[] = [],
 ): string {
-  const { index, count, term, timeMs, duplicate } = receipt;
-  const what = duplicate
+  const { index, count, term, timeMs, duplicate } = result;
+  const outcome = duplicate
     ? "already committed by an earlier attempt"
-    : `committed in ${formatLatency(receipt.tookMs, "compact")}, stored on ${holdersText(receipt)}`;
-  const lineOf = (at: number): string => {
-    if (asJson) return JSON.stringify({ index: index + at, term, timeMs, duplicate });
-    const entry = entries.length > 1 ? entries[at] : undefined;
-    const echo = entry === undefined ? "" : `  "${cutText(printable(entry), ECHO_COLUMNS_MAX)}"`;
-    return `${index + at}  term ${term}, ${what}${echo}`;
+    : `committed in ${formatLatency(result.tookMs, "compact")}, stored on ${formatPersistedOn(result)}`;
+  const lineOf = (offset: number): string => {
+    if (asJson) return JSON.stringify({ index: index + offset, term, timeMs, duplicate });
+    const entry = entries.length > 1 ? entries[offset] : undefined;
+    const echo = entry === undefined ? "" : `  "${cutText(printable(entry), MAX_ECHO_COLUMNS)}"`;
+    return `${index + offset}  term ${term}, ${outcome}${echo}`;
   };
-  return Array.from({ length: count }, (_, at) => `${lineOf(at)}\n`).join("");
+  return Array.from({ length: count }, (_, offset) => `${lineOf(offset)}\n`).join("");
 }
 
 /**
  * Formats the result line for an entry that an earlier attempt appended, if the entry's index is no
  * longer known.
  */
-export function placelessReceipt(asJson: boolean): string {
+export function formatDuplicateWithoutIndex(asJson: boolean): string {
   const unknown = { index: null, term: null, timeMs: null, duplicate: true };
   return `${asJson ? JSON.stringify(unknown) : "-  already committed by an earlier attempt, index unknown"}\n`;
 }
 
-function holdersText({ persistedOn: holders }: AppendResult): string {
-  return holders.length === 0 ? "a quorum of voters" : formatNodes(holders);
+function formatPersistedOn({ persistedOn }: AppendResult): string {
+  return persistedOn.length === 0 ? "a quorum of voters" : formatNodes(persistedOn);
 }
 
 /** Formats the summary that `raft send -` prints after it has appended all lines of its input. */
-export function summaryLine(
+export function formatAppendSummary(
   { entries, firstIndex, lastIndex }: Record<"entries" | "firstIndex" | "lastIndex", number>,
   tookMs: number,
 ): string {
@@ -58,16 +58,16 @@ export function summaryLine(
 }
 
 /** Formats one line of `raft log`: the index and the entry, with control characters escaped. */
-export function entryLine(entry: LogEntry): string {
-  return `${entry.index}  ${entryBody(entry)}`;
+export function formatEntryLine(entry: LogEntry): string {
+  return `${entry.index}  ${formatEntryBody(entry)}`;
 }
 
-function entryBody(entry: LogEntry): string {
+function formatEntryBody(entry: LogEntry): string {
   switch (entry.kind) {
     case "noop":
       return `(no-op: a new leader started term ${entry.term})`;
     case "configuration":
-      return `(membership: ${membersText(entry)})`;
+      return `(membership: ${formatMembers(entry)})`;
     case "trim":
       return `(trim: entries before index ${entry.firstEntry} are deleted)`;
     case "retention":
@@ -76,22 +76,22 @@ function entryBody(entry: LogEntry): string {
     case "release":
     case "done":
     case "offset":
-      return `(${entry.change === undefined ? "lease change" : changeText(entry.change)})`;
+      return `(${entry.change === undefined ? "lease change" : formatLeaseChange(entry.change)})`;
     case "format":
       return `(log format: later entries require raft ${formatToVersion(entry.format ?? 0)} or newer)`;
     case "entry": {
       const text = decodeUtf8(entry.bytes);
-      return text === null ? escapedBytes(entry.bytes) : printable(text);
+      return text === null ? escapeBytes(entry.bytes) : printable(text);
     }
   }
 }
 
-function membersText(entry: LogEntry): string {
+function formatMembers(entry: LogEntry): string {
   const members = entry.configuration?.members ?? [];
   return members.map(({ id, role }) => `node ${id} ${role}`).join(", ");
 }
 
-function changeText(change: LeaseChange): string {
+function formatLeaseChange(change: LeaseChange): string {
   const name = `"${change.name}"`;
   switch (change.type) {
     case "acquire": {
@@ -111,7 +111,7 @@ function changeText(change: LeaseChange): string {
 }
 
 /** Formats binary data. Printable ASCII characters stay unchanged, and other bytes become \xNN. */
-function escapedBytes(bytes: Uint8Array): string {
+function escapeBytes(bytes: Uint8Array): string {
   const escaped = (byte: number): string => `\\x${byte.toString(16).padStart(2, "0")}`;
   return Array.from(bytes, (byte) =>
     byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : escaped(byte),

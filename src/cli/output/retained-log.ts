@@ -23,10 +23,10 @@ export const RETAINED_JSON_HELP: JsonHelp = {
 };
 
 /** The retained part of the log. `bytes` is null while a trim is still freeing space. */
-export type Retained = Omit<RetentionInfo, "bytes"> & { readonly bytes: number | null };
+export type RetainedLog = Omit<RetentionInfo, "bytes"> & { readonly bytes: number | null };
 
 /** The index and timestamp of an entry. `timeMs` is null if the entry is corrupt. */
-export type Dated = Pick<LogEntry, "index"> & { readonly timeMs: number | null };
+export type DatedEntry = Pick<LogEntry, "index"> & { readonly timeMs: number | null };
 
 /**
  * Describes the part of the log that has not been trimmed.
@@ -34,8 +34,8 @@ export type Dated = Pick<LogEntry, "index"> & { readonly timeMs: number | null }
  * @param oldest - The first client entry in the log, or null if there is none.
  */
 export function formatRetained(
-  { firstIndex, lastIndex, gaps, bytes }: Retained,
-  oldest: Dated | null,
+  { firstIndex, lastIndex, gaps, bytes }: RetainedLog,
+  oldest: DatedEntry | null,
 ): string {
   const trimmed = formatTrimmed(firstIndex);
   if (oldest === null) return `${trimmed}The log contains no entries.`;
@@ -56,7 +56,7 @@ export function formatRetained(
 }
 
 /** Returns the `--json` output of `raft trim` and `raft retention`. */
-export function formatRetainedJson(cluster: string, log: Retained): string {
+export function formatRetainedJson(cluster: string, log: RetainedLog): string {
   const entries = { first: log.firstIndex, last: log.lastIndex, logBytes: log.bytes };
   return JSON.stringify({ cluster, ...log.policy, ...entries });
 }
@@ -75,7 +75,7 @@ export function formatRange(first: LogIndex, last: LogIndex): string {
  * Formats the day or range of days on which two entries were written, such as " (written on 26
  * Dec)". Returns "" if either entry is corrupt.
  */
-export function formatWritten(oldest: Dated, newest: Dated): string {
+export function formatWritten(oldest: DatedEntry, newest: DatedEntry): string {
   if (oldest.timeMs === null || newest.timeMs === null) return "";
   const [first, last] = [dayOf(oldest.timeMs), dayOf(newest.timeMs)];
   return first === last ? ` (written on ${first})` : ` (written from ${first} to ${last})`;

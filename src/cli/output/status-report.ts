@@ -18,7 +18,7 @@ import {
   findLocalNodes,
   describeSuspendedNodes,
 } from "../host/local-nodes.ts";
-import { renderStatus } from "./status-table.ts";
+import { formatStatus } from "./status-table.ts";
 import { terminalColumns } from "./terminal.ts";
 
 /**
@@ -26,7 +26,7 @@ import { terminalColumns } from "./terminal.ts";
  *
  * @param removed - The node that the current command has just removed, if any.
  */
-export function statusText(
+export function formatStatusReport(
   status: ClusterStatus,
   { hints }: ClientSession,
   { machine }: CommandContext,
@@ -34,38 +34,43 @@ export function statusText(
   removed: NodeId | null = null,
 ): string {
   if (asJson) return JSON.stringify(statusJson(status));
-  const near = status.healthy ? [] : findLocalNodes(machine);
-  const suspended = describeSuspendedNodes(near, status.cluster);
+  const localNodes = status.healthy ? [] : findLocalNodes(machine);
+  const suspended = describeSuspendedNodes(localNodes, status.cluster);
   const columns = terminalColumns();
-  const shown = withLocalSuccessors(status, near);
-  const lines = [renderStatus(shown, hints, columns, suspended, removed)];
+  const shown = withLocalSuccessors(status, localNodes);
+  const lines = [formatStatus(shown, hints, columns, suspended, removed)];
   const isRemote = ({ role, address }: NodeStatus): boolean =>
     role === "unreachable" && address !== null && !isLoopback(address.host);
-  if (status.nodes.some(isRemote) && connectedInterfaces().length === 0) lines.push(NO_NETWORK);
+  if (status.nodes.some(isRemote) && connectedInterfaces().length === 0)
+    lines.push(NO_NETWORK_WARNING);
   return brokenAtWords(lines.join("\n\n"), columns);
 }
 
-const NO_NETWORK = labeled(
+const NO_NETWORK_WARNING = labeled(
   "warning",
   "this machine has no network connection\nThe nodes on other machines may be running normally. Check this machine's cable or Wi-Fi first.",
 );
 
 /** Marks the members whose data on this machine was recovered into another cluster. The other
  *  members know that only if they have seen the recovered node running. */
-function withLocalSuccessors(status: ClusterStatus, near: readonly LocalNode[]): ClusterStatus {
+function withLocalSuccessors(
+  status: ClusterStatus,
+  localNodes: readonly LocalNode[],
+): ClusterStatus {
   const leader = status.reports.find(({ id }) => id === status.leader);
   const logId = leader?.predecessor?.clusterId ?? leader?.clusterId;
   const rows = status.nodes.map((row) => {
-    const node = near.find(({ cluster, id }) => cluster === status.cluster && id === row.id);
-    const founding =
+    const node = localNodes.find(({ cluster, id }) => cluster === status.cluster && id === row.id);
+    const bootstrapRecord =
       node === undefined ? null : (readLocalIdentity(node.directory)?.bootstrapRecord ?? null);
-    const parent = founding?.predecessor ?? null;
-    if (node === undefined || founding === null || parent === null) return row;
-    if (parent.clusterId !== logId || parent.index <= (leader?.predecessor?.index ?? 0)) return row;
+    const predecessor = bootstrapRecord?.predecessor ?? null;
+    if (node === undefined || bootstrapRecord === null || predecessor === null) return row;
+    if (predecessor.clusterId !== logId || predecessor.index <= (leader?.predecessor?.index ?? 0))
+      return row;
     const { dataDir } = node;
     return {
       ...row,
-      successor: { clusterId: clusterIdOf(founding), userHost: userAtHost(), dataDir },
+      successor: { clusterId: clusterIdOf(bootstrapRecord), userHost: userAtHost(), dataDir },
     };
   });
   return { ...status, nodes: rows };

@@ -17,17 +17,17 @@ import { advice, asParagraph, countText, MAY_HAVE_LEADER } from "../../diagnosti
 import { majorityOf } from "../../raft/membership.ts";
 import { LOCAL_CLUSTER } from "../args/options.ts";
 import type { ExitCode } from "../exit-codes.ts";
-import { type Column, left, renderTable, right } from "./table.ts";
+import { type Column, left, formatTable, right } from "./table.ts";
 import { styleText } from "node:util";
 
 /** The maximum width of the status table, which has more columns than raft's other tables. */
-const TABLE_WIDTH_MAX = 110;
+const MAX_STATUS_TABLE_WIDTH = 110;
 
 /** The overall state of a reachable cluster. If no node responds, the command fails instead. */
-export type Verdict = "healthy" | "degraded" | "no leader" | "not founded";
+export type ClusterHealth = "healthy" | "degraded" | "no leader" | "not founded";
 
 /** Classifies the overall state of a cluster. */
-export function verdictOf(status: ClusterStatus): Verdict {
+export function healthOf(status: ClusterStatus): ClusterHealth {
   if (!status.bootstrapped) return "not founded";
   if (status.leader === null || !hasQuorum(status)) return "no leader";
   return status.healthy ? "healthy" : "degraded";
@@ -38,18 +38,18 @@ export function verdictOf(status: ClusterStatus): Verdict {
  * that it has lost its quorum, so the presence of a leader does not prove that there is a quorum.
  */
 function hasQuorum(status: ClusterStatus): boolean {
-  return votersThere(status).length >= majorityOf(status.voters);
+  return listReachableVoters(status).length >= majorityOf(status.voters);
 }
 
 /** Returns the voters that responded, or that another node has had recent contact with. */
-export function votersThere({ nodes: rows }: ClusterStatus): readonly NodeStatus[] {
-  return rows.filter(({ member, reachable: there }) => member === "voter" && there);
+export function listReachableVoters({ nodes: rows }: ClusterStatus): readonly NodeStatus[] {
+  return rows.filter(({ member, reachable }) => member === "voter" && reachable);
 }
 
 /** Returns the exit code of `raft status --check` for a cluster status. */
 export function checkExitCode(status: ClusterStatus): ExitCode {
   const codes = { healthy: 0, degraded: 6, "no leader": 4, "not founded": 4 } as const;
-  return codes[verdictOf(status)];
+  return codes[healthOf(status)];
 }
 
 /**
@@ -59,21 +59,23 @@ export function checkExitCode(status: ClusterStatus): ExitCode {
  *   instruction that resumes it.
  * @param removed - The node that the current command has just removed, if any.
  */
-export function renderStatus(
+export function formatStatus(
   status: ClusterStatus,
   hints: Hints,
   terminalColumns?: number,
   suspended: ReadonlyMap<NodeId, string> = new Map(),
   removed: NodeId | null = null,
 ): string {
-  const facts = diagnoseCluster(status, suspended).map((fact) =>
-    fact.type === "outside" && fact.id === removed ? { ...fact, wasRemoved: true } : fact,
+  const diagnostics = diagnoseCluster(status, suspended).map((diagnostic) =>
+    diagnostic.type === "outside" && diagnostic.id === removed
+      ? { ...diagnostic, wasRemoved: true }
+      : diagnostic,
   );
   return [
-    renderTable(COLUMNS, status.nodes, terminalColumns, TABLE_WIDTH_MAX),
-    summaryLines(status).join("\n"),
-    ...factLines(facts, status, hints),
-    ...permanentLossLines(facts, status, hints),
+    formatTable(COLUMNS, status.nodes, terminalColumns, MAX_STATUS_TABLE_WIDTH),
+    formatSummary(status).join("\n"),
+    ...formatDiagnosticParagraphs(diagnostics, status, hints),
+    ...formatPermanentLossAdvice(diagnostics, status, hints),
   ].join("\n\n");
 }
 
@@ -81,16 +83,18 @@ export function renderStatus(
  * Formats advice for a member that may be permanently lost. The advice names a guide instead of a
  * command, because the member may only be unreachable, and the procedures can discard data.
  */
-function permanentLossLines(
-  facts: readonly Fact[],
+function formatPermanentLossAdvice(
+  diagnostics: readonly Fact[],
   status: ClusterStatus,
   hints: Hints,
 ): readonly string[] {
-  const isMissing = facts.some((fact) => fact.type === "silent" && fact.suspended === null);
-  const isDemo = localHints(status, hints).local !== null;
-  if (!isMissing || isDemo || awaitedSuccessor(status) !== null) return [];
+  const isMissing = diagnostics.some(
+    (diagnostic) => diagnostic.type === "silent" && diagnostic.suspended === null,
+  );
+  const isLocalCluster = suggestionsFor(status, hints).local !== null;
+  if (!isMissing || isLocalCluster || awaitedSuccessor(status) !== null) return [];
   const isQuorumLost =
-    verdictOf(status) === "no leader" && status.reachableVoters < majorityOf(status.voters);
+    healthOf(status) === "no leader" && status.reachableVoters < majorityOf(status.voters);
   const sentence = isQuorumLost
     ? 'If you cannot restart enough nodes for a quorum, see "Loss of quorum"'
     : `If a node's machine or disk is permanently lost, see "Replace a machine"`;
@@ -98,46 +102,54 @@ function permanentLossLines(
 }
 
 /** Formats each diagnostic (a detected problem and its remedy) as a paragraph. */
-export function factLines(
-  facts: readonly Fact[],
+export function formatDiagnosticParagraphs(
+  diagnostics: readonly Fact[],
   status: ClusterStatus,
   hints: Hints,
 ): readonly string[] {
-  const voice = commandVoice(status.cluster, localHints(status, hints));
-  return facts.map((fact) => asParagraph(sentenceOf(fact, voice)));
+  const context = commandVoice(status.cluster, suggestionsFor(status, hints));
+  return diagnostics.map((diagnostic) => asParagraph(sentenceOf(diagnostic, context)));
 }
 
 const COLUMNS: readonly Column<NodeStatus>[] = [
   right("ID", (row) => String(row.id)),
-  left("ROLE", roleText, { colour: roleColour }),
-  right("TERM", (row) => dash(row.term), { givesWay: 5 }),
-  right("LAST", (row) => dash(row.lastIndex)),
-  right("COMMIT", (row) => dash(row.commitIndex), { givesWay: 6 }),
-  right("LAG", (row) => dash(row.lag)),
-  right("CONTACT", (row) => dash(row.lastContactMs, (ms) => formatDuration(ms, "compact")), {
-    givesWay: 3,
+  left("ROLE", formatRole, { color: roleColor }),
+  right("TERM", (row) => formatOrDash(row.term), { dropOrder: 5 }),
+  right("LAST", (row) => formatOrDash(row.lastIndex)),
+  right("COMMIT", (row) => formatOrDash(row.commitIndex), { dropOrder: 6 }),
+  right("LAG", (row) => formatOrDash(row.lag)),
+  right(
+    "CONTACT",
+    (row) => formatOrDash(row.lastContactMs, (ms) => formatDuration(ms, "compact")),
+    {
+      dropOrder: 3,
+    },
+  ),
+  right("RTT", (row) => formatOrDash(row.rttMs, (ms) => formatLatency(ms, "compact")), {
+    dropOrder: 2,
   }),
-  right("RTT", (row) => dash(row.rttMs, (ms) => formatLatency(ms, "compact")), { givesWay: 2 }),
-  right("FSYNC", (row) => dash(row.fsyncMs, (ms) => formatLatency(ms, "compact")), { givesWay: 1 }),
-  left("VERSION", (row) => row.version ?? "-", { givesWay: 4 }),
-  left("ADDRESS", ({ address }) => (address ? formatAddress(address) : "-"), { givesWay: 7 }),
+  right("FSYNC", (row) => formatOrDash(row.fsyncMs, (ms) => formatLatency(ms, "compact")), {
+    dropOrder: 1,
+  }),
+  left("VERSION", (row) => row.version ?? "-", { dropOrder: 4 }),
+  left("ADDRESS", ({ address }) => (address ? formatAddress(address) : "-"), { dropOrder: 7 }),
   left("HOST", (row) => row.host ?? "-"),
 ];
 
-function roleText(row: NodeStatus): string {
+function formatRole(row: NodeStatus): string {
   if (row.stopped) return "stopped";
-  const isLearning = row.member === "learner" || row.member === "joining";
-  const isQuiet = row.role === "follower" || row.role === "non-member";
-  return isLearning && isQuiet ? row.member : row.role;
+  const isNonVoter = row.member === "learner" || row.member === "joining";
+  const isPassive = row.role === "follower" || row.role === "non-member";
+  return isNonVoter && isPassive ? row.member : row.role;
 }
 
-function roleColour(row: NodeStatus): "green" | "red" | "yellow" | null {
+function roleColor(row: NodeStatus): "green" | "red" | "yellow" | null {
   if (row.role === "leader") return "green";
   if (row.role === "unreachable") return "red";
   return row.role === "follower" ? null : "yellow";
 }
 
-function dash(value: number | null, text: (value: number) => string = String): string {
+function formatOrDash(value: number | null, text: (value: number) => string = String): string {
   return value === null ? "-" : text(value);
 }
 
@@ -145,10 +157,15 @@ function dash(value: number | null, text: (value: number) => string = String): s
  * Adapts the suggested commands to the way the nodes were started: together by `raft up --local`,
  * or separately with their own data directories.
  */
-function localHints({ cluster, nodes: rows, reports }: ClusterStatus, hints: Hints): Hints {
+function suggestionsFor({ cluster, nodes: rows, reports }: ClusterStatus, hints: Hints): Hints {
   const addresses = rows.flatMap(({ address }) => address?.host ?? []);
   if (addresses.length > 0 && addresses.every(isLoopback)) {
-    const together = togetherHints(cluster, reports[0]?.initialVoters ?? [], rows, hints);
+    const together = suggestionsForLocalCluster(
+      cluster,
+      reports[0]?.initialVoters ?? [],
+      rows,
+      hints,
+    );
     if (together !== null) return together;
   }
   return hints.with({
@@ -156,8 +173,8 @@ function localHints({ cluster, nodes: rows, reports }: ClusterStatus, hints: Hin
     // If two nodes respond with the same ID because a data directory was copied, the ID does not
     // identify a directory.
     directoryOf: (id) => {
-      const [one, another] = reports.filter((report) => report.id === id);
-      return another === undefined ? (one?.dataDir ?? null) : null;
+      const [first, duplicate] = reports.filter((report) => report.id === id);
+      return duplicate === undefined ? (first?.dataDir ?? null) : null;
     },
   });
 }
@@ -169,31 +186,32 @@ function localHints({ cluster, nodes: rows, reports }: ClusterStatus, hints: Hin
  * Such a cluster is recognized by its default name and its node IDs 1 to N. For a local cluster
  * with another name, the suggestions start each node separately, which also works.
  */
-export function togetherHints(
+export function suggestionsForLocalCluster(
   cluster: string,
-  founders: readonly NodeId[],
+  initialVoters: readonly NodeId[],
   nodes: readonly Pick<NodeStatus, "dataDir">[],
   hints: Hints,
 ): Hints | null {
-  const together = founders.length > 0 && founders.every((id, at) => id === at + 1);
+  const together = initialVoters.length > 0 && initialVoters.every((id, index) => id === index + 1);
   if (cluster !== LOCAL_CLUSTER || !together) return null;
   // The data directories of a local cluster differ only in the node ID at the end of the path.
-  const [known = null] = nodes.flatMap(({ dataDir }) => dataDir ?? []);
-  const directoryOf = (id: NodeId): string | null => known?.replace(/\d+$/, String(id)) ?? null;
-  return hints.forLocal(founders.length).with({ directoryOf });
+  const [knownDirectory = null] = nodes.flatMap(({ dataDir }) => dataDir ?? []);
+  const directoryOf = (id: NodeId): string | null =>
+    knownDirectory?.replace(/\d+$/, String(id)) ?? null;
+  return hints.forLocal(initialVoters.length).with({ directoryOf });
 }
 
 /** Formats the health of the cluster in a line that starts with a stable word, and the details in
  *  further lines. */
-function summaryLines(status: ClusterStatus): readonly string[] {
-  const verdict = verdictOf(status);
+function formatSummary(status: ClusterStatus): readonly string[] {
+  const health = healthOf(status);
   const cluster = `cluster "${status.cluster}"`;
   const auth = `Authentication: ${status.auth === "key" ? "cluster key" : "none"}.`;
-  if (verdict === "not founded") {
+  if (health === "not founded") {
     const label = styleText("yellow", "not bootstrapped:");
     return [`${label} ${cluster} is waiting for its initial members`, auth];
   }
-  if (verdict === "no leader") {
+  if (health === "no leader") {
     const label = styleText("red", status.leader === null ? "no leader:" : "no quorum:");
     const mayHaveLostData =
       status.votersWithoutData.length > 0 || status.nodes.some(({ corrupt }) => corrupt);
@@ -201,43 +219,43 @@ function summaryLines(status: ClusterStatus): readonly string[] {
     const subject = reachesQuorum ? "The cluster" : "The reachable nodes";
     const effect = `${subject} cannot accept writes${mayHaveLostData ? "" : ", but no acknowledged entry is lost"}.`;
     return [
-      `${label} ${cluster} ${leaderlessText(status)}`,
+      `${label} ${cluster} ${formatLeaderless(status)}`,
       `${effect} ${auth}`,
       ...(mayHaveQuorumElsewhere(status) ? [MAY_HAVE_LEADER] : []),
     ];
   }
-  const label = styleText(verdict === "healthy" ? "green" : "yellow", `${verdict}:`);
+  const label = styleText(health === "healthy" ? "green" : "yellow", `${health}:`);
   const joining = status.nodes.filter(({ member }) => member === "joining").length;
   const voters = `${status.reachableVoters} of ${status.voters + joining} voters available`;
   const { leader, leaderSinceMs } = status;
   const elected = leaderSinceMs === null ? "" : `, elected ${formatDuration(leaderSinceMs)} ago`;
   return [
-    `${label} ${cluster} has ${voters} ${toleranceText(status)}`,
+    `${label} ${cluster} has ${voters} ${formatTolerance(status)}`,
     `Leader: node ${leader}${elected}. ${auth}`,
   ];
 }
 
 /** Reports whether the voters that are unreachable, and not known to be stopped, are a quorum. */
 function mayHaveQuorumElsewhere({ nodes: rows, voters }: ClusterStatus): boolean {
-  const unseen = rows.filter(
+  const unreachable = rows.filter(
     ({ member, role, stopped }) => member === "voter" && role === "unreachable" && !stopped,
   );
-  return unseen.length >= majorityOf(voters);
+  return unreachable.length >= majorityOf(voters);
 }
 
-function leaderlessText(status: ClusterStatus): string {
-  const needed = majorityOf(status.voters);
+function formatLeaderless(status: ClusterStatus): string {
+  const quorum = majorityOf(status.voters);
   const voters = `${status.reachableVoters} of ${status.voters} voters available`;
-  if (status.reachableVoters < needed)
-    return `has no quorum as seen from this machine (${voters}, ${needed} needed)`;
+  if (status.reachableVoters < quorum)
+    return `has no quorum as seen from this machine (${voters}, ${quorum} needed)`;
   if (awaitedSuccessor(status) !== null) return `was replaced by another cluster (${voters})`;
   return `is electing a leader (${voters})`;
 }
 
-function toleranceText(status: ClusterStatus): string {
-  const { failureTolerance: canLose, voters } = status;
-  if (votersThere(status).filter(canStore).length < majorityOf(voters))
+function formatTolerance(status: ClusterStatus): string {
+  const { failureTolerance, voters } = status;
+  if (listReachableVoters(status).filter(canStore).length < majorityOf(voters))
     return "but cannot accept writes";
-  if (canLose === 0) return "and cannot tolerate a failure";
-  return `and can tolerate ${countText(canLose, "failure")}`;
+  if (failureTolerance === 0) return "and cannot tolerate a failure";
+  return `and can tolerate ${countText(failureTolerance, "failure")}`;
 }

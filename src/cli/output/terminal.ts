@@ -16,11 +16,11 @@ export interface Terminal {
    * Writes a result to standard output. Resolves when the write has completed or failed, so a
    * caller that writes a lot should await each call.
    */
-  out(text: string | Uint8Array): Promise<void>;
+  writeOutput(text: string | Uint8Array): Promise<void>;
   /** Resolves when all pending output has been written. */
   flush(): Promise<void>;
   /** Prints a message for the user to standard error, wrapped to the width of the terminal. */
-  say(line: string): void;
+  printMessage(line: string): void;
   /** Writes a line to stderr exactly as given, without wrapping it. */
   readonly writeLine: (line: string) => void;
   /** Prevents a blocked output from stalling this process. Messages that do not fit the buffer are
@@ -30,20 +30,20 @@ export interface Terminal {
    * Replaces the progress line on standard error, or removes it if `text` is empty. Does nothing
    * unless standard error is a terminal.
    */
-  progress(text: string): void;
+  showProgress(text: string): void;
   /** Prints a question to standard error and reads one line. Returns null at the end of input. */
-  ask(question: string): Promise<string | null>;
+  prompt(question: string): Promise<string | null>;
   /** The bytes of standard input. */
   readonly input: AsyncIterable<Uint8Array>;
   /** Closes standard input without reading the rest of it. */
   endInput(): void;
-  readonly inputIsTerminal: boolean;
-  readonly outIsTerminal: boolean;
-  readonly talkIsTerminal: boolean;
+  readonly stdinIsTerminal: boolean;
+  readonly stdoutIsTerminal: boolean;
+  readonly stderrIsTerminal: boolean;
 }
 
 /** A failure to write to standard output. */
-export interface ResultsLost {
+export interface OutputFailure {
   /** The error message. Null if the reader closed the pipe, as in `raft log | head`. */
   readonly reason: string | null;
 }
@@ -56,35 +56,36 @@ export interface ResultsLost {
  *
  * @param onFailure - Called once, when the first write to standard output fails.
  */
-export function openTerminal(onLost: (lost: ResultsLost) => void): Terminal {
-  const talkIsTerminal = isatty(2);
+export function openTerminal(onFailure: (failure: OutputFailure) => void): Terminal {
+  const stderrIsTerminal = isatty(2);
   let thread: OutputThread | null = null;
-  let results: Results | null = null;
+  let stdoutWriter: StdoutWriter | null = null;
   let openedStderr: NodeJS.WriteStream | null = null;
   // Ignore errors on standard error, because a closed terminal is no reason for a command to fail.
   const stderr = () => (openedStderr ??= process.stderr.on("error", () => undefined));
-  const columns = () => (talkIsTerminal ? terminalColumns(stderr()) : Infinity);
+  const columns = () => (stderrIsTerminal ? terminalColumns(stderr()) : Infinity);
   const writeLine = (line: string): void => {
     if (thread === null) stderr().write(`${line}\n`);
     else thread.write(2, `${line}\n`);
   };
   return {
-    async out(text) {
-      if (thread === null) await (results ??= new Results(process.stdout, onLost)).write(text);
+    async writeOutput(text) {
+      if (thread === null)
+        await (stdoutWriter ??= new StdoutWriter(process.stdout, onFailure)).write(text);
       else thread.write(1, text);
     },
     async flush() {
       if (thread !== null) return thread.flush();
-      await results?.written;
+      await stdoutWriter?.written;
       if (openedStderr !== null) await new Promise((resolve) => void stderr().write("", resolve));
     },
-    say: (line) => writeLine(brokenAtWords(line, columns())),
+    printMessage: (line) => writeLine(brokenAtWords(line, columns())),
     writeLine,
     neverBlock: (formatDropped) => void (thread ??= new OutputThread(formatDropped)),
-    progress(text) {
-      if (talkIsTerminal) stderr().write(`\r\u001b[K${cutText(text, columns())}`);
+    showProgress(text) {
+      if (stderrIsTerminal) stderr().write(`\r\u001b[K${cutText(text, columns())}`);
     },
-    async ask(question) {
+    async prompt(question) {
       stderr().write(question);
       const lines = createInterface({ input: process.stdin });
       const { value } = await lines[Symbol.asyncIterator]().next();
@@ -94,9 +95,9 @@ export function openTerminal(onLost: (lost: ResultsLost) => void): Terminal {
       return process.stdin;
     },
     endInput: () => void process.stdin.destroy(),
-    inputIsTerminal: isatty(0),
-    outIsTerminal: isatty(1),
-    talkIsTerminal,
+    stdinIsTerminal: isatty(0),
+    stdoutIsTerminal: isatty(1),
+    stderrIsTerminal,
   };
 }
 
@@ -114,14 +115,14 @@ export function terminalColumns(stream: NodeJS.WriteStream = process.stdout): nu
  * the first message of each new day. If standard error is not a terminal, the date also precedes
  * the very first message, because successive runs may append to the same file.
  */
-export function sayByDay(terminal: Terminal, clock: Clock): (line: string) => void {
+export function createDatedPrinter(terminal: Terminal, clock: Clock): (line: string) => void {
   const today = (): string => `${dayOf(clock.wallMs())} ${new Date(clock.wallMs()).getFullYear()}`;
-  let told = terminal.talkIsTerminal ? today() : null;
+  let lastPrintedDay = terminal.stderrIsTerminal ? today() : null;
   return (line) => {
     const day = today();
-    if (day !== told) terminal.say(day);
-    told = day;
-    terminal.say(line);
+    if (day !== lastPrintedDay) terminal.printMessage(day);
+    lastPrintedDay = day;
+    terminal.printMessage(line);
   };
 }
 
@@ -129,16 +130,16 @@ export function sayByDay(terminal: Terminal, clock: Clock): (line: string) => vo
  * Writes to standard output until the first failure, and discards all later writes. Otherwise,
  * output with a missing part could be mistaken for complete output.
  */
-export class Results {
+export class StdoutWriter {
   /** A promise that resolves when all writes so far have completed or failed. */
   written: Promise<void> = Promise.resolve();
   readonly #stream: Writable;
-  readonly #onLost: (lost: ResultsLost) => void;
-  #isLost = false;
+  readonly #onFailure: (failure: OutputFailure) => void;
+  #hasFailed = false;
 
-  constructor(stream: Writable, onLost: (lost: ResultsLost) => void) {
+  constructor(stream: Writable, onFailure: (failure: OutputFailure) => void) {
     this.#stream = stream;
-    this.#onLost = onLost;
+    this.#onFailure = onFailure;
     // Ignore the stream's error event, which is not emitted for every failed write. The callback of
     // each write handles the error instead.
     stream.on("error", () => undefined);
@@ -146,47 +147,47 @@ export class Results {
 
   /** Writes `text`, and resolves when the write has completed or failed. Never rejects. */
   write(text: string | Uint8Array): Promise<void> {
-    if (this.#isLost) return this.written;
+    if (this.#hasFailed) return this.written;
     this.written = new Promise((resolve) => {
       this.#stream.write(text, (error) => {
-        if (error !== null && error !== undefined) this.#lose(error);
+        if (error !== null && error !== undefined) this.#handleFailure(error);
         resolve();
       });
     });
     return this.written;
   }
 
-  #lose(error: Error): void {
-    if (this.#isLost) return;
-    this.#isLost = true;
-    const isUnread = "code" in error && error.code === "EPIPE";
-    this.#onLost({ reason: isUnread ? null : error.message.replace(/, write$/, "") });
+  #handleFailure(error: Error): void {
+    if (this.#hasFailed) return;
+    this.#hasFailed = true;
+    const isPipeClosed = "code" in error && error.code === "EPIPE";
+    this.#onFailure({ reason: isPipeClosed ? null : error.message.replace(/, write$/, "") });
   }
 }
 
 /**
  * The maximum amount of text that waits to be written. Further messages are dropped and counted.
  */
-const WAITING_CHARACTERS_MAX = 256 * 1024;
+const MAX_PENDING_CHARACTERS = 256 * 1024;
 /** The total time for which an exiting process waits for its pending output to be written. */
-const LAST_LINES_MS = 1_000;
+const FLUSH_TIMEOUT_MS = 1_000;
 
 /** The positions of the two counters in the array that both threads share. */
-const WAITING_CHARACTERS = 0;
-const LEFT_OUT_MESSAGES = 1;
+const PENDING_CHARACTERS_SLOT = 0;
+const DROPPED_MESSAGES_SLOT = 1;
 
 /** A request from the main thread to the worker thread to write some text. */
-interface Message {
+interface WriteRequest {
   readonly descriptor: 1 | 2;
   readonly text: string | Uint8Array;
   /** The number of messages that were dropped immediately before this message. */
-  readonly leftOut: number;
+  readonly droppedCount: number;
   /** The line for standard error that reports the dropped messages, or "" if none were dropped. */
   readonly notice: string;
 }
 
 /** Returns the message that reports dropped output. */
-export function droppedText(count: number): string {
+export function formatDroppedNotice(count: number): string {
   return `dropped ${countText(count, "message")} here because the output was blocked or could not be written`;
 }
 
@@ -200,11 +201,11 @@ export function droppedText(count: number): string {
  */
 export class OutputThread {
   readonly #counts = new Int32Array(new SharedArrayBuffer(8));
-  readonly #thread = new Worker(`(${writeWhatComes})()`, { eval: true, workerData: this.#counts });
+  readonly #thread = new Worker(`(${runOutputWorker})()`, { eval: true, workerData: this.#counts });
   #deadlineMs: number | null = null;
   readonly #formatDropped: (count: number) => string;
 
-  constructor(formatDropped = (count: number) => labeled("warning", droppedText(count))) {
+  constructor(formatDropped = (count: number) => labeled("warning", formatDroppedNotice(count))) {
     this.#formatDropped = formatDropped;
     this.#thread.unref();
     process.once("exit", () => this.flush());
@@ -215,9 +216,9 @@ export class OutputThread {
    * queue is full.
    */
   write(descriptor: 1 | 2, text: string | Uint8Array): void {
-    if (Atomics.load(this.#counts, WAITING_CHARACTERS) + text.length <= WAITING_CHARACTERS_MAX)
+    if (Atomics.load(this.#counts, PENDING_CHARACTERS_SLOT) + text.length <= MAX_PENDING_CHARACTERS)
       this.#post(descriptor, text);
-    else Atomics.add(this.#counts, LEFT_OUT_MESSAGES, 1);
+    else Atomics.add(this.#counts, DROPPED_MESSAGES_SLOT, 1);
   }
 
   /**
@@ -225,13 +226,13 @@ export class OutputThread {
    * the process exits.
    */
   flush(): void {
-    if (Atomics.load(this.#counts, LEFT_OUT_MESSAGES) > 0) this.#post(2, "");
-    this.#deadlineMs ??= systemClock.monotonicMs() + LAST_LINES_MS;
+    if (Atomics.load(this.#counts, DROPPED_MESSAGES_SLOT) > 0) this.#post(2, "");
+    this.#deadlineMs ??= systemClock.monotonicMs() + FLUSH_TIMEOUT_MS;
     for (;;) {
-      const waiting = Atomics.load(this.#counts, WAITING_CHARACTERS);
-      const leftMs = this.#deadlineMs - systemClock.monotonicMs();
-      if (waiting === 0 || leftMs <= 0) return;
-      Atomics.wait(this.#counts, WAITING_CHARACTERS, waiting, leftMs);
+      const pending = Atomics.load(this.#counts, PENDING_CHARACTERS_SLOT);
+      const remainingMs = this.#deadlineMs - systemClock.monotonicMs();
+      if (pending === 0 || remainingMs <= 0) return;
+      Atomics.wait(this.#counts, PENDING_CHARACTERS_SLOT, pending, remainingMs);
     }
   }
 
@@ -239,11 +240,11 @@ export class OutputThread {
    * Sends text to the worker thread, together with a notice about any messages dropped before it.
    */
   #post(descriptor: 1 | 2, text: string | Uint8Array): void {
-    const leftOut = Atomics.exchange(this.#counts, LEFT_OUT_MESSAGES, 0);
+    const droppedCount = Atomics.exchange(this.#counts, DROPPED_MESSAGES_SLOT, 0);
     // Add one to the length, so that `flush` also waits for a message whose text is empty.
-    Atomics.add(this.#counts, WAITING_CHARACTERS, text.length + 1);
-    const notice = leftOut === 0 ? "" : `${this.#formatDropped(leftOut)}\n`;
-    const message: Message = { descriptor, text, leftOut, notice };
+    Atomics.add(this.#counts, PENDING_CHARACTERS_SLOT, text.length + 1);
+    const notice = droppedCount === 0 ? "" : `${this.#formatDropped(droppedCount)}\n`;
+    const message: WriteRequest = { descriptor, text, droppedCount, notice };
     this.#thread.postMessage(message, []);
   }
 }
@@ -252,7 +253,7 @@ export class OutputThread {
  * Runs in the worker thread and writes each message that it receives. The worker gets only the
  * source text of this function, so the function cannot use anything else in this file.
  */
-function writeWhatComes(): void {
+function runOutputWorker(): void {
   const { writeSync } = process.getBuiltinModule("node:fs");
   const { parentPort, workerData } = process.getBuiltinModule("node:worker_threads");
   const counts = workerData as Int32Array;
@@ -269,16 +270,16 @@ function writeWhatComes(): void {
       }
     }
   };
-  parentPort?.on("message", ({ descriptor, text, leftOut, notice }: Message) => {
-    let missing = leftOut;
+  parentPort?.on("message", ({ descriptor, text, droppedCount, notice }: WriteRequest) => {
+    let unreported = droppedCount;
     try {
       write(2, notice);
-      missing = 0;
+      unreported = 0;
       write(descriptor, text);
     } catch {
       // The reader has closed the pipe, or the disk is full. Count the message as dropped and
       // continue, because the failure may be temporary.
-      Atomics.add(counts, 1, missing + 1);
+      Atomics.add(counts, 1, unreported + 1);
     }
     Atomics.sub(counts, 0, text.length + 1);
     Atomics.notify(counts, 0);

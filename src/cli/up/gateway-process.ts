@@ -29,8 +29,8 @@ import { type Logger, type LogRecord, parseChildLine } from "../output/logger.ts
 const PARENT_VARIABLE = "RAFT_GATEWAY_OF";
 
 /** The delay before restarting the gateway starts at this minimum and doubles after each exit. */
-const RESTART_DELAY_MS_MIN = 100;
-const RESTART_DELAY_MS_MAX = 10_000;
+const MIN_RESTART_DELAY_MS = 100;
+const MAX_RESTART_DELAY_MS = 10_000;
 /**
  * The time after which a stopping gateway is killed. The gateway needs up to 1.25 s to finish its
  * requests, and `raft stop` waits 2 s for the node to exit.
@@ -62,7 +62,7 @@ export interface GatewaySettings {
   readonly logLevel: LogLevel;
 }
 
-type Node = Pick<RunningNode, "report" | "stats" | "metrics">;
+type MonitoredNode = Pick<RunningNode, "report" | "stats" | "metrics">;
 
 /** Starts the HTTP gateway as a child process, and restarts it after each exit until `stop`. */
 export class GatewayProcess {
@@ -72,7 +72,7 @@ export class GatewayProcess {
    */
   readonly started: Promise<void>;
   readonly #settings: GatewaySettings;
-  readonly #node: Node | null;
+  readonly #node: MonitoredNode | null;
   readonly #context: CommandContext;
   readonly #log: Logger;
   readonly #firstAttempt = Promise.withResolvers<void>();
@@ -85,7 +85,12 @@ export class GatewayProcess {
    */
   readonly #logged = new Set<string>();
 
-  constructor(settings: GatewaySettings, node: Node | null, context: CommandContext, log: Logger) {
+  constructor(
+    settings: GatewaySettings,
+    node: MonitoredNode | null,
+    context: CommandContext,
+    log: Logger,
+  ) {
     this.#settings = settings;
     this.#node = node;
     this.#context = context;
@@ -107,7 +112,7 @@ export class GatewayProcess {
   async #supervise(): Promise<void> {
     const { clock } = this.#context;
     const { signal } = this.#stopping;
-    for (let delayMs = RESTART_DELAY_MS_MIN; !signal.aborted; delayMs *= 2) {
+    for (let delayMs = MIN_RESTART_DELAY_MS; !signal.aborted; delayMs *= 2) {
       const startedMs = clock.monotonicMs();
       const outcome = await this.#runChild().catch((error: unknown) => `failed to start: ${error}`);
       this.#child = null;
@@ -115,8 +120,8 @@ export class GatewayProcess {
       const message = `the HTTP gateway ${outcome}; it will be restarted automatically`;
       this.#logOnce({ event: "http.restarting", message });
       this.#firstAttempt.resolve();
-      const wasStable = clock.monotonicMs() - startedMs > RESTART_DELAY_MS_MAX;
-      delayMs = wasStable ? RESTART_DELAY_MS_MIN : Math.min(delayMs, RESTART_DELAY_MS_MAX);
+      const wasStable = clock.monotonicMs() - startedMs > MAX_RESTART_DELAY_MS;
+      delayMs = wasStable ? MIN_RESTART_DELAY_MS : Math.min(delayMs, MAX_RESTART_DELAY_MS);
       await sleep(clock, delayMs, signal);
     }
   }
@@ -146,7 +151,7 @@ export class GatewayProcess {
           isListening = true;
           this.#firstAttempt.resolve();
         } else if ((line === "snapshot" || line === "metrics") && this.#node !== null) {
-          void takeSnapshot(this.#node, line).then((snapshot) =>
+          void createSnapshot(this.#node, line).then((snapshot) =>
             child.stdin.write(`${encodeSnapshot(snapshot)}\n`),
           );
         }
@@ -161,14 +166,14 @@ export class GatewayProcess {
   #spawn(): ChildProcessWithoutNullStreams {
     const { selfCommand, machine } = this.#context;
     const { args, loopbackOnly, logLevel } = this.#settings;
-    const [command = "", ...first] = selfCommand;
+    const [command = "", ...selfArgs] = selfCommand;
     const report = this.#node?.report();
     const parent: ParentInfo = {
       nodeId: report?.id ?? null,
       clusterId: report?.clusterId ?? null,
       hasMetrics: true,
     };
-    return spawn(command, [...first, "http", ...args], {
+    return spawn(command, [...selfArgs, "http", ...args], {
       argv0: process.argv0,
       windowsHide: true,
       env: {
@@ -191,7 +196,7 @@ export class GatewayProcess {
   }
 }
 
-async function takeSnapshot(node: Node, kind: SnapshotKind): Promise<NodeSnapshot> {
+async function createSnapshot(node: MonitoredNode, kind: SnapshotKind): Promise<NodeSnapshot> {
   if (kind === "snapshot") return { report: node.report(), measures: node.stats() };
   // Import lazily, so that a node whose metrics are never requested does not load prom-client.
   const { formatProcessMetrics } = await import("./process-metrics.ts");
@@ -229,12 +234,12 @@ export function connectToParent({ machine, terminal }: CommandContext): ParentLi
   return {
     ...parent,
     closed: new Promise((resolve) => void lines.on("close", resolve).on("error", resolve)),
-    reportListening: () => void terminal.out("listening\n"),
-    requestSnapshot(wanted) {
-      const kind = parent.hasMetrics === true ? wanted : "snapshot";
+    reportListening: () => void terminal.writeOutput("listening\n"),
+    requestSnapshot(requestedKind) {
+      const kind = parent.hasMetrics === true ? requestedKind : "snapshot";
       if (!pending.has(kind)) {
         pending.set(kind, Promise.withResolvers());
-        void terminal.out(`${kind}\n`);
+        void terminal.writeOutput(`${kind}\n`);
       }
       return pending.get(kind)!.promise;
     },

@@ -19,11 +19,11 @@ import { GatewayProcess } from "./gateway-process.ts";
 import { CHILD_VARIABLE, type UpSettings } from "./node-options.ts";
 
 /** The time within which identical log messages from different nodes are printed only once. */
-const SAME_HAPPENING_MS = 5_000;
+const DUPLICATE_WINDOW_MS = 5_000;
 /** The maximum number of log messages that are remembered in order to detect duplicates. */
-const TOLD_MAX = 1_000;
+const MAX_REMEMBERED_MESSAGES = 1_000;
 /** The time that stopping nodes get to transfer leadership and sync, before they are killed. */
-const STOP_MS = 5_000;
+const STOP_TIMEOUT_MS = 5_000;
 
 /**
  * Starts the nodes of the local cluster that are not running yet, and waits until they exit.
@@ -31,7 +31,7 @@ const STOP_MS = 5_000;
  * @throws {CommandError} If a node fails, or the existing data belongs to a cluster of another
  *   size.
  */
-export async function runLocal(
+export async function runLocalCluster(
   settings: UpSettings,
   log: Logger,
   context: CommandContext,
@@ -39,7 +39,7 @@ export async function runLocal(
   const { signal, clock } = context;
   const { nodes, hints, gatewayArgs, logLevel } = settings;
   const [{ key }] = nodes;
-  refuseOtherSize(settings);
+  checkClusterSize(settings);
   const missing = nodes.filter(({ dataDir }) => readLockState(dataDir) === null);
   if (missing.length === 0) {
     const ids = nodes.map(({ id }) => id);
@@ -60,7 +60,7 @@ export async function runLocal(
   const stop = async (): Promise<void> => {
     await gateway?.stop();
     for (const { process: child } of children) child.stdin?.end();
-    clock.after(STOP_MS, () => {
+    clock.after(STOP_TIMEOUT_MS, () => {
       for (const { process: child } of children) child.kill("SIGKILL");
     });
   };
@@ -68,10 +68,10 @@ export async function runLocal(
   signal.addEventListener("abort", () => void stop(), { once: true });
   const codes = await exits;
   await gateway?.stop();
-  const failed = codes.find((code) => code !== 0);
-  if (failed === undefined || signal.aborted) return 0;
+  const failureCode = codes.find((code) => code !== 0);
+  if (failureCode === undefined || signal.aborted) return 0;
   // The error message is empty because the failed node has already logged the cause.
-  throw new CommandError("", failed);
+  throw new CommandError("", failureCode);
 }
 
 /**
@@ -80,19 +80,21 @@ export async function runLocal(
  *
  * @throws {CommandError} If the existing cluster has other initial members (exit code 8).
  */
-function refuseOtherSize({ nodes, hints }: UpSettings): void {
+function checkClusterSize({ nodes, hints }: UpSettings): void {
   const [{ key }] = nodes;
-  for (const { dataDir, dataDirArgument: dataDirTyped } of nodes) {
-    const founders = readInitialVoters(dataDir);
-    if (founders === null) continue;
-    const isLocal = founders.every((founder, at) => founder === at + 1);
-    if (isLocal && founders.length === nodes.length) return;
-    const size = founders.length;
+  for (const { dataDir, dataDirArgument } of nodes) {
+    const initialVoters = readInitialVoters(dataDir);
+    if (initialVoters === null) continue;
+    const isLocal = initialVoters.every((voter, index) => voter === index + 1);
+    if (isLocal && initialVoters.length === nodes.length) return;
+    const size = initialVoters.length;
     // `wipe all` finds only the nodes in the default data directory.
     const deleteCommands =
-      dataDirTyped === null ? [hints.command("wipe all")] : founders.map((id) => hints.wipe(id));
+      dataDirArgument === null
+        ? [hints.command("wipe all")]
+        : initialVoters.map((id) => hints.wipe(id));
     const lines = [
-      `cannot start a ${nodes.length}-node cluster, because this machine already has the data of cluster "${key.cluster}" with ${formatNodes(founders)}`,
+      `cannot start a ${nodes.length}-node cluster, because this machine already has the data of cluster "${key.cluster}" with ${formatNodes(initialVoters)}`,
       ...(isLocal ? [advice("To start the existing cluster:", hints.forLocal(size).up(1))] : []),
       advice(
         "To start a second cluster under another name:",
@@ -104,15 +106,15 @@ function refuseOtherSize({ nodes, hints }: UpSettings): void {
   }
 }
 
-interface Child {
+interface NodeProcess {
   readonly process: ChildProcess;
   readonly exit: Promise<ExitCode>;
 }
 
 /** Starts node `id` as a child process that runs this same command line with `--id` added. */
-function startChild(id: NodeId, context: CommandContext, log: Logger): Child {
-  const [command = "", ...first] = context.selfCommand;
-  const child = spawn(command, [...first, ...context.argv.toSpliced(1, 0, `--id=${id}`)], {
+function startChild(id: NodeId, context: CommandContext, log: Logger): NodeProcess {
+  const [command = "", ...selfArgs] = context.selfCommand;
+  const child = spawn(command, [...selfArgs, ...context.argv.toSpliced(1, 0, `--id=${id}`)], {
     argv0: process.argv0,
     windowsHide: true,
     // The node inherits standard output, on which it tells `raft up -d` that it has started.
@@ -159,10 +161,10 @@ export function withoutDuplicates(log: Logger, clock: Pick<Clock, "monotonicMs">
     if (
       previous !== undefined &&
       previous.node !== node &&
-      atMs - previous.atMs < SAME_HAPPENING_MS
+      atMs - previous.atMs < DUPLICATE_WINDOW_MS
     )
       return;
-    if (logged.size >= TOLD_MAX) logged.clear();
+    if (logged.size >= MAX_REMEMBERED_MESSAGES) logged.clear();
     logged.set(key, { node, atMs });
     log(record);
   };

@@ -60,17 +60,17 @@ export const UP_FLAGS = {
  */
 export const CHILD_VARIABLE = "RAFT_CHILD_OF";
 
-const HEARTBEAT_MS_MIN = 10;
-const HEARTBEAT_MS_MAX = 5_000;
-const ELECTION_MS_MAX = 60_000;
+const MIN_HEARTBEAT_MS = 10;
+const MAX_HEARTBEAT_MS = 5_000;
+const MAX_ELECTION_TIMEOUT_MS = 60_000;
 /**
  * The election timeout must last at least this many heartbeat intervals, so that two lost
  * heartbeats do not start an election.
  */
-const HEARTBEATS_PER_ELECTION_MIN = 3;
+const MIN_HEARTBEATS_PER_ELECTION_TIMEOUT = 3;
 
 /** The options that configure a single node, and therefore cannot be combined with `--local`. */
-const OF_ONE_NODE = [
+const SINGLE_NODE_FLAGS = [
   "id",
   "size",
   "voters",
@@ -120,19 +120,19 @@ export function readUpSettings(
   const isChild = isLocalChild(machine);
   const isLocal = reader.isSpecified("local");
   const isParent = isLocal && !isChild;
-  const local = reader.readInteger("local", "a number of nodes", 1, MAX_MEMBERS);
+  const localSize = reader.readInteger("local", "a number of nodes", 1, MAX_MEMBERS);
   const id = reader.read("id", parseNodeId, 1);
   if (!isLocal && !reader.isSpecified("id"))
     reader.problems.push(
       "--id is required: use --id 1 on the first machine, --id 2 on the second and --id 3 on the third",
     );
-  for (const flag of isParent ? OF_ONE_NODE : []) {
+  for (const flag of isParent ? SINGLE_NODE_FLAGS : []) {
     if (reader.isSpecified(flag))
       reader.problems.push(
         `--${flag} cannot be used with --local, which starts nodes 1 to N on this machine`,
       );
   }
-  const founders = local === null ? readFounders(reader) : firstIds(local);
+  const initialVoters = localSize === null ? readVoterFlags(reader) : firstIds(localSize);
   const flags = readNodeFlags(reader);
   const http = reader.read("http", parseHttpAddress, null);
   if (reader.isSpecified("http-token-file") && !reader.isSpecified("http"))
@@ -150,39 +150,43 @@ export function readUpSettings(
       8,
     );
   }
-  const typed = reader.text("data-dir");
-  const numbered = isLocal ? null : id;
-  const named =
-    typed === null ? userDataDirectory(machine, cluster, numbered) : absolutePath(machine, typed);
+  const specifiedDirectory = reader.text("data-dir");
+  const directoryId = isLocal ? null : id;
+  const requestedDirectory =
+    specifiedDirectory === null
+      ? userDataDirectory(machine, cluster, directoryId)
+      : absolutePath(machine, specifiedDirectory);
   // Use a service's state directory even if it is a link, because messages derive the name of the
   // service from that path.
   const service = serviceDataDirectory(machine, cluster, id);
-  const place = !isLocal && isSameFile(named, service) ? service : named;
-  const isElsewhere = !isUserDataDirectory(machine, place, cluster, numbered);
-  const directoryOf = (of: NodeId): string =>
-    isLocal ? platformPath(machine).join(place, String(of)) : place;
-  const nodeOf = (of: NodeId): NodeSettings => ({
+  const directory =
+    !isLocal && isSameFile(requestedDirectory, service) ? service : requestedDirectory;
+  const isCustomDirectory = !isUserDataDirectory(machine, directory, cluster, directoryId);
+  const directoryOf = (nodeId: NodeId): string =>
+    isLocal ? platformPath(machine).join(directory, String(nodeId)) : directory;
+  const settingsOf = (nodeId: NodeId): NodeSettings => ({
     ...flags,
-    id: of,
+    id: nodeId,
     verbose: logging.level === "debug",
-    initialVoters: founders,
+    initialVoters,
     key,
-    dataDir: directoryOf(of),
-    dataDirArgument: isElsewhere ? shellQuote(directoryOf(of), machine.platform) : null,
+    dataDir: directoryOf(nodeId),
+    dataDirArgument: isCustomDirectory ? shellQuote(directoryOf(nodeId), machine.platform) : null,
     loopbackOnly: isLocal || flags.loopbackOnly,
     executable: context.executable,
     version: context.version,
   });
-  const [first = id, ...others] = isParent ? founders : [id];
+  const [first = id, ...others] = isParent ? initialVoters : [id];
   return {
-    nodes: [nodeOf(first), ...others.map(nodeOf)],
+    nodes: [settingsOf(first), ...others.map(settingsOf)],
     isParent,
     isChild,
     logLevel: logging.level,
     keyPath,
-    hints: (local === null ? hints : hints.forLocal(local)).with({
-      directoryOf: (of) => (isElsewhere && (isLocal || of === id) ? directoryOf(of) : null),
-      areElsewhere: isElsewhere,
+    hints: (localSize === null ? hints : hints.forLocal(localSize)).with({
+      directoryOf: (nodeId) =>
+        isCustomDirectory && (isLocal || nodeId === id) ? directoryOf(nodeId) : null,
+      areElsewhere: isCustomDirectory,
       timingFlags: () => formatTimingFlags(flags.timings),
     }),
     gatewayArgs:
@@ -237,7 +241,7 @@ function readNodeFlags(reader: ArgumentReader) {
   };
 }
 
-function readFounders(reader: ArgumentReader): readonly NodeId[] {
+function readVoterFlags(reader: ArgumentReader): readonly NodeId[] {
   if (reader.isSpecified("size") && reader.isSpecified("voters"))
     reader.problems.push("--size cannot be used with --voters");
   const size = reader.readInteger("size", "a number of voters", 1, MAX_MEMBERS);
@@ -245,23 +249,23 @@ function readFounders(reader: ArgumentReader): readonly NodeId[] {
 }
 
 function firstIds(count: number): readonly NodeId[] {
-  return Array.from({ length: count }, (_, at) => at + 1);
+  return Array.from({ length: count }, (_, index) => index + 1);
 }
 
 function readTimings(reader: ArgumentReader): RaftTimings {
   const heartbeatMs = reader.read(
     "heartbeat-interval",
-    (text) => parseDuration(text, HEARTBEAT_MS_MIN, HEARTBEAT_MS_MAX),
+    (text) => parseDuration(text, MIN_HEARTBEAT_MS, MAX_HEARTBEAT_MS),
     DEFAULT_TIMINGS.heartbeatMs,
   );
   const electionMinMs = reader.read(
     "election-timeout",
-    (text) => parseDuration(text, HEARTBEAT_MS_MIN, ELECTION_MS_MAX),
+    (text) => parseDuration(text, MIN_HEARTBEAT_MS, MAX_ELECTION_TIMEOUT_MS),
     DEFAULT_TIMINGS.electionMinMs,
   );
-  if (electionMinMs < heartbeatMs * HEARTBEATS_PER_ELECTION_MIN) {
+  if (electionMinMs < heartbeatMs * MIN_HEARTBEATS_PER_ELECTION_TIMEOUT) {
     reader.problems.push(
-      `--election-timeout (${electionMinMs} ms) must be at least ${HEARTBEATS_PER_ELECTION_MIN} times --heartbeat-interval (${heartbeatMs} ms), so that a lost heartbeat does not start an election`,
+      `--election-timeout (${electionMinMs} ms) must be at least ${MIN_HEARTBEATS_PER_ELECTION_TIMEOUT} times --heartbeat-interval (${heartbeatMs} ms), so that a lost heartbeat does not start an election`,
     );
   }
   const spread = DEFAULT_TIMINGS.electionMaxMs / DEFAULT_TIMINGS.electionMinMs;

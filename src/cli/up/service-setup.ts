@@ -51,8 +51,8 @@ const REPLACED_FLAGS = new Set([
  * The environment variables that are copied into the systemd unit, because they affect a node and
  * have no command-line option.
  */
-const CARRIED_VARIABLES = [LOOPBACK_VARIABLE, MULTICAST_PORT_VARIABLE];
-const UNPRIVILEGED_PORT_MIN = 1_024;
+const INHERITED_VARIABLES = [LOOPBACK_VARIABLE, MULTICAST_PORT_VARIABLE];
+const MIN_UNPRIVILEGED_PORT = 1_024;
 
 /**
  * Prints the systemd unit for the node, and the commands that install it. Changes no files.
@@ -85,26 +85,30 @@ export async function printUnit(
       to: join(configDirectory, `http-token-${id}`),
     },
   ];
-  const given = secrets.flatMap(({ from, ...rest }) =>
+  const specifiedSecrets = secrets.flatMap(({ from, ...rest }) =>
     from === null ? [] : { ...rest, from: absolutePath(machine, from) },
   );
-  const command = [executable, ...script, "up", ...carriedFlags(args), "--cluster", cluster];
-  command.push("--data-dir", dataDirectory, ...given.flatMap(({ flag, to }) => [flag, to]));
-  if (command.some((word) => printable(word) !== word))
+  const command = [executable, ...script, "up", ...inheritedFlags(args), "--cluster", cluster];
+  command.push(
+    "--data-dir",
+    dataDirectory,
+    ...specifiedSecrets.flatMap(({ flag, to }) => [flag, to]),
+  );
+  if (command.some((argument) => printable(argument) !== argument))
     throw new UsageError("a systemd unit cannot contain control characters", false);
 
   const service = {
     ...{ id, cluster, command, stateDirectory, dataDirectory, configDirectory },
-    environment: CARRIED_VARIABLES.flatMap((name) => {
+    environment: INHERITED_VARIABLES.flatMap((name) => {
       const value = machine.environment[name] ?? "";
       return value === "" ? [] : `${name}=${value}`;
     }),
     closedParent: UNAVAILABLE_PATH.test(dataDirectory) ? null : inaccessibleParentOf(dataDirectory),
     hasPrivilegedPort: [node.port, args.read("http", parseHttpAddress, null)?.port].some(
-      (port) => (port ?? Infinity) < UNPRIVILEGED_PORT_MIN,
+      (port) => (port ?? Infinity) < MIN_UNPRIVILEGED_PORT,
     ),
   };
-  const copies = given.filter(({ from, to }) => !isSameFile(from, to));
+  const copies = specifiedSecrets.filter(({ from, to }) => !isSameFile(from, to));
   const isInstalled = fileIdentity(stateDirectory) !== null;
   const mustStop = !isInstalled && readLockState(dataDirectory) !== null;
   const commands = formatInstallCommands(service, {
@@ -112,12 +116,12 @@ export async function printUnit(
     executable: executable === self ? null : { from: self, to: executable },
     secrets: copies,
   });
-  await terminal.out(`${formatSystemdUnit(service)}\n`);
-  terminal.say("Nothing has been changed. To install and start this service, run:");
-  for (const line of commands) terminal.say(`    ${line}`);
-  terminal.say(`The service keeps its data in ${dataDirectory}.`);
+  await terminal.writeOutput(`${formatSystemdUnit(service)}\n`);
+  terminal.printMessage("Nothing has been changed. To install and start this service, run:");
+  for (const line of commands) terminal.printMessage(`    ${line}`);
+  terminal.printMessage(`The service keeps its data in ${dataDirectory}.`);
   for (const { from, to } of copies)
-    terminal.say(`The service reads ${to}, which is a copy of ${from}.`);
+    terminal.printMessage(`The service reads ${to}, which is a copy of ${from}.`);
   return 0;
 }
 
@@ -170,7 +174,7 @@ function checkContents(directory: string, { id, key }: NodeSettings): void {
 }
 
 /** Returns the flags that the service takes unchanged, including those from the environment. */
-function carriedFlags(args: ArgumentReader): readonly string[] {
+function inheritedFlags(args: ArgumentReader): readonly string[] {
   const flags = Object.entries(UP_FLAGS) as [keyof typeof FLAGS, FlagDefinition][];
   return flags.flatMap(([name, { type }]) => {
     if (REPLACED_FLAGS.has(name)) return [];

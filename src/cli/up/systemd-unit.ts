@@ -30,7 +30,7 @@ export interface SystemdService {
 }
 
 /** The steps that are needed on this machine before the systemd service can start. */
-export interface Preparation {
+export interface InstallPreparation {
   /** The command that stops a node that is already using the data directory, or null. */
   readonly stopCommand: string | null;
   /** The copy to make of the executable. Null if the service can run the executable in place. */
@@ -90,7 +90,7 @@ export function formatSystemdUnit(service: SystemdService): string {
     "StartLimitIntervalSec=0",
     "",
     "[Service]",
-    `ExecStart=${command.map((word) => quote(word).replaceAll("$", "$$$$")).join(" ")}`,
+    `ExecStart=${command.map((argument) => quote(argument).replaceAll("$", "$$$$")).join(" ")}`,
     ...service.environment.map((variable) => `Environment=${quote(variable)}`),
     `User=${SERVICE_USER}`,
     `Group=${SERVICE_USER}`,
@@ -130,7 +130,7 @@ function storageDirectives(service: SystemdService): readonly string[] {
 /** Returns shell commands, one per element, that install and start the service. */
 export function formatInstallCommands(
   service: SystemdService,
-  { stopCommand, executable, secrets }: Preparation,
+  { stopCommand, executable, secrets }: InstallPreparation,
 ): readonly string[] {
   const { stateDirectory, dataDirectory, configDirectory, environment } = service;
   const name = serviceName(service.cluster, service.id);
@@ -159,12 +159,12 @@ export function formatInstallCommands(
   ];
 }
 
-function sudo(...words: readonly string[]): string {
-  return ["sudo", ...words.map((word) => shellQuote(word))].join(" ");
+function sudo(...argv: readonly string[]): string {
+  return ["sudo", ...argv.map((argument) => shellQuote(argument))].join(" ");
 }
 
 /** Quotes one word for systemd, where % starts a specifier and a colon separates mount options. */
-function quote(word: string): string {
-  const escaped = word.replaceAll("\\", "\\\\").replaceAll('"', '\\"').replaceAll("%", "%%");
+function quote(argument: string): string {
+  const escaped = argument.replaceAll("\\", "\\\\").replaceAll('"', '\\"').replaceAll("%", "%%");
   return /^[\w@%+=,./-]+$/.test(escaped) ? escaped : `"${escaped}"`;
 }

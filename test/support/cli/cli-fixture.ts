@@ -7,7 +7,7 @@ import type { CommandSyntax } from "../../../src/cli/args/syntax.ts";
 import type { CommandContext, RaftCommand } from "../../../src/cli/command.ts";
 import { UsageError } from "../../../src/cli/exit-codes.ts";
 import type { HostEnvironment } from "../../../src/cli/host/paths.ts";
-import { createNarrator } from "../../../src/cli/output/event-messages.ts";
+import { createEventFormatter } from "../../../src/cli/output/event-messages.ts";
 import { emptyRow } from "../../../src/client/status-rows.ts";
 import type { ClusterStatus, AppendResult, NodeStatus } from "../../../src/client/types.ts";
 import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
@@ -55,21 +55,21 @@ export function commandContext(
     interceptSignals: () => {},
     interceptFailures: () => {},
     terminal: {
-      out: async () => {},
+      writeOutput: async () => {},
       flush: async () => {},
-      say: (line) => void said.push(line),
+      printMessage: (line) => void said.push(line),
       writeLine: (line) => void said.push(line),
       neverBlock: () => {},
-      progress: () => {},
-      ask: async (question) => {
+      showProgress: () => {},
+      prompt: async (question) => {
         said.push(question);
         return answer;
       },
       input: (async function* () {})(),
       endInput: () => {},
-      inputIsTerminal: answer !== null,
-      outIsTerminal: false,
-      talkIsTerminal: answer !== null,
+      stdinIsTerminal: answer !== null,
+      stdoutIsTerminal: false,
+      stderrIsTerminal: answer !== null,
     },
   };
 }
@@ -145,7 +145,7 @@ export function told(
   events: readonly (readonly [number, NodeEvent])[],
   with_ = hints,
 ): string {
-  const narrate = createNarrator(self, "raft", with_);
+  const narrate = createEventFormatter(self, "raft", with_);
   return events
     .flatMap(([wallMs, event]) => narrate(event, wallMs))
     .map(({ message }) => message)

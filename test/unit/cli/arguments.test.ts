@@ -17,7 +17,7 @@ import {
 import { ArgumentReader } from "../../../src/cli/args/argument-reader.ts";
 import { parseDuration, parseTimeout, type Parsed } from "../../../src/base/parse.ts";
 import { nearestWord } from "../../../src/cli/args/suggestions.ts";
-import { lastWords, withoutDetach } from "../../../src/cli/commands/up.ts";
+import { logTailLines, withoutDetach } from "../../../src/cli/commands/up.ts";
 import { parseLine } from "../../support/cli/cli-fixture.ts";
 
 const choice: CommandSyntax = {
@@ -262,9 +262,9 @@ describe("commands to paste", () => {
 
   it("show what the background said last, harmless for a terminal", () => {
     const log = Array.from({ length: 38 }, (_, at) => `line ${at}\n`).join("") + "\u001b[2J\n";
-    const words = lastWords(new TextEncoder().encode(log));
+    const words = logTailLines(new TextEncoder().encode(log));
     expect([words.length, words[0], words.at(-1)]).toEqual([30, "line 9", "\\x1b[2J"]);
-    expect(lastWords(new Uint8Array())).toEqual([]);
+    expect(logTailLines(new Uint8Array())).toEqual([]);
   });
 
   it("go to the background without their -d", () => {

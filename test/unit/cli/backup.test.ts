@@ -1,7 +1,7 @@
 /** From whom `raft backup` reads, against scripted nodes on virtual time. */
 
 import { describe, expect, it } from "vitest";
-import { pagesOf } from "../../../src/cli/commands/backup.ts";
+import { readRecordPages } from "../../../src/cli/commands/backup.ts";
 import { connectedWithMany, refusal } from "../../support/client/fake-cluster.ts";
 
 const { signal } = new AbortController();
@@ -12,7 +12,7 @@ const filled = () => connectedWithMany(30);
 describe("what a backup reads", () => {
   it("comes from the next node where one falls silent, without a gap, and not from the leader", async () => {
     const { cluster, client } = await filled();
-    const pages = pagesOf(client, [2, 3, undefined], undefined, signal);
+    const pages = readRecordPages(client, [2, 3, undefined], undefined, signal);
     let next = 1;
     for (;;) {
       const { value, done } = await cluster.time.settled(pages.next());
@@ -29,16 +29,18 @@ describe("what a backup reads", () => {
   it("begins where the log does, unless a place was named that is gone", async () => {
     const { cluster, client } = await filled();
     cluster.trim(20);
-    const first = await cluster.time.settled(pagesOf(client, [2], undefined, signal).next());
+    const first = await cluster.time.settled(
+      readRecordPages(client, [2], undefined, signal).next(),
+    );
     expect(first.value).toMatchObject({ firstIndex: 20 });
-    const gone = pagesOf(client, [2, undefined], 5, signal).next();
+    const gone = readRecordPages(client, [2, undefined], 5, signal).next();
     await expect(cluster.time.settled(gone)).rejects.toMatchObject({ code: "TRIMMED" });
   });
 
   it("is refused where the copy has more than the log, which is another history then", async () => {
     const { cluster, client } = await filled();
     const after = (last: number) =>
-      cluster.time.settled(pagesOf(client, [2], last + 1, signal).next());
+      cluster.time.settled(readRecordPages(client, [2], last + 1, signal).next());
     expect(await after(31)).toMatchObject({ done: true });
     await expect(after(32)).rejects.toMatchObject({ code: "BACKUP_MISMATCH" });
   });
@@ -48,14 +50,14 @@ describe("what a backup reads", () => {
     let failures = 1;
     for (const node of cluster.nodes.values())
       node.script = () => (failures-- > 0 ? refusal("outdated") : undefined);
-    const page = await cluster.time.settled(pagesOf(client, [undefined], 1, signal).next());
+    const page = await cluster.time.settled(readRecordPages(client, [undefined], 1, signal).next());
     expect(page.value).toMatchObject({ firstIndex: 1 });
   });
 
   it("is an error once every node has failed", async () => {
     const { cluster, client } = await filled();
     cluster.noLeader();
-    const none = pagesOf(client, [2, 3, undefined], 1, signal).next();
+    const none = readRecordPages(client, [2, 3, undefined], 1, signal).next();
     await expect(cluster.time.settled(none)).rejects.toMatchObject({ code: "NO_LEADER" });
   });
 });

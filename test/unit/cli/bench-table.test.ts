@@ -1,7 +1,7 @@
 /** What `raft bench` prints, value by value. */
 import { describe, expect, it } from "vitest";
 import type { LoadFigures } from "../../../src/bench/load.ts";
-import { benchJson, type BenchResult, renderBench } from "../../../src/cli/commands/bench.ts";
+import { benchJson, type BenchResult, formatBenchReport } from "../../../src/cli/commands/bench.ts";
 
 const WISH = { outstanding: 64, rate: null, size: 100, seconds: 5, clients: 1 };
 const OPEN = { ...WISH, outstanding: null, rate: 5_000, clients: 3 };
@@ -9,7 +9,7 @@ const OPEN = { ...WISH, outstanding: null, rate: 5_000, clients: 3 };
 function result(changes: Partial<LoadFigures> = {}, problems: string[] = []): BenchResult {
   return {
     cluster: "raft",
-    figures: {
+    stats: {
       seconds: 5,
       entries: 156_021,
       entriesPerSecond: 31_204.2,
@@ -22,7 +22,7 @@ function result(changes: Partial<LoadFigures> = {}, problems: string[] = []): Be
       ...{ p50Us: 1_720.4, p90Us: 4_440, p99Us: 10_900, p999Us: 161_300, maxUs: 1_900_000 },
       ...changes,
     },
-    verdict: { verified: 187_224 - problems.length, problems, problemCount: problems.length },
+    verification: { verified: 187_224 - problems.length, problems, problemCount: problems.length },
     acknowledged: 187_224,
     span: { firstIndex: 43, lastIndex: 187_266 },
   };
@@ -30,28 +30,30 @@ function result(changes: Partial<LoadFigures> = {}, problems: string[] = []): Be
 
 describe("raft bench", () => {
   it("tells of an open loop that could not be followed", () => {
-    const text = renderBench(OPEN, result({ entries: 20_000, timed: 25_000, unsent: 300 }));
+    const text = formatBenchReport(OPEN, result({ entries: 20_000, timed: 25_000, unsent: 300 }));
     expect(text).toContain("3 clients, 5000 entries per second, 100 bytes per entry");
     expect(text).toContain("from the time at which each entry was scheduled");
     expect(text).toContain(
       "Only 80% of the requested rate was reached. Scheduled entries that were never sent: 300.",
     );
-    const kept = renderBench(OPEN, result({ entries: 25_000 }));
+    const kept = formatBenchReport(OPEN, result({ entries: 25_000 }));
     expect(kept).not.toContain("of the requested rate");
   });
 
   it("never says verified of a log that is not as it was acknowledged", () => {
     const broken = result({}, ["entry 4 was acknowledged at 7 and is not in the log"]);
-    expect(renderBench(WISH, broken)).not.toContain("Verified");
-    expect(renderBench(WISH, broken)).toContain("NOT verified: 187223 of 187224 acknowledged");
+    expect(formatBenchReport(WISH, broken)).not.toContain("Verified");
+    expect(formatBenchReport(WISH, broken)).toContain(
+      "NOT verified: 187223 of 187224 acknowledged",
+    );
     expect(benchJson(WISH, broken, false)).toMatchObject({ verified: false });
-    const fewer = { ...result(), verdict: { verified: 1, problems: [], problemCount: 0 } };
+    const fewer = { ...result(), verification: { verified: 1, problems: [], problemCount: 0 } };
     expect(benchJson(WISH, fewer, false)).toMatchObject({ verified: false });
   });
 
   it("shows the figures of a load that could not be read back, and says that it is not verified", () => {
-    const unread = { ...result({ seconds: 2.2 }), verdict: null };
-    const text = renderBench(WISH, unread);
+    const unread = { ...result({ seconds: 2.2 }), verification: null };
+    const text = formatBenchReport(WISH, unread);
     expect(text).toContain("Measured for 2.2 s of the requested 5 s.\n");
     expect(text).toMatch(/^ENTRIES\/S /m);
     expect(text).toMatch(
@@ -62,7 +64,7 @@ describe("raft bench", () => {
 
   it("shows no figures when nothing was measured", () => {
     const nothing = { ...result({ timed: 0 }), acknowledged: 0, span: null };
-    expect(renderBench(WISH, nothing)).toBe(
+    expect(formatBenchReport(WISH, nothing)).toBe(
       [
         `Cluster "raft": 1 client, 64 entries in flight, 100 bytes per entry. Nothing was measured.`,
         "",

@@ -3,8 +3,8 @@
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { ArgumentReader } from "../../../src/cli/args/argument-reader.ts";
 import type { RaftCommand } from "../../../src/cli/command.ts";
-import { readWish as readBenchOptions } from "../../../src/cli/commands/bench.ts";
-import { readWish as readSimulateOptions } from "../../../src/cli/commands/simulate.ts";
+import { readBenchOptions } from "../../../src/cli/commands/bench.ts";
+import { readSimulateOptions } from "../../../src/cli/commands/simulate.ts";
 import { readLogSettings } from "../../../src/cli/output/logger.ts";
 import { loadAllCommands } from "../../../src/cli/registry.ts";
 import { readUpSettings } from "../../../src/cli/up/node-options.ts";

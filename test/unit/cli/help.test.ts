@@ -129,7 +129,7 @@ describe("the commands", () => {
 
 async function scriptFor(shell: string): Promise<string> {
   let script = "";
-  const terminal = { out: async (text: string) => void (script += text) };
+  const terminal = { writeOutput: async (text: string) => void (script += text) };
   const args = new ArgumentReader({ _: [shell] }, {});
   await (await loadCommand("completion"))?.run(args, { terminal } as unknown as CommandContext);
   return script;

@@ -2,7 +2,7 @@
 
 import { expect, it } from "vitest";
 import { formatAfterChange } from "../../../src/cli/cluster/trimming.ts";
-import { formatPolicy, parseKept } from "../../../src/cli/commands/retention.ts";
+import { formatPolicy, parseRetentionLimit } from "../../../src/cli/commands/retention.ts";
 import { formatRetained } from "../../../src/cli/output/retained-log.ts";
 import { RaftError, SAFE_TO_RETRY } from "../../../src/client/errors.ts";
 import type { LogEntry } from "../../../src/client/types.ts";
@@ -20,14 +20,14 @@ it.each([
   ["12h", { ageMs: DAY_MS / 2 }],
   ["unlimited", {}],
 ])("%s is understood", (text, value) => {
-  expect(parseKept(text)).toEqual({ ok: true, value });
+  expect(parseRetentionLimit(text)).toEqual({ ok: true, value });
 });
 
 it.each(["", "0", "30", "0GB", "-1GB", "30 GB", "30m", "30GiB", "GB", "all", "1e3MB"])(
   "%j is refused with what may be typed",
   (text) => {
     const rule: unknown = expect.stringMatching(/30GB.*30d.*unlimited/);
-    expect(parseKept(text)).toEqual({ ok: false, rule });
+    expect(parseRetentionLimit(text)).toEqual({ ok: false, rule });
   },
 );
 

@@ -1,7 +1,7 @@
 /** What a person sees while a member joins. */
 
 import { expect, it } from "vitest";
-import { joiningLine } from "../../../src/cli/commands/members.ts";
+import { formatJoinProgress } from "../../../src/cli/commands/members.ts";
 
 it.each([
   [0, 0, "Node 4 is joining: copied 25000 of 41000 entries (Ctrl-C only stops waiting)"],
@@ -12,5 +12,5 @@ it.each([
   ],
 ])("after %i entries in %i ms: %s", (copied, spentMs, line) => {
   const fact = { type: "joining", id: 4, entries: 25_000, of: 41_000, missing: [] } as const;
-  expect(joiningLine(fact, copied, spentMs)).toBe(line);
+  expect(formatJoinProgress(fact, copied, spentMs)).toBe(line);
 });

@@ -1,7 +1,11 @@
 /** What `send` and `log` print, as golden text. */
 
 import { describe, expect, it } from "vitest";
-import { entryLine, receiptText, summaryLine } from "../../../src/cli/output/receipts.ts";
+import {
+  formatEntryLine,
+  formatAppendResult,
+  formatAppendSummary,
+} from "../../../src/cli/output/receipts.ts";
 import { entryJson } from "../../../src/client/json.ts";
 import type { LogEntry } from "../../../src/client/types.ts";
 import type { LeaseChange } from "../../../src/protocol/leases.ts";
@@ -14,7 +18,7 @@ function entry(bytes: Uint8Array | string, changes: Partial<LogEntry> = {}): Log
 
 describe("a receipt", () => {
   it("names the only node of a single-node quorum", () => {
-    expect(receiptText({ ...receipt, persistedOn: [1], tookMs: 12.6 }, false, ["x"])).toBe(
+    expect(formatAppendResult({ ...receipt, persistedOn: [1], tookMs: 12.6 }, false, ["x"])).toBe(
       "42  term 2, committed in 13ms, stored on node 1\n",
     );
   });
@@ -27,7 +31,7 @@ describe("a long input", () => {
     [1, 45, 45, "Appended 1 entry at index 45 in 3 ms."],
     [0, 0, 0, "Appended nothing, because the input was empty."],
   ])("of %i entries, %i to %i", (entries, firstIndex, lastIndex, text) =>
-    expect(summaryLine({ entries, firstIndex, lastIndex }, 3)).toBe(text),
+    expect(formatAppendSummary({ entries, firstIndex, lastIndex }, 3)).toBe(text),
   );
 });
 
@@ -38,7 +42,7 @@ describe("an entry of raft log", () => {
     [entry("two\nlines\tand \u001b[31mred"), "7  two\\nlines\\tand \\x1b[31mred"],
     [entry(Uint8Array.of(0x61, 0xff, 0x62)), "7  a\\xffb"],
     [entry("", { kind: "noop" }), "7  (no-op: a new leader started term 2)"],
-  ])("%#", (value, line) => expect(entryLine(value)).toBe(line));
+  ])("%#", (value, line) => expect(formatEntryLine(value)).toBe(line));
 
   it("lists the members of a configuration", () => {
     const members = [
@@ -46,7 +50,7 @@ describe("an entry of raft log", () => {
       { id: 4, incarnation: "", role: "learner" },
     ] as const;
     const configuration = { index: 7, members };
-    expect(entryLine(entry("", { kind: "configuration", configuration }))).toBe(
+    expect(formatEntryLine(entry("", { kind: "configuration", configuration }))).toBe(
       "7  (membership: node 1 voter, node 4 learner)",
     );
   });
@@ -106,7 +110,7 @@ describe("an entry of raft log", () => {
     ],
   ])("describes lease change %# as text and as JSON", (change, text, json) => {
     const value = entry("", { kind: change.type, change });
-    expect(entryLine(value)).toBe(`7  (${text})`);
+    expect(formatEntryLine(value)).toBe(`7  (${text})`);
     const { kind, change: printed } = entryJson(value, true);
     expect(printed).toEqual(json);
     expect(printed).toHaveProperty("type", kind);
@@ -115,7 +119,7 @@ describe("an entry of raft log", () => {
   it("shows the limits of a retention policy", () => {
     const keep = { bytes: 30e9, ageMs: null };
     const value = entry("", { kind: "retention", retention: keep });
-    expect(entryLine(value)).toBe("7  (retention policy: maximum size 30 GB)");
+    expect(formatEntryLine(value)).toBe("7  (retention policy: maximum size 30 GB)");
     expect(entryJson(value, true)).toMatchObject({ kind: "retention", retention: keep });
   });
 

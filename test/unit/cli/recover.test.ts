@@ -3,7 +3,7 @@
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import type { ClientSession } from "../../../src/cli/cluster/with-client.ts";
-import { recoverHere } from "../../../src/cli/commands/recover.ts";
+import { recoverCluster } from "../../../src/cli/commands/recover.ts";
 import { lockDataDirectory } from "../../../src/cli/host/local-nodes.ts";
 import { RaftError } from "../../../src/client/errors.ts";
 import { systemClock } from "../../../src/os/clock.ts";
@@ -87,7 +87,7 @@ async function recover(
   const machine = linuxMachine({ environment: { XDG_STATE_HOME: folder } });
   const context = commandContext(machine, ["recover"], said, answer);
   const session = { client, cluster: "raft", hints, timeoutMs: 1 } as unknown as ClientSession;
-  const run = () => recoverHere(session, null, isSure, context);
+  const run = () => recoverCluster(session, null, isSure, context);
   const ended = await endOf(run());
   lock?.release();
   const founding = tryReadIdentity(disk)?.bootstrapRecord;

@@ -69,7 +69,7 @@ function contextOf(
     signal,
     terminal: {
       ...plain.terminal,
-      out: async (text) => void out.push(text.toString()),
+      writeOutput: async (text) => void out.push(text.toString()),
       input: chunks(),
     },
   };

@@ -3,7 +3,7 @@
 
 import { stripVTControlCharacters, styleText } from "node:util";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { checkExitCode, renderStatus } from "../../../src/cli/output/status-table.ts";
+import { checkExitCode, formatStatus } from "../../../src/cli/output/status-table.ts";
 import { statusJson } from "../../../src/client/json.ts";
 import type { ClusterStatus, NodeStatus } from "../../../src/client/types.ts";
 import { hints, row, status } from "../../support/cli/cli-fixture.ts";
@@ -19,7 +19,7 @@ const healthy = status([
 ]);
 
 function rendered(value: ClusterStatus): string {
-  return renderStatus(value, hints);
+  return formatStatus(value, hints);
 }
 
 describe("statusJson", () => {
@@ -61,7 +61,7 @@ describe("raft status", () => {
     const degraded = status(rows, { healthy: false, leader: 1 });
     expect(rendered(degraded)).toMatch(/"Replace a machine".*\n +\.\/raft help operations$/);
     const suspended = new Map([[3, "suspended"]]);
-    expect(renderStatus(degraded, hints, undefined, suspended)).not.toContain("help operations");
+    expect(formatStatus(degraded, hints, undefined, suspended)).not.toContain("help operations");
   });
 
   it.each([
@@ -109,7 +109,7 @@ describe("the table", () => {
 
   it("leaves out on a narrow terminal what can be missed, so that no row wraps", () => {
     const narrow = (columns: number, value = healthy): readonly string[] =>
-      renderStatus(value, hints, columns).split("\n").slice(0, 4);
+      formatStatus(value, hints, columns).split("\n").slice(0, 4);
     expect(narrow(80)).toEqual([
       "ID  ROLE      TERM  LAST  COMMIT  LAG  CONTACT  VERSION  ADDRESS        HOST",
       " 1  follower     1    42      42    0     12ms  1.0.0    10.0.0.7:7401  lab-07",

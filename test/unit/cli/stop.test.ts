@@ -1,7 +1,7 @@
 /** What `raft stop` says of the majority that it leaves. */
 
 import { expect, it } from "vitest";
-import { leftWithout } from "../../../src/cli/commands/stop.ts";
+import { computeQuorumImpact } from "../../../src/cli/commands/stop.ts";
 import type { ClusterStatus } from "../../../src/client/types.ts";
 import { row, status } from "../../support/cli/cli-fixture.ts";
 
@@ -30,9 +30,13 @@ it.each<[string, ClusterStatus, number, number[], boolean]>([
   ["one beside a voter that cannot vote, and helps the leader", withMute, 1, [2, 3], false],
   ["the leader, where one that cannot vote elects nobody", withMute, 2, [1], true],
 ])("stopping %s leaves these voters", (_who, before, id, votersLeft, takesMajority) => {
-  expect(leftWithout(before, [id])).toEqual({ votersLeft, votersNeeded: 2, takesMajority });
+  expect(computeQuorumImpact(before, [id])).toEqual({
+    remainingVoters: votersLeft,
+    quorum: 2,
+    quorumLost: takesMajority,
+  });
 });
 
 it("stopping a node takes nothing away before founding", () => {
-  expect(leftWithout({ ...all, bootstrapped: false }, [1]).takesMajority).toBe(null);
+  expect(computeQuorumImpact({ ...all, bootstrapped: false }, [1]).quorumLost).toBe(null);
 });

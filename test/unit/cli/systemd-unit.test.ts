@@ -17,7 +17,10 @@ async function printUnit(flags: ParsedArguments = {}, environment = {}, serviceR
   const said: string[] = [];
   const context = commandContext(linuxMachine({ environment, serviceRoot }), [], said);
   let unit = "";
-  const terminal = { ...context.terminal, out: async (text: string) => void (unit += text) };
+  const terminal = {
+    ...context.terminal,
+    writeOutput: async (text: string) => void (unit += text),
+  };
   const typed = { id: "2", "print-systemd-unit": true, ...flags };
   await runTyped(upCommand, typed, { ...context, terminal, selfCommand: ["/bin/sh"] });
   return { unit, steps: said.join("\n") };

@@ -7,7 +7,11 @@ import { join } from "node:path";
 import { Writable } from "node:stream";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
-import { Results, type ResultsLost, sayByDay } from "../../../src/cli/output/terminal.ts";
+import {
+  StdoutWriter,
+  type OutputFailure,
+  createDatedPrinter,
+} from "../../../src/cli/output/terminal.ts";
 import { brokenAtWords } from "../../../src/diagnostics/format.ts";
 import { systemClock } from "../../../src/os/clock.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";
@@ -15,7 +19,7 @@ import { at, commandContext, linuxMachine } from "../../support/cli/cli-fixture.
 
 it("results end at the first that is refused, which is told once with its reason", async () => {
   const taken: string[] = [];
-  const lost: ResultsLost[] = [];
+  const lost: OutputFailure[] = [];
   const stream = new Writable({
     autoDestroy: false,
     write(chunk: Buffer, _encoding, done) {
@@ -24,7 +28,7 @@ it("results end at the first that is refused, which is told once with its reason
       done(isRefused ? new Error("ENOSPC: some reason, write") : null);
     },
   });
-  const results = new Results(stream, (why) => lost.push(why));
+  const results = new StdoutWriter(stream, (why) => lost.push(why));
   for (const text of ["a", "b", "c"]) await results.write(text);
   expect(taken).toEqual(["a"]);
   expect(lost).toEqual([{ reason: "ENOSPC: some reason" }]);
@@ -36,7 +40,7 @@ describe("lines of a node that runs for days", () => {
     const said: string[] = [];
     let nowMs = at(23, 59);
     const { terminal } = commandContext(linuxMachine(), [], said, answer);
-    const say = sayByDay(terminal, { ...systemClock, wallMs: () => nowMs });
+    const say = createDatedPrinter(terminal, { ...systemClock, wallMs: () => nowMs });
     for (const line of ["one", "two"]) say(line);
     nowMs += dayMs;
     for (const line of ["three", "four"]) say(line);

@@ -2,7 +2,7 @@
 
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
-import { renderReport } from "../../../src/cli/commands/verify.ts";
+import { formatDirectoryReport } from "../../../src/cli/commands/verify.ts";
 import { findNodesUnder } from "../../../src/cli/host/data-search.ts";
 import type { FileReport } from "../../../src/storage/offline/verify.ts";
 import { makeNode } from "../../support/cli/cli-fixture.ts";
@@ -35,7 +35,7 @@ describe("verify", () => {
     const where = { firstIndex: null, lastIndex: null, entries: 0, offset: 0 };
     const files = [{ file: "identity", state: "corrupt", reason: "rot", ...where } as const];
     const report = { ...damaged, problem: "unreadable", files } as const;
-    expect(renderReport(running, report, "./raft").split("\n").slice(-3)).toEqual([
+    expect(formatDirectoryReport(running, report, "./raft").split("\n").slice(-3)).toEqual([
       "  identity at byte 0: rot",
       expect.stringMatching(/^Corruption found in the identity file.* cannot restart .*:$/),
       "    ./raft stop 2 --cluster g4",
@@ -45,7 +45,7 @@ describe("verify", () => {
   it("says of a running node that its newest entries are read from the disk after a restart", () => {
     const where = { firstIndex: 1, lastIndex: 5, entries: 5, offset: 9 };
     const files = [{ file: "0000000001.log", state: "corrupt", reason: "rot", ...where } as const];
-    expect(renderReport(running, { ...damaged, files }, "./raft")).toMatch(
+    expect(formatDirectoryReport(running, { ...damaged, files }, "./raft")).toMatch(
       /repairs them from another member .* restart the node first.*:\n {4}\.\/raft log --node 2 --cluster g4$/,
     );
   });
@@ -56,7 +56,11 @@ describe("verify", () => {
     const inVotes = { ...file, file: "hardstate", firstIndex: null, lastIndex: null };
     const text = (files: readonly FileReport[], isKnown = false): string => {
       const identity = isKnown ? { ...FRESH_IDENTITY, id: 2, cluster: "g4" } : null;
-      return renderReport({ ...node, lock: null }, { ...damaged, identity, files }, "./raft");
+      return formatDirectoryReport(
+        { ...node, lock: null },
+        { ...damaged, identity, files },
+        "./raft",
+      );
     };
     expect(text([inEntries])).toContain("when it reads them. Start the node:\n    ./raft up --id");
     expect(text([inEntries, inVotes])).toContain("cannot start with this data");

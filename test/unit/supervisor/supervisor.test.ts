@@ -4,7 +4,7 @@
 
 import { constants } from "node:os";
 import { describe, expect, it } from "vitest";
-import { renderNames } from "../../../src/cli/commands/lock.ts";
+import { formatLeaseTable } from "../../../src/cli/commands/lock.ts";
 import { exitCodeOf } from "../../../src/cli/exit-codes.ts";
 import { formatLeaseEvent, reportOutcome } from "../../../src/cli/output/supervisor-messages.ts";
 import { RaftError } from "../../../src/client/errors.ts";
@@ -492,7 +492,7 @@ describe("raft consume", () => {
 
 describe("the list of", () => {
   const list = (kind: LeaseKind, rows: readonly Lease[], lastEntry = 4_112): readonly string[] =>
-    renderNames(kind, rows, {
+    formatLeaseTable(kind, rows, {
       nowMs: at(14, 10),
       countFrom: 1,
       lastEntry,
