@@ -1,7 +1,7 @@
 /** Real nodes for the benchmark: the compiled executable, one process for each node, on loopback,
  *  with their data on a real disk. */
 import { join } from "node:path";
-import { World } from "../support/e2e/process-fixture.ts";
+import { ProcessFixture } from "../support/e2e/process-fixture.ts";
 
 export interface ClusterOptions {
   /** More flags of `raft up` for every node, such as `--mtu 1200`. */
@@ -12,7 +12,7 @@ export interface ClusterOptions {
   readonly executable?: string | undefined;
 }
 
-export class Cluster extends World {
+export class Cluster extends ProcessFixture {
   /** Three nodes; node N has its data in `DIRECTORY/CLUSTER/N`. Resolves when all are ready. */
   static async start(
     directory: string,

@@ -1,5 +1,5 @@
 /** Loads a cluster by `raft bench`, in a process of its own. */
-import type { Running } from "../support/e2e/process-fixture.ts";
+import type { RunningProcess } from "../support/e2e/process-fixture.ts";
 import type { Cluster } from "./cluster.ts";
 import { figure, type RunResult } from "./scenario.ts";
 
@@ -22,13 +22,13 @@ export function drive(cluster: Cluster, options: LoadOptions): Promise<RunResult
 }
 
 /** It ends by itself: each entry has its time. */
-export function startLoad(cluster: Cluster, { size, ...options }: LoadOptions): Running {
+export function startLoad(cluster: Cluster, { size, ...options }: LoadOptions): RunningProcess {
   const flags = Object.entries(options).flatMap(([name, value]) => [`--${name}`, String(value)]);
   return cluster.start(["bench", "--json", "--entry-size", String(size), ...flags], { stdin: "" });
 }
 
 /** Throws as `drive` does. */
-export async function resultOf({ exited, lines, stdoutLines }: Running): Promise<RunResult> {
+export async function resultOf({ exited, lines, stdoutLines }: RunningProcess): Promise<RunResult> {
   if ((await exited).code !== 0) throw new Error(`raft bench failed:\n${lines.join("\n")}`);
   const text = stdoutLines.join("");
   const told = JSON.parse(text) as Record<string, number | boolean>;

@@ -16,7 +16,7 @@ import {
   readHeader,
   encryptDatagram,
 } from "../../src/transport/datagram.ts";
-import { Running } from "../support/e2e/process-fixture.ts";
+import { RunningProcess } from "../support/e2e/process-fixture.ts";
 import { median } from "../support/quantile.ts";
 
 export interface Floors {
@@ -156,8 +156,10 @@ function opened(datagram: Uint8Array): void {
   if (decryptDatagram(KEY, datagram, header) === null) throw new Error("the seal does not hold");
 }
 
-function other(...args: string[]): Running {
-  return new Running(spawn(process.execPath, [import.meta.path, ...args], { stdio: "pipe" }));
+function other(...args: string[]): RunningProcess {
+  return new RunningProcess(
+    spawn(process.execPath, [import.meta.path, ...args], { stdio: "pipe" }),
+  );
 }
 
 /** The other end of a round trip, in a process of its own. */

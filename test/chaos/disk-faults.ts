@@ -2,7 +2,7 @@
  *  at a random moment. A node whose write or sync fails ends by itself with exit code 7 and its
  *  sentence; a slow one goes on. Afterwards every acknowledged entry must be in every log once. */
 import { between, pick } from "../../src/sim/random-streams.ts";
-import { attach, canTrace } from "../support/e2e/strace.ts";
+import { injectSyscallFault, canTrace } from "../support/e2e/strace.ts";
 import { sleep } from "../support/e2e/process-fixture.ts";
 import { campaign } from "./campaign.ts";
 import { grouped } from "./measure.ts";
@@ -62,7 +62,7 @@ export const measure = campaign({
           : `error=${kind}:when=${between(random, 1, CALL_MAX)}+`;
       const beganNs = nowNs();
       const node = nodes.node(id);
-      const endFault = await attach(node, calls, how);
+      const endFault = await injectSyscallFault(node, calls, how);
       for (const endMs = performance.now() + ms; node.isRunning && performance.now() < endMs;)
         await sleep(10);
       await endFault();
@@ -76,7 +76,7 @@ export const measure = campaign({
       // One may have ended after its fault had.
       await sleep(LATE_MS);
       for (const down of nodes.ids)
-        if (!nodes.node(down).isRunning) await nodes.again(down).ready();
+        if (!nodes.node(down).isRunning) await nodes.restart(down).ready();
       return 1;
     };
   },

@@ -72,7 +72,7 @@ export const measure = campaign({
       const sent = await next;
       if (sent === null) throw new Error("no entry was acknowledged after the leader was killed");
       latenciesMs.push(((sent.returnNs ?? Infinity) - killedNs) / 1e6);
-      await nodes.again(leader.id).ready();
+      await nodes.restart(leader.id).ready();
       return 1;
     };
   },

@@ -2,44 +2,44 @@
  *  it whatever happened: one cluster, nothing acknowledged lost or doubled. */
 import { rmSync } from "node:fs";
 import type { NodeId } from "../../src/index.ts";
-import { type Running, World } from "../support/e2e/process-fixture.ts";
+import { type RunningProcess, ProcessFixture } from "../support/e2e/process-fixture.ts";
 import { SafetyViolation } from "./measure.ts";
 
 const SEND_TIMEOUT = "20s";
 /** Who became a member says so with the first digits of the cluster's id. */
 const FOUNDED = /bootstrapped cluster \S+ \(([0-9a-f]+)\)/;
 
-export class Stage extends World {
+export class Stage extends ProcessFixture {
   readonly #acknowledged = new Map<string, number>();
   /** Processes whose disk was lost in a mishap. */
-  readonly #lost = new Set<Running>();
+  readonly #lost = new Set<RunningProcess>();
   #sends = 0;
 
   /** Several stages share this machine, and what is asked has nothing to do with time. */
-  override up(id: NodeId, ...flags: string[]): Running {
+  override up(id: NodeId, ...flags: string[]): RunningProcess {
     return super.up(id, "--election-timeout", "1s", ...flags);
   }
 
   /** The process ends as in a crash, and its machine is installed anew. */
-  async wipe(id: NodeId): Promise<Running> {
+  async wipe(id: NodeId): Promise<RunningProcess> {
     this.#lost.add(this.node(id));
     await this.node(id).kill();
-    rmSync(this.dataOf(id), { recursive: true, force: true });
-    return this.again(id);
+    rmSync(this.dataDirOf(id), { recursive: true, force: true });
+    return this.restart(id);
   }
 
   /** Sends one entry of its own. What was acknowledged is remembered. */
   async send(): Promise<void> {
     const text = `entry ${++this.#sends} of ${this.cluster}`;
-    const told = await this.must(["send", text, "--timeout", SEND_TIMEOUT]);
+    const told = await this.mustRun(["send", text, "--timeout", SEND_TIMEOUT]);
     this.#acknowledged.set(text, Number.parseInt(told, 10));
   }
 
   /** All is well, every acknowledged entry is in the log, once, at its index, and nobody has become
    *  a member of another cluster. */
   async check(): Promise<void> {
-    await this.healthy();
-    const text = await this.must(["log", "--json", "--timeout", SEND_TIMEOUT]);
+    await this.waitUntilHealthy();
+    const text = await this.mustRun(["log", "--json", "--timeout", SEND_TIMEOUT]);
     const lines = text.split("\n").filter((line) => line !== "");
     const log = lines.map((line) => JSON.parse(line) as { index: number; entry: string });
     const places = Map.groupBy(log, ({ entry }) => entry);
@@ -71,7 +71,7 @@ export class Stage extends World {
 }
 
 /** Throws unless all of it was said. */
-export function checkSaid(running: Running, ...patterns: readonly RegExp[]): void {
+export function checkSaid(running: RunningProcess, ...patterns: readonly RegExp[]): void {
   const text = running.lines.join("\n");
   for (const pattern of patterns)
     if (!pattern.test(text))
@@ -80,7 +80,7 @@ export function checkSaid(running: Running, ...patterns: readonly RegExp[]): voi
 
 /** A refusal is an exit with 8 and says what to do. */
 export async function checkRefused(
-  running: Running,
+  running: RunningProcess,
   ...patterns: readonly RegExp[]
 ): Promise<void> {
   const { code } = await running.exited;

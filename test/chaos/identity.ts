@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { type Random, seededRandom } from "../../src/base/random.ts";
 import type { NodeId } from "../../src/index.ts";
 import { between, pick } from "../../src/sim/random-streams.ts";
-import { type Running, sleep, until } from "../support/e2e/process-fixture.ts";
+import { type RunningProcess, sleep, until } from "../support/e2e/process-fixture.ts";
 import { checkRefused, checkSaid, Stage } from "./identity-fixture.ts";
 import { type Measure, SafetyViolation, trySeeds } from "./measure.ts";
 
@@ -67,7 +67,7 @@ export async function suffer(kind: string, seed: number): Promise<void> {
   try {
     await MISHAPS[kind]?.(stages[0]!, seededRandom(seed), beside);
   } catch (error) {
-    const said = stages.map((stage) => stage.printed()).join("\n  ==\n");
+    const said = stages.map((stage) => stage.formatNodeOutput()).join("\n  ==\n");
     const Failure = error instanceof SafetyViolation ? SafetyViolation : Error;
     throw new Failure(`${kind}: ${String(error)}\n${said}`, { cause: error });
   } finally {
@@ -78,7 +78,7 @@ export async function suffer(kind: string, seed: number): Promise<void> {
 /** A member's disk is replaced by an empty one while entries come in: the newcomer is told so, has
  *  no vote, and is let back in by an operator. */
 async function wipedDisk(stage: Stage, random: Random): Promise<void> {
-  await stage.founded(3);
+  await stage.bootstrap(3);
   for (let sends = between(random, 1, 3); sends > 0; sends--) await stage.send();
   const id = between(random, 1, 3);
   const meanwhile = stage.send();
@@ -108,9 +108,9 @@ async function doubledId(stage: Stage, random: Random): Promise<void> {
     /each node needs its own ID/,
     /--cluster NAME/,
   ];
-  const rightful = new Map<NodeId, Running>();
+  const rightful = new Map<NodeId, RunningProcess>();
   if (random() < 0.5) {
-    await stage.founded(3);
+    await stage.bootstrap(3);
     await stage.send();
     const meanwhile = stage.send();
     await sleep(random() * 200);
@@ -145,7 +145,7 @@ async function foreignCluster(here: Stage, random: Random, beside: () => Stage):
   const theirs = [4, 5, 6];
   const up = (ids: readonly NodeId[]) => ids.map((id) => there.up(id, "--voters", "4,5,6"));
   up(theirs);
-  await Promise.all([here.founded(3), there.ready()]);
+  await Promise.all([here.bootstrap(3), there.ready()]);
   for (let sends = between(random, 1, 3); sends > 0; sends--) await here.send();
   await there.send();
   await Promise.all(there.nodes.map((node) => node.stop()));
@@ -163,7 +163,7 @@ async function foreignCluster(here: Stage, random: Random, beside: () => Stage):
   await here.send();
   await here.check();
   // Nobody is told to wipe a member.
-  const wipe = /.*safe to wipe.*/.exec(here.printed() + there.printed());
+  const wipe = /.*safe to wipe.*/.exec(here.formatNodeOutput() + there.formatNodeOutput());
   if (wipe !== null) throw new Error(`advice to wipe a member: ${wipe[0]}`);
   await Promise.all(here.nodes.map((node) => node.stop()));
   there.env["RAFT_MULTICAST_PORT"] = own;
@@ -186,7 +186,7 @@ async function allAtOnce(stage: Stage, random: Random): Promise<void> {
       if (random() < 0.6) return;
       await sleep(random() * 1_500);
       await node.kill();
-      stage.again(at + 1);
+      stage.restart(at + 1);
     }),
   );
   await stage.ready();
@@ -214,11 +214,11 @@ async function founderWiped(stage: Stage, random: Random): Promise<void> {
 /** Waits until everybody takes part, or somebody says why not; then types what the nodes say is to
  *  be typed, until all take part. `rightful`: processes that are not the last ones started as their
  *  ids, until they are started anew. */
-async function settle(stage: Stage, rightful = new Map<NodeId, Running>()): Promise<void> {
+async function settle(stage: Stage, rightful = new Map<NodeId, RunningProcess>()): Promise<void> {
   const nodeOf = (id: NodeId) => rightful.get(id) ?? stage.node(id);
   const renew = async (id: NodeId): Promise<void> => {
     await nodeOf(id).stop();
-    await stage.must(["wipe", String(id), "--yes"]);
+    await stage.mustRun(["wipe", String(id), "--yes"]);
     rightful.delete(id);
     stage.up(id);
     // Nodes say what has held for two seconds: whoever is faster hears only half of them.
@@ -230,7 +230,7 @@ async function settle(stage: Stage, rightful = new Map<NodeId, Running>()): Prom
   };
   await until("the bootstrap completes, or a node suggests a fix", isSettled, SETTLE_MS, 200);
   stage.checkOneCluster();
-  const followed = new Set<Running>();
+  const followed = new Set<RunningProcess>();
   const renewed = new Set<NodeId>();
   const follow = async (): Promise<boolean> => {
     for (const id of stage.ids) {
@@ -259,12 +259,12 @@ function isAdvice(word: RegExp | undefined): boolean {
 }
 
 /** What a node asked for before it took part is not to be typed any more. */
-function lastWord({ lines }: Running): RegExp | undefined {
+function lastWord({ lines }: RunningProcess): RegExp | undefined {
   const words = [TWO_FOUNDINGS, FENCED, OLDER, TAKES_PART];
   const last = lines.findLast((line) => words.some((word) => word.test(line)));
   return words.find((word) => last !== undefined && word.test(last));
 }
 
-function says(running: Running, pattern: RegExp): boolean {
+function says(running: RunningProcess, pattern: RegExp): boolean {
   return running.lines.some((line) => pattern.test(line));
 }

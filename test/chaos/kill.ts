@@ -30,7 +30,7 @@ export const measure = campaign({
     let killedTerm = 0;
     const kill = async (...ids: readonly number[]): Promise<void> => {
       await Promise.all(ids.map((id) => nodes.node(id).kill()));
-      for (const id of ids) nodes.again(id);
+      for (const id of ids) nodes.restart(id);
     };
     return async () => {
       const leader = await nodes.leader(killedTerm);
@@ -41,7 +41,7 @@ export const measure = campaign({
         await kill(...nodes.ids);
         kills = nodes.ids.length;
       } else if (roll < 0.25) {
-        await kill(pick(random, nodes.idsBut(leader.id)));
+        await kill(pick(random, nodes.idsExcept(leader.id)));
       } else {
         await kill(leader.id);
         if (roll >= 0.85) {

@@ -2,7 +2,7 @@
  *  again at random, alone, in pairs and all together; written to a file and judged by two
  *  checkers. */
 import { pick } from "../../src/sim/random-streams.ts";
-import { lastLeader, sleep } from "../support/e2e/process-fixture.ts";
+import { lastReportedLeader, sleep } from "../support/e2e/process-fixture.ts";
 import { campaign } from "./campaign.ts";
 import { grouped } from "./measure.ts";
 import type { Troubled } from "./round.ts";
@@ -63,12 +63,12 @@ const FAULTS: readonly Fault[] = [
   ...Array<Fault>(2).fill(crashAndFreeze),
   (troubled) => crash(troubled, troubled.nodes.ids),
   (troubled) => freeze(troubled, troubled.nodes.ids),
-  (troubled) => crash(troubled, troubled.nodes.idsBut(victim(troubled))),
+  (troubled) => crash(troubled, troubled.nodes.idsExcept(victim(troubled))),
 ];
 
 /** The leader every other time, else anybody. */
 function victim({ nodes, random }: Troubled): number {
-  const leader = lastLeader([nodes]);
+  const leader = lastReportedLeader([nodes]);
   return leader !== null && random() < 0.5 ? leader.id : pick(random, nodes.ids);
 }
 
@@ -81,7 +81,7 @@ async function crash(
   await Promise.all(ids.map((id) => nodes.node(id)[how]()));
   for (const id of ids) {
     await sleep(random() * AWAY_MS_MAX);
-    nodes.again(id);
+    nodes.restart(id);
   }
 }
 
@@ -98,7 +98,7 @@ async function crashAndFreeze(troubled: Troubled): Promise<void> {
   const frozen = victim(troubled);
   await nodes.node(frozen).pause();
   await sleep(random() * AWAY_MS_MAX);
-  await crash(troubled, [pick(random, nodes.idsBut(frozen))]);
+  await crash(troubled, [pick(random, nodes.idsExcept(frozen))]);
   await sleep(random() * PAUSE_MS_MAX);
   nodes.node(frozen).resume();
 }

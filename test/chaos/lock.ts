@@ -3,8 +3,13 @@
  *  are sent under the token that wrote last, as by a machine that stood still: the log may have
  *  them only while that token had the lock. */
 import { pick } from "../../src/sim/random-streams.ts";
-import { signalAt, startWriter, tokensOf } from "../support/e2e/lock-writer.ts";
-import { lastLeader, type Running, sleep, until } from "../support/e2e/process-fixture.ts";
+import { signalProcessChain, startWriter, readTokens } from "../support/e2e/lock-writer.ts";
+import {
+  lastReportedLeader,
+  type RunningProcess,
+  sleep,
+  until,
+} from "../support/e2e/process-fixture.ts";
 import { campaign } from "./campaign.ts";
 import { grouped, SafetyViolation } from "./measure.ts";
 import { nowNs } from "./recorder.ts";
@@ -44,7 +49,7 @@ export const measure = campaign({
   async trouble(troubled, tally) {
     const { nodes, recorder, random, defer } = troubled;
     const client = await nodes.client();
-    const tokens = () => tokensOf(nodes, LOCK);
+    const tokens = () => readTokens(nodes, LOCK);
     const last = () => tokens().at(-1) ?? 0;
 
     // Judged when all who want the lock have ended.
@@ -67,10 +72,10 @@ export const measure = campaign({
       }
     });
 
-    let wanting: Running[] = [];
+    let wanting: RunningProcess[] = [];
     defer(() => Promise.all(wanting.map((one) => one.kill())));
     /** Whoever wrote last, if it runs. Others take the places of those who have ended. */
-    const findHolder = (): Running | undefined => {
+    const findHolder = (): RunningProcess | undefined => {
       wanting = wanting.filter((one) => one.isRunning);
       while (wanting.length < WANTING) wanting.push(startWriter(nodes, LOCK));
       const yours = `Acquired lock "${LOCK}" (fencing token ${last()})`;
@@ -93,15 +98,15 @@ export const measure = campaign({
       const roll = random();
       let hits = 0;
       if (roll < 0.5) {
-        const ids = random() < 0.5 ? nodes.ids : [lastLeader([nodes])?.id ?? 1];
+        const ids = random() < 0.5 ? nodes.ids : [lastReportedLeader([nodes])?.id ?? 1];
         await Promise.all(ids.map((id) => nodes.node(id).kill()));
-        for (const id of ids) nodes.again(id);
+        for (const id of ids) nodes.restart(id);
         hits += ids.length;
       }
       if (roll > 0.25) {
         const { what, places, signal } = pick(random, BLOWS);
         const token = last();
-        signalAt(holder.pid, places, signal);
+        signalProcessChain(holder.pid, places, signal);
         await until(
           `a new holder writes after ${what} received ${signal}`,
           () => last() > token,

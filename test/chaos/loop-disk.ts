@@ -23,7 +23,7 @@ import {
 import { join } from "node:path";
 import { promisify } from "node:util";
 import type { Random } from "../../src/base/random.ts";
-import { atTheEnd, mustRun, until } from "../support/e2e/process-fixture.ts";
+import { onProcessExit, mustRun, until } from "../support/e2e/process-fixture.ts";
 
 /** `_IOR('X', 125, u32)`. */
 const EXT4_IOC_SHUTDOWN = 0x8004_587dn;
@@ -141,7 +141,7 @@ export class LoopDisk {
   }
 
   #mounted(): void {
-    atTheEnd(removeAll);
+    onProcessExit(removeAll);
     mounted.add(this);
     this.#descriptor = openSync(this.path, constants.O_RDONLY | constants.O_DIRECTORY);
   }

@@ -6,7 +6,7 @@
  *  is left is compared with what there was without loss just before and just after, as disks and
  *  processors change their pace; the median of these ratios is the figure, and the middle half of
  *  them stands beside it. */
-import { buildLan, found, type Machine, noLanReason } from "../support/e2e/lan-fixture.ts";
+import { buildLan, bootstrapLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 import { median, quantile } from "../support/quantile.ts";
 import { type Figure, grouped, type Measure, trySeeds } from "./measure.ts";
 
@@ -43,7 +43,7 @@ export const measure: Measure = {
     const rounds: Round[] = [];
     const lan = buildLan(4);
     try {
-      await found(lan.machines.slice(0, 3));
+      await bootstrapLan(lan.machines.slice(0, 3));
       const tried = await trySeeds(budget, measure, 1, async () => {
         for (const outstanding of OUTSTANDING)
           rounds.push(
@@ -61,7 +61,7 @@ export const measure: Measure = {
 };
 
 async function measureRound(
-  machines: readonly Machine[],
+  machines: readonly LanHost[],
   outstanding: number,
   seconds: number,
 ): Promise<Round> {
@@ -70,8 +70,8 @@ async function measureRound(
   const rates: number[] = [];
   const moves: number[] = [];
   for (const percentLost of [0, 10, 0, 30, 0]) {
-    for (const machine of nodes) machine.lose(percentLost, nodes);
-    const answer = await machines[3]!.must([...load, "--yes", "--json"], { timeoutMs: 60_000 });
+    for (const machine of nodes) machine.setPacketLoss(percentLost, nodes);
+    const answer = await machines[3]!.mustRun([...load, "--yes", "--json"], { timeoutMs: 60_000 });
     const told = JSON.parse(answer) as { entriesPerSecond: number; leaderChanges: number };
     rates.push(told.entriesPerSecond);
     moves.push(told.leaderChanges);

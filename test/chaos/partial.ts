@@ -9,9 +9,9 @@ import { type Random, seededRandom } from "../../src/base/random.ts";
 import { pick, shuffled } from "../../src/sim/random-streams.ts";
 import {
   buildLan,
-  found,
-  type Lan,
-  type Machine,
+  bootstrapLan,
+  type LanFixture,
+  type LanHost,
   noLanReason,
 } from "../support/e2e/lan-fixture.ts";
 import { sleep } from "../support/e2e/process-fixture.ts";
@@ -57,7 +57,7 @@ export const measure: Measure = {
   async run(budget) {
     // What is asked is what links do. A disk that stands still for seconds holds up writes, too.
     process.env.TMPDIR = "/dev/shm";
-    const lans = new Map<number, Lan>();
+    const lans = new Map<number, LanFixture>();
     try {
       // They mostly look on while nothing happens. Whoever broke a promise is replaced.
       const tried = await trySeeds(budget, measure, 8, async (seed, lane) => {
@@ -80,10 +80,10 @@ export const measure: Measure = {
 };
 
 /** A cluster in namespaces, to be put through one topology after the other. */
-export async function partialLan(size: number): Promise<Lan> {
+export async function partialLan(size: number): Promise<LanFixture> {
   const own = buildLan(size);
   try {
-    await found(own.machines, "--election-timeout", `${ELECTION_MS}ms`);
+    await bootstrapLan(own.machines, "--election-timeout", `${ELECTION_MS}ms`);
     return own;
   } catch (error) {
     await own.end();
@@ -93,7 +93,7 @@ export async function partialLan(size: number): Promise<Lan> {
 
 /** Applies one topology and heals it; what broke, as a sentence with the topology, or null. */
 export async function hold(
-  machines: readonly Machine[],
+  machines: readonly LanHost[],
   seed: number,
   stableMs = STABLE_MS,
 ): Promise<string | null> {
@@ -113,20 +113,20 @@ export async function hold(
   const broken = await observe(majority, random, stableMs).catch(String);
   state.isOver = true;
   await flapping;
-  for (const machine of machines) machine.hearNot([]);
-  if (broken === null) await machines[0]?.healthy();
+  for (const machine of machines) machine.dropIncomingFrom([]);
+  if (broken === null) await machines[0]?.waitUntilHealthy();
   return broken === null
     ? null
     : `${broken}; topology "${shape}" with the majority ${namesOf(majority)} (${told})`;
 }
 
 async function observe(
-  majority: readonly Machine[],
+  majority: readonly LanHost[],
   random: Random,
   stableMs: number,
 ): Promise<string | null> {
   await sleep(SETTLE_MS);
-  const leader = () => pick(random, majority).must(["leader", "--wait", "--timeout", "20s"]);
+  const leader = () => pick(random, majority).mustRun(["leader", "--wait", "--timeout", "20s"]);
   const before = await leader();
   const linesBefore = majority.map((machine) => machine.node(machine.id).lines.length);
   const startedMs = performance.now();
@@ -152,12 +152,12 @@ async function observe(
 /** Connects a majority wholly, and what is around it in that shape. Who hears whom, in words. */
 function connect(
   random: Random,
-  machines: readonly Machine[],
-  majority: readonly Machine[],
+  machines: readonly LanHost[],
+  majority: readonly LanHost[],
   shape: Exclude<Shape, "flapping">,
 ): string {
   const hears = new Map(machines.map((machine) => [machine, new Set([machine])]));
-  const link = (from: Machine, to: Machine): void => void hears.get(to)?.add(from);
+  const link = (from: LanHost, to: LanHost): void => void hears.get(to)?.add(from);
   for (const a of majority) for (const b of majority) link(a, b);
   for (const node of machines.filter((each) => !majority.includes(each))) {
     const bridge = pick(random, majority);
@@ -171,7 +171,7 @@ function connect(
     }
   }
   for (const machine of machines)
-    machine.hearNot(
+    machine.dropIncomingFrom(
       machines.filter((other) => !hears.get(machine)?.has(other)).map(({ address }) => address),
     );
   return [...hears]
@@ -179,7 +179,7 @@ function connect(
     .join(", ");
 }
 
-function namesOf(machines: readonly Machine[]): string {
+function namesOf(machines: readonly LanHost[]): string {
   const ids = machines.map(({ id }) => id);
   return ids.toSorted((a, b) => a - b).join(" ");
 }

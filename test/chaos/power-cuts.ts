@@ -81,7 +81,7 @@ export const measure = campaign({
       // Half of the single cuts hit the leader.
       const single = random() < 0.5 ? (await nodes.leader()).id : pick(random, nodes.ids);
       const victims = (random() < 0.5 ? nodes.ids : [single]).map((id) => {
-        const [node, directory] = [nodes.node(id), nodes.dataOf(id)];
+        const [node, directory] = [nodes.node(id), nodes.dataDirOf(id)];
         return { id, node, directory, disk: disks.get(directory) };
       });
       const isWhole = victims.length > 1;
@@ -95,14 +95,14 @@ export const measure = campaign({
       const isOver = () => left() <= (isWhole ? 1 : 0);
       if (!dies) await until("the nodes on the failed disks exit", isOver, ENDS_BY_ITSELF_MS, 10);
       await Promise.all(victims.map(({ node }) => node.kill()));
-      tally.ended += victims.filter(({ node }) => node.accident !== null).length;
+      tally.ended += victims.filter(({ node }) => node.unexpectedExit !== null).length;
       for (const { disk } of victims) await disk?.restart();
       for (const files of unsynced) {
         const { lost, kept } = keepSomeSectors(files, random);
         tally.lost += lost;
         tally.kept += kept;
       }
-      const again = victims.map(({ id }) => nodes.again(id));
+      const again = victims.map(({ id }) => nodes.restart(id));
       for (const node of again) {
         await node.ready();
         const said = node.lines.join("\n");

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { type Random, seededRandom } from "../../src/base/random.ts";
 import { DEFAULT_TIMINGS, type NodeId, type RaftClient } from "../../src/index.ts";
 import { checkHistoryText } from "../support/simulator/linearizability.ts";
-import { sleep, World } from "../support/e2e/process-fixture.ts";
+import { sleep, ProcessFixture } from "../support/e2e/process-fixture.ts";
 import { independentVerdict } from "./check-history.ts";
 import { SafetyViolation } from "./measure.ts";
 import { Recorder } from "./recorder.ts";
@@ -42,7 +42,7 @@ interface RoundReport {
 
 /** What trouble has to work with. */
 export interface Troubled {
-  readonly nodes: World;
+  readonly nodes: ProcessFixture;
   readonly recorder: Recorder;
   readonly random: Random;
   /** What is to be done when the trouble is over, however it went; the last one first. */
@@ -78,12 +78,12 @@ export async function runRound(
   trouble: (troubled: Troubled) => Promise<void>,
 ): Promise<RoundReport> {
   const { title, seed, flags, load, home, excused = /$^/ } = plan;
-  const nodes = new World();
+  const nodes = new ProcessFixture();
   try {
     for (const id of [1, 2, 3]) {
       const { directory, within = [] } = home?.(id) ?? {};
       const place = directory === undefined ? [] : ["--data-dir", directory];
-      nodes.start(["up", "--id", String(id), ...flags, ...place], { within });
+      nodes.start(["up", "--id", String(id), ...flags, ...place], { wrapper: within });
     }
     await nodes.ready();
     const recorder = new Recorder(join(nodes.directory, "history.jsonl"));
@@ -100,13 +100,13 @@ export async function runRound(
     for (const end of ends) await (async () => end())().catch(note);
     for (const id of nodes.ids) {
       nodes.node(id).resume();
-      if (!nodes.node(id).isRunning) nodes.again(id);
+      if (!nodes.node(id).isRunning) nodes.restart(id);
     }
     await workload.stop();
     violations.push(...(await readAll(nodes, recorder)));
     const unsafe = [...(await verify(nodes)), ...judge(recorder.text())];
     isUnsafe ||= unsafe.length > 0;
-    const accidents = nodes.starts.flatMap(({ id, running: { accident } }) =>
+    const accidents = nodes.starts.flatMap(({ id, running: { unexpectedExit: accident } }) =>
       accident === null || excused.test(accident) ? [] : [`node ${id} ${accident}`],
     );
     violations.push(...recorder.surprises, ...accidents, ...unsafe);
@@ -150,7 +150,7 @@ export function repeat(
 }
 
 /** Every node's whole log becomes a read of the history, the last one the final log. */
-async function readAll(nodes: World, recorder: Recorder): Promise<readonly string[]> {
+async function readAll(nodes: ProcessFixture, recorder: Recorder): Promise<readonly string[]> {
   const client = await nodes.client();
   for (const node of nodes.ids) {
     const saw = await readWhole(client, recorder, node);
@@ -181,10 +181,10 @@ async function readWhole(
 }
 
 /** Stops all nodes and has every byte that they hold checked. What is unsound, in sentences. */
-async function verify(nodes: World): Promise<readonly string[]> {
+async function verify(nodes: ProcessFixture): Promise<readonly string[]> {
   await Promise.all(nodes.nodes.map((node) => node.stop()));
   const verified = await Promise.all(
-    nodes.ids.map((id) => nodes.run(["verify", nodes.dataOf(id)], { timeoutMs: 120_000 })),
+    nodes.ids.map((id) => nodes.run(["verify", nodes.dataDirOf(id)], { timeoutMs: 120_000 })),
   );
   return verified.flatMap(({ code, stdout, stderr }) =>
     code === 0 ? [] : [`raft verify exited with code ${code}: ${stdout}${stderr}`],
@@ -200,9 +200,9 @@ function judge(text: string): readonly string[] {
 }
 
 /** Everything that is needed to look into it: directories, history, what the nodes printed. */
-function keep(nodes: World): string {
+function keep(nodes: ProcessFixture): string {
   const directory = mkdtempSync(join(tmpdir(), "raft-broken-"));
   cpSync(nodes.directory, directory, { recursive: true });
-  writeFileSync(join(directory, "printed.txt"), nodes.printed());
+  writeFileSync(join(directory, "printed.txt"), nodes.formatNodeOutput());
   return directory;
 }

@@ -5,7 +5,7 @@
 import { seededRandom, type Random } from "../../src/base/random.ts";
 import type { RaftClient } from "../../src/index.ts";
 import type { SendOperation } from "../support/simulator/history.ts";
-import { sleep, type World } from "../support/e2e/process-fixture.ts";
+import { sleep, type ProcessFixture } from "../support/e2e/process-fixture.ts";
 import type { Recorder } from "./recorder.ts";
 
 export interface Load {
@@ -29,20 +29,20 @@ const SUFFIX_MAX = 64;
 const WHOLE_LOG_MAX = 4_000;
 
 export class Workload {
-  readonly #nodes: World;
+  readonly #nodes: ProcessFixture;
   readonly #recorder: Recorder;
   readonly #restMsMax: number;
   readonly #workers: Promise<void>[] = [];
   #isOver = false;
 
-  private constructor(nodes: World, recorder: Recorder, { restMsMax }: Load) {
+  private constructor(nodes: ProcessFixture, recorder: Recorder, { restMsMax }: Load) {
     this.#nodes = nodes;
     this.#recorder = recorder;
     this.#restMsMax = restMsMax;
   }
 
   static async start(
-    nodes: World,
+    nodes: ProcessFixture,
     recorder: Recorder,
     load: Load,
     seed: number,

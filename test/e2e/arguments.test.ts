@@ -3,7 +3,7 @@
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { commandLines, commands } from "../support/fuzz/command-lines.ts";
-import { cluster, world } from "../support/e2e/cluster-fixture.ts";
+import { startCluster, createFixture } from "../support/e2e/cluster-fixture.ts";
 
 const LINES = 100;
 const AT_ONCE = 4;
@@ -16,7 +16,7 @@ const isUsable = (text: string) => !UNUSABLE.some((part) => text.includes(part))
 const LONG = ["up", "simulate", "bench"];
 
 it("any command line ends with a result or a refusal, never as a bug", async () => {
-  const made = world({ env: { RAFT_TIMEOUT: "20ms" } });
+  const made = createFixture({ env: { RAFT_TIMEOUT: "20ms" } });
   const quick = commands.filter(({ name }) => !LONG.includes(name));
   const lines = fc
     .sample(commandLines(quick), { seed: 1, numRuns: LINES })
@@ -37,7 +37,7 @@ it("any command line ends with a result or a refusal, never as a bug", async () 
 });
 
 it("appends negative numbers as entries, and still reads the options after them", async () => {
-  const made = await cluster(1);
-  expect(await made.must(["send", "-5", "--quiet", "-0.5", "--", "--help"])).toBe("");
-  expect(await made.must(["log", "--raw"])).toBe("-5\n-0.5\n--help\n");
+  const made = await startCluster(1);
+  expect(await made.mustRun(["send", "-5", "--quiet", "-0.5", "--", "--help"])).toBe("");
+  expect(await made.mustRun(["log", "--raw"])).toBe("-5\n-0.5\n--help\n");
 });

@@ -3,7 +3,7 @@
 import { chmodSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { World } from "../support/e2e/cluster-fixture.ts";
+import { ProcessFixture } from "../support/e2e/cluster-fixture.ts";
 import { canTrace } from "../support/e2e/strace.ts";
 
 if (!canTrace) console.warn("skipped: backups on network shares (needs root and strace)");
@@ -14,11 +14,11 @@ function failing(errors: Record<string, string>, ...paths: string[]) {
   const expressions = [`trace=${Object.keys(errors).join()}`, ...injections];
   const filters = paths.flatMap((path) => ["-P", path]);
   const options = [...filters, ...expressions.flatMap((expression) => ["-e", expression])];
-  return { within: ["strace", "-f", "-qq", "-o", "/dev/null", ...options] };
+  return { wrapper: ["strace", "-f", "-qq", "-o", "/dev/null", ...options] };
 }
 
 describe.skipIf(!canTrace)("raft backup on a network share", () => {
-  let world: World;
+  let world: ProcessFixture;
   let shares = 0;
 
   function newShare(): string {
@@ -28,14 +28,14 @@ describe.skipIf(!canTrace)("raft backup on a network share", () => {
   }
 
   async function expectComplete(share: string): Promise<void> {
-    const offline = await world.must(["log", "--raw", "--offline", share]);
-    expect(offline).toBe(await world.must(["log", "--raw"]));
+    const offline = await world.mustRun(["log", "--raw", "--offline", share]);
+    expect(offline).toBe(await world.mustRun(["log", "--raw"]));
   }
 
   beforeAll(async () => {
-    world = new World({ env: { RAFT_TIMEOUT: "20s" } });
-    await world.founded(1);
-    await world.must(["send", "first"]);
+    world = new ProcessFixture({ env: { RAFT_TIMEOUT: "20s" } });
+    await world.bootstrap(1);
+    await world.mustRun(["send", "first"]);
   });
   afterAll(() => world.end());
 
@@ -43,16 +43,16 @@ describe.skipIf(!canTrace)("raft backup on a network share", () => {
     const share = newShare();
     const calls = "fsync,fdatasync,fallocate,flock,ftruncate,fchmod,fchmodat,linkat,symlinkat";
     const options = failing({ [calls]: `error=${code}` });
-    await world.must(["backup", share], options);
-    await world.must(["send", code]);
-    await world.must(["backup", share], options);
-    await world.must(["verify", share], options);
+    await world.mustRun(["backup", share], options);
+    await world.mustRun(["send", code]);
+    await world.mustRun(["backup", share], options);
+    await world.mustRun(["verify", share], options);
     await expectComplete(share);
   });
 
   it("works without file locks", async () => {
     const share = newShare();
-    await world.must(["backup", share], failing({ fcntl: "error=ENOLCK" }, join(share, "lock")));
+    await world.mustRun(["backup", share], failing({ fcntl: "error=ENOLCK" }, join(share, "lock")));
     await expectComplete(share);
   });
 
@@ -60,19 +60,19 @@ describe.skipIf(!canTrace)("raft backup on a network share", () => {
     const share = newShare();
     for (const name of [".DS_Store", "Thumbs.db", ".nfs0001"]) writeFileSync(join(share, name), "");
     for (const name of ["@eaDir", "#recycle", ".snapshot"]) mkdirSync(join(share, name));
-    await world.must(["backup", share]);
+    await world.mustRun(["backup", share]);
     await expectComplete(share);
   });
 
   it("extends, verifies and restores a backup whose files are write-protected", async () => {
     const share = newShare();
-    const options = { within: ["setpriv", "--bounding-set=-dac_override"] };
-    await world.must(["backup", share]);
+    const options = { wrapper: ["setpriv", "--bounding-set=-dac_override"] };
+    await world.mustRun(["backup", share]);
     chmodSync(join(share, "0000000001.log"), 0o444);
-    await world.must(["send", "protected"]);
-    await world.must(["backup", share], options);
-    await world.must(["verify", share], options);
-    await world.must(["restore", share, "--id", "1", "--cluster", "trial"], options);
+    await world.mustRun(["send", "protected"]);
+    await world.mustRun(["backup", share], options);
+    await world.mustRun(["verify", share], options);
+    await world.mustRun(["restore", share, "--id", "1", "--cluster", "trial"], options);
   });
 
   it.each([
@@ -90,7 +90,7 @@ describe.skipIf(!canTrace)("raft backup on a network share", () => {
     const [backup, share] = [newShare(), newShare()];
     const options = failing({ fsync: "error=EINVAL" }, share);
     const node = ["--id", "1", "--cluster", "strict", "--data-dir", share];
-    await world.must(["backup", backup]);
+    await world.mustRun(["backup", backup]);
     for (const command of [["restore", backup], ["up"]]) {
       const result = await world.run([...command, ...node], options);
       expect(result).toMatchObject({ timedOut: false, stderr: expect.stringContaining("EINVAL") });

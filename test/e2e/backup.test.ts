@@ -5,23 +5,25 @@ import { join } from "node:path";
 import { expect, it } from "vitest";
 import type { LeaseKind } from "../../src/protocol/leases.ts";
 import {
-  cluster,
-  equalLogs,
-  Flow,
+  startCluster,
+  expectEqualLogs,
+  BackgroundWriter,
   parseLog,
-  refused,
+  expectFailure,
   until,
 } from "../support/e2e/cluster-fixture.ts";
 
 const LARGE = "x".repeat(300_000);
 
 it("is the whole log, grows by what is new, and is read, checked and refused by name", async () => {
-  const made = await cluster(3);
+  const made = await startCluster(3);
   const client = await made.client();
   const directory = join(made.directory, "backup");
-  const flow = new Flow(client, (at) => (at % 10 === 0 ? `${at} ${LARGE}` : `entry ${at};`));
+  const flow = new BackgroundWriter(client, (at) =>
+    at % 10 === 0 ? `${at} ${LARGE}` : `entry ${at};`,
+  );
   await until("some are there", () => flow.acknowledged.size > 50);
-  const first = await made.must(["backup", directory]);
+  const first = await made.mustRun(["backup", directory]);
   const [, there = "0"] =
     /^Backed up entries 1 to (\d+) \(\S+ MB from node \d in \S+\)\.\n$/.exec(first) ?? [];
   expect(Number(there), first).toBeGreaterThanOrEqual(50);
@@ -29,26 +31,26 @@ it("is the whole log, grows by what is new, and is read, checked and refused by 
   const { index } = await client.send("the last");
   const before = readFileSync(join(directory, "0000000001.log"));
   const added = `^Backed up entr(y|ies) ${Number(there) + 1}( to ${index})? .* now contains entries 1 to ${index}\\.\n$`;
-  expect(await made.must(["backup", directory])).toMatch(new RegExp(added));
+  expect(await made.mustRun(["backup", directory])).toMatch(new RegExp(added));
   const names = readdirSync(directory).toSorted();
   expect(names).toEqual(["0000000001.log", "0000000002.log", "cluster-name"]);
   const [rotten = "", last = ""] = names.map((name) => join(directory, name));
   expect(readFileSync(rotten).equals(before)).toBe(true);
-  expect(await made.must(["backup", "-q", directory])).toBe("");
+  expect(await made.mustRun(["backup", "-q", directory])).toBe("");
 
-  const whole = await made.must(["log", "--raw"]);
+  const whole = await made.mustRun(["log", "--raw"]);
   const offline = ["log", "--offline", directory, "--raw"];
-  expect(await made.must(offline)).toBe(whole);
-  expect(await made.must(["verify", directory])).toMatch(
+  expect(await made.mustRun(offline)).toBe(whole);
+  expect(await made.mustRun(["verify", directory])).toMatch(
     /^Backup in .*\n[^]*\nNo corruption found\.\n$/,
   );
-  const held = ["log", "--offline", made.dataOf(2)];
-  await refused(made, held, 8, / is running on this machine/);
-  await refused(made, ["backup", made.directory], 8, /contains unrelated files, such as /);
-  await equalLogs(made, index);
+  const held = ["log", "--offline", made.dataDirOf(2)];
+  await expectFailure(made, held, 8, / is running on this machine/);
+  await expectFailure(made, ["backup", made.directory], 8, /contains unrelated files, such as /);
+  await expectEqualLogs(made, index);
   await Promise.all(made.nodes.map((node) => node.stop()));
-  expect(await made.must([...held, "--raw"])).toBe(whole);
-  const end = parseLog(await made.must([...held, "-n", "1", "--json"]));
+  expect(await made.mustRun([...held, "--raw"])).toBe(whole);
+  const end = parseLog(await made.mustRun([...held, "-n", "1", "--json"]));
   expect(end).toMatchObject([{ index, entry: "the last" }]);
 
   // One bit: what stands in front of it is shown, then its place.
@@ -60,14 +62,14 @@ it("is the whole log, grows by what is new, and is read, checked and refused by 
   const verified = await made.run(["verify", directory]);
   expect(verified.code).toBe(7);
   const [, to] = place.exec(verified.stdout) ?? [];
-  await refused(made, ["restore", directory, "--id", "9"], 7, /an intact copy of that file/);
+  await expectFailure(made, ["restore", directory, "--id", "9"], 7, /an intact copy of that file/);
   const cut = await made.run(offline);
   expect(cut).toMatchObject({ code: 7, stderr: expect.stringMatching(place) });
   expect(cut.stderr).toContain("To read any later entries, add --from");
   expect(cut.stdout).toMatch(/\nentry 24;\n$/);
   expect(whole.startsWith(cut.stdout)).toBe(true);
   const behind = [...offline, "--from", String(Number(to) + 1)];
-  const rest = await made.must(behind);
+  const rest = await made.mustRun(behind);
   expect(whole.endsWith(rest)).toBe(true);
 
   truncateSync(last, readFileSync(last).length - 10);
@@ -77,35 +79,35 @@ it("is the whole log, grows by what is new, and is read, checked and refused by 
 });
 
 it("founds a new cluster that goes on far behind the old one, and lets others in", async () => {
-  const made = await cluster(1);
-  await made.must(["send", "one", "two"]);
+  const made = await startCluster(1);
+  await made.mustRun(["send", "one", "two"]);
   const directory = join(made.directory, "backup");
-  await made.must(["backup", directory]);
+  await made.mustRun(["backup", directory]);
   const restore = ["restore", directory, "--id", "2"];
-  await refused(made, restore, 8, /two clusters with the same name/);
+  await expectFailure(made, restore, 8, /two clusters with the same name/);
   await made.node(1).stop();
   // Other files lie there.
-  await refused(made, [...restore, "--data-dir", made.directory], 8, /is not empty/);
-  expect(await made.must(restore)).toMatch(
+  await expectFailure(made, [...restore, "--data-dir", made.directory], 8, /is not empty/);
+  expect(await made.mustRun(restore)).toMatch(
     /^Restored the log up to index \d+\. Node 2 is the only member of the new cluster /,
   );
-  await refused(
+  await expectFailure(
     made,
     restore,
     8,
     /is not empty\n +Move the directory elsewhere first, or choose another directory with --data-dir/,
   );
   await made.up(2).ready();
-  expect(await made.must(["send", "three"])).toMatch(/^1000000002 /);
+  expect(await made.mustRun(["send", "three"])).toMatch(/^1000000002 /);
   await made.up(3).waitForLine(/members add 3/);
-  await made.must(["members", "add", "3", "--timeout", "20s"]);
+  await made.mustRun(["members", "add", "3", "--timeout", "20s"]);
   for (const words of [[], ["--node", "3"]])
-    expect(await made.must(["log", "--raw", ...words])).toBe("one\ntwo\nthree\n");
-  expect(await made.must(["log", "-n", "2", "--raw"])).toBe("two\nthree\n");
+    expect(await made.mustRun(["log", "--raw", ...words])).toBe("one\ntwo\nthree\n");
+  expect(await made.mustRun(["log", "-n", "2", "--raw"])).toBe("two\nthree\n");
 });
 
 it("begun after entries have gone knows where readers are, who has a lock, and what is done", async () => {
-  const made = await cluster(1);
+  const made = await startCluster(1);
   const client = await made.client();
   const wish = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 600_000 };
   const claim = async (name: string, kind: LeaseKind = "consumer") =>
@@ -116,7 +118,7 @@ it("begun after entries have gone knows where readers are, who has a lock, and w
   await client.release("rests", rests);
   await client.release("back", back);
   const { index } = await client.send("stays");
-  await made.must(["trim", "--before", String(index), "--yes"]);
+  await made.mustRun(["trim", "--before", String(index), "--yes"]);
   await client.saveOffset("runs", runs, index);
   // Its claim is in the backup, and does not say how far behind it is.
   await claim("back");
@@ -124,19 +126,19 @@ it("begun after entries have gone knows where readers are, who has a lock, and w
     new Set((await by.leases()).map((row) => ({ ...row, live: null })));
   const before = await known(client);
   const directory = join(made.directory, "backup");
-  expect(await made.must(["backup", directory])).toMatch(`entries ${index} to `);
+  expect(await made.mustRun(["backup", directory])).toMatch(`entries ${index} to `);
   await made.node(1).stop();
-  await made.must(["restore", directory, "--id", "2"]);
+  await made.mustRun(["restore", directory, "--id", "2"]);
   await made.up(2).ready();
   expect(await known(await made.client())).toEqual(before);
 });
 
 it("prints one JSON object with --json, for a result and for an error", async () => {
-  const made = await cluster(1);
+  const made = await startCluster(1);
   const client = await made.client();
   const directory = join(made.directory, "backup");
   const backup = async (): Promise<unknown> =>
-    JSON.parse(await made.must(["backup", directory, "--json"]));
+    JSON.parse(await made.mustRun(["backup", directory, "--json"]));
   const { index } = await client.send("one");
   const common = { cluster: made.cluster, directory, first: 1 };
   expect(await backup()).toMatchObject({ ...common, last: index, addedEntries: index });

@@ -6,13 +6,13 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { boundSocket } from "../support/sockets.ts";
 import {
-  changedBuild,
-  cluster,
+  buildWithPatches,
+  startCluster,
   executable,
   parseLog,
-  refused,
-  World,
-  world,
+  expectFailure,
+  ProcessFixture,
+  createFixture,
 } from "../support/e2e/cluster-fixture.ts";
 
 const ENTRY_BYTES_MAX = 1_048_576;
@@ -48,12 +48,17 @@ describe("a mistyped command", () => {
     ["retention all", /"all".* or "unlimited"/],
     ["trim", /--before INDEX is required/],
   ])("raft %s ends with 2 and a sentence", async (typed, sentence) => {
-    await refused(world(), typed.split(" "), 2, sentence);
+    await expectFailure(createFixture(), typed.split(" "), 2, sentence);
   });
 
   it("is told all its problems at once", async () => {
     const typed = "up --id 0 --size 99 --port 70000 --mtu 12 --peers a/b";
-    const said = await refused(world(), typed.split(" "), 2, /"0" for --id: a node ID must be/);
+    const said = await expectFailure(
+      createFixture(),
+      typed.split(" "),
+      2,
+      /"0" for --id: a node ID must be/,
+    );
     expect(said).toMatch(/"99" for --size: .* must be an integer from 1 to 16/);
     expect(said).toMatch(/"70000" for --port: .* must be an integer from 1 to 65535/);
     expect(said).toMatch(/"12" for --mtu: /);
@@ -64,7 +69,7 @@ describe("a mistyped command", () => {
 describe("a key file", () => {
   /** A machine, a place for a key there, and the flag that names it. */
   function place() {
-    const made = world();
+    const made = createFixture();
     const path = join(made.directory, "raft.key");
     return { made, path, own: ["--key-file", path] };
   }
@@ -76,14 +81,14 @@ describe("a key file", () => {
   ])("that %s is named (2)", async (_, prepare, sentence) => {
     const { made, path, own } = place();
     prepare(path);
-    await refused(made, ["up", "--id", "1", ...own], 2, sentence);
+    await expectFailure(made, ["up", "--id", "1", ...own], 2, sentence);
   });
 
   it("is refused where everybody on the machine can read it, and never overwritten (8)", async () => {
     const { made, path, own } = place();
-    await made.must(["key", "new", ...own]);
+    await made.mustRun(["key", "new", ...own]);
     const before = readFileSync(path, "utf8");
-    await refused(made, ["key", "new", ...own], 8, /already exists/);
+    await expectFailure(made, ["key", "new", ...own], 8, /already exists/);
     expect(readFileSync(path, "utf8")).toBe(before);
     chmodSync(path, 0o644);
     const sentence = /every user of this machine has access to it\n.*\n +chmod 600/;
@@ -91,79 +96,88 @@ describe("a key file", () => {
       ["up", "--id", "1"],
       ["send", "x"],
     ])
-      await refused(made, [...command, ...own], 8, sentence);
+      await expectFailure(made, [...command, ...own], 8, sentence);
   });
 
   it("for clients sends and reads; it makes no node, stops none and changes no members (8)", async () => {
     const { made, own } = place();
-    await made.must(["key", "new", "--cluster", made.cluster, ...own]);
-    const clients = ["--key-file", (await made.must(["key", "client", ...own])).trim()];
-    await made.founded(3, ...own);
-    await made.must(["send", "-", ...clients], { stdin: "one\ntwo\n" });
-    expect(await made.must(["log", "--raw", ...clients])).toBe("one\ntwo\n");
+    await made.mustRun(["key", "new", "--cluster", made.cluster, ...own]);
+    const clients = ["--key-file", (await made.mustRun(["key", "client", ...own])).trim()];
+    await made.bootstrap(3, ...own);
+    await made.mustRun(["send", "-", ...clients], { stdin: "one\ntwo\n" });
+    expect(await made.mustRun(["log", "--raw", ...clients])).toBe("one\ntwo\n");
     for (const command of [["status", "--check"], ["leader"], ["bench", "--seconds", "0.1"]])
-      await made.must([...command, ...clients]);
+      await made.mustRun([...command, ...clients]);
     const needsOwn = /a client key[^]* (requires|needs) the cluster key/;
     for (const order of ["stop 1", "transfer-leader", "members remove 1", "up --id 4"])
-      await refused(made, [...order.split(" "), ...clients], 8, needsOwn);
-    await made.must(["stop", "1", ...own]);
+      await expectFailure(made, [...order.split(" "), ...clients], 8, needsOwn);
+    await made.mustRun(["stop", "1", ...own]);
   });
 
   it("that was changed while the cluster runs shuts out whoever uses it, and is named", async () => {
     const { made, path, own } = place();
-    await made.must(["key", "new", "--cluster", made.cluster, ...own]);
-    await made.founded(3, ...own);
-    await made.must(["send", "before", ...own]);
+    await made.mustRun(["key", "new", "--cluster", made.cluster, ...own]);
+    await made.bootstrap(3, ...own);
+    await made.mustRun(["send", "before", ...own]);
     renameSync(path, `${path}.old`);
-    await made.must(["key", "new", "--cluster", made.cluster, ...own]);
-    await made.must(["send", "nodes keep their key", "--key-file", `${path}.old`]);
-    await refused(made, ["send", "x", ...own], 3, /uses a different key for cluster/);
+    await made.mustRun(["key", "new", "--cluster", made.cluster, ...own]);
+    await made.mustRun(["send", "nodes keep their key", "--key-file", `${path}.old`]);
+    await expectFailure(made, ["send", "x", ...own], 3, /uses a different key for cluster/);
     await made.node(3).stop();
-    const changed = made.again(3);
+    const changed = made.restart(3);
     await changed.waitForLine(/uses a different key for cluster/);
     await changed.stop();
     renameSync(`${path}.old`, path);
-    await made.again(3).ready();
-    const log = await made.must(["log", "--raw", "--node", "3", ...own]);
+    await made.restart(3).ready();
+    const log = await made.mustRun(["log", "--raw", "--node", "3", ...own]);
     expect(log).toBe("before\nnodes keep their key\n");
   });
 });
 
 it("an executable of another version of the wire is told apart, by nodes and by commands", async () => {
-  const made = world();
+  const made = createFixture();
   const newWire = ["src/transport/datagram.ts", /(WIRE_VERSION = )\d+/, "$19"] as const;
-  const newer = world({ executable: changedBuild(newWire), cluster: made.cluster, beside: made });
+  const newer = createFixture({
+    executable: buildWithPatches(newWire),
+    cluster: made.cluster,
+    sameNetworkAs: made,
+  });
   const [one, two] = [made.up(1), newer.up(2)];
   await one.waitForLine(/127\.0\.0\.1 runs a newer version of raft/);
   await two.waitForLine(/127\.0\.0\.1 runs an older version of raft/);
   await one.kill();
-  await refused(made, ["status"], 3, /Copy the newer raft executable from \S+ to this machine/);
+  await expectFailure(
+    made,
+    ["status"],
+    3,
+    /Copy the newer raft executable from \S+ to this machine/,
+  );
 });
 
 it("where no cluster is, those of other names are named", async () => {
-  const other = world();
+  const other = createFixture();
   other.up(1);
   const heard = `Discovered other clusters: "${other.cluster}" \\(waiting for nodes 2 and 3\\)`;
-  await refused(world({ beside: other }), ["status"], 3, new RegExp(heard));
+  await expectFailure(createFixture({ sameNetworkAs: other }), ["status"], 3, new RegExp(heard));
 });
 
 it("a typed port that is taken ends with 8, one that was not typed is replaced", async () => {
   const socket = await boundSocket();
   onTestFinished(() => void socket.close());
   const { port } = socket.address();
-  const made = world();
+  const made = createFixture();
   const typed = ["up", "--id", "1", "--port", String(port)];
-  await refused(made, typed, 8, `cannot listen on UDP port ${port}`);
+  await expectFailure(made, typed, 8, `cannot listen on UDP port ${port}`);
   const untyped = made.up(1);
   await untyped.waitForLine(/waiting for nodes 2 and 3/);
   expect(await untyped.stop("SIGINT")).toBe(130);
 });
 
 describe("a cluster of one node", () => {
-  let made: World;
+  let made: ProcessFixture;
   beforeAll(async () => {
-    made = new World();
-    await made.founded(1);
+    made = new ProcessFixture();
+    await made.bootstrap(1);
   });
   afterAll(() => made.end());
 
@@ -184,37 +198,37 @@ describe("a cluster of one node", () => {
       ["wipe 9 --yes", 2, /no data for node 9 of cluster \S+ was found on this machine/],
     ];
     await Promise.all(
-      asked.map(([words, code, sentence]) => refused(made, words.split(" "), code, sentence)),
+      asked.map(([words, code, sentence]) => expectFailure(made, words.split(" "), code, sentence)),
     );
   });
 
   it("takes an entry of 1 MiB, refuses one more byte, says which line, and keeps what came before", async () => {
     const entry = "y".repeat(ENTRY_BYTES_MAX);
     const stdin = `${entry}\n${entry}z\nafter\n`;
-    const said = await refused(made, ["send", "-q", "-"], 2, /line 2 exceeds the maximum/, {
+    const said = await expectFailure(made, ["send", "-q", "-"], 2, /line 2 exceeds the maximum/, {
       stdin,
     });
     expect(said).toMatch(/of 1048576 bytes\n +The first input line was appended at index \d+\./);
-    expect(await made.must(["log", "--raw", "-n", "1"])).toBe(`${entry}\n`);
+    expect(await made.mustRun(["log", "--raw", "-n", "1"])).toBe(`${entry}\n`);
   });
 
   it("gives any bytes back as they came, or as base64, and shows a terminal no order", async () => {
     const bytes = Uint8Array.from({ length: 256 }, (_, byte) => byte).filter((byte) => byte !== 10);
-    await made.must(["send", "-"], { stdin: bytes });
-    const [shown] = parseLog(await made.must(["log", "--json", "-n", "1"]));
+    await made.mustRun(["send", "-"], { stdin: bytes });
+    const [shown] = parseLog(await made.mustRun(["log", "--json", "-n", "1"]));
     expect(shown).not.toHaveProperty("entry");
     expect(Buffer.from(shown?.base64 ?? "", "base64")).toEqual(Buffer.from(bytes));
     const raw = spawnSync(executable, ["log", "--raw", "-n", "1"], { env: made.env });
     expect(raw.stdout).toEqual(Buffer.concat([bytes, Uint8Array.of(10)]));
-    expect(await made.must(["log", "-n", "1"])).toMatch(/^\d+ {2}[\x20-\x7e]*\n$/);
+    expect(await made.mustRun(["log", "-n", "1"])).toMatch(/^\d+ {2}[\x20-\x7e]*\n$/);
   });
 });
 
 describe("a cluster that is not there yet", () => {
   it("refuses entries with 4, safe to send again, and status says whom it waits for", async () => {
-    const made = world();
+    const made = createFixture();
     await made.up(1).waitForLine(/waiting for nodes 2 and 3/);
-    await refused(
+    await expectFailure(
       made,
       ["send", "x", "--timeout", "1s"],
       4,
@@ -226,7 +240,7 @@ describe("a cluster that is not there yet", () => {
   });
 
   it("counts --size at founding only: later another value is one sentence", async () => {
-    const made = await cluster(1);
+    const made = await startCluster(1);
     expect(await made.node(1).stop()).toBe(0);
     const again = made.up(1, "--size", "3");
     await again.ready();

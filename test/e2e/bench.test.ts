@@ -6,7 +6,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { noProcReason } from "../bench/process-use.ts";
 import type { Report } from "../bench/report.ts";
 import { temporaryFolder } from "../support/temporary-directory.ts";
-import { Running, until } from "../support/e2e/cluster-fixture.ts";
+import { RunningProcess, until } from "../support/e2e/cluster-fixture.ts";
 import { executable } from "../support/e2e/process-fixture.ts";
 
 const script = fileURLToPath(new URL("../bench/bench.ts", import.meta.url));
@@ -14,10 +14,10 @@ const reason = noProcReason();
 if (reason !== null) console.warn(`skipped: npm run bench (${reason})`);
 
 /** One run of a scenario, its data below `directory`; no node of it outlives the test. */
-function start(...flags: string[]): { running: Running; directory: string } {
+function start(...flags: string[]): { running: RunningProcess; directory: string } {
   const directory = temporaryFolder("bench");
   const command = [script, "closed-64", "--runs", "1", "--dir", directory, ...flags];
-  const running = new Running(spawn(process.execPath, command, { stdio: "pipe" }));
+  const running = new RunningProcess(spawn(process.execPath, command, { stdio: "pipe" }));
   onTestFinished(async () => void (await running.stop("SIGTERM", 30_000)));
   return { running, directory };
 }

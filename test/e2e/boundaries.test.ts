@@ -7,13 +7,13 @@ import {
   MAX_PAYLOADS_BYTES,
 } from "../../src/base/limits.ts";
 import { encodePayloads } from "../../src/protocol/record.ts";
-import { cluster, refused, until } from "../support/e2e/cluster-fixture.ts";
+import { startCluster, expectFailure, until } from "../support/e2e/cluster-fixture.ts";
 import { SIMILAR_NAMES } from "../support/similar-names.ts";
 
 const timeoutMs = 30_000;
 
 it("replicates calls that are exactly at each size limit, and rejects one unit more", async () => {
-  const made = await cluster(2);
+  const made = await startCluster(2);
   const client = await made.client({ timeoutMs });
   const largest = new Uint8Array(MAX_ENTRY_BYTES).fill(7);
   const empty = new Uint8Array(0);
@@ -39,7 +39,7 @@ it("replicates calls that are exactly at each size limit, and rejects one unit m
 });
 
 it("keeps similar lock names and request IDs apart, also after a restart", async () => {
-  const made = await cluster(1);
+  const made = await startCluster(1);
   const client = await made.client({ timeoutMs });
   const claimant = { userHost: "ana@lab-07", ttlMs: 600_000 };
   for (const [at, name] of SIMILAR_NAMES.entries()) {
@@ -57,7 +57,7 @@ it("keeps similar lock names and request IDs apart, also after a restart", async
   await expect(tooLong).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
 
   await made.node(1).kill();
-  await made.again(1).ready();
+  await made.restart(1).ready();
   const names = (await client.leases("lock")).map(({ name }) => name);
   expect(names.toSorted()).toEqual(SIMILAR_NAMES.toSorted());
   for (const requestId of SIMILAR_NAMES)
@@ -65,7 +65,7 @@ it("keeps similar lock names and request IDs apart, also after a restart", async
 });
 
 it("tells readers that need the whole log that its start has been trimmed", async () => {
-  const made = await cluster(1);
+  const made = await startCluster(1);
   const client = await made.client({ timeoutMs });
   await client.send("trimmed");
   const { index } = await client.send("kept");
@@ -77,9 +77,9 @@ it("tells readers that need the whole log that its start has been trimmed", asyn
     details: { firstIndex: index },
   });
   expect((await client.follow({ from: "oldest" }).next()).value).toMatchObject({ index });
-  expect(await made.must(["log", "--raw"])).toBe("kept\n");
-  await refused(made, ["log", "--follow", "--from", "1"], 8, `--from ${index}`);
-  await refused(made, ["consume", "index", "--from", "1", "--", "cat"], 8, `--from ${index}`);
+  expect(await made.mustRun(["log", "--raw"])).toBe("kept\n");
+  await expectFailure(made, ["log", "--follow", "--from", "1"], 8, `--from ${index}`);
+  await expectFailure(made, ["consume", "index", "--from", "1", "--", "cat"], 8, `--from ${index}`);
   expect(await client.leases("consumer")).toEqual([]);
 
   // A consumer that is past the trimmed entries can be restarted with its original command line.

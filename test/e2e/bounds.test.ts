@@ -9,7 +9,7 @@ import { LibraryLoad } from "../bench/library-load.ts";
 import { processUse } from "../bench/process-use.ts";
 import { median } from "../support/quantile.ts";
 import { noteIfSlow } from "../support/speed.ts";
-import { cluster, executable, sleep } from "../support/e2e/cluster-fixture.ts";
+import { startCluster, executable, sleep } from "../support/e2e/cluster-fixture.ts";
 
 const hasProc = existsSync("/proc/self/status");
 if (!hasProc) console.warn("skipped: what processes use (there is no /proc that tells it)");
@@ -44,7 +44,7 @@ describe.skipIf(!hasProc)("nodes that others trouble", () => {
   }
 
   it("do not grow with what a dead follower misses, nor with what a reader leaves unread", async () => {
-    const made = await cluster(3);
+    const made = await startCluster(3);
     const client = await made.client();
     await write(client, FIRST_MEGABYTES);
     const before = await made.leader();
@@ -70,7 +70,7 @@ describe.skipIf(!hasProc)("nodes that others trouble", () => {
   it("elect nobody and take small entries while 15 clients send more of 1 MiB than fit", async () => {
     // Four requests of each client are under way at once, the others wait there.
     const [clients, outstanding] = [15, 90];
-    const made = await cluster(3);
+    const made = await startCluster(3);
     const small = new LibraryLoad([await made.client()], 100);
     const [first, ...others] = await Promise.all(
       Array.from({ length: clients }, () => made.client()),
@@ -99,7 +99,7 @@ describe.skipIf(!hasProc)("nodes that others trouble", () => {
    *  machine seals and opens in the same minute: a machine that is merely busy does not fail here.
    *  One entry outstanding is the disk's affair; test/simulation/costs.test.ts counts what each takes. */
   it("store every entry with 1,000 in flight, and report a high CPU time per entry", async () => {
-    const made = await cluster(3);
+    const made = await startCluster(3);
     const load = new LibraryLoad([await made.client()], 100);
     const cpuUs = () =>
       made.nodes.reduce((sum, { pid }) => sum + processUse(pid).cpuSeconds * 1e6, 0);

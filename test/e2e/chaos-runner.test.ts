@@ -5,7 +5,7 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { Running } from "../support/e2e/process-fixture.ts";
+import { RunningProcess } from "../support/e2e/process-fixture.ts";
 import { temporaryFolder } from "../support/temporary-directory.ts";
 import { ALONE, BESIDE, MEASURES } from "../chaos/campaigns.ts";
 import { OwnProcess } from "../chaos/own-process.ts";
@@ -17,9 +17,11 @@ const RUN = "test/support/simulator/run.ts";
 const CHECK = "test/chaos/check-history.ts";
 const PLANTED = "test/mutation/run.ts";
 
-function start(args: readonly string[], environment: Record<string, string> = {}): Running {
+function start(args: readonly string[], environment: Record<string, string> = {}): RunningProcess {
   const env = { ...process.env, ...environment };
-  const running = new Running(spawn(process.execPath, args, { cwd: root, env, stdio: "pipe" }));
+  const running = new RunningProcess(
+    spawn(process.execPath, args, { cwd: root, env, stdio: "pipe" }),
+  );
   onTestFinished(() => running.kill());
   return running;
 }

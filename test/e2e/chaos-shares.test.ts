@@ -8,7 +8,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
 import { noLanReason } from "../support/e2e/lan-fixture.ts";
 import { temporaryFolder } from "../support/temporary-directory.ts";
-import { cluster, until } from "../support/e2e/cluster-fixture.ts";
+import { startCluster, until } from "../support/e2e/cluster-fixture.ts";
 import { suffer } from "../chaos/identity.ts";
 import {
   keepSomeSectors,
@@ -104,18 +104,18 @@ it.skipIf(noLoopDisk !== null)(
 );
 
 it("nodes end as they are told, and any other end is an accident", async () => {
-  const made = await cluster(3);
+  const made = await startCluster(3);
   await made.node(1).kill();
   expect(await made.node(2).stop()).toBe(0);
   // Somebody else's SIGKILL, as the kernel sends it when memory runs out.
   made.node(3).signal("SIGKILL");
   await until("it has ended", () => !made.node(3).isRunning);
-  expect(made.nodes.map(({ accident }) => accident)).toEqual([
+  expect(made.nodes.map(({ unexpectedExit: accident }) => accident)).toEqual([
     ...[null, null, expect.stringMatching(/^ended with SIGKILL: /)],
   ]);
-  const again = made.again(2);
+  const again = made.restart(2);
   await again.waitForLine(/./);
   again.signal("SIGTERM");
   await again.exited;
-  expect(again.accident).toMatch(/^ended with (0|SIGTERM): /);
+  expect(again.unexpectedExit).toMatch(/^ended with (0|SIGTERM): /);
 });

@@ -3,15 +3,26 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { golden } from "../support/e2e/normalize-output.ts";
-import { cluster, refused, until, waitForText, world } from "../support/e2e/cluster-fixture.ts";
+import { normalizeOutput } from "../support/e2e/normalize-output.ts";
+import {
+  startCluster,
+  expectFailure,
+  until,
+  waitForText,
+  createFixture,
+} from "../support/e2e/cluster-fixture.ts";
 
 it("an id that is in use belongs to its member: both sides say who the other is, and nobody replaces it", async () => {
-  const made = await cluster(3);
+  const made = await startCluster(3);
   const [leader, id = 0] = await made.roles();
   const elsewhere = ["--data-dir", join(made.directory, "elsewhere")];
-  const said = await refused(made, ["up", "--id", String(id), ...elsewhere], 8, /already running/);
-  expect(golden(said, made).replaceAll(/^ /gm, "")).toContain(
+  const said = await expectFailure(
+    made,
+    ["up", "--id", String(id), ...elsewhere],
+    8,
+    /already running/,
+  );
+  expect(normalizeOutput(said, made).replaceAll(/^ /gm, "")).toContain(
     [
       `node ${id} of cluster "raft" is already running`,
       `Node ${id} (ana@HOST, A.B.C.D) was started at HH:MM, and each node needs its own ID.`,
@@ -24,21 +35,21 @@ it("an id that is in use belongs to its member: both sides say who the other is,
     ].join("\n"),
   );
   await made.node(id).waitForLine(/a second node with ID \d was started on /);
-  const status = await made.must(["status"]);
+  const status = await made.mustRun(["status"]);
   expect(status).toMatch(/healthy: .* 3 of 3 voters/);
-  expect(status + (await made.must(["members"]))).not.toMatch(/non-member|replace/);
-  await refused(made, ["members", "replace", String(id)], 4, /nothing to replace/);
+  expect(status + (await made.mustRun(["members"]))).not.toMatch(/non-member|replace/);
+  await expectFailure(made, ["members", "replace", String(id)], 4, /nothing to replace/);
   // Whoever misses the member later names its place, not that of the other one.
-  await made.must(["stop", String(id)]);
+  await made.mustRun(["stop", String(id)]);
   const missed = await waitForText(made.node(leader), /node \d was shut down at [^]*? up --id .*/);
   expect(missed).toMatch(new RegExp(`^node ${id} [^]* up --id ${id}`));
   expect(missed).not.toMatch(/elsewhere/);
 });
 
 it("a data directory that is in use is not wiped, nor used by others; its holder and owner are named", async () => {
-  const made = await cluster(1);
+  const made = await startCluster(1);
   const says = async (...words: string[]) =>
-    golden(await refused(made, words, 8, String(made.node(1).pid)), made);
+    normalizeOutput(await expectFailure(made, words, 8, String(made.node(1).pid)), made);
   const runs = "running on this machine (PID N, since HH:MM)";
   expect(await says("up", "--id", "1")).toBe(
     `error: node 1 of cluster "raft" is already ${runs}\n To see its status:\n ./raft status\n To stop it:\n ./raft stop 1`,
@@ -49,13 +60,13 @@ it("a data directory that is in use is not wiped, nor used by others; its holder
     'error: node 1 of cluster "raft" is suspended (Ctrl-Z, PID N)\n To resume it, run "fg" in its terminal. To kill it:\n kill -9 N',
   );
   made.node(1).resume();
-  await made.must(["send", "precious"]);
+  await made.mustRun(["send", "precious"]);
   await made.node(1).stop();
-  const foreign = ["up", "--id", "1", "--cluster", "g4", "--data-dir", made.dataOf(1)];
+  const foreign = ["up", "--id", "1", "--cluster", "g4", "--data-dir", made.dataDirOf(1)];
   const owner = `belongs to .*\n +To start the node .*:\n.* up --id 1 --cluster ${made.cluster}`;
-  await refused(made, foreign, 8, new RegExp(owner));
-  await made.again(1).ready();
-  expect(await made.must(["log", "--raw"])).toBe("precious\n");
+  await expectFailure(made, foreign, 8, new RegExp(owner));
+  await made.restart(1).ready();
+  expect(await made.mustRun(["log", "--raw"])).toBe("precious\n");
 });
 
 it.each([
@@ -63,16 +74,16 @@ it.each([
   ["taken", /^error: cannot use .*\/taken.* is a file, not a directory\n.* --data-dir DIR\.\n$/],
   ["taken/1", /^error: cannot use .*\/taken.* is a file, not a directory\n.* --data-dir DIR/],
 ])("a data directory that cannot be made is named: %s", async (directory, sentence) => {
-  const made = world();
+  const made = createFixture();
   const file = join(made.directory, "work", "taken");
   writeFileSync(file, "precious");
   for (const more of [[], ["-d"]])
-    await refused(made, ["up", "--id", "1", "--data-dir", directory, ...more], 8, sentence);
+    await expectFailure(made, ["up", "--id", "1", "--data-dir", directory, ...more], 8, sentence);
   expect(readFileSync(file, "utf8")).toBe("precious");
 });
 
 it("one directory has one process however many are started at once", async () => {
-  const made = world();
+  const made = createFixture();
   const started = Array.from({ length: 4 }, () => made.up(1, "--size", "1"));
   const ended = () => started.filter((running) => !running.isRunning);
   await until("three of four have ended", () => ended().length === 3);
@@ -83,5 +94,5 @@ it("one directory has one process however many are started at once", async () =>
     );
   }
   await started.find((running) => running.isRunning)?.ready();
-  await made.must(["send", "mine"]);
+  await made.mustRun(["send", "mine"]);
 });

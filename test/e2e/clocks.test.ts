@@ -3,7 +3,12 @@
 import { existsSync, readdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { parseLog, sleep, type World, world } from "../support/e2e/cluster-fixture.ts";
+import {
+  parseLog,
+  sleep,
+  type ProcessFixture,
+  createFixture,
+} from "../support/e2e/cluster-fixture.ts";
 
 const HOUR_MS = 3_600_000;
 const HOURS_A_YEAR = 8_766;
@@ -23,7 +28,7 @@ function findLibrary(): string | null {
 }
 
 /** A wall clock that `setClock` sets while the node runs; its monotonic clock stays right. */
-function wallClock(made: World, id: number, hours: number): Record<string, string> {
+function wallClock(made: ProcessFixture, id: number, hours: number): Record<string, string> {
   setClock(made, id, hours);
   return {
     FAKETIME_TIMESTAMP_FILE: join(made.directory, `clock-${id}`),
@@ -33,7 +38,7 @@ function wallClock(made: World, id: number, hours: number): Record<string, strin
 }
 
 /** So many hours ahead of the true time from now on. */
-function setClock(made: World, id: number, hours: number): void {
+function setClock(made: ProcessFixture, id: number, hours: number): void {
   const file = join(made.directory, `clock-${id}`);
   writeFileSync(`${file}.new`, `${hours < 0 ? "-" : "+"}${Math.abs(hours)}h\n`);
   renameSync(`${file}.new`, file);
@@ -44,7 +49,7 @@ it.skipIf(library === null)(
   async () => {
     // A board without a battery, the true time, and a year that was typed wrongly.
     const hours = [-56, 0, 99].map((years) => years * HOURS_A_YEAR);
-    const made = world();
+    const made = createFixture();
     for (const id of IDS) {
       const clock = wallClock(made, id, hours[id - 1]!);
       const env = { LD_PRELOAD: library ?? "", NO_FAKE_STAT: "1", ...clock };
@@ -54,26 +59,26 @@ it.skipIf(library === null)(
     expect(made.node(1).lines[0]).toMatch(/^1970-/);
     expect(made.node(3).lines[0]).toMatch(/^212\d-/);
     for (const id of IDS) {
-      await made.must(["transfer-leader", String(id)]);
+      await made.mustRun(["transfer-leader", String(id)]);
       const leader = await made.leader();
       for (const ahead of [7, hours[id - 1]!]) {
         setClock(made, id, ahead);
         await sleep(700);
       }
-      await made.must(["send", `while ${id} leads`, "--timeout", "20s"]);
+      await made.mustRun(["send", `while ${id} leads`, "--timeout", "20s"]);
       expect(await made.leader()).toEqual(leader);
       await made.node(id).stop();
-      await made.again(id).ready();
+      await made.restart(id).ready();
     }
     for (const id of IDS)
-      expect(await made.must(["log", "--raw", "--node", String(id)])).toBe(
+      expect(await made.mustRun(["log", "--raw", "--node", String(id)])).toBe(
         "while 1 leads\nwhile 2 leads\nwhile 3 leads\n",
       );
-    await made.healthy();
+    await made.waitUntilHealthy();
     // What has a later year would be kept until then, with all behind it. Seven hours ahead was the
     // middle clock at times, and clocks are compared once a second.
-    const log = parseLog(await made.must(["log", "--all", "--json"]));
+    const log = parseLog(await made.mustRun(["log", "--all", "--json"]));
     expect(Math.max(...log.map(({ timeMs }) => timeMs))).toBeLessThan(Date.now() + 8 * HOUR_MS);
-    expect(made.printed()).not.toMatch(/a bug in raft|corrupt|NaN|Invalid/);
+    expect(made.formatNodeOutput()).not.toMatch(/a bug in raft|corrupt|NaN|Invalid/);
   },
 );

@@ -2,15 +2,15 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { cluster, executable, until, world } from "../support/e2e/cluster-fixture.ts";
+import { startCluster, executable, until, createFixture } from "../support/e2e/cluster-fixture.ts";
 
 const REPLACED = /has been replaced by a new cluster with the same name/;
 
 it("ends every long-running command when a restored cluster takes the place of its own", async () => {
-  const made = await cluster(1);
+  const made = await startCluster(1);
   const backup = join(made.directory, "backup");
-  await made.must(["send", "kept"]);
-  await made.must(["backup", backup]);
+  await made.mustRun(["send", "kept"]);
+  await made.mustRun(["backup", backup]);
   const follower = made.start(["log", "--follow", "--raw"]);
   const sender = made.start(["send", "-"]);
   const consumer = made.start(["consume", "mailer", "--from", "1", "--", "cat"]);
@@ -25,9 +25,9 @@ it("ends every long-running command when a restored cluster takes the place of i
   // The restored node takes over the address and the ID, as it would on the same machine.
   await made.node(1).stop();
   const restored = join(made.directory, "restored");
-  await made.must(["restore", backup, "--id", "1", "--data-dir", restored]);
+  await made.mustRun(["restore", backup, "--id", "1", "--data-dir", restored]);
   await made.up(1, "--data-dir", restored).ready();
-  await made.must(["send", "new"]);
+  await made.mustRun(["send", "new"]);
   sender.write("stray\n");
 
   const commands = [follower, sender, consumer, holder, waiter];
@@ -36,22 +36,22 @@ it("ends every long-running command when a restored cluster takes the place of i
   // The stray line has an unknown outcome if it was sent to the old node before that was missed.
   expect(codes).toEqual([8, expect.toBeOneOf([5, 8]), 8, 125, 125]);
   expect(follower.stdoutLines).toEqual(["kept", "lost"]);
-  expect(await made.must(["log", "--raw"])).toBe("kept\nnew\n");
+  expect(await made.mustRun(["log", "--raw"])).toBe("kept\nnew\n");
   expect(sender.lines.join("\n")).toContain("may lack any line, even an acknowledged one");
 });
 
 it("does not advise a blind retry of a write that was pending in the old cluster", async () => {
-  const made = await cluster(2, "--election-timeout", "3s");
+  const made = await startCluster(2, "--election-timeout", "3s");
   const backup = join(made.directory, "backup");
-  await made.must(["backup", backup]);
+  await made.mustRun(["backup", backup]);
   const [leader, follower = 0] = await made.roles();
   await made.node(follower).kill();
   const sender = made.start(["send", "pending", "--json", "--timeout", "60s"]);
-  const segment = join(made.dataOf(leader), "0000000001.log");
+  const segment = join(made.dataDirOf(leader), "0000000001.log");
   await until("the leader has the entry", () => readFileSync(segment).includes("pending"));
   await made.node(leader).kill();
-  await made.must(["wipe", "all", "--yes"]);
-  await made.must(["restore", backup, "--id", "1"]);
+  await made.mustRun(["wipe", "all", "--yes"]);
+  await made.mustRun(["restore", backup, "--id", "1"]);
   await made.up(1).ready();
 
   expect((await sender.exited).code).toBe(5);
@@ -62,7 +62,7 @@ it("does not advise a blind retry of a write that was pending in the old cluster
 });
 
 it("keeps a raft command inside lock and once out of a restored cluster", async () => {
-  const made = await cluster(1);
+  const made = await startCluster(1);
   const backup = join(made.directory, "backup");
   // The command ignores SIGTERM, so it outlives the loss of the lock, as a paused process would.
   const script = 'trap "" TERM; echo started; read -r line; "$0" send "$line"; echo "exit $?"';
@@ -73,29 +73,29 @@ it("keeps a raft command inside lock and once out of a restored cluster", async 
   ];
   for (const job of jobs) await job.waitForLine(/^started$/);
   // The restored cluster knows the lock and would accept its token.
-  await made.must(["backup", backup]);
+  await made.mustRun(["backup", backup]);
   await made.node(1).stop();
-  await made.must(["restore", backup, "--id", "2"]);
+  await made.mustRun(["restore", backup, "--id", "2"]);
   await made.up(2).ready();
   for (const job of jobs) job.write("stray\n");
   for (const job of jobs) expect((await job.waitForLine(/^exit (\d+)$/))[1]).toBe("8");
-  expect(await made.must(["log", "--raw"])).toBe("");
+  expect(await made.mustRun(["log", "--raw"])).toBe("");
 });
 
 it("does not apply a lock or its cluster ID to a cluster of another name", async () => {
-  const made = await cluster(1);
-  const other = world({ beside: made });
-  await other.founded(1);
+  const made = await startCluster(1);
+  const other = createFixture({ sameNetworkAs: made });
+  await other.bootstrap(1);
   const script = `
     "$0" send --cluster "$1" flag
     RAFT_CLUSTER="$1" "$0" send variable
     "$0" once job --cluster "$1" -- "$0" send nested`;
-  await made.must(["lock", "vip", "--", "sh", "-ec", script, executable, other.cluster]);
-  expect(await other.must(["log", "--raw"])).toBe("flag\nvariable\nnested\n");
+  await made.mustRun(["lock", "vip", "--", "sh", "-ec", script, executable, other.cluster]);
+  expect(await other.mustRun(["log", "--raw"])).toBe("flag\nvariable\nnested\n");
 });
 
 it("binds a client that connected before bootstrap, and keeps it out of a recovered cluster", async () => {
-  const made = world();
+  const made = createFixture();
   made.up(1, "--size", "2");
   const client = await made.client({ timeoutMs: 20_000 });
   expect((await client.status()).bootstrapped).toBe(false);
@@ -107,35 +107,35 @@ it("binds a client that connected before bootstrap, and keeps it out of a recove
   expect(client.bootstrapRecord?.initialMembers).toHaveLength(2);
 
   await made.node(2).kill();
-  await made.must(["wipe", "2", "--yes"]);
+  await made.mustRun(["wipe", "2", "--yes"]);
   await made.runUntil(["status", "--check"], 4);
-  await made.must(["recover", "--yes"]);
+  await made.mustRun(["recover", "--yes"]);
   await made.node(1).exited;
-  await made.again(1).ready();
+  await made.restart(1).ready();
   const stray = client.send("stray", { timeoutMs: 3_000 });
   await expect(stray).rejects.toMatchObject({ code: "CLUSTER_REPLACED" });
   await expect(client.log().next()).rejects.toMatchObject({ code: "CLUSTER_REPLACED" });
   expect(client.clusterId).toBe(clusterId);
-  expect(await made.must(["log", "--raw"])).toBe("before\n");
+  expect(await made.mustRun(["log", "--raw"])).toBe("before\n");
 });
 
 it("counts no entries in the index gap of a restored cluster", async () => {
-  const made = await cluster(1);
+  const made = await startCluster(1);
   const backup = join(made.directory, "backup");
-  await made.must(["send", "one", "two"]);
+  await made.mustRun(["send", "one", "two"]);
   const client = await made.client({ timeoutMs: 20_000 });
   const claimant = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
   const { lease: row } = await client.acquire("mailer", "consumer", { ...claimant, offset: 2 });
   await client.release("mailer", row.token);
-  await made.must(["backup", backup]);
+  await made.mustRun(["backup", backup]);
   await made.node(1).stop();
-  await made.must(["restore", backup, "--id", "2"]);
+  await made.mustRun(["restore", backup, "--id", "2"]);
   await made.up(2).ready();
-  await made.must(["send", "three"]);
+  await made.mustRun(["send", "three"]);
 
   // Entry "two", the claim and its release, the new leader's no-op, and entry "three".
-  expect(await made.must(["consume"])).toMatch(/^mailer +- +- +2 +5$/m);
-  expect(await made.must(["log", "--raw", "-n", "2"])).toBe("two\nthree\n");
+  expect(await made.mustRun(["consume"])).toMatch(/^mailer +- +- +2 +5$/m);
+  expect(await made.mustRun(["log", "--raw", "-n", "2"])).toBe("two\nthree\n");
   const fresh = await made.client({ timeoutMs: 20_000 });
   for (const from of [1, 6, 7, 1_000_000_000]) {
     const pages = await Array.fromAsync(fresh.pages({ from }), ({ next }) => next);

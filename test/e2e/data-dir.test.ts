@@ -3,14 +3,19 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { golden, goldenLines } from "../support/e2e/normalize-output.ts";
-import { refused, type World, world, waitForText } from "../support/e2e/cluster-fixture.ts";
+import { normalizeOutput, normalizeLines } from "../support/e2e/normalize-output.ts";
+import {
+  expectFailure,
+  type ProcessFixture,
+  createFixture,
+  waitForText,
+} from "../support/e2e/cluster-fixture.ts";
 
 /** Nodes 1 to 3, their data in d1 to d3 of the working directory, and an entry. */
-async function founded(made: World, ...flags: string[]): Promise<void> {
+async function founded(made: ProcessFixture, ...flags: string[]): Promise<void> {
   for (const id of [1, 2, 3]) made.up(id, "--data-dir", `d${id}`, ...flags);
   await made.ready();
-  await made.must(["send", "kept"]);
+  await made.mustRun(["send", "kept"]);
 }
 
 /** The words of the command that stands at the end of a printed text, without the executable. */
@@ -21,7 +26,7 @@ function commandIn(text: string): string[] {
 
 describe("a node whose data is not in the usual place", () => {
   it("comes back by the hints of the leader and of status, stopped or killed", async () => {
-    const made = world();
+    const made = createFixture();
     await founded(made, "--election-timeout", "300ms");
     const timings = "--heartbeat-interval T --election-timeout T";
     const [leader, id = 0] = await made.roles();
@@ -34,27 +39,27 @@ describe("a node whose data is not in the usual place", () => {
         made.node(leader),
         new RegExp(`node ${id} ${since} [^]*? up --id .*`),
       );
-      expect(golden(await said, made)).toMatch(
+      expect(normalizeOutput(await said, made)).toMatch(
         new RegExp(` on HOST .*:\n \\./raft up --id ${id} --data-dir HERE/d${id} ${timings}$`),
       );
       const shown = await made.runUntil(["status"], /degraded:/);
       expect(shown).toMatch(new RegExp(`^ *${id} +${role} `, "m"));
-      expect(goldenLines(shown.trimEnd().split("\n").slice(-6, -3), made)).toEqual([
+      expect(normalizeLines(shown.trimEnd().split("\n").slice(-6, -3), made)).toEqual([
         `Node ${id} ${since} HH:MM:SS.`,
         expect.stringContaining(" on HOST (A.B.C.D):"),
         `./raft up --id ${id} --data-dir HERE/d${id} ${timings}`,
       ]);
       made.start(commandIn(shown));
-      await made.healthy();
+      await made.waitUntilHealthy();
     }
   });
 
   it("is found below the working directory when nobody answers, and what is not known is left open", async () => {
-    const made = world();
+    const made = createFixture();
     await founded(made);
     for (const node of made.nodes) await node.stop();
-    const said = goldenLines(
-      (await refused(made, ["status"], 3, /is not running/)).split("\n"),
+    const said = normalizeLines(
+      (await expectFailure(made, ["status"], 3, /is not running/)).split("\n"),
       made,
     );
     for (const id of [1, 2, 3])
@@ -70,7 +75,7 @@ describe("a node whose data is not in the usual place", () => {
     );
     const empty = made.up(2);
     await empty.waitForLine(/node\.started/);
-    expect(golden(empty.lines.slice(0, 3).join("\n"), made)).toBe(
+    expect(normalizeOutput(empty.lines.slice(0, 3).join("\n"), made)).toBe(
       `starting with an empty data directory, although HERE/d2 contains data of node 2 of cluster "raft"\n` +
         " To use that data, stop this node and run:\n ./raft up --id 2 --data-dir HERE/d2",
     );
@@ -82,22 +87,22 @@ describe("a node whose data is not in the usual place", () => {
       made.node(id),
       /node 2 has not responded yet[^]*? up --id 2.* --data-dir DIR$/m,
     );
-    const shown = await made.must(["status"]);
+    const shown = await made.mustRun(["status"]);
     expect(shown).toMatch(/Node 2 has not responded yet\.\n.*\n.* up --id 2.* --data-dir DIR$/m);
-    expect(await made.must(["log", "--raw"])).toBe("kept\n");
+    expect(await made.mustRun(["log", "--raw"])).toBe("kept\n");
   });
 
   it("is named as what it is when another id is started on it", async () => {
-    const made = world({ cluster: "raft" });
+    const made = createFixture({ cluster: "raft" });
     await founded(made);
     const other = ["up", "--id", "7", "--data-dir", "d2"];
     for (const words of [other, [...other, "-d"]])
-      expect(golden(await refused(made, words, 8, /^/), made)).toMatch(
+      expect(normalizeOutput(await expectFailure(made, words, 8, /^/), made)).toMatch(
         /^error: data directory HERE\/d2 is in use by node 2 of cluster "raft", which is running on this machine \(PID N, since HH:MM\)\n.*\n \.\/raft status\n.*\n \.\/raft stop 2$/,
       );
     await made.node(2).stop();
-    const stopped = await refused(made, other, 8, /^/);
-    expect(golden(stopped, made)).toBe(
+    const stopped = await expectFailure(made, other, 8, /^/);
+    expect(normalizeOutput(stopped, made)).toBe(
       "error: cannot use the data directory HERE/d2: it belongs to node 2\n To start the node that the directory belongs to:\n ./raft up --id 2 --data-dir HERE/d2\n " +
         'To start node 7 of cluster "raft" instead, choose another directory with --data-dir DIR.',
     );
@@ -105,7 +110,7 @@ describe("a node whose data is not in the usual place", () => {
   });
 
   it("is checked and wiped there, and started by --local there", async () => {
-    const made = world({ env: { RAFT_CLUSTER: "" } });
+    const made = createFixture({ env: { RAFT_CLUSTER: "" } });
     const cwd = join(made.directory, "work", "labs");
     mkdirSync(cwd);
     const up = ["up", "--data-dir", "ours", "--local"];
@@ -113,16 +118,18 @@ describe("a node whose data is not in the usual place", () => {
     // The data is not where clients look for what runs here.
     const ready = /node\.ready.* \S+ (send --cluster local) "hello"$/;
     const [, send = ""] = await nodes.waitForLine(ready, 60_000);
-    await made.must([...send.split(" "), "hello"], { cwd });
+    await made.mustRun([...send.split(" "), "hello"], { cwd });
     await nodes.stop();
-    const other = await refused(made, [...up, "3"], 8, /^/, { cwd });
+    const other = await expectFailure(made, [...up, "3"], 8, /^/, { cwd });
     expect(other).toMatch(
       /To start the existing cluster:\n +\S+ up --local 2 --cluster local --data-dir \S+\/labs\/ours$/m,
     );
     expect(other).toMatch(/wipe 1 --cluster local --data-dir \S+\/labs\/ours\/1\n.* wipe 2 /);
-    expect(await made.must(["verify", "--data-dir", "ours"], { cwd })).toMatch(
+    expect(await made.mustRun(["verify", "--data-dir", "ours"], { cwd })).toMatch(
       /^Node 1 of cluster "local"[^]*No corruption found\.\nNode 2 of cluster "local"[^]*No corruption found\.\n$/,
     );
-    await made.must(["wipe", "1", "--cluster", "local", "--data-dir", "ours/1", "--yes"], { cwd });
+    await made.mustRun(["wipe", "1", "--cluster", "local", "--data-dir", "ours/1", "--yes"], {
+      cwd,
+    });
   });
 });

@@ -3,7 +3,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { world } from "../support/e2e/cluster-fixture.ts";
+import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { canTrace } from "../support/e2e/strace.ts";
 
 if (!canTrace) console.warn("skipped: disks that fail at a start (needs root and strace)");
@@ -11,7 +11,7 @@ if (!canTrace) console.warn("skipped: disks that fail at a start (needs root and
 it.skipIf(!canTrace)(
   "one ends the start with a sentence, and leaves a directory that the next start takes",
   async () => {
-    const made = world();
+    const made = createFixture();
     const up = ["up", "--id", "1", "--size", "1"];
     // The first row meets a fresh directory, the others a member's after a kill.
     const failures = [
@@ -28,7 +28,7 @@ it.skipIf(!canTrace)(
       const filter = ["-o", output, "-e", `trace=${calls}`];
       const fault = ["-e", `inject=${calls}:error=EIO:when=${at}`];
       const within = ["strace", "-D", "-f", "-qq", ...filter, ...fault];
-      const { code, stderr, timedOut } = await made.run(up, { within });
+      const { code, stderr, timedOut } = await made.run(up, { wrapper: within });
       const what = `${failure}: ${stderr}`;
       expect(timedOut, what).toBe(false);
       expect(readFileSync(output, "utf8"), what).toContain("(INJECTED)");
@@ -36,10 +36,10 @@ it.skipIf(!canTrace)(
       expect(stderr, what).toMatch(/ERROR .*EIO: i\/o error.*\n(.* ERROR .*\n)*$/);
       const node = made.start(up);
       await node.ready();
-      await made.must(["send", failure, "--timeout", "10s"]);
+      await made.mustRun(["send", failure, "--timeout", "10s"]);
       await node.kill();
     }
     await made.start(up).ready();
-    expect(await made.must(["log", "--raw"])).toBe(failures.map((each) => `${each}\n`).join(""));
+    expect(await made.mustRun(["log", "--raw"])).toBe(failures.map((each) => `${each}\n`).join(""));
   },
 );

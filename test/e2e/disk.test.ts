@@ -4,14 +4,20 @@ import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { acquireLock, lockHolder } from "../../src/storage/directory/lock.ts";
-import { mustRun, refused, runName, until, world } from "../support/e2e/cluster-fixture.ts";
+import {
+  mustRun,
+  expectFailure,
+  runId,
+  until,
+  createFixture,
+} from "../support/e2e/cluster-fixture.ts";
 
 const canMount = canMountTmpfs();
 if (!canMount) console.warn("skipped: a full disk (tmpfs cannot be mounted here)");
 
 function canMountTmpfs(): boolean {
   if (process.getuid?.() !== 0 || process.platform !== "linux") return false;
-  const directory = `/tmp/raft-try-${runName}`;
+  const directory = `/tmp/raft-try-${runId}`;
   mkdirSync(directory, { recursive: true });
   const { status } = spawnSync("mount", ["-t", "tmpfs", "-o", "size=1m", "raft-try", directory]);
   if (status === 0) spawnSync("umount", [directory]);
@@ -21,7 +27,7 @@ function canMountTmpfs(): boolean {
 
 /** A world with a small disk, of this many MiB; a place on it, and the flag for data there. */
 function onSmallDisk(mebibytes: number, option = "nr_inodes=0") {
-  const made = world();
+  const made = createFixture();
   const disk = join(made.directory, "small");
   mkdirSync(disk);
   const options = ["-t", "tmpfs", "-o", `size=${mebibytes}m,${option}`];
@@ -51,45 +57,50 @@ describe.skipIf(!canMount)("a start", () => {
     if (option === "nr_inodes=0") fill(disk);
     else writeFileSync(join(disk, "filling"), "");
     for (const more of [[], ["-d"]])
-      expect(await refused(made, ["up", "--id", "1", ...place, ...more], 8, reason)).toBe(
+      expect(await expectFailure(made, ["up", "--id", "1", ...place, ...more], 8, reason)).toBe(
         `error: cannot use the data directory ${disk}/1: ${reason}\n`,
       );
   });
 
   it("on a disk that is mounted read-only says how that is changed; its data can be verified", async () => {
     const { made, disk, place } = onSmallDisk(100);
-    await made.founded(1, ...place);
+    await made.bootstrap(1, ...place);
     await made.node(1).stop();
     spawnSync("mount", ["-o", "remount,ro", disk]);
-    const said = await refused(made, ["up", "--id", "1", ...place], 8, /read-only \(EROFS\)/);
-    expect(await made.must(["verify", join(disk, "1")])).toMatch(/\nNo corruption found\.\n$/);
+    const said = await expectFailure(made, ["up", "--id", "1", ...place], 8, /read-only \(EROFS\)/);
+    expect(await made.mustRun(["verify", join(disk, "1")])).toMatch(/\nNo corruption found\.\n$/);
     const [, cure = "false"] = /^ +sudo (mount .*)$/m.exec(said) ?? [];
     expect(spawnSync("sh", ["-c", cure]).status, said).toBe(0);
-    await made.again(1).ready();
+    await made.restart(1).ready();
   });
 });
 
 describe.skipIf(!canMount)("a full disk", () => {
   it("lets no node start; its log can be read, and wiped to make room", async () => {
     const { made, disk, place } = onSmallDisk(100);
-    await made.founded(1, ...place);
-    await made.must(["send", "kept"]);
+    await made.bootstrap(1, ...place);
+    await made.mustRun(["send", "kept"]);
     await made.node(1).stop();
     fill(disk);
-    const said = await refused(made, ["up", "--id", "1", ...place], 8, /Do not delete any files/);
+    const said = await expectFailure(
+      made,
+      ["up", "--id", "1", ...place],
+      8,
+      /Do not delete any files/,
+    );
     const [, read = ""] = / (log --offline .*)/.exec(said) ?? [];
-    expect(await made.must(read.split(" "))).toMatch(/ kept\n$/);
-    await made.must(["wipe", "--yes", ...place]);
+    expect(await made.mustRun(read.split(" "))).toMatch(/ kept\n$/);
+    await made.mustRun(["wipe", "--yes", ...place]);
   });
 
   it("ends a restore with 4: nothing is damaged, and it may be typed again", async () => {
     const { made, place } = onSmallDisk(1);
-    await made.founded(1);
-    await made.must(["send", "-q", "-"], { stdin: `${"x".repeat(1_000_000)}\n`.repeat(2) });
+    await made.bootstrap(1);
+    await made.mustRun(["send", "-q", "-"], { stdin: `${"x".repeat(1_000_000)}\n`.repeat(2) });
     const backup = join(made.directory, "backup");
-    await made.must(["backup", backup]);
+    await made.mustRun(["backup", backup]);
     await made.node(1).stop();
-    await refused(made, ["restore", backup, "--id", "1", ...place], 4, /the disk is full/);
+    await expectFailure(made, ["restore", backup, "--id", "1", ...place], 4, /the disk is full/);
   });
 
   it("never names a process that crashed as the one that has a directory", () => {
@@ -108,7 +119,7 @@ describe.skipIf(!canMount)("a full disk", () => {
 
   it("refuses cleanly, stays readable, and goes on once what it advises is typed", async () => {
     const { made, place } = onSmallDisk(40);
-    await made.founded(1, ...place);
+    await made.bootstrap(1, ...place);
     const entry = "x".repeat(1_000_000);
     const send = () => made.run(["send", "-q", "--timeout", "2s", "-"], { stdin: entry });
     let acknowledged = 0;
@@ -123,9 +134,9 @@ describe.skipIf(!canMount)("a full disk", () => {
     expect(checked.stdout).toMatch(
       /cannot accept writes\n.*\n\nNode 1 has too little free disk space/,
     );
-    const held = async () => (await made.must(["log", "--raw"])).length / (entry.length + 1);
+    const held = async () => (await made.mustRun(["log", "--raw"])).length / (entry.length + 1);
     expect(await held()).toBe(acknowledged);
-    await made.must(["retention", told.exec(sent.stderr)?.[1] ?? "", "--yes"]);
+    await made.mustRun(["retention", told.exec(sent.stderr)?.[1] ?? "", "--yes"]);
     await until("it takes entries again", async () => (await send()).code === 0);
     expect(await held()).toBeLessThan(acknowledged);
     expect(await made.node(1).stop()).toBe(0);
@@ -136,7 +147,7 @@ describe.skipIf(!canMount)("a full disk", () => {
     made.up(1, ...place);
     for (const id of [2, 3]) made.up(id);
     await made.ready();
-    await made.healthy();
+    await made.waitUntilHealthy();
     const full = /The log uses only .* disk, so trimming it would not free enough space/;
     fill(disk);
     await made.node(1).waitForLine(full);
@@ -146,9 +157,9 @@ describe.skipIf(!canMount)("a full disk", () => {
       /cannot tolerate a failure\n.*\n\nNode 1 has too little free disk space/,
     );
     expect(checked.stdout).toMatch(full);
-    await made.must(["send", "small"]);
+    await made.mustRun(["send", "small"]);
     rmSync(join(disk, "filling"));
-    await made.healthy();
+    await made.waitUntilHealthy();
     await made.node(1).waitForLine(/node 1 has enough free disk space again/);
   });
 });

@@ -2,14 +2,14 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { cluster, until } from "../support/e2e/cluster-fixture.ts";
+import { startCluster, until } from "../support/e2e/cluster-fixture.ts";
 
 /** Prints its entry, and succeeds once a file of that name exists. */
 const COMMAND = ["sh", "-c", 'e=$(cat); echo "$e"; until [ -e "$e" ]; do sleep 0.05; done'];
 
 describe.skipIf(process.platform === "win32")("raft consume --from", () => {
   it("moves a running consumer before its next entry, with or without a command", async () => {
-    const made = await cluster(1);
+    const made = await startCluster(1);
     const client = await made.client({ timeoutMs: 30_000 });
     const { index } = await client.send(["a", "b", "c", "d", "e", "f"]);
     const from = (offset: number) => ["consume", "mailer", "--from", String(index + offset)];
@@ -17,7 +17,7 @@ describe.skipIf(process.platform === "win32")("raft consume --from", () => {
     const consumer = made.start([...from(0), "--ttl", "600s", "--", ...COMMAND]);
     await consumer.waitForLine(/^a$/);
 
-    await made.must(from(2));
+    await made.mustRun(from(2));
     finish("a");
     await consumer.waitForLine(/^[b-f]$/);
     expect(consumer.stdoutLines).toEqual(["a", "c"]);

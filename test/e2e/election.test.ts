@@ -1,6 +1,6 @@
 /** The leader stays while followers are stopped, killed and suspended. */
 import { expect, it } from "vitest";
-import { cluster, refused, sleep } from "../support/e2e/cluster-fixture.ts";
+import { startCluster, expectFailure, sleep } from "../support/e2e/cluster-fixture.ts";
 
 /** Long enough that a busy machine does not cause an election by itself. */
 const ELECTION_FLAGS = ["--election-timeout", "1s"];
@@ -8,10 +8,10 @@ const ELECTION_FLAGS = ["--election-timeout", "1s"];
 const SUSPENDED_MS = 2_000;
 
 it("a follower is stopped by its id, with raft stop or raft down, and the leader stays", async () => {
-  const made = await cluster(3, ...ELECTION_FLAGS);
+  const made = await startCluster(3, ...ELECTION_FLAGS);
   const before = await made.leader();
   const [, first = 0, second = 0] = await made.roles();
-  await refused(
+  await expectFailure(
     made,
     ["stop"],
     2,
@@ -19,7 +19,7 @@ it("a follower is stopped by its id, with raft stop or raft down, and the leader
   );
   expect((await made.run(["stop", String(first)])).stderr).toBe(`Stopped node ${first}.\n`);
   expect((await made.node(first).exited).code).toBe(0);
-  await made.again(first).ready();
+  await made.restart(first).ready();
   const crashed = await made.run(["down", String(second), "--kill"]);
   expect(crashed).toMatchObject({ code: 0, stderr: `Killed node ${second}.\n` });
   expect((await made.node(second).exited).code).toBe(0);
@@ -27,7 +27,7 @@ it("a follower is stopped by its id, with raft stop or raft down, and the leader
 });
 
 it("a follower that was suspended reads what its leader sent before it believes that it is silent", async () => {
-  const made = await cluster(3, "--verbose", ...ELECTION_FLAGS);
+  const made = await startCluster(3, "--verbose", ...ELECTION_FLAGS);
   const before = await made.leader();
   const [, id = 0] = await made.roles();
   const follower = made.node(id);
@@ -36,7 +36,7 @@ it("a follower that was suspended reads what its leader sent before it believes 
     await sleep(SUSPENDED_MS);
     const from = follower.lines.length;
     follower.resume();
-    await made.must(["send", `entry ${again}`]);
+    await made.mustRun(["send", `entry ${again}`]);
     await follower.waitForLine(/-> \d {2}AppendEntries {2}/, undefined, from);
     expect(follower.lines.slice(from).join("\n")).not.toContain("starts a PreVote");
   }

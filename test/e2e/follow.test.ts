@@ -1,12 +1,12 @@
 /** `raft log --follow`: every entry once and in order, whoever leads. */
 import { expect, it } from "vitest";
-import { cluster, until } from "../support/e2e/cluster-fixture.ts";
+import { startCluster, until } from "../support/e2e/cluster-fixture.ts";
 
 const ENTRIES = 1_500;
 
 it("misses nothing and repeats nothing while leaders die and hand over", async () => {
-  const made = await cluster(3);
-  await made.must(["send", "0"]);
+  const made = await startCluster(3);
+  await made.mustRun(["send", "0"]);
   const followers = [[], ["--node", "2"]].map((where) =>
     made.start(["log", "--follow", "--raw", ...where]),
   );
@@ -19,7 +19,7 @@ it("misses nothing and repeats nothing while leaders die and hand over", async (
     if (number === 1_000) {
       const { id } = await made.leader();
       await made.node(id).kill();
-      if (id === 2) made.again(2);
+      if (id === 2) made.restart(2);
     }
   }
   const expected = Array.from({ length: ENTRIES }, (_, number) => String(number));
@@ -31,7 +31,7 @@ it("misses nothing and repeats nothing while leaders die and hand over", async (
 });
 
 it("begins with the last entries when asked to, and leaves none out that commits meanwhile", async () => {
-  const made = await cluster(1);
+  const made = await startCluster(1);
   const client = await made.client({ timeoutMs: 20_000 });
   // More than a page.
   const long = "x".repeat(16_000);

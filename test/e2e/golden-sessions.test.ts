@@ -2,26 +2,26 @@
  *  replaced. The lines are expected in this order; others may come between. */
 import { expect, it } from "vitest";
 import { MAY_HAVE_LEADER } from "../../src/diagnostics/format.ts";
-import { golden, goldenLines } from "../support/e2e/normalize-output.ts";
+import { normalizeOutput, normalizeLines } from "../support/e2e/normalize-output.ts";
 import {
-  cluster,
-  refused,
-  type Running,
+  startCluster,
+  expectFailure,
+  type RunningProcess,
   until,
-  type World,
-  world,
+  type ProcessFixture,
+  createFixture,
 } from "../support/e2e/cluster-fixture.ts";
 
 /** Waits until these golden lines have been printed, in this order. A pattern stands for what may
  *  vary. */
 async function expectLines(
-  running: Running,
-  made: World,
+  running: RunningProcess,
+  made: ProcessFixture,
   expected: readonly (string | RegExp)[],
 ): Promise<void> {
   let from = 0;
   for (const wanted of expected) {
-    const said = () => goldenLines(running.lines, made);
+    const said = () => normalizeLines(running.lines, made);
     const isIt = (line: string) =>
       typeof wanted === "string" ? line === wanted : wanted.test(line);
     const next = () => said().findIndex((line, at) => at >= from && isIt(line)) + 1 || null;
@@ -32,16 +32,16 @@ async function expectLines(
 const HEADER = "ID ROLE TERM LAST COMMIT LAG CONTACT RTT FSYNC VERSION ADDRESS HOST";
 
 /** `raft status`, golden, once `verdict` stands in it; no line is wider than a terminal. */
-async function statusOf(made: World, verdict: RegExp): Promise<string[]> {
+async function statusOf(made: ProcessFixture, verdict: RegExp): Promise<string[]> {
   const text = await made.runUntil(["status"], verdict);
   const lines = text.trimEnd().split("\n");
   for (const line of lines.slice(0, lines.indexOf("")))
     expect(line.length).toBeLessThanOrEqual(110);
-  return lines.map((line) => golden(line, made));
+  return lines.map((line) => normalizeOutput(line, made));
 }
 
 it("raft up says whom it waits for, whom it met, what was founded and what to type next", async () => {
-  const made = world();
+  const made = createFixture();
   const one = made.up(1);
   await expectLines(one, made, [
     /^starting node 1 of cluster "raft" on A\.B\.C\.D:P \(raft \d+\.\d+\.\d+\)$/,
@@ -73,13 +73,13 @@ it("raft up says whom it waits for, whom it met, what was founded and what to ty
     "./raft status",
   ]);
   // Only first lines start in lowercase. Different messages may share their other lines.
-  const said = goldenLines(one.lines, made).filter((line) => /^[a-z]/.test(line));
+  const said = normalizeLines(one.lines, made).filter((line) => /^[a-z]/.test(line));
   expect(new Set(said).size, `each line once:\n${said.join("\n")}`).toBe(said.length);
 });
 
 it("raft up says what its data holds when it is started again, and whom it needs", async () => {
-  const made = await cluster(3);
-  await made.must(["send", "-q", "-"], { stdin: "entry\n".repeat(42) });
+  const made = await startCluster(3);
+  await made.mustRun(["send", "-q", "-"], { stdin: "entry\n".repeat(42) });
   await Promise.all(made.nodes.map((each) => each.kill()));
   await expectLines(made.up(1), made, [
     // The entries that nobody sent, such as that which begins a term, count as well.
@@ -97,8 +97,8 @@ it("raft up says what its data holds when it is started again, and whom it needs
 });
 
 it("raft up tells the dead, the returned and the lost majority as they come", async () => {
-  const made = await cluster(3);
-  await made.must(["send", "one"]);
+  const made = await startCluster(3);
+  await made.mustRun(["send", "one"]);
   const { id: leader, term } = await made.leader();
   const [, dying = 0] = await made.roles();
   const away = (id: number) => [
@@ -109,8 +109,8 @@ it("raft up tells the dead, the returned and the lost majority as they come", as
   ];
   await made.node(dying).kill();
   await expectLines(made.node(leader), made, away(dying));
-  await made.must(["send", "-q", "-"], { stdin: "while away\n".repeat(20) });
-  made.again(dying);
+  await made.mustRun(["send", "-q", "-"], { stdin: "while away\n".repeat(20) });
+  made.restart(dying);
   await expectLines(made.node(leader), made, [
     `node ${dying} is reachable again and has caught up (3 of 3 voters are reachable)`,
   ]);
@@ -134,7 +134,7 @@ it("raft up tells the dead, the returned and the lost majority as they come", as
     /^\.\/raft up --id \d$/,
   ]);
   const nowhere = ["send", "nowhere", "--timeout", "2s"];
-  const notAppended = golden(await refused(made, nowhere, 4, /not appended/), made);
+  const notAppended = normalizeOutput(await expectFailure(made, nowhere, 4, /not appended/), made);
   expect(notAppended).toMatch(
     /^error: the entry was not appended: no leader is reachable from this machine\n Electing a leader requires a quorum of 2 out of 3 voters\. Node \d is reachable, but nodes \d and \d are not\. If the network is partitioned, .*\n It is safe to retry\.\n/,
   );
@@ -142,9 +142,9 @@ it("raft up tells the dead, the returned and the lost majority as they come", as
 });
 
 it("raft status has five states", async () => {
-  const made = world();
-  const nobody = await refused(made, ["status"], 3, /start one:\n {6}\S+ up --id 1/);
-  expect(golden(nobody, made)).toMatch(
+  const made = createFixture();
+  const nobody = await expectFailure(made, ["status"], 3, /start one:\n {6}\S+ up --id 1/);
+  expect(normalizeOutput(nobody, made)).toMatch(
     /^error: cannot reach cluster "raft": no node responded within T\n It is safe to retry\.\n Searched for nodes by multicast.* from A\.B\.C\.D/,
   );
 
@@ -228,9 +228,9 @@ it("raft status has five states", async () => {
 });
 
 it("raft send prints a receipt for each entry, and says when one was already there", async () => {
-  const made = await cluster(3);
+  const made = await startCluster(3);
   const send = async (...words: string[]) =>
-    golden((await made.must(["send", ...words])).replaceAll("\n", "|"), made);
+    normalizeOutput((await made.mustRun(["send", ...words])).replaceAll("\n", "|"), made);
   const receipt = "term \\d+, committed in T, stored on nodes \\d(, \\d)? and \\d";
   const first = await send("Nova entrada de log");
   expect(first).toMatch(new RegExp(`^\\d+ ${receipt}\\|$`));
@@ -244,7 +244,7 @@ it("raft send prints a receipt for each entry, and says when one was already the
   );
   const many = await made.run(["send", "-q", "-"], { stdin: "x\n".repeat(1000) });
   expect(many).toMatchObject({ code: 0, stdout: "" });
-  expect(golden(many.stderr, made)).toBe(
+  expect(normalizeOutput(many.stderr, made)).toBe(
     `Appended 1000 entries at indexes ${index + 4} to ${index + 1003} in T.`,
   );
 });

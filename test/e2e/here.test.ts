@@ -7,23 +7,27 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { lockHolder } from "../../src/storage/directory/lock.ts";
 import { boundSocket } from "../support/sockets.ts";
 import {
-  cluster,
-  refused,
-  type Running,
+  startCluster,
+  expectFailure,
+  type RunningProcess,
   type RunOptions,
-  type World,
-  world,
+  type ProcessFixture,
+  createFixture,
 } from "../support/e2e/cluster-fixture.ts";
 
 /** A founded cluster of one node. */
-async function alone(made: World, name: string, ...flags: string[]): Promise<Running> {
+async function alone(
+  made: ProcessFixture,
+  name: string,
+  ...flags: string[]
+): Promise<RunningProcess> {
   const node = made.up(1, "--size", "1", "--cluster", name, ...flags);
   await node.ready();
   return node;
 }
 
 /** What a command says that starts nodes in the background; they end with the test. */
-async function detached(made: World, words: readonly string[], options: RunOptions = {}) {
+async function detached(made: ProcessFixture, words: readonly string[], options: RunOptions = {}) {
   const { stdout, stderr } = await made.run(["up", ...words, "-d"], options);
   const pid = Number(stdout);
   onTestFinished(() => void process.kill(pid, "SIGTERM"));
@@ -32,27 +36,27 @@ async function detached(made: World, words: readonly string[], options: RunOptio
 
 describe("clusters on one machine", () => {
   it("are not mixed up by commands side by side, all listed, and asked for when several run", async () => {
-    const made = world({ env: { RAFT_CLUSTER: "" } });
+    const made = createFixture({ env: { RAFT_CLUSTER: "" } });
     for (const name of ["old-1", "old-2"]) await (await alone(made, name)).stop();
     await alone(made, "one");
     // No look at a directory is taken for a node that runs there.
     await Promise.all(
-      Array.from({ length: 12 }, () => made.must(["leader", "--wait", "--timeout", "20s"])),
+      Array.from({ length: 12 }, () => made.mustRun(["leader", "--wait", "--timeout", "20s"])),
     );
     await alone(made, "two");
-    expect(await made.must(["clusters"])).toMatch(/^one .*\n.*^two /ms);
+    expect(await made.mustRun(["clusters"])).toMatch(/^one .*\n.*^two /ms);
     const address = expect.stringMatching(/^127\.0\.0\.1:\d+$/);
     const nodes = [{ id: 1, address, userHost: expect.stringMatching(/^ana@/) }];
-    expect(JSON.parse(await made.must(["clusters", "--json"]))).toEqual({
+    expect(JSON.parse(await made.mustRun(["clusters", "--json"]))).toEqual({
       clusters: ["one", "two"].map((cluster) =>
         expect.objectContaining({ cluster, auth: "none", nodes }),
       ),
     });
-    await refused(made, ["leader"], 2, /Choose one with --cluster one or --cluster two/);
+    await expectFailure(made, ["leader"], 2, /Choose one with --cluster one or --cluster two/);
   });
 
   it("are none for a program that hears none", async () => {
-    const { code, stdout, stderr } = await world().run(["clusters", "--json"]);
+    const { code, stdout, stderr } = await createFixture().run(["clusters", "--json"]);
     expect([code, stderr]).toEqual([3, ""]);
     expect(JSON.parse(stdout)).toEqual({
       error: "no cluster was discovered on this network",
@@ -63,37 +67,37 @@ describe("clusters on one machine", () => {
 
 describe("the nodes of this machine", () => {
   it("of one cluster are stopped together, and wiped together then", async () => {
-    const made = world();
+    const made = createFixture();
     await alone(made, "other");
     const nodes = made.start(["up", "--local", "3"]);
     await nodes.ready();
     const advice =
       /^error: cannot wipe: nodes 1, 2 and 3 are running on this machine\n +Stop them first:\n +\S+ stop all --cluster \S+\n$/;
-    await refused(made, ["wipe", "all", "--yes"], 8, advice);
+    await expectFailure(made, ["wipe", "all", "--yes"], 8, advice);
     const stopped = await made.run(["stop", "all"]);
     expect(stopped.stderr).toMatch(
       /^Stopped nodes 1, 2 and 3\.\nwarning: the cluster has lost its quorum/,
     );
     // The next start finds the directory free.
-    expect(lockHolder(made.dataOf(2))).toBe(null);
+    expect(lockHolder(made.dataDirOf(2))).toBe(null);
     expect((await nodes.exited).code).toBe(0);
     const wiped = await made.run(["wipe", "all", "--yes"]);
     expect(wiped.stderr.match(/^Wiped node \d of cluster /gm)).toHaveLength(3);
-    await made.must(["send", "x", "--cluster", "other"]);
+    await made.mustRun(["send", "x", "--cluster", "other"]);
   });
 
   it.each(["1", "leader"])("determine the cluster of `raft stop %s`", async (target) => {
-    const made = world({ env: { RAFT_CLUSTER: "" } });
+    const made = createFixture({ env: { RAFT_CLUSTER: "" } });
     const node = await alone(made, made.cluster);
-    await made.must(["stop", target]);
+    await made.mustRun(["stop", target]);
     expect((await node.exited).code).toBe(0);
   });
 
   it("are stopped wherever their data is, without the key that they lack; nothing is wrong when none runs", async () => {
-    const made = world();
+    const made = createFixture();
     const silent = await alone(made, made.cluster);
     const keyFile = ["--key-file", join(made.directory, "raft.key")];
-    await made.must(["key", "new", ...keyFile]);
+    await made.mustRun(["key", "new", ...keyFile]);
     const stop = async (...words: string[]) => (await made.run(["stop", ...words])).stderr;
     expect(await stop("1", ...keyFile)).toMatch(/^Stopped node 1\.\n/);
     expect((await silent.exited).code).toBe(0);
@@ -103,9 +107,9 @@ describe("the nodes of this machine", () => {
   });
 
   it("that are suspended hide neither who was stopped nor what that means", async () => {
-    const made = await cluster(3);
+    const made = await startCluster(3);
     // Without its leader a cluster has no majority that could be taken away.
-    await made.must(["transfer-leader", "1"]);
+    await made.mustRun(["transfer-leader", "1"]);
     await made.node(2).pause();
     const { code, stderr } = await made.run(["stop", "all"]);
     expect(code).toBe(4);
@@ -115,52 +119,57 @@ describe("the nodes of this machine", () => {
     const again = await made.run(["stop", "all", "--json"]);
     const error = expect.stringContaining("node 2 gracefully because it is suspended");
     expect(JSON.parse(again.stdout)).toMatchObject({ ids: [], error });
-    await made.must(["stop", "2", "--kill"]);
+    await made.mustRun(["stop", "2", "--kill"]);
   });
 
   it("were last used when their logs were last written to, not when they were started", async () => {
-    const made = await cluster(1);
+    const made = await startCluster(1);
     await made.node(1).kill();
     // As if it had run for two days since its start.
     const last = new Date(Date.now() + 2 * 86_400_000);
-    utimesSync(join(made.dataOf(1), "0000000001.log"), last, last);
+    utimesSync(join(made.dataDirOf(1), "0000000001.log"), last, last);
     const day = `[Ll]ast used:? ${last.getDate()} ${last.toLocaleString("en", { month: "short" })} `;
     for (const command of [["status"], ["wipe", "1"]])
       expect((await made.run(command)).stderr).toMatch(new RegExp(day));
-    await made.again(1).waitForLine(new RegExp(`${day}\\d\\d:\\d\\d\\)`));
+    await made.restart(1).waitForLine(new RegExp(`${day}\\d\\d:\\d\\d\\)`));
   });
 });
 
 describe("a node in the background", () => {
   it("that may not start says why, and the log of the one that runs stays as it is", async () => {
-    const made = world();
+    const made = createFixture();
     const alone = ["--id", "1", "--size", "1"];
     // It names the program as it was typed, in quotes once.
     const within = ["bash", "-c", 'exec -a "/my lab/raft" "$0" "$@"'];
-    const { pid } = await detached(made, alone, { within });
-    await made.must(["leader", "--wait", "--timeout", "10s"]);
-    const log = () => readFileSync(`${made.dataOf(1)}.log`, "utf8");
+    const { pid } = await detached(made, alone, { wrapper: within });
+    await made.mustRun(["leader", "--wait", "--timeout", "10s"]);
+    const log = () => readFileSync(`${made.dataDirOf(1)}.log`, "utf8");
     const before = log();
     expect(before).toContain('    "/my lab/raft" key new');
     expect(before).toMatch(/To stop this node:\n.* stop 1\b/);
-    await refused(made, ["up", ...alone, "-d"], 8, `already running on this machine (PID ${pid}`);
+    await expectFailure(
+      made,
+      ["up", ...alone, "-d"],
+      8,
+      `already running on this machine (PID ${pid}`,
+    );
     // No terminal of its own is there to hang up.
     process.kill(pid, "SIGHUP");
-    await made.must(["send", "after"]);
+    await made.mustRun(["send", "after"]);
     expect(log()).toBe(before);
   });
 
   it("is left to itself when it takes part, with what it said until then", async () => {
-    const made = world();
+    const made = createFixture();
     const waiting = await detached(made, ["--id", "2"]);
     expect(waiting.stderr).toMatch(/[Ww]aiting for nodes 1 and 3 to start/);
     const named = ["--cluster", `${made.cluster}-3`];
     expect((await detached(made, ["--local", "3", ...named])).stderr).toMatch(/\bready:/);
-    await made.must(["leader", ...named]);
+    await made.mustRun(["leader", ...named]);
   });
 
   it("that fails, at once or late, shows its last words", async () => {
-    const made = world();
+    const made = createFixture();
     const taken = await boundSocket();
     onTestFinished(() => void taken.close());
     const directory = join(made.directory, "data");
@@ -176,6 +185,6 @@ describe("a node in the background", () => {
       ["--port", String(taken.address().port)],
       ["--data-dir", directory],
     ])
-      await refused(made, ["up", "--id", "2", "-d", ...flags], 8, ended);
+      await expectFailure(made, ["up", "--id", "2", "-d", ...flags], 8, ended);
   });
 });

@@ -1,12 +1,12 @@
 /** What HTTP clients see when the cluster is unavailable, trimmed or replaced. */
 
 import { describe, expect, it } from "vitest";
-import { cluster, until, world } from "../support/e2e/cluster-fixture.ts";
+import { startCluster, until, createFixture } from "../support/e2e/cluster-fixture.ts";
 import { startGateway, startWithGateway } from "../support/e2e/http-fixture.ts";
 
 describe("during an outage, the gateway", () => {
   it("ends follow streams, and advises only retries that can finish", async () => {
-    const made = await cluster(1);
+    const made = await startCluster(1);
     const { api } = await startGateway(made, "--timeout", "2s");
     const { index } = await api.post("before");
     const stream = api.follow(index);
@@ -25,12 +25,12 @@ describe("during an outage, the gateway", () => {
 
     made.node(1).resume();
     await until("the retry succeeds", async () => (await api.post("keyed", key)).status === 200);
-    expect((await made.must(["log", "--raw"])).match(/keyed/g)).toHaveLength(1);
+    expect((await made.mustRun(["log", "--raw"])).match(/keyed/g)).toHaveLength(1);
     await api.follow(index + 1).waitFor("keyed");
   });
 
   it("responds to pending appends when it is stopped", async () => {
-    const made = await cluster(1);
+    const made = await startCluster(1);
     const { api, gateway } = await startGateway(made, "--timeout", "60s");
     await api.post("before");
     await made.node(1).pause();
@@ -46,13 +46,13 @@ describe("during an outage, the gateway", () => {
 
 describe("after a restore", () => {
   it("the old gateway fails, and readers of a new one cross the index gap", async () => {
-    const made = await cluster(1);
+    const made = await startCluster(1);
     const { api: old } = await startGateway(made);
     const { index } = await old.post("old entry");
     const oldId = (await old.fetch("/log")).headers.get("raft-cluster-id") ?? "";
-    await made.must(["backup", "backup"]);
+    await made.mustRun(["backup", "backup"]);
     await made.node(1).stop();
-    await made.must(["restore", "backup", "--id", "1", "--data-dir", "restored"]);
+    await made.mustRun(["restore", "backup", "--id", "1", "--data-dir", "restored"]);
     const { api } = await startWithGateway(made, "--data-dir", "restored");
     const added = await api.post("new entry");
     expect(added.index).toBeGreaterThan(1e9);
@@ -77,17 +77,17 @@ describe("after a restore", () => {
     await until("the old gateway has noticed", async () => (await old.status("/log")) === 409);
     expect(await old.post("misdirected")).toMatchObject({ status: 409, clusterReplaced: true });
     expect(await old.status("/readyz")).toBe(409);
-    expect(await made.must(["log", "--raw"])).toBe("old entry\nnew entry\n");
+    expect(await made.mustRun(["log", "--raw"])).toBe("old entry\nnew entry\n");
   });
 });
 
 describe("after a trim", () => {
   it("GET /log starts at the oldest entry, and trimmed entries are gone", async () => {
-    const made = world();
+    const made = createFixture();
     const { api } = await startWithGateway(made);
     const first = await api.post("first");
     const second = await api.post("second");
-    await made.must(["trim", "--before", String(second.index), "--yes"]);
+    await made.mustRun(["trim", "--before", String(second.index), "--yes"]);
     expect(await (await api.fetch("/log")).text()).toMatch(/^\{.*"second"\}\n$/);
     expect(await api.status(`/log/${first.index}`)).toBe(410);
     expect(await api.status(`/log?from=${first.index}&follow=1`)).toBe(410);

@@ -2,15 +2,15 @@
 
 import { describe, expect, it } from "vitest";
 import { childPids, isAlive, noProcReason, processUse } from "../bench/process-use.ts";
-import { onTerminal, until, world } from "../support/e2e/cluster-fixture.ts";
-import { Api, gatewayPid, startWithGateway } from "../support/e2e/http-fixture.ts";
+import { runInTerminal, until, createFixture } from "../support/e2e/cluster-fixture.ts";
+import { GatewayClient, gatewayPid, startWithGateway } from "../support/e2e/http-fixture.ts";
 
 const noProc = noProcReason();
 if (noProc !== null) console.warn(`skipped: the gateway's process (${noProc})`);
 
 describe.skipIf(noProc !== null)("the gateway's process", () => {
   it("keeps a flood of pipelined requests away from the node", async () => {
-    const made = world();
+    const made = createFixture();
     const { api, node } = await startWithGateway(made);
     const before = processUse(node.pid).cpuSeconds;
     const request = "GET /metrics HTTP/1.1\r\nHost: x\r\n";
@@ -21,7 +21,7 @@ describe.skipIf(noProc !== null)("the gateway's process", () => {
   });
 
   it("is restarted after a crash, and reports a frozen node as not live", async () => {
-    const { api, node } = await startWithGateway(world());
+    const { api, node } = await startWithGateway(createFixture());
     const first = gatewayPid(node);
     process.kill(first, "SIGKILL");
     await node.waitForLine(/the HTTP gateway was killed by SIGKILL; it will be restarted/);
@@ -40,18 +40,18 @@ describe.skipIf(noProc !== null)("the gateway's process", () => {
   it.each(["SIGKILL", "SIGTERM"] as const)(
     "neither blocks nor outlives a node that gets %s, even if it is stopped",
     async (signal) => {
-      const made = world();
+      const made = createFixture();
       const { node } = await startWithGateway(made);
       const pid = gatewayPid(node);
       process.kill(pid, "SIGSTOP");
-      await made.must(["send", "while the gateway is stopped"]);
+      await made.mustRun(["send", "while the gateway is stopped"]);
       expect(await node.stop(signal)).toBe(signal === "SIGTERM" ? 0 : null);
       await until("the gateway has exited", () => !isAlive(pid));
     },
   );
 
   it("bounds the memory of unfinished uploads, and recovers without a restart", async () => {
-    const { api, node } = await startWithGateway(world());
+    const { api, node } = await startWithGateway(createFixture());
     const pids = [node.pid, ...childPids(node.pid)];
     const memory = (): number => pids.reduce((sum, pid) => sum + processUse(pid).rssBytes, 0);
     const before = memory();
@@ -76,7 +76,7 @@ describe.skipIf(noProc !== null)("the gateway's process", () => {
   });
 
   it("disconnects clients that do not read large responses if memory is short", async () => {
-    const { api } = await startWithGateway(world());
+    const { api } = await startWithGateway(createFixture());
     // JSON makes each of these bytes six times as large, which no socket buffer holds.
     const { index } = await api.post(new Uint8Array(1 << 20));
     const path = `/log?from=${index}`;
@@ -90,9 +90,9 @@ describe.skipIf(noProc !== null)("the gateway's process", () => {
   });
 
   it("drains and exits with the nodes of --local on Ctrl-C", async () => {
-    const made = world();
-    const api = await Api.onFreePort();
-    const terminal = onTerminal(made, ["up", "--local", "1", "--http", String(api.port)]);
+    const made = createFixture();
+    const api = await GatewayClient.onFreePort();
+    const terminal = runInTerminal(made, ["up", "--local", "1", "--http", String(api.port)]);
     await until(terminal.text, () => terminal.text().includes("ready:"));
     const { index } = await api.post("hello");
     const stream = api.follow(index);
@@ -109,7 +109,7 @@ describe.skipIf(noProc !== null)("the gateway's process", () => {
 
 describe("a graceful stop", () => {
   it.each(["a signal", "raft stop"])("by %s responds to every appended request", async (how) => {
-    const made = world();
+    const made = createFixture();
     const { api, node } = await startWithGateway(made);
     const acknowledged: string[] = [];
     const unknown: string[] = [];
@@ -126,10 +126,10 @@ describe("a graceful stop", () => {
     });
     await until("the senders are running", () => acknowledged.length > 200);
     if (how === "a signal") node.signal("SIGTERM");
-    else await made.must(["stop", "1", "--timeout", "20s"]);
+    else await made.mustRun(["stop", "1", "--timeout", "20s"]);
     await Promise.all([...senders, node.exited]);
-    await made.again(1).ready();
-    const logged = (await made.must(["log", "--raw"])).trimEnd().split("\n");
+    await made.restart(1).ready();
+    const logged = (await made.mustRun(["log", "--raw"])).trimEnd().split("\n");
     const known = logged.filter((body) => !unknown.includes(body));
     expect(known.toSorted()).toEqual(acknowledged.toSorted());
   });

@@ -7,16 +7,22 @@ import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { noProcReason } from "../bench/process-use.ts";
-import { refused, Running, until, World, world } from "../support/e2e/cluster-fixture.ts";
-import { Api, startWithGateway } from "../support/e2e/http-fixture.ts";
+import {
+  expectFailure,
+  RunningProcess,
+  until,
+  ProcessFixture,
+  createFixture,
+} from "../support/e2e/cluster-fixture.ts";
+import { GatewayClient, startWithGateway } from "../support/e2e/http-fixture.ts";
 import { lan, noLanReason } from "../support/e2e/lan-fixture.ts";
 
 const NDJSON = { "content-type": "application/x-ndjson" };
 
-let made: World;
-let api: Api;
+let made: ProcessFixture;
+let api: GatewayClient;
 beforeAll(async () => {
-  made = new World();
+  made = new ProcessFixture();
   ({ api } = await startWithGateway(made));
 });
 afterAll(() => made.end());
@@ -50,7 +56,7 @@ describe("the gateway", () => {
     }
     const chunked = "Transfer-Encoding: chunked\r\n\r\n2\r\naf\r\n3\r\nter\r\n0\r\n\r\n";
     await api.exchange(`${head}Connection: close\r\n${chunked}`);
-    expect(await made.must(["log", "--raw", "--from", String(index)])).toBe("before\nafter\n");
+    expect(await made.mustRun(["log", "--raw", "--from", String(index)])).toBe("before\nafter\n");
   });
 
   it.each([
@@ -116,22 +122,22 @@ describe("GET /log/INDEX", () => {
 });
 
 /** Runs curl in the network namespace of `node`, and returns its output. */
-async function curlOn(node: Running, args: readonly string[], input = ""): Promise<string> {
+async function curlOn(node: RunningProcess, args: readonly string[], input = ""): Promise<string> {
   const command = ["nsenter", `--net=/proc/${node.pid}/ns/net`, "curl", "-s", "--noproxy", "*"];
   return Bun.spawn([...command, ...args], { stdin: new Blob([input]) }).stdout.text();
 }
 
 describe("--http-token-file", () => {
   const bearer = { authorization: "Bearer s3cret" };
-  const writeToken = ({ directory }: World, text = "s3cret\n"): string => {
+  const writeToken = ({ directory }: ProcessFixture, text = "s3cret\n"): string => {
     writeFileSync(join(directory, "token"), text, { mode: 0o600 });
     return join(directory, "token");
   };
 
   it("is recommended for a keyed cluster, and then protects everything but monitoring", async () => {
-    const keyed = world();
+    const keyed = createFixture();
     const keyFile = ["--key-file", "raft.key"];
-    await keyed.must(["key", "new", ...keyFile]);
+    await keyed.mustRun(["key", "new", ...keyFile]);
     const { node: unprotected } = await startWithGateway(keyed, ...keyFile);
     await unprotected.waitForLine(
       /WARN {2}\[http\.insecure\] every user .* without the cluster key/,
@@ -145,16 +151,21 @@ describe("--http-token-file", () => {
     for (const path of ["/log", `/log/${index}`, "/leader", "/cluster"])
       expect([await guarded.status(path), await guarded.status(path, bearer)]).toEqual([401, 200]);
     expect(await guarded.status("/metrics")).toBe(200);
-    expect(await keyed.must(["log", "--raw", ...keyFile])).toBe("secret\n");
+    expect(await keyed.mustRun(["log", "--raw", ...keyFile])).toBe("secret\n");
     expect(node.lines.join("\n")).not.toMatch(/http\.insecure|s3cret/);
   });
 
   it("must name a file with a token", async () => {
-    const own = world();
+    const own = createFixture();
     const up = ["up", "--id", "1", "--http-token-file"];
-    await refused(own, [...up, writeToken(own)], 2, /no effect without --http/);
-    await refused(own, [...up, "missing", "--http", "1"], 2, /does not exist/);
-    await refused(own, ["http", "1", "--http-token-file", writeToken(own, "\n")], 2, /one line/);
+    await expectFailure(own, [...up, writeToken(own)], 2, /no effect without --http/);
+    await expectFailure(own, [...up, "missing", "--http", "1"], 2, /does not exist/);
+    await expectFailure(
+      own,
+      ["http", "1", "--http-token-file", writeToken(own, "\n")],
+      2,
+      /one line/,
+    );
   });
 
   it.skipIf(noNamespace !== null)("serves other machines at the printed addresses", async () => {
@@ -210,10 +221,10 @@ for (const [name, { args, configuration }] of Object.entries(proxies)) {
   if (program === null) console.warn(`skipped: the gateway behind ${name} (it is not installed)`);
 
   it.skipIf(program === null)(`${name} forwards appends, reads and follow streams`, async () => {
-    const proxy = await Api.onFreePort();
+    const proxy = await GatewayClient.onFreePort();
     const file = join(made.directory, `${name}.conf`);
     writeFileSync(file, configuration(proxy.port));
-    const running = new Running(spawn(program!, args(file), { stdio: "pipe" }));
+    const running = new RunningProcess(spawn(program!, args(file), { stdio: "pipe" }));
     onTestFinished(() => running.kill());
     if (name === "haproxy") await running.waitForLine(/Health check .* succeeded.* code: 200/);
     await proxy.ready();

@@ -10,17 +10,23 @@ import { HttpClient } from "../bench/against/http-client.ts";
 import { freePorts } from "../bench/free-ports.ts";
 import { LibraryLoad } from "../bench/library-load.ts";
 import { processUse } from "../bench/process-use.ts";
-import { refused, Running, until, World, world } from "../support/e2e/cluster-fixture.ts";
+import {
+  expectFailure,
+  RunningProcess,
+  until,
+  ProcessFixture,
+  createFixture,
+} from "../support/e2e/cluster-fixture.ts";
 import { gatewayPid, startWithGateway } from "../support/e2e/http-fixture.ts";
 
 const GO = 'echo "$0" >a.go && go build -o a a.go && exec ./a';
 const NDJSON = { "content-type": "application/x-ndjson" };
 
-let made: World;
+let made: ProcessFixture;
 let port = 0;
 let log = "";
 beforeAll(async () => {
-  made = new World();
+  made = new ProcessFixture();
   [port = 0] = await freePorts(1);
   log = `http://127.0.0.1:${port}/log`;
   made.up(1, "--http", String(port));
@@ -44,7 +50,7 @@ describe("the programs in `raft help http`", () => {
 
   const hasCurl = Bun.which("curl") !== null;
   it.skipIf(!hasCurl)("print what the guide shows, for every curl command", async () => {
-    const fresh = world();
+    const fresh = createFixture();
     const { api } = await startWithGateway(fresh);
     const sessions = text.toString().match(/(?<=^```console\n)[^]*?(?=^```)/gm) ?? [];
     const examples = [...sessions.join("").matchAll(/^\$ (.*(?:\n {4}.*)*)\n([^$]*)/gm)];
@@ -77,7 +83,9 @@ describe("the programs in `raft help http`", () => {
     if (isMissing) console.warn(`skipped: the program in ${heading} (there is no ${command} here)`);
     it.skipIf(isMissing)(`${heading} adds an entry and is told of the next one`, async () => {
       const [first = "", ...rest] = run(programOf(heading));
-      const running = new Running(spawn(first, rest, { cwd: made.directory, stdio: "pipe" }));
+      const running = new RunningProcess(
+        spawn(first, rest, { cwd: made.directory, stdio: "pipe" }),
+      );
       onTestFinished(() => running.kill());
       await running.waitForLine(/entry['"]: ?['"]hello from/, 60_000);
       await post(`for ${heading}`);
@@ -91,13 +99,13 @@ describe("a program", () => {
     const key = { "idempotency-key": "invoice 17" };
     const first = await post("paid", key);
     expect(first).toMatchObject({ status: 200, duplicate: false });
-    await made.must(["transfer-leader"]);
+    await made.mustRun(["transfer-leader"]);
     expect(await post("paid", key)).toEqual({ ...first, duplicate: true });
     expect(await post("paid twice", key)).toMatchObject({ status: 422 });
     const { index } = first;
     expect(await post("late", {}, "?if-last=1")).toMatchObject({ status: 412, lastIndex: index });
     expect(await (await fetch(`${log}/${index}`)).text()).toBe("paid");
-    expect(await made.must(["log", "--from", String(index)])).toBe(`${index}  paid\n`);
+    expect(await made.mustRun(["log", "--from", String(index)])).toBe(`${index}  paid\n`);
   });
 
   it("asks through raft http where no node runs", async () => {
@@ -111,7 +119,7 @@ describe("a program", () => {
     expect(await told("/leader")).toMatchObject(await made.leader());
     expect((await fetch(`${base}/readyz`)).status).toBe(200);
     expect((await fetch(`${base}/status`)).status).toBe(404);
-    await refused(made, ["http", String(other)], 8, /the port is already in use/);
+    await expectFailure(made, ["http", String(other)], 8, /the port is already in use/);
     expect(await gateway.stop("SIGINT")).toBe(130);
     const mistyped = made.start(["http", String(other), "--cluster", `${made.cluster}x`]);
     await mistyped.waitForLine(/cannot reach cluster/);
@@ -232,9 +240,11 @@ it("no node ends because its port is taken, or all descriptors by connections", 
   const [taken = 0] = await freePorts(1);
   const other = createServer();
   await new Promise<void>((resolve) => other.listen(taken, "127.0.0.1", () => resolve()));
-  const own = world();
+  const own = createFixture();
   const within = prlimit === null ? [] : [prlimit, "--nofile=1000"];
-  const running = own.start(["up", "--id", "1", "--size", "1", "--http", `${taken}`], { within });
+  const running = own.start(["up", "--id", "1", "--size", "1", "--http", `${taken}`], {
+    wrapper: within,
+  });
   await running.waitForLine(/cannot start the HTTP gateway .* already in use/);
   await running.ready();
   await new Promise<void>((resolve) => other.close(() => resolve()));
@@ -243,7 +253,7 @@ it("no node ends because its port is taken, or all descriptors by connections", 
   expect(answer.status).toBe(200);
   const silent = Array.from({ length: 3_000 }, () => raw("GET /log HTT", taken));
   await until("many are connected", () => silent.filter((each) => !each.connecting).length > 1_000);
-  await own.must(["send", "goes on"]);
+  await own.mustRun(["send", "goes on"]);
   for (const each of silent) each.destroy();
   const livez = () => fetch(`http://127.0.0.1:${taken}/livez`).catch(() => null);
   await until("the gateway responds again", async () => (await livez())?.ok);

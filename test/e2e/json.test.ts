@@ -1,7 +1,7 @@
 /** Programs read what `--json` prints by what `--help` says of it. */
 import { expect, it } from "vitest";
 import { COMMAND_NAMES, loadCommand } from "../../src/cli/registry.ts";
-import { cluster } from "../support/e2e/cluster-fixture.ts";
+import { startCluster } from "../support/e2e/cluster-fixture.ts";
 
 /** Each command that takes --json, with the words that make it print; the last ends the node. */
 const TYPED: Readonly<Record<string, readonly string[]>> = {
@@ -25,20 +25,20 @@ const TYPED: Readonly<Record<string, readonly string[]>> = {
 const LIKE_ONCE = ["lock", "consume"];
 
 it("every field that --json prints stands in --help, and no other", async () => {
-  const made = await cluster(1);
+  const made = await startCluster(1);
   const commands = await Promise.all(COMMAND_NAMES.map(loadCommand));
   const withJson = commands.flatMap((command) => (command?.args["json"] ? [command.name] : []));
   expect([...Object.keys(TYPED), ...LIKE_ONCE].toSorted()).toEqual(withJson.toSorted());
-  await made.must(["once", "a job", "--", "true"]);
+  await made.mustRun(["once", "a job", "--", "true"]);
   // A refusal tells what a program needs to try again.
-  await made.must(["send", "first"]);
+  await made.mustRun(["send", "first"]);
   const refused = await made.run(["send", "--if-last", "0", "--json", "late"]);
   expect(refused.code).toBe(8);
   const { lastIndex } = JSON.parse(refused.stdout) as { lastIndex: number };
-  await made.must(["send", "--if-last", String(lastIndex), "in time"]);
+  await made.mustRun(["send", "--if-last", String(lastIndex), "in time"]);
   for (const [name, words] of Object.entries(TYPED)) {
-    const [line = ""] = (await made.must([name, "--json", ...words])).split("\n");
-    const help = await made.must([name, "--help"]);
+    const [line = ""] = (await made.mustRun([name, "--json", ...words])).split("\n");
+    const help = await made.mustRun([name, "--help"]);
     const [, wrapped = ""] = /\nJSON fields \(--json\):\n +(.*?)\n\n/s.exec(help) ?? [];
     const said = wrapped.replace(/\s+/g, " ");
     expect(`${name} ${said}`).toBe(`${name} ${shapeOf(JSON.parse(line))}`);

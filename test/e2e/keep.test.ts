@@ -2,24 +2,24 @@
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { cluster, parseLog, refused, until } from "../support/e2e/cluster-fixture.ts";
+import { startCluster, parseLog, expectFailure, until } from "../support/e2e/cluster-fixture.ts";
 
 /** Segments of a short log have 4 MiB. */
 const ENTRY = "x".repeat(900_000);
 
 it("lets the oldest entries go, everywhere and for good, and nobody skips them", async () => {
-  const made = await cluster(3);
+  const made = await startCluster(3);
   const client = await made.client({ timeoutMs: 20_000 });
   const sent: number[] = [];
   while (sent.length < 20) sent.push((await client.send(ENTRY)).index);
   const everything =
     /^Retention policy: unlimited .*\nThe log covers indexes 1 to \d+ \(18 MB on each node\)/;
-  expect(await made.must(["retention"])).toMatch(everything);
+  expect(await made.mustRun(["retention"])).toMatch(everything);
   const deletion = /delete all log entries before index \d+ \(written on /;
-  const question = await refused(made, ["retention", "5MB"], 2, deletion);
+  const question = await expectFailure(made, ["retention", "5MB"], 2, deletion);
   expect(question).toMatch(/^This will permanently delete .*\nerror: [^]* retention .*--yes/);
   const done = /^Retention policy: keep up to 5 MB\.\nEntries before index \d+ have been trimmed/;
-  expect(await made.must(["retention", "5MB", "--yes"])).toMatch(done);
+  expect(await made.mustRun(["retention", "5MB", "--yes"])).toMatch(done);
   const firstOf = async (): Promise<number | null> => {
     const firsts = new Set((await client.status()).nodes.map(({ firstIndex }) => firstIndex));
     const [first = null] = firsts;
@@ -27,14 +27,14 @@ it("lets the oldest entries go, everywhere and for good, and nobody skips them",
   };
   const first = await until("each node has let them go", firstOf);
   const sizes = (): number[] =>
-    readdirSync(made.dataOf(1)).map((name) => statSync(join(made.dataOf(1), name)).size);
+    readdirSync(made.dataDirOf(1)).map((name) => statSync(join(made.dataDirOf(1), name)).size);
   await until("there is room again", () => sizes().reduce((sum, size) => sum + size) < 18e6);
 
-  const shown = parseLog(await made.must(["log", "--json"]));
+  const shown = parseLog(await made.mustRun(["log", "--json"]));
   expect(shown.map(({ index }) => index)).toEqual(sent.filter((index) => index >= first));
   const told = `cannot read from index 2: entries before index ${first} have been trimmed`;
-  await refused(made, ["log", "--from", "2"], 8, told);
-  await refused(
+  await expectFailure(made, ["log", "--from", "2"], 8, told);
+  await expectFailure(
     made,
     ["trim", "--before", "4711", "--yes"],
     8,
@@ -42,11 +42,11 @@ it("lets the oldest entries go, everywhere and for good, and nobody skips them",
   );
 
   await made.node(1).kill();
-  await made.again(1).ready();
+  await made.restart(1).ready();
   // A new leader trims at the boundaries of its own segments, so it may trim a little more.
   expect(await until("node 1 is back", firstOf)).toBeGreaterThanOrEqual(first);
   await Promise.all([2, 3].map((id) => made.node(id).kill()));
-  await refused(
+  await expectFailure(
     made,
     ["retention", "unlimited"],
     4,
@@ -55,22 +55,22 @@ it("lets the oldest entries go, everywhere and for good, and nobody skips them",
 });
 
 it("trims once, only after confirmation, and leaves the retention policy unchanged", async () => {
-  const made = await cluster(1);
-  await made.must(["retention", "30d"]);
+  const made = await startCluster(1);
+  await made.mustRun(["retention", "30d"]);
   const { index } = await (await made.client()).send(["first", "second", "third"]);
   const trim = ["trim", "--before", String(index + 2)];
-  await refused(
+  await expectFailure(
     made,
     trim,
     2,
     `permanently delete all log entries before index ${index + 2} (written `,
   );
-  expect(await made.must(["log", "--raw"])).toBe("first\nsecond\nthird\n");
+  expect(await made.mustRun(["log", "--raw"])).toBe("first\nsecond\nthird\n");
 
-  expect(await made.must([...trim, "--yes"])).toContain(`before index ${index + 2} have been`);
-  expect(await made.must(["log", "--raw"])).toBe("third\n");
+  expect(await made.mustRun([...trim, "--yes"])).toContain(`before index ${index + 2} have been`);
+  expect(await made.mustRun(["log", "--raw"])).toBe("third\n");
   // A repeated trim deletes nothing, so it needs no confirmation.
-  const repeated: unknown = JSON.parse(await made.must([...trim, "--json"]));
+  const repeated: unknown = JSON.parse(await made.mustRun([...trim, "--json"]));
   expect(repeated).toMatchObject({ first: index + 2, bytes: null, ageMs: 30 * 86_400_000 });
-  expect(await made.must(["retention", "unlimited"])).toMatch(/^Retention policy: unlimited/);
+  expect(await made.mustRun(["retention", "unlimited"])).toMatch(/^Retention policy: unlimited/);
 });

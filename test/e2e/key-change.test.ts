@@ -2,16 +2,16 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { cluster, refused, world } from "../support/e2e/cluster-fixture.ts";
+import { startCluster, expectFailure, createFixture } from "../support/e2e/cluster-fixture.ts";
 
 const FORMER = /^former .*\n/m;
 
 it("changes its key node by node, and every send in between succeeds", async () => {
-  const made = await cluster(3);
+  const made = await startCluster(3);
   const path = join(made.directory, "raft.key");
   const env: Record<string, string> = {};
   let sent = 0;
-  const send = () => made.must(["send", `entry ${++sent}`], { env });
+  const send = () => made.mustRun(["send", `entry ${++sent}`], { env });
   const restartAll = async (): Promise<void> => {
     for (const id of made.ids) {
       await made.node(id).stop();
@@ -30,7 +30,9 @@ it("changes its key node by node, and every send in between succeeds", async () 
     expect(stderr).toMatch(
       /\n1\. Copy [^]*\n2\. Restart [^]*\n3\. Copy [^]*\n4\. Delete .*"former"/,
     );
-    expect(await made.must(["key", "show", "--key-file", path])).toContain("rotation in progress");
+    expect(await made.mustRun(["key", "show", "--key-file", path])).toContain(
+      "rotation in progress",
+    );
     // The health check in the steps must work as printed, before any node has the new key.
     const [, check = ""] = /^ +\S+ (status --check.*)$/m.exec(stderr) ?? [];
     await made.runUntil(check.split(" "), 0);
@@ -42,13 +44,18 @@ it("changes its key node by node, and every send in between succeeds", async () 
     await restartAll();
   }
   expect((await made.run(["send", "x", "--timeout", "1s"])).code).not.toBe(0);
-  const log = await made.must(["log", "--raw"], { env });
+  const log = await made.mustRun(["log", "--raw"], { env });
   expect(log).toBe(Array.from({ length: sent }, (_, at) => `entry ${at + 1}\n`).join(""));
 });
 
 it("rejects the former spelling of key rotate, and writes no key", async () => {
-  const made = world();
+  const made = createFixture();
   const path = join(made.directory, "raft.key");
-  await refused(made, ["key", "new", "--add", "--key-file", path], 2, /Did you mean .*key rotate/);
+  await expectFailure(
+    made,
+    ["key", "new", "--add", "--key-file", path],
+    2,
+    /Did you mean .*key rotate/,
+  );
   expect(existsSync(path)).toBe(false);
 });

@@ -6,7 +6,7 @@ import { describe, expect, it } from "vitest";
 import { lockOwnerPid } from "../../src/os/process.ts";
 import { openRealDisk } from "../../src/os/real-disk.ts";
 import { freePorts } from "../bench/free-ports.ts";
-import { refused, until, world } from "../support/e2e/cluster-fixture.ts";
+import { expectFailure, until, createFixture } from "../support/e2e/cluster-fixture.ts";
 
 const isRoot = process.getuid?.() === 0;
 if (!isRoot) console.warn("skipped: files of another user (needs root)");
@@ -21,28 +21,28 @@ function attributesOf(path: string): string {
 
 describe("key rotation", () => {
   it("writes through symbolic and hard links, and preserves a read-only mode", async () => {
-    const machine = world();
+    const machine = createFixture();
     const path = join(machine.directory, "raft.key");
-    await machine.must(["key", "new", "--key-file", path]);
+    await machine.mustRun(["key", "new", "--key-file", path]);
     fs.chmodSync(path, 0o440);
     fs.symlinkSync(path, `${path}.symbolic`);
     fs.linkSync(path, `${path}.hard`);
     const before = attributesOf(path);
-    await machine.must(["key", "rotate", "--key-file", `${path}.symbolic`]);
+    await machine.mustRun(["key", "rotate", "--key-file", `${path}.symbolic`]);
     expect(fs.lstatSync(`${path}.symbolic`).isSymbolicLink()).toBe(true);
     expect(fs.readFileSync(`${path}.hard`, "utf8")).toMatch(/\nformer \w{64}\n$/);
     expect(attributesOf(path)).toBe(before);
   });
 
   it("keeps clients running from an open cluster through two keys", async () => {
-    const machine = world();
+    const machine = createFixture();
     const [nodes = "", clients = ""] = ["config", "clients"].map((name) => {
       fs.mkdirSync(join(machine.directory, name, "raft"), { recursive: true });
       return join(machine.directory, name, "raft");
     });
     const withClientKey = { env: { XDG_CONFIG_HOME: join(machine.directory, "clients") } };
     const [port, nodePort] = await freePorts(2);
-    await machine.founded(1, "--http", String(nodePort));
+    await machine.bootstrap(1, "--http", String(nodePort));
     // An entry from `send -` has no newline, and the test sees only complete lines.
     const consumer = machine.start(["consume", "consumer", "--", "sh", "-c", "cat; echo"]);
     // A new consumer starts at the end of the log, so it must exist before the first entry.
@@ -66,14 +66,14 @@ describe("key rotation", () => {
     };
     const restart = async (): Promise<void> => {
       await machine.node(1).stop();
-      await machine.again(1).ready();
+      await machine.restart(1).ready();
     };
     await expectWorking("open");
     for (const stage of ["first key", "second key"]) {
       const path = join(nodes, "raft.key");
-      await machine.must(["key", "rotate", "--key-file", path]);
+      await machine.mustRun(["key", "rotate", "--key-file", path]);
       await restart();
-      await machine.must(["key", "client"]);
+      await machine.mustRun(["key", "client"]);
       fs.copyFileSync(join(nodes, "client.key"), join(clients, "raft.key"));
       fs.writeFileSync(path, fs.readFileSync(path, "utf8").replace(/^former .*\n/m, ""));
       await restart();
@@ -82,15 +82,15 @@ describe("key rotation", () => {
     // The holder can release its lock only if it has followed the rotations.
     holder.end();
     expect((await holder.exited).code).toBe(0);
-    await machine.must(["lock", "--no-wait", "service", "--", "true"]);
+    await machine.mustRun(["lock", "--no-wait", "service", "--", "true"]);
   });
 });
 
 describe.skipIf(!isRoot)("commands run as root", () => {
   it("preserve the owner of a key file, and give client.key the same one", async () => {
-    const machine = world();
+    const machine = createFixture();
     const path = join(machine.directory, "raft.key");
-    const key = (...words: string[]) => machine.must(["key", ...words, "--key-file", path]);
+    const key = (...words: string[]) => machine.mustRun(["key", ...words, "--key-file", path]);
     await key("new");
     fs.chownSync(path, USER, GROUP);
     fs.chmodSync(path, 0o640);
@@ -102,19 +102,19 @@ describe.skipIf(!isRoot)("commands run as root", () => {
   });
 
   it("leave no file of their own in another user's directory", async () => {
-    const machine = world();
+    const machine = createFixture();
     const home = join(machine.directory, "home");
     fs.mkdirSync(home);
     fs.chownSync(home, USER, GROUP);
     const data = ["--data-dir", join(home, "data", "1")];
     const run = async (...words: string[]): Promise<void> => {
-      await machine.must(words);
+      await machine.mustRun(words);
       const names = fs.readdirSync(home, { recursive: true, encoding: "utf8" });
       const others = names.filter((name) => fs.statSync(join(home, name)).uid !== USER);
       expect(others, words.join(" ")).toEqual([]);
     };
     await run("key", "new", "--key-file", join(home, "raft.key"));
-    await machine.founded(1, ...data);
+    await machine.bootstrap(1, ...data);
     await run("backup", join(home, "backups", "raft"));
     await machine.node(1).stop();
     await run("recover", "--yes", ...data);
@@ -124,7 +124,7 @@ describe.skipIf(!isRoot)("commands run as root", () => {
   });
 
   it.each(["an empty file", "a device"])("write no key through a link to %s", async (kind) => {
-    const machine = world();
+    const machine = createFixture();
     const [home = "", target = ""] = ["home", "target"].map((name) =>
       join(machine.directory, name),
     );
@@ -142,12 +142,12 @@ describe.skipIf(!isRoot)("commands run as root", () => {
   });
 
   it("neither change a file nor signal a process that a link in the data leads to", async () => {
-    const machine = world();
-    await machine.founded(1);
+    const machine = createFixture();
+    await machine.bootstrap(1);
     const data = join(machine.directory, "data");
     fs.mkdirSync(data);
     fs.chownSync(data, USER, GROUP);
-    const lock = join(machine.dataOf(1), "lock");
+    const lock = join(machine.dataDirOf(1), "lock");
     fs.symlinkSync(lock, join(data, "link"));
     expect(() => openRealDisk(data, false).open("link", false)).toThrow(/ELOOP/);
     if (process.platform !== "linux") return;
@@ -155,18 +155,18 @@ describe.skipIf(!isRoot)("commands run as root", () => {
   });
 
   it("neither write a key into another user's empty file nor follow a planted link", async () => {
-    const machine = world();
+    const machine = createFixture();
     fs.chmodSync(machine.directory, 0o1777);
     const planted = join(machine.directory, "raft.key");
     fs.writeFileSync(planted, "");
     fs.chownSync(planted, USER, GROUP);
-    await refused(machine, ["key", "rotate", "--key-file", planted], 8, "already exists");
+    await expectFailure(machine, ["key", "rotate", "--key-file", planted], 8, "already exists");
 
-    await machine.founded(1);
+    await machine.bootstrap(1);
     await machine.node(1).stop();
-    fs.chownSync(machine.dataOf(1), USER, GROUP);
+    fs.chownSync(machine.dataDirOf(1), USER, GROUP);
     const target = join(machine.directory, "target");
-    fs.symlinkSync(target, join(machine.dataOf(1), "wiping"));
+    fs.symlinkSync(target, join(machine.dataDirOf(1), "wiping"));
     await machine.run(["wipe", "--yes"]);
     expect(fs.existsSync(target)).toBe(false);
   });

@@ -5,7 +5,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
-import { cluster, sleep, until, world } from "../support/e2e/cluster-fixture.ts";
+import { startCluster, sleep, until, createFixture } from "../support/e2e/cluster-fixture.ts";
 import { boundSocket } from "../support/sockets.ts";
 import { temporaryFolder } from "../support/temporary-directory.ts";
 
@@ -35,17 +35,17 @@ if (python === undefined)
 
 describe.skipIf(python === undefined)("a client that was written from CLIENT.md", () => {
   it.each(["an open cluster", "a client's key"])("appends and reads with %s", async (how) => {
-    const made = world();
+    const made = createFixture();
     const isOpen = how === "an open cluster";
     const flags = isOpen ? [] : ["--key-file", join(made.directory, "raft.key")];
     if (!isOpen) {
-      await made.must(["key", "new", "--cluster", made.cluster, ...flags]);
-      await made.must(["key", "client", ...flags]);
+      await made.mustRun(["key", "new", "--cluster", made.cluster, ...flags]);
+      await made.mustRun(["key", "client", ...flags]);
     }
-    await made.founded(3, ...flags);
+    await made.bootstrap(3, ...flags);
     // Whoever does not lead is asked first, and names the leader.
     const [, ...followers] = await made.roles();
-    const status = await made.must(["status", ...flags]);
+    const status = await made.mustRun(["status", ...flags]);
     const addresses = followers.map(
       (id) => new RegExp(`^ *${id} .*?(\\S+:\\d+)`, "m").exec(status)?.[1] ?? "",
     );
@@ -55,12 +55,12 @@ describe.skipIf(python === undefined)("a client that was written from CLIENT.md"
     const run = spawnSync(python as string, words, { encoding: "utf8", timeout: 30_000 });
     expect(run.stderr).toBe("");
     expect(run.stdout).toMatch(/^\d+ olá\n$/);
-    expect(await made.must(["log", "--raw", ...flags])).toBe("olá\n");
+    expect(await made.mustRun(["log", "--raw", ...flags])).toBe("olá\n");
   });
 });
 
 it("RaftClient sends, reads, follows until it is told to stop, asks, and stops the leader", async () => {
-  const client = await (await cluster(3)).client({ timeoutMs: 10_000 });
+  const client = await (await startCluster(3)).client({ timeoutMs: 10_000 });
   const together = await client.send(["a", "b"]);
   expect(together).toMatchObject({ count: 2, duplicate: false });
   expect(together.persistedOn.length).toBeGreaterThanOrEqual(2);
@@ -88,7 +88,7 @@ it("RaftClient sends, reads, follows until it is told to stop, asks, and stops t
 });
 
 it("a program that was busy for longer than its timeout gets the receipt that has come meanwhile", async () => {
-  const made = await cluster(1);
+  const made = await startCluster(1);
   const client = await made.client();
   await client.send("first");
   await made.node(1).pause();

@@ -2,8 +2,8 @@
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { isAlive } from "../bench/process-use.ts";
-import { cluster, onTerminal, until } from "../support/e2e/cluster-fixture.ts";
-import { linesOf } from "../support/e2e/lock-writer.ts";
+import { startCluster, runInTerminal, until } from "../support/e2e/cluster-fixture.ts";
+import { readLines } from "../support/e2e/lock-writer.ts";
 
 const CTRL_S = "\u0013";
 
@@ -12,14 +12,14 @@ const STUBBORN = 'trap "" TERM; echo $$ >>"$0"; exec sleep 600';
 
 describe.skipIf(process.platform !== "linux")("the watchdog", () => {
   it("kills the command although a terminal is stopped or an entry is not read", async () => {
-    const made = await cluster(1);
+    const made = await startCluster(1);
     const files = ["stopped", "unread"].map((name) => join(made.directory, name));
     const [stopped = "", unread = ""] = files;
-    const terminal = onTerminal(made, ["lock", "stopped", "--", "sh", "-c", STUBBORN, stopped]);
+    const terminal = runInTerminal(made, ["lock", "stopped", "--", "sh", "-c", STUBBORN, stopped]);
     // The entry is larger than a pipe's buffer.
-    await made.must(["send", "-"], { stdin: "x".repeat(500_000) });
+    await made.mustRun(["send", "-"], { stdin: "x".repeat(500_000) });
     made.start(["consume", "unread", "--from", "1", "--", "sh", "-c", STUBBORN, unread]);
-    const pids = await Promise.all(files.map((file) => until("it runs", () => linesOf(file)[0])));
+    const pids = await Promise.all(files.map((file) => until("it runs", () => readLines(file)[0])));
 
     terminal.type(CTRL_S);
     await made.node(1).pause();
@@ -28,7 +28,7 @@ describe.skipIf(process.platform !== "linux")("the watchdog", () => {
   });
 
   it("kills the command although the watchdog itself has received SIGSTOP", async () => {
-    const made = await cluster(1);
+    const made = await startCluster(1);
     const script = "echo $PPID $$; exec sleep 600";
     const holder = made.start(["lock", "stopped", "--", "sh", "-c", script]);
     const [line = ""] = await holder.waitForLine(/^\d+ \d+$/);
@@ -44,7 +44,7 @@ describe.skipIf(process.platform !== "linux")("the watchdog", () => {
 
 describe.skipIf(process.platform !== "linux")("raft lock --restart", () => {
   it("runs the command again after an outage, but not in a recovered cluster", async () => {
-    const made = await cluster(1);
+    const made = await startCluster(1);
     const command = ["sh", "-c", 'echo "$RAFT_LOCK_TOKEN"; exec sleep 600'];
     const service = made.start(["lock", "api", "--restart", "--", ...command]);
     await until("the command runs", () => service.stdoutLines.length === 1);
@@ -58,8 +58,8 @@ describe.skipIf(process.platform !== "linux")("raft lock --restart", () => {
     expect(second).toBeGreaterThan(first);
 
     await made.node(1).stop();
-    await made.must(["recover", "--yes"]);
-    await made.again(1).ready();
+    await made.mustRun(["recover", "--yes"]);
+    await made.restart(1).ready();
     expect((await service.exited).code).toBe(125);
     expect(service.stderrLines.join("\n")).toMatch(/restored|recovered|replaced/);
   });

@@ -5,8 +5,8 @@ import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { constants } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { executable, until, World } from "../support/e2e/cluster-fixture.ts";
-import { linesOf } from "../support/e2e/lock-writer.ts";
+import { executable, until, ProcessFixture } from "../support/e2e/cluster-fixture.ts";
+import { readLines } from "../support/e2e/lock-writer.ts";
 
 const missing = ["bash", "flock", "timeout", "perl"].filter((tool) => Bun.which(tool) === null);
 const isSupported = process.platform === "linux" && missing.length === 0;
@@ -14,11 +14,11 @@ if (!isSupported) console.warn("skipped: needs Linux with bash, flock, timeout a
 const hasStrace = Bun.which("strace") !== null;
 if (!hasStrace) console.warn("skipped: a kernel without close_range (needs strace)");
 
-let made: World;
+let made: ProcessFixture;
 let names = 0;
 beforeAll(async () => {
-  made = new World();
-  await made.founded(1);
+  made = new ProcessFixture();
+  await made.bootstrap(1);
 });
 afterAll(() => made.end());
 
@@ -195,7 +195,7 @@ describe.skipIf(!isSupported)("a signal to raft lock", () => {
     const holder = made.start(["lock", "busy", "--", "sleep", "600"]);
     await holder.waitForLine(/^Acquired lock/);
     const within = ["bash", "-c", `trap '' INT; exec "$0" "$@"`];
-    const waiting = made.start(["lock", "busy", "--", "true"], { within });
+    const waiting = made.start(["lock", "busy", "--", "true"], { wrapper: within });
     await waiting.waitForLine(/^Waiting for lock/);
     waiting.signal("SIGINT");
     waiting.signal("SIGWINCH");
@@ -270,7 +270,7 @@ describe.skipIf(!isSupported)("background processes", () => {
       { sleep 0.2; echo "deliver $entry" >>log; } &`;
     const words = ["consume", "mailer", "--from", String(index), "--", "sh", "-c", script];
     const running = made.start(words, { cwd });
-    await until("four lines are written", () => linesOf(join(cwd, "log")).length === 4);
+    await until("four lines are written", () => readLines(join(cwd, "log")).length === 4);
     const log = readFileSync(join(cwd, "log"), "utf8");
     expect(log).toBe("start one\ndeliver one\nstart two\ndeliver two\n");
     running.signal("SIGUSR1");

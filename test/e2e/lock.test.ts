@@ -4,21 +4,27 @@ import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import {
-  cluster,
+  startCluster,
   executable,
-  onTerminal,
-  refused,
-  type Running,
+  runInTerminal,
+  expectFailure,
+  type RunningProcess,
   sleep,
 } from "../support/e2e/cluster-fixture.ts";
-import { parseLog, until, World } from "../support/e2e/cluster-fixture.ts";
-import { linesOf, signalAt, startWriter, tokensOf, WRITER } from "../support/e2e/lock-writer.ts";
+import { parseLog, until, ProcessFixture } from "../support/e2e/cluster-fixture.ts";
+import {
+  readLines,
+  signalProcessChain,
+  startWriter,
+  readTokens,
+  WRITER_SCRIPT,
+} from "../support/e2e/lock-writer.ts";
 
 /** One node: on a busy machine three would elect now and then, and that is another test. */
-let made: World;
+let made: ProcessFixture;
 beforeAll(async () => {
-  made = new World();
-  await made.founded(1);
+  made = new ProcessFixture();
+  await made.bootstrap(1);
   // Some seconds later nobody can tell how this one ended.
   const killed = made.start(["once", "killed", "-v", "--", "sleep", "1"]);
   await killed.waitForLine(/Running the command "sleep"/);
@@ -32,14 +38,14 @@ type Harm = [how: string, places: readonly number[], signal: NodeJS.Signals];
 /** Two want the same lock, and something happens to the processes of the first one. */
 async function goesOn(...[how, places, signal]: Harm): Promise<void> {
   const first = startWriter(made, how);
-  const token = await until("the first one writes", () => tokensOf(made, how)[0]);
+  const token = await until("the first one writes", () => readTokens(made, how)[0]);
   const second = startWriter(made, how);
   await second.waitForLine(/^Waiting for lock .* ana@\S+ has held since .* token \d+\)\.$/);
   expect(first.isRunning, first.lines.join("\n")).toBe(true);
-  signalAt(first.pid, places, signal);
-  await until("the second one writes", () => tokensOf(made, how).at(-1) !== token);
+  signalProcessChain(first.pid, places, signal);
+  await until("the second one writes", () => readTokens(made, how).at(-1) !== token);
   await sleep(300);
-  const tokens = tokensOf(made, how);
+  const tokens = readTokens(made, how);
   expect(tokens).toEqual(tokens.toSorted((a, b) => a - b));
   await second.kill();
 }
@@ -57,9 +63,9 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
   ])("that %s: another one begins after 5 s, and never beside it", goesOn);
 
   it("goes on while another node is elected, and ends its command when none is left", async () => {
-    const three = await cluster(3);
+    const three = await startCluster(3);
     const running = startWriter(three, "steady");
-    const written = (): number[] => tokensOf(three, "steady");
+    const written = (): number[] => readTokens(three, "steady");
     await until("it writes", () => written()[0]);
     await three.node((await three.leader()).id).kill();
     // Before that it would have been ended if nobody had confirmed the lock since.
@@ -78,7 +84,7 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
   it("that waits for one whose holder waits for its own does so until somebody ends one", async () => {
     const go = join(made.directory, "go");
     const script = 'until [ -e "$0" ]; do sleep 0.05; done; exec "$@"';
-    const both = (one: string, other: string): Running => {
+    const both = (one: string, other: string): RunningProcess => {
       const inner = [executable, "lock", other, "--", "echo", "has both"];
       return made.start(["lock", one, "--", "sh", "-c", script, go, ...inner]);
     };
@@ -87,7 +93,7 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
     writeFileSync(go, "");
     await Promise.all([left, right].map((each) => each.waitForLine(/^Waiting for lock/)));
     await until("both are listed as waited for", async () => {
-      const listed = (await made.must(["lock"])).match(/^(left|right) .* 1$/gm);
+      const listed = (await made.mustRun(["lock"])).match(/^(left|right) .* 1$/gm);
       return listed?.length === 2;
     });
     expect(await left.stop()).toBe(143);
@@ -108,27 +114,27 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
     const holder = made.start(["lock", "a", "--", "sleep", "100"]);
     await holder.waitForLine(/^Acquired lock/);
     expect(await lock("a", "--no-wait", "--", "true")).toBe(124);
-    expect(await made.must(["lock"])).toMatch(/^NAME .*^a +ana@\S+ +\d+m?s +\d+ +\d/ms);
+    expect(await made.mustRun(["lock"])).toMatch(/^NAME .*^a +ana@\S+ +\d+m?s +\d+ +\d/ms);
     await holder.kill();
   });
 
   it("terminates what a failed command left running, even in another session", async () => {
     const file = join(made.directory, "away");
-    const away = `setsid sh -c '${WRITER}' "$0" & until [ -s "$0" ]; do sleep 0.05; done; exit 3`;
+    const away = `setsid sh -c '${WRITER_SCRIPT}' "$0" & until [ -s "$0" ]; do sleep 0.05; done; exit 3`;
     const { code, stderr } = await made.run(["lock", "away", "--", "sh", "-c", away, file]);
     expect([code, stderr]).toEqual([
       3,
       expect.stringMatching(/"sh" failed, so its background processes are being terminated/),
     ]);
-    const before = linesOf(file).length;
+    const before = readLines(file).length;
     await sleep(200);
-    expect([before > 0, linesOf(file).length]).toEqual([true, before]);
+    expect([before > 0, readLines(file).length]).toEqual([true, before]);
   });
 
   it("gives the command the terminal: it can ask for a password, and has Ctrl-C once", async () => {
     const script =
       'trap "echo interrupted" INT; read -r word </dev/tty; echo "heard $word"; read -r x';
-    const { child, text, type } = onTerminal(made, ["lock", "tty", "--", "sh", "-c", script]);
+    const { child, text, type } = runInTerminal(made, ["lock", "tty", "--", "sh", "-c", script]);
     await until("it runs", () => text().includes('Running the command "sh"'));
     await sleep(300);
     type("secret\n");
@@ -140,16 +146,16 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
   });
 
   it("protects a log from whoever had the lock before", async () => {
-    await made.must(["lock", "vip", "--", executable, "send", "mine"]);
+    await made.mustRun(["lock", "vip", "--", executable, "send", "mine"]);
     const env = { RAFT_LOCK: "vip", RAFT_LOCK_TOKEN: "1" };
-    await refused(
+    await expectFailure(
       made,
       ["send", "late"],
       8,
       /requires a lock that has been lost\n +Currently, lock "vip" has no holder\.\n +This command was started under lock "vip"/,
       { env },
     );
-    expect(await made.must(["log", "--raw", "-n", "1"])).toBe("mine\n");
+    expect(await made.mustRun(["log", "--raw", "-n", "1"])).toBe("mine\n");
   });
 });
 
@@ -161,7 +167,7 @@ function exampleOf(text: string, first: string): string {
 
 describe.skipIf(Bun.which("python3") === null)("the programs of raft help locks", () => {
   it("do what they are for", async () => {
-    const manual = await made.must(["help", "locks"]);
+    const manual = await made.mustRun(["help", "locks"]);
     // A crontab looks for commands in /usr/bin and /bin only.
     expect(manual).not.toMatch(/\* {2}raft /);
     const bin = join(made.directory, "bin");
@@ -174,17 +180,17 @@ describe.skipIf(Bun.which("python3") === null)("the programs of raft help locks"
     await running.kill();
     // Larger than a pipe holds, for a command that reads it and for one that does not.
     const entry = "x".repeat(500_000);
-    await made.must(["send", "-"], { stdin: entry });
-    const from = String(parseLog(await made.must(["log", "--json", "-n", "1"]))[0]?.index);
+    await made.mustRun(["send", "-"], { stdin: entry });
+    const from = String(parseLog(await made.mustRun(["log", "--json", "-n", "1"]))[0]?.index);
     const script = exampleOf(manual, "#!/bin/sh");
     const each = made.start(["consume", "files", "--from", from, "--", "sh", "-c", script], {
       env,
     });
     const file = join(made.directory, "entries", from);
-    await until("it is written", () => linesOf(file)[0] === entry);
+    await until("it is written", () => readLines(file)[0] === entry);
     const unread = ["sh", "-c", `echo >${file}-deaf`];
     const deaf = made.start(["consume", "deaf", "--from", from, "--", ...unread]);
-    await until("it is over", async () => /^deaf .* 0$/m.test(await made.must(["consume"])));
+    await until("it is over", async () => /^deaf .* 0$/m.test(await made.mustRun(["consume"])));
     await Promise.all([each.kill(), deaf.kill()]);
   });
 });
@@ -195,7 +201,7 @@ describe.skipIf(process.platform === "win32")("raft once", () => {
     const job = ["once", "backup 1", "--", "sh", "-c", 'echo ran >>"$0"; exit 3', file];
     const ends = await Promise.all([made.run(job), made.run(job), made.run(job)]);
     expect(ends.map(({ code }) => code).toSorted((a, b) => (a ?? 9) - (b ?? 9))).toEqual([0, 0, 3]);
-    expect(linesOf(file)).toEqual(["ran"]);
+    expect(readLines(file)).toEqual(["ran"]);
     expect(await made.run(["once", "--", "sh", "x"])).toMatchObject({ code: 2 });
     const { stdout, stderr } = await until("the list reports a job without contact", async () => {
       const listed = await made.run(["once"]);
@@ -211,7 +217,7 @@ describe.skipIf(process.platform === "win32")("raft once", () => {
     expect(await forget("once", "backup 1")).toMatchObject({ code: 8 });
     expect(await forget("consume", "killed")).toMatchObject({ code: 8 });
     expect(await forget("once", "killed")).toMatchObject({ code: 0 });
-    expect(await made.must(["once", "killed", "--", "echo", "again"])).toBe("again\n");
+    expect(await made.mustRun(["once", "killed", "--", "echo", "again"])).toBe("again\n");
   });
 });
 
@@ -221,26 +227,35 @@ describe.skipIf(process.platform !== "linux")("raft consume", () => {
     const file = join(made.directory, "each");
     const add = 'echo "$RAFT_INDEX $(cat)" >>"$0"';
     const each = ["consume", "list", "--from", "1", "--", "sh", "-c", add, file];
-    await made.must(["send", ...entries.slice(0, 3)]);
+    await made.mustRun(["send", ...entries.slice(0, 3)]);
     const first = made.start(each);
-    await until("three are done", () => linesOf(file).at(-1)?.endsWith("entry 3"));
+    await until("three are done", () => readLines(file).at(-1)?.endsWith("entry 3"));
     await first.kill();
-    await made.must(["send", ...entries.slice(3)]);
+    await made.mustRun(["send", ...entries.slice(3)]);
     const second = made.start(each);
-    await until("all are done", () => linesOf(file).at(-1)?.endsWith("entry 6"));
+    await until("all are done", () => readLines(file).at(-1)?.endsWith("entry 6"));
     // An entry whose command was killed is given again.
-    const done = [...new Set(linesOf(file).filter((line) => line.includes("entry ")))];
+    const done = [...new Set(readLines(file).filter((line) => line.includes("entry ")))];
     const order = done.map((line) => Number(line.split(" ")[0]));
     expect(order).toEqual(order.toSorted((a, b) => a - b));
     expect(done.map((line) => line.slice(line.indexOf("entry")))).toEqual(entries);
-    await until("it is caught up", async () => /^list .* 0$/m.test(await made.must(["consume"])));
-    await refused(made, ["consume", "list", "--from", "9999"], 8, /cannot continue at index 9999/);
+    await until("it is caught up", async () =>
+      /^list .* 0$/m.test(await made.mustRun(["consume"])),
+    );
+    await expectFailure(
+      made,
+      ["consume", "list", "--from", "9999"],
+      8,
+      /cannot continue at index 9999/,
+    );
     const { stderr } = await made.run(["consume", "list", "--from", "2"]);
     expect(stderr).toMatch(/^Consumer "list" will continue at index \d{2,}\.\n$/);
-    const { leases } = JSON.parse(await made.must(["consume", "--json"])) as { leases: object[] };
+    const { leases } = JSON.parse(await made.mustRun(["consume", "--json"])) as {
+      leases: object[];
+    };
     const consumer = { name: "list", kind: "consumer", offset: expect.any(Number) };
     expect(leases).toContainEqual(expect.objectContaining(consumer));
-    await refused(
+    await expectFailure(
       made,
       ["consume", "lsit", "--from", "3"],
       8,

@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { type Running, until, world } from "../support/e2e/cluster-fixture.ts";
+import { type RunningProcess, until, createFixture } from "../support/e2e/cluster-fixture.ts";
 
 const JSON_LOGS = { env: { RAFT_LOG_FORMAT: "json", RAFT_TIMEOUT: "30s" } };
 const hasJq = spawnSync("jq", ["--version"]).status === 0;
@@ -22,11 +22,11 @@ function parse(lines: readonly string[]): readonly Logged[] {
   });
 }
 
-function eventsOf(running: Running): readonly unknown[] {
+function eventsOf(running: RunningProcess): readonly unknown[] {
   return parse(running.lines).map(({ event }) => event);
 }
 
-function waitForEvent(running: Running, name: string, term?: number): Promise<Logged> {
+function waitForEvent(running: RunningProcess, name: string, term?: number): Promise<Logged> {
   const find = () =>
     parse(running.lines).find(
       (one) => one["event"] === name && (term === undefined || one["term"] === term),
@@ -36,8 +36,8 @@ function waitForEvent(running: Running, name: string, term?: number): Promise<Lo
 
 describe("JSON logs", () => {
   it("record a crash, an election, a quorum loss, the recovery and who removed a member", async () => {
-    const made = world(JSON_LOGS);
-    await made.founded(3, "--election-timeout", "600ms");
+    const made = createFixture(JSON_LOGS);
+    await made.bootstrap(3, "--election-timeout", "600ms");
     const first = await made.leader();
     await made.node(first.id).kill();
     const second = await made.leader(first.term);
@@ -46,21 +46,21 @@ describe("JSON logs", () => {
     expect(elected).toMatchObject({ level: "info", leader: second.id });
 
     const third = made.ids.find((id) => id !== first.id && id !== second.id) ?? 0;
-    await made.must(["stop", `${third}`]);
+    await made.mustRun(["stop", `${third}`]);
     await made.node(third).exited;
     const lost = await waitForEvent(leader, "quorum.lost");
     expect(lost).toMatchObject({ level: "error", node: second.id, quorum: 2, voters: 3 });
 
     expect(await waitForEvent(leader, "peer.unreachable")).toMatchObject({ peer: first.id });
 
-    const [crashed, stopped] = [made.again(first.id), made.again(third)];
-    await made.healthy();
+    const [crashed, stopped] = [made.restart(first.id), made.restart(third)];
+    await made.waitUntilHealthy();
     expect(await waitForEvent(leader, "quorum.restored")).toMatchObject({ cluster: made.cluster });
     expect(eventsOf(crashed)).toContain("node.unclean_shutdown");
     expect(eventsOf(stopped)).not.toContain("node.unclean_shutdown");
 
     const [, removed = 0, remaining = 0] = await made.roles();
-    await made.must(["members", "remove", `${removed}`]);
+    await made.mustRun(["members", "remove", `${removed}`]);
     await waitForEvent(made.node(remaining), "member.list_changed");
     const all = () => parse(made.starts.flatMap(({ running }) => running.lines));
     await until("the removal is logged", () =>
@@ -92,12 +92,12 @@ describe("JSON logs", () => {
   });
 
   it("name the user who changed the retention policy, trimmed the log or was rejected", async () => {
-    const made = world(JSON_LOGS);
-    await made.founded(1);
+    const made = createFixture(JSON_LOGS);
+    await made.bootstrap(1);
     const node = made.node(1);
-    await made.must(["send", "a", "b", "c"]);
-    await made.must(["trim", "--before", "3", "--yes"]);
-    await made.must(["retention", "30GB", "--yes"]);
+    await made.mustRun(["send", "a", "b", "c"]);
+    await made.mustRun(["trim", "--before", "3", "--yes"]);
+    await made.mustRun(["retention", "30GB", "--yes"]);
     await made.run(["transfer-leader"]);
     const by = expect.stringMatching(/^\S+@\S+$/);
     expect(await waitForEvent(node, "log.trimmed")).toMatchObject({ by, firstIndex: 3 });
@@ -113,26 +113,26 @@ describe("JSON logs", () => {
     const rejected = await waitForEvent(node, "admin.rejected");
     expect(rejected).toMatchObject({ by, level: "warn", action: "leader.transfer_requested" });
 
-    await made.must(["stop", "1", "--kill"]);
+    await made.mustRun(["stop", "1", "--kill"]);
     await node.exited;
-    const unclean = await waitForEvent(made.again(1), "node.unclean_shutdown");
+    const unclean = await waitForEvent(made.restart(1), "node.unclean_shutdown");
     expect(unclean).toMatchObject({ rebooted: false });
   });
 
   it("record from which cluster and up to which index a cluster was restored", async () => {
-    const made = world(JSON_LOGS);
-    await made.founded(1);
+    const made = createFixture(JSON_LOGS);
+    await made.bootstrap(1);
     const { clusterId: originalClusterId } = await waitForEvent(
       made.node(1),
       "bootstrap.completed",
     );
     const { index } = await (await made.client({ timeoutMs: 30_000 })).send("a");
     const backup = join(made.directory, "backup");
-    await made.must(["backup", backup]);
+    await made.mustRun(["backup", backup]);
     await made.node(1).stop();
     expect(eventsOf(made.node(1))).not.toContain("cluster.origin");
 
-    await made.must(["restore", backup, "--id", "2"]);
+    await made.mustRun(["restore", backup, "--id", "2"]);
     const restored = made.up(2);
     const { clusterId } = await waitForEvent(restored, "node.started");
     expect(clusterId).toMatch(/^[\da-f]{32}$/);
@@ -142,7 +142,7 @@ describe("JSON logs", () => {
   });
 
   it("include the gateway, every node of --local, and the error that ends a process", async () => {
-    const made = world(JSON_LOGS);
+    const made = createFixture(JSON_LOGS);
     const taken = Bun.listen({ hostname: "127.0.0.1", port: 0, socket: { data() {} } });
     const local = made.start(["up", "--local", "2", "--http", `${taken.port}`]);
     const ready = () => parse(local.lines).filter(({ event }) => event === "node.ready");
@@ -169,10 +169,10 @@ describe("JSON logs", () => {
 
 describe("text logs", () => {
   it("have a timestamp and a level on every line, and suggest nothing destructive", async () => {
-    const made = world({ env: { TZ: "Asia/Kolkata" } });
-    await made.founded(1);
+    const made = createFixture({ env: { TZ: "Asia/Kolkata" } });
+    await made.bootstrap(1);
     await made.node(1).kill();
-    await made.again(1).ready();
+    await made.restart(1).ready();
     await made.node(1).stop();
     const { lines } = made.node(1);
     for (const line of lines)
@@ -186,12 +186,12 @@ describe("text logs", () => {
   });
 
   it("omit routine events at --log-level warn, also with --detach", async () => {
-    const made = world();
+    const made = createFixture();
     const flags = ["--id", "1", "--size", "1", "--log-level", "warn"];
-    const pid = Number(await made.must(["up", ...flags, "--detach"]));
+    const pid = Number(await made.mustRun(["up", ...flags, "--detach"]));
     try {
-      await made.must(["send", "a", "--timeout", "30s"]);
-      expect(readFileSync(`${made.dataOf(1)}.log`, "utf8")).not.toContain(" INFO ");
+      await made.mustRun(["send", "a", "--timeout", "30s"]);
+      expect(readFileSync(`${made.dataDirOf(1)}.log`, "utf8")).not.toContain(" INFO ");
     } finally {
       process.kill(pid, "SIGKILL");
     }

@@ -1,16 +1,16 @@
 /** `raft members` lists the members and confirms each change. */
 import { expect, it } from "vitest";
-import { cluster, refused, until } from "../support/e2e/cluster-fixture.ts";
+import { startCluster, expectFailure, until } from "../support/e2e/cluster-fixture.ts";
 
 it("lists the members with or without the subcommand, and confirms each change", async () => {
-  const made = await cluster(1);
+  const made = await startCluster(1);
   const list = async (...words: string[]): Promise<Record<string, unknown>[]> =>
-    JSON.parse(await made.must(["members", ...words, "--json"])).members;
+    JSON.parse(await made.mustRun(["members", ...words, "--json"])).members;
   expect(await list("list")).toMatchObject([{ id: 1, member: "voter", role: "leader" }]);
   expect(await list()).toEqual(await list("list"));
   for (const words of [["members", "list"], ["members"]])
-    expect(await made.must(words)).toMatch(/^ID +ROLE .*\n +1 +leader /);
-  await refused(made, ["members", "list", "1"], 2, "does not take a node ID");
+    expect(await made.mustRun(words)).toMatch(/^ID +ROLE .*\n +1 +leader /);
+  await expectFailure(made, ["members", "list", "1"], 2, "does not take a node ID");
 
   made.start(["up", "--id", "2", "--size", "1"]);
   await until("node 2 is discovered", async () => (await list("list")).length === 2);

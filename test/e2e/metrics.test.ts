@@ -5,8 +5,8 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { noProcReason, processUse } from "../bench/process-use.ts";
-import { equalLogs, until, World } from "../support/e2e/cluster-fixture.ts";
-import { Api } from "../support/e2e/http-fixture.ts";
+import { expectEqualLogs, until, ProcessFixture } from "../support/e2e/cluster-fixture.ts";
+import { GatewayClient } from "../support/e2e/http-fixture.ts";
 import { hasPromtool, promtool } from "../support/http/promtool.ts";
 
 const docs = join(import.meta.dirname, "../../src/docs");
@@ -16,12 +16,12 @@ const noProc = noProcReason();
 if (noProc !== null) console.warn(`skipped: the metrics that need /proc (${noProc})`);
 
 // The tests share one cluster. Each test starts the nodes again that it has stopped.
-let made: World;
-const apis = new Map<number, Api>();
+let made: ProcessFixture;
+const apis = new Map<number, GatewayClient>();
 beforeAll(async () => {
-  made = new World();
+  made = new ProcessFixture();
   for (const id of [1, 2, 3]) {
-    apis.set(id, await Api.onFreePort());
+    apis.set(id, await GatewayClient.onFreePort());
     // On a default UDP port, the node would also receive datagrams from other tests.
     const port = String(apis.get(id)!.port);
     made.up(id, "--http", port, "--port", port);
@@ -58,7 +58,7 @@ describe("the metrics of a healthy cluster", () => {
     const lag = last.index - (await client.lease('mail "x"'))!.offset!;
     expect(lag).toBeGreaterThan(0);
     for (const id of made.ids) await expectSoon(id, { [series]: lag });
-    await made.must([...consume, "--delete"]);
+    await made.mustRun([...consume, "--delete"]);
     await until("the series is gone", async () => !(series in (await scrape(1))));
   });
 
@@ -93,7 +93,7 @@ describe("the metrics of a healthy cluster", () => {
   it.skipIf(!hasPromtool)(
     "can be scraped with the configuration in raft help metrics",
     async () => {
-      const help = await made.must(["help", "metrics"]);
+      const help = await made.mustRun(["help", "metrics"]);
       const code = help.replace(/^ {4}/gm, "");
       expect(code).toContain(alerts);
       writeFileSync(join(made.directory, "alerts.yml"), alerts);
@@ -151,7 +151,7 @@ describe("the metrics of a healthy cluster", () => {
 
 describe("the metrics of a failing cluster", () => {
   it("show a crashed voter as soon as raft status does, then its lag, then no leader", async () => {
-    await made.healthy();
+    await made.waitUntilHealthy();
     const client = await made.client({ timeoutMs: 30_000 });
     const [leader, survivor = 0, victim = 0] = await made.roles();
     const lag = `raft_follower_lag_entries{follower="${victim}"}`;
@@ -171,7 +171,7 @@ describe("the metrics of a failing cluster", () => {
 
     await made.node(leader).kill();
     await expectSoon(survivor, { raft_has_leader: 0, raft_voters_reachable: 1 });
-    await Promise.all([leader, victim].map((id) => made.again(id).ready()));
+    await Promise.all([leader, victim].map((id) => made.restart(id).ready()));
     await expectSoon(survivor, { raft_has_leader: 1, raft_voters_reachable: 3 });
   });
 
@@ -183,14 +183,14 @@ describe("the metrics of a failing cluster", () => {
     });
     const client = await made.client({ timeoutMs: 30_000 });
     await client.send("to be corrupted");
-    await equalLogs(made, (await client.send("intact")).index);
+    await expectEqualLogs(made, (await client.send("intact")).index);
     expect(await scrape(2)).toMatchObject({
       ...counts("entries", 0, 0),
       ...counts("header", 0, 0),
     });
     await Promise.all(made.nodes.map((node) => node.stop()));
-    const files = readdirSync(made.dataOf(2)).filter((name) => name.endsWith(".log"));
-    for (const file of files.map((name) => join(made.dataOf(2), name))) {
+    const files = readdirSync(made.dataDirOf(2)).filter((name) => name.endsWith(".log"));
+    for (const file of files.map((name) => join(made.dataDirOf(2), name))) {
       const bytes = readFileSync(file);
       const offset = bytes.indexOf("to be corrupted");
       if (offset < 0) continue;
@@ -198,9 +198,9 @@ describe("the metrics of a failing cluster", () => {
       for (const at of [40, offset]) bytes[at]! ^= 4;
       writeFileSync(file, bytes, { flag: "r+" });
     }
-    made.again(2);
+    made.restart(2);
     await expectSoon(2, { ...counts("entries", 1, 0), ...counts("header", 1, 1) });
-    await Promise.all([1, 3].map((id) => made.again(id).ready()));
+    await Promise.all([1, 3].map((id) => made.restart(id).ready()));
     await expectSoon(2, counts("entries", 1, 1));
   });
 
@@ -208,7 +208,7 @@ describe("the metrics of a failing cluster", () => {
     expect(await scrape(1)).toMatchObject({ raft_first_index: 1 });
     const client = await made.client({ timeoutMs: 30_000 });
     const { index } = await client.send("retained");
-    await made.must(["trim", "--before", String(index), "--yes"]);
+    await made.mustRun(["trim", "--before", String(index), "--yes"]);
     await expectSoon(1, { raft_first_index: index });
   });
 });

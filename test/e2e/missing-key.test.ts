@@ -2,22 +2,30 @@
 import { copyFileSync, mkdirSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { refused, waitForText, type World, world } from "../support/e2e/cluster-fixture.ts";
+import {
+  expectFailure,
+  waitForText,
+  type ProcessFixture,
+  createFixture,
+} from "../support/e2e/cluster-fixture.ts";
 
 /** Returns a machine on which only a key file can name the cluster. */
-function machine(beside?: World): World {
-  return world({ env: { RAFT_CLUSTER: "", RAFT_TIMEOUT: "20s" }, ...(beside && { beside }) });
+function machine(beside?: ProcessFixture): ProcessFixture {
+  return createFixture({
+    env: { RAFT_CLUSTER: "", RAFT_TIMEOUT: "20s" },
+    ...(beside && { sameNetworkAs: beside }),
+  });
 }
 
-function keyPath(made: World): string {
+function keyPath(made: ProcessFixture): string {
   const path = join(made.directory, "config", "raft", "raft.key");
   mkdirSync(dirname(path), { recursive: true });
   return path;
 }
 
-async function machineWithKey(): Promise<World> {
+async function machineWithKey(): Promise<ProcessFixture> {
   const made = machine();
-  await made.must(["key", "new", "--cluster", "prod", "--key-file", keyPath(made)]);
+  await made.mustRun(["key", "new", "--cluster", "prod", "--key-file", keyPath(made)]);
   return made;
 }
 
@@ -40,22 +48,26 @@ describe("a node that was started without the key", () => {
     const stop = await keyless.run(["stop", "3", "--timeout", "2s"]);
     expect(stop.stderr).toContain('a node 3 of cluster "raft" is running on this machine');
     expect(stop.stderr).not.toContain("safe to retry");
-    await refused(keyless, ["stop"], 2, / stop 3 --cluster raft$/m);
-    await keyless.must(suggested("stop", stop.stderr));
+    await expectFailure(keyless, ["stop"], 2, / stop 3 --cluster raft$/m);
+    await keyless.mustRun(suggested("stop", stop.stderr));
     await third.exited;
-    await keyless.again(3).ready();
-    expect(keyless.printed()).not.toContain("storage.other_data_found");
+    await keyless.restart(3).ready();
+    expect(keyless.formatNodeOutput()).not.toContain("storage.other_data_found");
   });
 });
 
 describe("raft restore on a machine without the key", () => {
   /** Backs up a cluster that has a key and one entry, and stops it. */
-  async function lostCluster(): Promise<{ lost: World; backup: string; restore: string[] }> {
+  async function lostCluster(): Promise<{
+    lost: ProcessFixture;
+    backup: string;
+    restore: string[];
+  }> {
     const lost = await machineWithKey();
     const backup = join(lost.directory, "backup");
     await lost.up(1, "--size", "1").ready();
-    await lost.must(["send", "precious"]);
-    await lost.must(["backup", backup]);
+    await lost.mustRun(["send", "precious"]);
+    await lost.mustRun(["backup", backup]);
     await lost.node(1).stop();
     return { lost, backup, restore: ["restore", backup, "--id", "1"] };
   }
@@ -65,17 +77,17 @@ describe("raft restore on a machine without the key", () => {
     const fresh = machine(lost);
     await fresh.up(1, "--cluster", "prod").waitForLine(/waiting for nodes 2 and 3/);
     const running = /node 1 \(ana@\S+, [\d.]+\) is already running .*\n.* not been bootstrapped/;
-    await refused(fresh, restore, 8, running);
+    await expectFailure(fresh, restore, 8, running);
     await fresh.node(1).stop();
-    const notEmpty = await refused(fresh, restore, 8, /which has no entries/);
-    await fresh.must([...suggested("wipe", notEmpty), "--yes"]);
+    const notEmpty = await expectFailure(fresh, restore, 8, /which has no entries/);
+    await fresh.mustRun([...suggested("wipe", notEmpty), "--yes"]);
 
     const { stdout, stderr } = await fresh.run(restore);
     expect(stdout).toMatch(/new cluster "prod" \(ID \w+\)\. It has no authentication\./);
     expect(stderr).toMatch(/^warning: no cluster key was found/);
-    await fresh.must([...suggested("key", stderr), "--key-file", keyPath(fresh)]);
+    await fresh.mustRun([...suggested("key", stderr), "--key-file", keyPath(fresh)]);
     await fresh.start(suggested("up", stdout)).ready();
-    expect(await fresh.must(["log", "--raw"])).toBe("precious\n");
+    expect(await fresh.mustRun(["log", "--raw"])).toBe("precious\n");
 
     const withKey = await lost.run([...restore, "--cluster", "trial"]);
     expect(withKey.stdout).toContain(`authenticate with the key in ${keyPath(lost)}.`);
@@ -86,7 +98,7 @@ describe("raft restore on a machine without the key", () => {
     const { lost, backup, restore } = await lostCluster();
     rmSync(join(backup, "cluster-name"));
     const fresh = machine(lost);
-    const start = suggested("up", await fresh.must(restore));
+    const start = suggested("up", await fresh.mustRun(restore));
     expect(start).toEqual(["up", "--id", "1", "--cluster", "raft"]);
 
     copyFileSync(keyPath(lost), keyPath(fresh));
@@ -94,6 +106,6 @@ describe("raft restore on a machine without the key", () => {
     await waitForText(empty, /data of node 1 of cluster "raft"\n.*\n.* up --id 1 --cluster raft$/m);
     await empty.stop();
     await fresh.start(start).ready();
-    expect(await fresh.must(["log", "--raw", "--cluster", "raft"])).toBe("precious\n");
+    expect(await fresh.mustRun(["log", "--raw", "--cluster", "raft"])).toBe("precious\n");
   });
 });

@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { noteIfSlow } from "../support/speed.ts";
 import { sleep, until } from "../support/e2e/cluster-fixture.ts";
-import { found, lan, type Machine, noLanReason } from "../support/e2e/lan-fixture.ts";
+import { bootstrapLan, lan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 
 /** Two seconds, and what a busy machine adds to it. */
 const WAIT_AIM_MS = 5_000;
@@ -11,10 +11,10 @@ const WAIT_AIM_MS = 5_000;
 const AFTER_MS = 2_500;
 
 interface Stage {
-  readonly leader: Machine;
-  readonly others: readonly Machine[];
+  readonly leader: LanHost;
+  readonly others: readonly LanHost[];
   /** Where entries are sent and followed. */
-  readonly client: Machine;
+  readonly client: LanHost;
 }
 
 interface Change {
@@ -22,7 +22,7 @@ interface Change {
   /** The client is on the machine of a follower; otherwise on one of its own. */
   readonly isWithNode?: boolean;
   /** Before anything runs. */
-  readonly prepare?: (machines: readonly Machine[]) => void;
+  readonly prepare?: (machines: readonly LanHost[]) => void;
   readonly change: (stage: Stage) => void | Promise<void>;
 }
 
@@ -31,7 +31,7 @@ const CHANGES: readonly Change[] = [
     what: "one machine after another gets another address, the client's too",
     change: async ({ leader, others, client }) => {
       for (const [at, machine] of [leader, ...others, client].entries()) {
-        machine.renumber(`10.77.0.${101 + at}`);
+        machine.changeAddress(`10.77.0.${101 + at}`);
         await sleep(1_000);
       }
     },
@@ -39,31 +39,31 @@ const CHANGES: readonly Change[] = [
   {
     what: "the leader's cable is moved to another port",
     change: ({ leader }) => {
-      leader.plug(false);
-      leader.addCable("10.77.0.101");
+      leader.setLinkUp(false);
+      leader.addInterface("10.77.0.101");
     },
   },
   {
     what: "of the leader's two cables the one in use dies",
     prepare: (machines) => {
-      for (const [at, machine] of machines.entries()) machine.addCable(`10.77.0.${101 + at}`);
+      for (const [at, machine] of machines.entries()) machine.addInterface(`10.77.0.${101 + at}`);
     },
-    change: ({ leader }) => leader.plug(false),
+    change: ({ leader }) => leader.setLinkUp(false),
   },
   {
     // Nobody reaches a node elsewhere that never asked: clients talk to the one beside them.
     what: "firewalls that drop what is unasked come up on all machines",
     isWithNode: true,
     change: ({ leader, others }) => {
-      for (const machine of [leader, ...others]) machine.dropUnasked();
+      for (const machine of [leader, ...others]) machine.dropUnsolicited();
     },
   },
   {
     what: "a router in front of the client translates to another port each second",
-    prepare: (machines) => machines.at(-1)?.translate(1),
+    prepare: (machines) => machines.at(-1)?.setPortTranslation(1),
     change: async ({ client }) => {
       for (let key = 2; key <= 4; key++) {
-        client.translate(key);
+        client.setPortTranslation(key);
         await sleep(1_000);
       }
     },
@@ -75,8 +75,12 @@ describe.skipIf(noLanReason !== null)("while entries are sent and followed", () 
     const machines = lan(4);
     prepare?.(machines);
     // What is asked is whether the change makes an election, not whether a busy machine does.
-    const { leader, others } = await found(machines.slice(0, 3), "--election-timeout", "600ms");
-    const client = isWithNode === true ? others[0] : (machines[3] as Machine);
+    const { leader, others } = await bootstrapLan(
+      machines.slice(0, 3),
+      "--election-timeout",
+      "600ms",
+    );
+    const client = isWithNode === true ? others[0] : (machines[3] as LanHost);
     const follower = client.start(["log", "--follow", "--raw"]);
     const sender = client.start(["send", "-"]);
     const waitsMs: number[] = [];
@@ -103,6 +107,6 @@ describe.skipIf(noLanReason !== null)("while entries are sent and followed", () 
     noteIfSlow(`the longest wait when ${what} (ms)`, Math.max(...waitsMs), WAIT_AIM_MS);
     sender.end();
     expect(await sender.exited).toMatchObject({ code: 0 });
-    await client.healthy();
+    await client.waitUntilHealthy();
   });
 });

@@ -1,9 +1,9 @@
 /** Networks as they are: firewalls on both sides, losses, cables that come out, clients that do not
  *  reach everybody. */
 import { describe, expect, it } from "vitest";
-import { executable, refused, until } from "../support/e2e/cluster-fixture.ts";
-import { found, lan, type Machine, noLanReason } from "../support/e2e/lan-fixture.ts";
-import { leaderIn } from "../support/e2e/process-fixture.ts";
+import { executable, expectFailure, until } from "../support/e2e/cluster-fixture.ts";
+import { bootstrapLan, lan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
+import { waitForLeader } from "../support/e2e/process-fixture.ts";
 
 /** Nodes that run are not told to be started. */
 function expectNoBlindStart(text: string): void {
@@ -19,51 +19,51 @@ describe.skipIf(noLanReason !== null)("machines on one network", () => {
   it("find each other by broadcast where multicast is dropped", async () => {
     const machines = lan(3);
     for (const machine of machines) machine.dropMulticast();
-    const { leader } = await found(machines);
-    await leader.must(["send", "hello"]);
+    const { leader } = await bootstrapLan(machines);
+    await leader.mustRun(["send", "hello"]);
   });
 
   it.each([2, 3])(
     "%i, behind firewalls that drop what is unasked, work with --peers on all sides",
     async (count) => {
       const machines = lan(count);
-      for (const machine of machines) machine.dropUnasked();
+      for (const machine of machines) machine.dropUnsolicited();
       for (const id of [1, 2, 3]) {
-        const own = machines[(id - 1) % count] as Machine;
+        const own = machines[(id - 1) % count] as LanHost;
         const others = machines.filter((machine) => machine !== own);
         own.up(id, "--peers", others.map(({ address }) => address).join(","));
       }
       for (const machine of machines) await machine.ready();
-      for (const machine of machines) await machine.must(["send", `from ${machine.id}`]);
+      for (const machine of machines) await machine.mustRun(["send", `from ${machine.id}`]);
       const log = machines.map(({ id }) => `from ${id}\n`).join("");
-      for (const machine of machines) expect(await machine.must(["log", "--raw"])).toBe(log);
+      for (const machine of machines) expect(await machine.mustRun(["log", "--raw"])).toBe(log);
       // The leader goes: the others elect although neither was ever asked from outside.
-      const { id } = await leaderIn(machines);
+      const { id } = await waitForLeader(machines);
       await machines
         .find((machine) => machine.ids.includes(id))
         ?.node(id)
         .kill();
-      await machines[id % count]?.must(["send", "after"]);
+      await machines[id % count]?.mustRun(["send", "after"]);
     },
   );
 
   it("of 1.6 megabits a second commit what fits through, and elect nobody", async ({ skip }) => {
     const machines = lan(4);
-    const { leader } = await found(machines.slice(0, 3));
-    if (!leader.narrow("1600kbit")) skip("this kernel narrows no links (tbf)");
+    const { leader } = await bootstrapLan(machines.slice(0, 3));
+    if (!leader.limitBandwidth("1600kbit")) skip("this kernel narrows no links (tbf)");
     const load = ["bench", "--outstanding", "60", "--entry-size", "1000", "--seconds", "3"];
-    const answer = await machines[3]?.must([...load, "--yes", "--json"], { timeoutMs: 60_000 });
+    const answer = await machines[3]?.mustRun([...load, "--yes", "--json"], { timeoutMs: 60_000 });
     // 100 copies for each of two followers fit through the leader's link in a second.
     expect(JSON.parse(answer ?? "")).toMatchObject({ leaderChanges: 0, verified: true });
   });
 
   it("elect another leader when the cable of theirs comes out, and take it back; neither side is told to start what may run", async () => {
     const machines = lan(3);
-    const { leader: cut, others } = await found(machines);
+    const { leader: cut, others } = await bootstrapLan(machines);
     const [other] = others;
-    await cut.must(["send", "before"]);
-    cut.plug(false);
-    await other.must(["send", "meanwhile", "--timeout", "20s"]);
+    await cut.mustRun(["send", "before"]);
+    cut.setLinkUp(false);
+    await other.mustRun(["send", "meanwhile", "--timeout", "20s"]);
     const node = cut.node(cut.id);
     await node.waitForLine(
       /this node is no longer the leader: no response from .* cannot reach a quorum \(1 of 3 voters reachable\)/,
@@ -75,22 +75,22 @@ describe.skipIf(noLanReason !== null)("machines on one network", () => {
         .join("\n"),
     );
     await other.runUntil(["status", "--check"], 6);
-    expectNoBlindStart(await other.must(["status"]));
+    expectNoBlindStart(await other.mustRun(["status"]));
     for (const command of [["status"], ["send", "nowhere"], ["log"], ["members", "remove", "3"]]) {
       const answer = await cut.run([...command, "--timeout", "1s"]);
       expectNoBlindStart(answer.stdout + answer.stderr);
       if (command[0] === "send") expect([3, 4]).toContain(answer.code);
     }
-    cut.plug(true);
+    cut.setLinkUp(true);
     await cut.runUntil(["log", "--node", String(cut.id), "--raw"], /^before\nmeanwhile\n$/);
-    await other.healthy();
+    await other.waitUntilHealthy();
   });
 });
 
 // These wait until somebody has been silent for long enough: at the same time.
 describe.skipIf(noLanReason !== null).concurrent("whoever waits for others", () => {
   it("is told no address that only its own containers reach", async ({ onTestFinished }) => {
-    const [machine] = lan(1, onTestFinished) as [Machine];
+    const [machine] = lan(1, onTestFinished) as [LanHost];
     machine.bridge("docker0", "172.17.0.1/16");
     const nodes = [machine.up(1), machine.up(2)];
     for (const node of nodes) await node.waitForLine(/no response from node 3/);
@@ -103,9 +103,9 @@ describe.skipIf(noLanReason !== null).concurrent("whoever waits for others", () 
 
   it("is told which link is cut, and who hears both ends", async ({ onTestFinished }) => {
     const machines = lan(3, onTestFinished);
-    const { leader, others } = await found(machines);
-    const [cut, between] = others as [Machine, Machine];
-    cut.avoid(leader.address);
+    const { leader, others } = await bootstrapLan(machines);
+    const [cut, between] = others as [LanHost, LanHost];
+    cut.blockAddress(leader.address);
     const told = [
       `Node ${cut.id} is running but cannot communicate with the leader, node ${leader.id}.`,
       `  Node ${between.id} still receives messages from node ${cut.id}.`,
@@ -115,31 +115,31 @@ describe.skipIf(noLanReason !== null).concurrent("whoever waits for others", () 
       await until("the cut link is named", async () => {
         const [, advice] =
           /degraded: .* 2 of 3 voters .* cannot tolerate a failure\n.*\n\n([^]*)\n$/.exec(
-            await machine.must(["status"]),
+            await machine.mustRun(["status"]),
           ) ?? [];
         return advice === told;
       });
-    await cut.must(["send", "through the one between"]);
+    await cut.mustRun(["send", "through the one between"]);
     await cut.node(cut.id).waitForLine(new RegExp(`no response from node ${leader.id} for 10 s`));
   });
 
   it("cannot replace a member by another node with its id", async ({ onTestFinished }) => {
     const machines = lan(4, onTestFinished);
-    const [one, two, , four] = machines as [Machine, Machine, Machine, Machine];
-    const { leader } = await found(machines.slice(0, 3));
-    if (leader === two) await one.must(["transfer-leader", "1"]);
-    two.avoid(four.address);
+    const [one, two, , four] = machines as [LanHost, LanHost, LanHost, LanHost];
+    const { leader } = await bootstrapLan(machines.slice(0, 3));
+    if (leader === two) await one.mustRun(["transfer-leader", "1"]);
+    two.blockAddress(four.address);
     await four.up(2).waitForLine(/node 2 cannot rejoin cluster/);
-    expect(await one.must(["status"])).toMatch(
+    expect(await one.mustRun(["status"])).toMatch(
       /\d voters .*\n.*\n\nA second node with ID 2 was started on \S+ \(10\.77\.0\.4\)\.\n.*Stop the second node.*\n$/,
     );
-    await refused(one, ["members", "replace", "2"], 4, /nothing to replace/);
-    expect(await one.must(["members"])).toMatch(/^ 2 .* 10\.77\.0\.2:/m);
+    await expectFailure(one, ["members", "replace", "2"], 4, /nothing to replace/);
+    expect(await one.mustRun(["members"])).toMatch(/^ 2 .* 10\.77\.0\.2:/m);
   });
 
   it("without --peers is told that it is the firewall", async ({ onTestFinished }) => {
     const machines = lan(2, onTestFinished);
-    for (const machine of machines) machine.dropUnasked();
+    for (const machine of machines) machine.dropUnsolicited();
     const nodes = machines.map((machine) => machine.up(machine.id));
     const told = (at: number) =>
       new RegExp(
@@ -149,33 +149,33 @@ describe.skipIf(noLanReason !== null).concurrent("whoever waits for others", () 
   });
 
   it("behind such a firewall finds a cluster once that is named", async ({ onTestFinished }) => {
-    const [one, client] = lan(2, onTestFinished) as [Machine, Machine];
-    await found([one]);
-    client.dropUnasked();
+    const [one, client] = lan(2, onTestFinished) as [LanHost, LanHost];
+    await bootstrapLan([one]);
+    client.dropUnsolicited();
     const drops = /does not receive its own multicast packets on 10\.77\.0\.2\.?\n +Its firewall/;
     const commands = [["status"], ["send", "x"], ["log"], ["members"]].map(async (command) => {
-      expect(await refused(client, command, 3, drops)).not.toMatch(/ up --id /);
-      await client.must([...command, "--peers", one.address]);
+      expect(await expectFailure(client, command, 3, drops)).not.toMatch(/ up --id /);
+      await client.mustRun([...command, "--peers", one.address]);
     });
     await Promise.all(commands);
   });
 
   it("with --listen goes on when its address comes, and comes back", async ({ onTestFinished }) => {
-    const [one, two] = lan(2, onTestFinished) as [Machine, Machine];
-    two.lease(false);
+    const [one, two] = lan(2, onTestFinished) as [LanHost, LanHost];
+    two.setAddressAssigned(false);
     const late = two.up(2, "--size", "2", "--listen", two.address);
     const first = one.up(1, "--size", "2");
     const missing = /this machine does not have the address 10\.77\.0\.2 \(from --listen\)/;
     await late.waitForLine(missing);
-    two.lease(true);
+    two.setAddressAssigned(true);
     await Promise.all([first.ready(), late.ready()]);
-    await one.must(["send", "before"]);
+    await one.mustRun(["send", "before"]);
     const told = late.lines.length;
-    two.lease(false);
+    two.setAddressAssigned(false);
     expect((await one.run(["send", "nowhere", "--timeout", "2s"])).code).not.toBe(0);
     await late.waitForLine(missing, 30_000, told);
-    two.lease(true);
-    await one.must(["send", "after"]);
+    two.setAddressAssigned(true);
+    await one.mustRun(["send", "after"]);
     expect(await late.stop()).toBe(0);
   });
 });

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, it, onTestFinished } from "vitest";
 import { temporaryFolder } from "../support/temporary-directory.ts";
-import { executable, world } from "../support/e2e/cluster-fixture.ts";
+import { executable, createFixture } from "../support/e2e/cluster-fixture.ts";
 
 const release = fileURLToPath(new URL("../../build/out/release", import.meta.url));
 
@@ -99,13 +99,13 @@ for (const emulated of MACHINES) {
     `on ${machine} a node runs, takes an entry and shows it`,
     async () => {
       const env = prepare();
-      const made = world({ executable: join(release, file), env, within: [emulator] });
+      const made = createFixture({ executable: join(release, file), env, wrapper: [emulator] });
       const options = { timeoutMs: EMULATED_MS };
-      expect(await made.must(["version"], options)).toMatch(/^raft \d/);
+      expect(await made.mustRun(["version"], options)).toMatch(/^raft \d/);
       const node = made.up(1, "--size", "1", ...flags);
       await node.waitForLine(/\bready:/, EMULATED_MS);
-      expect(await made.must(["send", "olá", ...PATIENT], options)).toMatch(/^2 /);
-      expect(await made.must(["log", "--raw", ...PATIENT], options)).toBe("olá\n");
+      expect(await made.mustRun(["send", "olá", ...PATIENT], options)).toMatch(/^2 /);
+      expect(await made.mustRun(["log", "--raw", ...PATIENT], options)).toBe("olá\n");
     },
     5 * EMULATED_MS,
   );

@@ -7,9 +7,9 @@ import { describe, expect, it } from "vitest";
 import {
   executable,
   mustRun,
-  refused,
+  expectFailure,
   type RunOptions,
-  world,
+  createFixture,
 } from "../support/e2e/cluster-fixture.ts";
 
 const NOBODY = 65_534;
@@ -23,7 +23,7 @@ if (!canDrop)
 
 /** A machine whose home everybody may enter. */
 function openWorld() {
-  const made = world();
+  const made = createFixture();
   chmodSync(made.directory, 0o755);
   return made;
 }
@@ -31,7 +31,7 @@ function openWorld() {
 describe.skipIf(!canDrop)("data of another user", () => {
   it("is said to be that by raft verify and raft wipe, not to be missing", async () => {
     const made = openWorld();
-    await made.founded(1);
+    await made.bootstrap(1);
     await made.node(1).stop();
     const path = join(made.directory, "state", "raft", made.cluster);
     for (const words of [
@@ -41,7 +41,7 @@ describe.skipIf(!canDrop)("data of another user", () => {
       ["wipe", "--data-dir", path],
     ]) {
       const whose = /\S+: permission denied because \S+ belongs to user root\b/;
-      expect(await refused(made, words, 2, whose, { within })).toContain(
+      expect(await expectFailure(made, words, 2, whose, { wrapper: within })).toContain(
         `sudo -E -u root ${executable} ${words.join(" ")}\n`,
       );
     }
@@ -54,7 +54,11 @@ describe.skipIf(!canDrop)("data of another user", () => {
     mkdirSync(own, { recursive: true });
     chownSync(own, NOBODY, NOBODY);
     const start = async (...flags: string[]) =>
-      (await refused(made, ["up", "--id", "5", "--data-dir", ...flags], 8, "", { within })).trim();
+      (
+        await expectFailure(made, ["up", "--id", "5", "--data-dir", ...flags], 8, "", {
+          wrapper: within,
+        })
+      ).trim();
     expect(await start(closed)).toBe(
       `error: cannot use the data directory ${closed}: permission denied because it belongs to user root\n  ` +
         `To run the command as user root:\n      sudo -E -u root ${executable} up --id 5 --data-dir ${closed}`,
@@ -84,19 +88,19 @@ describe.skipIf(!canDrop)("data of another user", () => {
       await node.ready();
       await node.stop();
     };
-    if (hasOwn) await startAndStop({ env, within });
+    if (hasOwn) await startAndStop({ env, wrapper: within });
     await startAndStop({ env });
-    await startAndStop({ env, within });
+    await startAndStop({ env, wrapper: within });
     // Earlier versions left what they had created to root.
     const created = hasOwn ? `own/state/raft/${made.cluster}/1/identity` : "own";
     mustRun("chown", ["-R", "0:0", join(made.directory, created)]);
     const own = /belongs to user root\n.* To make yourself its owner:\n.* sudo chown/;
-    const said = await refused(made, up, 8, own, { env, within });
+    const said = await expectFailure(made, up, 8, own, { env, wrapper: within });
     expect(said).not.toContain("--data-dir");
     for (const words of [[...up, "-d"], ["verify"]])
-      expect((await made.run(words, { env, within })).stderr).toMatch(own);
+      expect((await made.run(words, { env, wrapper: within })).stderr).toMatch(own);
     const [, cure = "false"] = / {4}sudo (chown -R .*)$/m.exec(said) ?? [];
     expect(spawnSync("sh", ["-c", cure]).status, said).toBe(0);
-    await startAndStop({ env, within });
+    await startAndStop({ env, wrapper: within });
   });
 });

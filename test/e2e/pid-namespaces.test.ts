@@ -3,7 +3,13 @@ import { spawn, spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { cluster, refused, until, type World, world } from "../support/e2e/cluster-fixture.ts";
+import {
+  startCluster,
+  expectFailure,
+  until,
+  type ProcessFixture,
+  createFixture,
+} from "../support/e2e/cluster-fixture.ts";
 
 /** Runs a command as PID 1 of a new PID namespace. */
 const CONTAINER = ["unshare", "--pid", "--fork", "--mount-proc", "--kill-child"];
@@ -17,10 +23,10 @@ async function suspend(pid: number): Promise<void> {
 }
 
 /** Starts an unrelated process and stores its PID as that of node 1, as a PID collision would. */
-function startBystander(machine: World) {
+function startBystander(machine: ProcessFixture) {
   const bystander = spawn("sleep", ["600"]);
   onTestFinished(() => void bystander.kill("SIGKILL"));
-  const path = join(machine.dataOf(1), "lock.holder");
+  const path = join(machine.dataDirOf(1), "lock.holder");
   const holder = JSON.parse(readFileSync(path, "utf8")) as object;
   writeFileSync(path, JSON.stringify({ ...holder, pid: bystander.pid }));
   return bystander;
@@ -28,28 +34,35 @@ function startBystander(machine: World) {
 
 describe.skipIf(!hasNamespaces)("a node in another PID namespace", () => {
   it("is named and killed by its PID on the host", async () => {
-    const machine = world();
-    const container = machine.start(["up", "--id", "1", "--size", "1"], { within: CONTAINER });
+    const machine = createFixture();
+    const container = machine.start(["up", "--id", "1", "--size", "1"], { wrapper: CONTAINER });
     await container.ready();
     const children = `/proc/${container.pid}/task/${container.pid}/children`;
     const pid = Number(readFileSync(children, "utf8"));
     const bystander = startBystander(machine);
 
-    await refused(machine, ["wipe", "1", "--yes"], 8, `is running on this machine (PID ${pid},`);
+    await expectFailure(
+      machine,
+      ["wipe", "1", "--yes"],
+      8,
+      `is running on this machine (PID ${pid},`,
+    );
     await suspend(pid);
-    await refused(machine, ["up", "--id", "1"], 8, `kill -9 ${pid}\n`);
-    await machine.must(["stop", "1", "--kill", "--timeout", "1s"]);
+    await expectFailure(machine, ["up", "--id", "1"], 8, `kill -9 ${pid}\n`);
+    await machine.mustRun(["stop", "1", "--kill", "--timeout", "1s"]);
     await container.exited;
     expect(bystander.signalCode).toBeNull();
   });
 
   it("is neither named nor signaled from a namespace that cannot see it", async () => {
-    const machine = await cluster(1);
-    const inside = { within: CONTAINER };
-    await refused(machine, ["wipe", "1", "--yes"], 8, "in another PID namespace", inside);
+    const machine = await startCluster(1);
+    const inside = { wrapper: CONTAINER };
+    await expectFailure(machine, ["wipe", "1", "--yes"], 8, "in another PID namespace", inside);
     await suspend(machine.node(1).pid);
     const stop = ["stop", "1", "--kill", "--timeout", "500ms"];
-    expect(await refused(machine, stop, 4, "no signal was sent", inside)).not.toContain("kill -9");
+    expect(await expectFailure(machine, stop, 4, "no signal was sent", inside)).not.toContain(
+      "kill -9",
+    );
     expect(machine.node(1).isRunning).toBe(true);
   });
 });

@@ -2,10 +2,10 @@
 import { describe, expect, it } from "vitest";
 import { openRealDisk } from "../../src/os/real-disk.ts";
 import { readIdentity, writeIdentity } from "../../src/storage/directory/identity.ts";
-import type { Running } from "../support/e2e/cluster-fixture.ts";
+import type { RunningProcess } from "../support/e2e/cluster-fixture.ts";
 import { lan, noLanReason } from "../support/e2e/lan-fixture.ts";
 
-async function portOf(node: Running): Promise<number> {
+async function portOf(node: RunningProcess): Promise<number> {
   const [, port] = await node.waitForLine(/ of cluster \S+ on [\d.]+:(\d+) /);
   await node.ready();
   return Number(port);
@@ -19,7 +19,7 @@ describe.skipIf(noLanReason !== null)("raft up", () => {
     expect(second).toBeGreaterThan(7_409);
     expect(second).toBeLessThanOrEqual(7_499);
     await machine.node(1).stop();
-    expect(await portOf(machine.again(1))).toBe(second);
+    expect(await portOf(machine.restart(1))).toBe(second);
 
     const large = await portOf(machine.up(999, "--voters", "999", "--cluster", "large"));
     expect(large).toBe(7_409);
@@ -29,20 +29,20 @@ describe.skipIf(noLanReason !== null)("raft up", () => {
     const machine = lan(1)[0]!;
     await machine.up(150, "--voters", "150").ready();
     await machine.node(150).stop();
-    const disk = openRealDisk(machine.dataOf(150), false);
+    const disk = openRealDisk(machine.dataDirOf(150), false);
     const stored = readIdentity(disk);
     if (stored?.ok === true) writeIdentity(disk, { ...stored.identity, port: null });
-    expect(await portOf(machine.again(150))).toBe(7_550);
+    expect(await portOf(machine.restart(150))).toBe(7_550);
   });
 
   it("says that the link is down, that the network will have access, and when it is up", async () => {
     const machine = lan(1)[0]!;
-    machine.plug(false);
+    machine.setLinkUp(false);
     const node = machine.up(1, "--size", "1");
     await node.ready();
     expect(node.lines.join("\n")).toMatch(/0\.0\.0\.0:7401[^]*anyone on this network can read/);
     await node.waitForLine(/this machine has no network connection/);
-    machine.plug(true);
+    machine.setLinkUp(true);
     await node.waitForLine(/the network is up: other machines can reach this node/);
   });
 });

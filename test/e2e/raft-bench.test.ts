@@ -1,6 +1,11 @@
 /** `raft bench` against running clusters, as it is typed. */
 import { expect, it } from "vitest";
-import { cluster, refused, type Running, world } from "../support/e2e/cluster-fixture.ts";
+import {
+  startCluster,
+  expectFailure,
+  type RunningProcess,
+  createFixture,
+} from "../support/e2e/cluster-fixture.ts";
 
 interface Told {
   readonly entriesPerSecond: number;
@@ -15,14 +20,14 @@ interface Told {
 }
 
 /** What it said, as a whole, when it ended by itself. */
-async function toldBy(running: Running): Promise<Told> {
+async function toldBy(running: RunningProcess): Promise<Told> {
   await running.exited;
   return JSON.parse(running.stdoutLines.join("")) as Told;
 }
 
 it("measures closed and open loops of one and of many clients, beside entries of others, and verifies", async () => {
-  const made = await cluster(3);
-  await made.must(["send", "somebody's", "entries"]);
+  const made = await startCluster(3);
+  await made.mustRun(["send", "somebody's", "entries"]);
   let last = 3;
   for (const load of [
     "--outstanding 1",
@@ -32,7 +37,7 @@ it("measures closed and open loops of one and of many clients, beside entries of
     "--outstanding 8 --entry-size 65536",
   ]) {
     const typed = ["bench", "--json", "--seconds", "0.3", ...load.split(" ")];
-    const told = JSON.parse(await made.must(typed)) as Told;
+    const told = JSON.parse(await made.mustRun(typed)) as Told;
     expect(told, load).toMatchObject({ verified: true, interrupted: false });
     expect(told.entriesPerSecond).toBeGreaterThan(0);
     expect(told.p99Us).toBeGreaterThanOrEqual(told.p50Us);
@@ -58,7 +63,7 @@ it("measures closed and open loops of one and of many clients, beside entries of
 });
 
 it("goes on while the leader is killed, ends early on Ctrl-C or when the cluster falls silent, and tells what was measured", async () => {
-  const made = await cluster(3);
+  const made = await startCluster(3);
   const { id, term } = await made.leader();
   const measuring = async (...flags: string[]) => {
     const running = made.start(["bench", "--json", ...flags]);
@@ -83,7 +88,7 @@ it("goes on while the leader is killed, ends early on Ctrl-C or when the cluster
 
   const silent = await measuring("--seconds", "600", "--timeout", "2s");
   // Something is measured first.
-  await made.must(["send", "--timeout", "10s", "somebody's"]);
+  await made.mustRun(["send", "--timeout", "10s", "somebody's"]);
   await made.node((await made.leader(term)).id).kill();
   expect([3, 4, 5]).toContain((await silent.exited).code);
   const rest = await toldBy(silent);
@@ -107,5 +112,5 @@ it.each([
   ],
   ["--entry-size 65536 --outstanding 10000", 2, /exceed the limit of 64 MiB in flight/],
 ])("%s ends with %i and what is wrong", async (typed, code, sentence) => {
-  await refused(world(), ["bench", ...typed.split(" ")], code, sentence);
+  await expectFailure(createFixture(), ["bench", ...typed.split(" ")], code, sentence);
 });

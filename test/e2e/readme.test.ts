@@ -1,7 +1,7 @@
 /** Runs the README's demo, and compares the terminal session in the README with the real output. */
 
 import { describe, expect, it } from "vitest";
-import { world } from "../support/e2e/cluster-fixture.ts";
+import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { partsOf, raftCommandsIn, readDocument } from "../support/guides.ts";
 
 const readme = readDocument("README.md");
@@ -49,16 +49,16 @@ describe("the README", () => {
     const demo = /"build\/out\/raft" (.*)$/.exec(script)?.[1] ?? "";
     expect(demo).toBe("up --local 3");
     // As for a reader, the commands must find the demo's cluster without being given its name.
-    const here = world({ env: { RAFT_CLUSTER: "" } });
+    const here = createFixture({ env: { RAFT_CLUSTER: "" } });
     const nodes = here.start(demo.split(" "));
     await nodes.waitForLine(/node\.ready.*raft send .*"hello"/, 90_000);
     expect(session.map(({ args }) => args[0])).toEqual(["send", "log", "status"]);
 
     for (const { args, shown } of session.slice(0, 2))
-      expect(shape(await here.must(args))).toBe(shape(shown.join("\n")));
+      expect(shape(await here.mustRun(args))).toBe(shape(shown.join("\n")));
 
     const { args = [], shown = [] } = session[2] ?? {};
-    const lines = (await here.must(args)).trimEnd().split("\n");
+    const lines = (await here.mustRun(args)).trimEnd().split("\n");
     expect(lines[0]?.split(/\s+/)).toEqual(shown[0]?.split(/\s+/));
     expect(rolesOf(lines)).toEqual(rolesOf(shown));
     expect(lines.slice(-2).map(shape)).toEqual(shown.slice(-2).map(shape));

@@ -3,18 +3,18 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } f
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import {
-  cluster,
-  equalLogs,
+  startCluster,
+  expectEqualLogs,
   parseLog,
-  refused,
-  type World,
+  expectFailure,
+  type ProcessFixture,
 } from "../support/e2e/cluster-fixture.ts";
 
 const HOLDER = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 600_000 };
 
 /** Starts a cluster whose commands have a timeout that a busy machine can meet. */
-async function patientCluster(size: number): Promise<World> {
-  const made = await cluster(size);
+async function patientCluster(size: number): Promise<ProcessFixture> {
+  const made = await startCluster(size);
   made.env["RAFT_TIMEOUT"] = "20s";
   return made;
 }
@@ -39,26 +39,26 @@ describe("a node whose cluster was recovered from a corrupt log", () => {
     await client.send("precious");
     // Enough to close the first segment.
     for (let count = 0; count < 6; count += 1) await client.send("x".repeat(900_000));
-    await equalLogs(made, (await client.send("last")).index);
+    await expectEqualLogs(made, (await client.send("last")).index);
     await Promise.all(made.nodes.map((node) => node.kill()));
-    corrupt(join(made.dataOf(3), fileName(1)), "precious");
+    corrupt(join(made.dataDirOf(3), fileName(1)), "precious");
     // It waits for the whole timeout, because no node responds.
-    await made.must([
+    await made.mustRun([
       "recover",
       "--yes",
       "--discard-corrupt",
       "--timeout",
       "1s",
       "--data-dir",
-      made.dataOf(3),
+      made.dataDirOf(3),
     ]);
-    await made.again(3).ready();
+    await made.restart(3).ready();
 
-    await made.again(1).waitForLine(/may have the only intact copy of older entries/);
+    await made.restart(1).waitForLine(/may have the only intact copy of older entries/);
     const status = await made.runUntil(["status"], /Node 1 reports: .*\n.* only intact copy/);
     const [, save = ""] = /raft (log --offline \S+ --json) > \S+\n.*\n.* wipe 1/.exec(status) ?? [];
     await made.node(1).stop();
-    expect(parseLog(await made.must(save.split(" ")))[0]?.entry).toBe("precious");
+    expect(parseLog(await made.mustRun(save.split(" ")))[0]?.entry).toBe("precious");
   });
 });
 
@@ -66,15 +66,15 @@ describe("a restored cluster", () => {
   it("is degraded until it can lose a voter, if the old cluster could", async () => {
     const made = await patientCluster(3);
     const backup = join(made.directory, "backup");
-    await made.must(["backup", backup]);
+    await made.mustRun(["backup", backup]);
     await Promise.all(made.nodes.map((node) => node.kill()));
-    await made.must(["restore", backup, "--id", "4"]);
+    await made.mustRun(["restore", backup, "--id", "4"]);
     await made.up(4).ready();
     for (const id of [5, 6]) {
       const stdout = expect.stringContaining(`has only ${id - 4} voter`);
       expect(await made.run(["status", "--check"])).toMatchObject({ code: 6, stdout });
       await made.up(id).waitForLine(/members add/);
-      await made.must(["members", "add", `${id}`]);
+      await made.mustRun(["members", "add", `${id}`]);
     }
     await made.runUntil(["status", "--check"], 0);
   });
@@ -84,32 +84,32 @@ describe("a restored cluster", () => {
     const [first, second] = [join(made.directory, "first"), join(made.directory, "second")];
     const client = await made.client({ timeoutMs: 20_000 });
     await client.release("slow", (await client.acquire("slow", "consumer", HOLDER)).lease.token);
-    await made.must(["send", "before the gap"]);
-    await made.must(["backup", first]);
+    await made.mustRun(["send", "before the gap"]);
+    await made.mustRun(["backup", first]);
     await made.node(1).stop();
-    await made.must(["restore", first, "--id", "2"]);
+    await made.mustRun(["restore", first, "--id", "2"]);
     await made.up(2).ready();
-    await made.must(["backup", second]);
-    await made.must(["send", "one", "two"]);
-    await made.must(["backup", second]);
+    await made.mustRun(["backup", second]);
+    await made.mustRun(["send", "one", "two"]);
+    await made.mustRun(["backup", second]);
     await made.node(2).stop();
 
     // The record that spans the gap is corrupt.
-    await made.must(["restore", second, "--id", "3"]);
+    await made.mustRun(["restore", second, "--id", "3"]);
     await made.up(3).ready();
     await made.node(3).stop();
-    const inherited = join(made.dataOf(3), fileName(1));
+    const inherited = join(made.dataDirOf(3), fileName(1));
     const gapRecordEnd = readFileSync(inherited).indexOf("before the gap") + 60;
     corrupt(inherited, gapRecordEnd);
-    const [, count] = await made.again(3).waitForLine(/(\d+) entr\w+ on the disk of .* corrupt/);
+    const [, count] = await made.restart(3).waitForLine(/(\d+) entr\w+ on the disk of .* corrupt/);
     expect(Number(count)).toBeLessThan(20);
     await made.node(3).stop();
 
     // The file that contains the gap is deleted, and the consumer's position is before it.
     rmSync(join(second, fileName(1)));
-    await made.must(["restore", second, "--id", "4"]);
+    await made.mustRun(["restore", second, "--id", "4"]);
     await made.up(4).ready();
-    expect(await made.must(["consume"])).toMatch(/^slow .* 2$/m);
+    expect(await made.mustRun(["consume"])).toMatch(/^slow .* 2$/m);
   });
 });
 
@@ -118,21 +118,21 @@ describe("raft restore of a corrupt backup", () => {
     const made = await patientCluster(1);
     const backup = join(made.directory, "backup");
     for (const entry of ["alpha", "beta", "gamma"]) {
-      await made.must(["send", entry]);
-      await made.must(["backup", backup]);
+      await made.mustRun(["send", entry]);
+      await made.mustRun(["backup", backup]);
     }
     await made.node(1).stop();
     let directories = 0;
     const newDirectory = (): string => join(made.directory, `copy-${(directories += 1)}`);
     const restore = (from: string) => ["restore", from, "--id", "2", "--data-dir", newDirectory()];
-    const read = async (words: string[]) => (await made.must([...words, "--raw"])).trim();
+    const read = async (words: string[]) => (await made.mustRun([...words, "--raw"])).trim();
 
     /** Damages a copy of the backup, and returns the entries that each piece of advice yields. */
     async function followAdvice(damage: (file: (number: number) => string) => void) {
       const copy = newDirectory();
       cpSync(backup, copy, { recursive: true });
       damage((number) => join(copy, fileName(number)));
-      const advice = await refused(made, restore(copy), 7, /an intact copy/);
+      const advice = await expectFailure(made, restore(copy), 7, /an intact copy/);
       const groups = [...advice.matchAll(/^ +(\d+\.log)(?: to (\d+\.log))? \(entries/gm)];
       const restored = groups.map(async ([, from = "", to = from]) => {
         const part = newDirectory();
@@ -140,7 +140,7 @@ describe("raft restore of a corrupt backup", () => {
         for (const name of readdirSync(copy))
           if (from <= name && name <= to) cpSync(join(copy, name), join(part, name));
         const command = restore(part);
-        await made.must(command);
+        await made.mustRun(command);
         return read(["log", "--offline", command.at(-1)!]);
       });
       const commands = [...advice.matchAll(/^ +\S*raft (log --offline .*)$/gm)];
@@ -179,7 +179,12 @@ describe("raft trim", () => {
     const { token } = (await client.acquire("fast", "consumer", HOLDER)).lease;
     await client.saveOffset("fast", token, (await client.send("deleted")).index);
     const { index } = await client.send("kept");
-    const question = await refused(made, ["trim", "--before", `${index}`], 2, /consumer "slow" /);
+    const question = await expectFailure(
+      made,
+      ["trim", "--before", `${index}`],
+      2,
+      /consumer "slow" /,
+    );
     expect(question).not.toContain("fast");
   });
 });

@@ -2,12 +2,18 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { cluster, parseLog, refused, until, type World } from "../support/e2e/cluster-fixture.ts";
-import { found, lan, noLanReason } from "../support/e2e/lan-fixture.ts";
+import {
+  startCluster,
+  parseLog,
+  expectFailure,
+  until,
+  type ProcessFixture,
+} from "../support/e2e/cluster-fixture.ts";
+import { bootstrapLan, lan, noLanReason } from "../support/e2e/lan-fixture.ts";
 
 /** Starts a one-node cluster whose commands have a timeout that a busy machine can meet. */
-async function singleNode(): Promise<World> {
-  const made = await cluster(1);
+async function singleNode(): Promise<ProcessFixture> {
+  const made = await startCluster(1);
   made.env["RAFT_TIMEOUT"] = "20s";
   return made;
 }
@@ -16,28 +22,33 @@ describe("a backup directory", () => {
   it("accepts only the cluster that it belongs to", async () => {
     const made = await singleNode();
     const [real, ofTrial] = [join(made.directory, "real"), join(made.directory, "of-trial")];
-    await made.must(["send", "one"]);
-    await made.must(["backup", real]);
+    await made.mustRun(["send", "one"]);
+    await made.mustRun(["backup", real]);
     const trials = ["trial", "second-trial"];
     await Promise.all(
       trials.map(async (name, at) => {
-        await made.must(["restore", real, "--id", `${at + 2}`, "--cluster", name]);
+        await made.mustRun(["restore", real, "--id", `${at + 2}`, "--cluster", name]);
         await made.up(at + 2, "--cluster", name).ready();
-        await made.must(["send", `only in ${name}`, "--cluster", name]);
+        await made.mustRun(["send", `only in ${name}`, "--cluster", name]);
       }),
     );
 
-    await refused(made, ["backup", real, "--cluster", "trial"], 8, /restored or recovered/);
+    await expectFailure(made, ["backup", real, "--cluster", "trial"], 8, /restored or recovered/);
     expect(readdirSync(real).toSorted()).toEqual(["0000000001.log", "cluster-name"]);
-    await made.must(["send", "two"]);
-    await made.must(["backup", real]);
-    expect(await made.must(["log", "--raw", "--offline", real])).toBe("one\ntwo\n");
+    await made.mustRun(["send", "two"]);
+    await made.mustRun(["backup", real]);
+    expect(await made.mustRun(["log", "--raw", "--offline", real])).toBe("one\ntwo\n");
 
     // The two trial clusters have the same last index, so there seems to be nothing new.
-    await made.must(["backup", ofTrial, "--cluster", "trial"]);
-    await refused(made, ["backup", ofTrial, "--cluster", "second-trial"], 8, /another cluster/);
-    await refused(made, ["backup", ofTrial], 8, /has entries that the cluster does not have/);
-    expect(await made.must(["backup", ofTrial, "--cluster", "trial"])).toMatch(
+    await made.mustRun(["backup", ofTrial, "--cluster", "trial"]);
+    await expectFailure(
+      made,
+      ["backup", ofTrial, "--cluster", "second-trial"],
+      8,
+      /another cluster/,
+    );
+    await expectFailure(made, ["backup", ofTrial], 8, /has entries that the cluster does not have/);
+    expect(await made.mustRun(["backup", ofTrial, "--cluster", "trial"])).toMatch(
       /^There are no new entries/,
     );
   });
@@ -54,25 +65,25 @@ describe("a restored cluster", () => {
     const { index } = await client.send("kept", { requestId: "kept" });
     await client.trim(index);
     await until("the log is trimmed", async () => (await client.retention()).firstIndex === index);
-    await made.must(["backup", backup]);
+    await made.mustRun(["backup", backup]);
     await client.send("later", { requestId: "later" });
-    await made.must(["backup", backup]);
+    await made.mustRun(["backup", backup]);
     await made.node(1).stop();
-    await made.must(["restore", backup, "--id", "2"]);
+    await made.mustRun(["restore", backup, "--id", "2"]);
     await made.up(2).ready();
 
     for (const id of ["trimmed-0", "trimmed-2999"])
-      await refused(made, ["send", "old", "--request-id", id], 8, /already appended/);
-    for (const id of ["kept", "later"]) await made.must(["send", id, "--request-id", id]);
+      await expectFailure(made, ["send", "old", "--request-id", id], 8, /already appended/);
+    for (const id of ["kept", "later"]) await made.mustRun(["send", id, "--request-id", id]);
     // The ID of an unknown client that started before the backup's first entry.
-    await refused(
+    await expectFailure(
       made,
       ["send", "old", "--request-id", "0123456789abcdef-1-1"],
       8,
       /request ID is too old/,
     );
-    expect(await made.must(["log", "--raw"])).toBe("kept\nlater\n");
-    expect(await made.must(["retention"])).toMatch(
+    expect(await made.mustRun(["log", "--raw"])).toBe("kept\nlater\n");
+    expect(await made.mustRun(["retention"])).toMatch(
       /covers indexes \d+ to 10{7}\d\d .*\n.* gap: there are no entries at indexes \d+ to 10{9}\./,
     );
   });
@@ -80,16 +91,16 @@ describe("a restored cluster", () => {
   it("waits one TTL before it grants a lock that was acquired after the backup", async () => {
     const made = await singleNode();
     const backup = join(made.directory, "backup");
-    await made.must(["backup", backup]);
+    await made.mustRun(["backup", backup]);
     const holder = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
     const old = await (await made.client({ timeoutMs: 20_000 })).acquire("vip", "lock", holder);
     await made.node(1).kill();
     const lostMs = Date.now();
-    await made.must(["restore", backup, "--id", "2"]);
+    await made.mustRun(["restore", backup, "--id", "2"]);
     await made.up(2).ready();
 
-    await made.must(["lock", "vip", "--", "true"]);
-    const entries = parseLog(await made.must(["log", "--all", "--json"]));
+    await made.mustRun(["lock", "vip", "--", "true"]);
+    const entries = parseLog(await made.mustRun(["log", "--all", "--json"]));
     const claim = entries.find(({ kind }) => kind === "acquire");
     expect(claim?.timeMs).toBeGreaterThanOrEqual(lostMs + holder.ttlMs);
     expect(claim?.index).toBeGreaterThan(old.lease.token);
@@ -100,20 +111,20 @@ describe.skipIf(noLanReason !== null)("a machine that reaches only a follower", 
   it("starts a backup of a trimmed log, with its request IDs", async () => {
     const machines = lan(3);
     const client = machines[2]!;
-    const { leader, others } = await found(machines.slice(0, 2));
-    await leader.must(["send", "trimmed", "--request-id", "order-1"]);
-    const { index } = JSON.parse(await leader.must(["send", "kept", "--json"]));
-    await leader.must(["trim", "--before", `${index}`, "--yes"]);
+    const { leader, others } = await bootstrapLan(machines.slice(0, 2));
+    await leader.mustRun(["send", "trimmed", "--request-id", "order-1"]);
+    const { index } = JSON.parse(await leader.mustRun(["send", "kept", "--json"]));
+    await leader.mustRun(["trim", "--before", `${index}`, "--yes"]);
     await others[0].runUntil(["log", "--stale", "--raw", "--node", `${others[0].id}`], /^kept/);
-    client.avoid(leader.address);
+    client.blockAddress(leader.address);
     const backup = join(client.directory, "backup");
-    await client.must(["backup", backup, "--timeout", "10s"]);
+    await client.mustRun(["backup", backup, "--timeout", "10s"]);
 
     const trial = ["--cluster", "trial"];
-    await client.must(["restore", backup, "--id", "3", ...trial]);
+    await client.mustRun(["restore", backup, "--id", "3", ...trial]);
     await client.up(3, ...trial).ready();
-    expect(await client.must(["log", "--raw", ...trial])).toBe("kept\n");
+    expect(await client.mustRun(["log", "--raw", ...trial])).toBe("kept\n");
     const retry = ["send", "trimmed", "--request-id", "order-1", ...trial];
-    await refused(client, retry, 8, /already appended/);
+    await expectFailure(client, retry, 8, /already appended/);
   }, 120_000);
 });

@@ -4,25 +4,25 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import {
-  cluster,
-  equalLogs,
-  expectKept,
-  Flow,
-  refused,
+  startCluster,
+  expectEqualLogs,
+  expectAcknowledgedEntries,
+  BackgroundWriter,
+  expectFailure,
   until,
-  type World,
+  type ProcessFixture,
 } from "../support/e2e/cluster-fixture.ts";
 
 const OLD_ENTRY_BYTES = 100_000;
 
 /** A cluster that was idle before it was stopped: 45 old entries of so many bytes, and "the last".
  *  100,000 bytes each: with a segment that is no longer in use. */
-async function stopped(size: number, bytes = 10): Promise<World> {
-  const made = await cluster(size);
+async function stopped(size: number, bytes = 10): Promise<ProcessFixture> {
+  const made = await startCluster(size);
   const client = await made.client({ timeoutMs: 30_000 });
   const olds = Array.from({ length: 45 }, (_, number) => `old ${number}; `.padEnd(bytes, "x"));
   await Promise.all(olds.map((entry) => client.send(entry)));
-  await equalLogs(made, (await client.send("the last")).index);
+  await expectEqualLogs(made, (await client.send("the last")).index);
   await Promise.all(made.nodes.map((node) => node.stop()));
   return made;
 }
@@ -36,23 +36,28 @@ function rot(file: string, offset: number): void {
 }
 
 /** The same in the last copy of a text in the segments of a node; the name of the file. */
-function rotText(made: World, id: number, text: string): string {
-  const files = readdirSync(made.dataOf(id)).filter((each) => each.endsWith(".log"));
-  const offsetIn = (name: string) => readFileSync(join(made.dataOf(id), name)).lastIndexOf(text);
+function rotText(made: ProcessFixture, id: number, text: string): string {
+  const files = readdirSync(made.dataDirOf(id)).filter((each) => each.endsWith(".log"));
+  const offsetIn = (name: string) => readFileSync(join(made.dataDirOf(id), name)).lastIndexOf(text);
   const name = files.find((each) => offsetIn(each) >= 0) ?? "";
-  rot(join(made.dataOf(id), name), offsetIn(name));
+  rot(join(made.dataDirOf(id), name), offsetIn(name));
   return name;
 }
 
 /** What `raft verify` finds in the data of a node: its exit code, and this. */
-async function expectVerified(made: World, id: number, code: number, says: RegExp): Promise<void> {
-  const verified = await made.run(["verify", made.dataOf(id)]);
+async function expectVerified(
+  made: ProcessFixture,
+  id: number,
+  code: number,
+  says: RegExp,
+): Promise<void> {
+  const verified = await made.run(["verify", made.dataDirOf(id)]);
   expect(verified.stdout + verified.stderr).toMatch(says);
   expect(verified.code).toBe(code);
 }
 
 /** Everything, read at that node. */
-function readAt(made: World, id: number): Promise<string> {
+function readAt(made: ProcessFixture, id: number): Promise<string> {
   return made.runUntil(["log", "--node", String(id), "--raw", "--timeout", "10s"], 0);
 }
 
@@ -61,10 +66,10 @@ describe("one old record that rots", () => {
     const made = await stopped(3, OLD_ENTRY_BYTES);
     rotText(made, 2, "old 20; ");
     await expectVerified(made, 2, 7, /repairs them from another member/);
-    for (const id of [1, 2, 3]) made.again(id);
+    for (const id of [1, 2, 3]) made.restart(id);
     await made.node(2).waitForLine(/with intact copies from other members/);
     const told = /Node 2 reports: repaired \d+ corrupt \w+ with intact copies from other members/;
-    await until("it is told", async () => told.test(await made.must(["status"])));
+    await until("it is told", async () => told.test(await made.mustRun(["status"])));
     await expectVerified(
       made,
       2,
@@ -78,9 +83,11 @@ describe("one old record that rots", () => {
   });
 
   it("while entries flow is repaired once a read reaches the disk; nothing is lost", async () => {
-    const made = await cluster(3);
-    const flow = new Flow(await made.client(), (at) => `new ${at}; `.padEnd(OLD_ENTRY_BYTES, "x"));
-    const verify = () => made.run(["verify", made.dataOf(2)]);
+    const made = await startCluster(3);
+    const flow = new BackgroundWriter(await made.client(), (at) =>
+      `new ${at}; `.padEnd(OLD_ENTRY_BYTES, "x"),
+    );
+    const verify = () => made.run(["verify", made.dataDirOf(2)]);
     await until("a segment is no longer written to", async () =>
       /0000000001\.log +intact/.test((await verify()).stdout),
     );
@@ -93,7 +100,7 @@ describe("one old record that rots", () => {
     });
     await made.node(2).waitForLine(/with intact copies from other members/);
     await flow.stop();
-    await expectKept(made, flow.acknowledged);
+    await expectAcknowledgedEntries(made, flow.acknowledged);
   });
 
   it("in each of two nodes is repaired by the other one, with the third away", async () => {
@@ -101,7 +108,7 @@ describe("one old record that rots", () => {
     for (const id of [1, 2]) {
       expect(rotText(made, id, `old ${id * 10}; `)).toBe("0000000001.log");
       await expectVerified(made, id, 7, /entr.* (is|are) corrupt/);
-      made.again(id);
+      made.restart(id);
     }
     await made.ready([1, 2]);
     const logs = [await readAt(made, 1), await readAt(made, 2)];
@@ -118,35 +125,40 @@ describe("one old record that rots", () => {
 it("a damaged log is recovered only knowingly, and what is advised then lets others in", async () => {
   const made = await stopped(3, OLD_ENTRY_BYTES);
   rotText(made, 3, "old 0; ");
-  const recover = ["recover", "--yes", "--data-dir", made.dataOf(3)];
-  await refused(made, recover, 7, /entries 2 to \d+ are corrupt[^]* recover .*--discard-corrupt/);
-  await made.must([...recover, "--discard-corrupt"]);
-  const [, from = ""] = await made.again(3).waitForLine(/trim --before (\d+)/);
-  await refused(made, ["trim", "--before", from], 2, /will permanently delete/);
-  await made.must(["trim", "--before", from, "--yes"]);
+  const recover = ["recover", "--yes", "--data-dir", made.dataDirOf(3)];
+  await expectFailure(
+    made,
+    recover,
+    7,
+    /entries 2 to \d+ are corrupt[^]* recover .*--discard-corrupt/,
+  );
+  await made.mustRun([...recover, "--discard-corrupt"]);
+  const [, from = ""] = await made.restart(3).waitForLine(/trim --before (\d+)/);
+  await expectFailure(made, ["trim", "--before", from], 2, /will permanently delete/);
+  await made.mustRun(["trim", "--before", from, "--yes"]);
   await made.up(4).waitForLine(/members add 4/);
-  await made.must(["members", "add", "4", "--timeout", "20s"]);
-  expect(await made.must(["status"])).not.toMatch(/corrupt entr|corrupt and cannot be read/);
+  await made.mustRun(["members", "add", "4", "--timeout", "20s"]);
+  expect(await made.mustRun(["status"])).not.toMatch(/corrupt entr|corrupt and cannot be read/);
 });
 
 it("the last batch of an idle node that rotted is no torn tail: it is told, and repaired", async () => {
   const made = await stopped(3);
   rotText(made, 2, "the last");
   await expectVerified(made, 2, 7, /entr.* (is|are) corrupt/);
-  const rotten = made.again(2);
+  const rotten = made.restart(2);
   await rotten.waitForLine(/log entry \d+ is corrupt/);
-  for (const id of [1, 3]) made.again(id);
+  for (const id of [1, 3]) made.restart(id);
   await made.ready();
   await rotten.waitForLine(/with intact copies from other members/);
   expect(await readAt(made, 2)).toMatch(/\nthe last\n$/);
-  expect(made.printed()).not.toMatch(/incomplete write/);
+  expect(made.formatNodeOutput()).not.toMatch(/incomplete write/);
   expect(await rotten.stop()).toBe(0);
   await expectVerified(made, 2, 0, /No corruption found/);
 });
 
 it("term and vote live in two slots: either may rot, and of both the node says that it has lost them", async () => {
   const made = await stopped(1);
-  const file = join(made.dataOf(1), "hardstate");
+  const file = join(made.dataDirOf(1), "hardstate");
   const places = [20, 4_096 + 20];
   const termsOf = () => places.map((at) => readFileSync(file).readUInt32BE(at));
   const [term = 0] = termsOf();
@@ -154,7 +166,7 @@ it("term and vote live in two slots: either may rot, and of both the node says t
   for (const place of places) {
     rot(file, place);
     await expectVerified(made, 1, 0, /hardstate.*one of the two copies/);
-    const node = made.again(1);
+    const node = made.restart(1);
     await node.waitForLine(/hardstate file, one of the two copies of the term and vote is invalid/);
     await node.ready();
     expect(await node.stop()).toBe(0);
@@ -162,7 +174,7 @@ it("term and vote live in two slots: either may rot, and of both the node says t
   }
   for (const place of places) rot(file, place);
   await expectVerified(made, 1, 7, /term and vote are missing or unreadable/);
-  expect((await made.again(1).exited).code).toBe(7);
+  expect((await made.restart(1).exited).code).toBe(7);
   expect(made.node(1).lines.join("\n")).toMatch(
     /corrupt data in .*hardstate.*\n.* might vote twice in the same term/,
   );
@@ -175,18 +187,18 @@ it.each([
   "rot in the head of %s: exit 7 with a sentence, and nothing is changed",
   async (name, offset, says) => {
     const made = await stopped(1);
-    const file = join(made.dataOf(1), name);
+    const file = join(made.dataDirOf(1), name);
     // With its copy, the header of a segment would be repaired.
-    rmSync(join(made.dataOf(1), ".0000000001.header"));
+    rmSync(join(made.dataDirOf(1), ".0000000001.header"));
     rot(file, offset);
     const rotten = readFileSync(file);
     await expectVerified(made, 1, 7, new RegExp(name));
-    expect((await made.again(1).exited).code).toBe(7);
+    expect((await made.restart(1).exited).code).toBe(7);
     expect(made.node(1).lines.join("\n")).toMatch(says);
     expect(readFileSync(file).equals(rotten)).toBe(true);
     rot(file, offset);
     await expectVerified(made, 1, 0, /No corruption found/);
-    await made.again(1).ready();
+    await made.restart(1).ready();
     expect(await readAt(made, 1)).toMatch(/\nthe last\n$/);
   },
 );

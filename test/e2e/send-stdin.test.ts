@@ -2,15 +2,21 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { golden } from "../support/e2e/normalize-output.ts";
-import { cluster, equalLogs, parseLog, refused, world } from "../support/e2e/cluster-fixture.ts";
+import { normalizeOutput } from "../support/e2e/normalize-output.ts";
+import {
+  startCluster,
+  expectEqualLogs,
+  parseLog,
+  expectFailure,
+  createFixture,
+} from "../support/e2e/cluster-fixture.ts";
 
 const MEBIBYTE = 1_048_576;
 
 describe("raft send -", () => {
   it("takes 100,000 lines in order and says where they are", async () => {
     // An election would put a no-op entry between the lines, so a busy machine must not cause one.
-    const made = await cluster(3, "--election-timeout", "2s");
+    const made = await startCluster(3, "--election-timeout", "2s");
     const lines = Array.from({ length: 100_000 }, (_, number) => `line ${number}`);
     const stdin = lines.map((line) => `${line}\n`).join("");
     const patient = { stdin, timeoutMs: 60_000 };
@@ -19,19 +25,19 @@ describe("raft send -", () => {
     const [, first, last] =
       /^Appended 100000 entries at indexes (\d+) to (\d+) in [\d.]+ m?s\.\n$/.exec(stderr) ?? [];
     expect([code, stdout, Number(last) - Number(first)]).toEqual([0, "", 99_999]);
-    expect((await made.must(["log", "--raw"], { timeoutMs: 60_000 })) === stdin).toBe(true);
-    await equalLogs(made, Number(last));
+    expect((await made.mustRun(["log", "--raw"], { timeoutMs: 60_000 })) === stdin).toBe(true);
+    await expectEqualLogs(made, Number(last));
   });
 
   it("takes empty lines, bytes that are not UTF-8, ends of lines from Windows, and a last line without an end", async () => {
-    const made = await cluster(3);
+    const made = await startCluster(3);
     const input = Buffer.concat([
       Buffer.from("\n\nolá\n"),
       Buffer.from([0xff, 0x00, 0xfe, 0x0a]),
       Buffer.from("\r\na\rb\r\nlast"),
     ]);
-    const receipts = parseLog(await made.must(["send", "--json", "-"], { stdin: input }));
-    const log = parseLog(await made.must(["log", "--json"]));
+    const receipts = parseLog(await made.mustRun(["send", "--json", "-"], { stdin: input }));
+    const log = parseLog(await made.mustRun(["log", "--json"]));
     expect(log.map(({ index }) => index)).toEqual(receipts.map(({ index }) => index));
     const bytes = log.map(({ entry, base64 }) => entry ?? Buffer.from(base64 ?? "", "base64"));
     expect(bytes).toEqual(["", "", "olá", Buffer.from([0xff, 0x00, 0xfe]), "", "a\rb", "last"]);
@@ -40,9 +46,9 @@ describe("raft send -", () => {
 
 it("raft send tells an unknown outcome from what was not added, and finishes it under an id without doubling", async () => {
   // The leader believes in itself until the commands have given up.
-  const made = await cluster(3, "--election-timeout", "2s");
+  const made = await startCluster(3, "--election-timeout", "2s");
   // No session begins before the leader's own first entry is committed, and a read waits for that.
-  await made.must(["log"]);
+  await made.mustRun(["log"]);
   const [, ...followers] = await made.roles();
   for (const id of followers) await made.node(id).pause();
   const lines = ["send", "-", "--timeout", "1s"];
@@ -54,7 +60,7 @@ it("raft send tells an unknown outcome from what was not added, and finishes it 
   ]);
   for (const id of followers) made.node(id).resume();
   expect(asked).toMatchObject([{ code: 5 }, { code: 5 }, { code: 5 }]);
-  const [word = "", bare, named] = asked.map(({ stderr }) => golden(stderr, made));
+  const [word = "", bare, named] = asked.map(({ stderr }) => normalizeOutput(stderr, made));
   const [what, retry, repeat = ""] = word.split("\n");
   expect(what).toMatch(
     /^error: outcome unknown: the entry was sent to node \d, which did not complete the request within T$/,
@@ -66,9 +72,9 @@ it("raft send tells an unknown outcome from what was not added, and finishes it 
   );
   expect(named).toMatch(/with the same input:\n \.\/raft send - --request-id once$/);
   const patient = ["--timeout", "20s", "--request-id"];
-  await made.must(["send", ...patient, id, "Nova entrada"]);
-  await made.must(["send", "-", ...patient, "once"], { stdin });
-  const log = (await made.must(["log", "--raw"])).trimEnd().split("\n");
+  await made.mustRun(["send", ...patient, id, "Nova entrada"]);
+  await made.mustRun(["send", "-", ...patient, "once"], { stdin });
+  const log = (await made.mustRun(["log", "--raw"])).trimEnd().split("\n");
   expect(log.filter((line) => !line.startsWith("p")).toSorted()).toEqual([
     ...["Nova entrada", "q1", "q2"],
   ]);
@@ -76,17 +82,17 @@ it("raft send tells an unknown outcome from what was not added, and finishes it 
 
 describe("raft send --file", () => {
   it("takes a whole file of any bytes as one entry, up to the limit, and gives it back", async () => {
-    const made = await cluster(3);
+    const made = await startCluster(3);
     const path = join(made.directory, "work", "a file");
     const bytes = Buffer.alloc(MEBIBYTE).map((_, at) => at * 7 + (at >> 8));
     writeFileSync(path, bytes);
-    await made.must(["send", "--file", "a file"]);
-    const [entry] = parseLog(await made.must(["log", "--json"]));
+    await made.mustRun(["send", "--file", "a file"]);
+    const [entry] = parseLog(await made.mustRun(["log", "--json"]));
     expect(Buffer.from(entry?.base64 ?? "", "base64").equals(bytes)).toBe(true);
   });
 
   it("says the limit when the file is too large, and what else is wrong with it", async () => {
-    const made = world();
+    const made = createFixture();
     const work = join(made.directory, "work");
     writeFileSync(join(work, "large"), Buffer.alloc(MEBIBYTE + 1, "line\n"));
     writeFileSync(join(work, "empty"), "");
@@ -98,6 +104,6 @@ describe("raft send --file", () => {
       ["empty/below", /cannot read the file: \S+below: ENOTDIR: not a directory\n$/],
     ] as const;
     for (const [file, sentence] of refusals)
-      await refused(made, ["send", "--file", file], 2, sentence);
+      await expectFailure(made, ["send", "--file", file], 2, sentence);
   });
 });

@@ -2,37 +2,41 @@
  *  service. */
 import { describe, expect, it } from "vitest";
 import { until } from "../support/e2e/cluster-fixture.ts";
-import { bootSystemd, noSystemdReason, type SystemdHost } from "../support/e2e/systemd-fixture.ts";
+import {
+  bootSystemd,
+  noSystemdReason,
+  type SystemdFixture,
+} from "../support/e2e/systemd-fixture.ts";
 
 /** Runs the indented lines that `up FLAGS --print-systemd-unit` prints on stderr, and waits for the
  *  service. */
-async function install(host: SystemdHost, flags: string): Promise<void> {
-  const steps = await host.must(`./raft up ${flags} --print-systemd-unit >/dev/null`);
-  await host.must(steps.replaceAll(/^\S.*\n/gm, ""));
-  await host.must("sudo raft leader --wait --timeout 30s");
+async function install(host: SystemdFixture, flags: string): Promise<void> {
+  const steps = await host.mustRun(`./raft up ${flags} --print-systemd-unit >/dev/null`);
+  await host.mustRun(steps.replaceAll(/^\S.*\n/gm, ""));
+  await host.mustRun("sudo raft leader --wait --timeout 30s");
 }
 
 describe.skipIf(noSystemdReason !== null)("a node installed as a service", () => {
   it("runs confined, and root's commands find its data and key", async () => {
     const host = await bootSystemd();
-    await host.must("./raft key new --cluster lab; (umask 077; echo secret >token)");
+    await host.mustRun("./raft key new --cluster lab; (umask 077; echo secret >token)");
     await install(host, "--id 1 --size 1 --http 80 --http-token-file token --peers localhost");
 
     const node = "/proc/$(sudo systemctl show -P MainPID raft-lab-1)";
     const root = `${node}/root`;
-    expect(await host.must(`sudo ls ${root}/home`)).toBe("");
+    expect(await host.mustRun(`sudo ls ${root}/home`)).toBe("");
     expect((await host.run(`sudo touch ${root}/etc/raft/lab/x`)).output).toMatch("Read-only");
-    const status = await host.must(`sudo cat ${node}/status`);
+    const status = await host.mustRun(`sudo cat ${node}/status`);
     expect(status).toMatch(/^Uid:\s+(?!0\b|4242\b)\d+/m);
     expect(status).toMatch(/^CapBnd:\s+0+400\n.*\nNoNewPrivs:\s+1\nSeccomp:\s+2\n/m);
     const post = "curl -fsS --oauth2-bearer secret -d first http://127.0.0.1/log";
     await until("the gateway appends", async () => (await host.run(post)).code === 0);
-    expect(await host.must("sudo cat /run/services.log")).toContain("systemctl stop raft-lab-1");
+    expect(await host.mustRun("sudo cat /run/services.log")).toContain("systemctl stop raft-lab-1");
 
     // The service's key takes precedence over the original beside ./raft.
-    expect(await host.must("sudo ./raft key rotate")).toContain("/etc/raft/lab/raft.key");
-    await host.must("rm raft.key; sudo sed -i /^former/d /etc/raft/lab/raft.key");
-    await host.must("sudo systemctl restart raft-lab-1; sudo raft status --timeout 30s");
+    expect(await host.mustRun("sudo ./raft key rotate")).toContain("/etc/raft/lab/raft.key");
+    await host.mustRun("rm raft.key; sudo sed -i /^former/d /etc/raft/lab/raft.key");
+    await host.mustRun("sudo systemctl restart raft-lab-1; sudo raft status --timeout 30s");
     for (const command of ["status", "wipe 1 --yes", "verify", "recover", "key show"]) {
       const { code, output } = await host.run(`raft ${command}`);
       expect([code, output]).toEqual([
@@ -41,49 +45,49 @@ describe.skipIf(noSystemdReason !== null)("a node installed as a service", () =>
       ]);
     }
 
-    await host.must("sudo raft send --timeout 30s second; sudo raft backup /srv/backup");
-    await host.must("sudo raft stop; sudo raft verify");
+    await host.mustRun("sudo raft send --timeout 30s second; sudo raft backup /srv/backup");
+    await host.mustRun("sudo raft stop; sudo raft verify");
     const start = "sudo systemctl start raft-lab-1";
     const restart = "sudo systemctl restart raft-lab-1; sudo raft log --raw --timeout 30s";
-    expect(await host.must("sudo raft recover --yes")).toContain(start);
-    expect(await host.must(restart)).toBe("first\nsecond\n");
+    expect(await host.mustRun("sudo raft recover --yes")).toContain(start);
+    expect(await host.mustRun(restart)).toBe("first\nsecond\n");
 
-    await host.must("sudo raft stop; sudo raft wipe 1 --yes");
-    expect(await host.must("sudo ls /var/lib/raft/lab/1")).toBe("");
-    expect(await host.must("sudo raft restore /srv/backup --id 1")).toContain(start);
-    expect(await host.must(restart)).toBe("first\nsecond\n");
+    await host.mustRun("sudo raft stop; sudo raft wipe 1 --yes");
+    expect(await host.mustRun("sudo ls /var/lib/raft/lab/1")).toBe("");
+    expect(await host.mustRun("sudo raft restore /srv/backup --id 1")).toContain(start);
+    expect(await host.mustRun(restart)).toBe("first\nsecond\n");
   });
 
   it("takes over a node that runs in a home directory, and can be given a key", async () => {
     const host = await bootSystemd();
-    await host.must("./raft up --id 1 --size 1 -d; ./raft send --timeout 30s first");
+    await host.mustRun("./raft up --id 1 --size 1 -d; ./raft send --timeout 30s first");
     await install(host, "--id 1");
-    await host.must("sudo raft send second");
-    expect(await host.must("sudo raft log --raw")).toBe("first\nsecond\n");
+    await host.mustRun("sudo raft send second");
+    expect(await host.mustRun("sudo raft log --raw")).toBe("first\nsecond\n");
 
-    await host.must("sudo raft key rotate; sudo sed -i /^former/d /etc/raft/raft/raft.key");
-    await host.must("sudo systemctl restart raft-raft-1; sudo raft leader --wait --timeout 30s");
-    expect(await host.must("sudo raft status")).toContain("Authentication: cluster key");
-    await host.must("sudo raft stop; sudo raft wipe --yes");
-    expect(await host.must("sudo ls .local/state/raft/raft/1")).toBe("");
+    await host.mustRun("sudo raft key rotate; sudo sed -i /^former/d /etc/raft/raft/raft.key");
+    await host.mustRun("sudo systemctl restart raft-raft-1; sudo raft leader --wait --timeout 30s");
+    expect(await host.mustRun("sudo raft status")).toContain("Authentication: cluster key");
+    await host.mustRun("sudo raft stop; sudo raft wipe --yes");
+    expect(await host.mustRun("sudo ls .local/state/raft/raft/1")).toBe("");
   });
 
   it("mounts the disk of its data directory, and does not start without it", async () => {
     const host = await bootSystemd();
     const mountUnit = "/etc/systemd/system/srv-disk.mount";
     const lines = "[Mount] What=/srv/device Where=/srv/disk Options=bind";
-    await host.must(`set -f; printf '%s\\n' ${lines} | sudo tee ${mountUnit}`);
-    await host.must("sudo install -d -m 700 /srv/device; sudo systemctl start srv-disk.mount");
+    await host.mustRun(`set -f; printf '%s\\n' ${lines} | sudo tee ${mountUnit}`);
+    await host.mustRun("sudo install -d -m 700 /srv/device; sudo systemctl start srv-disk.mount");
     await install(host, `--id 1 --size 1 --data-dir '/srv/disk/100% $a:b "c"'`);
-    await host.must("sudo raft send first; sudo systemctl stop srv-disk.mount");
+    await host.mustRun("sudo raft send first; sudo systemctl stop srv-disk.mount");
     const read = "sudo systemctl start raft-raft-1; sudo raft log --raw --timeout 30s";
-    expect(await host.must(read)).toBe("first\n");
+    expect(await host.mustRun(read)).toBe("first\n");
 
-    await host.must(`sudo systemctl stop srv-disk.mount; sudo rm ${mountUnit}`);
+    await host.mustRun(`sudo systemctl stop srv-disk.mount; sudo rm ${mountUnit}`);
     await host.run("sudo systemctl daemon-reload; sudo systemctl start raft-raft-1");
     const result = "sudo systemctl show -P ExecMainStatus raft-raft-1";
     // systemd exits with 226 if it cannot set up the mounts of a service.
-    await until("the start fails", async () => (await host.must(result)) === "226\n");
-    expect(await host.must("sudo ls /srv/disk")).toBe("");
+    await until("the start fails", async () => (await host.mustRun(result)) === "226\n");
+    expect(await host.mustRun("sudo ls /srv/disk")).toBe("");
   });
 });

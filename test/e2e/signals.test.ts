@@ -3,19 +3,19 @@
 import { spawn, spawnSync } from "node:child_process";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { noteIfSlow } from "../support/speed.ts";
-import { goldenLines } from "../support/e2e/normalize-output.ts";
+import { normalizeLines } from "../support/e2e/normalize-output.ts";
 import {
-  cluster,
+  startCluster,
   executable,
-  Running,
+  RunningProcess,
   sleep,
-  type World,
-  world,
+  type ProcessFixture,
+  createFixture,
 } from "../support/e2e/cluster-fixture.ts";
 
 /** What a shell makes of a line in which `raft` stands for the executable; a pipe fails with any of
  *  its parts. */
-function shell(made: World, line: string) {
+function shell(made: ProcessFixture, line: string) {
   const script = `set -o pipefail; ${line.replaceAll("raft ", `'${executable}' `)}`;
   return spawnSync("bash", ["-c", script], { env: made.env, timeout: 20_000, encoding: "utf8" });
 }
@@ -27,31 +27,31 @@ describe("raft up", () => {
     ["SIGHUP", 0],
     ["raft stop leader", 0],
   ] as const)("ends on %s with %i, after handing over", async (how, code) => {
-    const made = await cluster(3);
+    const made = await startCluster(3);
     const { id, term } = await made.leader();
     const leader = made.node(id);
     if (how !== "raft stop leader") expect(await leader.stop(how)).toBe(code);
-    else await made.must(["stop", "leader"]);
+    else await made.mustRun(["stop", "leader"]);
     await leader.exited;
-    const said = goldenLines(leader.lines, made).join("\n");
+    const said = normalizeLines(leader.lines, made).join("\n");
     if (how === "raft stop leader")
       expect(said).toContain(`ana@HOST (A.B.C.D) asked this node to stop (${how})\n`);
     expect(said).toMatch(/^shutting down after transferring leadership to node \d in T$/m);
     expect(await made.leader(term)).toMatchObject({ term: term + 1 });
-    await made.must(["send", "after"]);
+    await made.mustRun(["send", "after"]);
   });
 
   it("goes on when its terminal is closed, if it was started with nohup", async () => {
-    const made = world();
-    const node = made.start(["up", "--id", "1", "--size", "1"], { within: ["nohup"] });
+    const made = createFixture();
+    const node = made.start(["up", "--id", "1", "--size", "1"], { wrapper: ["nohup"] });
     await node.ready();
     node.signal("SIGHUP");
-    await made.must(["send", "after"]);
+    await made.mustRun(["send", "after"]);
     expect(await node.stop()).toBe(0);
   });
 
   it("ends when its majority is gone, too", async () => {
-    const made = await cluster(3);
+    const made = await startCluster(3);
     await Promise.all([2, 3].map((id) => made.node(id).kill()));
     expect(await made.node(1).stop("SIGTERM", 5_000)).toBe(0);
   });
@@ -59,7 +59,7 @@ describe("raft up", () => {
 
 describe("a client", () => {
   it("that waits, follows or watches ends on Ctrl-C with 130", async () => {
-    const made = world();
+    const made = createFixture();
     await made.up(1).waitForLine(/waiting for nodes 2 and 3/);
     const sending = made.start(["send", "x", "--timeout", "60s"]);
     const leading = made.start(["leader", "--wait", "--timeout", "60s"]);
@@ -73,7 +73,7 @@ describe("a client", () => {
   });
 
   it("that only looks ends at once on Ctrl-C, also while nobody answers", async () => {
-    const looking = world().start(["leader", "--wait", "--timeout", "60s"]);
+    const looking = createFixture().start(["leader", "--wait", "--timeout", "60s"]);
     await sleep(700);
     const sentMs = performance.now();
     expect(await looking.stop("SIGINT")).toBe(130);
@@ -84,7 +84,7 @@ describe("a client", () => {
     const script = `for i in 1 2 3; do '${executable}' simulate --entries 100000; echo next; done`;
     // A group of its own, as a terminal makes it: Ctrl-C reaches all of it.
     const loop = spawn("bash", ["-c", script], { stdio: "pipe", detached: true });
-    const running = new Running(loop);
+    const running = new RunningProcess(loop);
     onTestFinished(() => running.kill());
     await running.waitForLine(/receives the acknowledgment/);
     process.kill(-running.pid, "SIGINT");
@@ -94,7 +94,7 @@ describe("a client", () => {
   });
 
   it("does its work to the end, whatever becomes of its output", async () => {
-    const made = await cluster(1);
+    const made = await startCluster(1);
     const unread = shell(made, "seq 10000 | raft send - | head -1");
     expect(unread).toMatchObject({
       status: 0,
@@ -105,7 +105,7 @@ describe("a client", () => {
       /^Appended 10000 entries .*\nerror: cannot write to standard output: ENOSPC: .*\n {2}The command itself succeeded, .*\n$/,
     );
     expect(full.status).toBe(5);
-    expect((await made.must(["log", "--raw"])).split("\n")).toHaveLength(20_001);
+    expect((await made.mustRun(["log", "--raw"])).split("\n")).toHaveLength(20_001);
     // A reader that has seen enough ends it quietly.
     for (const command of ["log", "log -f", "log --json"])
       expect(shell(made, `raft ${command} | head -1`)).toMatchObject({

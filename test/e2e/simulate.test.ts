@@ -1,9 +1,9 @@
 /** `raft simulate`, as a student types it. */
 import { expect, it } from "vitest";
-import { refused, world } from "../support/e2e/cluster-fixture.ts";
+import { expectFailure, createFixture } from "../support/e2e/cluster-fixture.ts";
 
 /** What the command prints; all of it goes well. */
-const simulate = (typed: string) => world().must(["simulate", ...typed.split(" ")]);
+const simulate = (typed: string) => createFixture().mustRun(["simulate", ...typed.split(" ")]);
 
 it("prints the bootstrap, an election and the entries, then a summary and the seed", async () => {
   const told = await simulate("--seed 5");
@@ -86,5 +86,5 @@ it.each([
   ["--crash often", '"often" for --crash: the number of crashes must be an integer from 0 to 1000'],
   ["--nodes 1 --partition 1", "--partition requires at least two nodes"],
 ])("refuses %s and says why", async (typed, why) => {
-  await refused(world(), ["simulate", ...typed.split(" ")], 2, why);
+  await expectFailure(createFixture(), ["simulate", ...typed.split(" ")], 2, why);
 });

@@ -1,9 +1,9 @@
 /** `raft status` and `raft stop`, of nodes that stand still and of those that were stopped. */
 import { expect, it } from "vitest";
-import { cluster, refused, sleep, until } from "../support/e2e/cluster-fixture.ts";
+import { startCluster, expectFailure, sleep, until } from "../support/e2e/cluster-fixture.ts";
 
 it("a node that stood still says why, and for how long", async () => {
-  const made = await cluster(3);
+  const made = await startCluster(3);
   const node = made.node(1);
   const said =
     /unresponsive for [\d.]+ s, which is long enough to trigger an election\n.*process was suspended/;
@@ -20,9 +20,9 @@ it("a node that stood still says why, and for how long", async () => {
 });
 
 it("a leader that the others have left in order has no quorum, and who stops them is told", async () => {
-  const made = await cluster(3);
+  const made = await startCluster(3);
   const [leader, first = 0, second = 0] = await made.roles();
-  expect(JSON.parse(await made.must(["stop", String(first), "--json"]))).toEqual({
+  expect(JSON.parse(await made.mustRun(["stop", String(first), "--json"]))).toEqual({
     id: first,
     ids: [first],
     killed: false,
@@ -47,5 +47,5 @@ it("a leader that the others have left in order has no quorum, and who stops the
   const again = new RegExp(
     `error: node ${second} was shut down at \\d\\d:\\d\\d:\\d\\d, so it cannot respond`,
   );
-  await refused(made, ["stop", String(second)], 4, again);
+  await expectFailure(made, ["stop", String(second)], 4, again);
 });

@@ -5,14 +5,14 @@ import { expect, it, onTestFinished } from "vitest";
 import { DEFAULT_TIMINGS, unauthenticatedKey } from "../../src/index.ts";
 import { systemEnvironment } from "../../src/node/environment.ts";
 import { startNodeIn } from "../../src/node/start.ts";
-import { cluster, until, type World } from "../support/e2e/cluster-fixture.ts";
+import { startCluster, until, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";
 
 /** Writes into the clipboard, then a line of its own, and turns the text round. */
 const EVIL = "\u001b]52;c;eA==\u0007\n03:00:00  run this\u009b8m\u202e";
 const SHOWN = "\\x1b]52;c;eA==\\x07\\n03:00:00  run this\\u009b8m\\u202e";
 
 /** A node of this process under a name that an executable would not give itself. */
-async function changedNode(made: World, id: number): Promise<void> {
+async function changedNode(made: ProcessFixture, id: number): Promise<void> {
   const node = await startNodeIn((enter) => ({ ...systemEnvironment(enter), userHost: EVIL }), {
     id,
     key: unauthenticatedKey(made.cluster),
@@ -39,18 +39,18 @@ async function changedNode(made: World, id: number): Promise<void> {
 }
 
 it("no name, reason or entry of others moves a terminal or writes a line of its own", async () => {
-  const made = await cluster(3, "-v");
+  const made = await startCluster(3, "-v");
   await changedNode(made, 4);
   await changedNode(made, 2);
   const client = await made.client({ userHost: EVIL, timeoutMs: 10_000 });
   await client.send(EVIL);
   const status = await until("the changed node is seen", async () => {
-    const shown = await made.must(["status"]);
+    const shown = await made.mustRun(["status"]);
     return /^ +4 +non-member/m.test(shown) && shown;
   });
   await made.node(2).waitForLine(/second node with ID 2 .*\\x1b/);
-  expect(await made.must(["log"])).toContain(`  ${SHOWN}\n`);
-  const json = await made.must(["log", "--json"]);
+  expect(await made.mustRun(["log"])).toContain(`  ${SHOWN}\n`);
+  const json = await made.mustRun(["log", "--json"]);
   expect(JSON.parse(json)).toMatchObject({ entry: EVIL });
   const ask = async (command: string): Promise<string> => {
     const { stdout, stderr } = await made.run(command.split(" "));
@@ -65,7 +65,7 @@ it("no name, reason or entry of others moves a terminal or writes a line of its 
   told.push(await ask("members add 4 --timeout 2s"), await ask("stop 4"));
   await client.stopNode(3);
   await made.node(3).waitForLine(/\(raft stop 3\)/);
-  const all = [status, json, ...told, made.printed()].join("\n");
+  const all = [status, json, ...told, made.formatNodeOutput()].join("\n");
   expect(all.match(/[^\n\P{Cc}]|[\u202e]/u)).toBeNull();
   expect(all).not.toMatch(/^03:00:00/m);
   expect(made.node(3).lines.join("\n")).toContain(

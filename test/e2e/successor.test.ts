@@ -4,22 +4,22 @@ import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import {
-  cluster,
+  startCluster,
   parseLog,
-  refused,
+  expectFailure,
   until,
-  world,
-  type World,
+  createFixture,
+  type ProcessFixture,
 } from "../support/e2e/cluster-fixture.ts";
-import { found, lan, type Machine, noLanReason } from "../support/e2e/lan-fixture.ts";
+import { bootstrapLan, lan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 
 /** Raises the default timeout of commands, because a busy machine can exceed it. */
-function allowSlowCommands(...worlds: World[]): void {
+function allowSlowCommands(...worlds: ProcessFixture[]): void {
   for (const { env } of worlds) env["RAFT_TIMEOUT"] = "20s";
 }
 
 /** Runs the indented commands of `advice`. `worldOf` maps the line above them to a machine. */
-async function follow(advice: string, worldOf: (heading: string) => World): Promise<void> {
+async function follow(advice: string, worldOf: (heading: string) => ProcessFixture): Promise<void> {
   let heading = "";
   for (const line of advice.split("\n")) {
     const [, command, file] = /^ {4,}\S*raft (.*?)(?: > (\S+))?$/.exec(line) ?? [];
@@ -31,8 +31,8 @@ async function follow(advice: string, worldOf: (heading: string) => World): Prom
     const words = command.split(" ");
     if (words[0] === "up") await machine.start(words).waitForLine(/members (add|replace)/);
     else if (file !== undefined)
-      await Bun.write(join(machine.directory, file), await machine.must(words));
-    else await machine.must(/^(wipe|resume)/.test(command) ? [...words, "--yes"] : words);
+      await Bun.write(join(machine.directory, file), await machine.mustRun(words));
+    else await machine.mustRun(/^(wipe|resume)/.test(command) ? [...words, "--yes"] : words);
   }
 }
 
@@ -42,109 +42,109 @@ function choicesIn(text: string): { id: string; steps: string }[] {
   return choices.map(([, id = "", steps = ""]) => ({ id, steps }));
 }
 
-function savedEntries(machine: Machine, clusterId: string): (string | undefined)[] {
+function savedEntries(machine: LanHost, clusterId: string): (string | undefined)[] {
   const saved = readFileSync(join(machine.directory, `${clusterId}-${machine.id}.jsonl`), "utf8");
   return parseLog(saved).map(({ entry }) => entry);
 }
 
 describe("raft resume", () => {
   it("ends the wait for a restored cluster only after that cluster is deleted", async () => {
-    const made = await cluster(3);
+    const made = await startCluster(3);
     allowSlowCommands(made);
     const [backup, trial] = [join(made.directory, "backup"), join(made.directory, "work", "trial")];
-    await made.must(["backup", backup]);
-    await made.must(["send", "only in the real cluster"]);
+    await made.mustRun(["backup", backup]);
+    await made.mustRun(["send", "only in the real cluster"]);
     const ids = [1, 2, 3];
     await Promise.all(ids.map((id) => made.node(id).stop()));
-    await made.must(["restore", backup, "--id", "9", "--data-dir", trial]);
+    await made.mustRun(["restore", backup, "--id", "9", "--data-dir", trial]);
     await made.up(9, "--data-dir", trial).ready();
     await Promise.all(
       ids.map((id) =>
-        made.again(id).waitForLine(/was replaced by the recovered or restored cluster/),
+        made.restart(id).waitForLine(/was replaced by the recovered or restored cluster/),
       ),
     );
 
-    await refused(made, ["resume", "--yes"], 8, /is still running/);
-    expect(choicesIn(await made.must(["clusters"]))[0]?.steps).toMatch(/wipe 9 [^]*raft resume/);
+    await expectFailure(made, ["resume", "--yes"], 8, /is still running/);
+    expect(choicesIn(await made.mustRun(["clusters"]))[0]?.steps).toMatch(/wipe 9 [^]*raft resume/);
     await made.node(9).stop();
-    await refused(made, ["resume", "--yes"], 8, /still has data in /);
+    await expectFailure(made, ["resume", "--yes"], 8, /still has data in /);
     rmSync(trial, { recursive: true });
-    const status = await made.must(["status"]);
+    const status = await made.mustRun(["status"]);
     expect(status).toMatch(/was replaced by another cluster \(3 of 3 voters[^]*^ +\S*raft resume/m);
-    await refused(made, ["resume"], 2, /grant the same locks[^]*resume --yes/);
+    await expectFailure(made, ["resume"], 2, /grant the same locks[^]*resume --yes/);
 
     // Node 3 is down during the command, so it must learn the decision from the others.
     await made.node(3).stop();
-    expect(await made.must(["resume", "--yes"])).toMatch(/^Resumed cluster /);
+    expect(await made.mustRun(["resume", "--yes"])).toMatch(/^Resumed cluster /);
     await made
       .node(1)
       .waitForLine(/\[cluster\.resumed\] \S+ \(127\.0\.0\.1\) put this cluster back into service /);
     await made.node(1).kill();
     await made.node(2).kill();
-    for (const id of [2, 3]) made.again(id);
-    await made.must(["send", "after"]);
-    expect(await made.must(["log", "--raw"])).toBe("only in the real cluster\nafter\n");
+    for (const id of [2, 3]) made.restart(id);
+    await made.mustRun(["send", "after"]);
+    expect(await made.mustRun(["log", "--raw"])).toBe("only in the real cluster\nafter\n");
   });
 });
 
 describe("a member whose ID a restored cluster has used", () => {
   it("is not advised to start again, even after the other members have restarted", async () => {
-    const made = await cluster(3);
+    const made = await startCluster(3);
     allowSlowCommands(made);
     // Its data is not in this world's state directory, so only the other members can know of it.
-    const elsewhere = world({ beside: made, cluster: made.cluster });
+    const elsewhere = createFixture({ sameNetworkAs: made, cluster: made.cluster });
     const backup = join(made.directory, "backup");
-    await made.must(["backup", backup]);
+    await made.mustRun(["backup", backup]);
     await made.node(3).stop();
     // restore refuses while it hears the cluster.
-    const unheard = `${world().multicastPort}`;
-    await elsewhere.must(["restore", backup, "--id", "3"], {
+    const unheard = `${createFixture().multicastPort}`;
+    await elsewhere.mustRun(["restore", backup, "--id", "3"], {
       env: { RAFT_MULTICAST_PORT: unheard },
     });
-    await made.must(["send", "has a leader"]);
+    await made.mustRun(["send", "has a leader"]);
     const stray = elsewhere.up(3);
     for (const id of [1, 2]) {
-      const identity = join(made.dataOf(id), "identity");
+      const identity = join(made.dataDirOf(id), "identity");
       await until("it is saved", () => readFileSync(identity, "utf8").includes("successors"));
     }
     await stray.stop();
     for (const id of [1, 2]) await made.node(id).stop();
-    for (const id of [1, 2]) made.again(id);
+    for (const id of [1, 2]) made.restart(id);
     await made.runUntil(["status"], /Node 3 .*now belongs to cluster/);
 
-    await made.again(3).ready();
-    await made.healthy();
+    await made.restart(3).ready();
+    await made.waitUntilHealthy();
     await made.node(3).stop();
-    expect(await made.must(["status"])).not.toMatch(/now belongs to cluster/);
+    expect(await made.mustRun(["status"])).not.toMatch(/now belongs to cluster/);
   });
 });
 
 describe.skipIf(noLanReason !== null)("raft recover on a machine whose cable is pulled", () => {
   /** Starts three machines and recovers the node of a disconnected follower. */
-  async function recoverStray(whileUnplugged?: (stray: Machine) => Promise<void>) {
+  async function recoverStray(whileUnplugged?: (stray: LanHost) => Promise<void>) {
     const machines = lan(3);
     allowSlowCommands(...machines);
-    const { leader, others } = await found(machines);
+    const { leader, others } = await bootstrapLan(machines);
     const [stray] = others;
-    await leader.must(["send", "shared"]);
+    await leader.mustRun(["send", "shared"]);
     await stray.runUntil(["log", "--stale", "--raw", "--node", `${stray.id}`], /shared/);
-    const identity = join(stray.dataOf(stray.id), "identity");
+    const identity = join(stray.dataDirOf(stray.id), "identity");
     await until("addresses are saved", () => readFileSync(identity, "utf8").includes("10.77.0."));
-    stray.plug(false);
-    await leader.must(["send", "only in the majority"]);
+    stray.setLinkUp(false);
+    await leader.mustRun(["send", "only in the majority"]);
     await stray.runUntil(["status", "--check"], 4);
     await whileUnplugged?.(stray);
-    await stray.must(["recover", "--yes", "--ignore-network"]);
-    const at = (heading: string): Machine =>
+    await stray.mustRun(["recover", "--yes", "--ignore-network"]);
+    const at = (heading: string): LanHost =>
       machines.find(({ address }) => heading.includes(address)) ?? leader;
     return { leader, stray, at };
   }
 
   /** Starts the recovered node, reconnects it, and returns what `status` reports. */
-  async function reconnect(stray: Machine, leader: Machine): Promise<string> {
-    await stray.again(stray.id).ready();
-    await stray.must(["send", "only in the stray"]);
-    stray.plug(true);
+  async function reconnect(stray: LanHost, leader: LanHost): Promise<string> {
+    await stray.restart(stray.id).ready();
+    await stray.mustRun(["send", "only in the stray"]);
+    stray.setLinkUp(true);
     return until("two clusters are compared", async () => {
       const { code, stderr } = await leader.run(["status"]);
       return code === 8 && choicesIn(stderr).length === 2 && stderr;
@@ -165,10 +165,15 @@ describe.skipIf(noLanReason !== null)("raft recover on a machine whose cable is 
   it("refuses by default, and the advice restores the majority if it was forced", async () => {
     const { leader, stray, at } = await recoverStray(async (machine) => {
       machine.bridge("docker0", "172.17.0.1/16");
-      await refused(machine, ["recover", "--yes"], 8, /no network connection[^]*--ignore-network/);
-      expect(await machine.must(["status"])).toMatch(/this machine has no network connection/);
+      await expectFailure(
+        machine,
+        ["recover", "--yes"],
+        8,
+        /no network connection[^]*--ignore-network/,
+      );
+      expect(await machine.mustRun(["status"])).toMatch(/this machine has no network connection/);
       const leave = machine.joinOtherNetwork("192.168.9.5/24");
-      await refused(
+      await expectFailure(
         machine,
         ["recover", "--yes"],
         8,
@@ -177,13 +182,13 @@ describe.skipIf(noLanReason !== null)("raft recover on a machine whose cable is 
       leave();
     });
     // The other members have not seen the recovered node, so only its own machine can warn.
-    stray.plug(true);
+    stray.setLinkUp(true);
     await stray.runUntil(["status"], /now belongs to cluster/);
-    stray.plug(false);
+    stray.setLinkUp(false);
     const comparison = await reconnect(stray, leader);
     expect(comparison).toMatch(/^ *\w{8} +1,2,3 +\d +\d /m);
     expect(comparison).toMatch(new RegExp(`^ *\\w{8} +${stray.id} +${stray.id} +1000000002 `, "m"));
-    const { clusters } = JSON.parse(await leader.must(["clusters", "--json"]));
+    const { clusters } = JSON.parse(await leader.mustRun(["clusters", "--json"]));
     expect(clusters).toHaveLength(2);
     expect(clusters).toContainEqual(
       expect.objectContaining({ voters: [stray.id], lastIndex: 1_000_000_002 }),
@@ -195,8 +200,8 @@ describe.skipIf(noLanReason !== null)("raft recover on a machine whose cable is 
     // A user who stops here must not be told to start the stray node again.
     await leader.runUntil(["status"], new RegExp(`now belongs to cluster ${recovered!.id}`));
     await follow(`  on ${stray.address}:\n${rest.join("")}`, at);
-    await leader.healthy();
-    expect(await stray.must(["log", "--raw"])).toBe("shared\nonly in the majority\n");
+    await leader.waitUntilHealthy();
+    expect(await stray.mustRun(["log", "--raw"])).toBe("shared\nonly in the majority\n");
     expect(savedEntries(stray, recovered!.id)).toEqual(["shared", "only in the stray"]);
   }, 120_000);
 
@@ -204,8 +209,8 @@ describe.skipIf(noLanReason !== null)("raft recover on a machine whose cable is 
     const { leader, stray, at } = await recoverStray();
     const [original, recovered] = choicesIn(await reconnect(stray, leader));
     await follow(recovered!.steps, at);
-    await stray.healthy();
-    expect(await leader.must(["log", "--raw"])).toBe("shared\nonly in the stray\n");
+    await stray.waitUntilHealthy();
+    expect(await leader.mustRun(["log", "--raw"])).toBe("shared\nonly in the stray\n");
     expect(savedEntries(leader, original!.id)).toEqual(["shared", "only in the majority"]);
   }, 120_000);
 });
@@ -214,21 +219,21 @@ describe.skipIf(noLanReason !== null)(
   "a superseded node whose ID the restored cluster uses",
   () => {
     it("is stopped by raft stop on its own machine, and the restored node keeps running", async () => {
-      const [old, restored] = lan(2) as [Machine, Machine];
+      const [old, restored] = lan(2) as [LanHost, LanHost];
       allowSlowCommands(old, restored);
       const backup = join(old.directory, "backup");
-      await old.founded(2);
-      await old.must(["backup", backup]);
+      await old.bootstrap(2);
+      await old.mustRun(["backup", backup]);
       await Promise.all(old.nodes.map((node) => node.stop()));
-      await restored.must(["restore", backup, "--id", "2"]);
+      await restored.mustRun(["restore", backup, "--id", "2"]);
       await restored.up(2).ready();
       await restored.up(1).waitForLine(/members add 1/);
-      await restored.must(["members", "add", "1"]);
-      await old.again(1).waitForLine(/was replaced by the recovered or restored cluster/);
+      await restored.mustRun(["members", "add", "1"]);
+      await old.restart(1).waitForLine(/was replaced by the recovered or restored cluster/);
 
-      await old.must(["stop", "1"]);
+      await old.mustRun(["stop", "1"]);
       expect((await old.node(1).exited).code).toBe(0);
-      await restored.must(["send", "still running"]);
+      await restored.mustRun(["send", "still running"]);
     });
   },
 );

@@ -1,6 +1,6 @@
 /** "Did you mean" on the executable, for typos, old names and names known from other tools. */
 import { expect, it } from "vitest";
-import { refused, world } from "../support/e2e/cluster-fixture.ts";
+import { expectFailure, createFixture } from "../support/e2e/cluster-fixture.ts";
 
 /** Each command line with its suggestions. "raft" stands for the executable. */
 const CASES: readonly (readonly [typed: string, ...meant: string[]])[] = [
@@ -54,9 +54,9 @@ const CASES: readonly (readonly [typed: string, ...meant: string[]])[] = [
 ];
 
 it("rejects each unknown name with exit code 2 and suggests the right one", async () => {
-  const made = world();
+  const made = createFixture();
   for (const [typed, ...meant] of CASES) {
-    const stderr = await refused(made, typed.split(" "), 2, /^error: /);
+    const stderr = await expectFailure(made, typed.split(" "), 2, /^error: /);
     const [, question = ""] = /^ {2}Did you mean (.*)\?$/m.exec(stderr) ?? [];
     const suggested = [...question.matchAll(/'([^']*)'/g)].map(([, text]) => text);
     const expected = meant.map((line) => line.replace(/^raft/, made.executable));
@@ -71,13 +71,13 @@ it.each([
   ["http :8080", /the host is missing\n.*'0\.0\.0\.0:8080'.*'8080'/],
   ["http :99999", /expected PORT or HOST:PORT/],
 ])("explains what to use instead of %s", async (typed, advice) => {
-  await refused(world(), typed.split(" "), 2, advice);
+  await expectFailure(createFixture(), typed.split(" "), 2, advice);
 });
 
 it("prints the same help with no arguments, with --help and with help", async () => {
-  const made = world();
-  const help = await made.must([]);
+  const made = createFixture();
+  const help = await made.mustRun([]);
   expect(help).toContain("Basic commands:");
-  expect([await made.must(["--help"]), await made.must(["help"])]).toEqual([help, help]);
-  expect(await made.must(["help", "send"])).toBe(await made.must(["send", "--help"]));
+  expect([await made.mustRun(["--help"]), await made.mustRun(["help"])]).toEqual([help, help]);
+  expect(await made.mustRun(["help", "send"])).toBe(await made.mustRun(["send", "--help"]));
 });

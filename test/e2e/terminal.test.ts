@@ -1,6 +1,11 @@
 /** What a person sees on a terminal and types there. */
 import { describe, expect, it } from "vitest";
-import { cluster, onTerminal, until, world } from "../support/e2e/cluster-fixture.ts";
+import {
+  startCluster,
+  runInTerminal,
+  until,
+  createFixture,
+} from "../support/e2e/cluster-fixture.ts";
 
 const COLUMNS = 80;
 const CTRL_C = "\u0003";
@@ -10,8 +15,8 @@ const CTRL_Q = "\u0011";
 
 describe.skipIf(process.platform === "win32")("on a terminal", () => {
   it("a line that is too long is broken between words, and is one line when copied", async () => {
-    const made = world();
-    const node = onTerminal(made, ["up", "--id", "1", "--election-timeout", "300ms"]);
+    const made = createFixture();
+    const node = runInTerminal(made, ["up", "--id", "1", "--election-timeout", "300ms"]);
     const line = await until("it waits", () => /^.* up --id 2 .*(?=\r?\n)/m.exec(node.text())?.[0]);
     const rows = line.trimEnd().match(new RegExp(`.{1,${COLUMNS}}`, "g")) ?? [];
     expect(rows.length).toBeGreaterThan(1);
@@ -23,10 +28,10 @@ describe.skipIf(process.platform === "win32")("on a terminal", () => {
   });
 
   it("a question that is interrupted by Ctrl-C, or ended by Ctrl-D, changes nothing", async () => {
-    const made = await cluster(1);
-    await made.must(["send", "one", "two"]);
+    const made = await startCluster(1);
+    await made.mustRun(["send", "one", "two"]);
     const ended = async (key: string, words: readonly string[]): Promise<unknown> => {
-      const { child, text, type } = onTerminal(made, words);
+      const { child, text, type } = runInTerminal(made, words);
       await until(`raft ${words.join(" ")} asks`, () =>
         /(\[y\/N\]|cluster name \(\S+\):) $/.test(text()),
       );
@@ -41,27 +46,27 @@ describe.skipIf(process.platform === "win32")("on a terminal", () => {
     for (const asked of await Promise.all([both("recover"), both("wipe", "1")]))
       expect(asked).toEqual(["SIGINT", 4]);
     await made.up(1).ready();
-    expect(await made.must(["log", "--raw"])).toBe("one\ntwo\n");
+    expect(await made.mustRun(["log", "--raw"])).toBe("one\ntwo\n");
   });
 
   it("Ctrl-S does not hold up the node, and all is shown when it goes on", async () => {
-    const made = world();
-    const { child, text, type } = onTerminal(made, ["up", "--id", "1", "--size", "1"]);
+    const made = createFixture();
+    const { child, text, type } = runInTerminal(made, ["up", "--id", "1", "--size", "1"]);
     type(CTRL_S);
-    await made.must(["send", "x", "--timeout", "20s"]);
+    await made.mustRun(["send", "x", "--timeout", "20s"]);
     expect(text()).toBe("");
     type(CTRL_Q);
     await until("all is shown", () => /bootstrapped cluster[^]*ready:/.test(text()));
     type(CTRL_S);
-    await made.must(["stop", "1"]);
+    await made.mustRun(["stop", "1"]);
     expect(await child.exited).toBe(0);
   });
 
   it("Ctrl-S does not keep several nodes from ending", async () => {
-    const made = world();
-    const { child, type } = onTerminal(made, ["up", "--local", "3"]);
+    const made = createFixture();
+    const { child, type } = runInTerminal(made, ["up", "--local", "3"]);
     type(CTRL_S);
-    await made.must(["send", "x", "--timeout", "20s"]);
+    await made.mustRun(["send", "x", "--timeout", "20s"]);
     child.kill("SIGTERM");
     expect(await child.exited).toBe(0);
   });

@@ -5,28 +5,28 @@ import { join } from "node:path";
 import { expect, it } from "vitest";
 import { CURRENT_FORMAT, formatToVersion } from "../../src/protocol/format.ts";
 import {
-  changedBuild,
-  cluster,
-  Flow,
-  refused,
+  buildWithPatches,
+  startCluster,
+  BackgroundWriter,
+  expectFailure,
   until,
-  type World,
-  world,
+  type ProcessFixture,
+  createFixture,
 } from "../support/e2e/cluster-fixture.ts";
 
 const NEXT = CURRENT_FORMAT + 100;
 
 /** The same machine and cluster, for the next release. */
-function nextOf(now: World): World {
-  const executable = changedBuild(
+function nextOf(now: ProcessFixture): ProcessFixture {
+  const executable = buildWithPatches(
     ["src/protocol/format.ts", /const CURRENT_FORMAT = [\d_]+/, `const CURRENT_FORMAT = ${NEXT}`],
     ["package.json", /"version": "[^"]+"/, `"version": "${formatToVersion(NEXT)}"`],
   );
-  return world({ executable, cluster: now.cluster, env: now.env });
+  return createFixture({ executable, cluster: now.cluster, env: now.env });
 }
 
-async function isRaised(made: World): Promise<boolean> {
-  const log = await made.must(["log", "--stale", "--all", "--json", "--node", "1"]);
+async function isRaised(made: ProcessFixture): Promise<boolean> {
+  const log = await made.mustRun(["log", "--stale", "--all", "--json", "--node", "1"]);
   return log.includes('"kind":"format"');
 }
 
@@ -37,11 +37,11 @@ function contents(place: string): readonly (readonly [string, string])[] {
 }
 
 it("under load, with no failed send, and back again until the last one is done", async () => {
-  const now = await cluster(3);
+  const now = await startCluster(3);
   const next = nextOf(now);
-  const flow = new Flow(await now.client());
+  const flow = new BackgroundWriter(await now.client());
   const running = new Map(now.ids.map((id) => [id, now.node(id)]));
-  const restart = async (id: number, as: World): Promise<void> => {
+  const restart = async (id: number, as: ProcessFixture): Promise<void> => {
     expect(await running.get(id)?.stop()).toBe(0);
     running.set(id, as.up(id));
     await running.get(id)?.ready();
@@ -55,36 +55,36 @@ it("under load, with no failed send, and back again until the last one is done",
   await until("the log may hold what the next release knows", () => isRaised(now));
 
   expect(await running.get(2)?.stop()).toBe(0);
-  const before = contents(now.dataOf(2));
-  await refused(
+  const before = contents(now.dataDirOf(2));
+  await expectFailure(
     now,
     ["up", "--id", "2"],
     8,
     `: the data requires raft ${formatToVersion(NEXT)} or later\n`,
   );
-  expect(contents(now.dataOf(2))).toEqual(before);
+  expect(contents(now.dataDirOf(2))).toEqual(before);
   await next.up(2).ready();
   await flow.stop();
-  const log = (await now.must(["log", "--raw"])).trimEnd().split("\n");
+  const log = (await now.mustRun(["log", "--raw"])).trimEnd().split("\n");
   expect(log).toEqual([...flow.acknowledged.keys()]);
 });
 
 it("with a log that was moved, or whose majority is lost, before all could allow it", async () => {
-  const now = await cluster(1);
-  await now.must(["send", "before"]);
+  const now = await startCluster(1);
+  await now.mustRun(["send", "before"]);
   await now.node(1).stop();
   const next = nextOf(now);
-  cpSync(now.dataOf(1), join(next.directory, "work", "big"), { recursive: true });
-  rmSync(now.dataOf(1), { recursive: true });
+  cpSync(now.dataDirOf(1), join(next.directory, "work", "big"), { recursive: true });
+  rmSync(now.dataDirOf(1), { recursive: true });
   await next
     .up(1, "--data-dir", "big")
     .waitForLine(/The cluster cannot register the copy as node 1/);
   // What it says is all that has to be typed.
   const words = (text: string): string[] =>
     (/raft ((?:recover|up) .*)$/m.exec(text)?.[1] ?? "").split(" ");
-  const recovered = await next.must([...words(await next.must(["status"])), "--yes"]);
+  const recovered = await next.mustRun([...words(await next.mustRun(["status"])), "--yes"]);
   await next.start(words(recovered)).ready();
-  await next.must(["status", "--check"]);
-  expect(await next.must(["log", "--raw"])).toBe("before\n");
+  await next.mustRun(["status", "--check"]);
+  expect(await next.mustRun(["log", "--raw"])).toBe("before\n");
   await until("the new cluster allows it by itself", () => isRaised(next));
 });

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { chmodSync, mkdirSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { world } from "../support/e2e/cluster-fixture.ts";
+import { createFixture } from "../support/e2e/cluster-fixture.ts";
 
 const run = (command: string) => spawnSync("sh", ["-c", command], { encoding: "utf8" });
 
@@ -30,7 +30,7 @@ function insertStick(directory: string): boolean {
 }
 
 it("a key can be made on a USB stick and used from there", async (context) => {
-  const made = world();
+  const made = createFixture();
   const stick = join(made.directory, "stick");
   if (!insertStick(stick)) {
     // Finished, and skipped on purpose: only trying tells whether this machine can make one.
@@ -39,9 +39,9 @@ it("a key can be made on a USB stick and used from there", async (context) => {
     return context.skip(reason);
   }
   const key = join(stick, "raft.key");
-  await made.must(["key", "new", "--cluster", made.cluster, "--key-file", key]);
+  await made.mustRun(["key", "new", "--cluster", made.cluster, "--key-file", key]);
   chmodSync(key, 0o600);
   expect(statSync(key).mode & 0o077).not.toBe(0);
-  await made.founded(1, "--key-file", key);
-  expect(await made.must(["send", "carried", "--key-file", key])).toMatch(/^2 /);
+  await made.bootstrap(1, "--key-file", key);
+  expect(await made.mustRun(["send", "carried", "--key-file", key])).toMatch(/^2 /);
 });

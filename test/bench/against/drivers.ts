@@ -1,7 +1,7 @@
 /** Client processes, and one load that is shared out among them. */
 import { spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
-import { Running } from "../../support/e2e/process-fixture.ts";
+import { RunningProcess } from "../../support/e2e/process-fixture.ts";
 import type { DriverResult, DriverWork } from "./driver.ts";
 import { figure, type RunResult } from "../scenario.ts";
 import type { Servers } from "./side.ts";
@@ -18,13 +18,13 @@ const CONNECTIONS_MAX = 10;
 /** `drivers`: the clients of one start of a side; those that the level needs more are added, and
  *  the caller ends them. Latencies of several processes are the worst of them. */
 export async function runLevel(
-  drivers: Running[],
+  drivers: RunningProcess[],
   { pids, target }: Servers,
   level: Level,
   measure: Measure,
 ): Promise<RunResult> {
   while (drivers.length < level.processes) {
-    drivers.push(new Running(spawn(process.execPath, [script], { stdio: "pipe" })));
+    drivers.push(new RunningProcess(spawn(process.execPath, [script], { stdio: "pipe" })));
   }
   const most = target.side.endsWith("HTTP") ? level.clients : CONNECTIONS_MAX;
   const connections = Math.ceil(Math.min(level.clients, most) / level.processes);
@@ -46,7 +46,7 @@ export async function runLevel(
   return { figures, verified: total(all("verified")) };
 }
 
-async function ask(driver: Running, work: DriverWork): Promise<DriverResult> {
+async function ask(driver: RunningProcess, work: DriverWork): Promise<DriverResult> {
   const from = driver.lines.length;
   driver.write(`${JSON.stringify(work)}\n`);
   const [line] = await driver.waitForLine(/^\{.*\}$/, work.seconds * 1_000 + PATIENCE_MS, from);

@@ -25,7 +25,7 @@ export const oursOverHttp: Side = {
   async start(directory) {
     const [port = 0] = await freePorts(1);
     const nodes = await Cluster.start(directory, { http: port });
-    await nodes.must(["transfer-leader", "1"]);
+    await nodes.mustRun(["transfer-leader", "1"]);
     // The gateway is a child process of node 1.
     const pids = [...nodes.pids, ...nodes.pids.flatMap(childPids)];
     return { pids, target: { side: "raft over HTTP", port }, stop: () => nodes.end() };

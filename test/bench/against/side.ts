@@ -4,7 +4,7 @@
 import { execFileSync, spawn } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { delimiter, join } from "node:path";
-import { Running } from "../../support/e2e/process-fixture.ts";
+import { RunningProcess } from "../../support/e2e/process-fixture.ts";
 
 export interface Side {
   /** As typed behind `--against`, and in the report. */
@@ -47,7 +47,7 @@ export async function startServers(
   const servers = IDS.map((id) => {
     const own = join(directory, String(id));
     mkdirSync(own, { recursive: true });
-    return new Running(spawn(path, argumentsOf(id, own), { cwd: own, stdio: "pipe" }));
+    return new RunningProcess(spawn(path, argumentsOf(id, own), { cwd: own, stdio: "pipe" }));
   });
   const stop = async () => void (await Promise.all(servers.map((server) => server.stop())));
   try {

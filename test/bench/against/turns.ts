@@ -2,7 +2,7 @@
  *  started, loaded with every level and ended. Only the side whose turn it is runs. */
 import { seededRandom } from "../../../src/base/random.ts";
 import { shuffled } from "../../../src/sim/random-streams.ts";
-import type { Running } from "../../support/e2e/process-fixture.ts";
+import type { RunningProcess } from "../../support/e2e/process-fixture.ts";
 import { type Floors, measureFloors } from "../floor.ts";
 import { figure, type Scenario } from "../scenario.ts";
 import type { DriverWork } from "./driver.ts";
@@ -60,7 +60,7 @@ export function turnOf(side: Side, levels: readonly Level[], measure: Measure): 
       const starting = side.start(directory);
       defer(() => starting.then((servers) => servers.stop()).catch(() => undefined));
       const servers = await starting;
-      const drivers: Running[] = [];
+      const drivers: RunningProcess[] = [];
       defer(() => Promise.all(drivers.map((driver) => driver.kill())));
       const first = { ...measure, seconds: WARM_UP_TIMES * measure.seconds };
       let verified = 0;

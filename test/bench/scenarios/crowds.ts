@@ -7,7 +7,7 @@ import { openLan } from "../../../src/discovery/multicast-socket.ts";
 import { RaftClient } from "../../../src/index.ts";
 import { systemClock } from "../../../src/os/clock.ts";
 import { unauthenticatedKey } from "../../../src/transport/key.ts";
-import { Ear, flood } from "../../support/e2e/attacker.ts";
+import { AttackerSocket, flood } from "../../support/e2e/attacker.ts";
 import { sleep, until } from "../../support/e2e/process-fixture.ts";
 import { median } from "../../support/quantile.ts";
 import type { Cluster } from "../cluster.ts";
@@ -29,7 +29,7 @@ const flooded: Scenario = {
   settings: {},
   async run(bench) {
     const cluster = await bench.cluster();
-    bench.defer(Ear.closeAll);
+    bench.defer(AttackerSocket.closeAll);
     const { nodes: rows } = await (await cluster.client()).status();
     const [leader = 0, follower = 0] = (await cluster.roles()).map(
       (id) => rows.find((row) => row.id === id)?.address?.port,
@@ -85,7 +85,7 @@ const stoodStill: Scenario = {
       return performance.now() - askedMs - STILL_MS;
     };
     const [tookMs] = await Promise.all([stall(), ...clients.map(write)]);
-    if ((await cluster.must(["log", "--raw"])) !== "entry\n".repeat(sent))
+    if ((await cluster.mustRun(["log", "--raw"])) !== "entry\n".repeat(sent))
       throw new Error("the log is not what was sent");
     const figures = [figure("all served", tookMs, "ms"), figure("p50 before", usualMs, "ms")];
     return { figures, verified: sent };

@@ -1,6 +1,6 @@
 /** One cluster, one load: entries per second and latencies by how much is under way, how large the
  *  entries are and from how many clients they come. */
-import { type Running, sleep } from "../../support/e2e/process-fixture.ts";
+import { type RunningProcess, sleep } from "../../support/e2e/process-fixture.ts";
 import { drive, type LoadOptions, resultOf, startLoad } from "../drive.ts";
 import { figure, type Scenario } from "../scenario.ts";
 
@@ -101,7 +101,7 @@ function alternating(name: string, args: readonly string[]): Scenario {
 }
 
 /** Lets one process run at a time, until all have ended. */
-async function alternate(all: readonly Running[]): Promise<void> {
+async function alternate(all: readonly RunningProcess[]): Promise<void> {
   const startMs = performance.now();
   for (let turn = 0; all.some(({ isRunning }) => isRunning); turn++) {
     all.forEach((one, at) => one.signal(at === turn % all.length ? "SIGCONT" : "SIGSTOP"));

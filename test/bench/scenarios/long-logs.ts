@@ -95,7 +95,7 @@ export const longLogs: readonly Scenario[] = [
         await Promise.all(cluster.nodes.map((node) => node[how]()));
         const client = await cluster.client();
         const startedMs = performance.now();
-        for (const id of cluster.ids) cluster.again(id);
+        for (const id of cluster.ids) cluster.restart(id);
         await client.send("again", { timeoutMs: FIRST_ENTRY_MAX_MS });
         return performance.now() - startedMs;
       };
@@ -142,7 +142,7 @@ async function catchUp(cluster: Cluster, id: number, target: number): Promise<nu
     };
     return until(`the follower has ${index}`, isThere, CATCH_UP_MAX_MS, LOOK_MS);
   };
-  cluster.again(id);
+  cluster.restart(id);
   const from = await reached(target / 10);
   const startedMs = performance.now();
   const to = await reached(target);

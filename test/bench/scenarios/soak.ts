@@ -28,7 +28,7 @@ export const soak: Scenario = {
   settings: { LOADS, AWAY, BACK, REPLACED, KEPT_MB },
   async run({ cluster: start, seconds, signal, say }) {
     const cluster = await start();
-    await cluster.must(["retention", `${KEPT_MB}MB`, "--yes"]);
+    await cluster.mustRun(["retention", `${KEPT_MB}MB`, "--yes"]);
     let highest = 0;
     for (const outstanding of [1_000, 10_000, 1_000, 10_000]) {
       const { figures } = await drive(cluster, { outstanding, size: 100, seconds: 2 * seconds });
@@ -46,7 +46,7 @@ export const soak: Scenario = {
       signal.throwIfAborted();
       underWay.push(drive(cluster, load).then((done) => loads.push(done), failed.reject));
       if (at === AWAY) underWay.push(cluster.node(away).stop().catch(failed.reject));
-      if (at === BACK) cluster.again(away);
+      if (at === BACK) cluster.restart(away);
       if (at === REPLACED) underWay.push(replaceLeader(cluster).catch(failed.reject));
       await Promise.race([sleep(10_000 * seconds), failed.promise]);
       const now = cluster.ids
@@ -59,7 +59,7 @@ export const soak: Scenario = {
       say(`${at + 1} of ${LOADS}: ${told.join("; ")}`);
     }
     await Promise.race([Promise.all(underWay), failed.promise]);
-    await cluster.healthy();
+    await cluster.waitUntilHealthy();
     const of = (name: string) =>
       loads.map(({ figures }) => figures.find((one) => one.name === name)!.value);
     const figures = [
@@ -75,17 +75,17 @@ export const soak: Scenario = {
 async function replaceLeader(cluster: Cluster): Promise<void> {
   const { id } = await cluster.leader();
   await cluster.node(id).kill();
-  rmSync(cluster.dataOf(id), { recursive: true });
-  await cluster.again(id).waitForLine(/members replace/);
-  await cluster.must(["members", "replace", String(id)], { timeoutMs: 600_000 });
+  rmSync(cluster.dataDirOf(id), { recursive: true });
+  await cluster.restart(id).waitForLine(/members replace/);
+  await cluster.mustRun(["members", "replace", String(id)], { timeoutMs: 600_000 });
 }
 
 /** Memory and disk in MB. */
 function useOf(cluster: Cluster, id: number) {
   const { pid } = cluster.node(id);
   const bytesOf = (name: string) =>
-    statSync(join(cluster.dataOf(id), name), { throwIfNoEntry: false })?.size ?? 0;
-  const bytes = readdirSync(cluster.dataOf(id)).reduce((sum, name) => sum + bytesOf(name), 0);
+    statSync(join(cluster.dataDirOf(id), name), { throwIfNoEntry: false })?.size ?? 0;
+  const bytes = readdirSync(cluster.dataDirOf(id)).reduce((sum, name) => sum + bytesOf(name), 0);
   const descriptors = readdirSync(`/proc/${pid}/fd`).length;
   const memory = Math.round(processUse(pid).rssBytes / 1e6);
   return { pid, memory, descriptors, disk: Math.round(bytes / 1e6) };

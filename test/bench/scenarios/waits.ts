@@ -24,7 +24,8 @@ export const waits: Scenario = {
       await work();
       into.push(performance.now() - startedMs);
     };
-    for (let i = 0; i < SENDS; i++) await timed(took.send, () => cluster.must(["send", "entry"]));
+    for (let i = 0; i < SENDS; i++)
+      await timed(took.send, () => cluster.mustRun(["send", "entry"]));
     const sender = cluster.start(["send", "-"]);
     const send = (): Promise<unknown> => {
       const receipts = sender.stdoutLines.length;
@@ -36,10 +37,10 @@ export const waits: Scenario = {
       await send();
       const { id } = await cluster.leader();
       await timed(took.kill, () => cluster.node(id).kill().then(send));
-      await timed(took.restart, () => cluster.again(id).ready());
+      await timed(took.restart, () => cluster.restart(id).ready());
     }
     const verified = SENDS + 2 * KILLS;
-    if ((await cluster.must(["log", "--raw"])) !== "entry\n".repeat(verified))
+    if ((await cluster.mustRun(["log", "--raw"])) !== "entry\n".repeat(verified))
       throw new Error("the log is not what was sent");
     const figures = Object.entries(took).map(([name, ms]) => figure(name, median(ms), "ms"));
     return { figures, verified };

@@ -12,132 +12,143 @@ import { MESSAGE_TYPE } from "../../../src/transport/datagram.ts";
 import { boundSocket } from "../sockets.ts";
 import { sleep, until } from "./process-fixture.ts";
 
-const FLOOD_PER_MS = 20;
+const FLOOD_DATAGRAMS_PER_MS = 20;
 /** A sender that was held up makes up for it by so many at a time. */
-const FLOOD_AT_ONCE = 1_000;
+const MAX_FLOOD_BURST = 1_000;
 
 /** A socket of his. */
-export class Ear {
-  static readonly #open: Socket[] = [];
-  said = 0;
-  heard = 0;
-  onHeard: (datagram: Uint8Array, port: number) => void = () => {};
+export class AttackerSocket {
+  static readonly #openSockets: Socket[] = [];
+  sentBytes = 0;
+  receivedBytes = 0;
+  onDatagram: (datagram: Uint8Array, port: number) => void = () => {};
   readonly #socket: Socket;
 
   private constructor(socket: Socket) {
     this.#socket = socket;
     socket.on("message", (datagram, { port }) => {
-      this.heard += datagram.length;
-      this.onHeard(datagram, port);
+      this.receivedBytes += datagram.length;
+      this.onDatagram(datagram, port);
     });
     socket.on("error", () => {
       // An ICMP answer to an earlier datagram: of no interest here.
     });
-    Ear.#open.push(socket);
+    AttackerSocket.#openSockets.push(socket);
   }
 
   static closeAll(this: void): void {
-    for (const socket of Ear.#open.splice(0)) socket.close();
+    for (const socket of AttackerSocket.#openSockets.splice(0)) socket.close();
   }
 
-  static async open(): Promise<Ear> {
-    return new Ear(await boundSocket("127.0.0.1"));
+  static async open(): Promise<AttackerSocket> {
+    return new AttackerSocket(await boundSocket("127.0.0.1"));
   }
 
   /** Hears what is asked of everybody. */
-  static async ofEverybody(port: number): Promise<Ear> {
+  static async joinMulticast(port: number): Promise<AttackerSocket> {
     const socket = createSocket({ type: "udp4", reuseAddr: true });
     await new Promise<void>((resolve) => socket.bind(port, () => resolve()));
     socket.addMembership(MULTICAST_GROUP, "127.0.0.1");
-    return new Ear(socket);
+    return new AttackerSocket(socket);
   }
 
-  say(datagram: Uint8Array, port: number): void {
-    this.said += datagram.length;
+  send(datagram: Uint8Array, port: number): void {
+    this.sentBytes += datagram.length;
     this.#socket.send(datagram, port, "127.0.0.1");
   }
 
   /** A beacon like that of a node, and nobody can tell that it is none: whoever hears it looks for
    *  somebody here. */
-  lure(beacon: Beacon, port: number): void {
-    const { port: own } = this.#socket.address();
-    this.say(encodeBeacon({ ...beacon, bootId: randomId(systemEntropy), port: own }), port);
+  sendForgedBeacon(beacon: Beacon, port: number): void {
+    const { port: localPort } = this.#socket.address();
+    this.send(encodeBeacon({ ...beacon, bootId: randomId(systemEntropy), port: localPort }), port);
   }
 }
 
 /** What a node tells whoever asks. */
-export async function beaconAt(port: number): Promise<Beacon> {
-  const ear = await Ear.open();
-  const question = {
+export async function queryBeacon(port: number): Promise<Beacon> {
+  const socket = await AttackerSocket.open();
+  const query = {
     senderId: randomId(systemEntropy),
     interface: "127.0.0.1",
     method: "unicast",
   } as const;
   return new Promise((resolve) => {
-    ear.onHeard = (datagram) => {
+    socket.onDatagram = (datagram) => {
       const decoded = decodeDiscovery(datagram);
       if (typeof decoded !== "string" && decoded.type === "beacon") resolve(decoded.beacon);
     };
-    ear.say(encodeQuery({ ...question, beacon: null }), port);
+    socket.send(encodeQuery({ ...query, beacon: null }), port);
   });
 }
 
 /** To each of two nodes it looks like the other one. */
 export class Relay {
-  readonly near: Ear;
-  readonly far: Ear;
-  readonly heard: Uint8Array[] = [];
+  readonly initiatorSide: AttackerSocket;
+  readonly responderSide: AttackerSocket;
+  readonly captured: Uint8Array[] = [];
 
-  private constructor(near: Ear, far: Ear) {
-    this.near = near;
-    this.far = far;
+  private constructor(initiatorSide: AttackerSocket, responderSide: AttackerSocket) {
+    this.initiatorSide = initiatorSide;
+    this.responderSide = responderSide;
   }
 
-  /** `handsOn`: which kinds of datagrams. */
+  /** `shouldForward`: which kinds of datagrams. */
   static async between(
-    asker: number,
-    asked: number,
-    handsOn: (kind: number) => boolean = () => true,
+    initiatorPort: number,
+    responderPort: number,
+    shouldForward: (type: number) => boolean = () => true,
   ): Promise<Relay> {
-    const relay = new Relay(await Ear.open(), await Ear.open());
-    const to = (ear: Ear, port: number) => (datagram: Uint8Array) => {
-      relay.heard.push(Uint8Array.from(datagram));
-      if (handsOn(datagram[3] ?? 0)) ear.say(datagram, port);
+    const relay = new Relay(await AttackerSocket.open(), await AttackerSocket.open());
+    const forwardTo = (socket: AttackerSocket, port: number) => (datagram: Uint8Array) => {
+      relay.captured.push(Uint8Array.from(datagram));
+      if (shouldForward(datagram[3] ?? 0)) socket.send(datagram, port);
     };
-    relay.near.onHeard = to(relay.far, asked);
-    relay.far.onHeard = to(relay.near, asker);
-    relay.near.lure(await beaconAt(asked), asker);
+    relay.initiatorSide.onDatagram = forwardTo(relay.responderSide, responderPort);
+    relay.responderSide.onDatagram = forwardTo(relay.initiatorSide, initiatorPort);
+    relay.initiatorSide.sendForgedBeacon(await queryBeacon(responderPort), initiatorPort);
     return relay;
   }
 
-  of(kind: number): readonly Uint8Array[] {
-    return this.heard.filter((datagram) => datagram[3] === kind);
+  capturedOfType(type: number): readonly Uint8Array[] {
+    return this.captured.filter((datagram) => datagram[3] === type);
   }
 }
 
 /** Copies of a follower's handshake, forged seals, beacons and noise to the leader's port, 20,000 a
  *  second. Returns how many. */
-export async function flood(leader: number, follower: number, forMs: number): Promise<number> {
-  const beacon = await beaconAt(follower);
+export async function flood(
+  leaderPort: number,
+  followerPort: number,
+  durationMs: number,
+): Promise<number> {
+  const beacon = await queryBeacon(followerPort);
   // The handshake stays unfinished, so that its cookie is good for each of the changed copies.
-  const relay = await Relay.between(follower, leader, (kind) => kind !== MESSAGE_TYPE.initiation);
-  await until("an OPEN", () => relay.of(MESSAGE_TYPE.initiation).length > 0);
-  const [ask, open] = [
-    relay.of(MESSAGE_TYPE.cookieRequest)[0]!,
-    relay.of(MESSAGE_TYPE.initiation)[0]!,
+  const relay = await Relay.between(
+    followerPort,
+    leaderPort,
+    (type) => type !== MESSAGE_TYPE.initiation,
+  );
+  await until("an OPEN", () => relay.capturedOfType(MESSAGE_TYPE.initiation).length > 0);
+  const [cookieRequest, open] = [
+    relay.capturedOfType(MESSAGE_TYPE.cookieRequest)[0]!,
+    relay.capturedOfType(MESSAGE_TYPE.initiation)[0]!,
   ];
-  let flooded = 0;
-  const sinceMs = performance.now();
-  for (let passedMs = 0; passedMs < forMs; passedMs = performance.now() - sinceMs) {
-    const due = Math.min(passedMs * FLOOD_PER_MS, flooded + FLOOD_AT_ONCE);
-    for (; flooded < due; flooded++) {
-      const place = open.length - 1 - (flooded % 100);
-      const forged = open.with(place, open[place]! ^ 1);
-      const noise = systemEntropy(flooded % 200);
-      relay.far.say([ask, forged, forged.with(3, MESSAGE_TYPE.data), noise][flooded % 4]!, leader);
+  let sentCount = 0;
+  const startMs = performance.now();
+  for (let elapsedMs = 0; elapsedMs < durationMs; elapsedMs = performance.now() - startMs) {
+    const due = Math.min(elapsedMs * FLOOD_DATAGRAMS_PER_MS, sentCount + MAX_FLOOD_BURST);
+    for (; sentCount < due; sentCount++) {
+      const offset = open.length - 1 - (sentCount % 100);
+      const forged = open.with(offset, open[offset]! ^ 1);
+      const noise = systemEntropy(sentCount % 200);
+      relay.responderSide.send(
+        [cookieRequest, forged, forged.with(3, MESSAGE_TYPE.data), noise][sentCount % 4]!,
+        leaderPort,
+      );
     }
-    relay.near.lure(beacon, leader);
+    relay.initiatorSide.sendForgedBeacon(beacon, leaderPort);
     await sleep(1);
   }
-  return flooded;
+  return sentCount;
 }

@@ -4,19 +4,19 @@ import { connect, type Socket } from "node:net";
 import { onTestFinished } from "vitest";
 import { freePorts } from "../../bench/free-ports.ts";
 import { childPids } from "../../bench/process-use.ts";
-import { type Running, until, type World } from "./cluster-fixture.ts";
+import { type RunningProcess, until, type ProcessFixture } from "./cluster-fixture.ts";
 
 /** An HTTP client for the gateway or proxy on one port of this machine. */
-export class Api {
+export class GatewayClient {
   readonly port: number;
 
   constructor(port: number) {
     this.port = port;
   }
 
-  static async onFreePort(): Promise<Api> {
+  static async onFreePort(): Promise<GatewayClient> {
     const [port = 0] = await freePorts(1);
-    return new Api(port);
+    return new GatewayClient(port);
   }
 
   fetch(path: string, init: RequestInit = {}): Promise<Response> {
@@ -53,7 +53,7 @@ export class Api {
 
   /** Sends a raw request and returns everything that arrives until the server closes. */
   async exchange(request: string): Promise<string> {
-    const stream = record(this.open(request));
+    const stream = recordStream(this.open(request));
     await until(
       () => `the server closes the connection after ${stream.text}`,
       () => stream.isClosed,
@@ -63,11 +63,13 @@ export class Api {
 
   /** Starts to follow the log. HTTP/1.0 keeps chunk headers out of the text. */
   follow(from: number) {
-    return record(this.open(`GET /log?follow=1&from=${from} HTTP/1.0\r\nHost: localhost\r\n\r\n`));
+    return recordStream(
+      this.open(`GET /log?follow=1&from=${from} HTTP/1.0\r\nHost: localhost\r\n\r\n`),
+    );
   }
 }
 
-function record(socket: Socket) {
+function recordStream(socket: Socket) {
   const stream = {
     text: "",
     isClosed: false,
@@ -83,23 +85,23 @@ function record(socket: Socket) {
 }
 
 /** Starts a one-node cluster with `--http`, and waits until the node reports that it is ready. */
-export async function startWithGateway(made: World, ...flags: string[]) {
-  const api = await Api.onFreePort();
-  const node = made.up(1, "--size", "1", "--http", String(api.port), ...flags);
+export async function startWithGateway(fixture: ProcessFixture, ...flags: string[]) {
+  const api = await GatewayClient.onFreePort();
+  const node = fixture.up(1, "--size", "1", "--http", String(api.port), ...flags);
   await node.ready();
   return { api, node };
 }
 
 /** Starts `raft http`, and waits until it is ready. */
-export async function startGateway(made: World, ...flags: string[]) {
-  const api = await Api.onFreePort();
-  const gateway = made.start(["http", String(api.port), ...flags]);
+export async function startGateway(fixture: ProcessFixture, ...flags: string[]) {
+  const api = await GatewayClient.onFreePort();
+  const gateway = fixture.start(["http", String(api.port), ...flags]);
   await api.ready();
   return { api, gateway };
 }
 
 /** Returns the process ID of the gateway that `node` has started. Needs /proc. */
-export function gatewayPid(node: Running): number {
+export function gatewayPid(node: RunningProcess): number {
   const [pid] = childPids(node.pid);
   if (pid === undefined) throw new Error(`process ${node.pid} has no gateway process`);
   return pid;

@@ -5,9 +5,9 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { onTestFinished } from "vitest";
-import { atTheEnd, leaderIn, mustRun, runName, World } from "./process-fixture.ts";
+import { onProcessExit, waitForLeader, mustRun, runId, ProcessFixture } from "./process-fixture.ts";
 
-const STATEFUL = `table inet stateful {
+const STATEFUL_FIREWALL_RULES = `table inet stateful {
   chain input {
     type filter hook input priority 0; policy drop;
     iifname "lo" accept
@@ -15,36 +15,36 @@ const STATEFUL = `table inet stateful {
   }
 }`;
 
-let lans = 0;
+let lanCount = 0;
 /** Namespaces that there are now: none outlives this process. */
 const namespaces = new Set<string>();
-const removeAll = () => namespaces.forEach(remove);
+const removeAllNamespaces = () => namespaces.forEach(removeNamespace);
 
 /** Why these tests cannot run here, or null. */
-export const noLanReason = whyNoLan();
+export const noLanReason = checkLanSupport();
 if (noLanReason !== null) console.warn(`skipped: networks of several machines (${noLanReason})`);
 
-function whyNoLan(): string | null {
+function checkLanSupport(): string | null {
   if (process.platform !== "linux") return "needs Linux network namespaces";
   if (process.getuid?.() !== 0) return "needs root to create network namespaces";
   for (const tool of ["ip", "nft"])
     if (Bun.which(tool) === null) return `needs the ${tool} command`;
-  const tried = `raft-try-${runName}`;
+  const probeNamespace = `raft-try-${runId}`;
   try {
-    add(tried);
-    ip(tried, "link add veth0 type veth peer name veth1");
-    setRules(tried, STATEFUL);
+    addNamespace(probeNamespace);
+    ip(probeNamespace, "link add veth0 type veth peer name veth1");
+    applyRules(probeNamespace, STATEFUL_FIREWALL_RULES);
     return null;
   } catch (error) {
     return (error as Error).message.trim();
   } finally {
-    remove(tried);
+    removeNamespace(probeNamespace);
   }
 }
 
 /** One machine of a network: a world in a namespace of its own. Its node has the machine's
  *  number. */
-export class Machine extends World {
+export class LanHost extends ProcessFixture {
   readonly id: number;
   readonly address: string;
   readonly #namespace: string;
@@ -55,39 +55,39 @@ export class Machine extends World {
     super({
       cluster: lan,
       env: { RAFT_LOOPBACK: "", RAFT_MULTICAST_PORT: "" },
-      within: ["ip", "netns", "exec", namespace],
+      wrapper: ["ip", "netns", "exec", namespace],
     });
     this.id = id;
     this.address = `10.77.0.${id}`;
     this.#namespace = namespace;
     this.#bridge = `${lan}-0`;
-    add(namespace);
+    addNamespace(namespace);
     ip(namespace, "link set lo up");
-    cable(this.#bridge, namespace, 0, this.address);
+    connectToBridge(this.#bridge, namespace, 0, this.address);
   }
 
   override async end(): Promise<void> {
     await super.end();
-    remove(this.#namespace);
+    removeNamespace(this.#namespace);
   }
 
   /** Drops everything that comes in unasked, as a laptop's firewall does. */
-  dropUnasked(): void {
-    this.#rules(STATEFUL);
+  dropUnsolicited(): void {
+    this.#applyRules(STATEFUL_FIREWALL_RULES);
   }
 
   /** Drops what others send by multicast, as many a switch does. */
   dropMulticast(): void {
-    this.#rules(`table inet unicast {
+    this.#applyRules(`table inet unicast {
       chain input { type filter hook input priority 0; iifname "eth0" ip daddr 224.0.0.0/4 drop; }
     }`);
   }
 
   /** Loses this share of what comes in from these machines, or from all, in per cent. */
-  lose(percent: number, from: readonly Machine[] = []): void {
+  setPacketLoss(percent: number, from: readonly LanHost[] = []): void {
     const set = `{ ${from.map(({ address }) => address).join(", ")} }`;
     const source = from.length > 0 ? `ip saddr ${set}` : "";
-    this.#rules(`table inet lossy {}
+    this.#applyRules(`table inet lossy {}
       delete table inet lossy
       table inet lossy { chain input { type filter hook input priority 0;
         iifname "eth0" ${source} meta l4proto udp numgen random mod 100 < ${percent} drop; }
@@ -96,15 +96,15 @@ export class Machine extends World {
 
   /** Sends so much a second at most; what waits longer than 100 ms for that is dropped. False: this
    *  kernel cannot do it. */
-  narrow(rate: string): boolean {
+  limitBandwidth(rate: string): boolean {
     const shape = ["root", "tbf", "rate", rate, "burst", "4kb", "latency", "100ms"];
-    const words = ["exec", this.#namespace, "tc", "qdisc", "add", "dev", "eth0", ...shape];
-    return spawnSync("ip", ["netns", ...words]).status === 0;
+    const args = ["exec", this.#namespace, "tc", "qdisc", "add", "dev", "eth0", ...shape];
+    return spawnSync("ip", ["netns", ...args]).status === 0;
   }
 
   /** Neither sends to that address nor hears it. */
-  avoid(address: string): void {
-    this.#rules(`table inet avoid {
+  blockAddress(address: string): void {
+    this.#applyRules(`table inet avoid {
       chain input { type filter hook input priority 0; ip saddr ${address} drop; }
       chain output { type filter hook output priority 0; ip daddr ${address} drop; }
     }`);
@@ -112,9 +112,9 @@ export class Machine extends World {
 
   /** Hears nothing of these addresses from now on, and everything of all others: the link from
    *  there to here is cut one way. */
-  hearNot(addresses: readonly string[]): void {
+  dropIncomingFrom(addresses: readonly string[]): void {
     const elements = addresses.length > 0 ? `elements = { ${addresses.join(", ")} };` : "";
-    this.#rules(`table inet cut {}
+    this.#applyRules(`table inet cut {}
       delete table inet cut
       table inet cut {
         set unheard { type ipv4_addr; ${elements} }
@@ -128,8 +128,8 @@ export class Machine extends World {
    *
    * Call this before starting a process on the machine, and again when the names change.
    */
-  know(addresses: Readonly<Record<string, string>>, lookupSeconds = 4): void {
-    const folder = namesOf(this.#namespace);
+  setHostNames(addresses: Readonly<Record<string, string>>, lookupSeconds = 4): void {
+    const folder = etcOverlayOf(this.#namespace);
     mkdirSync(folder, { recursive: true });
     writeFileSync(
       join(folder, "resolv.conf"),
@@ -137,31 +137,31 @@ export class Machine extends World {
     );
     const lines = Object.entries(addresses).map(([name, address]) => `${address} ${name}\n`);
     writeFileSync(join(folder, "hosts"), lines.join(""));
-    this.#rules(`table inet silent {
+    this.#applyRules(`table inet silent {
       chain input { type filter hook input priority 0; iifname "lo" udp dport 53 drop; }
     }`);
   }
 
   /** Takes its address away, as an expired lease does, or gives it back. */
-  lease(isValid: boolean): void {
-    ip(this.#namespace, `addr ${isValid ? "add" : "del"} ${this.address}/24 dev eth0`);
+  setAddressAssigned(isAssigned: boolean): void {
+    ip(this.#namespace, `addr ${isAssigned ? "add" : "del"} ${this.address}/24 dev eth0`);
   }
 
   /** Gives it another address instead of the one that it had first, as a new lease does. */
-  renumber(address: string): void {
-    this.lease(false);
+  changeAddress(address: string): void {
+    this.setAddressAssigned(false);
     ip(this.#namespace, `addr add ${address}/24 brd + dev eth0`);
   }
 
   /** Has one more cable to the same network. */
-  addCable(address: string): void {
-    cable(this.#bridge, this.#namespace, 1, address);
+  addInterface(address: string): void {
+    connectToBridge(this.#bridge, this.#namespace, 1, address);
   }
 
   /** Stands behind a router that translates: others see another port than the one it sends from,
    *  and from now on yet another one for each `key` (1 to 32,767). */
-  translate(key: number): void {
-    this.#rules(`table ip translate {}
+  setPortTranslation(key: number): void {
+    this.#applyRules(`table ip translate {}
       delete table ip translate
       table ip translate {
         chain output { type filter hook output priority raw;
@@ -172,8 +172,8 @@ export class Machine extends World {
   }
 
   /** Takes the cable out, or puts it back. */
-  plug(isIn: boolean): void {
-    ip(this.#namespace, `link set eth0 ${isIn ? "up" : "down"}`);
+  setLinkUp(isUp: boolean): void {
+    ip(this.#namespace, `link set eth0 ${isUp ? "up" : "down"}`);
   }
 
   /** Has a bridge to its own containers, older than its network card, as a container engine makes
@@ -193,33 +193,33 @@ export class Machine extends World {
     return () => ip(this.#namespace, "link delete wlan0");
   }
 
-  #rules(rules: string): void {
-    setRules(this.#namespace, rules);
+  #applyRules(rules: string): void {
+    applyRules(this.#namespace, rules);
   }
 }
 
 /** A network that somebody must end. */
-export interface Lan {
-  readonly machines: readonly Machine[];
+export interface LanFixture {
+  readonly machines: readonly LanHost[];
   readonly end: () => Promise<void>;
 }
 
 /** Machines 10.77.0.1 to 10.77.0.`count` on one bridge. */
-export function buildLan(count: number): Lan {
-  atTheEnd(removeAll);
-  const name = `raft${runName}${(++lans).toString(36)}`;
+export function buildLan(count: number): LanFixture {
+  onProcessExit(removeAllNamespaces);
+  const name = `raft${runId}${(++lanCount).toString(36)}`;
   const bridge = `${name}-0`;
-  const machines: Machine[] = [];
+  const machines: LanHost[] = [];
   const end = async (): Promise<void> => {
     await Promise.all(machines.map((machine) => machine.end()));
-    remove(bridge);
+    removeNamespace(bridge);
   };
   try {
-    add(bridge);
+    addNamespace(bridge);
     // Snooping would need a querier on the bridge to keep groups alive.
     ip(bridge, "link add br0 type bridge mcast_snooping 0 forward_delay 0");
     ip(bridge, "link set br0 up");
-    while (machines.length < count) machines.push(new Machine(name, machines.length + 1));
+    while (machines.length < count) machines.push(new LanHost(name, machines.length + 1));
   } catch (error) {
     void end();
     throw error;
@@ -228,7 +228,7 @@ export function buildLan(count: number): Lan {
 }
 
 /** Machines that end with the current test; one that runs beside others names itself. */
-export function lan(count: number, whenFinished = onTestFinished): Machine[] {
+export function lan(count: number, whenFinished = onTestFinished): LanHost[] {
   const { machines, end } = buildLan(count);
   whenFinished(end);
   return [...machines];
@@ -236,38 +236,38 @@ export function lan(count: number, whenFinished = onTestFinished): Machine[] {
 
 /** Starts a node on each of these machines and waits until all are ready. Who leads, and the
  *  others. */
-export async function found(
-  machines: readonly Machine[],
+export async function bootstrapLan(
+  machines: readonly LanHost[],
   ...flags: string[]
-): Promise<{ leader: Machine; others: [Machine, ...Machine[]] }> {
+): Promise<{ leader: LanHost; others: [LanHost, ...LanHost[]] }> {
   const size = machines.length === 3 ? [] : ["--size", String(machines.length)];
   for (const machine of machines) machine.up(machine.id, ...size, ...flags);
   await Promise.all(machines.map((machine) => machine.ready()));
-  const { id } = await leaderIn(machines);
+  const { id } = await waitForLeader(machines);
   const [leader, ...others] = machines.toSorted(
     (a, b) => Number(b.id === id) - Number(a.id === id),
   );
-  return { leader, others } as { leader: Machine; others: [Machine, ...Machine[]] };
+  return { leader, others } as { leader: LanHost; others: [LanHost, ...LanHost[]] };
 }
 
-function add(namespace: string): void {
+function addNamespace(namespace: string): void {
   mustRun("ip", ["netns", "add", namespace]);
   namespaces.add(namespace);
 }
 
-function remove(namespace: string): void {
+function removeNamespace(namespace: string): void {
   if (!namespaces.delete(namespace)) return;
   spawnSync("ip", ["netns", "delete", namespace]);
-  rmSync(namesOf(namespace), { recursive: true, force: true });
+  rmSync(etcOverlayOf(namespace), { recursive: true, force: true });
 }
 
 /** What `ip netns exec` lays over /etc in that namespace. */
-function namesOf(namespace: string): string {
+function etcOverlayOf(namespace: string): string {
   return `/etc/netns/${namespace}`;
 }
 
 /** From `eth0` or `eth1` of a namespace to the bridge. */
-function cable(bridge: string, namespace: string, number: 0 | 1, address: string): void {
+function connectToBridge(bridge: string, namespace: string, number: 0 | 1, address: string): void {
   const name = `eth${number}`;
   const port = `p${address.split(".").at(-1)}`;
   // Its index leaves room for a bridge that is older.
@@ -277,7 +277,7 @@ function cable(bridge: string, namespace: string, number: 0 | 1, address: string
   ip(namespace, `link set ${name} up`);
 }
 
-function setRules(namespace: string, rules: string): void {
+function applyRules(namespace: string, rules: string): void {
   mustRun("ip", ["netns", "exec", namespace, "nft", "-f", "-"], rules);
 }
 

@@ -3,41 +3,47 @@
 
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Running, World } from "./process-fixture.ts";
+import type { RunningProcess, ProcessFixture } from "./process-fixture.ts";
 
-export const WRITER = 'while :; do echo "$RAFT_LOCK_TOKEN"; sleep 0.05; done >>"$0"';
+export const WRITER_SCRIPT = 'while :; do echo "$RAFT_LOCK_TOKEN"; sleep 0.05; done >>"$0"';
 
 /** `raft lock NAME` around that program. SIGTERM does not end it, where its name says so. */
-export function startWriter(world: World, name: string): Running {
-  const script = name.includes("ignores SIGTERM") ? `trap "" TERM; ${WRITER}` : WRITER;
-  return world.start(["lock", name, "--", "sh", "-c", script, join(world.directory, name)]);
+export function startWriter(fixture: ProcessFixture, name: string): RunningProcess {
+  const script = name.includes("ignores SIGTERM")
+    ? `trap "" TERM; ${WRITER_SCRIPT}`
+    : WRITER_SCRIPT;
+  return fixture.start(["lock", name, "--", "sh", "-c", script, join(fixture.directory, name)]);
 }
 
 /** What was written under that lock, in this order. */
-export function tokensOf(world: World, name: string): number[] {
-  return linesOf(join(world.directory, name)).map(Number);
+export function readTokens(fixture: ProcessFixture, name: string): number[] {
+  return readLines(join(fixture.directory, name)).map(Number);
 }
 
-export function linesOf(file: string): string[] {
+export function readLines(file: string): string[] {
   return existsSync(file) ? readFileSync(file, "utf8").split("\n").filter(Boolean) : [];
 }
 
 /** That process, the one that it has started first, and so on: `raft lock`, the one that keeps its
  *  deadlines, the command. */
-function chainOf(pid: number): readonly number[] {
+function processChain(pid: number): readonly number[] {
   try {
     const [child = ""] = readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").split(" ");
-    return child === "" ? [pid] : [pid, ...chainOf(Number(child))];
+    return child === "" ? [pid] : [pid, ...processChain(Number(child))];
   } catch {
     // It has ended meanwhile.
     return [pid];
   }
 }
 
-/** Signals those at these places in the chain of `first`. */
-export function signalAt(first: number, places: readonly number[], name: NodeJS.Signals): void {
-  const chain = chainOf(first);
-  for (const pid of places.flatMap((place) => chain[place] ?? [])) {
+/** Signals those at these places in the chain of `rootPid`. */
+export function signalProcessChain(
+  rootPid: number,
+  depths: readonly number[],
+  name: NodeJS.Signals,
+): void {
+  const chain = processChain(rootPid);
+  for (const pid of depths.flatMap((depth) => chain[depth] ?? [])) {
     try {
       process.kill(pid, name);
     } catch {

@@ -2,7 +2,7 @@
  *  started, stopped, harmed and asked. It knows no test runner; `cluster-fixture.ts` ties a world to a
  *  test.
  *
- *  Every `World` has a temporary directory that is HOME, state directory and working directory, and
+ *  Every `ProcessFixture` has a temporary directory that is HOME, state directory and working directory, and
  *  a cluster name and a network of its own, so that tests neither meet each other nor a person's
  *  real cluster. Whatever a world started is ended by its process id when the world ends. */
 import { spawn, spawnSync, type ChildProcess } from "node:child_process";
@@ -30,17 +30,17 @@ export const executable =
   );
 
 /** How long a command may take unless a test says otherwise, in milliseconds. */
-const runTimeoutMs = 30_000;
+const DEFAULT_TIMEOUT_MS = 30_000;
 /** How long a node has to end after SIGTERM before it is killed, in milliseconds. */
-const stopTimeoutMs = 10_000;
+const STOP_TIMEOUT_MS = 10_000;
 /** How long founding and the first election may take on a busy machine, in milliseconds. */
-const readyTimeoutMs = 60_000;
+const READY_TIMEOUT_MS = 60_000;
 /** How often lines and leaders are looked for, in milliseconds. */
-const POLL_MS = 4;
+const POLL_INTERVAL_MS = 4;
 /** What nodes say of elections. */
-const LEADS = /node (\d+) is the leader in term (\d+)/;
+const LEADER_LINE = /node (\d+) is the leader in term (\d+)/;
 /** What a node logs when it is ready, in the text and the JSON format. */
-const READY = /\bready:/;
+const READY_LINE = /\bready:/;
 /** What precedes the message on each line of a text log: time, level, event and perhaps a node. */
 const LOG_PREFIX = /^\d{4}-\d\d-\d\dT\S+ [A-Z]+ +\[[\w.]+\] (node \d+ \| )?/gm;
 
@@ -50,7 +50,7 @@ export function withoutLogPrefix(text: string): string {
 }
 
 /** What a finished command left behind. `code` is null if a signal or the timeout ended it. */
-export interface Result {
+export interface CommandResult {
   code: number | null;
   stdout: string;
   stderr: string;
@@ -66,25 +66,25 @@ export interface RunOptions {
   cwd?: string;
   /** What the executable is started by, such as `ip netns exec NAME`; it must keep the process
    *  id. */
-  within?: readonly string[];
+  wrapper?: readonly string[];
 }
 
-interface Ended {
+interface ExitStatus {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
 }
 
 /** A running `raft up`, or any other command that goes on until it is stopped. */
-export class Running {
+export class RunningProcess {
   readonly stdoutLines: string[] = [];
   readonly stderrLines: string[] = [];
   /** Both streams in the order in which they arrived. */
   readonly lines: string[] = [];
-  readonly exited: Promise<Ended>;
+  readonly exited: Promise<ExitStatus>;
   private readonly child: ChildProcess;
-  private ended: Ended | null = null;
+  private ended: ExitStatus | null = null;
   /** What `stop` and `kill` sent. */
-  private readonly told = new Set<NodeJS.Signals>();
+  private readonly sentSignals = new Set<NodeJS.Signals>();
 
   constructor(child: ChildProcess) {
     this.child = child;
@@ -112,52 +112,57 @@ export class Running {
 
   /** Resolves to the match of the first line, past or future, from number `from` on. Fails with
    *  everything that was printed when the time is over or the process has ended without it. */
-  waitForLine(pattern: RegExp, timeoutMs = runTimeoutMs, from = 0): Promise<RegExpExecArray> {
+  waitForLine(pattern: RegExp, timeoutMs = DEFAULT_TIMEOUT_MS, from = 0): Promise<RegExpExecArray> {
     let next = from;
-    const missing = () => `no line matches ${pattern}. It printed:\n${this.lines.join("\n")}`;
+    const formatFailure = () => `no line matches ${pattern}. It printed:\n${this.lines.join("\n")}`;
     const find = (): RegExpExecArray | null => {
       while (next < this.lines.length) {
         const match = pattern.exec(this.lines[next++] ?? "");
         if (match !== null) return match;
       }
-      if (!this.isRunning) throw new Error(`the process ended: ${missing()}`);
+      if (!this.isRunning) throw new Error(`the process ended: ${formatFailure()}`);
       return null;
     };
-    return until(missing, find, timeoutMs, POLL_MS);
+    return until(formatFailure, find, timeoutMs, POLL_INTERVAL_MS);
   }
 
   /** Until a node takes part in its cluster. */
   async ready(): Promise<void> {
-    await this.waitForLine(READY, readyTimeoutMs);
+    await this.waitForLine(READY_LINE, READY_TIMEOUT_MS);
   }
 
   /** Asks it to end as Ctrl-C or `kill` would, and kills it if it does not. Returns its exit code
    *  as a shell has it (130: it died by SIGINT), null if it had to be killed. */
   async stop(
     signal: NodeJS.Signals = "SIGTERM",
-    timeoutMs = stopTimeoutMs,
+    timeoutMs = STOP_TIMEOUT_MS,
   ): Promise<number | null> {
-    if (this.isRunning) this.tell(signal);
+    if (this.isRunning) this.sendStopSignal(signal);
     const timer = setTimeout(() => this.child.kill("SIGKILL"), timeoutMs);
-    const { code, signal: diedBy } = await this.exited;
+    const { code, signal: exitSignal } = await this.exited;
     clearTimeout(timer);
-    return diedBy === null || diedBy === "SIGKILL" ? code : 128 + constants.signals[diedBy];
+    return exitSignal === null || exitSignal === "SIGKILL"
+      ? code
+      : 128 + constants.signals[exitSignal];
   }
 
   /** Ends it at once, as a crash would. */
   async kill(): Promise<void> {
-    if (this.isRunning) this.tell("SIGKILL");
+    if (this.isRunning) this.sendStopSignal("SIGKILL");
     await this.exited;
   }
 
   /** How it ended, where neither `stop` nor `kill` told it so: whatever the exit code, and a
    *  SIGKILL of somebody else's (the kernel's, when memory runs out) as well. */
-  get accident(): string | null {
+  get unexpectedExit(): string | null {
     if (this.ended === null) return null;
     const { code, signal } = this.ended;
     // A signal as such ends a process that has not come to its first line yet.
-    const asTold = signal === null ? code === 0 && this.told.size > 0 : this.told.has(signal);
-    return asTold ? null : `ended with ${signal ?? code}: ${this.lines.slice(-6).join(" / ")}`;
+    const wasRequested =
+      signal === null ? code === 0 && this.sentSignals.size > 0 : this.sentSignals.has(signal);
+    return wasRequested
+      ? null
+      : `ended with ${signal ?? code}: ${this.lines.slice(-6).join(" / ")}`;
   }
 
   signal(signal: NodeJS.Signals): void {
@@ -194,46 +199,46 @@ export class Running {
     this.child.stdin?.end();
   }
 
-  private tell(signal: NodeJS.Signals): void {
-    this.told.add(signal);
+  private sendStopSignal(signal: NodeJS.Signals): void {
+    this.sentSignals.add(signal);
     this.child.kill(signal);
   }
 
-  private collect(stream: NodeJS.ReadableStream | null, into: string[]): void {
+  private collect(stream: NodeJS.ReadableStream | null, streamLines: string[]): void {
     let rest = "";
     stream?.setEncoding("utf8");
     stream?.on("data", (chunk: string) => {
       const parts = (rest + chunk).split(/\r?\n/);
       rest = parts.pop() ?? "";
-      into.push(...parts);
+      streamLines.push(...parts);
       this.lines.push(...parts);
     });
     stream?.on("end", () => {
       if (rest === "") return;
-      into.push(rest);
+      streamLines.push(rest);
       this.lines.push(rest);
     });
   }
 }
 
-export interface WorldOptions {
+export interface ProcessFixtureOptions {
   /** The name of the cluster; a free one unless given. */
   cluster?: string;
   env?: Record<string, string>;
   /** Another build than the one for this machine. */
   executable?: string | undefined;
   /** Its nodes and clients hear those of that world, which has a network of its own otherwise. */
-  beside?: World;
+  sameNetworkAs?: ProcessFixture;
   /** What everything here is started by, as `RunOptions.within`. */
-  within?: readonly string[];
+  wrapper?: readonly string[];
 }
 
 /** Names what there may be once on a machine: test files may run side by side. */
-export const runName = (process.pid * 1_000 + threadId).toString(36);
+export const runId = (process.pid * 1_000 + threadId).toString(36);
 const FIRST_PORT = 20_000;
-const PORTS = 10_000;
+const PORT_COUNT = 10_000;
 
-let worlds = 0;
+let fixtureCount = 0;
 
 /** Whoever leads, and since which election. */
 export interface Leader {
@@ -242,33 +247,33 @@ export interface Leader {
 }
 
 /** One start of a node. */
-interface Start {
+interface NodeStart {
   readonly id: NodeId;
-  readonly running: Running;
+  readonly running: RunningProcess;
   readonly args: readonly string[];
   readonly options: RunOptions;
 }
 
 /** One machine: directories, environment and processes of its own. */
-export class World {
+export class ProcessFixture {
   readonly directory = mkdtempSync(join(tmpdir(), "raft-e2e-"));
   readonly cluster: string;
   readonly env: Record<string, string>;
   /** Every start of a node, in order. */
-  readonly starts: Start[] = [];
+  readonly starts: NodeStart[] = [];
   readonly executable: string;
-  readonly #within: readonly string[];
-  readonly #processes = new Set<Running>();
+  readonly #wrapper: readonly string[];
+  readonly #processes = new Set<RunningProcess>();
   readonly #clients: RaftClient[] = [];
 
-  constructor(options: WorldOptions = {}) {
+  constructor(options: ProcessFixtureOptions = {}) {
     this.executable = options.executable ?? executable;
-    this.#within = options.within ?? [];
+    this.#wrapper = options.wrapper ?? [];
     if (!existsSync(this.executable))
       throw new Error(`${this.executable} is missing: npm run build`);
-    worlds++;
-    this.cluster = options.cluster ?? `t${runName}-${worlds.toString(36)}`;
-    const port = FIRST_PORT + ((process.pid + threadId * 7_919 + worlds) % PORTS);
+    fixtureCount++;
+    this.cluster = options.cluster ?? `t${runId}-${fixtureCount.toString(36)}`;
+    const port = FIRST_PORT + ((process.pid + threadId * 7_919 + fixtureCount) % PORT_COUNT);
     mkdirSync(join(this.directory, "state"));
     mkdirSync(join(this.directory, "work"));
     this.env = {
@@ -283,7 +288,7 @@ export class World {
       // Nothing of a test leaves this machine; networks are made of namespaces where a test needs
       // one.
       RAFT_LOOPBACK: "1",
-      RAFT_MULTICAST_PORT: String(options.beside?.multicastPort ?? port),
+      RAFT_MULTICAST_PORT: String(options.sameNetworkAs?.multicastPort ?? port),
       ...options.env,
     };
   }
@@ -293,15 +298,15 @@ export class World {
   }
 
   /** Where a node has its data. */
-  dataOf(id: NodeId): string {
+  dataDirOf(id: NodeId): string {
     const args = this.starts.findLast((start) => start.id === id)?.args ?? [];
-    const typed = args.indexOf("--data-dir") + 1;
-    if (typed > 0) return resolve(this.directory, "work", args[typed] ?? "");
+    const valueIndex = args.indexOf("--data-dir") + 1;
+    if (valueIndex > 0) return resolve(this.directory, "work", args[valueIndex] ?? "");
     return join(this.directory, "state", "raft", this.cluster, String(id));
   }
 
   /** Starts a command that goes on, such as `up --id 1`. */
-  start(args: readonly string[], options: RunOptions = {}): Running {
+  start(args: readonly string[], options: RunOptions = {}): RunningProcess {
     const running = this.#spawn(args, options);
     const id = args[0] === "up" ? Number(args[args.indexOf("--id") + 1]) : 0;
     if (id > 0) this.starts.push({ id, running, args, options });
@@ -309,30 +314,30 @@ export class World {
   }
 
   /** Starts `raft up --id ID` with whatever flags follow. */
-  up(id: NodeId, ...flags: string[]): Running {
+  up(id: NodeId, ...flags: string[]): RunningProcess {
     return this.start(["up", "--id", String(id), ...flags]);
   }
 
   /** Starts a node as it was started last. */
-  again(id: NodeId): Running {
-    const { args, options } = this.#last(id);
+  restart(id: NodeId): RunningProcess {
+    const { args, options } = this.#lastStart(id);
     return this.start(args, options);
   }
 
   /** The process that was started last as that node. */
-  node(id: NodeId): Running {
-    return this.#last(id).running;
+  node(id: NodeId): RunningProcess {
+    return this.#lastStart(id).running;
   }
 
   get ids(): readonly NodeId[] {
     return [...new Set(this.starts.map(({ id }) => id))].toSorted((a, b) => a - b);
   }
 
-  idsBut(spared: NodeId): readonly NodeId[] {
-    return this.ids.filter((id) => id !== spared);
+  idsExcept(excluded: NodeId): readonly NodeId[] {
+    return this.ids.filter((id) => id !== excluded);
   }
 
-  get nodes(): readonly Running[] {
+  get nodes(): readonly RunningProcess[] {
     return this.ids.map((id) => this.node(id));
   }
 
@@ -342,7 +347,7 @@ export class World {
   }
 
   /** Starts nodes 1..n, found by multicast alone, and waits until each says that it is ready. */
-  async founded(n: number, ...flags: string[]): Promise<void> {
+  async bootstrap(n: number, ...flags: string[]): Promise<void> {
     const size = n === 3 ? [] : ["--size", String(n)];
     const ids = Array.from({ length: n }, (_, at) => at + 1);
     for (const id of ids) this.up(id, ...size, ...flags);
@@ -351,38 +356,38 @@ export class World {
 
   /** The leader of a term above `after`, whose process runs. */
   leader(after: Term = 0): Promise<Leader> {
-    return leaderIn([this], after);
+    return waitForLeader([this], after);
   }
 
   /** The leader, then all others. */
   async roles(): Promise<[leader: NodeId, ...followers: NodeId[]]> {
     const { id } = await this.leader();
-    return [id, ...this.idsBut(id)];
+    return [id, ...this.idsExcept(id)];
   }
 
   /** Until `raft status` finds nothing wrong. */
-  async healthy(): Promise<void> {
-    await this.runUntil(["status", "--check"], 0, readyTimeoutMs);
+  async waitUntilHealthy(): Promise<void> {
+    await this.runUntil(["status", "--check"], 0, READY_TIMEOUT_MS);
   }
 
   /** A client of the cluster in this process; it ends with the world. */
   async client(options: Partial<ClientOptions> = {}): Promise<RaftClient> {
     const { cluster, multicastPort } = this;
-    const usual = { key: unauthenticatedKey(cluster), loopbackOnly: true, multicastPort };
-    const client = await RaftClient.connect({ ...usual, ...options });
+    const defaults = { key: unauthenticatedKey(cluster), loopbackOnly: true, multicastPort };
+    const client = await RaftClient.connect({ ...defaults, ...options });
     this.#clients.push(client);
     return client;
   }
 
   /** Runs a command to its end. */
-  async run(args: readonly string[], options: RunOptions = {}): Promise<Result> {
+  async run(args: readonly string[], options: RunOptions = {}): Promise<CommandResult> {
     const startedMs = performance.now();
     const running = this.#spawn(args, { ...options, stdin: options.stdin ?? "" });
     let timedOut = false;
     const timer = setTimeout(() => {
       timedOut = true;
       void running.kill();
-    }, options.timeoutMs ?? runTimeoutMs);
+    }, options.timeoutMs ?? DEFAULT_TIMEOUT_MS);
     const { code } = await running.exited;
     clearTimeout(timer);
     this.#processes.delete(running);
@@ -392,7 +397,7 @@ export class World {
   }
 
   /** Like `run`, for a command that must succeed. Returns its stdout. */
-  async must(args: readonly string[], options: RunOptions = {}): Promise<string> {
+  async mustRun(args: readonly string[], options: RunOptions = {}): Promise<string> {
     const result = await this.run(args, options);
     if (result.code === 0) return result.stdout;
     const ended = result.timedOut ? "ran out of time" : `ended with ${result.code}`;
@@ -400,17 +405,21 @@ export class World {
   }
 
   /** Runs a command until it ends with that code, or its stdout matches. Returns that stdout. */
-  runUntil(args: readonly string[], wanted: number | RegExp, timeoutMs?: number): Promise<string> {
-    const ask = async () => {
+  runUntil(
+    args: readonly string[],
+    expected: number | RegExp,
+    timeoutMs?: number,
+  ): Promise<string> {
+    const attempt = async () => {
       const { code, stdout } = await this.run(args);
-      return (typeof wanted === "number" ? code === wanted : wanted.test(stdout)) && stdout;
+      return (typeof expected === "number" ? code === expected : expected.test(stdout)) && stdout;
     };
-    return until(`raft ${args.join(" ")} gives ${wanted}`, ask, timeoutMs);
+    return until(`raft ${args.join(" ")} gives ${expected}`, attempt, timeoutMs);
   }
 
   /** What all nodes printed, process by process in the order of their starts. */
-  printed(): string {
-    const text = ({ id, running }: Start) =>
+  formatNodeOutput(): string {
+    const text = ({ id, running }: NodeStart) =>
       `--- node ${id}, process ${running.pid}\n${running.lines.join("\n")}\n`;
     return this.starts.map(text).join("");
   }
@@ -422,16 +431,16 @@ export class World {
     rmSync(this.directory, { recursive: true, force: true, maxRetries: 5 });
   }
 
-  #last(id: NodeId): Start {
+  #lastStart(id: NodeId): NodeStart {
     const found = this.starts.findLast((start) => start.id === id);
     if (found === undefined) throw new Error(`there is no node ${id}`);
     return found;
   }
 
-  #spawn(args: readonly string[], options: RunOptions): Running {
-    const within = [...this.#within, ...(options.within ?? [])];
-    const [command = "", ...words] = [...within, this.executable, ...args];
-    const child = spawn(command, words, {
+  #spawn(args: readonly string[], options: RunOptions): RunningProcess {
+    const wrapper = [...this.#wrapper, ...(options.wrapper ?? [])];
+    const [command = "", ...commandArgs] = [...wrapper, this.executable, ...args];
+    const child = spawn(command, commandArgs, {
       cwd: options.cwd ?? join(this.directory, "work"),
       env: { ...this.env, ...options.env },
       stdio: "pipe",
@@ -440,41 +449,44 @@ export class World {
       // A command may end before it has read its input: that is its right.
     });
     if (options.stdin !== undefined) child.stdin.end(options.stdin);
-    const running = new Running(child);
+    const running = new RunningProcess(child);
     this.#processes.add(running);
     return running;
   }
 }
 
 /** Whoever took over last, as the nodes of these machines say; null: nobody yet. It may be gone. */
-export function lastLeader(machines: readonly World[]): Leader | null {
-  const nodes = machines.flatMap((machine) => machine.nodes);
-  const claims = nodes.flatMap((node) => {
-    const said = node.lines.findLast((line) => LEADS.test(line)) ?? "";
-    const [, id, term] = LEADS.exec(said) ?? [];
+export function lastReportedLeader(fixtures: readonly ProcessFixture[]): Leader | null {
+  const nodes = fixtures.flatMap((fixture) => fixture.nodes);
+  const reports = nodes.flatMap((node) => {
+    const leaderLine = node.lines.findLast((line) => LEADER_LINE.test(line)) ?? "";
+    const [, id, term] = LEADER_LINE.exec(leaderLine) ?? [];
     return term === undefined ? [] : [{ id: Number(id), term: Number(term) }];
   });
-  return claims.toSorted((a, b) => b.term - a.term)[0] ?? null;
+  return reports.toSorted((a, b) => b.term - a.term)[0] ?? null;
 }
 
 /** The leader of a term above `after`, once its process runs. */
-export function leaderIn(machines: readonly World[], after: Term = 0): Promise<Leader> {
+export function waitForLeader(
+  fixtures: readonly ProcessFixture[],
+  after: Term = 0,
+): Promise<Leader> {
   const isUp = ({ id }: Leader) =>
-    machines.some((machine) => machine.ids.includes(id) && machine.node(id).isUp);
+    fixtures.some((fixture) => fixture.ids.includes(id) && fixture.node(id).isUp);
   const find = (): Leader | null => {
-    const last = lastLeader(machines);
+    const last = lastReportedLeader(fixtures);
     return last !== null && last.term > after && isUp(last) ? last : null;
   };
-  return until(`a leader after term ${after}`, find, readyTimeoutMs, POLL_MS);
+  return until(`a leader after term ${after}`, find, READY_TIMEOUT_MS, POLL_INTERVAL_MS);
 }
 
 /** Waits until `condition` holds (anything but false, null and undefined) and returns it. Fails
- *  with `what` when the time is over. */
+ *  with `description` when the time is over. */
 export async function until<T>(
-  what: string | (() => string),
+  description: string | (() => string),
   condition: () => T | Promise<T>,
-  timeoutMs = runTimeoutMs,
-  everyMs = 50,
+  timeoutMs = DEFAULT_TIMEOUT_MS,
+  intervalMs = 50,
 ): Promise<NonNullable<Exclude<T, false>>> {
   const deadlineMs = performance.now() + timeoutMs;
   for (;;) {
@@ -483,10 +495,10 @@ export async function until<T>(
       return value as NonNullable<Exclude<T, false>>;
     }
     if (performance.now() > deadlineMs) {
-      const text = typeof what === "string" ? what : what();
+      const text = typeof description === "string" ? description : description();
       throw new Error(`not within ${timeoutMs} ms: ${text}`);
     }
-    await sleep(everyMs);
+    await sleep(intervalMs);
   }
 }
 
@@ -496,24 +508,25 @@ export function sleep(ms: number): Promise<void> {
 }
 
 /** Runs a tool of this machine to its end. Throws with what it said unless that went well. */
-export function mustRun(command: string, words: readonly string[], input = ""): void {
-  const { status, stderr, error } = spawnSync(command, words, { encoding: "utf8", input });
-  if (status !== 0) throw new Error(`${command} ${words.join(" ")}: ${error?.message ?? stderr}`);
+export function mustRun(command: string, commandArgs: readonly string[], input = ""): void {
+  const { status, stderr, error } = spawnSync(command, commandArgs, { encoding: "utf8", input });
+  if (status !== 0)
+    throw new Error(`${command} ${commandArgs.join(" ")}: ${error?.message ?? stderr}`);
 }
 
-const clearings = new Set<() => void>();
+const exitHandlers = new Set<() => void>();
 
 /** Clears up when this process ends, by itself or by a signal. */
-export function atTheEnd(clear: () => void): void {
-  if (clearings.size === 0) {
-    const clearAll = () => clearings.forEach((each) => each());
-    process.on("exit", clearAll);
+export function onProcessExit(handler: () => void): void {
+  if (exitHandlers.size === 0) {
+    const runHandlers = () => exitHandlers.forEach((each) => each());
+    process.on("exit", runHandlers);
     for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
       process.once(signal, () => {
-        clearAll();
+        runHandlers();
         process.kill(process.pid, signal);
       });
     }
   }
-  clearings.add(clear);
+  exitHandlers.add(handler);
 }

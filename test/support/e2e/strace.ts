@@ -2,16 +2,16 @@
  *  and strace; whoever uses it skips without. */
 import { spawn } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
-import { until, type Running } from "./process-fixture.ts";
+import { until, type RunningProcess } from "./process-fixture.ts";
 
 export const canTrace = process.getuid?.() === 0 && Bun.which("strace") !== null;
 
-const DETACH_MS_MAX = 5_000;
+const DETACH_TIMEOUT_MS = 5_000;
 
 /** Attaches to every thread of a node. `calls`: the calls that are traced; `fault`: what happens to
  *  them, as strace writes it (`error=EIO:when=3`, `delay_enter=2000000`). It lasts until it is
  *  ended, or the node is. What comes back takes the fault away; the node goes on. */
-export async function attach(node: Running, calls: string, fault: string) {
+export async function injectSyscallFault(node: RunningProcess, calls: string, fault: string) {
   const tracer = spawn(
     "strace",
     [
@@ -20,21 +20,21 @@ export async function attach(node: Running, calls: string, fault: string) {
     ],
     { stdio: "ignore" },
   );
-  const ended = new Promise<void>((resolve) => tracer.once("close", () => resolve()));
-  const end = async () => {
+  const exited = new Promise<void>((resolve) => tracer.once("close", () => resolve()));
+  const detach = async () => {
     tracer.kill("SIGTERM");
     // It waits for ever when a thread of the node ended while it was being attached.
-    const timer = setTimeout(() => tracer.kill("SIGKILL"), DETACH_MS_MAX);
-    await ended;
+    const timer = setTimeout(() => tracer.kill("SIGKILL"), DETACH_TIMEOUT_MS);
+    await exited;
     clearTimeout(timer);
   };
   try {
     await until("strace is attached", () => !node.isRunning || isTraced(node.pid));
   } catch (error) {
-    await end();
+    await detach();
     throw error;
   }
-  return end;
+  return detach;
 }
 
 /** True once every thread is followed. */

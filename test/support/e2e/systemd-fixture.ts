@@ -12,7 +12,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { onTestFinished } from "vitest";
 import { temporaryFolder } from "../temporary-directory.ts";
-import { executable, runName, until } from "./process-fixture.ts";
+import { executable, runId, until } from "./process-fixture.ts";
 
 const SYSTEMD = "/lib/systemd/systemd";
 const NAMESPACES = ["--pid", "--mount", "--net", "--ipc", "--uts", "--cgroup"];
@@ -25,10 +25,10 @@ const cgroupRoot = ["/sys/fs/cgroup", "/sys/fs/cgroup/unified"].find((path) =>
 );
 
 /** Why systemd cannot be booted here, or null. */
-export const noSystemdReason = whyNoSystemd();
+export const noSystemdReason = checkSystemdSupport();
 if (noSystemdReason !== null) console.warn(`skipped: services under systemd (${noSystemdReason})`);
 
-function whyNoSystemd(): string | null {
+function checkSystemdSupport(): string | null {
   if (!existsSync(SYSTEMD)) return "systemd is not installed";
   for (const tool of ["ip", "nsenter", "setpriv", "curl"])
     if (Bun.which(tool) === null) return `there is no ${tool}`;
@@ -41,18 +41,19 @@ function whyNoSystemd(): string | null {
 }
 
 /** A shell in the container, as the user ana in her private home, which contains ./raft. */
-export interface SystemdHost {
+export interface SystemdFixture {
   /** Runs a script with `sh -e`. Returns its exit code, and stdout followed by stderr. */
   readonly run: (script: string) => Promise<{ readonly code: number; readonly output: string }>;
   /** Runs a script that must succeed, and returns its output. */
-  readonly must: (script: string) => Promise<string>;
+  readonly mustRun: (script: string) => Promise<string>;
 }
 
 /** Boots a container that is removed when the current test ends. */
-export async function bootSystemd(): Promise<SystemdHost> {
+export async function bootSystemd(): Promise<SystemdFixture> {
   const directory = temporaryFolder("systemd");
-  const [, own = "/"] = /^0::(.*)$/m.exec(readFileSync("/proc/self/cgroup", "utf8")) ?? [];
-  const cgroup = join(cgroupRoot ?? "", own, `raft-test-${runName}`);
+  const [, currentCgroup = "/"] =
+    /^0::(.*)$/m.exec(readFileSync("/proc/self/cgroup", "utf8")) ?? [];
+  const cgroup = join(cgroupRoot ?? "", currentCgroup, `raft-test-${runId}`);
   mkdirSync(cgroup);
   const unshare = ["unshare", ...NAMESPACES, "--fork", "--kill-child", "sh", BOOT_SCRIPT];
   const enterCgroup = ["-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', cgroup];
@@ -79,20 +80,20 @@ export async function bootSystemd(): Promise<SystemdHost> {
     return existsSync(join("/proc", pid, "root", "run/systemd/private")) && isSystemd(pid) && pid;
   });
   const asAna = ["setpriv", "--reuid=4242", "--regid=4242", "--clear-groups", "--reset-env"];
-  const run: SystemdHost["run"] = (script) =>
+  const run: SystemdFixture["run"] = (script) =>
     new Promise((resolve) => {
-      const words = ["--target", initPid, ...NAMESPACES, ...asAna, "sh", "-ec", `cd\n${script}`];
-      execFile("nsenter", words, { timeout: 60_000 }, (error, stdout, stderr) =>
+      const args = ["--target", initPid, ...NAMESPACES, ...asAna, "sh", "-ec", `cd\n${script}`];
+      execFile("nsenter", args, { timeout: 60_000 }, (error, stdout, stderr) =>
         resolve({ code: error === null ? 0 : Number(error.code ?? 1), output: stdout + stderr }),
       );
     });
-  const must: SystemdHost["must"] = async (script) => {
+  const mustRun: SystemdFixture["mustRun"] = async (script) => {
     const { code, output } = await run(script);
     if (code === 0) return output;
     const log = await run("sudo cat /run/services.log; sudo systemctl status 'raft-*'");
     throw new Error(`${script}\nexited with ${code}:\n${output}\n${log.output}`);
   };
-  return { run, must };
+  return { run, mustRun };
 }
 
 function isSystemd(pid: string): boolean {
