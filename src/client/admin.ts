@@ -8,7 +8,8 @@
  */
 
 import type { RetentionPolicy, LogIndex, MonotonicMs, NodeId, Term } from "../base/types.ts";
-import { commandVoice, sentenceOf } from "../diagnostics/diagnostics.ts";
+import { sentenceOf } from "../diagnostics/diagnostics.ts";
+import { commandVoice } from "../diagnostics/message-context.ts";
 import { formatMemberExists } from "../diagnostics/request-failures.ts";
 import { sleep } from "../os/clock.ts";
 import type { LeaderHint, RejectionCode } from "../protocol/responses.ts";

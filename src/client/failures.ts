@@ -5,10 +5,10 @@
 
 import { formatNodes } from "../base/lists.ts";
 import type { LogIndex, MonotonicMs, NodeId, WallMs } from "../base/types.ts";
-import { silenceText } from "../diagnostics/diagnostics.ts";
+import { networkFacts } from "../diagnostics/discovery-problems.ts";
 import { formatLatency } from "../diagnostics/durations.ts";
-import { networkFacts } from "../diagnostics/findings.ts";
 import { asParagraph, countText, MAY_HAVE_LEADER } from "../diagnostics/format.ts";
+import { silenceText } from "../diagnostics/messages/availability.ts";
 import { formatDiskFull, formatTrimmedRead } from "../diagnostics/request-failures.ts";
 import { formatHourAndMinute } from "../os/clock.ts";
 import type { Request } from "../protocol/requests.ts";

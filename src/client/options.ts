@@ -2,7 +2,7 @@
 
 import type { Address } from "../base/hosts.ts";
 import type { ClusterId, LogIndex, NodeId } from "../base/types.ts";
-import type { JoiningFact } from "../diagnostics/diagnostics.ts";
+import type { JoiningDiagnostic } from "../diagnostics/messages/membership.ts";
 import type { HeldLock } from "../protocol/leases.ts";
 import type { ClusterKey } from "../transport/key.ts";
 import type { RaftError } from "./errors.ts";
@@ -137,7 +137,7 @@ export interface JoinOptions {
    */
   readonly timeoutMs?: number;
   /** Called repeatedly with the number of entries that the node has copied so far. */
-  readonly onProgress?: (progress: JoiningFact) => void;
+  readonly onProgress?: (progress: JoiningDiagnostic) => void;
   /** Stops the waiting. The node still becomes a voter when it has caught up. */
   readonly signal?: AbortSignal;
 }

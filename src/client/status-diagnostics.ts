@@ -4,8 +4,9 @@
  */
 
 import type { ClusterId, NodeId } from "../base/types.ts";
-import type { Fact, JoiningFact } from "../diagnostics/diagnostics.ts";
-import { fillingDisk, fullDisks } from "../diagnostics/findings.ts";
+import type { Fact } from "../diagnostics/diagnostics.ts";
+import { fillingDisk, fullDisks } from "../diagnostics/disk-usage.ts";
+import type { JoiningDiagnostic } from "../diagnostics/messages/membership.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
 import { countEntriesBetween } from "../storage/directory/successor.ts";
@@ -189,7 +190,7 @@ function diagnoseNode(
 export function diagnoseJoining(
   id: NodeId,
   { id: leader, configuration, peers, firstIndex, commitIndex, predecessor }: NodeReport,
-): JoiningFact | null {
+): JoiningDiagnostic | null {
   if (configuration === null || memberOf(configuration, id)?.role !== "joining") return null;
   const peersById = new Map(peers.filter((peer) => peer.member).map((peer) => [peer.id, peer]));
   const isOutOfContact = (nodeId: NodeId, timeoutMs: number): boolean =>

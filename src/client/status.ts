@@ -6,7 +6,7 @@
  * follow the members. Before the bootstrap, the view has one row for each initial member.
  */
 
-import { foundersSaid } from "../diagnostics/findings.ts";
+import { foundersSaid } from "../diagnostics/discovery-problems.ts";
 import type { NodeReport, PeerReport } from "../protocol/status-report.ts";
 import { majorityOf } from "../raft/membership.ts";
 import type { ClusterKey } from "../transport/key.ts";

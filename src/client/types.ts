@@ -2,7 +2,8 @@
 
 import type { Address } from "../base/hosts.ts";
 import type { RetentionPolicy, LogIndex, NodeId, Term, WallMs } from "../base/types.ts";
-import type { Fact, FoundersSaid } from "../diagnostics/diagnostics.ts";
+import type { Fact } from "../diagnostics/diagnostics.ts";
+import type { FoundersSaid } from "../diagnostics/messages/bootstrap.ts";
 import type { RelativeVersion } from "../discovery/beacon.ts";
 import type { LeaseChange } from "../protocol/leases.ts";
 import type { NodeReport, SuccessorNode } from "../protocol/status-report.ts";

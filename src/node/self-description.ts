@@ -4,9 +4,10 @@
  */
 
 import type { MonotonicMs, NodeIdentity } from "../base/types.ts";
-import { commandVoice, type Fact, SEEN_BY_ONE, sentenceOf } from "../diagnostics/diagnostics.ts";
-import { type DiskUse, fullDisks, fullInMs } from "../diagnostics/findings.ts";
+import { type Fact, SEEN_BY_ONE, sentenceOf } from "../diagnostics/diagnostics.ts";
+import { type DiskUse, fullDisks, fullInMs } from "../diagnostics/disk-usage.ts";
 import { hostText } from "../diagnostics/format.ts";
+import { commandVoice } from "../diagnostics/message-context.ts";
 import type { Beacon } from "../discovery/beacon.ts";
 import type { Clock } from "../os/clock.ts";
 import type { NodeHello } from "../protocol/hello.ts";

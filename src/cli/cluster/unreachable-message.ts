@@ -7,8 +7,9 @@ import { formatList, formatNodes } from "../../base/lists.ts";
 import { MIN_DISCOVERY_MS } from "../../client/failures.ts";
 import type { DiscoveredCluster, UnreachableDetails } from "../../client/types.ts";
 import type { Hints } from "../../diagnostics/command-suggestions.ts";
-import { commandVoice, sentenceOf } from "../../diagnostics/diagnostics.ts";
+import { sentenceOf } from "../../diagnostics/diagnostics.ts";
 import { advice, asParagraph, firstFew } from "../../diagnostics/format.ts";
+import { commandVoice } from "../../diagnostics/message-context.ts";
 import { CLIENT_TIMEOUT_MS } from "../args/options.ts";
 
 /** The default timeout of client commands, in seconds. */

@@ -6,9 +6,9 @@ import { formatAddress } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import { JOIN_STALL_TIMEOUT_MS } from "../../client/admin.ts";
 import type { ClusterStatus } from "../../client/types.ts";
-import type { JoiningFact } from "../../diagnostics/diagnostics.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
 import { advice, entriesText } from "../../diagnostics/format.ts";
+import type { JoiningDiagnostic } from "../../diagnostics/messages/membership.ts";
 import { memberOf } from "../../raft/membership.ts";
 import type { Configuration } from "../../raft/types.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
@@ -116,7 +116,7 @@ async function changeMembership(
   { terminal, clock, signal }: CommandContext,
 ): Promise<Configuration> {
   let firstSample: { readonly entries: number; readonly atMs: number } | null = null;
-  const onJoining = (progress: JoiningFact): void => {
+  const onJoining = (progress: JoiningDiagnostic): void => {
     const nowMs = clock.monotonicMs();
     firstSample ??= { entries: progress.entries, atMs: nowMs };
     terminal.showProgress(
@@ -159,7 +159,7 @@ function formatConfirmation(
  * @param copied - The number of entries that the node copied during the last `elapsedMs`.
  */
 export function formatJoinProgress(
-  { id, entries, of }: JoiningFact,
+  { id, entries, of }: JoiningDiagnostic,
   copied: number,
   elapsedMs: number,
 ): string {

@@ -11,13 +11,7 @@ import type {
 } from "../../base/types.ts";
 import { publicAuth } from "../../client/json.ts";
 import { clusterFlag, type Hints } from "../../diagnostics/command-suggestions.ts";
-import {
-  commandVoice,
-  endOf,
-  type Fact,
-  sentenceOf,
-  type Voice,
-} from "../../diagnostics/diagnostics.ts";
+import { endOf, type Fact, sentenceOf } from "../../diagnostics/diagnostics.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import {
   advice,
@@ -30,6 +24,7 @@ import {
   retentionText,
   shortId,
 } from "../../diagnostics/format.ts";
+import { commandVoice, type Voice } from "../../diagnostics/message-context.ts";
 import type { Caller, NodeEvent, NoticeTopic } from "../../node/events.ts";
 import type { AdminRequest } from "../../protocol/requests.ts";
 import { successorStartIndex } from "../../storage/directory/successor.ts";

@@ -5,7 +5,8 @@ import { printable } from "../../base/text.ts";
 import { decodeUtf8 } from "../../client/json.ts";
 import type { LogEntry, AppendResult } from "../../client/types.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
-import { cutText, entriesText, retentionText } from "../../diagnostics/format.ts";
+import { entriesText, retentionText } from "../../diagnostics/format.ts";
+import { cutText } from "../../diagnostics/terminal-width.ts";
 import { formatToVersion } from "../../protocol/format.ts";
 import { type LeaseChange, UNKNOWN_OUTCOME } from "../../protocol/leases.ts";
 

@@ -11,9 +11,10 @@ import { awaitedSuccessor, diagnoseCluster } from "../../client/status-diagnosti
 import { canStore } from "../../client/status-quorum.ts";
 import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
 import type { Hints } from "../../diagnostics/command-suggestions.ts";
-import { commandVoice, type Fact, sentenceOf } from "../../diagnostics/diagnostics.ts";
+import { type Fact, sentenceOf } from "../../diagnostics/diagnostics.ts";
 import { formatDuration, formatLatency } from "../../diagnostics/durations.ts";
 import { advice, asParagraph, countText, MAY_HAVE_LEADER } from "../../diagnostics/format.ts";
+import { commandVoice } from "../../diagnostics/message-context.ts";
 import { majorityOf } from "../../raft/membership.ts";
 import { LOCAL_CLUSTER } from "../args/options.ts";
 import type { ExitCode } from "../exit-codes.ts";

@@ -4,7 +4,7 @@
  */
 
 import { styleText } from "node:util";
-import { cutText } from "../../diagnostics/format.ts";
+import { cutText } from "../../diagnostics/terminal-width.ts";
 import { terminalColumns } from "./terminal.ts";
 
 /** The default maximum width of a table, in terminal columns. */

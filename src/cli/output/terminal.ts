@@ -7,7 +7,8 @@ import { createInterface } from "node:readline";
 import type { Writable } from "node:stream";
 import { isatty } from "node:tty";
 import { Worker } from "node:worker_threads";
-import { brokenAtWords, countText, cutText, dayOf, labeled } from "../../diagnostics/format.ts";
+import { countText, dayOf, labeled } from "../../diagnostics/format.ts";
+import { brokenAtWords, cutText } from "../../diagnostics/terminal-width.ts";
 import { type Clock, systemClock } from "../../os/clock.ts";
 
 /** The standard input, output and error of a command. Tests replace this interface with a fake. */

@@ -5,7 +5,7 @@
 
 import type { ClusterId, BootstrapRecord, NodeId } from "../../base/types.ts";
 import type { Fact } from "../../diagnostics/diagnostics.ts";
-import { foundersSaid, networkFacts } from "../../diagnostics/findings.ts";
+import { foundersSaid, networkFacts } from "../../diagnostics/discovery-problems.ts";
 import type { PeerName } from "../../diagnostics/format.ts";
 import type { DiscoveredNode } from "../../discovery/discovered-nodes.ts";
 import type { DiscoveryReport } from "../../discovery/discovery.ts";

@@ -12,10 +12,10 @@ import {
   type OutputFailure,
   createDatedPrinter,
 } from "../../../src/cli/output/terminal.ts";
-import { brokenAtWords } from "../../../src/diagnostics/format.ts";
+import { brokenAtWords } from "../../../src/diagnostics/terminal-width.ts";
 import { systemClock } from "../../../src/os/clock.ts";
-import { temporaryFolder } from "../../support/temporary-directory.ts";
 import { at, commandContext, linuxMachine } from "../../support/cli/cli-fixture.ts";
+import { temporaryFolder } from "../../support/temporary-directory.ts";
 
 it("results end at the first that is refused, which is told once with its reason", async () => {
   const taken: string[] = [];

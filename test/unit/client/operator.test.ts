@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../../src/client/client.ts";
 import type { RaftError } from "../../../src/client/errors.ts";
-import type { JoiningFact } from "../../../src/diagnostics/diagnostics.ts";
+import type { JoiningDiagnostic } from "../../../src/diagnostics/messages/membership.ts";
 import type { Request } from "../../../src/protocol/requests.ts";
 import type { Response } from "../../../src/protocol/responses.ts";
 import type { NodeReport } from "../../../src/protocol/status-report.ts";
@@ -258,7 +258,7 @@ describe("an operator who lets a member in", () => {
   it("looks on until it has a vote, and is told how far it is", async () => {
     const { cluster, client, told } = await letIn();
     const seen = new Set<number>();
-    const onJoining = ({ entries, of }: JoiningFact): void => void seen.add(entries / of);
+    const onJoining = ({ entries, of }: JoiningDiagnostic): void => void seen.add(entries / of);
     const adding = client.addMember(4, { onProgress: onJoining });
     await cluster.time.run(500);
     told.entries = 61;

@@ -1,7 +1,7 @@
 /** When a disk is said to be full or to fill up, and how much of the log to keep then. */
 
 import { describe, expect, it } from "vitest";
-import { fillingDisk, fullDisks, fullInMs } from "../../../src/diagnostics/findings.ts";
+import { fillingDisk, fullDisks, fullInMs } from "../../../src/diagnostics/disk-usage.ts";
 import { lab } from "../../support/cli/cli-fixture.ts";
 
 const DAY_MS = 86_400_000;

@@ -6,7 +6,6 @@ import { formatCommandHelp } from "../../../src/cli/help/usage.ts";
 import { loadCommand } from "../../../src/cli/registry.ts";
 import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
 import {
-  commandVoice,
   type Fact,
   SEEN_BY_ONE,
   SENTENCES,
@@ -17,6 +16,7 @@ import {
   heldSentence,
   identitySentence,
 } from "../../../src/diagnostics/directory-errors.ts";
+import { commandVoice } from "../../../src/diagnostics/message-context.ts";
 import { at, hints, lab } from "../../support/cli/cli-fixture.ts";
 
 const host = "10.0.0.9";
@@ -179,7 +179,7 @@ it("each fact is told as sentences.txt has it; -u writes it anew", async () => {
     return `${type}\n${sentences.join("\n\n")}\n`;
   });
   await expect(told.join("\n")).toMatchFileSnapshot("sentences.txt");
-  expect([...new Set(EXAMPLES.map(({ type }) => type))]).toEqual(Object.keys(SENTENCES));
+  expect(new Set(EXAMPLES.map(({ type }) => type))).toEqual(new Set(Object.keys(SENTENCES)));
 });
 
 it("what a node says that others quote is never about the place where that is read", () => {

@@ -1,19 +1,14 @@
-/** Facts that whoever runs and whoever asks find alike: from how full disks are, and from what
- *  discovery heard. Pure. */
+/**
+ * Diagnoses disks that are full or will soon be full, and decides whether a size limit for the log
+ * would help. Both nodes and clients use these functions. Performs no I/O.
+ */
 
-import { isLoopback } from "../base/hosts.ts";
 import { diskReserveBytes } from "../base/limits.ts";
-import type { RetentionPolicy, NodeId, WallMs } from "../base/types.ts";
-import { relativeVersion } from "../discovery/beacon.ts";
-import type { DiscoveryReport } from "../discovery/discovery.ts";
+import type { RetentionPolicy, WallMs } from "../base/types.ts";
 import type { ClosedSegment } from "../storage/types.ts";
-import { hasKeyTag, type ClusterKey } from "../transport/key.ts";
-import type { Fact, FoundersSaid } from "./diagnostics.ts";
+import type { Fact } from "./diagnostics.ts";
 import { DAY_MS, HOUR_MS } from "./durations.ts";
 import type { PeerName } from "./format.ts";
-
-// ---------------------------------------------------------------------------------------------
-// Disks that are full or will be, and whether it helps to keep less of the log.
 
 /** The rate at which a log grows is that of so long. */
 const LATELY_MS = 7 * DAY_MS;
@@ -89,65 +84,4 @@ export function fullInMs(
   const mostBytes = Math.min(rule.bytes ?? Infinity, (rule.ageMs ?? Infinity) * bytesPerMs);
   if (bytesPerMs === 0 || mostBytes - logBytes <= roomBytes) return null;
   return roomBytes / bytesPerMs;
-}
-
-// ---------------------------------------------------------------------------------------------
-// What stands between this machine and the others, as facts: from what discovery heard and
-// measured. For a node that meets nobody and for a command that nobody answers.
-
-/** The most telling first. */
-export function networkFacts(report: DiscoveryReport, key: ClusterKey): readonly Fact[] {
-  const facts = [...strangersOfOurName(report, key)];
-  const [deaf] = report.multicastBlocked;
-  if (deaf !== undefined)
-    facts.push({ type: "own multicast unheard", interface: deaf, tryHost: elsewhere(report) });
-  return [...facts, ...report.problems.map((text): Fact => ({ type: "problem", text }))];
-}
-
-/** Who was told to found with whom, what most were told first; several where they disagree. */
-export function foundersSaid(
-  nodes: readonly { readonly id: NodeId; readonly initialVoters: readonly NodeId[] }[],
-): readonly FoundersSaid[] {
-  const said = new Map<
-    string,
-    { readonly initialVoters: readonly NodeId[]; readonly by: NodeId[] }
-  >();
-  for (const { id, initialVoters: founders } of nodes.toSorted((a, b) => a.id - b.id)) {
-    const group = said.get(founders.join()) ?? { initialVoters: founders, by: [] };
-    said.set(founders.join(), group);
-    group.by.push(id);
-  }
-  return [...said.values()].sort((a, b) => b.by.length - a.by.length);
-}
-
-/** Nodes of this cluster's name with another key or wire: one of each kind, as one node is heard
- *  once for each of its addresses. */
-function strangersOfOurName(
-  { discovered: heard }: DiscoveryReport,
-  key: ClusterKey,
-): Iterable<Fact> {
-  const found = new Map<string, Fact>();
-  for (const { beacon, address } of heard) {
-    const version = relativeVersion(beacon);
-    if (beacon.cluster !== key.cluster || (version === "same" && hasKeyTag(key, beacon.keyTag)))
-      continue;
-    const { host } = address;
-    const both = key.node === null ? "client" : "both";
-    const keyed = beacon.auth === key.auth ? both : beacon.auth === "key" ? "theirs" : "ours";
-    const fact: Fact =
-      version === "same"
-        ? { type: "other key", host, keyed }
-        : { type: "other version", host, version };
-    const kind = version === "same" ? keyed : version;
-    if (!found.has(kind)) found.set(kind, fact);
-  }
-  return found.values();
-}
-
-/** A machine that is not this one, heard in spite of everything. */
-function elsewhere({ discovered: heard, interfaces }: DiscoveryReport): string | null {
-  const other = heard.find(
-    ({ address }) => !isLoopback(address.host) && !interfaces.includes(address.host),
-  );
-  return other?.address.host ?? null;
 }

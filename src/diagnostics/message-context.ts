@@ -1,0 +1,49 @@
+/** Describes the node or command that prints a diagnostic, so that the advice fits the reader. */
+
+import type { NodeId } from "../base/types.ts";
+import { Hints } from "./command-suggestions.ts";
+import type { Site } from "./remedies.ts";
+
+/** The node or command that prints a diagnostic. */
+export interface Voice {
+  /** The ID of the node that prints the message, or 0 if a command prints it. */
+  readonly self: NodeId;
+  /** The name of the cluster. */
+  readonly cluster: string;
+  readonly hints: Hints;
+  /**
+   * The way to stop the node that prints the message: "Ctrl-C", or a command if the node has no
+   * terminal. Null if it is not known.
+   */
+  readonly ending: string | null;
+  /**
+   * The words that refer to the local machine: "this machine", or its host name if the message will
+   * be read on another machine.
+   */
+  readonly machine: string;
+}
+
+/**
+ * A table with one formatting function for each type of diagnostic in the union `Union`. The
+ * parameter `durationSeconds` is the time for which the problem has existed.
+ */
+export type MessageTable<Union extends { readonly type: string }> = {
+  readonly [Kind in Union as Kind["type"]]: (
+    diagnostic: Kind,
+    context: Voice,
+    durationSeconds: number,
+  ) => string;
+};
+
+/**
+ * Returns the context for messages that a command prints. Without the second argument, the
+ * suggested commands start with `raft`.
+ */
+export function commandVoice(cluster: string, hints = new Hints("raft")): Voice {
+  return { self: 0, cluster, hints, ending: null, machine: "this machine" };
+}
+
+/** Returns the location of the node that prints the message. */
+export function ownSite({ self, machine, ending }: Voice): Site {
+  return { node: self, machine, ending };
+}

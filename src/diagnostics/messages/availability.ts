@@ -1,0 +1,213 @@
+/**
+ * Diagnostics for members that do not respond, store entries or vote, and for the resulting loss of
+ * quorum.
+ */
+
+import { formatNodes } from "../../base/lists.ts";
+import type { NodeId, WallMs } from "../../base/types.ts";
+import { majorityOf } from "../../raft/membership.ts";
+import { formatDuration } from "../durations.ts";
+import {
+  advice,
+  asParagraph,
+  entriesText,
+  lines,
+  momentOf,
+  numberWord,
+  onHost,
+  type PeerName,
+  MAY_HAVE_LEADER,
+} from "../format.ts";
+import type { MessageTable } from "../message-context.ts";
+import { rebuildAdvice, recoverAdvice, restartAdvice } from "../remedies.ts";
+
+/** Any of the availability diagnostics that this file describes. */
+export type AvailabilityDiagnostic =
+  | NoQuorumDiagnostic
+  | UnreachableDiagnostic
+  | StalledDiagnostic
+  | VotingDisabledDiagnostic
+  | QuorumDataLostDiagnostic
+  | NodeWarningDiagnostic;
+
+/** Reports that the local node has no leader, usually because too few voters are reachable. */
+export interface NoQuorumDiagnostic {
+  readonly type: "no majority";
+  /** The IDs of the unreachable voters. */
+  readonly ids: readonly NodeId[];
+  /** The number of voters that are needed to elect a leader. */
+  readonly needed: number;
+  /** The total number of voters. */
+  readonly voters: number;
+}
+
+/** Reports a member that does not respond, or that has announced its shutdown. */
+export interface UnreachableDiagnostic {
+  readonly type: "silent";
+  readonly peer: PeerName;
+  /** The time of the last contact with the member. Null if the member has never responded. */
+  readonly sinceMs: WallMs | null;
+  /** The time between the last contact with the member and the creation of this diagnostic. */
+  readonly silentMs: number;
+  /** True if the member announced a graceful shutdown. */
+  readonly stopped: boolean;
+  /**
+   * A text that explains how to resume the member, if it is a suspended process on this machine.
+   * Null otherwise.
+   */
+  readonly suspended: string | null;
+  /**
+   * The number of reachable voters and of all voters. Null if another message already gives these
+   * numbers.
+   */
+  readonly left: Readonly<{ here: number; of: number }> | null;
+}
+
+/** Reports a running member that has entries to store but makes no progress. */
+export interface StalledDiagnostic {
+  readonly type: "stalled";
+  readonly peer: PeerName;
+  /** The time for which the member has stored no entries. */
+  readonly stalledMs: number;
+  /**
+   * The reason for the stall. "disk" means that a write on the member has not finished, and
+   * "leader's log" means that the leader's log is corrupt.
+   */
+  readonly cause: "disk" | "leader's log" | "unknown";
+}
+
+/** Reports a member that refuses to vote because it cannot trust its own log. */
+export interface VotingDisabledDiagnostic {
+  readonly type: "does not vote";
+  readonly peer: PeerName;
+  /** The member's own explanation, as a clause that starts in lowercase. */
+  readonly reason: string;
+  /**
+   * True if the member's disk lost entries that it had acknowledged. Such a member must be
+   * replaced.
+   */
+  readonly lostData: boolean;
+  /** The action that lets the member vote again, if one is known. Ignored if `lostData` is true. */
+  readonly remedy?: "replace" | "new term";
+}
+
+/** Reports that the voters that still have their original data are too few to form a quorum. */
+export interface QuorumDataLostDiagnostic {
+  readonly type: "data gone";
+  /** The IDs of the voters that are running without their original data. */
+  readonly ids: readonly NodeId[];
+  /** The number of voters in `ids` that must get their data back to restore the quorum. */
+  readonly needed: number;
+  /**
+   * The reachable member with the longest log, or null if no member is reachable. `knowsCommitted`
+   * is false if that member has not learned the commit index since it restarted.
+   */
+  readonly best: Readonly<{ id: NodeId; entries: number; knowsCommitted: boolean }> | null;
+}
+
+/** Quotes a warning from a node's status report, for a problem that only that node can detect. */
+export interface NodeWarningDiagnostic {
+  readonly type: "trouble";
+  readonly id: NodeId;
+  /** The complete message, as formatted by the reporting node. */
+  readonly text: string;
+}
+
+/** The function that formats the message of each availability diagnostic. */
+export const AVAILABILITY_MESSAGES: MessageTable<AvailabilityDiagnostic> = {
+  // No advice, because each unreachable node is reported as a fact of its own.
+  "no majority": ({ ids, needed, voters }) => {
+    const quorum = `${needed} of ${voters} voters ${needed === 1 ? "is" : "are"} needed`;
+    const missing = `${formatNodes(ids)} ${ids.length === 1 ? "is" : "are"} unreachable`;
+    if (voters - ids.length < needed)
+      return lines(
+        `this node has no leader and cannot reach a quorum (${quorum}; ${missing})`,
+        ids.length >= needed && MAY_HAVE_LEADER,
+      );
+    return `there is no leader at the moment (${quorum} to elect one${ids.length === 0 ? "" : `; ${missing}`})\nEnough voters are reachable, but they have not elected a leader yet.`;
+  },
+
+  silent: (fact, { hints }) =>
+    lines(
+      silenceText(fact),
+      fact.left !== null && quorumText(fact.left.here, fact.left.of),
+      fact.suspended === null
+        ? restartAdvice(fact.peer, fact.stopped, hints)
+        : asSentences(`node ${fact.peer.id} is ${fact.suspended}`),
+    ),
+
+  stalled: ({ peer, stalledMs, cause }, { hints }) => {
+    const heading = `node ${peer.id} has stored no new entries for ${formatDuration(stalledMs)}`;
+    if (cause === "disk")
+      return lines(
+        `${heading} because a write to its disk has not finished`,
+        `Check the disk, its mount and its quota ${onHost(peer)}. The node continues as soon as the write finishes.`,
+      );
+    const transfer = advice(
+      `To have a different leader send the entries to node ${peer.id}, transfer leadership:`,
+      hints.command("transfer-leader"),
+    );
+    if (cause === "leader's log")
+      return lines(`${heading}, and the leader's log is corrupt`, transfer);
+    return lines(
+      `${heading}, although it is reachable and the leader has entries for it`,
+      `Check the output of node ${peer.id} ${onHost(peer)} to see whether it rejects the leader's messages. Also check that large UDP datagrams can reach that machine.`,
+      transfer,
+    );
+  },
+
+  "does not vote": ({ peer, reason, lostData, remedy }, { hints }) => {
+    const heading = `node ${peer.id} does not vote: ${reason}`;
+    if (lostData || remedy === "replace") return lines(heading, rebuildAdvice(peer, hints));
+    if (remedy === undefined) return heading;
+    return lines(
+      heading,
+      advice(
+        "It will vote again when its log is repaired, or when it has caught up with a newly elected leader. To elect a new leader:",
+        hints.command("transfer-leader"),
+      ),
+    );
+  },
+
+  "data gone": ({ ids, needed, best }, { hints }) => {
+    const isOne = ids.length === 1;
+    const all = `${formatNodes(ids)} ${isOne ? "is restarted with its" : "are restarted with their"}`;
+    const some = `${numberWord(needed)} of these nodes ${needed === 1 ? "is restarted with its" : "are restarted with their"}`;
+    return lines(
+      `quorum is lost because ${formatNodes(ids)} ${isOne ? "is running without its" : "are running without their"} original data`,
+      `The cluster can continue only if ${needed === ids.length ? all : some} original data directory.`,
+      best !== null &&
+        (best.knowsCommitted
+          ? recoverAdvice(best.id, `the machine of node ${best.id}`, hints)
+          : `Do not wipe node ${best.id}. It has the longest remaining log (${entriesText(best.entries)}).`),
+    );
+  },
+
+  trouble: ({ id, text }) => `node ${id} reports: ${text}`,
+};
+
+/** Says in one line since when a member has been unreachable. */
+export function silenceText({
+  peer: { id },
+  sinceMs,
+  silentMs,
+  stopped,
+}: Pick<UnreachableDiagnostic, "peer" | "sinceMs" | "silentMs" | "stopped">): string {
+  if (sinceMs === null) return `node ${id} has not responded yet`;
+  const moment = momentOf(sinceMs, sinceMs + silentMs);
+  return `node ${id} ${stopped ? "was shut down at" : "has not responded since"} ${moment}`;
+}
+
+/** Turns a message into lines that can follow the first line of another message. */
+function asSentences(message: string): string {
+  const [first = "", ...rest] = message.split("\n");
+  return lines(asParagraph(first), ...rest);
+}
+
+function quorumText(reachable: number, voters: number): string {
+  const needed = majorityOf(voters);
+  const count = `${reachable} of ${voters} voters ${reachable === 1 ? "is" : "are"} reachable`;
+  if (reachable < needed) return `Only ${count}, but a quorum needs ${needed}.`;
+  if (reachable === needed) return `${count}, which is the minimum for a quorum.`;
+  return `${count}, and a quorum needs ${needed}.`;
+}

@@ -1,0 +1,178 @@
+/** Diagnostics for a cluster that cannot be bootstrapped from its initial members. */
+
+import { formatList, formatNodes } from "../../base/lists.ts";
+import type { NodeId, WallMs } from "../../base/types.ts";
+import { foundersFlag } from "../command-suggestions.ts";
+import {
+  advice,
+  capitalized,
+  dayOf,
+  entriesText,
+  lines,
+  type PeerName,
+  peerText,
+} from "../format.ts";
+import { type MessageTable, ownSite } from "../message-context.ts";
+import { recoverAdvice, regainQuorumText, siteOf, START_LOCAL, wipeAdvice } from "../remedies.ts";
+
+/** Any of the bootstrap diagnostics that this file describes. */
+export type BootstrapDiagnostic =
+  | NotBootstrappedDiagnostic
+  | InitialMembersMismatchDiagnostic
+  | NotInitialMemberDiagnostic
+  | OlderClusterDiagnostic
+  | BootstrapConflictDiagnostic;
+
+/** Reports that the bootstrap is waiting for some of the initial members to connect. */
+export interface NotBootstrappedDiagnostic {
+  readonly type: "not founded";
+  /** The IDs of the initial members that have not connected yet. */
+  readonly ids: readonly NodeId[];
+}
+
+/** Reports that the nodes were started with different lists of initial members. */
+export interface InitialMembersMismatchDiagnostic {
+  readonly type: "other founders";
+  /** The nodes, grouped by the list that they were started with. The largest group is first. */
+  readonly said: readonly FoundersSaid[];
+}
+
+/**
+ * Reports a node that is not an initial member and has not discovered a bootstrapped cluster to
+ * join.
+ */
+export interface NotInitialMemberDiagnostic {
+  readonly type: "not a founder";
+  readonly id: NodeId;
+  readonly initialVoters: readonly NodeId[];
+}
+
+/**
+ * Reports that a node with the data of an older cluster prevents empty nodes from bootstrapping a
+ * new cluster. The older cluster has the same name and no quorum.
+ */
+export interface OlderClusterDiagnostic {
+  readonly type: "older cluster";
+  /**
+   * The other node. It is the empty node if `selfIsOlder` is true, and otherwise a member of the
+   * older cluster.
+   */
+  readonly peer: PeerName;
+  /** The time at which the older cluster was bootstrapped. Null if it is not known. */
+  readonly createdAtMs: WallMs | null;
+  /** The number of entries in the older cluster's log. Null if it is not known. */
+  readonly entries: number | null;
+  /** The IDs of the older cluster's members that are not connected. */
+  readonly otherMembers: readonly NodeId[];
+  /**
+   * The IDs of the older cluster's voters that have restarted without their data. The list is empty
+   * if the remaining voters could still form a quorum.
+   */
+  readonly lost: readonly NodeId[];
+  /** True if the local node is a member of the older cluster, and false if it is an empty node. */
+  readonly selfIsOlder: boolean;
+}
+
+/**
+ * Reports that other nodes have accepted a different bootstrap record (the list of initial members)
+ * than the local node. This happens if a node is wiped during the bootstrap.
+ */
+export interface BootstrapConflictDiagnostic {
+  readonly type: "two foundings";
+  /**
+   * The conflicting nodes that have not become members. They have no entries, so they can be wiped.
+   */
+  readonly peers: readonly PeerName[];
+  /** The conflicting nodes that have already become members of their cluster. */
+  readonly members: readonly PeerName[];
+  /** True if the local node has already become a member of its cluster. */
+  readonly selfIsMember: boolean;
+}
+
+/** The nodes that were started with the same list of initial voters. */
+export interface FoundersSaid {
+  readonly initialVoters: readonly NodeId[];
+  /** The IDs of the nodes that were started with this list, in ascending order. */
+  readonly by: readonly NodeId[];
+}
+
+/** The function that formats the message of each bootstrap diagnostic. */
+export const BOOTSTRAP_MESSAGES: MessageTable<BootstrapDiagnostic> = {
+  "not founded": ({ ids }, { hints }) => {
+    const start = `Start ${ids.length === 1 ? "the" : "each"} missing node on another machine or in another terminal:`;
+    return lines(
+      `waiting for ${formatNodes(ids)} to start`,
+      "The cluster is bootstrapped when all of its initial members are running.",
+      advice(hints.local === null ? start : START_LOCAL, ...new Set(ids.map((id) => hints.up(id)))),
+    );
+  },
+
+  "other founders": ({ said }) =>
+    lines(
+      "cannot bootstrap the cluster because the nodes disagree on its initial members",
+      ...said.map(
+        ({ initialVoters: founders, by }) =>
+          `${capitalized(formatNodes(by))} ${by.length === 1 ? "uses" : "use"} ${foundersFlag(founders)}.`,
+      ),
+      "Restart the nodes that have the wrong setting, so that all use the same one.",
+    ),
+
+  "not a founder": ({ id, initialVoters: founders }, { cluster, hints }) => {
+    // The count is odd, because one more voter would not let the cluster tolerate more failures.
+    const count = Math.max(3, founders.length - ((founders.length + 1) % 2));
+    const first = Math.max(1, id - count + 1);
+    const mine = Array.from({ length: count }, (_, at) => first + at);
+    return lines(
+      `node ${id} is not an initial member of cluster "${cluster}" (initial members: ${founders.join(", ")})`,
+      advice(
+        `When the cluster has been bootstrapped, add node ${id} to it:`,
+        hints.command(`members add ${id}`),
+      ),
+      advice(
+        "To bootstrap with other initial members instead, start each of them with its own --id and the same --voters, for example:",
+        hints.up(id, ` --voters ${mine.join(",")}`),
+      ),
+    );
+  },
+
+  "older cluster": (fact, voice) => {
+    const { peer, createdAtMs, entries, otherMembers, lost, selfIsOlder } = fact;
+    const { cluster, hints, self } = voice;
+    const [older, empty] = selfIsOlder
+      ? [`node ${self}`, peerText(peer)]
+      : [peerText(peer), `node ${self}`];
+    const details = [
+      ...(createdAtMs === null ? [] : [`created ${dayOf(createdAtMs)}`]),
+      ...(entries === null ? [] : [entriesText(entries)]),
+    ];
+    const about = details.length === 0 ? "" : ` (${details.join(", ")})`;
+    const holder = selfIsOlder ? ownSite(voice) : siteOf(peer);
+    const emptyId = selfIsOlder ? peer.id : self;
+    const keep = `To keep the older cluster, ${regainQuorumText([...lost, ...otherMembers])}.`;
+    return lines(
+      `${older} belongs to an older cluster "${cluster}"${about}, but ${empty} has an empty data directory`,
+      "The older cluster has no quorum, and its data prevents the bootstrap of a new one.",
+      lost.length > 0
+        ? lines(keep, recoverAdvice(holder.node, holder.machine, hints))
+        : advice(
+            `To keep the older cluster, ${regainQuorumText(otherMembers)}. Then add the empty node ${emptyId} in place of the old node ${emptyId}:`,
+            hints.command(`members replace ${emptyId}`),
+          ),
+      // This may be the last copy of the log, so the advice that deletes it comes last.
+      wipeAdvice("To discard the older cluster and its entries instead", holder, hints),
+    );
+  },
+
+  "two foundings": ({ peers, members, selfIsMember }, voice) => {
+    const others = formatList([...members, ...peers].map((peer) => peerText(peer)));
+    const sites = [...(selfIsMember ? [] : [ownSite(voice)]), ...peers.map(siteOf)];
+    return lines(
+      `there are two conflicting attempts to bootstrap cluster "${voice.cluster}"`,
+      `${capitalized(others)} accepted a different initial configuration than node ${voice.self}. This happens if a node is wiped during the bootstrap, or if two nodes have the same ID.`,
+      selfIsMember || members.length > 0
+        ? "The nodes named below have not become members and have no entries, so it is safe to wipe them."
+        : `Neither attempt has completed. Node ${voice.self} has no entries, so it is safe to wipe it. Wipe another node only if its own output also says that it is safe.`,
+      ...sites.map((site) => wipeAdvice("To retry the bootstrap", site, voice.hints)),
+    );
+  },
+};

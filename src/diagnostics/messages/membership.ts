@@ -1,0 +1,198 @@
+/**
+ * Diagnostics for nodes that are joining the cluster, or that cannot take part in it as members.
+ */
+
+import { formatNodes } from "../../base/lists.ts";
+import type { NodeId, WallMs } from "../../base/types.ts";
+import { formatHourAndMinute } from "../../os/clock.ts";
+import {
+  advice,
+  capitalized,
+  countText,
+  lines,
+  onHost,
+  type PeerName,
+  peerText,
+} from "../format.ts";
+import type { MessageTable } from "../message-context.ts";
+import { CTRL_C, recoverAdvice } from "../remedies.ts";
+import { formatMemberExists, memberExistsAdvice } from "../request-failures.ts";
+
+/** Any of the membership diagnostics that this file describes. */
+export type MembershipDiagnostic =
+  | JoiningDiagnostic
+  | TooFewVotersDiagnostic
+  | DuplicateIdDiagnostic
+  | IdInUseDiagnostic
+  | NonMemberDiagnostic
+  | DataMismatchDiagnostic
+  | DataCopiedDiagnostic;
+
+/** Reports the progress of a joining member, which copies the log and then becomes a voter. */
+export interface JoiningDiagnostic {
+  readonly type: "joining";
+  readonly id: NodeId;
+  /** The number of committed entries that the joining member has stored. */
+  readonly entries: number;
+  /** The number of committed entries in the leader's log. */
+  readonly of: number;
+  /**
+   * The IDs of the unresponsive nodes that delay the promotion. These are either voters or the
+   * joining member itself.
+   */
+  readonly missing: readonly NodeId[];
+}
+
+/**
+ * Reports a recovered or restored cluster that cannot tolerate a failure, because it has fewer
+ * voters than its predecessor had.
+ */
+export interface TooFewVotersDiagnostic {
+  readonly type: "fewer voters";
+  /** The current number of voters. */
+  readonly voters: number;
+  /** The number of voters that the predecessor cluster had. */
+  readonly meant: number;
+}
+
+/** Reports a second process that uses the node ID of a running member. */
+export interface DuplicateIdDiagnostic {
+  readonly type: "second node";
+  /** The second process. */
+  readonly peer: PeerName;
+}
+
+/** Reports that the local node is shutting down because another running node has the same ID. */
+export interface IdInUseDiagnostic {
+  readonly type: "id in use";
+  /** The node that was using the ID first. */
+  readonly peer: PeerName;
+  /** The time at which the other node was started. */
+  readonly sinceMs: WallMs;
+  /** A node ID that is not known to be in use. */
+  readonly freeId: NodeId;
+  /**
+   * True if the cluster has been bootstrapped, so that a node with `freeId` must be added to it.
+   */
+  readonly founded: boolean;
+}
+
+/** Reports a running node that has not been added to the cluster, or that has been removed. */
+export interface NonMemberDiagnostic {
+  readonly type: "outside";
+  readonly id: NodeId;
+  /** The IDs of the cluster's current members. */
+  readonly members: readonly NodeId[];
+  /**
+   * True if the user has just removed the node, in which case the message does not suggest adding
+   * it.
+   */
+  readonly wasRemoved?: boolean;
+}
+
+/**
+ * Reports a node that cannot rejoin because the cluster has a different data directory on record
+ * for its ID.
+ */
+export interface DataMismatchDiagnostic {
+  readonly type: "fenced";
+  readonly id: NodeId;
+  /** The time at which the cluster was bootstrapped. Null if it is not known. */
+  readonly createdAtMs: WallMs | null;
+}
+
+/**
+ * Reports a node that may not vote because its data directory is a copy of a member's directory.
+ */
+export interface DataCopiedDiagnostic {
+  readonly type: "copied";
+  readonly id: NodeId;
+  /**
+   * The IDs of the voters that are running without their original data, including this node. The
+   * list is empty if the other voters could still form a quorum and register the copy.
+   */
+  readonly lost: readonly NodeId[];
+}
+
+/** The function that formats the message of each membership diagnostic. */
+export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
+  joining: ({ id, entries, of, missing }) => {
+    const percent = Math.floor((100 * entries) / Math.max(1, of));
+    const heading = `node ${id} is joining the cluster and has copied ${percent}% of the log`;
+    if (missing.length === 0)
+      return lines(heading, "It will become a voter automatically when it has caught up.");
+    if (missing.includes(id))
+      return lines(
+        heading,
+        "It is not responding. It will become a voter when it responds and has caught up.",
+      );
+    return lines(
+      heading,
+      `It will not become a voter until ${formatNodes(missing)} ${missing.length === 1 ? "responds or is" : "respond or are"} removed, because another voter would increase the quorum size.`,
+    );
+  },
+
+  "fewer voters": ({ voters, meant }, { hints }) =>
+    lines(
+      `this cluster has only ${countText(voters, "voter")}, but it was recovered or restored from a cluster that had ${meant}`,
+      advice(
+        "It cannot tolerate the failure of any voter. Start more nodes, then add each one by its node ID:",
+        hints.command("members add ID"),
+      ),
+    ),
+
+  "second node": ({ peer }) =>
+    lines(
+      `a second node with ID ${peer.id} was started ${onHost(peer)}`,
+      "Each node needs its own ID. Stop the second node if it is still running, or start it with a different --id.",
+    ),
+
+  "id in use": ({ peer, sinceMs, freeId, founded }, { cluster, hints }) =>
+    lines(
+      `node ${peer.id} of cluster "${cluster}" is already running`,
+      `${capitalized(peerText(peer, true))} was started at ${formatHourAndMinute(sinceMs)}, and each node needs its own ID.`,
+      advice(`To join cluster "${cluster}", start this node with an unused ID:`, hints.up(freeId)),
+      founded && advice("Then add it to the cluster:", hints.command(`members add ${freeId}`)),
+      advice(
+        "To run a separate cluster, choose another name and use it on all of your machines:",
+        hints.upInCluster(peer.id, "NAME"),
+      ),
+    ),
+
+  outside: ({ id, members, wasRemoved }, { self, cluster, hints, ending }) => {
+    const stop = (id === self ? ending : null) ?? hints.command(`stop ${id}`);
+    if (wasRemoved === true)
+      return lines(
+        `node ${id} was removed from cluster "${cluster}", but it is still running`,
+        advice("To stop it:", stop),
+      );
+    return lines(
+      `node ${id} is not a member of cluster "${cluster}" (member IDs: ${members.join(", ")})`,
+      advice(
+        "It is running and waiting to be added. To add it, run this on the machine of any member:",
+        hints.command(`members add ${id}`),
+      ),
+      stop === CTRL_C
+        ? "If it should not join, stop it with Ctrl-C."
+        : advice("If it should not join, stop it:", stop),
+    );
+  },
+
+  fenced: ({ id, createdAtMs }, { cluster, hints, self }) =>
+    lines(formatMemberExists(id, cluster, createdAtMs, id === self), memberExistsAdvice(id, hints)),
+
+  copied: ({ id, lost }, { hints }) =>
+    lines(
+      `node ${id} cannot vote because its data directory is a copy`,
+      `The directory was moved, restored or cloned. If another process still uses the original directory, node ${id} could vote twice in one term. The node will keep running without a vote.`,
+      lost.length === 0
+        ? advice(
+            `If the original directory is no longer in use, register the copy as node ${id} by running this on the machine of any other member:`,
+            hints.command(`members replace ${id}`),
+          )
+        : lines(
+            `The cluster cannot register the copy as node ${id}, because it has no quorum without the original data of ${formatNodes(lost)}.`,
+            recoverAdvice(id, `the machine of node ${id}`, hints),
+          ),
+    ),
+};

@@ -1,0 +1,202 @@
+/** Diagnostics for corrupt data, full disks and the trimming of the log. */
+
+import type { RetentionPolicy, LogIndex, NodeId } from "../../base/types.ts";
+import { DAY_MS, formatDuration, HOUR_MS } from "../durations.ts";
+import {
+  advice,
+  countText,
+  entriesText,
+  lines,
+  onHost,
+  type PeerName,
+  sizeText,
+} from "../format.ts";
+import type { MessageTable } from "../message-context.ts";
+import { rebuildAdvice, retentionAdvice, withoutDamageText } from "../remedies.ts";
+import {
+  type DiskFullFact,
+  formatDiskFull,
+  formatTrimmedRead,
+  trimmedReadAdvice,
+} from "../request-failures.ts";
+
+/** Any of the storage diagnostics that this file describes. */
+export type StorageDiagnostic =
+  | ClockSkewDiagnostic
+  | RetentionDelayedDiagnostic
+  | CorruptEntriesDiagnostic
+  | TrimmedDiagnostic
+  | DiskFullFact
+  | DiskFillingDiagnostic
+  | CorruptLogDiagnostic
+  | CorruptHeaderDiagnostic
+  | HeadersRepairedDiagnostic;
+
+/**
+ * Reports that trimming by age is paused because the members' clocks differ by more than an hour.
+ */
+export interface ClockSkewDiagnostic {
+  readonly type: "clocks apart";
+}
+
+/**
+ * Reports that expired entries are not trimmed yet, because the leader does not trust its clock.
+ */
+export interface RetentionDelayedDiagnostic {
+  readonly type: "retention delayed";
+  readonly policy: RetentionPolicy;
+}
+
+/** Reports the corrupt or unreadable entries that the local node has found since it started. */
+export interface CorruptEntriesDiagnostic {
+  readonly type: "rot";
+  /** The number of corrupt entries that have been repaired. */
+  readonly repaired: number;
+  /** The number of entries that are still corrupt. */
+  readonly left: number;
+  /**
+   * The first index after the corruption, for the advice to trim the log. Null unless the local
+   * node is the leader and the only voter.
+   */
+  readonly keepFrom: LogIndex | null;
+}
+
+/** Reports an attempt to read an entry that has been trimmed. */
+export interface TrimmedDiagnostic {
+  readonly type: "let go";
+  readonly from: LogIndex;
+  /** The index of the oldest entry that is still in the log. */
+  readonly first: LogIndex;
+}
+
+/** Reports a disk that will soon be full if the log keeps growing at its current rate. */
+export interface DiskFillingDiagnostic {
+  readonly type: "disk fills";
+  readonly peer: PeerName;
+  /** The size of the log on disk. */
+  readonly logBytes: number;
+  /** The estimated time until the disk is full. */
+  readonly leftMs: number;
+  /** A size limit for the log that would free enough space. Null if trimming would not help. */
+  readonly keepBytes: number | null;
+}
+
+/** Reports a member whose log has corruption that has not been repaired yet. */
+export interface CorruptLogDiagnostic {
+  readonly type: "corrupt log";
+  readonly id: NodeId;
+  /**
+   * The first index after the corruption. Null if deleting the entries before that index is not
+   * advisable.
+   */
+  readonly intactFrom: LogIndex | null;
+  /** True if the cluster has a leader, which is needed to trim the log. */
+  readonly hasLeader: boolean;
+}
+
+/** Reports a member with a segment file in which both copies of the header are corrupt. */
+export interface CorruptHeaderDiagnostic {
+  readonly type: "corrupt header";
+  readonly peer: PeerName;
+  /** True if the other voters form a quorum without this member. */
+  readonly isReplaceable: boolean;
+}
+
+/** Reports that the local node has repaired corrupt segment headers. */
+export interface HeadersRepairedDiagnostic {
+  readonly type: "headers repaired";
+  /** The number of headers that the node has repaired since it started. */
+  readonly count: number;
+}
+
+/** The function that formats the message of each storage diagnostic. */
+export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
+  "clocks apart": () =>
+    lines(
+      "old entries are not being trimmed because the members' clocks differ by more than an hour",
+      "The age limit of the retention policy depends on these clocks. Set the correct time on every machine.",
+    ),
+
+  "retention delayed": ({ policy: { bytes, ageMs } }, { hints }) => {
+    const size = bytes === null ? "" : `${bytes / 1e6}MB `;
+    const age = ageMs ?? 0;
+    const limit =
+      age % DAY_MS === 0 ? `${age / DAY_MS}d` : `${Number((age / HOUR_MS).toFixed(3))}h`;
+    return lines(
+      "trimming of expired entries is delayed for up to an hour",
+      "The leader has recently restarted, or a clock has jumped. A wrong clock could make entries expire too early, so the leader waits before it deletes them. No action is needed.",
+      advice(
+        "Setting the current retention policy again ends the wait. If the clocks are correct and you want to permanently delete the expired entries now, run:",
+        hints.command(`retention ${size}${limit}`),
+      ),
+    );
+  },
+
+  rot: ({ repaired, left, keepFrom }, { hints, machine }) => {
+    if (left === 0)
+      return lines(
+        `repaired ${countText(repaired, "corrupt entry", "corrupt entries")} with intact copies from other members`,
+        `The disk of ${machine} may be failing.`,
+      );
+    return lines(
+      `${entriesText(left)} on the disk of ${machine} ${left === 1 ? "is" : "are"} corrupt and cannot be read`,
+      "The node repairs its log as soon as it can reach a member that has an intact copy.",
+      keepFrom !== null && `If no member has an intact copy, ${withoutDamageText(keepFrom, hints)}`,
+    );
+  },
+
+  "let go": ({ from, first }, { hints }) =>
+    lines(formatTrimmedRead(from, first), trimmedReadAdvice(first, hints)),
+
+  "disk full": (fact, { hints }) =>
+    lines(formatDiskFull(fact), fact.keepBytes !== null && retentionAdvice(fact.keepBytes, hints)),
+
+  "disk fills": ({ peer, logBytes, leftMs, keepBytes }, { hints }) =>
+    lines(
+      `the disk of node ${peer.id} will be full in about ${formatDuration(leftMs)} if the log keeps growing at its current rate`,
+      `The log uses ${sizeText(logBytes)}. Free some disk space ${onHost(peer)}.`,
+      keepBytes !== null && retentionAdvice(keepBytes, hints),
+    ),
+
+  "corrupt log": ({ id, intactFrom, hasLeader }, { hints }) => {
+    const heading = lines(
+      `the log of node ${id} is corrupt`,
+      "The node repairs its log as soon as it can reach a member that has an intact copy.",
+    );
+    if (intactFrom === null) return heading;
+    if (hasLeader)
+      return lines(
+        heading,
+        `If no member has an intact copy, ${withoutDamageText(intactFrom, hints)}`,
+      );
+    return lines(
+      heading,
+      advice(
+        "If no member has an intact copy, stop the node and restore a backup. For instructions:",
+        `${hints.executable} restore --help`,
+      ),
+      advice(
+        "To read the intact entries, run the following, where DIR is the node's data directory. Add --from INDEX to read the entries after the corruption:",
+        hints.command("log --offline DIR"),
+      ),
+    );
+  },
+
+  "corrupt header": ({ peer, isReplaceable }, { hints }) =>
+    lines(
+      `node ${peer.id} has a log file with a corrupt header that it cannot repair`,
+      "The node may be unable to start again after it stops.",
+      isReplaceable
+        ? rebuildAdvice(peer, hints)
+        : advice(
+            "Keep it running until the other voters are healthy, and back up the log now:",
+            hints.command("backup DIR"),
+          ),
+    ),
+
+  "headers repaired": ({ count }, { machine }) =>
+    lines(
+      `repaired ${countText(count, "corrupt log file header")}`,
+      `The disk of ${machine} may be failing.`,
+    ),
+};

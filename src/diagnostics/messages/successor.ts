@@ -1,0 +1,149 @@
+/**
+ * Diagnostics for a cluster that has a successor, which is a new cluster that `raft recover` or
+ * `raft restore` created from its log.
+ */
+
+import type { ClusterId, LogIndex, NodeId } from "../../base/types.ts";
+import {
+  advice,
+  entriesText,
+  lines,
+  onHost,
+  type PeerName,
+  shellQuote,
+  shortId,
+} from "../format.ts";
+import { type MessageTable, ownSite } from "../message-context.ts";
+import { stopCommands, stopText } from "../remedies.ts";
+import { formatTwoClusters, twoClustersAdvice } from "../request-failures.ts";
+
+/** Any of the successor diagnostics that this file describes. */
+export type SuccessorDiagnostic =
+  | SupersededDiagnostic
+  | SuccessorMissingDiagnostic
+  | MovedToSuccessorDiagnostic
+  | TwoClustersDiagnostic;
+
+/**
+ * Reports that the local node belongs to a cluster that a recovered or restored cluster has
+ * replaced.
+ */
+export interface SupersededDiagnostic {
+  readonly type: "left behind";
+  readonly id: NodeId;
+  /** The ID of the replaced cluster, to which the local node belongs. */
+  readonly own: ClusterId;
+  /** The ID of the recovered or restored cluster. */
+  readonly child: ClusterId;
+  /**
+   * The number of entries at the end of the local log that the successor does not have. Null if the
+   * last index that the two logs have in common is not known.
+   */
+  readonly entries: number | null;
+  /**
+   * The index of the first local entry that the successor does not have. Meaningless if `entries`
+   * is null.
+   */
+  readonly from: LogIndex;
+  /** The path of the local node's data directory. */
+  readonly dataDir: string;
+}
+
+/**
+ * Reports that the nodes do not vote because a successor has replaced their cluster, although no
+ * node of the successor is reachable.
+ */
+export interface SuccessorMissingDiagnostic {
+  readonly type: "successor missing";
+  readonly successor: ClusterId;
+}
+
+/** Reports a member that is not running, and whose node ID was last used in a successor cluster. */
+export interface MovedToSuccessorDiagnostic {
+  readonly type: "moved to successor";
+  readonly peer: PeerName;
+  readonly successor: ClusterId;
+}
+
+/** Reports that two running clusters have the same name. */
+export interface TwoClustersDiagnostic {
+  readonly type: "two clusters";
+  /** One node of each cluster. */
+  readonly peers: readonly [PeerName, PeerName];
+  /**
+   * The position in `peers` of the node whose cluster was created from the other cluster's log.
+   * Null if neither cluster is known to be the successor of the other.
+   */
+  readonly newer: 0 | 1 | null;
+}
+
+/** The function that formats the message of each successor diagnostic. */
+export const SUCCESSOR_MESSAGES: MessageTable<SuccessorDiagnostic> = {
+  "left behind": ({ id, own, child, entries, from, dataDir }, voice) => {
+    const { hints } = voice;
+    const [old, successor] = [shortId(own), shortId(child)];
+    const unique =
+      entries === null
+        ? `Its last entries may be missing from cluster ${successor}.`
+        : entries === 0
+          ? `It has no newer entries than cluster ${successor}, but it may have the only intact copy of older entries.`
+          : `It has ${entriesText(entries)} that cluster ${successor} does not have.`;
+    const log = `${hints.executable} log --offline ${shellQuote(dataDir)}`;
+    const site = { ...ownSite(voice), node: id };
+    return lines(
+      `node ${id} belongs to cluster ${old}, which was replaced by the recovered or restored cluster ${successor}`,
+      `The node will keep running, but it does not vote. ${unique}`,
+      advice(
+        `If cluster ${successor} has been deleted, do not wipe node ${id}. Put cluster ${old} back into service:`,
+        hints.command("resume"),
+      ),
+      // Only the ends of the logs are compared. The successor may have lost or trimmed any entry.
+      advice(
+        `Otherwise, ${stopText(site)} and save its log. Run the following on ${site.machine}:`,
+        ...stopCommands(site),
+        `${log} --json > ${old}-${id}.jsonl`,
+      ),
+      entries !== 0 &&
+        advice(
+          `To read the entries that cluster ${successor} ${entries === null ? "may lack" : "lacks"}:`,
+          entries === null ? `${log} -n 100` : `${log} --from ${from}`,
+        ),
+      // Only a node without data can learn whether the successor has a member with this ID.
+      advice(
+        `To move node ${id} to cluster ${successor}, delete its data, including its log, and start it again. The node then prints the command that adds it as a member:`,
+        hints.wipe(id),
+        hints.up(id),
+      ),
+    );
+  },
+
+  "successor missing": ({ successor }, { hints }) =>
+    lines(
+      `the nodes do not vote because this cluster was replaced by cluster ${shortId(successor)}`,
+      `Cluster ${shortId(successor)} was recovered or restored from this cluster's log, but none of its nodes is reachable. If you still use it, start its nodes.`,
+      advice(
+        `If cluster ${shortId(successor)} has been deleted, do not wipe any node. Put this cluster back into service:`,
+        hints.command("resume"),
+      ),
+    ),
+
+  "moved to successor": ({ peer, successor }, { hints }) =>
+    lines(
+      `node ${peer.id} ${onHost(peer, false)} now belongs to cluster ${shortId(successor)}, which was recovered or restored from this cluster`,
+      `Do not start node ${peer.id} with the data of cluster ${shortId(successor)}. Both clusters have the same name, and clients refuse to work while both are running.`,
+      `If the data that node ${peer.id} had in this cluster still exists, start the node with that data.`,
+      advice(
+        `Otherwise, delete the node's data, including the log of cluster ${shortId(successor)}, and start it again. The wipe command shows the data directory and asks for confirmation. To save the entries first, answer no and run 'raft log --offline' on that directory. Run the following ${onHost(peer, false)}:`,
+        hints.wipe(peer),
+        hints.up(peer),
+      ),
+      advice(
+        `Then add the wiped node in place of the old node ${peer.id} by running this on the machine of any other member:`,
+        hints.command(`members replace ${peer.id}`),
+      ),
+    ),
+
+  // Both clusters have entries, so the message does not suggest wiping either.
+  "two clusters": (fact, { cluster, hints }) =>
+    lines(formatTwoClusters(fact, cluster), twoClustersAdvice(hints)),
+};
