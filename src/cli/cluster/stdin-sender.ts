@@ -15,7 +15,7 @@ import {
   formatDuplicateWithoutIndex,
   formatAppendResult,
   formatAppendSummary,
-} from "../output/receipts.ts";
+} from "../output/entries.ts";
 import type { ClientSession } from "./with-client.ts";
 
 /**

@@ -64,7 +64,10 @@ export const clustersCommand: RaftCommand = {
       const summaries = conflicts.flatMap(({ clusters }) => clusters);
       const clusters = discovered.map((cluster) => {
         const summary = summaries.find(({ clusterId }) => clusterId === cluster.clusterId);
-        const nodes = cluster.nodes.map((one) => ({ ...one, address: formatAddress(one.address) }));
+        const nodes = cluster.nodes.map((node) => ({
+          ...node,
+          address: formatAddress(node.address),
+        }));
         const { voters = null, lastIndex = null } = summary ?? {};
         return { ...cluster, auth: publicAuth(cluster.auth), voters, lastIndex, nodes };
       });
@@ -73,8 +76,8 @@ export const clustersCommand: RaftCommand = {
         return { ...cluster, cluster: `${cluster.cluster} (${shortId(cluster.clusterId)})` };
       });
       const byName = rows.toSorted((a, b) => (a.cluster < b.cluster ? -1 : 1));
-      const advice = conflicts.map((one) =>
-        labeled("warning", formatNameConflict(one.name, one.clusters, one.hints)),
+      const advice = conflicts.map((conflict) =>
+        labeled("warning", formatNameConflict(conflict.name, conflict.clusters, conflict.hints)),
       );
       const text = args.isEnabled("json")
         ? JSON.stringify({ clusters })
@@ -100,10 +103,15 @@ interface NameConflict {
 }
 
 /** Reports whether another bootstrapped cluster has the same name and kind of authentication. */
-function hasDuplicateName(one: DiscoveredCluster, all: readonly DiscoveredCluster[]): boolean {
+function hasDuplicateName(
+  candidate: DiscoveredCluster,
+  all: readonly DiscoveredCluster[],
+): boolean {
   return all.some(
     ({ cluster, auth, clusterId }) =>
-      cluster === one.cluster && auth === one.auth && ![null, one.clusterId].includes(clusterId),
+      cluster === candidate.cluster &&
+      auth === candidate.auth &&
+      ![null, candidate.clusterId].includes(clusterId),
   );
 }
 
@@ -113,9 +121,11 @@ async function findConflicts(
   { client, cluster: ownName, hints: ownHints }: ClientSession,
 ): Promise<readonly NameConflict[]> {
   const duplicates = discovered.filter(
-    (one) => one.clusterId !== null && hasDuplicateName(one, discovered),
+    (candidate) => candidate.clusterId !== null && hasDuplicateName(candidate, discovered),
   );
-  const targets = new Map(duplicates.map((one) => [`${one.cluster} ${one.auth}`, one]));
+  const targets = new Map(
+    duplicates.map((candidate) => [`${candidate.cluster} ${candidate.auth}`, candidate]),
+  );
   const pending = [...targets.values()].slice(0, MAX_CONFLICTS).map(async (target) => {
     const name = target.cluster;
     const nodes = await client.survey((survey) => survey.nodes(), target);

@@ -12,7 +12,7 @@ import type { CommandContext, RaftCommand } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
 import { type LogSelection, readOfflineLog } from "../host/offline-log.ts";
 import { createAvailabilityReporter } from "../output/availability.ts";
-import { formatEntryLine } from "../output/receipts.ts";
+import { formatEntryLine } from "../output/entries.ts";
 
 /** The approximate amount of output that is collected before each write. */
 const WRITE_BATCH_BYTES = 64 * 1_024;

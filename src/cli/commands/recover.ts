@@ -240,7 +240,9 @@ async function fetchLeaderlessStatus({
   cluster,
 }: ClientSession): Promise<ClusterStatus | null> {
   const discovered = await client.clusters();
-  const [leader] = discovered.flatMap((one) => (one.cluster === cluster ? (one.leader ?? []) : []));
+  const [leader] = discovered.flatMap((candidate) =>
+    candidate.cluster === cluster ? (candidate.leader ?? []) : [],
+  );
   if (leader !== undefined) {
     const text = `there is nothing to recover: cluster "${cluster}" has a leader, node ${leader.id}`;
     throw new CommandError(text, 8);
@@ -258,8 +260,9 @@ function checkNetwork(
   status: ClusterStatus | null,
   context: CommandContext,
 ): void {
-  const own = ipv4Interfaces().map(({ address }) => address);
-  const isRemote = ({ host }: Address): boolean => !isLoopback(host) && !own.includes(host);
+  const localAddresses = ipv4Interfaces().map(({ address }) => address);
+  const isRemote = ({ host }: Address): boolean =>
+    !isLoopback(host) && !localAddresses.includes(host);
   const responders = (status?.reports ?? []).filter(({ id }) => !isSurvivor(id, survivors));
   if (responders.some(({ address }) => isRemote(address))) return;
   const known = [
@@ -299,14 +302,14 @@ function isSurvivor(id: NodeId, survivors: readonly Survivor[]): boolean {
 }
 
 /** Reports whether two IPv4 addresses are in the same subnet. */
-function isSameSubnet(one: string, other: string, netmask: string): boolean {
+function isSameSubnet(first: string, second: string, netmask: string): boolean {
   const mask = netmask.split(".").map(Number);
   const subnetOf = (address: string): string =>
     address
       .split(".")
       .map((octet, index) => Number(octet) & (mask[index] ?? 0))
       .join(".");
-  return subnetOf(one) === subnetOf(other);
+  return subnetOf(first) === subnetOf(second);
 }
 
 /**
@@ -428,10 +431,10 @@ function reportsWithSameLog(
   status: ClusterStatus | null,
   { bootstrapRecord }: Identity,
 ): readonly NodeReport[] {
-  const own = bootstrapRecord === null ? null : logIdOf(bootstrapRecord);
+  const logId = bootstrapRecord === null ? null : logIdOf(bootstrapRecord);
   return (status?.reports ?? []).filter(
     ({ clusterId, predecessor, lastIndex }) =>
-      (predecessor?.clusterId ?? clusterId) === own && lastIndex > 0,
+      (predecessor?.clusterId ?? clusterId) === logId && lastIndex > 0,
   );
 }
 

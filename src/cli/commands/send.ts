@@ -19,7 +19,7 @@ import { CommandError, type ExitCode, UsageError, exitCodeOf } from "../exit-cod
 import { readUserFile } from "../host/key-file.ts";
 import { absolutePath, type HostEnvironment } from "../host/paths.ts";
 import { formatErrorSummary } from "../output/client-errors.ts";
-import { formatAppendResult } from "../output/receipts.ts";
+import { formatAppendResult } from "../output/entries.ts";
 
 /** The character that replaces invalid UTF-8 bytes in a command-line argument. */
 const REPLACEMENT_CHARACTER = "\uFFFD";
@@ -186,10 +186,10 @@ async function sendEntries(
     }
     const file = args.text("file");
     const entryArgs = file === null ? ["--", ...args.positionals] : ["--file", file];
-    const typed = ["--request-id", requestId, ...entryArgs].map(shellQuote).join(" ");
+    const retryArgs = ["--request-id", requestId, ...entryArgs].map(shellQuote).join(" ");
     const message = advice(
       `${summary}\nThe append may or may not have been committed. To retry without creating a duplicate:`,
-      `${hints.command("send")} ${typed}`,
+      `${hints.command("send")} ${retryArgs}`,
     );
     throw new CommandError(message, 5, { requestId });
   }
@@ -203,9 +203,9 @@ async function sendEntries(
  *
  * @throws {UsageError} If the path is not a file, or the file is empty or too large for an entry.
  */
-function readEntryFile(typed: string, machine: HostEnvironment): Uint8Array {
-  const file = readUserFile("the file", absolutePath(machine, typed), MAX_ENTRY_BYTES);
-  if (file === null) throw new UsageError(`the file "${typed}" does not exist`, false);
+function readEntryFile(path: string, machine: HostEnvironment): Uint8Array {
+  const file = readUserFile("the file", absolutePath(machine, path), MAX_ENTRY_BYTES);
+  if (file === null) throw new UsageError(`the file "${path}" does not exist`, false);
   if (file.bytes.length > 0) return file.bytes;
-  throw new UsageError(`the file "${typed}" is empty, so there is nothing to append`, false);
+  throw new UsageError(`the file "${path}" is empty, so there is nothing to append`, false);
 }

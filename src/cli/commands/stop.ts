@@ -105,9 +105,9 @@ export const stopCommand: RaftCommand = {
           : { status: before, localNodes: runningNodes };
         try {
           stopped.push(await stopNode(id, kill, { session, context, ...lookup }));
-        } catch (thrown) {
-          if (!all) throw thrown;
-          const error = explain(thrown);
+        } catch (cause) {
+          if (!all) throw cause;
+          const error = explain(cause);
           if (!(error instanceof CommandError)) throw error;
           failures.push(error);
         }

@@ -24,7 +24,7 @@ export const trimCommand: RaftCommand = {
     usage: "",
     min: 0,
     max: 0,
-    suggestFor: (word) => (parseIndex(word).ok ? `--before ${word}` : null),
+    suggestFor: (argument) => (parseIndex(argument).ok ? `--before ${argument}` : null),
   },
   args: { before: FLAGS.before, yes: FLAGS.yes, json: FLAGS.json, ...CLIENT_FLAGS },
   json: RETAINED_JSON_HELP,

@@ -301,16 +301,8 @@ function formatTime(wallMs: WallMs): string | null {
 }
 
 function describeStart(event: EventOf<"started">, hints: Hints): readonly LogRecord[] {
-  const {
-    version,
-    id,
-    cluster,
-    clusterId,
-    predecessor,
-    dataDir,
-    existingState: past,
-    unavailablePort,
-  } = event;
+  const { version, id, cluster, clusterId, predecessor, dataDir, existingState, unavailablePort } =
+    event;
   const address = formatAddress(event.address);
   // All nodes of `--local` log the same text here, so that the parent process prints it only once.
   const [subject, directory] =
@@ -329,7 +321,7 @@ function describeStart(event: EventOf<"started">, hints: Hints): readonly LogRec
       address,
       dataDir,
       auth: publicAuth(event.auth),
-      entries: past?.entries ?? 0,
+      entries: existingState?.entries ?? 0,
     }),
   ];
   if (clusterId !== null && predecessor !== null)
@@ -365,14 +357,14 @@ function describeOrigin(
   );
 }
 
-function formatExistingData({ existingState: past }: EventOf<"started">, hints: Hints): string {
-  if (past === null) return "new";
+function formatExistingData({ existingState }: EventOf<"started">, hints: Hints): string {
+  if (existingState === null) return "new";
   const created =
-    past.createdAtMs === null
+    existingState.createdAtMs === null
       ? "cluster not bootstrapped yet"
-      : `cluster created ${dayAndTime(past.createdAtMs)}`;
+      : `cluster created ${dayAndTime(existingState.createdAtMs)}`;
   if (hints.local !== null) return created;
-  return `${entriesText(past.entries)}, ${created}, last used ${dayAndTime(past.lastUsedMs)}`;
+  return `${entriesText(existingState.entries)}, ${created}, last used ${dayAndTime(existingState.lastUsedMs)}`;
 }
 
 function formatAuthentication(
@@ -511,17 +503,17 @@ const MEMBER_ACTIONS = {
 } as const;
 
 function describeAction(action: AdminRequest, previousPolicy?: RetentionPolicy): ActionText {
-  const text = (event: EventName, verb: string, past: string, rest: string, fields = {}) => ({
+  const text = (event: EventName, verb: string, pastTense: string, rest: string, fields = {}) => ({
     event,
     fields,
     request: `${verb} ${rest}`,
-    result: `${past} ${rest}`,
+    result: `${pastTense} ${rest}`,
   });
   switch (action.type) {
     case "members": {
       const { type, id } = action.change;
-      const [event, verb, past, rest] = MEMBER_ACTIONS[type];
-      return text(event, verb, past, `node ${id}${rest}`, { member: id });
+      const [event, verb, pastTense, rest] = MEMBER_ACTIONS[type];
+      return text(event, verb, pastTense, `node ${id}${rest}`, { member: id });
     }
     case "transfer": {
       const { to, term } = action;

@@ -25,11 +25,11 @@ import { styleText } from "node:util";
 const MAX_STATUS_TABLE_WIDTH = 110;
 
 /** The overall state of a reachable cluster. If no node responds, the command fails instead. */
-export type ClusterHealth = "healthy" | "degraded" | "no leader" | "not founded";
+export type ClusterHealth = "healthy" | "degraded" | "no leader" | "not bootstrapped";
 
 /** Classifies the overall state of a cluster. */
 export function healthOf(status: ClusterStatus): ClusterHealth {
-  if (!status.bootstrapped) return "not founded";
+  if (!status.bootstrapped) return "not bootstrapped";
   if (status.leader === null || !hasQuorum(status)) return "no leader";
   return status.healthy ? "healthy" : "degraded";
 }
@@ -49,7 +49,7 @@ export function listReachableVoters({ nodes: rows }: ClusterStatus): readonly No
 
 /** Returns the exit code of `raft status --check` for a cluster status. */
 export function checkExitCode(status: ClusterStatus): ExitCode {
-  const codes = { healthy: 0, degraded: 6, "no leader": 4, "not founded": 4 } as const;
+  const codes = { healthy: 0, degraded: 6, "no leader": 4, "not bootstrapped": 4 } as const;
   return codes[healthOf(status)];
 }
 
@@ -208,7 +208,7 @@ function formatSummary(status: ClusterStatus): readonly string[] {
   const health = healthOf(status);
   const cluster = `cluster "${status.cluster}"`;
   const auth = `Authentication: ${status.auth === "key" ? "cluster key" : "none"}.`;
-  if (health === "not founded") {
+  if (health === "not bootstrapped") {
     const label = styleText("yellow", "not bootstrapped:");
     return [`${label} ${cluster} is waiting for its initial members`, auth];
   }

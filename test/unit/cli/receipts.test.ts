@@ -5,7 +5,7 @@ import {
   formatEntryLine,
   formatAppendResult,
   formatAppendSummary,
-} from "../../../src/cli/output/receipts.ts";
+} from "../../../src/cli/output/entries.ts";
 import { entryJson } from "../../../src/client/json.ts";
 import type { LogEntry } from "../../../src/client/types.ts";
 import type { LeaseChange } from "../../../src/protocol/leases.ts";
