@@ -47,9 +47,8 @@ export async function collectMetrics(deps: MetricsDependencies): Promise<NodeMet
     queueDrops: socket.queueDrops?.() ?? 0,
     corruption: replica?.corruption ?? { entries: NO_CORRUPTION, header: NO_CORRUPTION },
     lastClientIndex: replica?.log.state.summaryAt(replica.core.commitIndex).lastClientIndex ?? 0,
-    consumers: [...(replica?.log.state.leases.active ?? [])].flatMap(
-      ({ kind, name, offset: position }) =>
-        kind === "consumer" ? { name, offset: position ?? 0 } : [],
+    consumers: [...(replica?.log.state.leases.active ?? [])].flatMap(({ kind, name, offset }) =>
+      kind === "consumer" ? { name, offset: offset ?? 0 } : [],
     ),
   };
 }

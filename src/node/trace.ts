@@ -91,13 +91,13 @@ function formatFields(message: RaftMessage, records: Uint8Array | undefined): re
 }
 
 function formatAppendResult(reply: AppendEntriesReply): readonly string[] {
-  const { prevLogIndex: prevIndex, matchIndex, hintIndex, hintTerm } = reply;
+  const { prevLogIndex, matchIndex, hintIndex, hintTerm } = reply;
   switch (reply.result) {
     case "matched":
       return ["success=true", `matchIndex=${matchIndex}`];
     case "conflict":
       return [
-        `success=false prevLogIndex=${prevIndex} hintIndex=${hintIndex} hintTerm=${hintTerm}`,
+        `success=false prevLogIndex=${prevLogIndex} hintIndex=${hintIndex} hintTerm=${hintTerm}`,
       ];
     case "diverged":
       return ["success=false", `(the logs differ at committed index ${matchIndex})`];
@@ -110,8 +110,8 @@ function formatAppendResult(reply: AppendEntriesReply): readonly string[] {
 }
 
 /** Returns the indexes of the entries: "[40..44]", "[40]" or "[]". */
-function formatEntries(prevIndex: LogIndex, records: Uint8Array = new Uint8Array(0)): string {
-  let lastIndex = prevIndex;
+function formatEntries(prevLogIndex: LogIndex, records: Uint8Array = new Uint8Array(0)): string {
+  let lastIndex = prevLogIndex;
   let offset = 0;
   while (offset < records.length) {
     const header = readRecordHeader(records, offset);
@@ -119,8 +119,8 @@ function formatEntries(prevIndex: LogIndex, records: Uint8Array = new Uint8Array
     lastIndex = header.lastIndex;
     offset += header.bytes;
   }
-  if (lastIndex === prevIndex) return "[]";
-  return lastIndex === prevIndex + 1 ? `[${lastIndex}]` : `[${prevIndex + 1}..${lastIndex}]`;
+  if (lastIndex === prevLogIndex) return "[]";
+  return lastIndex === prevLogIndex + 1 ? `[${lastIndex}]` : `[${prevLogIndex + 1}..${lastIndex}]`;
 }
 
 /** Formats an event as a clause whose subject is the node: "becomes leader in term 3: ...". */

@@ -10,7 +10,7 @@ import type { RaftLimits, RaftTimings } from "../raft/types.ts";
 import type { ClusterKey } from "../transport/key.ts";
 import type { NodeEnd, NodeEventListener } from "./events.ts";
 
-/** The settings of a node. */
+/** The complete settings of a node, including those that only `raft up` uses. */
 export interface NodeOptions {
   /** The node ID, from 1 to 999. */
   readonly id: NodeId;
@@ -18,7 +18,10 @@ export interface NodeOptions {
    * The sorted IDs of the nodes that bootstrap the cluster together. Ignored after the bootstrap.
    */
   readonly initialVoters: readonly NodeId[];
-  /** True when the user typed --size or --voters (a later difference is then one sentence). */
+  /**
+   * Whether the user specified `initialVoters`. If so, the node logs a warning when the
+   * cluster was bootstrapped with different voters.
+   */
   readonly hasExplicitVoters: boolean;
   /** The name of the cluster, and its secret key if it has one. */
   readonly key: ClusterKey;
@@ -26,7 +29,7 @@ export interface NodeOptions {
   readonly peers: readonly string[];
   /** The directory for the log, the term, the vote and the identity. It is created if necessary. */
   readonly dataDir: string;
-  /** What a person types after --data-dir to mean that directory; null: it is the usual place. */
+  /** The `--data-dir` value to use in suggested commands, or null for the default directory. */
   readonly dataDirArgument: string | null;
   /** The IP address to bind, or null for all interfaces (0.0.0.0). */
   readonly listen: string | null;
@@ -44,7 +47,7 @@ export interface NodeOptions {
   readonly multicastPort: number;
   /** Whether to emit a `trace` event for each received Raft message and each state change. */
   readonly verbose: boolean;
-  /** "./raft", for hints in reports. */
+  /** The name of the executable in suggested commands, such as "./raft". */
   readonly executable: string;
   /** The version that the node reports to its peers and clients. */
   readonly version: string;

@@ -6,8 +6,9 @@ import {
   configurationOf,
   DoctoredMember,
   DoctoredWorld,
+  incarnationOf,
+  recordOf,
 } from "../support/simulator/fake-observations.ts";
-import { incarnationOf, recordOf } from "../support/simulator/fake-observations.ts";
 import * as ours from "../support/simulator/invariants/ours.ts";
 import * as paper from "../support/simulator/invariants/paper.ts";
 

@@ -1,9 +1,12 @@
 /** Members, disks and commits as an invariant sees them, doctored to show what must never be. */
 
 import type { LogIndex, NodeId, Term } from "../../../src/base/types.ts";
-import type { Replica as NodeMember, ReplicaSizes } from "../../../src/node/replica/replica.ts";
+import type { Replica, ReplicaSizes } from "../../../src/node/replica/replica.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
+import type { Core } from "../../../src/raft/core.ts";
 import type { Configuration, Member, Role, Vote } from "../../../src/raft/types.ts";
+import type { LogStore } from "../../../src/storage/log/store.ts";
+import { stub } from "../stub.ts";
 import type { Commit, DurableRecord } from "./durable-state.ts";
 import type { Machine } from "./host.ts";
 import type { Check, Evidence, Invariant } from "./invariant-monitor.ts";
@@ -41,9 +44,35 @@ export function recordOf(
   return { head, configuration, bodyHash: `${chain}`, ...nothing, ...rest };
 }
 
+/** The members of the Raft core that the invariants read. */
+type ObservedCore = Pick<
+  Core,
+  | "role"
+  | "term"
+  | "commitIndex"
+  | "durableIndex"
+  | "lastIndex"
+  | "configuration"
+  | "areTermsKnown"
+  | "matchIndexOf"
+  | "termAt"
+>;
+
+/** The members of the log that the invariants read. */
+type ObservedLog = Pick<
+  LogStore,
+  | "baseIndex"
+  | "firstEntry"
+  | "lastIndex"
+  | "lastChecksum"
+  | "checksumAt"
+  | "corruptRanges"
+  | "isStateKnown"
+>;
+
 /** A member, its core and its log in one: what it looks like can be changed while an invariant
  *  watches. */
-export class DoctoredMember {
+export class DoctoredMember implements ObservedCore, ObservedLog {
   role: Role = "follower";
   term: Term = 1;
   commitIndex: LogIndex = 0;
@@ -54,10 +83,10 @@ export class DoctoredMember {
   areTermsKnown = true;
   sizes: Partial<ReplicaSizes> = {};
   readonly matched = new Map<NodeId, LogIndex>();
-  readonly core = this;
-  readonly log = this;
+  readonly core: ObservedCore = this;
+  readonly log: ObservedLog = this;
   readonly baseIndex = 0;
-  readonly repair = { corruptRanges: [] };
+  readonly corruptRanges = [];
   readonly isStateKnown = true;
   readonly configuration = configurationOf(0, 1, 2, 3);
 
@@ -65,8 +94,8 @@ export class DoctoredMember {
     Object.assign(this, looks);
   }
 
-  get asMember(): NodeMember {
-    return this as unknown as NodeMember;
+  get asMember(): Replica {
+    return stub<Replica>(this);
   }
 
   get lastIndex(): LogIndex {
@@ -77,7 +106,7 @@ export class DoctoredMember {
     return this.chains.at(-1) ?? 0;
   }
 
-  checksumAt(index: LogIndex): ReturnType<NodeMember["log"]["checksumAt"]> {
+  checksumAt(index: LogIndex): ReturnType<LogStore["checksumAt"]> {
     const chain = this.chains[index - 1];
     return chain === undefined ? undefined : { checksum: chain, lastIndex: index };
   }
@@ -173,5 +202,5 @@ export class DoctoredWorld {
 }
 
 function machineOf(id: NodeId): Machine {
-  return { id, process: null } as unknown as Machine;
+  return stub<Machine>({ id, process: null });
 }
