@@ -6,7 +6,7 @@
 import type { MonotonicMs } from "../base/types.ts";
 import type { Discovery } from "../discovery/discovery.ts";
 import type { Core } from "../raft/core.ts";
-import { Peers } from "./peers.ts";
+import type { Peers } from "./peers.ts";
 
 /**
  * The delays of a new leader's first announcements. There are several, in case a datagram is lost.

@@ -15,7 +15,7 @@ const NO_NETWORK_TEXT =
   "this machine has no network connection\nOther machines can reach this node as soon as a network link is up. No restart is needed.";
 
 /** An open socket, and a way to check that other machines can reach it. */
-interface DataSocket {
+export interface DataSocket {
   readonly socket: UdpSocket;
   /** The preferred port if it was in use and a fallback port was chosen, or null otherwise. */
   readonly unavailablePort: number | null;

@@ -17,7 +17,7 @@ import type { Emit } from "./events.ts";
 import type { Maintenance } from "./maintenance.ts";
 import type { OutgoingRequests } from "./outgoing-requests.ts";
 import type { Peers } from "./peers.ts";
-import { Replica } from "./replica/replica.ts";
+import type { Replica } from "./replica/replica.ts";
 import type { RequestRouter } from "./request-router.ts";
 import type { LoopScheduler } from "./scheduler.ts";
 import type { Shutdown } from "./shutdown.ts";

@@ -9,7 +9,7 @@ import type { MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import type { CoreEvent } from "../raft/ready.ts";
 import type { Endpoint } from "../transport/endpoint.ts";
-import { Announcer } from "./announcer.ts";
+import type { Announcer } from "./announcer.ts";
 import type { Emit } from "./events.ts";
 import type { Maintenance } from "./maintenance.ts";
 import type { PauseMonitor } from "./pause-monitor.ts";

@@ -1,57 +1,29 @@
 /**
- * The composition root of a node: creates its components and connects them.
+ * A running node and its life cycle:
  *
  *     bootstrapping ──bootstrap completes, or a member adds this node──> member ──> shut down
  *
- * The replica exists only from the moment when the node becomes a member, so the other components
- * receive a function that returns it.
+ * The replica (the Raft core and its log) exists only from the moment when the node becomes a
+ * member.
  */
 
 import { Histogram, LATENCY_BOUNDS_MS } from "../base/histogram.ts";
 import type { Address } from "../base/hosts.ts";
-import type { BootstrapRecord, MonotonicMs, NodeIdentity } from "../base/types.ts";
+import type { BootstrapRecord, MonotonicMs } from "../base/types.ts";
 import type { Fact } from "../diagnostics/diagnostics.ts";
 import type { Beacon } from "../discovery/beacon.ts";
 import type { Discovery } from "../discovery/discovery.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import type { CoreEvent } from "../raft/ready.ts";
-import { Endpoint } from "../transport/endpoint.ts";
-import type { UdpSocket } from "../transport/types.ts";
-import { Announcer } from "./announcer.ts";
-import { BootstrapState } from "./bootstrap/bootstrap-state.ts";
-import { Bootstrapper } from "./bootstrap/bootstrapper.ts";
-import { SupersededReport } from "./bootstrap/superseded.ts";
-import type { DataDirectory } from "./data-directory.ts";
-import { DiagnosticTracker } from "./diagnostic-tracker.ts";
-import { Dispatcher } from "./dispatcher.ts";
-import type { NodeEnvironment } from "./environment.ts";
-import { EventLoop } from "./event-loop.ts";
-import type { NodeEnd, Emit } from "./events.ts";
-import { Maintenance } from "./maintenance.ts";
+import { type Components, createComponents, type NodeResources } from "./components.ts";
+import type { Dispatcher } from "./dispatcher.ts";
+import type { EventLoop } from "./event-loop.ts";
+import type { NodeEnd } from "./events.ts";
 import { MemberWatch } from "./member-watch.ts";
 import { collectMetrics } from "./metrics.ts";
-import { OutgoingRequests } from "./outgoing-requests.ts";
-import { PauseMonitor } from "./pause-monitor.ts";
-import { Peers } from "./peers.ts";
 import { Replica } from "./replica/replica.ts";
-import { RequestRouter } from "./request-router.ts";
-import { LoopScheduler } from "./scheduler.ts";
-import { SelfDescription } from "./self-description.ts";
-import { Shutdown } from "./shutdown.ts";
 import { formatCoreEvent } from "./trace.ts";
 import type { NodeMetrics, NodeStats, RunningNode, NodeOptions } from "./types.ts";
-
-/** The resources that `startNode` acquires before it creates a node. */
-export interface NodeResources {
-  readonly env: NodeEnvironment;
-  /** The data directory, already locked. */
-  readonly directory: DataDirectory;
-  /** The socket for all encrypted traffic. Its host may be 0.0.0.0. */
-  readonly socket: UdpSocket;
-  /** The node ID, the incarnation of the data directory and the boot ID of this process. */
-  readonly self: NodeIdentity;
-  readonly emit: Emit;
-}
 
 /** One running node. It owns the replica and all other components. */
 export class RaftNode implements RunningNode {
@@ -61,189 +33,26 @@ export class RaftNode implements RunningNode {
   readonly loop: EventLoop;
   readonly #options: NodeOptions;
   readonly #resources: NodeResources;
-  readonly #maxDatagramBytes: (address: Address) => number;
-  readonly #receiveWindowBytes: number;
-  readonly #endpoint: Endpoint;
-  readonly #outgoing: OutgoingRequests;
-  readonly #scheduler: LoopScheduler;
-  readonly #diagnostics = new DiagnosticTracker();
-  readonly #peers: Peers;
-  readonly #description: SelfDescription;
-  readonly #shutdown: Shutdown;
-  readonly #bootstrapper: Bootstrapper;
-  readonly #router: RequestRouter;
-  readonly #announcer: Announcer;
-  readonly #maintenance: Maintenance;
+  readonly #components: Components;
   #discovery: Discovery | null = null;
   #replica: Replica | null = null;
   #memberWatch: MemberWatch | null = null;
   #leaderChanges = 0;
 
   constructor(options: NodeOptions, resources: NodeResources) {
-    const { env, directory, socket, self, emit } = resources;
-    const { clock, userHost } = env;
-    const { entropy } = env.discovery;
-    const { id, key, listen, timings } = options;
-    const { identity } = directory;
-    const receiveWindowBytes = Math.floor(socket.receiveBufferBytes / 2);
-    const maxDatagramBytes = env.datagramSizeLimits(options.mtuBytes);
-    const localHosts = () => (listen === null ? env.localHosts(options.loopbackOnly) : [listen]);
-    const replica = () => this.#replica;
-    const core = () => this.#replica?.core;
-    const log = () => this.#replica?.log;
-    const discovery = () => this.#discovery;
-    const startReplica = this.#startReplica.bind(this);
-    const diagnostics = this.#diagnostics;
-
-    const endpoint = new Endpoint({
-      key,
-      self: { kind: "node", identity: self },
-      entropy,
-      receiveWindowBytes,
-      maxDatagramBytes,
-      hello: () => this.#description.hello(),
-      pendingRequestBytes: () => this.#replica?.appends.pendingRequestBytes ?? 0,
-      transmit: (datagram, address, plaintext) => socket.send(datagram, address, plaintext),
-      onHello: (connection, hello, isNew) => this.dispatcher.handleHello(connection, hello, isNew),
-      onFrame: (connection, frame, nowMs) => this.dispatcher.handleFrame(connection, frame, nowMs),
-      onDuplicateId: (hello, address, isRepeated) =>
-        this.#shutdown.handleDuplicateId(hello, address, isRepeated),
-    });
-    const bootstrapState = new BootstrapState({
-      cluster: key.cluster,
-      id,
-      incarnation: self.incarnation,
-      initialVoters: options.initialVoters,
-      record: identity.bootstrapRecord,
-      isMember: identity.member,
-    });
-    const pauses = new PauseMonitor(timings.electionMinMs - timings.heartbeatMs, env.cpuTimeMs);
-    const scheduler = new LoopScheduler(clock, pauses, () => this.loop.runIteration());
-    const outgoing = new OutgoingRequests(endpoint);
-    const peers = new Peers({
-      options,
-      userHost,
-      localHosts,
-      socket,
-      endpoint,
-      directory,
-      core,
-    });
-    const announcer = new Announcer({ peers, discovery, core });
-    const description = new SelfDescription({
-      options,
-      self,
-      userHost,
-      localHosts,
-      receiveWindowBytes,
-      clock,
-      socket,
-      endpoint,
-      peers,
-      directory,
-      bootstrapState,
-      diagnostics,
-      pauses,
-      replica,
-    });
-    const shutdown = new Shutdown({
-      options,
-      clock,
-      socket,
-      endpoint,
-      peers,
-      directory,
-      scheduler,
-      description,
-      discovery,
-      core,
-      log,
-      emit,
-    });
-    const superseded = new SupersededReport({ options, clock, endpoint, outgoing, directory, log });
-    const bootstrapper = new Bootstrapper({
-      options,
-      self,
-      clock,
-      endpoint,
-      peers,
-      directory,
-      bootstrapState,
-      superseded,
-      core,
-      emit,
-    });
-    const router = new RequestRouter({
-      self,
-      userHost,
-      clock,
-      endpoint,
-      peers,
-      outgoing,
-      directory,
-      bootstrapState,
-      bootstrapper,
-      description,
-      shutdown,
-      replica,
-      emit,
-    });
-    const maintenance = new Maintenance({
-      endpoint,
-      peers,
-      directory,
-      outgoing,
-      router,
-      bootstrapper,
-      diagnostics,
-      diagnose: (nowMs) => this.#diagnose(nowMs),
-      core,
-      startReplica,
-      emit,
-    });
-    this.dispatcher = new Dispatcher({
-      options,
-      clock,
-      socket,
-      endpoint,
-      peers,
-      router,
-      outgoing,
-      bootstrapper,
-      maintenance,
-      scheduler,
-      shutdown,
-      discovery,
-      replica,
-      startReplica,
-      emit,
-    });
-    this.loop = new EventLoop({
-      clock,
-      endpoint,
-      scheduler,
-      pauses,
-      maintenance,
-      announcer,
-      replica,
-      onCoreEvent: (event, nowMs) => this.#handleCoreEvent(event, nowMs),
-      emit,
-    });
-
     this.#options = options;
     this.#resources = resources;
-    this.#maxDatagramBytes = maxDatagramBytes;
-    this.#receiveWindowBytes = receiveWindowBytes;
-    this.#endpoint = endpoint;
-    this.#outgoing = outgoing;
-    this.#scheduler = scheduler;
-    this.#peers = peers;
-    this.#description = description;
-    this.#shutdown = shutdown;
-    this.#bootstrapper = bootstrapper;
-    this.#router = router;
-    this.#announcer = announcer;
-    this.#maintenance = maintenance;
+    this.#components = createComponents(options, resources, {
+      replica: () => this.#replica,
+      core: () => this.#replica?.core,
+      log: () => this.#replica?.log,
+      discovery: () => this.#discovery,
+      startReplica: (record) => this.#startReplica(record),
+      diagnose: (nowMs) => this.#diagnose(nowMs),
+      onCoreEvent: (event, nowMs) => this.#handleCoreEvent(event, nowMs),
+    });
+    this.dispatcher = this.#components.dispatcher;
+    this.loop = this.#components.loop;
   }
 
   /** The local replica. Null until this node has bootstrapped or joined a cluster. */
@@ -253,12 +62,12 @@ export class RaftNode implements RunningNode {
 
   /** A promise that resolves with the reason when the node has ended. */
   get ended(): Promise<NodeEnd> {
-    return this.#shutdown.ended;
+    return this.#components.shutdown.ended;
   }
 
   /** The address at which other nodes and clients can reach this node. */
   get address(): Address {
-    return this.#peers.localAddress();
+    return this.#components.peers.localAddress();
   }
 
   /**
@@ -267,33 +76,35 @@ export class RaftNode implements RunningNode {
    * @throws {StartError} If the log in the data directory cannot be used.
    */
   start(discovery: Discovery): void {
+    const { bootstrapper, scheduler } = this.#components;
     this.#discovery = discovery;
     const { identity, isCopy } = this.#resources.directory;
     if (identity.member || isCopy) this.#startReplica(identity.bootstrapRecord);
-    this.enter(() => this.#startReplica(this.#bootstrapper.start()));
-    this.#scheduler.schedule();
+    this.enter(() => this.#startReplica(bootstrapper.start()));
+    scheduler.schedule();
   }
 
   /**
-   * Runs the callback of a timer, a datagram or a completed write. If the callback throws, this node
-   * shuts down and reports the error, but the program that embeds the node keeps running.
+   * Runs the callback of a timer, a datagram or a completed write. If the callback throws, this
+   * node shuts down and reports the error, but the program that embeds the node keeps running.
    */
   enter(run: () => void): void {
     try {
       run();
     } catch (error) {
-      void this.#shutdown.fail(error);
+      void this.#components.shutdown.fail(error);
     }
   }
 
   /** Returns the beacon with which this node currently responds to discovery queries. */
   beacon(): Beacon {
-    return this.#description.beacon(this.#shutdown.isShuttingDown || this.#shutdown.isClosed);
+    const { description, shutdown } = this.#components;
+    return description.beacon(shutdown.isShuttingDown || shutdown.isClosed);
   }
 
   /** Returns the current status of this node. */
   report(): NodeReport {
-    return this.#description.report();
+    return this.#components.description.report();
   }
 
   /** Returns the counters and latency histograms that this process has collected. */
@@ -309,28 +120,29 @@ export class RaftNode implements RunningNode {
 
   /** Collects the values for a Prometheus scrape. */
   metrics(): Promise<NodeMetrics> {
+    const { endpoint, peers, router, scheduler } = this.#components;
     const { env, socket, self } = this.#resources;
     return collectMetrics({
       self,
       timings: this.#options.timings,
       clock: env.clock,
       socket,
-      endpoint: this.#endpoint,
-      peers: this.#peers,
-      router: this.#router,
-      scheduler: this.#scheduler,
+      endpoint,
+      peers,
+      router,
+      scheduler,
       replica: () => this.#replica,
     });
   }
 
   /** Shuts the node down gracefully. */
   stop(): Promise<void> {
-    return this.#shutdown.stop();
+    return this.#components.shutdown.stop();
   }
 
   /** Stops the node immediately, as if it had crashed. */
   kill(): void {
-    void this.#shutdown.close({ type: "killed" });
+    void this.#components.shutdown.close({ type: "killed" });
   }
 
   /**
@@ -341,13 +153,15 @@ export class RaftNode implements RunningNode {
    */
   #startReplica(record: BootstrapRecord | null): void {
     if (record === null || this.#replica !== null) return;
+    const { shutdown, endpoint, receiveWindowBytes, maxDatagramBytes } = this.#components;
+    const { peers, outgoing, scheduler, bootstrapper, diagnostics } = this.#components;
     const { env, directory, self, emit } = this.#resources;
     const { clock } = env;
     const { timings } = this.#options;
     const nowMs = clock.monotonicMs();
     const store = directory.openStore(
       record,
-      (text) => void this.#shutdown.close({ type: "disk", text }),
+      (text) => void shutdown.close({ type: "disk", text }),
     );
     for (const text of store.notes) emit({ type: "notice", topic: "recovery", text });
     const replica = new Replica(
@@ -356,13 +170,13 @@ export class RaftNode implements RunningNode {
         timings,
         clock,
         entropy: env.discovery.entropy,
-        endpoint: this.#endpoint,
-        receiveWindowBytes: this.#receiveWindowBytes,
-        maxDatagramBytes: this.#maxDatagramBytes,
-        peers: this.#peers,
-        outgoing: this.#outgoing,
+        endpoint,
+        receiveWindowBytes,
+        maxDatagramBytes,
+        peers,
+        outgoing,
         directory,
-        scheduler: this.#scheduler,
+        scheduler,
         emit,
       },
       store,
@@ -374,31 +188,32 @@ export class RaftNode implements RunningNode {
       clock,
       core: replica.core,
       leaderCommitIndex: () => replica.leaderCommitIndex,
-      peers: this.#peers,
-      bootstrapper: this.#bootstrapper,
-      diagnostics: this.#diagnostics,
+      peers,
+      bootstrapper,
+      diagnostics,
       emit,
     });
-    for (const connection of this.#endpoint.connections())
+    for (const connection of endpoint.connections())
       replica.handleConnection(connection, true, nowMs);
-    this.#scheduler.schedule();
+    scheduler.schedule();
   }
 
   /** Informs clients, non-members and the event listener of a change in the Raft core. */
   #handleCoreEvent(event: CoreEvent, nowMs: MonotonicMs): void {
-    this.#maintenance.handleCoreEvent();
+    const { maintenance, peers, announcer, router, bootstrapper, shutdown } = this.#components;
+    maintenance.handleCoreEvent();
     if (event.type === "leader") {
       const hasLeader = event.leader !== null;
-      this.#peers.leaderSinceMs = hasLeader ? nowMs : null;
-      this.#announcer.handleLeaderChange(nowMs);
+      peers.leaderSinceMs = hasLeader ? nowMs : null;
+      announcer.handleLeaderChange(nowMs);
       if (hasLeader) {
         this.#leaderChanges += 1;
-        this.#router.notifyClientsOfLeader();
+        router.notifyClientsOfLeader();
       }
     }
     if (event.type === "configuration" && event.reason === "committed")
-      this.#bootstrapper.broadcastMembership();
-    if (!this.#shutdown.isShuttingDown) this.#memberWatch?.handleCoreEvent(event, nowMs);
+      bootstrapper.broadcastMembership();
+    if (!shutdown.isShuttingDown) this.#memberWatch?.handleCoreEvent(event, nowMs);
     // The role event has already reported that this node is the leader.
     const isRedundant = event.type === "leader" && event.leader === this.#options.id;
     if (this.#options.verbose && !isRedundant)
@@ -407,13 +222,14 @@ export class RaftNode implements RunningNode {
 
   /** Collects the current problems from all components. */
   #diagnose(nowMs: MonotonicMs): readonly Fact[] {
+    const { bootstrapper, shutdown, description } = this.#components;
     const discovery = this.#discovery;
     return [
-      ...(discovery === null ? [] : this.#bootstrapper.diagnose(discovery.report())),
+      ...(discovery === null ? [] : bootstrapper.diagnose(discovery.report())),
       // A node that is shutting down does not report unresponsive members.
-      ...(this.#shutdown.isShuttingDown ? [] : (this.#memberWatch?.check(nowMs) ?? [])),
+      ...(shutdown.isShuttingDown ? [] : (this.#memberWatch?.check(nowMs) ?? [])),
       ...(this.#replica?.facts ?? []),
-      ...this.#description.diagnostics,
+      ...description.diagnostics,
     ];
   }
 }

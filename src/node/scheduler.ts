@@ -2,7 +2,7 @@
 
 import type { MonotonicMs } from "../base/types.ts";
 import { afterPendingIo, type Clock } from "../os/clock.ts";
-import { PauseMonitor } from "./pause-monitor.ts";
+import type { PauseMonitor } from "./pause-monitor.ts";
 
 /**
  * The time without an iteration after which the process may have been suspended. The value is far

@@ -1,6 +1,6 @@
 /** Starts a node: locks its data directory, opens its sockets and starts its event loop. */
 
-import { formatAddress, DISCOVERY_PORT, isLoopback } from "../base/hosts.ts";
+import { formatAddress, DISCOVERY_PORT, isLoopback, type Address } from "../base/hosts.ts";
 import { formatNodes } from "../base/lists.ts";
 import type { CallbackRunner } from "../base/types.ts";
 import { advice } from "../diagnostics/format.ts";
@@ -8,9 +8,9 @@ import { Discovery, type DiscoveryOptions } from "../discovery/discovery.ts";
 import type { Clock } from "../os/clock.ts";
 import { randomId } from "../os/entropy.ts";
 import { type DataDirectory, openDataDirectory } from "./data-directory.ts";
-import { openDataSocket } from "./data-socket.ts";
+import { openDataSocket, type DataSocket } from "./data-socket.ts";
 import { type NodeEnvironment, systemEnvironment } from "./environment.ts";
-import type { Emit } from "./events.ts";
+import type { Emit, NodeEvent } from "./events.ts";
 import { RaftNode } from "./node.ts";
 import { commandSuggestionsFor, type NodeOptions, type RunningNode } from "./types.ts";
 
@@ -59,7 +59,7 @@ export async function startNodeIn(
       directory.identity.port,
       (datagram, from) => running?.dispatcher.handleDatagram(datagram, from),
     );
-    const { socket, unavailablePort } = dataSocket;
+    const { socket } = dataSocket;
     const { port } = socket.address;
     directory.rememberPort(port === DISCOVERY_PORT + options.id ? null : port);
     const self = { id: options.id, incarnation: directory.identity.incarnation, bootId };
@@ -67,26 +67,7 @@ export async function startNodeIn(
     running = node;
     const { address } = node;
     directory.recordAddressInLock(address);
-    const { id, version, key, dataDir } = options;
-    const { existingState, networkDisk, clusterId } = directory;
-    const predecessor = directory.identity.bootstrapRecord?.predecessor ?? null;
-    // If the machine has no network link, a node that listens on all interfaces reports 0.0.0.0,
-    // because the node is not restricted to loopback.
-    const reportedAddress = isLoopback(address.host) ? socket.address : address;
-    emit({
-      type: "started",
-      cluster: key.cluster,
-      auth: key.auth,
-      clusterId,
-      predecessor,
-      version,
-      id,
-      address: reportedAddress,
-      dataDir,
-      existingState,
-      unavailablePort,
-      networkDisk,
-    });
+    emit(startedEvent(options, directory, dataSocket, address));
     if (uncleanShutdown !== null) emit({ type: "unclean shutdown", ...uncleanShutdown });
     uncleanShutdown = null;
     warnIfInitialVotersDiffer(options, directory, emit);
@@ -119,6 +100,34 @@ export async function startNodeIn(
     directory.closeAfterFailedStart();
     throw error;
   }
+}
+
+/** Builds the event that describes the node and its data directory at startup. */
+function startedEvent(
+  { id, version, key, dataDir }: NodeOptions,
+  directory: DataDirectory,
+  { socket, unavailablePort }: DataSocket,
+  address: Address,
+): NodeEvent {
+  const { existingState, networkDisk, clusterId } = directory;
+  const predecessor = directory.identity.bootstrapRecord?.predecessor ?? null;
+  // If the machine has no network link, a node that listens on all interfaces reports 0.0.0.0,
+  // because the node is not restricted to loopback.
+  const reportedAddress = isLoopback(address.host) ? socket.address : address;
+  return {
+    type: "started",
+    cluster: key.cluster,
+    auth: key.auth,
+    clusterId,
+    predecessor,
+    version,
+    id,
+    address: reportedAddress,
+    dataDir,
+    existingState,
+    unavailablePort,
+    networkDisk,
+  };
 }
 
 /** The dependencies of `watchNetwork`. */

@@ -2,7 +2,6 @@
 
 import { assert } from "../../base/assert.ts";
 import type { NodeHello } from "../../protocol/hello.ts";
-import type { successorCluster } from "../../protocol/schemas.ts";
 import { whichIsSuccessor } from "../../storage/directory/successor.ts";
 import { isSameRecord, incarnationIn } from "./bootstrap-record.ts";
 

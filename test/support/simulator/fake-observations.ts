@@ -66,7 +66,7 @@ type ObservedLog = Pick<
   | "lastIndex"
   | "lastChecksum"
   | "checksumAt"
-  | "corruptRanges"
+  | "repair"
   | "isStateKnown"
 >;
 
@@ -86,7 +86,7 @@ export class DoctoredMember implements ObservedCore, ObservedLog {
   readonly core: ObservedCore = this;
   readonly log: ObservedLog = this;
   readonly baseIndex = 0;
-  readonly corruptRanges = [];
+  readonly repair = stub<LogStore["repair"]>({ corruptRanges: [] });
   readonly isStateKnown = true;
   readonly configuration = configurationOf(0, 1, 2, 3);
 

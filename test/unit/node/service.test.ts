@@ -25,8 +25,8 @@ const leader = { id: 3, term: 7, address: { host: "127.0.0.1", port: 7403 } };
 const TRANSFER = { type: "transfer", term: 7, to: null } as const;
 
 interface Asked {
-  readonly member?: Stub<Replica>;
-  readonly peers?: Stub<Peers>;
+  readonly member?: Exclude<Stub<Replica>, Replica>;
+  readonly peers?: Exclude<Stub<Peers>, Peers>;
   readonly outgoing?: OutgoingRequests;
   readonly hops?: number;
   readonly hasNodeKey?: boolean;
@@ -144,7 +144,7 @@ it("whoever may send may use locks", () => {
 it.each([
   [null, "done"],
   [2, "done"],
-  [3, "refused"],
+  [3, "rejected"],
 ])("a transfer to %s while node 2 takes over is %s: it may be a copy", (to, type) => {
   const underWay = {
     ok: false,

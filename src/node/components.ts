@@ -1,0 +1,271 @@
+/**
+ * The composition root of a node: creates all components and gives each one its dependencies.
+ *
+ * The components are created in three layers, and each depends only on those before it. Input
+ * travels in the other direction, through the callbacks of the endpoint and the scheduler.
+ */
+
+import type { BootstrapRecord, MonotonicMs, NodeIdentity } from "../base/types.ts";
+import type { Fact } from "../diagnostics/diagnostics.ts";
+import type { Discovery } from "../discovery/discovery.ts";
+import type { Core } from "../raft/core.ts";
+import type { CoreEvent } from "../raft/ready.ts";
+import type { LogStore } from "../storage/log/store.ts";
+import { Endpoint } from "../transport/endpoint.ts";
+import type { UdpSocket } from "../transport/types.ts";
+import { Announcer } from "./announcer.ts";
+import { BootstrapState } from "./bootstrap/bootstrap-state.ts";
+import { Bootstrapper } from "./bootstrap/bootstrapper.ts";
+import { SupersededReport } from "./bootstrap/superseded.ts";
+import type { DataDirectory } from "./data-directory.ts";
+import { DiagnosticTracker } from "./diagnostic-tracker.ts";
+import { Dispatcher } from "./dispatcher.ts";
+import type { NodeEnvironment } from "./environment.ts";
+import { EventLoop } from "./event-loop.ts";
+import type { Emit } from "./events.ts";
+import { Maintenance } from "./maintenance.ts";
+import { OutgoingRequests } from "./outgoing-requests.ts";
+import { PauseMonitor } from "./pause-monitor.ts";
+import { Peers } from "./peers.ts";
+import type { Replica } from "./replica/replica.ts";
+import { RequestRouter } from "./request-router.ts";
+import { LoopScheduler } from "./scheduler.ts";
+import { SelfDescription } from "./self-description.ts";
+import { Shutdown } from "./shutdown.ts";
+import type { NodeOptions } from "./types.ts";
+
+/** The resources that `startNode` acquires before it creates a node. */
+export interface NodeResources {
+  readonly env: NodeEnvironment;
+  /** The data directory, already locked. */
+  readonly directory: DataDirectory;
+  /** The socket for all encrypted traffic. Its host may be 0.0.0.0. */
+  readonly socket: UdpSocket;
+  /** The node ID, the incarnation of the data directory and the boot ID of this process. */
+  readonly self: NodeIdentity;
+  readonly emit: Emit;
+}
+
+/**
+ * The callbacks through which the components reach `RaftNode`. The replica and the discovery
+ * service are returned by functions, because both are created after the components.
+ */
+export interface NodeHooks {
+  readonly replica: () => Replica | null;
+  readonly core: () => Core | undefined;
+  readonly log: () => LogStore | undefined;
+  readonly discovery: () => Discovery | null;
+  readonly startReplica: (record: BootstrapRecord | null) => void;
+  readonly diagnose: (nowMs: MonotonicMs) => readonly Fact[];
+  readonly onCoreEvent: (event: CoreEvent, nowMs: MonotonicMs) => void;
+}
+
+/** The components of later layers that receive the callbacks of the endpoint and the scheduler. */
+interface Receivers {
+  readonly description: SelfDescription;
+  readonly shutdown: Shutdown;
+  readonly dispatcher: Dispatcher;
+  readonly loop: EventLoop;
+}
+
+type Foundation = ReturnType<typeof createFoundation>;
+type Services = ReturnType<typeof createServices>;
+
+/** All components of a node, except for the replica and its `MemberWatch`. */
+export type Components = Readonly<Foundation & Services & ReturnType<typeof createDrivers>>;
+
+/** Creates the components of a node and connects them. */
+export function createComponents(
+  options: NodeOptions,
+  resources: NodeResources,
+  hooks: NodeHooks,
+): Components {
+  const foundation = createFoundation(options, resources, hooks, () => components);
+  const services = createServices(options, resources, hooks, foundation);
+  const drivers = createDrivers(options, resources, hooks, foundation, services);
+  const components: Components = { ...foundation, ...services, ...drivers };
+  return components;
+}
+
+/** Creates the transport, the scheduler and the state that the other components share. */
+function createFoundation(
+  options: NodeOptions,
+  { env, directory, socket, self }: NodeResources,
+  { replica, core }: NodeHooks,
+  receivers: () => Receivers,
+) {
+  const { clock, userHost } = env;
+  const { entropy } = env.discovery;
+  const { id, key, listen, timings } = options;
+  const { identity } = directory;
+  const receiveWindowBytes = Math.floor(socket.receiveBufferBytes / 2);
+  const maxDatagramBytes = env.datagramSizeLimits(options.mtuBytes);
+  const localHosts = () => (listen === null ? env.localHosts(options.loopbackOnly) : [listen]);
+  const endpoint = new Endpoint({
+    key,
+    self: { kind: "node", identity: self },
+    entropy,
+    receiveWindowBytes,
+    maxDatagramBytes,
+    hello: () => receivers().description.hello(),
+    pendingRequestBytes: () => replica()?.appends.pendingRequestBytes ?? 0,
+    transmit: (datagram, address, plaintext) => socket.send(datagram, address, plaintext),
+    onHello: (connection, hello, isNew) =>
+      receivers().dispatcher.handleHello(connection, hello, isNew),
+    onFrame: (connection, frame, nowMs) =>
+      receivers().dispatcher.handleFrame(connection, frame, nowMs),
+    onDuplicateId: (hello, address, isRepeated) =>
+      receivers().shutdown.handleDuplicateId(hello, address, isRepeated),
+  });
+  const bootstrapState = new BootstrapState({
+    cluster: key.cluster,
+    id,
+    incarnation: self.incarnation,
+    initialVoters: options.initialVoters,
+    record: identity.bootstrapRecord,
+    isMember: identity.member,
+  });
+  const pauses = new PauseMonitor(timings.electionMinMs - timings.heartbeatMs, env.cpuTimeMs);
+  const scheduler = new LoopScheduler(clock, pauses, () => receivers().loop.runIteration());
+  const outgoing = new OutgoingRequests(endpoint);
+  const peers = new Peers({ options, userHost, localHosts, socket, endpoint, directory, core });
+  const diagnostics = new DiagnosticTracker();
+  return {
+    receiveWindowBytes,
+    maxDatagramBytes,
+    localHosts,
+    endpoint,
+    bootstrapState,
+    pauses,
+    scheduler,
+    outgoing,
+    peers,
+    diagnostics,
+  };
+}
+
+/** Creates the components that bootstrap the node, describe it, serve requests and shut it down. */
+function createServices(
+  options: NodeOptions,
+  { env, directory, socket, self, emit }: NodeResources,
+  { replica, core, log, discovery }: NodeHooks,
+  foundation: Foundation,
+) {
+  const { endpoint, scheduler, pauses, outgoing, peers, bootstrapState, diagnostics } = foundation;
+  const { clock, userHost } = env;
+  const { localHosts, receiveWindowBytes } = foundation;
+  const announcer = new Announcer({ peers, discovery, core });
+  const description = new SelfDescription({
+    options,
+    self,
+    userHost,
+    localHosts,
+    receiveWindowBytes,
+    clock,
+    socket,
+    endpoint,
+    peers,
+    directory,
+    bootstrapState,
+    diagnostics,
+    pauses,
+    replica,
+  });
+  const shutdown = new Shutdown({
+    options,
+    clock,
+    socket,
+    endpoint,
+    peers,
+    directory,
+    scheduler,
+    description,
+    discovery,
+    core,
+    log,
+    emit,
+  });
+  const superseded = new SupersededReport({ options, clock, endpoint, outgoing, directory, log });
+  const bootstrapper = new Bootstrapper({
+    options,
+    self,
+    clock,
+    endpoint,
+    peers,
+    directory,
+    bootstrapState,
+    superseded,
+    core,
+    emit,
+  });
+  const router = new RequestRouter({
+    self,
+    userHost,
+    clock,
+    endpoint,
+    peers,
+    outgoing,
+    directory,
+    bootstrapState,
+    bootstrapper,
+    description,
+    shutdown,
+    replica,
+    emit,
+  });
+  return { announcer, description, shutdown, bootstrapper, router };
+}
+
+/** Creates the components that call the others when input arrives or a deadline is reached. */
+function createDrivers(
+  options: NodeOptions,
+  { env, directory, socket, emit }: NodeResources,
+  { replica, core, discovery, startReplica, diagnose, onCoreEvent }: NodeHooks,
+  { endpoint, scheduler, pauses, outgoing, peers, diagnostics }: Foundation,
+  { announcer, shutdown, bootstrapper, router }: Services,
+) {
+  const { clock } = env;
+  const maintenance = new Maintenance({
+    endpoint,
+    peers,
+    directory,
+    outgoing,
+    router,
+    bootstrapper,
+    diagnostics,
+    diagnose,
+    core,
+    startReplica,
+    emit,
+  });
+  const dispatcher = new Dispatcher({
+    options,
+    clock,
+    socket,
+    endpoint,
+    peers,
+    router,
+    outgoing,
+    bootstrapper,
+    maintenance,
+    scheduler,
+    shutdown,
+    discovery,
+    replica,
+    startReplica,
+    emit,
+  });
+  const loop = new EventLoop({
+    clock,
+    endpoint,
+    scheduler,
+    pauses,
+    maintenance,
+    announcer,
+    replica,
+    onCoreEvent,
+    emit,
+  });
+
+  return { maintenance, dispatcher, loop };
+}
