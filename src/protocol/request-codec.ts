@@ -23,7 +23,7 @@ import {
   writeValue,
   writeNumber,
 } from "../base/msgpack.ts";
-import { bytes, decode, encode } from "../base/schema.ts";
+import { decode, encode } from "../base/schema.ts";
 import {
   APPEND_CODE,
   requests,
