@@ -1,18 +1,28 @@
-/** Finds the entries that an age limit has expired in a segment that cannot be deleted whole. */
+/**
+ * Finds the first entry that is recent enough for the age limit of a retention policy.
+ *
+ * log-trimmer.ts decides on whole segments from their metadata. This search reads the records of a
+ * segment that has both expired and recent entries.
+ */
 
 import type { LogIndex, WallMs } from "../../base/types.ts";
 import { recordHeadersOf, RECORD_KIND } from "../../protocol/record.ts";
 import { STEP_BYTES, type Steps } from "../../storage/log/steps.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 
-/** A result is reused for this share of the age limit, so an entry may outlive the limit by 1%.
- *  Every trim begins a segment, and this keeps their number at about a hundred. */
+/**
+ * The fraction of the age limit for which a search result is reused, so an entry may outlive the
+ * limit by 1%. Every trim starts a new segment, and the reuse keeps their number near a hundred.
+ */
 const REUSE_FRACTION = 0.01;
-/** The minimum time for which a result is reused, so that short limits do not trim constantly. */
+/** The minimum time for which a search result is reused, so that short age limits trim rarely. */
 const MIN_REUSE_MS = 1_500;
-/** The time that a search has to finish, and its caller to collect the result. */
+/** The time within which a search must finish and its caller must collect the result. */
 const COLLECT_TIMEOUT_MS = 60_000;
-/** The number of age limits with a search: the policy's, and some that operators are trying. */
+/**
+ * The maximum number of searches in memory. One is for the age limit of the retention policy, and
+ * the others are for limits that operators try out in dry runs.
+ */
 const MAX_SEARCHES = 4;
 /** The number of reads, of `STEP_BYTES` each, in one step of a search. */
 const READS_PER_STEP = 4;
@@ -22,13 +32,16 @@ type Log = Pick<LogStore, "read" | "isReadPending" | "commitIndex">;
 interface Search {
   readonly startedMs: WallMs;
   readonly steps: Steps<LogIndex>;
-  /** Null while the search is in progress. */
+  /** The first index to retain, or null while the search is in progress. */
   result: LogIndex | null;
   /** Whether a caller has received the result. */
   isCollected: boolean;
 }
 
-/** Runs searches in small steps, because a segment takes too long to read in one iteration. */
+/**
+ * Searches the log for expired entries. Each search runs in small steps, because a segment takes
+ * too long to read in one iteration of the event loop.
+ */
 export class AgeLimitSearches {
   readonly #log: Log;
   /** The searches by their age limit, the least recently used one first. */
@@ -38,7 +51,7 @@ export class AgeLimitSearches {
     this.#log = log;
   }
 
-  /** Whether `step` has work to do. */
+  /** Whether any search is in progress, so that `step` has work to do. */
   get isBusy(): boolean {
     for (const { result } of this.#searches.values()) if (result === null) return true;
     return false;
@@ -55,7 +68,8 @@ export class AgeLimitSearches {
     let search = this.#searches.get(ageMs);
     const elapsedMs = wallMs - (search?.startedMs ?? 0);
     const minLifetimeMs = search?.isCollected === true ? MIN_REUSE_MS : COLLECT_TIMEOUT_MS;
-    // A search that began at a later time used a clock that has since been set back.
+    // Restart a search that is too old. Also restart a search whose start time is in the future,
+    // because the clock has been set back since then.
     const isOutdated = elapsedMs < 0 || elapsedMs > Math.max(minLifetimeMs, ageMs * REUSE_FRACTION);
     if (search === undefined || isOutdated) {
       const steps = skipExpired(this.#log, from, wallMs - ageMs);
@@ -84,11 +98,12 @@ function advance(search: Search): void {
 }
 
 /**
- * Returns the index after the last user entry among the leading committed records that were
+ * Returns the index after the last client entry among the leading committed records that were
  * written before `cutoffMs`, or `from` if there is none. Stops at a record that cannot be read.
  *
- * Internal records alone cause no trim, because the trim would itself expire, and because a reader
- * that has seen every user entry would be told that it had missed some.
+ * Expired internal entries alone cause no trim. The trim entry would itself expire and cause
+ * another trim, and a reader that has seen every client entry would be told that it had missed
+ * some.
  */
 function* skipExpired(log: Log, from: LogIndex, cutoffMs: WallMs): Steps<LogIndex> {
   const { commitIndex } = log;

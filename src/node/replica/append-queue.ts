@@ -1,21 +1,24 @@
-/** What a leader does with the appends of clients (§8, thesis §6.3): each request enters the log
- *  once, those of one client in the order of their sequences, and is answered only when its fate is
- *  known.
+/**
+ * Handles the append requests of clients on the leader (§8, thesis §6.3).
  *
- *      offered ──next in order──> appended ──committed──> "appended"
- *        │                           └──leadership lost──> "unknown"
- *        ├──already in the log───────^
- *        ├──later in order, large, or its condition not decided──> held ──its turn──> appended
- *        │                                                       ├──a round confirmed──> "if last", "lock lost"
- *        │                                                       └──time over──> "expected" / "busy"
- *        └──anything else──> refused at once
+ * Each request enters the log at most once, and the requests of one client enter in the order of
+ * their sequence numbers. `#decide` detects a duplicate request by calling `checkSequence`
+ * (state/duplicate-detection.ts), and chooses one of four outcomes:
  *
- *  The log is one order, so a small entry waits for everything that was appended before it. A large
- *  request is therefore held until little is on its way to commitment, or its time is over; small
- *  ones of other clients go past it.
+ *     append     The request is the client's next one. Respond when its record is committed, or
+ *                with "unknown" if this node loses leadership first.
+ *     duplicate  The request is already in the log. Respond when the original is committed.
+ *     hold       The request is early or large, or its condition cannot be evaluated yet.
+ *                Decide again later. At the deadline, reject it as "out of order" or "busy".
+ *     reject     Respond immediately, for example with "disk full" or "lock lost".
  *
- *  Pure: time is an argument, the log takes what is appended into memory. The work is per record,
- *  never per entry. */
+ * Entries commit in log order, so a small entry waits for all earlier entries. The leader therefore
+ * holds a large request until the backlog is small or the hold expires, and lets the small requests
+ * of other clients go first.
+ *
+ * Appending performs no I/O, because the log buffers new records in memory. The queue keeps its
+ * state per record, never per entry.
+ */
 
 import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
@@ -44,31 +47,39 @@ import { findOriginalRecord, hasSamePayloads } from "./duplicate-lookup.ts";
 import { type HeldRequest, HeldRequests, isLarge, isConditional } from "./held-requests.ts";
 import type { ReadQueue } from "./read-queue.ts";
 
-/** Records whose requesters wait for an answer. */
+/** The number of records awaiting a commit at which the leader rejects appends as "busy". */
 export const MAX_PENDING_RECORDS = 262_144;
-/** Copies of one request that are answered; older copies go without (one answer settles the
- *  request). */
+/**
+ * The number of attempts (the original request and its retries) to which the leader responds for
+ * one record. Older attempts get no response, because the client needs only one.
+ */
 const MAX_ATTEMPTS_PER_RECORD = 8;
 
-/** Appended and not yet given to this node's own disk: beyond that it takes no entries. */
+/** The size of the records not yet written to the leader's disk above which it rejects appends. */
 const MAX_UNFLUSHED_BYTES = 32 << 20;
-/** A large request enters when no more than this is appended and not committed, or not written
- *  here. */
+/**
+ * The backlog above which the leader holds large requests. The backlog is the size of the records
+ * that are not committed yet, or not written to the leader's disk yet.
+ */
 const MAX_BACKLOG_FOR_LARGE_REQUEST_BYTES = 524_288;
 
 /** A record in this leader's log that is not known to be committed. */
 interface PendingRecord extends Pick<RecordHeader, "firstIndex" | "lastIndex" | "term" | "timeMs"> {
+  /** The transmissions of the client's request that are waiting for a response. */
   readonly attempts: {
     readonly respond: Respond;
+    /** The position of the request's first entry among the entries of the record. */
     readonly offset: number;
     readonly count: number;
     readonly duplicate: boolean;
   }[];
-  /** When it entered the log; absent: that was under an earlier leader. */
+  /** The time at which this leader appended the record. Absent if an earlier leader appended it. */
   readonly appendedMs?: MonotonicMs;
 }
 
-/** What becomes of a request; a response refuses it. */
+/**
+ * The leader's decision on an append request. A `Response` is a rejection to send to the client.
+ */
 type Decision = "append" | "duplicate" | "hold" | Response;
 
 const AWAITING_COMMIT_TEXT = "the leader is still waiting for an earlier entry to be committed";
@@ -97,21 +108,30 @@ export interface AppendQueueDependencies {
   readonly scheduler: Pick<LoopScheduler, "schedule">;
 }
 
+/** Appends client requests to the leader's log, and responds when they are committed. */
 export class AppendQueue {
   readonly #deps: AppendQueueDependencies;
-  /** Sorted by index; those before #waitersFrom have been answered. */
+  /**
+   * The records that wait for a commit, sorted by index. The records before position
+   * `#pendingStart` are already acknowledged.
+   */
   #pending: PendingRecord[] = [];
   #pendingStart = 0;
   readonly #held = new HeldRequests();
 
-  /** From the log to the disks of a majority, ms. */
+  /** The times from appending a record to committing it, in milliseconds. */
   readonly commitLatency = new Histogram(LATENCY_BOUNDS_MS);
 
   constructor(deps: AppendQueueDependencies) {
     this.#deps = deps;
   }
 
-  /** Takes one request of a client; call only on the leader. It is answered once, now or later. */
+  /**
+   * Handles a client's append request. Call this method only on the leader.
+   *
+   * @param respond - Called at most once, immediately or later. It may never be called if a retry
+   *   of the same request arrives in the meantime.
+   */
   handleRequest(request: AppendRequest, respond: Respond, nowMs: MonotonicMs): void {
     const count = checkPayloads(request.payloads, MAX_ENTRY_BYTES);
     if (typeof count === "string")
@@ -124,14 +144,17 @@ export class AppendQueue {
       this.#releaseHeldOfClient(request.clientId, nowMs);
   }
 
-  /** Everything up to `commitIndex` is committed here. */
+  /** Acknowledges to their clients all pending records that end at or before `commitIndex`. */
   handleCommit(commitIndex: LogIndex, nowMs: MonotonicMs): void {
     while (this.#pendingStart < this.#pending.length) {
       const record = this.#pending[this.#pendingStart]!;
       if (commitIndex < record.lastIndex) break;
       const { firstIndex, term, appendedMs } = record;
       const found = this.#deps.core.termAt(firstIndex);
-      assert(found === term, () => `a leader's entry ${firstIndex} of term ${term}, not ${found}`);
+      assert(
+        found === term,
+        () => `the leader's entry ${firstIndex} has term ${found} instead of ${term}`,
+      );
       this.#pendingStart++;
       if (appendedMs !== undefined) this.commitLatency.add(nowMs - appendedMs);
       this.#acknowledge(record);
@@ -139,8 +162,12 @@ export class AppendQueue {
     this.#dropAcknowledged();
   }
 
-  /** Lets in what waited for the fate of an uncommitted entry, or until little was on its way. Call
-   *  in every turn. Returns whether any entered. */
+  /**
+   * Decides again on the held requests that wait for a commit or for a smaller backlog. Call this
+   * method in every iteration of the event loop.
+   *
+   * @returns True if any request was appended.
+   */
   releaseHeldRequests(nowMs: MonotonicMs): boolean {
     if (this.#held.count === 0) return false;
     const { lastIndex } = this.#deps.log;
@@ -149,8 +176,13 @@ export class AppendQueue {
     return this.#deps.log.lastIndex > lastIndex;
   }
 
-  /** This node no longer leads. What was held was never appended; what was appended may still
-   *  commit, which the next leader tells whoever asks again. */
+  /**
+   * Rejects all pending requests after this node has lost leadership.
+   *
+   * Held requests were never appended, so they fail with "not leader". Appended requests may still
+   * commit, so they fail with "unknown". The client learns the outcome by retrying with the next
+   * leader.
+   */
   handleLeadershipLost(): void {
     for (const { respond } of this.#held.takeExpired(Infinity)) respond(rejection("not leader"));
     const records = this.#pending.splice(0).slice(this.#pendingStart);
@@ -159,7 +191,7 @@ export class AppendQueue {
       for (const { respond } of attempts) respond(rejection("unknown"));
   }
 
-  /** Call at nextDeadlineMs. */
+  /** Appends or rejects the held requests whose deadline has passed. Call at `nextDeadlineMs`. */
   tick(nowMs: MonotonicMs): void {
     if (nowMs < this.#held.nextDeadlineMs) return;
     for (const held of this.#held.takeExpired(nowMs)) {
@@ -171,27 +203,34 @@ export class AppendQueue {
     }
   }
 
+  /** Returns the time at which `tick` is next due, or Infinity if no request is held. */
   nextDeadlineMs(): MonotonicMs {
     return this.#held.nextDeadlineMs;
   }
 
-  /** Clients' requests in memory, from their arrival until they are committed, and written here. */
+  /**
+   * The size of the client requests in memory, in bytes. A request counts from its arrival until it
+   * is both committed and written to the local disk.
+   */
   get pendingRequestBytes(): number {
     return this.#held.bytes + this.#backlogBytes;
   }
 
+  /** The size of the uncommitted records or of the unwritten records, whichever is larger. */
   get #backlogBytes(): number {
     const { core, log } = this.#deps;
     return Math.max(core.uncommittedBytes, log.unflushedBytes);
   }
 
-  /** Requests that wait for their turn, and records that wait for commitment, with those that did a
-   *  moment ago. */
+  /**
+   * The number of held requests, and the number of records that wait for a commit. The second
+   * number includes acknowledged records that are still in memory.
+   */
   get sizes(): { readonly held: number; readonly waiting: number } {
     return { held: this.#held.count, waiting: this.#pending.length };
   }
 
-  /** True when the request entered the log now. */
+  /** Carries out a decision on a request. Returns true if the request was appended to the log. */
   #applyDecision(
     decision: Exclude<Decision, "hold">,
     request: AppendRequest,
@@ -204,14 +243,17 @@ export class AppendQueue {
     return false;
   }
 
-  /** What has a condition asks at once for the round that a refusal needs. */
+  /**
+   * Holds a request for a later decision. For a conditional request, also starts confirming this
+   * node's leadership, because the leader may report a failed condition only after that.
+   */
   #hold(request: AppendRequest, respond: Respond, nowMs: MonotonicMs): void {
     const held = this.#held.add(request, respond, nowMs);
     if (held === null) this.#rejectHeld({ request, respond });
     else if (isConditional(request)) this.#requestReadIndex(held);
   }
 
-  /** Whether this node still leads, in a round sent from now on. */
+  /** Asks a quorum to confirm that this node is still the leader (ReadIndex, thesis §6.4). */
   #requestReadIndex(held: HeldRequest): void {
     const { reads, clock, scheduler } = this.#deps;
     const respond = (response: Response): void => {
@@ -234,8 +276,16 @@ export class AppendQueue {
     this.#releaseHeldOfClient(held.request.clientId, nowMs);
   }
 
-  /** The rules of a session, in the order that matters: a duplicate is recognised before anything
-   *  refuses it. `readIndex`: see Held. `isHoldExpired`: it has waited for long enough. */
+  /**
+   * Decides whether to append, hold or reject a request, or to treat it as a duplicate.
+   *
+   * The duplicate check must come first. Otherwise the leader could reject the retry of a request
+   * that is already in the log.
+   *
+   * @param readIndex - The commit index that a quorum confirmed after the request arrived, or null
+   *   if there is no confirmation yet.
+   * @param isHoldExpired - True if the request has been held until its deadline.
+   */
   #decide(request: AppendRequest, readIndex: LogIndex | null, isHoldExpired = false): Decision {
     const { core, log, diskQuorum } = this.#deps;
     const session = log.state.sessions.get(request.clientId);
@@ -247,7 +297,8 @@ export class AppendQueue {
         `this request ID was already used for a request with fewer entries, which ended at index ${session?.lastIndex ?? 0}; choose a different request ID`,
       );
     if (sequence === "expired") {
-      // Nobody can be born later than what this leader knows to be committed.
+      // A new session starts at the commit index. If that index is still before the last eviction,
+      // even a new session looks expired, so let the client retry.
       if (core.commitIndex < log.state.summary.evictedUpTo) return rejection("busy");
       return rejection(
         "session expired",
@@ -256,7 +307,8 @@ export class AppendQueue {
     }
     if (sequence === "early") return "hold";
     if (!log.acceptsEntries || diskQuorum.isFull()) return rejection("disk full");
-    // A majority may be faster than this node's own disk, for long.
+    // Limit the unwritten records, because the followers can keep committing faster than the
+    // leader's own disk writes.
     const isBusy =
       log.unflushedBytes > MAX_UNFLUSHED_BYTES || this.#pending.length >= MAX_PENDING_RECORDS;
     if (isBusy || buggify("busy append")) return rejection("busy");
@@ -272,8 +324,13 @@ export class AppendQueue {
     return this.#decideIfLast(request.ifLast, readIndex);
   }
 
-  /** Goes by the end of the log, but refuses only for what is committed: a release may be lost with
-   *  its leader, and then a late copy of the entry would enter after all. */
+  /**
+   * Decides on an append that requires the client to hold a lock.
+   *
+   * Accepts the request if the client holds the lock at the end of the log. Rejects it only if the
+   * loss of the lock is committed, because a new leader could discard an uncommitted release and
+   * then accept a delayed retransmission of the rejected request.
+   */
   #decideLock(lock: HeldLock, readIndex: LogIndex | null): Decision {
     const { core, log } = this.#deps;
     if (log.state.leases.isHeld(lock)) return "append";
@@ -283,21 +340,30 @@ export class AppendQueue {
     return rejection("lock lost", formatHolder(lock.name, lease), lease?.sinceMs);
   }
 
-  /** Compares with the last user entry in the log, but refuses only on a committed one, and only
-   *  after a round: a leader that was deposed unawares does not know of what came since. */
+  /**
+   * Decides on an append that requires the last client entry in the log to have the index `ifLast`.
+   *
+   * Rejects the request only on the basis of a committed entry, and only after a quorum has
+   * confirmed this node's leadership. A leader that has been deposed without noticing does not know
+   * the newest entries.
+   */
   #decideIfLast(ifLast: LogIndex, readIndex: LogIndex | null): Decision {
     const { core, log } = this.#deps;
     const lastClientIndex = log.state.summary.lastClientIndex;
     if (lastClientIndex === ifLast) return "append";
     if (readIndex === null || readIndex > core.commitIndex) return "hold";
-    const handleCommit = log.state.summaryAt(core.commitIndex).lastClientIndex;
-    // After a restart the log tells of entries that nobody has said to be committed.
-    const isKnown = handleCommit <= core.commitIndex;
-    if (!isKnown || (handleCommit <= ifLast && handleCommit !== lastClientIndex)) return "hold";
-    return rejection("last index mismatch", "", handleCommit);
+    const lastCommitted = log.state.summaryAt(core.commitIndex).lastClientIndex;
+    // After a restart, the log's summary can include entries that are not known to be committed.
+    const isKnown = lastCommitted <= core.commitIndex;
+    if (!isKnown || (lastCommitted <= ifLast && lastCommitted !== lastClientIndex)) return "hold";
+    return rejection("last index mismatch", "", lastCommitted);
   }
 
-  /** The record is made once, here: the payloads are copied into it and never again. */
+  /**
+   * Appends a request to the log as one record. This is the only time that the record is encoded.
+   *
+   * @returns False if the Raft core rejected the proposal.
+   */
   #append(request: AppendRequest, respond: Respond, nowMs: MonotonicMs): boolean {
     const { core, log, clusterClock } = this.#deps;
     const { clientId, firstSequence, payloads } = request;
@@ -313,7 +379,7 @@ export class AppendQueue {
     const previous = this.#pending.at(-1);
     assert(
       previous === undefined || previous.lastIndex < firstIndex,
-      () => `appended at ${firstIndex} behind ${previous?.lastIndex}`,
+      () => `new entry ${firstIndex} is not after pending entry ${previous?.lastIndex}`,
     );
     const attempts = [{ respond, offset: 0, count: request.count, duplicate: false }];
     this.#pending.push({
@@ -327,7 +393,10 @@ export class AppendQueue {
     return true;
   }
 
-  /** Answers with the place of the original: at once if it is committed, else when it is. */
+  /**
+   * Responds to a duplicate request with the index of the original entry, as soon as the original
+   * is committed. Rejects the request if the original cannot be found or has different payloads.
+   */
   #handleDuplicate(request: AppendRequest, respond: Respond): void {
     const { core, log } = this.#deps;
     const header = findOriginalRecord(log, request);
@@ -342,12 +411,13 @@ export class AppendQueue {
         ),
       );
     if (header === undefined) {
-      // Until then another leader may overwrite it.
+      // The outcome is unknown while the client's last entry is uncommitted, because another leader
+      // could still overwrite that entry.
       if (lastIndex > core.commitIndex) return respond(rejection("unknown", AWAITING_COMMIT_TEXT));
       const text = "the entry is already in the log, but its index is no longer known";
       return respond(rejection("session expired", text, lastSequence));
     }
-    // A name that a person chose may have been used for something else.
+    // A user who chooses request IDs may have reused an ID for different content.
     if (!isSameContent) {
       const index = header.firstIndex + offset;
       const text = `this request ID was already used for a different entry, at index ${index}; choose a different request ID`;
@@ -361,8 +431,10 @@ export class AppendQueue {
     attempts.push(attempt);
   }
 
-  /** The waiter of a record that is in the log: this leader's own, or one inherited from an earlier
-   *  term. */
+  /**
+   * Returns the `PendingRecord` of an uncommitted record in the log. Creates one if the record was
+   * appended in an earlier term.
+   */
   #pendingRecordFor(header: RecordHeader): PendingRecord {
     const isBefore = (record: PendingRecord) => record.firstIndex < header.firstIndex;
     const position = Math.max(this.#pendingStart, partitionPoint(this.#pending, isBefore));
@@ -374,7 +446,7 @@ export class AppendQueue {
     return record;
   }
 
-  /** What that client has held follows as far as it can, in order. */
+  /** Decides on one client's held requests in sequence order, until one of them must stay held. */
   #releaseHeldOfClient(clientId: string, nowMs: MonotonicMs): void {
     for (;;) {
       const next = this.#held.first(clientId);
@@ -387,6 +459,10 @@ export class AppendQueue {
     }
   }
 
+  /**
+   * Rejects a request that cannot be held any longer. If an earlier request of the client is
+   * missing, the rejection contains the sequence number that the leader expects.
+   */
   #rejectHeld({ request, respond }: Pick<HeldRequest, "request" | "respond">): void {
     const expected = (this.#deps.log.state.sessions.get(request.clientId)?.lastSequence ?? 0) + 1;
     const isGap = request.firstSequence > expected;
@@ -395,6 +471,7 @@ export class AppendQueue {
     );
   }
 
+  /** Responds to every attempt that is waiting for a record that is now committed. */
   #acknowledge(record: PendingRecord): void {
     const { firstIndex, lastIndex, term, timeMs, attempts } = record;
     const { core } = this.#deps;
@@ -407,7 +484,10 @@ export class AppendQueue {
     }
   }
 
-  /** Drops the answered front once it is the larger part: constant work per record. */
+  /**
+   * Removes the acknowledged records from `#pending` once they fill at least half of the array, so
+   * that the copying takes constant time per record on average.
+   */
   #dropAcknowledged(): void {
     if (
       this.#pendingStart < this.#pending.length &&

@@ -1,37 +1,47 @@
 /**
- * Catching up: orders for records that are committed already, for a follower that is behind.
+ * Limits the catch-up traffic, which carries already committed entries to a lagging follower.
  *
- * To read, seal and send them takes the leader a fifth of a millisecond for a datagram of 60,000
- * bytes, and nobody waits for them. So they are fulfilled when everything else of the turn has left
- * and the write has begun, a bounded number of bytes in one turn: then whatever arrived meanwhile
- * has its turn first.
+ * Reading, encrypting and sending a datagram of 60,000 bytes takes the leader 0.2 ms, and no client
+ * is waiting for these entries. The event loop therefore sends them last in an iteration, after the
+ * other messages have left and the disk write has started. It sends a limited number of bytes per
+ * iteration, so that new input is handled in between.
  *
- * A heartbeat that the same turn asks for later (a read came in) leaves before them, and bears a
- * later round: its answer makes them count as lost, so they may be sent once more
- * (src/raft/inflight.ts). That costs one append and breaks nothing.
+ * As a result, a heartbeat that a read triggers later in the same iteration can leave before the
+ * catch-up entries, although it has a higher round number. The reply to that heartbeat makes the
+ * entries look lost (raft/inflight.ts), so the leader may send them again. This costs one
+ * AppendEntries message and is otherwise harmless.
  */
 
 import { buggify } from "../../base/buggify.ts";
 import type { SendAction } from "../../raft/ready.ts";
 
-/** Old records that a follower is sent in a millisecond while others commit, bytes and datagrams:
- *  the smaller a datagram, the more a byte costs (src/raft/catch-up-limiter.ts). */
+/**
+ * The rate at which a lagging follower may receive committed records while the other members keep
+ * committing (see raft/catch-up-limiter.ts).
+ */
 const MAX_CATCH_UP_BYTES_PER_MS = 65_536;
+/**
+ * The catch-up rate limit in datagrams, which is needed because small datagrams cost more per byte.
+ */
 const MAX_CATCH_UP_DATAGRAMS_PER_MS = 24;
 
-/** The pace for a peer that is sent datagrams of so many bytes. */
+/** Returns the catch-up rate limit for a follower that receives datagrams of the given size. */
 export function catchUpBytesPerMs(maxDatagramBytes: number): number {
   if (buggify("slow catch-up")) return 100;
   return Math.min(MAX_CATCH_UP_BYTES_PER_MS, MAX_CATCH_UP_DATAGRAMS_PER_MS * maxDatagramBytes);
 }
 
-/** After so much another turn goes on. */
+/**
+ * The amount of catch-up data after which the event loop postpones the rest to its next iteration.
+ */
 export const MAX_CATCH_UP_BYTES_PER_ITERATION = 65_536;
-/** So much travels in one append even where a datagram is smaller, in parts: an append costs the
- *  same for one record as for many. */
+/**
+ * The size up to which a catch-up AppendEntries message is filled even if datagrams are smaller,
+ * because a message costs the same for one record as for many. The transport splits the message.
+ */
 export const CATCH_UP_APPEND_BYTES = 32_768;
 
-/** Whether what is ordered is committed already. */
+/** Reports whether a send from the Raft core starts with an entry that is already committed. */
 export function isCatchUp(action: SendAction): boolean {
   return action.fromIndex <= action.commitIndex;
 }

@@ -15,9 +15,15 @@ import type { Core } from "../../raft/core.ts";
 import { majorityOf, votersOf } from "../../raft/membership.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 
-/** Further apart than this a clock is set wrongly: one that is ahead would make all entries old. */
+/**
+ * The difference between two wall clocks above which one of them is considered wrong. A clock that
+ * is far ahead would make all entries look old enough to trim.
+ */
 const MAX_CLOCK_SKEW_MS = 3_600_000;
-/** One that was set just now, as after a start, may be set right soon. */
+/**
+ * The time for which age-based trimming waits after a node starts or its clock jumps, because a
+ * clock that has just been set may be wrong and may soon be corrected.
+ */
 const MIN_STEADY_DURATION_MS = 3_600_000;
 
 /** The dependencies of `ClusterClock`. */
@@ -33,7 +39,9 @@ export class ClusterClock {
   readonly #deps: ClusterClockDependencies;
   /** The offset of each other member's wall clock from this process's monotonic clock. */
   readonly #peerOffsetsMs = new Map<Incarnation, number>();
-  /** How far the log's time is ahead of the monotonic one. */
+  /**
+   * The offset of the log's time (the time for new records) from this process's monotonic clock.
+   */
   #offsetMs: number;
   /** When this node started, or the log's time last jumped by more than `MAX_CLOCK_SKEW_MS`. */
   #steadySinceMs: MonotonicMs;
@@ -45,7 +53,7 @@ export class ClusterClock {
     this.#offsetMs = clock.wallMs() - this.#steadySinceMs;
   }
 
-  /** The log's time, for a record that is written now. */
+  /** Returns the log's time, which is the timestamp for a record that is appended now. */
   timeMs(): WallMs {
     return Math.floor(this.#deps.clock.monotonicMs() + this.#offsetMs);
   }
@@ -65,7 +73,9 @@ export class ClusterClock {
     this.#offsetMs = offsetMs;
   }
 
-  /** The log's time if a majority of the voters has about the same, else null. */
+  /**
+   * Returns the log's time if the clocks of a quorum are within an hour of it, and null otherwise.
+   */
   agreedTimeMs(): WallMs | null {
     const voters = votersOf(this.#deps.core.configuration);
     const agreeing = voters.filter(({ incarnation }) => {
@@ -88,6 +98,10 @@ export class ClusterClock {
       : this.agreedTimeMs();
   }
 
+  /**
+   * Returns the offset of the local wall clock, or of the voters' median clock if the two are far
+   * apart.
+   */
   #chooseOffsetMs(nowMs: MonotonicMs): number {
     const { core, log, self } = this.#deps;
     const localMs = this.#offsetOf(self.incarnation);
@@ -95,7 +109,7 @@ export class ClusterClock {
       .map((voter) => this.#offsetOf(voter.incarnation))
       .filter(Number.isFinite)
       .toSorted((a, b) => a - b);
-    // One that is in the middle, or two.
+    // Take the two middle clocks. They are the same clock if the number of clocks is odd.
     const [lowMs = localMs, highMs = localMs] = [
       offsetsMs[(offsetsMs.length - 1) >> 1],
       offsetsMs[offsetsMs.length >> 1],
@@ -105,7 +119,10 @@ export class ClusterClock {
     return Math.abs(medianMs - localMs) > MAX_CLOCK_SKEW_MS ? medianMs : localMs;
   }
 
-  /** Infinity: it has not told its time. */
+  /**
+   * Returns the offset of a member's wall clock from the local monotonic clock, or Infinity if the
+   * member has not reported its time.
+   */
   #offsetOf(incarnation: Incarnation): number {
     const { clock, self } = this.#deps;
     if (incarnation === self.incarnation) return clock.wallMs() - clock.monotonicMs();

@@ -2,10 +2,10 @@
  * Tracks whether a quorum of the voters has disk space for more entries.
  *
  * Each member reports the cumulative log size at which its free space would fall to the reserve
- * (see `diskReserveBytes`), when it connects and once a second after that. Unlike a count of free bytes,
- * this limit remains valid as the log grows, and it accounts for entries that a lagging member has
- * yet to receive. The leader rejects client appends when fewer than a quorum of voters are below
- * their limits.
+ * (see `diskReserveBytes`), when it connects and once a second after that. Unlike a count of free
+ * bytes, this limit remains valid as the log grows, and it accounts for entries that a lagging
+ * member has yet to receive. The leader rejects client appends when fewer than a quorum of voters
+ * are below their limits.
  */
 
 import type { Incarnation, MonotonicMs, NodeId, NodeIdentity } from "../../base/types.ts";
@@ -14,9 +14,9 @@ import { majorityValue, votersOf } from "../../raft/membership.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { DataDirectory } from "../data-directory.ts";
 
-/** A member that has sent no report for this long is considered unresponsive. */
+/** The time without a disk space report after which a member is considered unresponsive. */
 export const REPORT_TIMEOUT_MS = 3_000;
-/** Stands in for the limit of an unresponsive member. It is lower than every real limit. */
+/** The placeholder for the disk limit of an unresponsive member. It is below every real limit. */
 const UNKNOWN_LIMIT = -1;
 
 /** The dependencies of `DiskQuorum`. */
@@ -27,7 +27,10 @@ export interface DiskQuorumDependencies {
   readonly directory: Pick<DataDirectory, "availableBytes">;
 }
 
-/** Collects the disk limits of the members. Members exchange them because each may lead next. */
+/**
+ * Collects the log size at which each member's disk will be full. Every member collects these
+ * limits, because any member may become the leader.
+ */
 export class DiskQuorum {
   readonly #deps: DiskQuorumDependencies;
   /** The latest report of each other member. */
@@ -51,7 +54,10 @@ export class DiskQuorum {
     );
   }
 
-  /** Records the limit that a peer has reported. Ignores the report if the peer is not a member. */
+  /**
+   * Records a peer's disk limit, which is the cumulative log size at which its disk will be full.
+   * Ignores the report if the peer is not a member.
+   */
   handleReport(incarnation: Incarnation, limitBytes: number, nowMs: MonotonicMs): void {
     const { members } = this.#deps.core.configuration;
     if (!members.some((member) => member.incarnation === incarnation)) return;

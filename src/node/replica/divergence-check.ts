@@ -1,4 +1,11 @@
-/** Detects members whose committed entries differ. */
+/**
+ * Detects divergence, which means that two members have different entries at a committed index.
+ *
+ * Once a second, the leader sends each follower the term and checksum at an index that both know to
+ * be committed. The checksums are chained, so one comparison covers all earlier entries. A
+ * difference means that a disk or a bug has changed committed data. The follower reports the
+ * difference and truncates nothing.
+ */
 
 import type { LogIndex, NodeId } from "../../base/types.ts";
 import type { Frame } from "../../protocol/frames.ts";
@@ -6,16 +13,16 @@ import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import { assertStoredTermMatches } from "./term-check.ts";
 
-/** Two members compare (index, term, chain) where both know the index committed. A difference is
- *  divergence: one of the two disks, or a bug, has changed what was agreed on. It is shown and
- *  nothing is truncated. */
+/** Compares the committed part of the local log with the logs of other members. */
 export class DivergenceCheck {
   readonly #core: Core;
   readonly #log: LogStore;
-  /** What followers said they know committed, this leadership or an earlier one: committed stays
-   *  committed. */
+  /**
+   * The commit index that each follower last reported. Values from earlier terms remain valid,
+   * because a committed entry stays committed.
+   */
   readonly #peerCommitIndexes = new Map<NodeId, LogIndex>();
-  /** Up to there another member's log was found to be this one. */
+  /** The highest index up to which the local log was found to equal a leader's log. */
   #verifiedIndex: LogIndex = 0;
 
   constructor(core: Core, log: LogStore) {
@@ -23,12 +30,16 @@ export class DivergenceCheck {
     this.#log = log;
   }
 
+  /** Records the commit index that a follower has reported in a heartbeat reply. */
   recordPeerCommit(id: NodeId, commitIndex: LogIndex): void {
     this.#peerCommitIndexes.set(id, commitIndex);
   }
 
-  /** The comparisons that a leader sends now. Each reads one record from disk at most: once a
-   *  second that costs nothing. */
+  /**
+   * Returns the frames that the leader sends to its followers once a second: a checksum to compare,
+   * and the first retained index if the log has been trimmed. Each comparison reads at most one
+   * record from disk.
+   */
   framesToSend(): { readonly to: NodeId; readonly frame: Frame }[] {
     const frames: { to: NodeId; frame: Frame }[] = [];
     for (const [to, peerCommitIndex] of this.#peerCommitIndexes) {
@@ -44,8 +55,10 @@ export class DivergenceCheck {
     return frames;
   }
 
-  /** True when a member's (index, term, chain) contradicts this log where both know it
-   *  committed. */
+  /**
+   * Reports whether another member's term or checksum at a committed index differs from the local
+   * log. Returns false if the local entry is not known to be committed or cannot be read.
+   */
   isDivergent(frame: Extract<Frame, { type: "logChecksum" }>): boolean {
     if (frame.index > this.#core.commitIndex) return false;
     const term = this.#core.termAt(frame.index);
@@ -57,8 +70,10 @@ export class DivergenceCheck {
     return false;
   }
 
-  /** What a leader keeps no more goes here, too, as far as its log is known to be this one. A full
-   *  disk may have no room for the record that says so. */
+  /**
+   * Trims the entries that the leader has trimmed, as far as the two logs are known to be equal. A
+   * follower needs this notice if its disk is too full to store the trim entry itself.
+   */
   handleTrimNotice(firstEntry: LogIndex): void {
     this.#log.trimBefore(Math.min(firstEntry, this.#verifiedIndex));
   }

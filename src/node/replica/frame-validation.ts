@@ -1,18 +1,22 @@
 /**
- * Validation: what a raft frame must be before the core and the log see it. A datagram was opened,
- * so whoever sent it holds the key; its disk may have rotted all the same, and one frame must not
- * end a node.
+ * Validates a Raft frame before the core and the log see it.
+ *
+ * The transport has already authenticated the sender. However, the sender's disk may be corrupt,
+ * and a single bad frame must not crash this node.
  */
 
 import type { Frame } from "../../protocol/frames.ts";
 import { decodeSegmentHeader } from "../../storage/log/segment-header.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 
-/** No cluster gets here: a thousand elections a second take 8,900 years. Terms and rounds are
- *  counted upwards from what others say, and must stay exact. */
+/**
+ * The highest term or round number that a message may contain. Nodes count upward from the values
+ * that they receive, so the limit keeps those numbers exact. Even at a thousand elections a second,
+ * a cluster would need 8,900 years to reach it.
+ */
 const MAX_TERM_OR_ROUND = 2 ** 48;
 
-/** Why the frame is dropped, or null. */
+/** Returns the reason why a Raft frame is invalid and must be dropped, or null if it is valid. */
 export function validateRaftFrame(
   { message, bytes }: Extract<Frame, { type: "raft" }>,
   log: LogStore,

@@ -4,29 +4,42 @@ import type { MonotonicMs } from "../../base/types.ts";
 import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 
+/** The batch size at which a follower that is catching up stops waiting for more records. */
 const MAX_GROUP_BYTES = 262_144;
-/** The leader sends no more than the window before it hears what is durable here: a batch has to be
- *  written while the next one comes in. */
+/**
+ * The number of batches that must fit in the follower's receive window. The leader sends at most
+ * one window of unacknowledged data, so one batch has to be written while the next one arrives.
+ */
 const BATCHES_PER_WINDOW = 4;
+/** The longest time for which a follower that is catching up delays a write. */
 const MAX_GROUP_DELAY_MS = 4;
 
-/** Lets a follower that is behind write in large batches.
+/**
+ * Decides whether a follower that is catching up should wait for more records before it writes.
  *
- *  What is committed already is durable at a majority: nobody waits for this disk. A sync and its
- *  acknowledgement cost the same for one datagram as for many, so what was appended waits a little
- *  for more. One entry that is not known to be committed ends the waiting, for the leader may need
- *  this very disk. */
+ * Committed entries are already durable on a quorum, so no client is waiting for this follower's
+ * disk. A sync and its acknowledgment cost the same for one datagram as for many, so the follower
+ * waits briefly. It stops waiting as soon as it has an entry that is not known to be committed,
+ * because the leader may need this follower to commit that entry.
+ */
 export class GroupCommit {
-  /** A batch of this size waits no longer. */
+  /** The size of the unwritten records at which the follower stops delaying the write. */
   readonly #targetBytes: number;
   #deadlineMs: MonotonicMs = Infinity;
 
-  /** `receiveWindowBytes`: what others may have in flight to this node. */
+  /**
+   * Creates the write policy for one node.
+   *
+   * @param receiveWindowBytes - The number of bytes that a peer may have in flight to this node.
+   */
   constructor(receiveWindowBytes: number) {
     this.#targetBytes = Math.min(MAX_GROUP_BYTES, receiveWindowBytes / BATCHES_PER_WINDOW);
   }
 
-  /** True: do not write yet, but call again at the latest at `nextDeadlineMs`. */
+  /**
+   * Reports whether the log write should wait for more records. If the result is true, call this
+   * method again no later than `nextDeadlineMs`.
+   */
   shouldDelayWrite(core: Core, log: LogStore, nowMs: MonotonicMs): boolean {
     const { unflushedBytes, isFlushing } = log;
     const isUrgent = core.role !== "follower" || core.commitIndex < core.lastIndex;
@@ -38,6 +51,7 @@ export class GroupCommit {
     return false;
   }
 
+  /** Returns the time at which the delayed write must start, or Infinity if no write is delayed. */
   nextDeadlineMs(): MonotonicMs {
     return this.#deadlineMs;
   }

@@ -1,44 +1,64 @@
 /**
- * Requests that wait for their turn: later in the order of their client, large, or compared with an
- * entry whose fate is open. Bounded per client, in all, and in time.
+ * Stores the append requests that the leader can neither append nor reject yet.
+ *
+ * The leader holds a request if an earlier request of the same client is missing, if the request is
+ * large and the backlog is high, or if its condition depends on an uncommitted entry. The number,
+ * size and waiting time of held requests are limited. append-queue.ts makes the decisions.
  */
 
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import type { AppendRequest } from "../../protocol/requests.ts";
 import type { Respond } from "../responses.ts";
 
-/** Later requests of one client kept until the earlier ones arrive. */
+/** The maximum number of append requests that the leader holds for one client. */
 const MAX_HELD_PER_CLIENT = 16;
+/** The maximum number of append requests that the leader holds for all clients together. */
 export const MAX_HELD_REQUESTS = 4_096;
 const MAX_HELD_BYTES = 64 << 20;
-/** A gap that lasts longer is a lost datagram: the client is told what is expected. */
+/**
+ * The time for which the leader holds a request that is not large. If an earlier request is still
+ * missing after this time, the leader assumes that it was lost and tells the client.
+ */
 const HOLD_TIMEOUT_MS = 200;
-/** Where there is always much on its way, one of the large requests enters each time. */
+/**
+ * The interval between the deadlines of held large requests. If the backlog never shrinks, the
+ * leader appends one large request per interval.
+ */
 const LARGE_REQUEST_INTERVAL_MS = 100;
 
+/** An append request that the leader is holding for a later decision. */
 export interface HeldRequest {
   readonly request: AppendRequest;
   readonly respond: Respond;
+  /** The time at which the leader stops holding the request, and appends or rejects it. */
   readonly deadlineMs: MonotonicMs;
-  /** What was acknowledged before it arrived ends here, at the latest; null: not known yet. */
+  /**
+   * The commit index that a quorum confirmed after the request arrived. It covers every entry that
+   * was acknowledged before the request. Null until the confirmation arrives.
+   */
   readIndex: LogIndex | null;
 }
 
+/** The append requests that the leader is holding, in one queue per client. */
 export class HeldRequests {
-  /** Sorted by sequence. */
+  /** The held requests of each client, sorted by sequence number. */
   readonly #byClient = new Map<string, HeldRequest[]>();
+  /** The number of held requests. */
   count = 0;
+  /** The total size of the payloads of the held requests. */
   bytes = 0;
-  /** A lower bound of when the next one is over. */
+  /** A lower bound on the earliest deadline of any held request. */
   nextDeadlineMs: MonotonicMs = Infinity;
 
-  /** null when there is no room. */
+  /**
+   * Holds a copy of an append request. Returns null if a limit on held requests has been reached.
+   */
   add(request: AppendRequest, respond: Respond, nowMs: MonotonicMs): HeldRequest | null {
     const queue = this.#byClient.get(request.clientId) ?? [];
     const isRetransmission = ({ request: { firstSequence } }: HeldRequest): boolean =>
       firstSequence === request.firstSequence && isLarge(request);
     const earlierAttempt = queue.find(isRetransmission);
-    // The answer to the later copy settles both.
+    // Replace the earlier attempt of a large request, because the client needs only one response.
     if (earlierAttempt !== undefined) this.remove(earlierAttempt);
     const bytes = request.payloads.length;
     const isFull = this.count >= MAX_HELD_REQUESTS || this.bytes + bytes > MAX_HELD_BYTES;
@@ -46,8 +66,8 @@ export class HeldRequests {
     const position = queue.findIndex(
       (other) => other.request.firstSequence > request.firstSequence,
     );
-    // The payloads alias a datagram whose buffer is used again (and a Buffer's slice would alias it
-    // too).
+    // Copy the payloads, because they point into a datagram buffer that will be reused.
+    // `Buffer.slice` would not make a copy.
     const copy = { ...request, payloads: new Uint8Array(request.payloads) };
     const dueMs = isLarge(request) ? this.#nextLargeDeadlineMs(nowMs) : nowMs + HOLD_TIMEOUT_MS;
     const deadlineMs = earlierAttempt?.deadlineMs ?? dueMs;
@@ -60,6 +80,7 @@ export class HeldRequests {
     return held;
   }
 
+  /** Returns the deadline for a new large request, one interval after the latest such deadline. */
   #nextLargeDeadlineMs(nowMs: MonotonicMs): MonotonicMs {
     const large = [...this.#byClient.values()].flat().filter(({ request }) => isLarge(request));
     return (
@@ -67,16 +88,20 @@ export class HeldRequests {
     );
   }
 
+  /** Reports whether a request is still held. */
   has(held: HeldRequest): boolean {
     return this.#byClient.get(held.request.clientId)?.includes(held) ?? false;
   }
 
-  /** The next one of a client. */
+  /** Returns the held request of a client that has the lowest sequence number. */
   first(clientId: string): HeldRequest | undefined {
     return this.#byClient.get(clientId)?.[0];
   }
 
-  /** Clients whose next one waits for more than their order. */
+  /**
+   * Returns the IDs of the clients whose first held request is large or conditional. Such a request
+   * can become ready without another request from its client.
+   */
   clientsToRecheck(): readonly string[] {
     return [...this.#byClient].flatMap(([clientId, [first]]) =>
       first !== undefined && (isLarge(first.request) || isConditional(first.request))
@@ -85,6 +110,7 @@ export class HeldRequests {
     );
   }
 
+  /** Removes a request that is currently held, without responding to it. */
   remove(held: HeldRequest): void {
     const { clientId } = held.request;
     const queue = this.#byClient.get(clientId) ?? [];
@@ -94,6 +120,7 @@ export class HeldRequests {
     this.bytes -= held.request.payloads.length;
   }
 
+  /** Removes and returns the requests whose deadline is at or before `nowMs`. */
   takeExpired(nowMs: MonotonicMs): readonly HeldRequest[] {
     const all = [...this.#byClient.values()].flat();
     const expired = all.filter(({ deadlineMs }) => deadlineMs <= nowMs);
@@ -106,14 +133,18 @@ export class HeldRequests {
   }
 }
 
-/** Larger than what a client merges out of small entries. */
+/**
+ * The payload size above which a request counts as large. The batches that a client builds from
+ * small entries stay below this size.
+ */
 const LARGE_REQUEST_BYTES = 393_216;
 
+/** Reports whether an append request is large enough to delay the requests of other clients. */
 export function isLarge({ payloads }: AppendRequest): boolean {
   return payloads.length > LARGE_REQUEST_BYTES;
 }
 
-/** Whether it is for the log to decide if it enters. */
+/** Reports whether an append request has a condition: an expected last index, or a held lock. */
 export function isConditional(request: AppendRequest): boolean {
   return request.ifLast !== null || request.type === "lockedAppend";
 }

@@ -11,13 +11,14 @@ import { rejection } from "../responses.ts";
  */
 export type AppendInternal = (kind: RecordKind, payload: Uint8Array) => LogIndex | null;
 
-/** An answer, and the index that has to be committed before it is true. */
+/** A response that may be sent only after a certain log entry is committed. */
 export interface PendingResponse {
+  /** The index that must be committed first, or 0 if the response can be sent immediately. */
   readonly index: LogIndex;
   readonly response: Response;
 }
 
-/** Nothing to wait for. */
+/** Builds a rejection that can be sent without waiting for a commit. */
 export function immediateRejection(...args: Parameters<typeof rejection>): PendingResponse {
   return { index: 0, response: rejection(...args) };
 }

@@ -1,16 +1,19 @@
 /**
- * A leader that is of no use lets another one lead, though a majority still answers it.
+ * Transfers leadership (thesis §3.10) if the leader cannot do its job, although a quorum still
+ * responds to it. There are three such cases:
  *
- *  - *Its disk is full*, so it can take no entries: voters that have room take turns. It is full
- *    when half of what stays free is gone, so leaders do not change where disks hover at a limit.
- *  - *Its snapshot is corrupt*, so it cannot help a follower that is behind the start of its log.
- *  - *It commits nothing*, though another voter holds more than that durably: of those that it
- *    reaches too few can write. Others may be better placed. Where nobody else has written anything
- *    the disks are slow, and an election would wait for them, too.
+ * - The leader's disk is full, so it cannot accept entries. It tries the voters with free space in
+ *   rotation. Its own disk counts as full only when half of the reserve is used, so that leadership
+ *   does not keep moving between disks that are close to their limits.
+ * - The leader's snapshot is corrupt, so it cannot help a follower that needs trimmed entries.
+ * - The leader commits nothing, although another voter has synced uncommitted entries. Too few of
+ *   the voters that it reaches can write, and another leader may reach more. If no other voter has
+ *   synced anything new, the leader stays, because the disks are slow and would delay an election
+ *   too.
  *
- * A hand-over may fail, or the next election bring the leadership back. So a leader tries again,
- * but half as often every time: each one writes an entry, and where all disks are full there is
- * little room left for those.
+ * A transfer can fail, and the next election can return the leadership. The leader therefore
+ * retries with exponential backoff. Each transfer writes an entry, and there is little space for
+ * such entries if all disks are full.
  */
 
 import type { LogIndex, MonotonicMs, NodeId } from "../../base/types.ts";
@@ -18,8 +21,11 @@ import type { Core } from "../../raft/core.ts";
 
 const MIN_BACKOFF_MS = 1_000;
 const MAX_BACKOFF_MS = 300_000;
-/** Entries wait for so many of the longest election timeouts, and none is committed: twice as long
- *  as a leader's own disk may take, for one slow disk is no reason to move. */
+/**
+ * The time without a commit after which a leader with waiting entries counts as stuck, in multiples
+ * of the longest election timeout. This is twice as long as a write to the leader's own disk may
+ * take, because a single slow disk is no reason to change the leader.
+ */
 export const STUCK_ELECTION_TIMEOUTS = 8;
 
 type Leader = Pick<
@@ -27,14 +33,21 @@ type Leader = Pick<
   "role" | "configuration" | "commitIndex" | "matchIndexOf" | "transferLeadership"
 >;
 
+/**
+ * Decides when a leader that is full, corrupt or stuck transfers leadership, and to which voter.
+ */
 export class LeadershipTransfer {
   readonly #stuckTimeoutMs: number;
   #backoffMs = MIN_BACKOFF_MS;
   #nextAttemptMs: MonotonicMs = 0;
-  /** Whose turn was the last one for a full disk, this node's at first. One may fail. */
+  /**
+   * The target of the last transfer, initially this node's own ID. The next attempt starts with the
+   * following ID, because a transfer to one voter may keep failing.
+   */
   #lastTransferee: NodeId;
+  /** The commit index at the last check, which is used to detect progress. */
   #commitIndex: LogIndex = 0;
-  /** Since when another voter holds what is not committed. */
+  /** The time since which another voter has had uncommitted entries without any commit. */
   #waitingSinceMs: MonotonicMs = 0;
 
   constructor(localId: NodeId, electionMaxMs: number) {
@@ -42,8 +55,13 @@ export class LeadershipTransfer {
     this.#stuckTimeoutMs = STUCK_ELECTION_TIMEOUTS * electionMaxMs;
   }
 
-  /** Call in every turn. `transferees`: voters that have room, if this node's disk is full or its
-   *  snapshot is corrupt; else null. */
+  /**
+   * Starts a leadership transfer if one is needed and the backoff has passed. Call this method in
+   * every iteration of the event loop.
+   *
+   * @param transferees - The voters with free space, if this node's disk is full or its snapshot is
+   *   corrupt. Otherwise null, in which case only a stuck leader transfers leadership.
+   */
   maybeTransfer(core: Leader, transferees: readonly NodeId[] | null, nowMs: MonotonicMs): void {
     if (transferees === null && !this.#isStuck(core, nowMs)) {
       this.#backoffMs = MIN_BACKOFF_MS;
@@ -60,6 +78,10 @@ export class LeadershipTransfer {
     this.#backoffMs = Math.min(2 * this.#backoffMs, MAX_BACKOFF_MS);
   }
 
+  /**
+   * Reports whether this leader has committed nothing for too long, although another voter has
+   * synced uncommitted entries.
+   */
   #isStuck(core: Leader, nowMs: MonotonicMs): boolean {
     const { role, commitIndex, configuration } = core;
     const isVoterAheadOfCommit = configuration.members.some(
@@ -72,6 +94,7 @@ export class LeadershipTransfer {
     return nowMs - this.#waitingSinceMs >= this.#stuckTimeoutMs;
   }
 
+  /** Starts a transfer to the next eligible voter in rotation. Returns false if there is none. */
   #transferToNext(core: Leader, transferees: readonly NodeId[], nowMs: MonotonicMs): boolean {
     const higherIds = transferees.filter((id) => id > this.#lastTransferee);
     const transferee = [...higherIds, ...transferees].find(

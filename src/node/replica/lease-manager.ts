@@ -1,13 +1,20 @@
-/** Locks, readers and jobs, as their leader looks after them. What a claim asks for is written only
- *  if the name is free at the end of the log, and everything else only with the token that has it
- *  (state/replicated-state.ts has the rules).
+/**
+ * Grants, renews and expires leases on the leader. A lease is the common mechanism of locks,
+ * run-once jobs and consumers. A lease expires in `LeaseManager.expireLeases`.
  *
- *      claim ──committed──> its index is the token ──nobody asks for the period T──> released
- *                                  └──"is it still mine?"──┘ counts from the question on
+ *     free --acquire--> held --release, or no renewal for one TTL--> free
+ *                       |  ^
+ *                       +--+ renew
  *
- *  The holder counts T from the moment at which it sent the last question that was confirmed, and
- *  has ended what it runs by 9T/10. This leader counts from that question's arrival, or a later
- *  one, so the next holder begins when the one before has ended, though no clock is compared. */
+ * Acquiring and releasing append an entry, and the index of the acquire entry is the fencing token.
+ * The leader appends an acquire entry only if the lease is free at the end of the log, and other
+ * changes only for the current token (see state/lease-table.ts). A renewal appends nothing. It
+ * restarts a timer in the leader's memory.
+ *
+ * The holder measures the TTL from when it sent its last confirmed renewal, and stops its work
+ * within 0.9 TTL. The leader measures the TTL from when that renewal or a later one arrived. The
+ * old holder has therefore stopped before the next one starts, without any comparison of clocks.
+ */
 
 import { groupBy } from "../../base/lists.ts";
 import { encode } from "../../base/schema.ts";
@@ -36,22 +43,28 @@ import {
 } from "./internal-entries.ts";
 import type { ReadQueue } from "./read-queue.ts";
 
-/** A lock outlasts the election of another leader if its period has so many election timeouts:
- *  half of it has to. */
+/**
+ * The minimum TTL of a lease, in multiples of the longest election timeout. Half of the TTL must be
+ * long enough to elect a new leader, so that a holder keeps its lock when the leader fails.
+ */
 export const MIN_TTL_ELECTION_TIMEOUTS = 12;
-/** A release that could not be written is tried again after this, and so often at most it is looked
- *  who has waited long enough: each look is at all of them. */
+/**
+ * The delay before the leader retries a release that it could not append. It also limits how often
+ * the leader checks the deadlines of waiting clients, because each check visits all of them.
+ */
 const RECHECK_INTERVAL_MS = 100;
-/** Nobody waits here for longer, whatever was asked. */
+/** The longest time for which the leader holds a request that waits for a lease to become free. */
 const MAX_WAIT_MS = 10_000;
-/** So many may wait at once; more are answered at once. */
+/**
+ * The maximum number of clients waiting for leases. Further clients get a response without waiting.
+ */
 const MAX_WAITERS = 10_000;
 
 const TOO_MANY_LEASES_TEXT = "the cluster already has the maximum number of locks and consumers";
 const PREDECESSOR_MAY_HOLD_TEXT =
   "this cluster was restored or recovered less than one TTL ago, and a client of the old cluster may still hold the lock";
 
-/** Whoever wants what that token has. */
+/** A client that is waiting until the holder with the fencing token `token` loses a lease. */
 interface Waiter {
   readonly name: string;
   readonly token: LogIndex;
@@ -70,33 +83,48 @@ export interface LeaseManagerDependencies {
   readonly append: AppendInternal;
 }
 
-/** All of it is for the leader to ask. */
+/**
+ * Serves lease requests, and releases the leases that were not renewed in time. Only the leader
+ * uses it.
+ */
 export class LeaseManager {
   readonly #deps: LeaseManagerDependencies;
   #leaderSinceMs: MonotonicMs = 0;
-  /** When a token was given out by this leader, or its holder asked last. */
+  /** The time at which this leader granted or last renewed each lease, by fencing token. */
   #renewedMs = new Map<LogIndex, MonotonicMs>();
   #nextCheckMs: MonotonicMs = Infinity;
   readonly #waiters = new Set<Waiter>();
-  /** Releases that are not committed yet: then those who wait are answered. */
+  /** The indexes of the uncommitted release entries. Their commit wakes the waiting clients. */
   #uncommittedReleases: LogIndex[] = [];
 
   constructor(deps: LeaseManagerDependencies) {
     this.#deps = deps;
   }
 
-  /** This node leads since now; null: no more. */
+  /**
+   * Resets all lease timers after this node has gained or lost leadership.
+   *
+   * @param leaderSinceMs - The current time if this node has become the leader, and null otherwise.
+   */
   handleRoleChange(leaderSinceMs: MonotonicMs | null): void {
     this.#leaderSinceMs = leaderSinceMs ?? 0;
     this.#nextCheckMs = leaderSinceMs ?? Infinity;
     this.#renewedMs.clear();
-    // They ask the next leader.
+    // Drop the waiting clients without a response, because they retry with the next leader.
     this.#waiters.clear();
     this.#uncommittedReleases = [];
   }
 
-  /** What somebody asks for. Null: nothing is to be written, and `respond` is called once a majority
-   *  has confirmed how it stands, or never while that is open. */
+  /**
+   * Handles a request to read, renew, wait for or change a lease. A request that changes nothing
+   * renews the lease if it contains the holder's fencing token, unless it is a `wait` request.
+   *
+   * @param respond - Used only if this method returns null. It is called when a quorum has
+   *   confirmed the state of the lease, or when a wait ends. It is not called if the client's own
+   *   release is still uncommitted.
+   * @returns A rejection, or the response to send once the change is committed. Null if there is
+   *   nothing to append.
+   */
   handleRequest(
     request: LeaseRequest,
     respond: Respond,
@@ -128,13 +156,19 @@ export class LeaseManager {
     return null;
   }
 
+  /**
+   * Returns the time at which `expireLeases` is next due. It is due as soon as a release commits.
+   */
   nextDeadlineMs(): MonotonicMs {
     return (this.#uncommittedReleases[0] ?? Infinity) <= this.#deps.core.commitIndex
       ? 0
       : this.#nextCheckMs;
   }
 
-  /** Takes back what its holder has not asked for in time. Call at nextDeadlineMs. */
+  /**
+   * Appends a release entry for each lease that has not been renewed within its TTL, and responds
+   * to the clients whose wait is over. Run-once jobs do not expire. Call at `nextDeadlineMs`.
+   */
   expireLeases(nowMs: MonotonicMs): void {
     const renewedMs = new Map<LogIndex, MonotonicMs>();
     this.#nextCheckMs = Infinity;
@@ -157,14 +191,18 @@ export class LeaseManager {
     this.#respondToWaiters(nowMs);
   }
 
-  /** Whoever asked before the election asked another leader. */
+  /**
+   * Returns the time from which the TTL of a lease is measured. This is never before this leader's
+   * election, because the holder may have renewed the lease with the previous leader until then.
+   */
   #lastRenewalMs(token: LogIndex): MonotonicMs {
     return Math.max(this.#renewedMs.get(token) ?? 0, this.#leaderSinceMs);
   }
 
+  /** Responds to each waiting client whose lease is no longer held or whose deadline has passed. */
   #respondToWaiters(nowMs: MonotonicMs): void {
-    for (const waiting of this.#waiters) {
-      const { name, token, deadlineMs, respond } = waiting;
+    for (const waiter of this.#waiters) {
+      const { name, token, deadlineMs, respond } = waiter;
       const lease = this.#committedLease(name);
       if (nowMs < deadlineMs && isHeldBy(lease, token))
         this.#nextCheckMs = Math.min(
@@ -172,8 +210,9 @@ export class LeaseManager {
           Math.max(deadlineMs, nowMs + RECHECK_INTERVAL_MS),
         );
       else {
-        this.#waiters.delete(waiting);
-        // Nothing depends on it but a claim, which has to be committed.
+        this.#waiters.delete(waiter);
+        // This response needs no confirmation by a quorum. The client uses it only to send an
+        // acquire request, which must itself be committed.
         respond(this.#buildResponse([lease]));
       }
     }
@@ -184,7 +223,10 @@ export class LeaseManager {
     return log.state.leases.get(name, core.commitIndex);
   }
 
-  /** Null: it would change nothing, such as a copy of what was done. */
+  /**
+   * Appends an entry for a lease change, or rejects the change. Returns null if the change would
+   * have no effect, for example because it is a retry.
+   */
   #maybeAppendChange(requested: LeaseChange, nowMs: MonotonicMs): PendingResponse | null {
     const { timings, log, clock, append } = this.#deps;
     const change = withMinimumTtl(requested, timings.electionMaxMs);
@@ -218,8 +260,9 @@ export class LeaseManager {
   }
 
   /**
-   * Makes room for a new job. The ended job joins the finished ones, so its key stays taken for as
-   * long as theirs. If its command is still running, only its exit code is lost.
+   * Marks the least recently renewed run-once job as finished, to free a slot for a new job. The
+   * key of the ended job stays reserved like that of any finished job. If its command is still
+   * running, only the exit code is lost.
    */
   #endLeastRecentlyRenewedJob(nowMs: MonotonicMs): void {
     const jobs = [...this.#deps.log.state.leases.active].filter(({ kind }) => kind === "once");
@@ -246,22 +289,33 @@ export class LeaseManager {
     return Math.abs(this.#deps.clock.wallMs() - createdAtMs) < ttlMs;
   }
 
-  /** As they are committed. Null while the asker's release is in the log and not committed: it may
-   *  be lost with this leader. */
+  /**
+   * Builds a response with the committed state of one lease, or of all leases if `name` is null.
+   *
+   * @returns Null if the log has an uncommitted release for `token`. The leader can then confirm
+   *   neither outcome, because the next leader may keep or discard that release.
+   */
   #readCommitted(name: string | null, token: LogIndex): Response | null {
     const { core, log } = this.#deps;
     if (name === null) {
-      const waiting = groupBy(this.#waiters, (waiter) => waiter.token);
-      return this.#buildResponse(log.state.leases.snapshotAt(core.commitIndex).rows, waiting);
+      const waitersByToken = groupBy(this.#waiters, (waiter) => waiter.token);
+      return this.#buildResponse(
+        log.state.leases.snapshotAt(core.commitIndex).rows,
+        waitersByToken,
+      );
     }
     const lease = this.#committedLease(name);
     const isReleasePending = isHeldBy(lease, token) && !log.state.leases.isHeld({ name, token });
     return isReleasePending ? null : this.#buildResponse([lease]);
   }
 
+  /**
+   * Builds a response that lists leases. For each held lease, adds the time since its last renewal
+   * and the number of waiting clients.
+   */
   #buildResponse(
     leases: readonly (Lease | undefined)[],
-    waiting: ReadonlyMap<LogIndex, readonly Waiter[]> = new Map(),
+    waitersByToken: ReadonlyMap<LogIndex, readonly Waiter[]> = new Map(),
   ): Response {
     const { core, clock } = this.#deps;
     const nowMs = clock.monotonicMs();
@@ -269,17 +323,20 @@ export class LeaseManager {
       if (lease === undefined) return [];
       const { holder, done, token } = lease;
       if (holder === null || done !== null) return lease;
-      const renewedMs = Math.round(nowMs - this.#lastRenewalMs(token));
+      const lastContactMs = Math.round(nowMs - this.#lastRenewalMs(token));
       return {
         ...lease,
-        live: { lastContactMs: renewedMs, waiting: waiting.get(token)?.length ?? 0 },
+        live: { lastContactMs, waiting: waitersByToken.get(token)?.length ?? 0 },
       };
     });
     return { type: "leases", rows, commitIndex: core.commitIndex };
   }
 }
 
-/** With long election timeouts the usual period would be over before another leader is elected. */
+/**
+ * Raises the TTL of an acquire request if the election timeout is long, because the lease could
+ * otherwise expire before a new leader is elected.
+ */
 function withMinimumTtl(change: LeaseChange, electionMaxMs: number): LeaseChange {
   if (change.type !== "acquire") return change;
   const minTtlMs = Math.min(Math.ceil(MIN_TTL_ELECTION_TIMEOUTS * electionMaxMs), MAX_TTL_MS);

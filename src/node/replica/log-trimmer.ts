@@ -1,9 +1,12 @@
-/** What is kept of the log. An operator types a rule once; it is a record, so every later leader
- *  obeys it, and newcomers too. What it no longer keeps a leader lets go by another record, which
- *  names the first entry that stays.
+/**
+ * Decides on the leader when to trim the log, that is, to delete its oldest entries (§7).
  *
- *      retention 30GB ──> rule, committed ──once a second: anything too large or too old?─┐
- *      trim --before 5000 ────────────────────────────────────────────────────────────────┴─> trim
+ *     raft retention 30GB --> retention entry --> checked once a second --+
+ *     raft trim --before 5000 --------------------------------------------+--> trim entry
+ *
+ * The retention policy is itself an entry, so new members and later leaders follow it too. To trim,
+ * `LogTrimmer` appends a trim entry with the first index to retain. Each member deletes its own
+ * segments once that entry is committed and durable (storage/log/writer.ts).
  */
 
 import type { RetentionPolicy, LogIndex, MonotonicMs, WallMs } from "../../base/types.ts";
@@ -30,12 +33,12 @@ export interface LogTrimmerDependencies {
   readonly append: AppendInternal;
 }
 
-/** All of it is for the leader to ask. */
+/** Appends trim entries on request or as the retention policy requires. Only the leader uses it. */
 export class LogTrimmer {
   readonly #deps: LogTrimmerDependencies;
   readonly #searches: AgeLimitSearches;
   #nextStepMs: MonotonicMs = 0;
-  /** Whether expired entries wait until the clock has been steady for long enough. */
+  /** Whether the trimming of expired entries is delayed because the clock was set recently. */
   #isDelayed = false;
 
   constructor(deps: LogTrimmerDependencies) {
@@ -43,10 +46,14 @@ export class LogTrimmer {
     this.#searches = new AgeLimitSearches(deps.log);
   }
 
-  /** An operator's wish. A copy of an earlier one is answered as that one is. */
+  /**
+   * Handles a request to set the retention policy or to trim the log. A retry gets the same
+   * response as the original request, and appends nothing new.
+   */
   handleRequest(request: RetentionRequest): PendingResponse {
     const { log, clusterClock } = this.#deps;
-    // Until then nobody knows which of the inherited records stay.
+    // A new leader does not know whether its entries from earlier terms will be committed until it
+    // has committed an entry of its own term (§5.4.2).
     if (!this.#hasCommittedInTerm()) return immediateRejection("busy", NO_COMMIT_IN_TERM_TEXT);
     if (request.type === "trim") return this.#handleTrimRequest(request.firstEntry);
     const { replacesIndex, policy } = request;
@@ -74,7 +81,7 @@ export class LogTrimmer {
     return { index: Math.max(policyChange.index, trim.index), response: trim.response };
   }
 
-  /** Lets go of what the rule no longer keeps. Call once a second. */
+  /** Trims the entries that the retention policy no longer retains. Call once a second. */
   applyRetentionPolicy(nowMs: MonotonicMs): void {
     const { core, log, clusterClock } = this.#deps;
     const { index, policy } = log.state.summary.retention;
@@ -88,7 +95,7 @@ export class LogTrimmer {
     this.#trimBefore(firstEntry);
   }
 
-  /** Returns when `tick` is due. */
+  /** Returns the time at which `tick` is next due, or Infinity if no search is in progress. */
   nextDeadlineMs(): MonotonicMs {
     return this.#searches.isBusy ? this.#nextStepMs : Infinity;
   }
@@ -99,14 +106,17 @@ export class LogTrimmer {
     this.#searches.step();
   }
 
-  /** The reasons why this leader does not delete entries by age. */
+  /** The diagnostics that explain why this leader is not trimming entries by age. */
   get facts(): readonly Fact[] {
     if (this.lacksAgreedTime) return [{ type: "clocks apart" }];
     const { policy } = this.#deps.log.state.summary.retention;
     return this.#isDelayed ? [{ type: "retention delayed", policy }] : [];
   }
 
-  /** True while entries should go by their age, and do not, for nobody knows what time it is. */
+  /**
+   * Whether the retention policy has an age limit that cannot be applied, because no quorum of the
+   * voters agrees on the time.
+   */
   get lacksAgreedTime(): boolean {
     const { log, clusterClock } = this.#deps;
     return (
@@ -114,8 +124,10 @@ export class LogTrimmer {
     );
   }
 
-  /** Returns the first index that a policy retains, or null while that is being determined. If
-   *  `wallMs` is null, only the size limit applies. */
+  /**
+   * Returns the first index that a retention policy retains, or null while the search for expired
+   * entries is in progress. If `wallMs` is null, only the size limit applies.
+   */
   #firstRetained(policy: RetentionPolicy, wallMs: WallMs | null): LogIndex | null {
     const { core, log } = this.#deps;
     const bySize = Math.max(firstRetainedBySegment(policy, log, core, null), log.firstEntry);
@@ -126,9 +138,11 @@ export class LogTrimmer {
     return byAge === null ? null : Math.max(bySize, byAge);
   }
 
-  /** Returns false if the segments before an index store only a few internal records. Deleting
-   *  them takes a trim record and a segment that expire in turn, so an idle log would never stop
-   *  writing. */
+  /**
+   * Returns false if the segments before `firstEntry` contain only a few internal entries. Each
+   * trim creates an entry and a segment that later expire too, so an idle log would never stop
+   * writing.
+   */
   #isWorthTrimming(firstEntry: LogIndex): boolean {
     const expired = this.#deps.log.closedSegments.filter(
       (segment) => segment.lastIndex < firstEntry,
@@ -139,8 +153,11 @@ export class LogTrimmer {
     );
   }
 
-  /** Lowers a segment boundary to the offset of any consumer that has processed every user entry
-   *  before it. That consumer would otherwise fail at its next start, having missed nothing. */
+  /**
+   * Moves a trim point back so that it does not pass the saved offset of a consumer that has
+   * already processed every client entry before that point. The consumer would otherwise fail at
+   * its next start, although it has missed nothing.
+   */
   #retainForConsumers(firstEntry: LogIndex): LogIndex {
     const { closedSegments } = this.#deps.log;
     const leases = this.#deps.log.state.leases;
@@ -160,17 +177,22 @@ export class LogTrimmer {
   #handleTrimRequest(firstEntry: LogIndex): PendingResponse {
     const { core } = this.#deps;
     if (firstEntry > core.commitIndex) {
-      // Lowered instead, it would let go more with each copy.
+      // Reject the index instead of lowering it to the commit index, because each retry of the
+      // request would then trim more entries.
       const text = `cannot trim before index ${firstEntry} because the last committed index is ${core.commitIndex}`;
       return immediateRejection("bad request", text);
     }
     return this.#trimBefore(firstEntry);
   }
 
+  /**
+   * Appends a trim entry that deletes the entries before `firstEntry`, unless they are already
+   * trimmed.
+   */
   #trimBefore(firstEntry: LogIndex): PendingResponse {
     const { log } = this.#deps;
     const { trim } = log.state.summary;
-    // A restored log may begin later than any of its trim records says.
+    // A log that was restored from a backup may start later than its last trim entry specifies.
     const trimmedTo = Math.max(trim.firstEntry, log.firstEntry);
     const response = { type: "retained", firstEntry: Math.max(firstEntry, trimmedTo) } as const;
     if (firstEntry <= trimmedTo) return { index: trim.index, response };
@@ -182,7 +204,10 @@ export class LogTrimmer {
     return index === null ? immediateRejection("busy") : { index, response };
   }
 
-  /** Everything that this leader inherited is committed. */
+  /**
+   * Reports whether this leader has committed an entry in its term, which also commits all entries
+   * from earlier terms (§5.4.2).
+   */
   #hasCommittedInTerm(): boolean {
     const { core } = this.#deps;
     return core.termAt(core.commitIndex) === core.term;
@@ -197,10 +222,16 @@ const MAX_RECORDS_RETAINED_FOR_CONSUMER = 10_000;
 const MIN_INTERNAL_TRIM_BYTES = 65_536;
 const NO_COMMIT_IN_TERM_TEXT = "the new leader has not yet committed an entry in its term";
 
-/** The first entry that a rule keeps. Whole segments go, the oldest first: while so many bytes of
- *  records are left without them, or while all in them is too old. What goes is committed, and one
- *  entry that is stays, unless the segment still stores deleted entries. If `wallMs` is null, the
- *  age limit is ignored. */
+/**
+ * Returns the first index that a retention policy retains if only whole segments are deleted.
+ *
+ * Segments are deleted oldest first. A segment is deleted if the remaining records still reach the
+ * size limit, or if all its records are older than the age limit. Only committed entries are
+ * deleted. The last committed entry is retained, unless its segment is too old and still stores
+ * trimmed entries.
+ *
+ * @param wallMs - The current time, or null to ignore the age limit.
+ */
 export function firstRetainedBySegment(
   { bytes, ageMs }: RetentionPolicy,
   {

@@ -1,12 +1,14 @@
-/** Linearizable reads and long polls (thesis §6.4).
+/**
+ * Serves linearizable reads, stale reads and long polls (§8, thesis §6.4). A read has three steps:
  *
- *      asked ──linearizable──> index known ──commitIndex >= index──> answered
- *        └──────stale─────────────────────────────────────────────────^
- *      answered empty and willing to wait ──something committed or time over──> answered
+ *     1. Obtain a read index. The leader confirms its commit index with a quorum after the read has
+ *        arrived. A follower asks the leader to do so. A stale read uses the local commit index.
+ *     2. Wait until the local commit index reaches the read index.
+ *     3. Respond with committed records. If there are none yet, a long poll first waits for a commit
+ *        or for its timeout.
  *
- *  At the leader the index comes from a ReadIndex round sent after the read arrived; elsewhere this
- *  node asks the leader for one. Nothing at or below an index is shown before it is committed
- *  here. */
+ * A response never contains an entry that this node does not know to be committed.
+ */
 
 import { buggify } from "../../base/buggify.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
@@ -20,33 +22,44 @@ import type { ResponseHandler, OutgoingRequests } from "../outgoing-requests.ts"
 import type { Peers } from "../peers.ts";
 import { type Respond, rejection } from "../responses.ts";
 
-/** Reads waiting at once; more are refused as "busy". */
+/** The number of pending reads at which the node rejects further reads as "busy". */
 const MAX_PENDING_READS = 10_000;
-/** One answer; longer ranges are asked for again. */
+/** The size limit for the records in one read response. The client requests the rest separately. */
 const MAX_RESPONSE_BYTES = 1 << 20;
-/** A long poll is held no longer, whatever was asked. */
+/** The longest time for which a read waits for new entries, even if the client asks for more. */
 const MAX_LONG_POLL_MS = 30_000;
-/** A read that waits for its index is given up after this and asked again by the client. */
+/**
+ * The time for which a read may wait for its read index and its records. The node then rejects the
+ * read, and the client retries.
+ */
 const READ_TIMEOUT_MS = 2_000;
-/** ... and sooner where the leader does not answer. */
+/** The time for which a follower waits for the leader to respond with a read index. */
 const LEADER_TIMEOUT_MS = 1_000;
-/** Answered in one turn: many readers that ask at once would hold the loop for longer than an
- *  election timeout. */
+/**
+ * The amount of read data after which the node postpones reads to the next loop iteration. Many
+ * simultaneous reads could otherwise block the event loop for longer than an election timeout.
+ */
 const MAX_BYTES_PER_ITERATION = 1 << 20;
-/** Finding a small record on disk costs about as much as reading this many bytes. */
+/** The cost of finding a small record on disk, expressed as an equivalent number of bytes read. */
 const SEEK_COST_BYTES = 16 << 10;
-/** What waits for a later turn, or for an old record that the log still looks for, is tried again
- *  after this. */
+/**
+ * The delay before the node retries a read that exceeded the iteration's byte limit, or whose
+ * record the log is still locating on disk.
+ */
 const RETRY_DELAY_MS = 1;
 
+/** A read that this node has accepted and not yet responded to. */
 interface PendingRead {
   readonly respond: Respond;
-  /** null: the asker wants the read index itself. */
+  /** The client's read request, or null if the caller needs only the read index. */
   readonly request: ReadRequest | null;
-  /** Unknown until the round (or the leader) has answered. */
+  /**
+   * The read index, which must be committed locally before the read is served. Null until known.
+   */
   index: LogIndex | null;
+  /** The time after which the node may reject a read that it still cannot serve. */
   readonly deadlineMs: MonotonicMs;
-  /** When a long poll answers empty, or what waits for a later turn is tried again. */
+  /** The time at which a long poll returns no entries, or at which a postponed read is retried. */
   pollUntilMs: MonotonicMs;
 }
 
@@ -58,8 +71,11 @@ export interface ReadQueueDependencies {
   readonly outgoing: Pick<OutgoingRequests, "send">;
 }
 
+/** Keeps each read until this node can serve it with the requested consistency. */
 export class ReadQueue {
-  /** When this node last heard from a leader of its term; null: never in this process. */
+  /**
+   * The time of the last message from a current leader, or null if this process has received none.
+   */
   lastLeaderContactMs: MonotonicMs | null = null;
   readonly #deps: ReadQueueDependencies;
   readonly #pending = new Map<number, PendingRead>();
@@ -70,13 +86,16 @@ export class ReadQueue {
     this.#deps = deps;
   }
 
-  /** Call at the beginning of every turn. */
+  /** Resets the count of bytes read. Call at the start of every iteration of the event loop. */
   beginIteration(): void {
     this.#iterationBytes = 0;
   }
 
-  /** Takes a read, or (request null) another node's wish for a read index. Answers now or later,
-   *  once. */
+  /**
+   * Handles a read request, and calls `respond` once, either immediately or later.
+   *
+   * @param request - The read, or null to obtain only a read index. Only the leader accepts null.
+   */
   handleRequest(request: ReadRequest | null, respond: Respond, nowMs: MonotonicMs): void {
     if (this.#pending.size >= MAX_PENDING_READS || buggify("busy read"))
       return respond(rejection("busy", "the node has too many pending reads"));
@@ -95,8 +114,11 @@ export class ReadQueue {
     if (pending.index !== null) this.#maybeRespond(id, pending, nowMs);
   }
 
-  /** Accepts a linearizable read of single entries. It waits and fails like a read of the first
-   *  one; of the others, the response has as many as this turn allows. */
+  /**
+   * Handles a linearizable read of the entries at the given indexes. The request waits and fails
+   * like a read of the first index. The response includes as many of the other entries as the byte
+   * limit of the current loop iteration allows.
+   */
   handleEntriesRequest(indexes: readonly LogIndex[], respond: Respond, nowMs: MonotonicMs): void {
     const [from] = indexes;
     if (from === undefined)
@@ -115,8 +137,10 @@ export class ReadQueue {
     );
   }
 
-  /** Accepts a read of the session table. Like a linearizable read of the log, it waits until this
-   *  node has every entry that was committed before the request. */
+  /**
+   * Handles a read of the session table. Like a linearizable read of the log, the request waits
+   * until this node has every entry that was committed before the request arrived.
+   */
   handleSessionsRequest(respond: Respond, nowMs: MonotonicMs): void {
     const onResponse: Respond = (response) =>
       respond(
@@ -133,7 +157,12 @@ export class ReadQueue {
     );
   }
 
-  /** Returns the payloads for a prefix of `indexes`, given the record that holds the first. */
+  /**
+   * Returns the payloads for as many leading `indexes` as can be read now. A payload is null if its
+   * index has no committed client entry.
+   *
+   * @param firstRecord - The record that contains the first of the indexes.
+   */
   #readPayloads(indexes: readonly LogIndex[], firstRecord: Uint8Array): (Uint8Array | null)[] {
     const { core, log } = this.#deps;
     const payloads = userPayloadsAt(firstRecord, indexes);
@@ -151,13 +180,19 @@ export class ReadQueue {
     return payloads;
   }
 
-  /** Another node leads. What waits for an index from the one before, which may be dead, asks
-   *  again. */
+  /**
+   * Requests the missing read indexes again after a leader change, because the previous leader may
+   * never respond.
+   */
   handleLeaderChange(nowMs: MonotonicMs): void {
     for (const [id, { index, request }] of this.#pending)
       if (index === null) this.#requestReadIndex(id, request, nowMs);
   }
 
+  /**
+   * Requests a read index from the Raft core or from the leader. Returns false if neither is
+   * possible.
+   */
   #requestReadIndex(id: number, request: ReadRequest | null, nowMs: MonotonicMs): boolean {
     const { core, peers, outgoing } = this.#deps;
     if (core.role === "leader") return core.readIndex(id, nowMs);
@@ -168,7 +203,11 @@ export class ReadQueue {
     return outgoing.send(leader, { type: "readIndex" }, onResponse, nowMs + LEADER_TIMEOUT_MS);
   }
 
-  /** The round or the leader has answered; null: it could not. */
+  /**
+   * Continues a pending read after the Raft core or the leader has returned its read index.
+   *
+   * @param index - The read index, or null if the leadership could not be confirmed.
+   */
   handleReadIndex(id: number, index: LogIndex | null, nowMs: MonotonicMs): void {
     const pending = this.#pending.get(id);
     if (pending === undefined || pending.index !== null) return;
@@ -182,7 +221,10 @@ export class ReadQueue {
     this.#maybeRespond(id, pending, nowMs);
   }
 
-  /** Call when commitIndex rose and at nextDeadlineMs. */
+  /**
+   * Serves the pending reads that are ready, and rejects those that have timed out. Call this
+   * method when the commit index advances and at `nextDeadlineMs`.
+   */
   processPending(nowMs: MonotonicMs): void {
     for (const [id, pending] of this.#pending) {
       if (pending.index !== null) this.#maybeRespond(id, pending, nowMs);
@@ -193,6 +235,7 @@ export class ReadQueue {
     }
   }
 
+  /** Returns the earliest time at which a pending read times out or must be retried. */
   nextDeadlineMs(): MonotonicMs {
     let earliestMs = Infinity;
     const { commitIndex } = this.#deps.core;
@@ -206,6 +249,7 @@ export class ReadQueue {
     return earliestMs;
   }
 
+  /** Serves or rejects a read whose read index is known, unless the read has to wait longer. */
   #maybeRespond(id: number, pending: PendingRead, nowMs: MonotonicMs): void {
     const { core } = this.#deps;
     const index = pending.index ?? Infinity;
@@ -237,7 +281,9 @@ export class ReadQueue {
     pending.respond(response);
   }
 
-  /** Null: the log still looks for them. */
+  /**
+   * Builds the response to a read. Returns null if the log is still locating the records on disk.
+   */
   #readRecords({ from, maxBytes }: ReadRequest, nowMs: MonotonicMs): Response | null {
     const { core, log } = this.#deps;
     const commitIndex = core.commitIndex;
@@ -267,15 +313,20 @@ export class ReadQueue {
     };
   }
 
-  /** Since this node last heard from a leader, ms; 0 on the leader; null: never. */
+  /**
+   * Returns the time since this node last received a message from a leader. Returns 0 on the
+   * leader, and null if no such message has arrived.
+   */
   #staleMs(nowMs: MonotonicMs): number | null {
     if (this.#deps.core.role === "leader") return 0;
     return this.lastLeaderContactMs === null ? null : nowMs - this.lastLeaderContactMs;
   }
 }
 
-/** Returns the payloads for the leading `indexes` that `record` holds, or `[null]` if it has no
- *  user entry at the first one. */
+/**
+ * Returns the payloads for the leading `indexes` that `record` contains, or `[null]` if the record
+ * has no client entry at the first index.
+ */
 function userPayloadsAt(record: Uint8Array, indexes: readonly LogIndex[]): (Uint8Array | null)[] {
   const header = readRecordHeader(record, 0);
   if (typeof header === "string" || header.kind !== RECORD_KIND.user) return [null];
@@ -287,7 +338,7 @@ function userPayloadsAt(record: Uint8Array, indexes: readonly LogIndex[]): (Uint
   return payloads.length > 0 ? payloads : [null];
 }
 
-/** The leading records that are committed as a whole; mostly all are. */
+/** Removes the records that are not fully committed from the end of a log read. */
 function committedPrefix(
   read: LogRead,
   commitIndex: LogIndex,

@@ -1,4 +1,10 @@
-/** Damage is noticed and repaired with the help of the other members. */
+/**
+ * Fetches intact copies of corrupt records from the other members, and serves their repair
+ * requests.
+ *
+ * Any member can supply the records. The log store (storage/log/repair.ts) accepts them only if
+ * their chained checksums fit the local records before and after the corrupt range.
+ */
 
 import { buggify } from "../../base/buggify.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
@@ -7,13 +13,15 @@ import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { Connection } from "../../transport/types.ts";
 
-/** One question a second: damage is rare and repair is not in a hurry. */
+/**
+ * The interval between repair requests that make no progress. Corruption is rare, and its repair is
+ * not urgent.
+ */
 const REQUEST_INTERVAL_MS = 1_000;
-/** One answer; the rest is asked for again. */
+/** The size limit for the records in one repair response. The peer requests the rest separately. */
 const MAX_RESPONSE_BYTES = 1 << 20;
 
-/** Asks the other members for the records that this disk lost, one after another, and takes them
- *  only if the chain closes on both sides (the log checks that). Any member may supply them. */
+/** Builds the repair requests and responses that members exchange. The caller sends them. */
 export class PeerRepair {
   readonly #log: LogStore;
   #nextRequestMs: MonotonicMs = 0;
@@ -23,7 +31,12 @@ export class PeerRepair {
     this.#log = log;
   }
 
-  /** Whom to ask for what now, or null. `peers` are live connections to members. */
+  /**
+   * Returns a repair request for the first corrupt range and the member to send it to, or null if
+   * no request is due.
+   *
+   * @param peers - The connections to the other members, which are asked in rotation.
+   */
   nextRequest(
     peers: readonly Connection[],
     nowMs: MonotonicMs,
@@ -36,8 +49,10 @@ export class PeerRepair {
     return { connection, frame: { type: "repairRequest", from: range.from, to: range.to } };
   }
 
-  /** Records that another member asked for, as far as this log has them. Of what was let go: the
-   *  head that the log begins with. */
+  /**
+   * Builds the response to another member's repair request. If the requested records have been
+   * trimmed, the response contains the snapshot instead. Returns null if nothing can be read.
+   */
   handleRequest(frame: Extract<Frame, { type: "repairRequest" }>): Frame | null {
     const { baseIndex, firstEntry } = this.#log;
     if (frame.from <= baseIndex && baseIndex < firstEntry) {
@@ -49,7 +64,11 @@ export class PeerRepair {
     return { type: "repairResponse", firstIndex: read.firstIndex, bytes: read.bytes };
   }
 
-  /** `onRepaired`: the range that these records closed is whole again. */
+  /**
+   * Passes the records in a repair response to the log store.
+   *
+   * @param onRepaired - Called with the corrupt range once it has been repaired completely.
+   */
   handleResponse(
     frame: Extract<Frame, { type: "repairResponse" }>,
     onRepaired: (from: LogIndex, to: LogIndex) => void,
@@ -60,10 +79,12 @@ export class PeerRepair {
       this.#nextRequestMs = 0;
       onRepaired(range.from, range.to);
     });
-    // Records that brought nothing are nowhere yet, or wait for the disk: no hurry to ask again.
+    // Request more records immediately only if the repair has advanced. Otherwise the records are
+    // not available yet or are waiting for the disk, and another request would not help.
     if ((this.#log.repair.corruptRanges[0]?.from ?? 0) > range.from) this.#nextRequestMs = 0;
   }
 
+  /** Returns the time at which the next repair request is due, or Infinity if the log is intact. */
   nextDeadlineMs(): MonotonicMs {
     return this.#log.repair.corruptRanges.length === 0 ? Infinity : this.#nextRequestMs;
   }

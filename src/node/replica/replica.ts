@@ -1,5 +1,10 @@
-/** A node as a member of its cluster: the core, its log, and everybody who waits for an answer. The
- *  loop (event-loop.ts) carries out with it what the core answers. */
+/**
+ * The local replica: this node's Raft core and log, and the requests that wait for them.
+ *
+ * `Replica` creates the other components of this folder and routes input to them. The event loop
+ * (../event-loop.ts) takes the core's output and calls the methods of `Replica` to perform the
+ * writes, sends and responses. README.md lists the components.
+ */
 
 import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
@@ -63,17 +68,18 @@ import { Scrubber } from "./scrubber.ts";
 import { StallWatch } from "./stall-watch.ts";
 import { assertStoredTermMatches } from "./term-check.ts";
 
-/** How much a member holds in memory, for whoever looks on, such as a simulation. */
+/** The sizes of a replica's in-memory structures. Simulations check that they stay bounded. */
 export interface ReplicaSizes {
-  /** Requests that wait for their turn, and records that wait for commitment. */
+  /** The number of append requests that the leader is holding and has not appended yet. */
   readonly held: number;
+  /** The number of appended records that wait for a commit, plus some that recently committed. */
   readonly waiting: number;
-  /** Records in memory, bytes. */
+  /** The size of the log records that are cached in memory, in bytes. */
   readonly cacheBytes: number;
-  /** Clients remembered. */
+  /** The number of client sessions in the session table. */
   readonly sessions: number;
   readonly connections: number;
-  /** Sent by this process so far. */
+  /** The number of datagrams that this process has sent since it started. */
   readonly datagramsOut: number;
 }
 
@@ -95,14 +101,20 @@ export interface ReplicaDependencies {
   readonly emit: Emit;
 }
 
+/**
+ * Connects the Raft core to the log store, the other members and the requests of clients. A node
+ * has a replica once it has bootstrapped or joined a cluster.
+ */
 export class Replica {
   readonly core: Core;
   readonly log: LogStore;
   readonly reads: ReadQueue;
   readonly appends: AppendQueue;
   readonly scrubber: Scrubber;
-  /** The highest index that a leader is known to have committed. It exceeds this node's commit
-   *  index while the node catches up. */
+  /**
+   * The highest index that a leader is known to have committed. It exceeds this node's commit index
+   * while the node catches up.
+   */
   leaderCommitIndex: LogIndex = 0;
   readonly #deps: ReplicaDependencies;
   readonly #store: OpenedStore;
@@ -110,18 +122,21 @@ export class Replica {
   readonly #clusterClock: ClusterClock;
   readonly #trimmer: LogTrimmer;
   readonly #leases: LeaseManager;
-  /** Whoever waits for a record of the cluster itself to be committed. */
+  /**
+   * The membership, retention and lease requests that wait for their internal entry to be
+   * committed. Only membership changes have a `term`.
+   */
   #pendingChanges: (PendingResponse & { readonly respond: Respond; readonly term?: Term })[] = [];
   readonly #corruptionTracker: CorruptionTracker;
   readonly #divergenceCheck: DivergenceCheck;
   readonly #stallWatch: StallWatch;
   readonly #replication: Replication;
   readonly #groupCommit: GroupCommit;
-  /** For followers that are behind. */
+  /** The sends to lagging followers that are postponed to the end of the event loop's iteration. */
   #catchUpActions: SendAction[] = [];
   readonly #leadershipTransfer: LeadershipTransfer;
   #nextPeriodicTasksMs: MonotonicMs = 0;
-  /** A leader that has sent what this node cannot go on with, and until when it is not heeded. */
+  /** The last leader that sent corrupt records, and the time until which this node ignores it. */
   #ignoredLeader: { readonly id: NodeId; readonly untilMs: MonotonicMs } = { id: 0, untilMs: 0 };
 
   constructor(deps: ReplicaDependencies, store: OpenedStore) {
@@ -182,6 +197,7 @@ export class Replica {
     this.#stallWatch = new StallWatch(this.core);
   }
 
+  /** The current sizes of this replica's queues, caches and tables. */
   get sizes(): ReplicaSizes {
     const { endpoint } = this.#deps;
     const { datagramsOut } = endpoint.counters;
@@ -189,6 +205,7 @@ export class Replica {
     return { ...this.appends.sizes, ...this.log.sizes, connections, datagramsOut };
   }
 
+  /** Returns the earliest time at which a component of this replica has work to do. */
   nextDeadlineMs(): MonotonicMs {
     return Math.min(
       this.core.nextDeadlineMs(),
@@ -205,8 +222,15 @@ export class Replica {
     );
   }
 
-  /** A node was met, perhaps anew: what it can take at once, and how fast it may catch up. It is
-   *  told the time here, for it may lead in a moment, and its first entry has one. */
+  /**
+   * Handles a new or changed connection to another node, by telling the Raft core how much data
+   * that node can receive and how fast it may catch up.
+   *
+   * Also sends this node's wall-clock time immediately, because the other node may soon become the
+   * leader and need the time for its first entry.
+   *
+   * @param isNew - True if the connection has just been established.
+   */
   handleConnection(connection: Connection, isNew: boolean, nowMs: MonotonicMs): void {
     const { remote } = connection;
     if (remote.kind !== "node") return;
@@ -217,7 +241,11 @@ export class Replica {
     this.core.setPeerLimits(id, receiveWindowBytes, bytesPerMs);
   }
 
-  /** An operator's change of members. Answered once it is committed, or refused. */
+  /**
+   * Proposes a membership change, and responds when the change is committed or rejected.
+   *
+   * @param expectedIndex - The index of the configuration on which the client based the change.
+   */
   handleMembershipChange(
     change: MembershipChange,
     expectedIndex: LogIndex,
@@ -232,8 +260,10 @@ export class Replica {
     this.#pendingChanges.push({ index: configuration.index, term, response, respond });
   }
 
-  /** An operator's wish about what is kept of the log. Answered once it is committed, or
-   *  refused. */
+  /**
+   * Handles a request to set the retention policy or to trim the log. Responds when the change has
+   * taken effect, or immediately if the request is rejected or is a dry run.
+   */
   handleRetentionRequest(request: RetentionRequest, respond: Respond): void {
     const pending = this.#trimmer.handleRequest(request);
     const isDryRun = request.type === "retention" && request.replacesIndex === null;
@@ -241,7 +271,10 @@ export class Replica {
     else this.#respondWhenEffective(pending, respond);
   }
 
-  /** What a client wants to know of names, or to become of one. */
+  /**
+   * Handles a client's request to read, renew, wait for or change a lease. Call this method only on
+   * the leader.
+   */
   handleLeaseRequest(request: LeaseRequest, respond: Respond, nowMs: MonotonicMs): void {
     const pending = this.#leases.handleRequest(request, respond, nowMs);
     if (pending !== null) this.#respondWhenEffective(pending, respond);
@@ -252,14 +285,19 @@ export class Replica {
     else this.#pendingChanges.push({ ...pending, respond });
   }
 
-  /** Reports whether a request is committed and the entries that it deletes can no longer be read
-   *  on this node. */
+  /**
+   * Reports whether the entry of a request is committed and, for a trim, whether this node has also
+   * stopped serving the trimmed entries.
+   */
   #hasTakenEffect({ index, response }: PendingResponse): boolean {
     const firstEntry = response.type === "retained" ? response.firstEntry : 0;
     return index <= this.core.commitIndex && firstEntry <= this.log.firstEntry;
   }
 
-  /** A frame of a met node. Requests and responses are not the member's. */
+  /**
+   * Passes a frame from another node to the component that handles its type. Ignores client
+   * requests and responses, which the node handles outside the replica.
+   */
   handleFrame(from: Connection, peer: NodeIdentity, frame: Frame, nowMs: MonotonicMs): void {
     switch (frame.type) {
       case "raft":
@@ -294,19 +332,22 @@ export class Replica {
     const isFromLeader = LEADER_MESSAGE_TYPES.has(message.type);
     if (isFromLeader && peer.id === this.#ignoredLeader.id && nowMs < this.#ignoredLeader.untilMs)
       return;
-    // The trim that caused a snapshot is itself a committed entry after that snapshot.
+    // The leader's commit index is past the snapshot, because the trim entry that made the snapshot
+    // necessary is committed and comes after it.
     if (message.type === "installSnapshot") this.#recordLeaderCommit(message.lastIncludedIndex + 1);
     if (message.type === "append") {
       this.#recordLeaderCommit(message.leaderCommit);
       const corruption = this.#replication.handleAppendEntries(peer, frame, message, nowMs);
       if (corruption !== null) {
-        // A majority that cannot take it elects another one meanwhile.
+        // Ignore this leader for two election timeouts. If a quorum receives corrupt records from
+        // this leader, the quorum elects another leader during that time.
         const { electionMaxMs } = this.#deps.timings;
         this.#ignoredLeader = { id: peer.id, untilMs: nowMs + 2 * electionMaxMs };
         return this.#reportInvalidMessage(peer.id, "an AppendEntries request", corruption);
       }
     } else {
-      // A snapshot replaces the log, too, unless the log holds its last entry.
+      // Check the stored term first, because the snapshot replaces the whole log unless the log
+      // contains the snapshot's last entry with the same term.
       if (message.type === "installSnapshot")
         assertStoredTermMatches(this.core, this.log, message.lastIncludedIndex);
       const action = this.core.step(peer, message, nowMs);
@@ -327,7 +368,10 @@ export class Replica {
     this.#deps.emit({ type: "notice", topic: "message rejected", text });
   }
 
-  /** What is due by now: elections and heartbeats, requests and reads that have waited too long. */
+  /**
+   * Runs all timers that are due, such as elections, heartbeats, request timeouts and lease expiry.
+   * The event loop calls this method at the start of every iteration.
+   */
   tick(nowMs: MonotonicMs): void {
     this.reads.beginIteration();
     this.core.reportLogTrimmed(this.log.baseIndex, this.log.baseTerm);
@@ -351,8 +395,11 @@ export class Replica {
     if (nowMs >= this.#nextPeriodicTasksMs) this.#runPeriodicTasks(nowMs);
   }
 
-  /** Members tell each other of their machines, for each may lead next; a leader lets go of what is
-   *  not kept any more, and compares its log with those of its followers. */
+  /**
+   * Runs the work that is due once a second. Every member reports its clock and disk space to the
+   * others, because any of them may become the leader. The leader also applies the retention policy
+   * and compares its log with those of its followers.
+   */
   #runPeriodicTasks(nowMs: MonotonicMs): void {
     this.#nextPeriodicTasksMs = nowMs + PERIODIC_TASKS_INTERVAL_MS;
     this.#clusterClock.update(nowMs);
@@ -374,8 +421,10 @@ export class Replica {
     return { type: "resourceReport", wallMs: this.#deps.clock.wallMs(), fullAtBytes };
   }
 
-  /** Trims the log if the retention policy requires it, and reports the trim once it is
-   *  committed. */
+  /**
+   * Trims the log if the retention policy requires it, and emits a "trimmed" event once the trim
+   * has taken effect.
+   */
   #applyRetention(nowMs: MonotonicMs): void {
     const previousTrimIndex = this.log.state.summary.trim.index;
     this.#trimmer.applyRetentionPolicy(nowMs);
@@ -389,24 +438,26 @@ export class Replica {
     );
   }
 
-  /** What this release has brought is written once all members are here and know it. Until then
-   *  each can go back to the release before. */
+  /**
+   * Appends an entry that enables this release's log format, once all members are connected and
+   * support that format. Until then, every member can be downgraded to the previous release.
+   */
   #maybeRaiseFormat(nowMs: MonotonicMs): void {
     if (this.log.state.summary.format >= CURRENT_FORMAT) return;
     const { self, peers } = this.#deps;
     const isReady = this.core.configuration.members.every(({ id, incarnation }) => {
-      const handleConnection = peers.connectionTo(id, incarnation);
+      const connection = peers.connectionTo(id, incarnation);
       if (
-        handleConnection?.remote.kind !== "node" ||
-        nowMs - handleConnection.lastContactMs > PERIODIC_TASKS_INTERVAL_MS
+        connection?.remote.kind !== "node" ||
+        nowMs - connection.lastContactMs > RECENT_CONTACT_MS
       )
         return id === self.id;
-      return versionToFormat(handleConnection.remote.hello.version) >= CURRENT_FORMAT;
+      return versionToFormat(connection.remote.hello.version) >= CURRENT_FORMAT;
     });
     if (isReady) this.proposeInternalEntry(RECORD_KIND.format, encodeFormat(CURRENT_FORMAT));
   }
 
-  /** What people should know of this member's disk and clock. */
+  /** The diagnostics that tell the operator about corruption and about delayed retention. */
   get facts(): readonly Fact[] {
     const facts: Fact[] = this.core.role === "leader" ? [...this.#trimmer.facts] : [];
     return [...facts, ...this.#corruptionTracker.facts];
@@ -417,8 +468,10 @@ export class Replica {
     return this.#corruptionTracker.metrics;
   }
 
-  /** Reports the conditions that keep this member, or its followers, from counting toward fault
-   *  tolerance. */
+  /**
+   * Reports the conditions that keep this member, or its followers, from counting toward fault
+   * tolerance.
+   */
   health(nowMs: MonotonicMs): NodeHealth {
     const { core, log } = this;
     return {
@@ -432,7 +485,7 @@ export class Replica {
     };
   }
 
-  /** Term and vote start towards the disk. */
+  /** Starts writing the term and vote to disk, and tells the Raft core when they are durable. */
   writeHardState({ writeId, hardState }: NonNullable<Ready["hardState"]>): void {
     const { clock, scheduler } = this.#deps;
     this.#store.hardStateStore.write(hardState, () => {
@@ -441,8 +494,13 @@ export class Replica {
     });
   }
 
-  /** Appends a record of the cluster itself, such as a trim, that is no change of members. Gives
-   *  its index; null: this node does not lead, or takes nothing now. */
+  /**
+   * Proposes and appends an internal entry, such as a trim or a lease change. Membership changes
+   * use `handleMembershipChange` instead.
+   *
+   * @returns The index of the entry, or null if this node is not the leader or cannot accept an
+   *   entry now.
+   */
   proposeInternalEntry(kind: RecordKind, payload: Uint8Array): LogIndex | null {
     const proposed = this.core.propose(1, PAYLOADS_OFFSET + payload.length);
     if (!proposed.ok) return null;
@@ -450,30 +508,41 @@ export class Replica {
     return proposed.firstIndex;
   }
 
-  /** A record that the core has made: the first of a leader, or other members. */
+  /**
+   * Stores an entry that the Raft core has created: a new leader's no-op or a new configuration.
+   */
   appendInternalEntry({ index, term, members }: InternalEntry): void {
     if (members === null) this.#appendInternalRecord(RECORD_KIND.noop, index, term, EMPTY);
     else this.#appendInternalRecord(RECORD_KIND.configuration, index, term, encodeMembers(members));
   }
 
+  /**
+   * Queues a message from the Raft core for sending. Drops the message if the recipient is not
+   * connected.
+   */
   send({ to, replyTo, message }: OutgoingMessage): void {
     const connection =
       replyTo === null ? this.#connectionTo(to) : this.#connectionToProcess(replyTo);
     this.#send(connection, { type: "raft", message });
   }
 
-  /** Entries for a follower. Old ones wait until everything else has left. */
+  /**
+   * Sends a follower the entries that the Raft core has selected. Postpones entries that are
+   * already committed until `sendCatchUp`, because they are less urgent.
+   */
   sendEntries(action: SendAction, nowMs: MonotonicMs): void {
     if (isCatchUp(action)) this.#catchUpActions.push(action);
     else this.#sendAppendEntries(action, nowMs);
   }
 
-  /** The head of this log, for a follower that is further behind than the log reaches. */
+  /**
+   * Sends the snapshot to a follower that needs entries that this leader has already trimmed (§7).
+   */
   sendSnapshot({ to, term, round }: Ready["snapshots"][number]): void {
     const connection = this.#connectionTo(to);
     const lastIndex = this.log.baseIndex;
     const lastTerm = this.core.termAt(lastIndex);
-    // The core orders it again.
+    // Skip the snapshot if it cannot be sent now. The Raft core asks for it again later.
     if (connection === undefined || lastTerm === undefined || this.log.isInstalling) return;
     const bytes = this.log.readSnapshot();
     if (bytes === null) return;
@@ -488,7 +557,10 @@ export class Replica {
     this.#send(connection, { type: "raft", message, bytes });
   }
 
-  /** The core has taken or lost the lead, or follows another leader. */
+  /**
+   * Updates the pending requests after this node's role or the cluster's leader has changed.
+   * Ignores all other events of the Raft core.
+   */
   handleCoreEvent(event: CoreEvent, nowMs: MonotonicMs): void {
     if (event.type === "role")
       this.#leases.handleRoleChange(event.role === "leader" ? nowMs : null);
@@ -505,7 +577,9 @@ export class Replica {
     if (event.type === "leader" && event.leader !== null) this.reads.handleLeaderChange(nowMs);
   }
 
-  /** Whoever waited for an entry up to there is answered. */
+  /**
+   * Handles a new commit index, by responding to the appends, changes and reads that waited for it.
+   */
   handleCommit(commitIndex: LogIndex, nowMs: MonotonicMs): void {
     this.log.markCommitted(commitIndex);
     this.appends.handleCommit(commitIndex, nowMs);
@@ -513,8 +587,11 @@ export class Replica {
     this.reads.processPending(nowMs);
   }
 
-  /** Everything appended starts towards the disk, unless a write is in flight or what is committed
-   *  already waits for more (GroupCommit). */
+  /**
+   * Starts writing all newly appended records to disk, and tells the Raft core when they are
+   * durable. Does nothing if a write is in flight, or if `GroupCommit` is waiting for a larger
+   * batch.
+   */
   writeRecords(nowMs: MonotonicMs): void {
     if (this.#groupCommit.shouldDelayWrite(this.core, this.log, nowMs)) return;
     const { clock, scheduler } = this.#deps;
@@ -527,12 +604,16 @@ export class Replica {
     );
   }
 
-  /** True while followers wait for old entries. */
+  /** Whether any sends to lagging followers are waiting for `sendCatchUp`. */
   get hasPendingCatchUp(): boolean {
     return this.#catchUpActions.length > 0;
   }
 
-  /** Old entries for followers that are behind. Returns their bytes. */
+  /**
+   * Sends lagging followers the committed entries that `sendEntries` has postponed.
+   *
+   * @returns The number of record bytes that were read for sending.
+   */
   sendCatchUp(nowMs: MonotonicMs): number {
     const actions = this.#catchUpActions;
     this.#catchUpActions = [];
@@ -548,14 +629,17 @@ export class Replica {
   }
 
   #respondToEffectiveChanges(): void {
-    // After a change of role the same indexes may hold other records; `handleLeaderChange` responds.
+    // If this node has lost leadership, other entries may now have the pending indexes.
+    // `handleCoreEvent` responds to the pending requests in that case.
     if (this.core.role !== "leader") return;
     const effective = this.#pendingChanges.filter((pending) => this.#hasTakenEffect(pending));
     this.#pendingChanges = this.#pendingChanges.filter((pending) => !this.#hasTakenEffect(pending));
     for (const { respond, response } of effective) respond(response);
   }
 
-  /** A record that no client sent. The core has counted it already. */
+  /**
+   * Encodes and appends the record of an internal entry whose index the core has already assigned.
+   */
   #appendInternalRecord(
     kind: RecordKind,
     firstIndex: LogIndex,
@@ -563,22 +647,29 @@ export class Replica {
     payload: Uint8Array,
   ): void {
     const { lastIndex, lastChecksum } = this.log;
-    assert(firstIndex === lastIndex + 1, `own record at ${firstIndex} after ${lastIndex}`);
+    assert(
+      firstIndex === lastIndex + 1,
+      `internal entry ${firstIndex} does not follow the last index ${lastIndex}`,
+    );
     const timeMs = this.#clusterClock.timeMs();
     const fields = { firstIndex, term, kind, timeMs, clientId: NO_CLIENT, firstSequence: 0 };
     this.log.append(encodeRecord(fields, encodePayloads([payload]), lastChecksum));
   }
 
-  /** A member is its (id, incarnation): another process of that id gets nothing that was meant for
-   *  it. */
+  /**
+   * Returns the connection to a member. The incarnation (data directory ID) must match the
+   * configuration, so that another node with the same node ID never receives the member's messages.
+   */
   #connectionTo(id: NodeId): Connection | undefined {
     const configured = this.core.configuration.members.find((member) => member.id === id);
     if (configured === undefined) return undefined;
     return this.#deps.peers.connectionTo(id, configured.incarnation);
   }
 
-  /** Who asked may not be in this node's configuration (yet): a member that was replaced while this
-   *  one was away. */
+  /**
+   * Returns the connection to the process that sent a Raft request. The sender may not be in this
+   * node's configuration yet, for example if it replaced a member while this node was down.
+   */
   #connectionToProcess({ id, bootId }: NodeIdentity): Connection | undefined {
     return this.#deps.endpoint.nodeConnection(id, (identity) => identity.bootId === bootId);
   }
@@ -586,13 +677,17 @@ export class Replica {
 
 const EMPTY = new Uint8Array(0);
 const PERIODIC_TASKS_INTERVAL_MS = 1_000;
+/** The time since the last contact within which a member counts as connected for a format change. */
+const RECENT_CONTACT_MS = 1_000;
 
+/** The rejection code for each reason why the Raft core can reject a membership change. */
 const MEMBERSHIP_REJECTION_CODES = {
   "not leader": "not leader",
   retryable: "configuration changed",
   invalid: "bad request",
 } as const;
 
+/** The types of the Raft messages by which a leader maintains its followers. */
 const LEADER_MESSAGE_TYPES: ReadonlySet<RaftMessage["type"]> = new Set([
   "append",
   "heartbeat",

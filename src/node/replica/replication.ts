@@ -1,7 +1,10 @@
-/** Bytes for the core: turns its send orders into append frames, and append frames into steps.
+/**
+ * Moves records between the log and AppendEntries messages (§5.3).
  *
- *  The core never sees payloads. Here its outlines meet the records: a leader reads what it was
- *  ordered to send, a follower verifies the chain, asks the core what to keep, and keeps that. */
+ * The Raft core sees only the metadata of records, never their payloads. On the leader, this file
+ * reads and sends the records that the core selects. On a follower, it verifies the checksums of
+ * the received records, lets the core decide, and then truncates and appends as the core instructs.
+ */
 
 import { buggify } from "../../base/buggify.ts";
 import type { Address } from "../../base/hosts.ts";
@@ -19,18 +22,20 @@ import { DEFAULT_LIMITS } from "../types.ts";
 import { CATCH_UP_APPEND_BYTES, isCatchUp } from "./catch-up.ts";
 import { assertStoredTermMatches, assertTermMatches } from "./term-check.ts";
 
-/** Room in a datagram for header, tag, timestamps and the append's own fields. */
+/** The space in a datagram for its header, authentication tag, timestamps and message fields. */
 const APPEND_OVERHEAD_BYTES = 160;
 
 type RaftFrame = Extract<Frame, { type: "raft" }>;
 
+/** The maximum number of out-of-order AppendEntries messages that a follower buffers. */
 const MAX_EARLY_APPENDS = 4_096;
 
-/** One that came before those it follows, and the last entry that it brings. */
+/** An AppendEntries message that arrived before the messages that precede it in the log. */
 interface EarlyAppend {
   readonly from: NodeIdentity;
   readonly frame: RaftFrame;
   readonly message: AppendEntries;
+  /** The index of the last entry in the message. */
   readonly lastIndex: LogIndex;
 }
 
@@ -43,11 +48,14 @@ export interface ReplicationDependencies {
   readonly maxDatagramBytes: (address: Address) => number;
 }
 
+/** Sends AppendEntries messages on the leader, and applies them to the log on a follower. */
 export class Replication {
   readonly #deps: ReplicationDependencies;
-  /** Appends that wait for those before them, by prevIndex. The core has refused them, so the
-   *  leader knows what is missing, and that these arrived. Taking one again later is what a network
-   *  does that delivers twice: it needs no other proof. */
+  /**
+   * The AppendEntries messages that arrived out of order, by `prevLogIndex`. The Raft core has
+   * rejected them, so the leader knows which entries are missing. Processing a message again later
+   * is safe, because the network could also deliver it twice.
+   */
   readonly #early = new Map<LogIndex, EarlyAppend>();
   #earlyTerm: Term = 0;
   #earlyBytes = 0;
@@ -56,9 +64,14 @@ export class Replication {
     this.#deps = deps;
   }
 
-  /** Reads the records of one order and queues them as one frame. Reports to the core what went
-   *  out: nothing (an empty probe) when there is nothing to send or no connection to send it on.
-   *  Returns the bytes of the records. */
+  /**
+   * Reads the records that the Raft core has selected for a follower, and queues them as one
+   * AppendEntries message. The message is empty if no records can be read.
+   *
+   * Reports the send to the core even if there is no connection, so that the core retries later.
+   *
+   * @returns The size of the records in bytes.
+   */
   sendAppendEntries(
     action: SendAction,
     connection: Connection | undefined,
@@ -82,7 +95,8 @@ export class Replication {
     const prevChecksum = read === null ? log.checksumAt(prevLogIndex)?.checksum : read.prevChecksum;
     const bytes = read === null ? 0 : read.bytes.length;
     if (read !== null) assertTermMatches(core, read.firstIndex, termOf(read.bytes));
-    // Inside a run both ends are of one term, and so is what lies between.
+    // Also check the term of the previous entry against its stored record. Skip this if it has the
+    // same term as the first record to send, which has just been checked.
     if (read === null || prevLogTerm !== core.termAt(read.firstIndex))
       assertStoredTermMatches(core, log, prevLogIndex);
     if (connection !== undefined && prevLogTerm !== undefined && prevChecksum !== undefined) {
@@ -99,8 +113,12 @@ export class Replication {
     return bytes;
   }
 
-  /** A follower takes an append, and then those that waited for it. Gives why nothing was changed
-   *  here: the sender's records do not chain among themselves, so there is damage. */
+  /**
+   * Handles an AppendEntries message on a follower, and then any buffered messages that follow it.
+   *
+   * @returns Null, or the reason why the message's records are corrupt. The log is unchanged in
+   *   that case.
+   */
   handleAppendEntries(
     from: NodeIdentity,
     frame: RaftFrame,
@@ -121,7 +139,13 @@ export class Replication {
     return null;
   }
 
-  /** Verify, step, truncate, append. `lastIndex`: of what came. */
+  /**
+   * Verifies the records of an AppendEntries message and passes the message to the Raft core. Then
+   * truncates and appends to the log as the core instructs.
+   *
+   * @returns The reason why the records are corrupt, or else whether any were appended and the last
+   *   index in the message.
+   */
   #verifyAndAppend(
     from: NodeIdentity,
     frame: RaftFrame,
@@ -140,8 +164,8 @@ export class Replication {
     const metadata = metadataOf(headers, bytes);
     if (typeof metadata === "string") return metadata;
     const lastIndex = headers.at(-1)?.lastIndex ?? 0;
-    // To look for an old record takes several turns. Until then the append counts as lost, and is
-    // sent again.
+    // Locating an old record on disk takes several loop iterations. Drop the message until the
+    // record at `prevLogIndex` is found, because the leader will retransmit it.
     const isPrevUnavailable =
       prevLogIndex < log.lastIndex && log.checksumAt(prevLogIndex) === undefined;
     if (isPrevUnavailable && log.isReadPending(prevLogIndex)) return { appended: false, lastIndex };
@@ -154,7 +178,7 @@ export class Replication {
       log.truncate(truncateFrom, previous?.checksum ?? prevChecksum);
     }
     if (appendFrom !== null) {
-      // A view: the log copies.
+      // Pass the new records as a view into the frame, because `log.append` makes its own copy.
       const first = headers.findIndex((header) => header.firstIndex >= appendFrom);
       log.append(
         bytes.subarray(offsetOf(headers, appendFrom)),
@@ -164,7 +188,10 @@ export class Replication {
     return { appended: appendFrom !== null, lastIndex };
   }
 
-  /** Keeps it, unless too much is kept already: a leader sends no more than this in advance. */
+  /**
+   * Buffers an AppendEntries message that arrived out of order, unless the buffer is full. The
+   * buffer holds as many bytes as a leader may have in flight.
+   */
   #bufferEarly({ frame, message, ...early }: EarlyAppend): void {
     if (message.term !== this.#earlyTerm) this.#clearEarly(message.term);
     const { bytes = EMPTY } = frame;
@@ -182,7 +209,10 @@ export class Replication {
     this.#earlyBytes += bytes.length;
   }
 
-  /** One that joins the log as it is now, or null. */
+  /**
+   * Removes and returns a buffered AppendEntries message that continues the log, or null if there
+   * is none. Discards the buffered messages that have become obsolete.
+   */
   #takeNextEarly(): EarlyAppend | null {
     const { term, lastIndex } = this.#deps.core;
     if (this.#early.size === 0) return null;
@@ -215,7 +245,10 @@ export class Replication {
 
 const EMPTY = new Uint8Array(0);
 
-/** What the core sees of the records: their heads, and the members that they bring. */
+/**
+ * Returns the metadata that the Raft core needs about each record: its header and, for a
+ * configuration, its members. Returns an error text if an internal entry is malformed.
+ */
 function metadataOf(
   headers: readonly RecordHeader[],
   bytes: Uint8Array,
@@ -232,6 +265,7 @@ function metadataOf(
   return records;
 }
 
+/** Returns the byte offset of the first record that starts at or after `firstIndex`. */
 function offsetOf(headers: readonly RecordHeader[], firstIndex: LogIndex): number {
   let offset = 0;
   for (const header of headers) {
@@ -241,10 +275,16 @@ function offsetOf(headers: readonly RecordHeader[], firstIndex: LogIndex): numbe
   return offset;
 }
 
-/** The highest index at which the message and this log agree on (index, term) but not on the chain:
- *  divergence. Looking at the highest suffices: a chain that agrees there agrees on everything
- *  before. Where the terms differ the core will truncate, or ask for less: only if its own record
- *  says so too. */
+/**
+ * Detects whether the leader's log and the local log have different checksums for the same index
+ * and term. Compares only the highest index at which the terms match, because the checksums are
+ * chained.
+ *
+ * Where the terms differ, the Raft core will truncate the log or reject the message. This function
+ * first asserts that the stored record has the term that the core assumes.
+ *
+ * @returns The index at which the checksums differ, or null if there is no divergence.
+ */
 function findDivergence(
   core: Core,
   log: LogStore,

@@ -1,33 +1,44 @@
 /**
- * Looks for rot: reads all old entries from the disk, slowly, and again every day. What has
- * changed there, or cannot be read, is damage from then on, and repaired like all other damage. The
- * first round is of what the start found: what was written since would come from the kernel's
- * cache.
+ * Detects corruption on disk, by slowly reading the whole log once a day.
+ *
+ * The log store marks each record that fails its checksum or cannot be read as corrupt, and the
+ * record is then repaired like any other corruption. The first pass covers only the segments that
+ * were already closed at startup, because newer records would be read from the kernel's cache.
  */
 
 import type { LogIndex, MonotonicMs, WallMs } from "../../base/types.ts";
 import type { Clock } from "../../os/clock.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 
+/** The interval between the starts of two passes over the log. */
 const PASS_INTERVAL_MS = 86_400_000;
-/** A start is work enough for a machine. */
+/** The delay before the first pass over the log, because a node is busy enough while it starts. */
 const FIRST_PASS_DELAY_MS = 5_000;
-/** Of records, in one step. */
+/** The number of record bytes that the scrubber reads in one step. */
 const SCRUB_STEP_BYTES = 131_072;
-/** It rests for so many times as long as a step took: with the turn around it, that is less than 2%
- *  of a core. */
+/**
+ * The length of the scrubber's pause after a step, as a multiple of the step's duration. Including
+ * the overhead of the event loop, scrubbing then uses less than 2% of a CPU core.
+ */
 const PAUSE_FACTOR = 70;
 const MIN_PAUSE_MS = 50;
 
+/**
+ * Reads the log from disk in small steps, so that corruption is found before a client needs the
+ * data.
+ */
 export class Scrubber {
   readonly #log: LogStore;
   readonly #clock: Clock;
   #passStartedMs: MonotonicMs;
   #nextStepMs: MonotonicMs;
-  /** What is left of this round. */
+  /** The next index to read in the current pass over the log. */
   #nextIndex: LogIndex = 1;
+  /** The last index to read in the current pass over the log. */
   #lastIndex: LogIndex;
-  /** When the last round ended; null: none has since the start. */
+  /**
+   * The time at which the last pass over the log ended, or null if none has ended since startup.
+   */
   lastPassEndedMs: WallMs | null = null;
 
   constructor(log: LogStore, clock: Clock) {
@@ -37,18 +48,22 @@ export class Scrubber {
     this.#lastIndex = log.closedSegments.at(-1)?.lastIndex ?? 0;
   }
 
+  /** Returns the time at which `tick` is next due. */
   nextDeadlineMs(): MonotonicMs {
     return this.#nextStepMs;
   }
 
-  /** One step. Call at nextDeadlineMs. */
+  /**
+   * Reads the next part of the log from disk, and schedules the next step. Call at
+   * `nextDeadlineMs`.
+   */
   tick(): void {
     const startMs = this.#clock.monotonicMs();
-    // The first round was laid out at the start.
+    // Start a new pass if the previous pass has ended. The constructor sets up the first pass.
     if (this.#nextIndex > this.#lastIndex && this.lastPassEndedMs !== null) {
       this.#passStartedMs = startMs;
       this.#nextIndex = 1;
-      // This includes the active segment, which in a quiet log may never be closed.
+      // Include the active segment, because a log with few writes may never close that segment.
       this.#lastIndex = this.#log.durableIndex;
     }
     if (this.#nextIndex <= this.#lastIndex) this.#nextIndex = this.#verifyFrom(this.#nextIndex);
@@ -59,10 +74,13 @@ export class Scrubber {
     this.#nextStepMs = Math.max(this.#nextStepMs, this.#passStartedMs + PASS_INTERVAL_MS);
   }
 
-  /** Gives the next index to read. */
+  /**
+   * Reads some records from disk, starting at `next`, and returns the index at which to continue.
+   * Skips a corrupt range.
+   */
   #verifyFrom(next: LogIndex): LogIndex {
     const index = Math.max(next, this.#log.baseIndex + 1);
-    // A truncation may have ended it earlier.
+    // End the pass early if the log has been truncated since the pass began.
     if (index > this.#log.durableIndex) return Infinity;
     const read = this.#log.readFromDisk(index, SCRUB_STEP_BYTES);
     if (read !== null) return read.lastIndex + 1;

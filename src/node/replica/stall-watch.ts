@@ -6,13 +6,17 @@ import type { Core } from "../../raft/core.ts";
 type Leader = Pick<Core, "term" | "lastIndex" | "configuration" | "matchIndexOf">;
 
 /**
- * A follower is stalled while it lacks entries and its matchIndex does not advance. The cause does
- * not matter, and neither does the distance: a follower that lags under load still advances.
+ * Detects stalled followers. A follower is stalled while it lacks entries and its matchIndex does
+ * not advance. The size of the lag does not matter, because a follower that lags under load still
+ * advances.
  */
 export class StallWatch {
   readonly #core: Leader;
   #term = 0;
-  /** The followers that lacked entries at the last sample, and since when at that matchIndex. */
+  /**
+   * The followers that lacked entries at the last sample, each with its matchIndex and the time
+   * since which that index has not changed.
+   */
   #lagging = new Map<NodeId, { readonly matchIndex: LogIndex; readonly sinceMs: MonotonicMs }>();
 
   constructor(core: Leader) {

@@ -1,10 +1,11 @@
 /**
- * What the core remembers of terms, held against the records themselves.
+ * Checks the terms that the Raft core holds in memory against the stored records.
  *
- * The core decides by (index, term) and never reads a record, so a wrong memory of terms would make
- * it truncate what it acknowledged, or name a wrong term in front of what it sends. A record says
- * its own term, under its chain. So before anything follows from two terms that differ, the record
- * is asked; that is rare, and costs nothing else. The argument is in src/raft/README.md.
+ * The core decides by index and term, and never reads a record. With a wrong term in memory, it
+ * could truncate entries that it has acknowledged, or send a wrong `prevLogTerm`. Each record
+ * contains its own term, protected by its checksum. The replica therefore reads the record before
+ * it acts on a term mismatch. Mismatches are rare, so the check is cheap. See "Storage faults" in
+ * src/raft/README.md.
  */
 
 import { assert } from "../../base/assert.ts";
@@ -13,14 +14,20 @@ import { termOf } from "../../protocol/record.ts";
 import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 
-/** Ends this node, as a bug does, when its own record at `index` is of another term than its core
- *  remembers. Says nothing where the terms are a guess, or the record cannot be read. */
+/**
+ * Stops the node with a failed assertion if the stored record at `index` has a different term than
+ * the Raft core assumes. Does nothing if the record cannot be read, or if corruption has left the
+ * core with only estimated terms.
+ */
 export function assertStoredTermMatches(core: Core, log: LogStore, index: LogIndex): void {
   const read = core.areTermsKnown ? log.read(index, 1) : null;
   if (read !== null) assertTermMatches(core, index, termOf(read.bytes));
 }
 
-/** The same for a record that was read already and is of `term`. */
+/**
+ * Stops the node with a failed assertion if `term`, which the caller has read from the stored
+ * record at `index`, differs from the term that the Raft core assumes.
+ */
 export function assertTermMatches(core: Core, index: LogIndex, term: Term): void {
   const coreTerm = core.termAt(index);
   assert(
