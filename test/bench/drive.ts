@@ -1,5 +1,5 @@
 /** Loads a cluster by `raft bench`, in a process of its own. */
-import type { RunningProcess } from "../support/e2e/process-fixture.ts";
+import type { RunningProcess } from "../support/e2e/running-process.ts";
 import type { Cluster } from "./cluster.ts";
 import { figure, type RunResult } from "./scenario.ts";
 

@@ -16,7 +16,7 @@ import {
   readHeader,
   encryptDatagram,
 } from "../../src/transport/datagram.ts";
-import { RunningProcess } from "../support/e2e/process-fixture.ts";
+import { RunningProcess } from "../support/e2e/running-process.ts";
 import { median } from "../support/quantile.ts";
 
 export interface Floors {

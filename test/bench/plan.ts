@@ -2,7 +2,7 @@
 
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
-import { sleep } from "../support/e2e/process-fixture.ts";
+import { sleep } from "../support/e2e/wait.ts";
 
 // ---------------------------------------------------------------------------------------------
 // Waits until the machine is quiet: what one run left to be written, or removed from the disk,

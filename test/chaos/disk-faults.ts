@@ -3,7 +3,7 @@
  *  sentence; a slow one goes on. Afterwards every acknowledged entry must be in every log once. */
 import { between, pick } from "../../src/sim/random-streams.ts";
 import { injectSyscallFault, canTrace } from "../support/e2e/strace.ts";
-import { sleep } from "../support/e2e/process-fixture.ts";
+import { sleep } from "../support/e2e/wait.ts";
 import { campaign } from "./campaign.ts";
 import { grouped } from "./measure.ts";
 import { nowNs } from "./recorder.ts";

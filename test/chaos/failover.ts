@@ -5,7 +5,7 @@
  *  at which the client has the acknowledgement of an entry of a later term: one that the new leader
  *  appended. Acknowledgements of the old leader's that were still on their way do not count. The
  *  killed node is started again only afterwards, and the next kill waits until it is ready. */
-import { sleep } from "../support/e2e/process-fixture.ts";
+import { sleep } from "../support/e2e/wait.ts";
 import { quantile } from "../support/quantile.ts";
 import { campaign } from "./campaign.ts";
 import { nowNs } from "./recorder.ts";

@@ -2,7 +2,8 @@
  *  it whatever happened: one cluster, nothing acknowledged lost or doubled. */
 import { rmSync } from "node:fs";
 import type { NodeId } from "../../src/index.ts";
-import { type RunningProcess, ProcessFixture } from "../support/e2e/process-fixture.ts";
+import { ProcessFixture } from "../support/e2e/process-fixture.ts";
+import type { RunningProcess } from "../support/e2e/running-process.ts";
 import { SafetyViolation } from "./measure.ts";
 
 const SEND_TIMEOUT = "20s";

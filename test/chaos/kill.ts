@@ -2,7 +2,7 @@
  *  sometimes all at once. The next kill comes as soon as something was acknowledged after the last
  *  one. Afterwards every acknowledged entry must be in every log once, at its index. */
 import { pick } from "../../src/sim/random-streams.ts";
-import { sleep } from "../support/e2e/process-fixture.ts";
+import { sleep } from "../support/e2e/wait.ts";
 import { campaign } from "./campaign.ts";
 import { nowNs } from "./recorder.ts";
 import { mustGoOn } from "./round.ts";

@@ -2,7 +2,8 @@
  *  again at random, alone, in pairs and all together; written to a file and judged by two
  *  checkers. */
 import { pick } from "../../src/sim/random-streams.ts";
-import { lastReportedLeader, sleep } from "../support/e2e/process-fixture.ts";
+import { lastReportedLeader } from "../support/e2e/process-fixture.ts";
+import { sleep } from "../support/e2e/wait.ts";
 import { campaign } from "./campaign.ts";
 import { grouped } from "./measure.ts";
 import type { Troubled } from "./round.ts";

@@ -4,12 +4,9 @@
  *  them only while that token had the lock. */
 import { pick } from "../../src/sim/random-streams.ts";
 import { signalProcessChain, startWriter, readTokens } from "../support/e2e/lock-writer.ts";
-import {
-  lastReportedLeader,
-  type RunningProcess,
-  sleep,
-  until,
-} from "../support/e2e/process-fixture.ts";
+import { lastReportedLeader } from "../support/e2e/process-fixture.ts";
+import type { RunningProcess } from "../support/e2e/running-process.ts";
+import { sleep, until } from "../support/e2e/wait.ts";
 import { campaign } from "./campaign.ts";
 import { grouped, SafetyViolation } from "./measure.ts";
 import { nowNs } from "./recorder.ts";

@@ -23,7 +23,8 @@ import {
 import { join } from "node:path";
 import { promisify } from "node:util";
 import type { Random } from "../../src/base/random.ts";
-import { onProcessExit, mustRun, until } from "../support/e2e/process-fixture.ts";
+import { onProcessExit, mustRun } from "../support/e2e/process-fixture.ts";
+import { until } from "../support/e2e/wait.ts";
 
 /** `_IOR('X', 125, u32)`. */
 const EXT4_IOC_SHUTDOWN = 0x8004_587dn;

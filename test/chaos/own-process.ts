@@ -6,7 +6,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { sleep } from "../support/e2e/process-fixture.ts";
+import { sleep } from "../support/e2e/wait.ts";
 import type { Figure } from "./measure.ts";
 
 /** What a round with broken promises keeps (`round.ts`). */

@@ -14,7 +14,7 @@ import {
   type LanHost,
   noLanReason,
 } from "../support/e2e/lan-fixture.ts";
-import { sleep } from "../support/e2e/process-fixture.ts";
+import { sleep } from "../support/e2e/wait.ts";
 import { noteIfSlow } from "../support/speed.ts";
 import { type Measure, trySeeds } from "./measure.ts";
 import { electionMaxMs } from "./round.ts";

@@ -9,7 +9,7 @@
  *  by, and the first that it hears are readers. */
 import { createSocket } from "node:dgram";
 import type { Address } from "../../src/index.ts";
-import { sleep } from "../support/e2e/process-fixture.ts";
+import { sleep } from "../support/e2e/wait.ts";
 import { campaign } from "./campaign.ts";
 import { grouped } from "./measure.ts";
 import { nowNs } from "./recorder.ts";

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pick } from "../../src/sim/random-streams.ts";
-import { sleep, until } from "../support/e2e/process-fixture.ts";
+import { sleep, until } from "../support/e2e/wait.ts";
 import { campaign } from "./campaign.ts";
 import { keepSomeSectors, LoopDisk, loopDisksUnavailable, recentFiles } from "./loop-disk.ts";
 import { grouped } from "./measure.ts";

@@ -4,8 +4,9 @@
  *  the log at random nodes. */
 import { seededRandom, type Random } from "../../src/base/random.ts";
 import type { RaftClient } from "../../src/index.ts";
+import type { ProcessFixture } from "../support/e2e/process-fixture.ts";
+import { sleep } from "../support/e2e/wait.ts";
 import type { SendOperation } from "../support/simulator/history.ts";
-import { sleep, type ProcessFixture } from "../support/e2e/process-fixture.ts";
 import type { Recorder } from "./recorder.ts";
 
 export interface Load {

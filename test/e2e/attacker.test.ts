@@ -6,13 +6,8 @@ import type { RaftClient } from "../../src/index.ts";
 import { randomId, systemEntropy } from "../../src/os/entropy.ts";
 import { MESSAGE_TYPE } from "../../src/transport/datagram.ts";
 import { queryBeacon, AttackerSocket, flood, Relay } from "../support/e2e/attacker.ts";
-import {
-  startCluster,
-  BackgroundWriter,
-  sleep,
-  until,
-  type ProcessFixture,
-} from "../support/e2e/cluster-fixture.ts";
+import { BackgroundWriter } from "../support/e2e/background-writer.ts";
+import { startCluster, sleep, until, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";
 import { median } from "../support/quantile.ts";
 
 /** A machine that is busy otherwise may spoil one of them. */

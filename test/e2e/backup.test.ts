@@ -4,14 +4,9 @@ import { readdirSync, readFileSync, truncateSync, writeFileSync } from "node:fs"
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import type { LeaseKind } from "../../src/protocol/leases.ts";
-import {
-  startCluster,
-  expectEqualLogs,
-  BackgroundWriter,
-  parseLog,
-  expectFailure,
-  until,
-} from "../support/e2e/cluster-fixture.ts";
+import { expectEqualLogs, parseLog, expectFailure } from "../support/e2e/assertions.ts";
+import { BackgroundWriter } from "../support/e2e/background-writer.ts";
+import { startCluster, until } from "../support/e2e/cluster-fixture.ts";
 
 const LARGE = "x".repeat(300_000);
 

@@ -4,16 +4,15 @@ import { spawnSync } from "node:child_process";
 import { chmodSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { boundSocket } from "../support/sockets.ts";
+import { parseLog, expectFailure } from "../support/e2e/assertions.ts";
 import {
-  buildWithPatches,
   startCluster,
   executable,
-  parseLog,
-  expectFailure,
   ProcessFixture,
   createFixture,
 } from "../support/e2e/cluster-fixture.ts";
+import { buildWithPatches } from "../support/e2e/patched-build.ts";
+import { boundSocket } from "../support/sockets.ts";
 
 const ENTRY_BYTES_MAX = 1_048_576;
 

@@ -7,7 +7,8 @@ import {
   MAX_PAYLOADS_BYTES,
 } from "../../src/base/limits.ts";
 import { encodePayloads } from "../../src/protocol/record.ts";
-import { startCluster, expectFailure, until } from "../support/e2e/cluster-fixture.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
+import { startCluster, until } from "../support/e2e/cluster-fixture.ts";
 import { SIMILAR_NAMES } from "../support/similar-names.ts";
 
 const timeoutMs = 30_000;

@@ -5,11 +5,11 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { RunningProcess } from "../support/e2e/process-fixture.ts";
-import { temporaryFolder } from "../support/temporary-directory.ts";
 import { ALONE, BESIDE, MEASURES } from "../chaos/campaigns.ts";
 import { OwnProcess } from "../chaos/own-process.ts";
 import { type Line, renderScoreboard, verdictOf, withLinesAgain } from "../chaos/scoreboard.ts";
+import { RunningProcess } from "../support/e2e/running-process.ts";
+import { temporaryFolder } from "../support/temporary-directory.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const PROVE = "test/chaos/run.ts";

@@ -3,14 +3,9 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
+import { expectFailure } from "../support/e2e/assertions.ts";
+import { startCluster, until, waitForText, createFixture } from "../support/e2e/cluster-fixture.ts";
 import { normalizeOutput } from "../support/e2e/normalize-output.ts";
-import {
-  startCluster,
-  expectFailure,
-  until,
-  waitForText,
-  createFixture,
-} from "../support/e2e/cluster-fixture.ts";
 
 it("an id that is in use belongs to its member: both sides say who the other is, and nobody replaces it", async () => {
   const made = await startCluster(3);

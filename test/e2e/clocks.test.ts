@@ -3,12 +3,8 @@
 import { existsSync, readdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import {
-  parseLog,
-  sleep,
-  type ProcessFixture,
-  createFixture,
-} from "../support/e2e/cluster-fixture.ts";
+import { parseLog } from "../support/e2e/assertions.ts";
+import { sleep, type ProcessFixture, createFixture } from "../support/e2e/cluster-fixture.ts";
 
 const HOUR_MS = 3_600_000;
 const HOURS_A_YEAR = 8_766;

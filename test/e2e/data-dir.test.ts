@@ -3,13 +3,9 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { expectFailure } from "../support/e2e/assertions.ts";
+import { type ProcessFixture, createFixture, waitForText } from "../support/e2e/cluster-fixture.ts";
 import { normalizeOutput, normalizeLines } from "../support/e2e/normalize-output.ts";
-import {
-  expectFailure,
-  type ProcessFixture,
-  createFixture,
-  waitForText,
-} from "../support/e2e/cluster-fixture.ts";
 
 /** Nodes 1 to 3, their data in d1 to d3 of the working directory, and an entry. */
 async function founded(made: ProcessFixture, ...flags: string[]): Promise<void> {

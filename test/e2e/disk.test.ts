@@ -4,13 +4,8 @@ import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { acquireLock, lockHolder } from "../../src/storage/directory/lock.ts";
-import {
-  mustRun,
-  expectFailure,
-  runId,
-  until,
-  createFixture,
-} from "../support/e2e/cluster-fixture.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
+import { mustRun, runId, until, createFixture } from "../support/e2e/cluster-fixture.ts";
 
 const canMount = canMountTmpfs();
 if (!canMount) console.warn("skipped: a full disk (tmpfs cannot be mounted here)");

@@ -1,6 +1,7 @@
 /** The leader stays while followers are stopped, killed and suspended. */
 import { expect, it } from "vitest";
-import { startCluster, expectFailure, sleep } from "../support/e2e/cluster-fixture.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
+import { startCluster, sleep } from "../support/e2e/cluster-fixture.ts";
 
 /** Long enough that a busy machine does not cause an election by itself. */
 const ELECTION_FLAGS = ["--election-timeout", "1s"];

@@ -4,7 +4,8 @@ import { mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { freePorts } from "../bench/free-ports.ts";
-import { expectFailure, sleep, until, createFixture } from "../support/e2e/cluster-fixture.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
+import { sleep, until, createFixture } from "../support/e2e/cluster-fixture.ts";
 import { normalizeOutput, normalizeLines } from "../support/e2e/normalize-output.ts";
 
 describe("a cluster on one machine", () => {

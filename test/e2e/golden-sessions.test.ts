@@ -2,15 +2,15 @@
  *  replaced. The lines are expected in this order; others may come between. */
 import { expect, it } from "vitest";
 import { MAY_HAVE_LEADER } from "../../src/diagnostics/format.ts";
-import { normalizeOutput, normalizeLines } from "../support/e2e/normalize-output.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
 import {
   startCluster,
-  expectFailure,
   type RunningProcess,
   until,
   type ProcessFixture,
   createFixture,
 } from "../support/e2e/cluster-fixture.ts";
+import { normalizeOutput, normalizeLines } from "../support/e2e/normalize-output.ts";
 
 /** Waits until these golden lines have been printed, in this order. A pattern stands for what may
  *  vary. */

@@ -2,14 +2,8 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import {
-  startCluster,
-  expectEqualLogs,
-  parseLog,
-  expectFailure,
-  until,
-  type ProcessFixture,
-} from "../support/e2e/cluster-fixture.ts";
+import { expectEqualLogs, parseLog, expectFailure } from "../support/e2e/assertions.ts";
+import { startCluster, until, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";
 
 /** Flips a bit in the header of a node's oldest segment. */
 function corruptFirstHeader(made: ProcessFixture, id: number): void {

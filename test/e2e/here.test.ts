@@ -5,15 +5,15 @@ import { mkdirSync, readFileSync, utimesSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { lockHolder } from "../../src/storage/directory/lock.ts";
-import { boundSocket } from "../support/sockets.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
 import {
   startCluster,
-  expectFailure,
   type RunningProcess,
   type RunOptions,
   type ProcessFixture,
   createFixture,
 } from "../support/e2e/cluster-fixture.ts";
+import { boundSocket } from "../support/sockets.ts";
 
 /** A founded cluster of one node. */
 async function alone(

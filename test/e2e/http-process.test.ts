@@ -2,8 +2,9 @@
 
 import { describe, expect, it } from "vitest";
 import { childPids, isAlive, noProcReason, processUse } from "../bench/process-use.ts";
-import { runInTerminal, until, createFixture } from "../support/e2e/cluster-fixture.ts";
+import { until, createFixture } from "../support/e2e/cluster-fixture.ts";
 import { GatewayClient, gatewayPid, startWithGateway } from "../support/e2e/http-fixture.ts";
+import { runInTerminal } from "../support/e2e/terminal.ts";
 
 const noProc = noProcReason();
 if (noProc !== null) console.warn(`skipped: the gateway's process (${noProc})`);

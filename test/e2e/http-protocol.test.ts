@@ -7,8 +7,8 @@ import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { noProcReason } from "../bench/process-use.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
 import {
-  expectFailure,
   RunningProcess,
   until,
   ProcessFixture,

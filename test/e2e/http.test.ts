@@ -10,8 +10,8 @@ import { HttpClient } from "../bench/against/http-client.ts";
 import { freePorts } from "../bench/free-ports.ts";
 import { LibraryLoad } from "../bench/library-load.ts";
 import { processUse } from "../bench/process-use.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
 import {
-  expectFailure,
   RunningProcess,
   until,
   ProcessFixture,

@@ -4,13 +4,9 @@
 import { cpSync, existsSync, linkSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { expectFailure } from "../support/e2e/assertions.ts";
+import { startCluster, waitForText, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";
 import { normalizeOutput, normalizeLines } from "../support/e2e/normalize-output.ts";
-import {
-  startCluster,
-  expectFailure,
-  waitForText,
-  type ProcessFixture,
-} from "../support/e2e/cluster-fixture.ts";
 
 /** What an operator types for a member whose data is not the one that the cluster knows. */
 async function replace(made: ProcessFixture, id: number): Promise<void> {

@@ -2,7 +2,8 @@
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { startCluster, parseLog, expectFailure, until } from "../support/e2e/cluster-fixture.ts";
+import { parseLog, expectFailure } from "../support/e2e/assertions.ts";
+import { startCluster, until } from "../support/e2e/cluster-fixture.ts";
 
 /** Segments of a short log have 4 MiB. */
 const ENTRY = "x".repeat(900_000);

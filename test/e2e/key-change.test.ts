@@ -2,7 +2,8 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { startCluster, expectFailure, createFixture } from "../support/e2e/cluster-fixture.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
+import { startCluster, createFixture } from "../support/e2e/cluster-fixture.ts";
 
 const FORMER = /^former .*\n/m;
 

@@ -6,7 +6,8 @@ import { describe, expect, it } from "vitest";
 import { lockOwnerPid } from "../../src/os/process.ts";
 import { openRealDisk } from "../../src/os/real-disk.ts";
 import { freePorts } from "../bench/free-ports.ts";
-import { expectFailure, until, createFixture } from "../support/e2e/cluster-fixture.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
+import { until, createFixture } from "../support/e2e/cluster-fixture.ts";
 
 const isRoot = process.getuid?.() === 0;
 if (!isRoot) console.warn("skipped: files of another user (needs root)");

@@ -2,8 +2,9 @@
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { isAlive } from "../bench/process-use.ts";
-import { startCluster, runInTerminal, until } from "../support/e2e/cluster-fixture.ts";
+import { startCluster, until } from "../support/e2e/cluster-fixture.ts";
 import { readLines } from "../support/e2e/lock-writer.ts";
+import { runInTerminal } from "../support/e2e/terminal.ts";
 
 const CTRL_S = "\u0013";
 

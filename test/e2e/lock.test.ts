@@ -3,15 +3,15 @@
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { expectFailure, parseLog } from "../support/e2e/assertions.ts";
 import {
   startCluster,
   executable,
-  runInTerminal,
-  expectFailure,
   type RunningProcess,
   sleep,
+  until,
+  ProcessFixture,
 } from "../support/e2e/cluster-fixture.ts";
-import { parseLog, until, ProcessFixture } from "../support/e2e/cluster-fixture.ts";
 import {
   readLines,
   signalProcessChain,
@@ -19,6 +19,7 @@ import {
   readTokens,
   WRITER_SCRIPT,
 } from "../support/e2e/lock-writer.ts";
+import { runInTerminal } from "../support/e2e/terminal.ts";
 
 /** One node: on a busy machine three would elect now and then, and that is another test. */
 let made: ProcessFixture;

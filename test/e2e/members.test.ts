@@ -1,6 +1,7 @@
 /** `raft members` lists the members and confirms each change. */
 import { expect, it } from "vitest";
-import { startCluster, expectFailure, until } from "../support/e2e/cluster-fixture.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
+import { startCluster, until } from "../support/e2e/cluster-fixture.ts";
 
 it("lists the members with or without the subcommand, and confirms each change", async () => {
   const made = await startCluster(1);

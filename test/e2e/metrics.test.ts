@@ -5,7 +5,8 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { noProcReason, processUse } from "../bench/process-use.ts";
-import { expectEqualLogs, until, ProcessFixture } from "../support/e2e/cluster-fixture.ts";
+import { expectEqualLogs } from "../support/e2e/assertions.ts";
+import { until, ProcessFixture } from "../support/e2e/cluster-fixture.ts";
 import { GatewayClient } from "../support/e2e/http-fixture.ts";
 import { hasPromtool, promtool } from "../support/http/promtool.ts";
 

@@ -2,12 +2,8 @@
 import { copyFileSync, mkdirSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, expect, it } from "vitest";
-import {
-  expectFailure,
-  waitForText,
-  type ProcessFixture,
-  createFixture,
-} from "../support/e2e/cluster-fixture.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
+import { waitForText, type ProcessFixture, createFixture } from "../support/e2e/cluster-fixture.ts";
 
 /** Returns a machine on which only a key file can name the cluster. */
 function machine(beside?: ProcessFixture): ProcessFixture {

@@ -1,7 +1,8 @@
 /** Networks as they are: firewalls on both sides, losses, cables that come out, clients that do not
  *  reach everybody. */
 import { describe, expect, it } from "vitest";
-import { executable, expectFailure, until } from "../support/e2e/cluster-fixture.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
+import { executable, until } from "../support/e2e/cluster-fixture.ts";
 import { bootstrapLan, lan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 import { waitForLeader } from "../support/e2e/process-fixture.ts";
 

@@ -1,13 +1,9 @@
 /** The limits and the output of `raft once`. */
 import { describe, expect, it } from "vitest";
 import { MAX_FINISHED_JOBS } from "../../src/protocol/leases.ts";
-import {
-  startCluster,
-  runInTerminal,
-  expectFailure,
-  until,
-  createFixture,
-} from "../support/e2e/cluster-fixture.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
+import { startCluster, until, createFixture } from "../support/e2e/cluster-fixture.ts";
+import { runInTerminal } from "../support/e2e/terminal.ts";
 
 describe.skipIf(process.platform === "win32")("raft once", () => {
   it("runs a new job after 1,024 unfinished ones, and repeats none of them", async () => {

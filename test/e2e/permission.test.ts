@@ -4,10 +4,10 @@ import { spawnSync } from "node:child_process";
 import { chmodSync, chownSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { expectFailure } from "../support/e2e/assertions.ts";
 import {
   executable,
   mustRun,
-  expectFailure,
   type RunOptions,
   createFixture,
 } from "../support/e2e/cluster-fixture.ts";

@@ -3,9 +3,9 @@ import { spawn, spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
+import { expectFailure } from "../support/e2e/assertions.ts";
 import {
   startCluster,
-  expectFailure,
   until,
   type ProcessFixture,
   createFixture,

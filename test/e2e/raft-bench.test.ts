@@ -1,8 +1,8 @@
 /** `raft bench` against running clusters, as it is typed. */
 import { expect, it } from "vitest";
+import { expectFailure } from "../support/e2e/assertions.ts";
 import {
   startCluster,
-  expectFailure,
   type RunningProcess,
   createFixture,
 } from "../support/e2e/cluster-fixture.ts";

@@ -2,13 +2,8 @@
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import {
-  startCluster,
-  expectEqualLogs,
-  parseLog,
-  expectFailure,
-  type ProcessFixture,
-} from "../support/e2e/cluster-fixture.ts";
+import { expectEqualLogs, parseLog, expectFailure } from "../support/e2e/assertions.ts";
+import { startCluster, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";
 
 const HOLDER = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 600_000 };
 

@@ -2,13 +2,8 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import {
-  startCluster,
-  parseLog,
-  expectFailure,
-  until,
-  type ProcessFixture,
-} from "../support/e2e/cluster-fixture.ts";
+import { parseLog, expectFailure } from "../support/e2e/assertions.ts";
+import { startCluster, until, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";
 import { bootstrapLan, lan, noLanReason } from "../support/e2e/lan-fixture.ts";
 
 /** Starts a one-node cluster whose commands have a timeout that a busy machine can meet. */

@@ -4,14 +4,12 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import {
-  startCluster,
   expectEqualLogs,
   expectAcknowledgedEntries,
-  BackgroundWriter,
   expectFailure,
-  until,
-  type ProcessFixture,
-} from "../support/e2e/cluster-fixture.ts";
+} from "../support/e2e/assertions.ts";
+import { BackgroundWriter } from "../support/e2e/background-writer.ts";
+import { startCluster, until, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";
 
 const OLD_ENTRY_BYTES = 100_000;
 

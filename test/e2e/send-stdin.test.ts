@@ -2,14 +2,9 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { expectEqualLogs, parseLog, expectFailure } from "../support/e2e/assertions.ts";
+import { startCluster, createFixture } from "../support/e2e/cluster-fixture.ts";
 import { normalizeOutput } from "../support/e2e/normalize-output.ts";
-import {
-  startCluster,
-  expectEqualLogs,
-  parseLog,
-  expectFailure,
-  createFixture,
-} from "../support/e2e/cluster-fixture.ts";
 
 const MEBIBYTE = 1_048_576;
 

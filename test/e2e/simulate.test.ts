@@ -1,6 +1,7 @@
 /** `raft simulate`, as a student types it. */
 import { expect, it } from "vitest";
-import { expectFailure, createFixture } from "../support/e2e/cluster-fixture.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
+import { createFixture } from "../support/e2e/cluster-fixture.ts";
 
 /** What the command prints; all of it goes well. */
 const simulate = (typed: string) => createFixture().mustRun(["simulate", ...typed.split(" ")]);

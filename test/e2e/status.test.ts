@@ -1,6 +1,7 @@
 /** `raft status` and `raft stop`, of nodes that stand still and of those that were stopped. */
 import { expect, it } from "vitest";
-import { startCluster, expectFailure, sleep, until } from "../support/e2e/cluster-fixture.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
+import { startCluster, sleep, until } from "../support/e2e/cluster-fixture.ts";
 
 it("a node that stood still says why, and for how long", async () => {
   const made = await startCluster(3);

@@ -3,10 +3,9 @@
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { parseLog, expectFailure } from "../support/e2e/assertions.ts";
 import {
   startCluster,
-  parseLog,
-  expectFailure,
   until,
   createFixture,
   type ProcessFixture,

@@ -1,6 +1,7 @@
 /** "Did you mean" on the executable, for typos, old names and names known from other tools. */
 import { expect, it } from "vitest";
-import { expectFailure, createFixture } from "../support/e2e/cluster-fixture.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
+import { createFixture } from "../support/e2e/cluster-fixture.ts";
 
 /** Each command line with its suggestions. "raft" stands for the executable. */
 const CASES: readonly (readonly [typed: string, ...meant: string[]])[] = [

@@ -1,11 +1,7 @@
 /** What a person sees on a terminal and types there. */
 import { describe, expect, it } from "vitest";
-import {
-  startCluster,
-  runInTerminal,
-  until,
-  createFixture,
-} from "../support/e2e/cluster-fixture.ts";
+import { startCluster, until, createFixture } from "../support/e2e/cluster-fixture.ts";
+import { runInTerminal } from "../support/e2e/terminal.ts";
 
 const COLUMNS = 80;
 const CTRL_C = "\u0003";

@@ -4,15 +4,15 @@ import { cpSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { CURRENT_FORMAT, formatToVersion } from "../../src/protocol/format.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
+import { BackgroundWriter } from "../support/e2e/background-writer.ts";
 import {
-  buildWithPatches,
   startCluster,
-  BackgroundWriter,
-  expectFailure,
   until,
   type ProcessFixture,
   createFixture,
 } from "../support/e2e/cluster-fixture.ts";
+import { buildWithPatches } from "../support/e2e/patched-build.ts";
 
 const NEXT = CURRENT_FORMAT + 100;
 

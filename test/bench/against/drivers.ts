@@ -1,9 +1,9 @@
 /** Client processes, and one load that is shared out among them. */
 import { spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
-import { RunningProcess } from "../../support/e2e/process-fixture.ts";
-import type { DriverResult, DriverWork } from "./driver.ts";
+import { RunningProcess } from "../../support/e2e/running-process.ts";
 import { figure, type RunResult } from "../scenario.ts";
+import type { DriverResult, DriverWork } from "./driver.ts";
 import type { Servers } from "./side.ts";
 import type { Level, Measure } from "./turns.ts";
 

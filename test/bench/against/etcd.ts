@@ -2,7 +2,7 @@
  *  before it acknowledges, as we do; it seals nothing. */
 import { ENTRY_BYTES_LEAST } from "../../../src/bench/entries.ts";
 import type { LogIndex } from "../../../src/index.ts";
-import { until } from "../../support/e2e/process-fixture.ts";
+import { until } from "../../support/e2e/wait.ts";
 import { freePorts } from "../free-ports.ts";
 import { type Servers, type Side, startServers, versionOf, whyMissing } from "./side.ts";
 

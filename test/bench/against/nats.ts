@@ -4,10 +4,10 @@
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { until } from "../../support/e2e/process-fixture.ts";
+import { until } from "../../support/e2e/wait.ts";
 import { freePorts } from "../free-ports.ts";
-import { type Servers, type Side, startServers, versionOf, whyMissing } from "./side.ts";
 import { NatsClient } from "./nats-client.ts";
+import { type Servers, type Side, startServers, versionOf, whyMissing } from "./side.ts";
 
 const READY_TIMEOUT_MS = 30_000;
 /** While there is no leader nobody answers. */

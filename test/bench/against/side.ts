@@ -4,7 +4,7 @@
 import { execFileSync, spawn } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { delimiter, join } from "node:path";
-import { RunningProcess } from "../../support/e2e/process-fixture.ts";
+import { RunningProcess } from "../../support/e2e/running-process.ts";
 
 export interface Side {
   /** As typed behind `--against`, and in the report. */

@@ -2,7 +2,7 @@
  *  started, loaded with every level and ended. Only the side whose turn it is runs. */
 import { seededRandom } from "../../../src/base/random.ts";
 import { shuffled } from "../../../src/sim/random-streams.ts";
-import type { RunningProcess } from "../../support/e2e/process-fixture.ts";
+import type { RunningProcess } from "../../support/e2e/running-process.ts";
 import { type Floors, measureFloors } from "../floor.ts";
 import { figure, type Scenario } from "../scenario.ts";
 import type { DriverWork } from "./driver.ts";

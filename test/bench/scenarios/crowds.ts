@@ -8,7 +8,7 @@ import { RaftClient } from "../../../src/index.ts";
 import { systemClock } from "../../../src/os/clock.ts";
 import { unauthenticatedKey } from "../../../src/transport/key.ts";
 import { AttackerSocket, flood } from "../../support/e2e/attacker.ts";
-import { sleep, until } from "../../support/e2e/process-fixture.ts";
+import { sleep, until } from "../../support/e2e/wait.ts";
 import { median } from "../../support/quantile.ts";
 import type { Cluster } from "../cluster.ts";
 import { drive } from "../drive.ts";

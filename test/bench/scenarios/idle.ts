@@ -1,5 +1,5 @@
 /** Measures the CPU time that a node uses while the cluster has no clients. */
-import { sleep } from "../../support/e2e/process-fixture.ts";
+import { sleep } from "../../support/e2e/wait.ts";
 import { processUse } from "../process-use.ts";
 import { figure, type Scenario } from "../scenario.ts";
 

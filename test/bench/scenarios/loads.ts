@@ -1,6 +1,7 @@
 /** One cluster, one load: entries per second and latencies by how much is under way, how large the
  *  entries are and from how many clients they come. */
-import { type RunningProcess, sleep } from "../../support/e2e/process-fixture.ts";
+import type { RunningProcess } from "../../support/e2e/running-process.ts";
+import { sleep } from "../../support/e2e/wait.ts";
 import { drive, type LoadOptions, resultOf, startLoad } from "../drive.ts";
 import { figure, type Scenario } from "../scenario.ts";
 

@@ -3,7 +3,7 @@
  *  one. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { until } from "../../support/e2e/process-fixture.ts";
+import { until } from "../../support/e2e/wait.ts";
 import type { Cluster } from "../cluster.ts";
 import { LibraryLoad } from "../library-load.ts";
 import { processUse } from "../process-use.ts";

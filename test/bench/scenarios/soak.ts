@@ -2,7 +2,7 @@
  *  Each load lasts ten times `--seconds`, so all of them an hour. */
 import { readdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { sleep } from "../../support/e2e/process-fixture.ts";
+import { sleep } from "../../support/e2e/wait.ts";
 import type { Cluster } from "../cluster.ts";
 import { drive } from "../drive.ts";
 import { processUse } from "../process-use.ts";

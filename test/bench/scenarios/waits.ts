@@ -1,6 +1,6 @@
 /** What a person waits for. Only commands of the executable are used, so that two builds that speak
  *  different wires can be compared. */
-import { sleep, until } from "../../support/e2e/process-fixture.ts";
+import { sleep, until } from "../../support/e2e/wait.ts";
 import { median } from "../../support/quantile.ts";
 import { figure, type Scenario } from "../scenario.ts";
 

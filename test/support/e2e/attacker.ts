@@ -1,4 +1,4 @@
-/** Somebody without a key, who knows what everybody on the network is told. */
+/** Simulates a network attacker who has no cluster key and knows only what discovery reveals. */
 import { createSocket, type Socket } from "node:dgram";
 import {
   type Beacon,
@@ -10,17 +10,18 @@ import { MULTICAST_GROUP } from "../../../src/discovery/multicast-socket.ts";
 import { randomId, systemEntropy } from "../../../src/os/entropy.ts";
 import { MESSAGE_TYPE } from "../../../src/transport/datagram.ts";
 import { boundSocket } from "../sockets.ts";
-import { sleep, until } from "./process-fixture.ts";
+import { sleep, until } from "./wait.ts";
 
 const FLOOD_DATAGRAMS_PER_MS = 20;
-/** A sender that was held up makes up for it by so many at a time. */
+/** The maximum number of datagrams that `flood` sends in one burst to catch up after a delay. */
 const MAX_FLOOD_BURST = 1_000;
 
-/** A socket of his. */
+/** A UDP socket of the attacker. It counts the bytes that it sends and receives. */
 export class AttackerSocket {
   static readonly #openSockets: Socket[] = [];
   sentBytes = 0;
   receivedBytes = 0;
+  /** Called for each received datagram, with the source port. */
   onDatagram: (datagram: Uint8Array, port: number) => void = () => {};
   readonly #socket: Socket;
 
@@ -31,20 +32,22 @@ export class AttackerSocket {
       this.onDatagram(datagram, port);
     });
     socket.on("error", () => {
-      // An ICMP answer to an earlier datagram: of no interest here.
+      // Ignore ICMP errors that earlier datagrams caused.
     });
     AttackerSocket.#openSockets.push(socket);
   }
 
+  /** Closes every attacker socket that is open. */
   static closeAll(this: void): void {
     for (const socket of AttackerSocket.#openSockets.splice(0)) socket.close();
   }
 
+  /** Opens a socket on a free port of the loopback interface. */
   static async open(): Promise<AttackerSocket> {
     return new AttackerSocket(await boundSocket("127.0.0.1"));
   }
 
-  /** Hears what is asked of everybody. */
+  /** Opens a socket that receives the discovery queries sent to the multicast group on `port`. */
   static async joinMulticast(port: number): Promise<AttackerSocket> {
     const socket = createSocket({ type: "udp4", reuseAddr: true });
     await new Promise<void>((resolve) => socket.bind(port, () => resolve()));
@@ -52,20 +55,23 @@ export class AttackerSocket {
     return new AttackerSocket(socket);
   }
 
+  /** Sends a datagram to `port` on the loopback interface. */
   send(datagram: Uint8Array, port: number): void {
     this.sentBytes += datagram.length;
     this.#socket.send(datagram, port, "127.0.0.1");
   }
 
-  /** A beacon like that of a node, and nobody can tell that it is none: whoever hears it looks for
-   *  somebody here. */
+  /**
+   * Sends a copy of a node's discovery beacon that advertises this socket's port. Beacons are not
+   * authenticated, so the receiver tries to connect to this socket.
+   */
   sendForgedBeacon(beacon: Beacon, port: number): void {
     const { port: localPort } = this.#socket.address();
     this.send(encodeBeacon({ ...beacon, bootId: randomId(systemEntropy), port: localPort }), port);
   }
 }
 
-/** What a node tells whoever asks. */
+/** Sends a discovery query to the node on `port`, and returns the beacon that it responds with. */
 export async function queryBeacon(port: number): Promise<Beacon> {
   const socket = await AttackerSocket.open();
   const query = {
@@ -82,10 +88,11 @@ export async function queryBeacon(port: number): Promise<Beacon> {
   });
 }
 
-/** To each of two nodes it looks like the other one. */
+/** A man in the middle between two nodes. Each node takes the relay for the other node. */
 export class Relay {
   readonly initiatorSide: AttackerSocket;
   readonly responderSide: AttackerSocket;
+  /** Copies of all datagrams that the relay has received from either node. */
   readonly captured: Uint8Array[] = [];
 
   private constructor(initiatorSide: AttackerSocket, responderSide: AttackerSocket) {
@@ -93,7 +100,11 @@ export class Relay {
     this.responderSide = responderSide;
   }
 
-  /** `shouldForward`: which kinds of datagrams. */
+  /**
+   * Creates a relay, and sends a forged beacon that makes the initiator connect through it.
+   *
+   * @param shouldForward - Decides by message type which datagrams the relay forwards.
+   */
   static async between(
     initiatorPort: number,
     responderPort: number,
@@ -110,27 +121,35 @@ export class Relay {
     return relay;
   }
 
+  /** Returns the captured datagrams that have the given `MESSAGE_TYPE`. */
   capturedOfType(type: number): readonly Uint8Array[] {
     return this.captured.filter((datagram) => datagram[3] === type);
   }
 }
 
-/** Copies of a follower's handshake, forged seals, beacons and noise to the leader's port, 20,000 a
- *  second. Returns how many. */
+/**
+ * Floods the leader with 20,000 datagrams per second: replayed and altered handshake messages of a
+ * follower, forged data messages and random bytes. Also sends forged beacons.
+ *
+ * @returns The number of datagrams sent, without the beacons.
+ */
 export async function flood(
   leaderPort: number,
   followerPort: number,
   durationMs: number,
 ): Promise<number> {
   const beacon = await queryBeacon(followerPort);
-  // The handshake stays unfinished, so that its cookie is good for each of the changed copies.
+  // Keep the handshake unfinished, so that its cookie stays valid for every altered copy.
   const relay = await Relay.between(
     followerPort,
     leaderPort,
     (type) => type !== MESSAGE_TYPE.initiation,
   );
-  await until("an OPEN", () => relay.capturedOfType(MESSAGE_TYPE.initiation).length > 0);
-  const [cookieRequest, open] = [
+  await until(
+    "a handshake initiation is captured",
+    () => relay.capturedOfType(MESSAGE_TYPE.initiation).length > 0,
+  );
+  const [cookieRequest, initiation] = [
     relay.capturedOfType(MESSAGE_TYPE.cookieRequest)[0]!,
     relay.capturedOfType(MESSAGE_TYPE.initiation)[0]!,
   ];
@@ -139,8 +158,8 @@ export async function flood(
   for (let elapsedMs = 0; elapsedMs < durationMs; elapsedMs = performance.now() - startMs) {
     const due = Math.min(elapsedMs * FLOOD_DATAGRAMS_PER_MS, sentCount + MAX_FLOOD_BURST);
     for (; sentCount < due; sentCount++) {
-      const offset = open.length - 1 - (sentCount % 100);
-      const forged = open.with(offset, open[offset]! ^ 1);
+      const offset = initiation.length - 1 - (sentCount % 100);
+      const forged = initiation.with(offset, initiation[offset]! ^ 1);
       const noise = systemEntropy(sentCount % 200);
       relay.responderSide.send(
         [cookieRequest, forged, forged.with(3, MESSAGE_TYPE.data), noise][sentCount % 4]!,

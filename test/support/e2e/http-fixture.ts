@@ -1,4 +1,4 @@
-/** What the end-to-end tests of the HTTP gateway share. */
+/** Starts HTTP gateways and sends requests to them, for the end-to-end tests. */
 
 import { connect, type Socket } from "node:net";
 import { onTestFinished } from "vitest";
@@ -14,13 +14,15 @@ export class GatewayClient {
     this.port = port;
   }
 
+  /** Returns a client for an unused port, on which the caller then starts a gateway. */
   static async onFreePort(): Promise<GatewayClient> {
     const [port = 0] = await freePorts(1);
     return new GatewayClient(port);
   }
 
+  /** Sends a request on a new connection. */
   fetch(path: string, init: RequestInit = {}): Promise<Response> {
-    // A pooled connection may belong to a gateway that the test has killed.
+    // Disable keep-alive, because a pooled connection may belong to a gateway that was killed.
     return fetch(`http://127.0.0.1:${this.port}${path}`, { keepalive: false, ...init });
   }
 
@@ -39,6 +41,7 @@ export class GatewayClient {
     return { ...fields, status: response.status };
   }
 
+  /** Waits until `/readyz` responds with status 200. */
   async ready(): Promise<void> {
     await until("the gateway is ready", async () => (await this.status("/readyz")) === 200);
   }

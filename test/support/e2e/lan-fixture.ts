@@ -1,6 +1,10 @@
-/** Several machines on one: a bridge and network namespaces, each with an address 10.77.0.N of its
- *  own. Needs root and iproute2, and nftables where packets are dropped. Nothing outside the
- *  namespaces changes, and everything that was made is removed when the test is over. */
+/**
+ * Simulates a LAN on one machine. Each host is a network namespace with the address 10.77.0.N, and
+ * a bridge connects the hosts.
+ *
+ * Needs root, iproute2 and nftables. Nothing outside the namespaces changes, and the namespaces are
+ * removed when the test ends.
+ */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -16,11 +20,11 @@ const STATEFUL_FIREWALL_RULES = `table inet stateful {
 }`;
 
 let lanCount = 0;
-/** Namespaces that there are now: none outlives this process. */
+/** The network namespaces that currently exist. They are removed when this process exits. */
 const namespaces = new Set<string>();
 const removeAllNamespaces = () => namespaces.forEach(removeNamespace);
 
-/** Why these tests cannot run here, or null. */
+/** The reason why this machine cannot simulate a LAN, or null if it can. */
 export const noLanReason = checkLanSupport();
 if (noLanReason !== null) console.warn(`skipped: networks of several machines (${noLanReason})`);
 
@@ -42,8 +46,10 @@ function checkLanSupport(): string | null {
   }
 }
 
-/** One machine of a network: a world in a namespace of its own. Its node has the machine's
- *  number. */
+/**
+ * One host of a simulated LAN: a `ProcessFixture` whose processes run in a network namespace. The
+ * node on a host has the same ID as the host.
+ */
 export class LanHost extends ProcessFixture {
   readonly id: number;
   readonly address: string;
@@ -71,19 +77,22 @@ export class LanHost extends ProcessFixture {
     removeNamespace(this.#namespace);
   }
 
-  /** Drops everything that comes in unasked, as a laptop's firewall does. */
+  /** Drops all unsolicited incoming packets, as the firewall of a laptop does. */
   dropUnsolicited(): void {
     this.#applyRules(STATEFUL_FIREWALL_RULES);
   }
 
-  /** Drops what others send by multicast, as many a switch does. */
+  /** Drops incoming multicast packets, as many switches do. */
   dropMulticast(): void {
     this.#applyRules(`table inet unicast {
       chain input { type filter hook input priority 0; iifname "eth0" ip daddr 224.0.0.0/4 drop; }
     }`);
   }
 
-  /** Loses this share of what comes in from these machines, or from all, in per cent. */
+  /**
+   * Drops `percent` percent of the UDP packets that arrive from the hosts in `from`, or from any
+   * host if `from` is empty.
+   */
   setPacketLoss(percent: number, from: readonly LanHost[] = []): void {
     const set = `{ ${from.map(({ address }) => address).join(", ")} }`;
     const source = from.length > 0 ? `ip saddr ${set}` : "";
@@ -94,15 +103,19 @@ export class LanHost extends ProcessFixture {
       }`);
   }
 
-  /** Sends so much a second at most; what waits longer than 100 ms for that is dropped. False: this
-   *  kernel cannot do it. */
+  /**
+   * Limits the outgoing bandwidth to `rate`, in the syntax of `tc`. Packets that would wait for
+   * longer than 100 ms are dropped.
+   *
+   * @returns False if the kernel does not support the limit.
+   */
   limitBandwidth(rate: string): boolean {
     const shape = ["root", "tbf", "rate", rate, "burst", "4kb", "latency", "100ms"];
     const args = ["exec", this.#namespace, "tc", "qdisc", "add", "dev", "eth0", ...shape];
     return spawnSync("ip", ["netns", ...args]).status === 0;
   }
 
-  /** Neither sends to that address nor hears it. */
+  /** Drops all packets to and from `address`. */
   blockAddress(address: string): void {
     this.#applyRules(`table inet avoid {
       chain input { type filter hook input priority 0; ip saddr ${address} drop; }
@@ -110,15 +123,17 @@ export class LanHost extends ProcessFixture {
     }`);
   }
 
-  /** Hears nothing of these addresses from now on, and everything of all others: the link from
-   *  there to here is cut one way. */
+  /**
+   * Drops all incoming packets from `addresses`, which cuts those links in one direction. Each call
+   * replaces the previous list.
+   */
   dropIncomingFrom(addresses: readonly string[]): void {
     const elements = addresses.length > 0 ? `elements = { ${addresses.join(", ")} };` : "";
     this.#applyRules(`table inet cut {}
       delete table inet cut
       table inet cut {
-        set unheard { type ipv4_addr; ${elements} }
-        chain input { type filter hook input priority 0; ip saddr @unheard drop; }
+        set blocked { type ipv4_addr; ${elements} }
+        chain input { type filter hook input priority 0; ip saddr @blocked drop; }
       }`);
   }
 
@@ -142,24 +157,27 @@ export class LanHost extends ProcessFixture {
     }`);
   }
 
-  /** Takes its address away, as an expired lease does, or gives it back. */
+  /** Removes the host's IP address, as an expired DHCP lease does, or assigns it again. */
   setAddressAssigned(isAssigned: boolean): void {
     ip(this.#namespace, `addr ${isAssigned ? "add" : "del"} ${this.address}/24 dev eth0`);
   }
 
-  /** Gives it another address instead of the one that it had first, as a new lease does. */
+  /** Replaces the host's original IP address with `address`, as a new DHCP lease does. */
   changeAddress(address: string): void {
     this.setAddressAssigned(false);
     ip(this.#namespace, `addr add ${address}/24 brd + dev eth0`);
   }
 
-  /** Has one more cable to the same network. */
+  /** Connects a second interface with the given address to the same LAN. */
   addInterface(address: string): void {
     connectToBridge(this.#bridge, this.#namespace, 1, address);
   }
 
-  /** Stands behind a router that translates: others see another port than the one it sends from,
-   *  and from now on yet another one for each `key` (1 to 32,767). */
+  /**
+   * Simulates a NAT router, so that other hosts see different source ports than this host uses.
+   *
+   * @param key - A number from 1 to 32,767 that selects the port mapping.
+   */
   setPortTranslation(key: number): void {
     this.#applyRules(`table ip translate {}
       delete table ip translate
@@ -171,13 +189,15 @@ export class LanHost extends ProcessFixture {
       }`);
   }
 
-  /** Takes the cable out, or puts it back. */
+  /** Takes the host's interface down or up, as if its cable were unplugged or plugged in. */
   setLinkUp(isUp: boolean): void {
     ip(this.#namespace, `link set eth0 ${isUp ? "up" : "down"}`);
   }
 
-  /** Has a bridge to its own containers, older than its network card, as a container engine makes
-   *  it. */
+  /**
+   * Adds a local bridge, as a container engine such as Docker does. The bridge has a lower
+   * interface index than the host's network card.
+   */
   bridge(name: string, address: string): void {
     ip(this.#namespace, `link add ${name} index 2 type bridge`);
     ip(this.#namespace, `addr add ${address} brd + dev ${name}`);
@@ -198,13 +218,13 @@ export class LanHost extends ProcessFixture {
   }
 }
 
-/** A network that somebody must end. */
+/** The hosts of a simulated LAN. The caller must call `end` to remove them. */
 export interface LanFixture {
   readonly machines: readonly LanHost[];
   readonly end: () => Promise<void>;
 }
 
-/** Machines 10.77.0.1 to 10.77.0.`count` on one bridge. */
+/** Creates a LAN of `count` hosts on one bridge, with addresses starting at 10.77.0.1. */
 export function buildLan(count: number): LanFixture {
   onProcessExit(removeAllNamespaces);
   const name = `raft${runId}${(++lanCount).toString(36)}`;
@@ -216,7 +236,7 @@ export function buildLan(count: number): LanFixture {
   };
   try {
     addNamespace(bridge);
-    // Snooping would need a querier on the bridge to keep groups alive.
+    // Disable multicast snooping, which would need an IGMP querier to keep groups alive.
     ip(bridge, "link add br0 type bridge mcast_snooping 0 forward_delay 0");
     ip(bridge, "link set br0 up");
     while (machines.length < count) machines.push(new LanHost(name, machines.length + 1));
@@ -227,15 +247,21 @@ export function buildLan(count: number): LanFixture {
   return { machines, end };
 }
 
-/** Machines that end with the current test; one that runs beside others names itself. */
+/**
+ * Creates a LAN of `count` hosts that is removed when the current test ends.
+ *
+ * @param whenFinished - A concurrent test must pass the `onTestFinished` of its own context.
+ */
 export function lan(count: number, whenFinished = onTestFinished): LanHost[] {
   const { machines, end } = buildLan(count);
   whenFinished(end);
   return [...machines];
 }
 
-/** Starts a node on each of these machines and waits until all are ready. Who leads, and the
- *  others. */
+/**
+ * Starts a node on each host and waits until all nodes are ready. Returns the host of the leader
+ * and the other hosts.
+ */
 export async function bootstrapLan(
   machines: readonly LanHost[],
   ...flags: string[]
@@ -261,16 +287,16 @@ function removeNamespace(namespace: string): void {
   rmSync(etcOverlayOf(namespace), { recursive: true, force: true });
 }
 
-/** What `ip netns exec` lays over /etc in that namespace. */
+/** Returns the directory whose files `ip netns exec` mounts over /etc in the namespace. */
 function etcOverlayOf(namespace: string): string {
   return `/etc/netns/${namespace}`;
 }
 
-/** From `eth0` or `eth1` of a namespace to the bridge. */
+/** Connects the first or second Ethernet interface of a namespace to the bridge. */
 function connectToBridge(bridge: string, namespace: string, number: 0 | 1, address: string): void {
   const name = `eth${number}`;
   const port = `p${address.split(".").at(-1)}`;
-  // Its index leaves room for a bridge that is older.
+  // Use a high interface index, so that a test can add a local bridge with a lower index.
   ip(namespace, `link add ${name} index ${9 + number} type veth peer name ${port} netns ${bridge}`);
   ip(bridge, `link set ${port} master br0 up`);
   ip(namespace, `addr add ${address}/24 brd + dev ${name}`);
@@ -281,7 +307,7 @@ function applyRules(namespace: string, rules: string): void {
   mustRun("ip", ["netns", "exec", namespace, "nft", "-f", "-"], rules);
 }
 
-/** A command of iproute2 in that namespace. */
+/** Runs an `ip` command in a network namespace. */
 function ip(namespace: string, command: string): void {
   mustRun("ip", ["-n", namespace, ...command.split(" ")]);
 }

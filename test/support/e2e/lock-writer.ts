@@ -1,13 +1,20 @@
-/** A program that must never run twice at once: it writes the token of its lock into a file, again
- *  and again. Where those never fall no two ever wrote beside each other. */
+/**
+ * Checks mutual exclusion with a command that repeatedly appends its lock's fencing token to a
+ * file. If the tokens in the file never decrease, no two lock holders wrote at the same time.
+ */
 
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { RunningProcess, ProcessFixture } from "./process-fixture.ts";
+import type { ProcessFixture } from "./process-fixture.ts";
+import type { RunningProcess } from "./running-process.ts";
 
+/** A shell script that appends the fencing token to the file `$0` every 50 ms. */
 export const WRITER_SCRIPT = 'while :; do echo "$RAFT_LOCK_TOKEN"; sleep 0.05; done >>"$0"';
 
-/** `raft lock NAME` around that program. SIGTERM does not end it, where its name says so. */
+/**
+ * Runs `WRITER_SCRIPT` under `raft lock NAME`. If `name` contains "ignores SIGTERM", the script
+ * ignores that signal.
+ */
 export function startWriter(fixture: ProcessFixture, name: string): RunningProcess {
   const script = name.includes("ignores SIGTERM")
     ? `trap "" TERM; ${WRITER_SCRIPT}`
@@ -15,28 +22,34 @@ export function startWriter(fixture: ProcessFixture, name: string): RunningProce
   return fixture.start(["lock", name, "--", "sh", "-c", script, join(fixture.directory, name)]);
 }
 
-/** What was written under that lock, in this order. */
+/** Returns the fencing tokens that were written under the lock `name`, in the order written. */
 export function readTokens(fixture: ProcessFixture, name: string): number[] {
   return readLines(join(fixture.directory, name)).map(Number);
 }
 
+/** Returns the non-empty lines of a file, or an empty array if the file does not exist. */
 export function readLines(file: string): string[] {
   return existsSync(file) ? readFileSync(file, "utf8").split("\n").filter(Boolean) : [];
 }
 
-/** That process, the one that it has started first, and so on: `raft lock`, the one that keeps its
- *  deadlines, the command. */
+/**
+ * Returns `pid`, its first child, the first child of that child, and so on. For `raft lock`, these
+ * are the CLI process, the watchdog that enforces the lease deadlines, and the command.
+ */
 function processChain(pid: number): readonly number[] {
   try {
     const [child = ""] = readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").split(" ");
     return child === "" ? [pid] : [pid, ...processChain(Number(child))];
   } catch {
-    // It has ended meanwhile.
+    // The process has exited in the meantime.
     return [pid];
   }
 }
 
-/** Signals those at these places in the chain of `rootPid`. */
+/**
+ * Sends a signal to the descendants of `rootPid` at the given depths. Depth 0 is `rootPid` itself,
+ * depth 1 is its first child, and so on.
+ */
 export function signalProcessChain(
   rootPid: number,
   depths: readonly number[],
@@ -47,7 +60,7 @@ export function signalProcessChain(
     try {
       process.kill(pid, name);
     } catch {
-      // It has ended meanwhile.
+      // The process has exited in the meantime.
     }
   }
 }

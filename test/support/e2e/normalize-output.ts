@@ -1,13 +1,17 @@
-/** Turns what a person sees into text that is the same in every run: the executable, the machine's
- *  name, addresses, times, spans and process ids are replaced, and columns are closed up.
+/**
+ * Normalizes the output of the executable, so that a test can compare it with fixed text.
  *
- *  The cluster of a test has a name of its own, so the commands in its hints carry `--cluster
- *  NAME`; that is taken away, and what remains is what the default cluster would have said. */
+ * Each test cluster has a unique name, so suggested commands contain `--cluster NAME`. That flag is
+ * removed, which leaves the output that the default cluster would have produced.
+ */
 import { hostname } from "node:os";
 import { executable, withoutLogPrefix, type ProcessFixture } from "./cluster-fixture.ts";
 
-/** Every line of `text` with all that varies replaced: HH:MM:SS, D Mon, A.B.C.D, T for spans, N for
- *  numbers after "pid". Spaces between columns become one. */
+/**
+ * Replaces everything in `text` that varies between runs with a placeholder: HH:MM:SS for times, D
+ * Mon for dates, A.B.C.D for addresses, T for durations and N for process IDs. Also replaces paths
+ * and the host name, and collapses runs of spaces.
+ */
 export function normalizeOutput(text: string, fixture: ProcessFixture): string {
   return withoutLogPrefix(text)
     .replaceAll(executable, "./raft")
@@ -29,7 +33,7 @@ export function normalizeOutput(text: string, fixture: ProcessFixture): string {
     .trim();
 }
 
-/** The golden lines of what a process printed so far. */
+/** Applies `normalizeOutput` to each line. */
 export function normalizeLines(lines: readonly string[], fixture: ProcessFixture): string[] {
   return lines.map((line) => normalizeOutput(line, fixture));
 }

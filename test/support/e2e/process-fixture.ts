@@ -1,13 +1,11 @@
-/** Real processes of the compiled executable, for tests, campaigns and the benchmark: how they are
- *  started, stopped, harmed and asked. It knows no test runner; `cluster-fixture.ts` ties a world to a
- *  test.
- *
- *  Every `ProcessFixture` has a temporary directory that is HOME, state directory and working directory, and
- *  a cluster name and a network of its own, so that tests neither meet each other nor a person's
- *  real cluster. Whatever a world started is ended by its process id when the world ends. */
-import { spawn, spawnSync, type ChildProcess } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { constants, tmpdir } from "node:os";
+/**
+ * Starts, stops and queries real processes of the compiled executable, for the end-to-end tests,
+ * the chaos campaigns and the benchmarks. This file does not depend on a test runner;
+ * `cluster-fixture.ts` ties a fixture to the lifetime of a test.
+ */
+import { spawn, spawnSync } from "node:child_process";
+import { existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { threadId } from "node:worker_threads";
@@ -18,8 +16,10 @@ import {
   RaftClient,
   type Term,
 } from "../../../src/index.ts";
+import { POLL_INTERVAL_MS, READY_TIMEOUT_MS, RunningProcess } from "./running-process.ts";
+import { DEFAULT_TIMEOUT_MS, until } from "./wait.ts";
 
-/** The executable under test; `npm test` has just built it. */
+/** The path of the executable under test. `npm test` builds it before it runs the tests. */
 export const executable =
   process.env["RAFT_EXECUTABLE"] ??
   fileURLToPath(
@@ -29,19 +29,11 @@ export const executable =
     ),
   );
 
-/** How long a command may take unless a test says otherwise, in milliseconds. */
-const DEFAULT_TIMEOUT_MS = 30_000;
-/** How long a node has to end after SIGTERM before it is killed, in milliseconds. */
-const STOP_TIMEOUT_MS = 10_000;
-/** How long founding and the first election may take on a busy machine, in milliseconds. */
-const READY_TIMEOUT_MS = 60_000;
-/** How often lines and leaders are looked for, in milliseconds. */
-const POLL_INTERVAL_MS = 4;
-/** What nodes say of elections. */
+/** The log message in which a node reports the leader and its term. */
 const LEADER_LINE = /node (\d+) is the leader in term (\d+)/;
-/** What a node logs when it is ready, in the text and the JSON format. */
-const READY_LINE = /\bready:/;
-/** What precedes the message on each line of a text log: time, level, event and perhaps a node. */
+/**
+ * The prefix of each line of a text log: the time, the level, the event and an optional node ID.
+ */
 const LOG_PREFIX = /^\d{4}-\d\d-\d\dT\S+ [A-Z]+ +\[[\w.]+\] (node \d+ \| )?/gm;
 
 /** Removes the prefix from each line of a text log. Other lines are unchanged. */
@@ -49,8 +41,9 @@ export function withoutLogPrefix(text: string): string {
   return text.replace(LOG_PREFIX, "");
 }
 
-/** What a finished command left behind. `code` is null if a signal or the timeout ended it. */
+/** The exit code, output and duration of a command that has finished. */
 export interface CommandResult {
+  /** The exit code, or null if a signal or the timeout ended the command. */
   code: number | null;
   stdout: string;
   stderr: string;
@@ -58,195 +51,60 @@ export interface CommandResult {
   elapsedMs: number;
 }
 
+/** Options for running one command. */
 export interface RunOptions {
+  /** The time after which `ProcessFixture.run` kills the command. The default is 30 seconds. */
   timeoutMs?: number;
+  /** Environment variables that override those of the fixture. */
   env?: Record<string, string>;
-  /** What the command reads from its standard input; without it the input is closed at once. */
+  /**
+   * The complete standard input of the command. By default, `ProcessFixture.run` closes the input
+   * immediately and `ProcessFixture.start` leaves it open.
+   */
   stdin?: string | Uint8Array;
+  /** The working directory. The default is `work` in the fixture's directory. */
   cwd?: string;
-  /** What the executable is started by, such as `ip netns exec NAME`; it must keep the process
-   *  id. */
+  /**
+   * A command that launches the executable, such as `ip netns exec NAME`. The wrapper must keep the
+   * process ID, so that signals reach the executable.
+   */
   wrapper?: readonly string[];
 }
 
-interface ExitStatus {
-  readonly code: number | null;
-  readonly signal: NodeJS.Signals | null;
-}
-
-/** A running `raft up`, or any other command that goes on until it is stopped. */
-export class RunningProcess {
-  readonly stdoutLines: string[] = [];
-  readonly stderrLines: string[] = [];
-  /** Both streams in the order in which they arrived. */
-  readonly lines: string[] = [];
-  readonly exited: Promise<ExitStatus>;
-  private readonly child: ChildProcess;
-  private ended: ExitStatus | null = null;
-  /** What `stop` and `kill` sent. */
-  private readonly sentSignals = new Set<NodeJS.Signals>();
-
-  constructor(child: ChildProcess) {
-    this.child = child;
-    this.collect(child.stdout, this.stdoutLines);
-    this.collect(child.stderr, this.stderrLines);
-    this.exited = new Promise((resolve) => {
-      child.once("error", (error) => this.lines.push(`could not be started: ${error.message}`));
-      child.once("close", (code, signal) => resolve((this.ended = { code, signal })));
-    });
-  }
-
-  get pid(): number {
-    if (this.child.pid === undefined) throw new Error(`not started: ${this.lines.join("\n")}`);
-    return this.child.pid;
-  }
-
-  get isRunning(): boolean {
-    return this.ended === null;
-  }
-
-  /** Whether it runs and was not stopped by the kernel. */
-  get isUp(): boolean {
-    return this.isRunning && !this.isPaused;
-  }
-
-  /** Resolves to the match of the first line, past or future, from number `from` on. Fails with
-   *  everything that was printed when the time is over or the process has ended without it. */
-  waitForLine(pattern: RegExp, timeoutMs = DEFAULT_TIMEOUT_MS, from = 0): Promise<RegExpExecArray> {
-    let next = from;
-    const formatFailure = () => `no line matches ${pattern}. It printed:\n${this.lines.join("\n")}`;
-    const find = (): RegExpExecArray | null => {
-      while (next < this.lines.length) {
-        const match = pattern.exec(this.lines[next++] ?? "");
-        if (match !== null) return match;
-      }
-      if (!this.isRunning) throw new Error(`the process ended: ${formatFailure()}`);
-      return null;
-    };
-    return until(formatFailure, find, timeoutMs, POLL_INTERVAL_MS);
-  }
-
-  /** Until a node takes part in its cluster. */
-  async ready(): Promise<void> {
-    await this.waitForLine(READY_LINE, READY_TIMEOUT_MS);
-  }
-
-  /** Asks it to end as Ctrl-C or `kill` would, and kills it if it does not. Returns its exit code
-   *  as a shell has it (130: it died by SIGINT), null if it had to be killed. */
-  async stop(
-    signal: NodeJS.Signals = "SIGTERM",
-    timeoutMs = STOP_TIMEOUT_MS,
-  ): Promise<number | null> {
-    if (this.isRunning) this.sendStopSignal(signal);
-    const timer = setTimeout(() => this.child.kill("SIGKILL"), timeoutMs);
-    const { code, signal: exitSignal } = await this.exited;
-    clearTimeout(timer);
-    return exitSignal === null || exitSignal === "SIGKILL"
-      ? code
-      : 128 + constants.signals[exitSignal];
-  }
-
-  /** Ends it at once, as a crash would. */
-  async kill(): Promise<void> {
-    if (this.isRunning) this.sendStopSignal("SIGKILL");
-    await this.exited;
-  }
-
-  /** How it ended, where neither `stop` nor `kill` told it so: whatever the exit code, and a
-   *  SIGKILL of somebody else's (the kernel's, when memory runs out) as well. */
-  get unexpectedExit(): string | null {
-    if (this.ended === null) return null;
-    const { code, signal } = this.ended;
-    // A signal as such ends a process that has not come to its first line yet.
-    const wasRequested =
-      signal === null ? code === 0 && this.sentSignals.size > 0 : this.sentSignals.has(signal);
-    return wasRequested
-      ? null
-      : `ended with ${signal ?? code}: ${this.lines.slice(-6).join(" / ")}`;
-  }
-
-  signal(signal: NodeJS.Signals): void {
-    this.child.kill(signal);
-  }
-
-  /** It hears and says nothing, and does not notice the time. Resolves when the kernel has stopped
-   *  it. */
-  async pause(): Promise<void> {
-    this.signal("SIGSTOP");
-    if (process.platform === "linux") await until("it is stopped", () => !this.isUp, 5_000, 1);
-  }
-
-  resume(): void {
-    this.signal("SIGCONT");
-  }
-
-  /** Whether the kernel has stopped it, traced or not. */
-  private get isPaused(): boolean {
-    try {
-      const stat = readFileSync(`/proc/${this.pid}/stat`, "utf8");
-      return /^[tT]/.test(stat.slice(stat.lastIndexOf(")") + 2));
-    } catch {
-      return false;
-    }
-  }
-
-  write(text: string | Uint8Array): void {
-    this.child.stdin?.write(text);
-  }
-
-  /** Nothing more comes on its standard input. */
-  end(): void {
-    this.child.stdin?.end();
-  }
-
-  private sendStopSignal(signal: NodeJS.Signals): void {
-    this.sentSignals.add(signal);
-    this.child.kill(signal);
-  }
-
-  private collect(stream: NodeJS.ReadableStream | null, streamLines: string[]): void {
-    let rest = "";
-    stream?.setEncoding("utf8");
-    stream?.on("data", (chunk: string) => {
-      const parts = (rest + chunk).split(/\r?\n/);
-      rest = parts.pop() ?? "";
-      streamLines.push(...parts);
-      this.lines.push(...parts);
-    });
-    stream?.on("end", () => {
-      if (rest === "") return;
-      streamLines.push(rest);
-      this.lines.push(rest);
-    });
-  }
-}
-
+/** Options for the constructor of `ProcessFixture`. */
 export interface ProcessFixtureOptions {
-  /** The name of the cluster; a free one unless given. */
+  /** The cluster name. The default is a name that no other fixture uses. */
   cluster?: string;
+  /** Environment variables for every process of the fixture. They override the defaults. */
   env?: Record<string, string>;
-  /** Another build than the one for this machine. */
+  /** The path of the executable to run. The default is the build for this machine. */
   executable?: string | undefined;
-  /** Its nodes and clients hear those of that world, which has a network of its own otherwise. */
+  /**
+   * Another fixture whose multicast port this fixture shares, so that their nodes and clients
+   * discover each other. By default, each fixture has a separate port.
+   */
   sameNetworkAs?: ProcessFixture;
-  /** What everything here is started by, as `RunOptions.within`. */
+  /** A command that launches every process of the fixture. See `RunOptions.wrapper`. */
   wrapper?: readonly string[];
 }
 
-/** Names what there may be once on a machine: test files may run side by side. */
+/**
+ * A string that is unique to this process and thread. It goes into the names of machine-wide
+ * resources, because test files run in parallel.
+ */
 export const runId = (process.pid * 1_000 + threadId).toString(36);
 const FIRST_PORT = 20_000;
 const PORT_COUNT = 10_000;
 
 let fixtureCount = 0;
 
-/** Whoever leads, and since which election. */
+/** The ID of a leader and the term in which it was elected. */
 export interface Leader {
   readonly id: NodeId;
   readonly term: Term;
 }
 
-/** One start of a node. */
+/** One `raft up` process, with the arguments and options that started it. */
 interface NodeStart {
   readonly id: NodeId;
   readonly running: RunningProcess;
@@ -254,12 +112,20 @@ interface NodeStart {
   readonly options: RunOptions;
 }
 
-/** One machine: directories, environment and processes of its own. */
+/**
+ * A simulated machine on which to run the executable.
+ *
+ * Each fixture has a temporary directory that serves as HOME and contains the state and working
+ * directories. It also has its own cluster name and multicast port, so that a test cannot reach the
+ * nodes of another test or a developer's real cluster. Call `end` to kill its processes.
+ */
 export class ProcessFixture {
+  /** The temporary directory, which is HOME for every process of the fixture. */
   readonly directory = mkdtempSync(join(tmpdir(), "raft-e2e-"));
+  /** The cluster name. */
   readonly cluster: string;
   readonly env: Record<string, string>;
-  /** Every start of a node, in order. */
+  /** Every node process that the fixture has started, oldest first. */
   readonly starts: NodeStart[] = [];
   readonly executable: string;
   readonly #wrapper: readonly string[];
@@ -285,19 +151,19 @@ export class ProcessFixture {
       USER: "ana",
       NO_COLOR: "1",
       RAFT_CLUSTER: this.cluster,
-      // Nothing of a test leaves this machine; networks are made of namespaces where a test needs
-      // one.
+      // Keep all traffic on this machine. Tests that need a real network use network namespaces.
       RAFT_LOOPBACK: "1",
       RAFT_MULTICAST_PORT: String(options.sameNetworkAs?.multicastPort ?? port),
       ...options.env,
     };
   }
 
+  /** The UDP port on which the fixture's nodes and clients discover each other. */
   get multicastPort(): number {
     return Number(this.env["RAFT_MULTICAST_PORT"]);
   }
 
-  /** Where a node has its data. */
+  /** Returns the path of the data directory of a node. */
   dataDirOf(id: NodeId): string {
     const args = this.starts.findLast((start) => start.id === id)?.args ?? [];
     const valueIndex = args.indexOf("--data-dir") + 1;
@@ -305,7 +171,7 @@ export class ProcessFixture {
     return join(this.directory, "state", "raft", this.cluster, String(id));
   }
 
-  /** Starts a command that goes on, such as `up --id 1`. */
+  /** Starts a command, such as `up --id 1`, without waiting for it to finish. */
   start(args: readonly string[], options: RunOptions = {}): RunningProcess {
     const running = this.#spawn(args, options);
     const id = args[0] === "up" ? Number(args[args.indexOf("--id") + 1]) : 0;
@@ -313,64 +179,69 @@ export class ProcessFixture {
     return running;
   }
 
-  /** Starts `raft up --id ID` with whatever flags follow. */
+  /** Starts `raft up --id ID` with the given additional flags. */
   up(id: NodeId, ...flags: string[]): RunningProcess {
     return this.start(["up", "--id", String(id), ...flags]);
   }
 
-  /** Starts a node as it was started last. */
+  /** Starts a stopped node again, with the arguments and options of its previous start. */
   restart(id: NodeId): RunningProcess {
     const { args, options } = this.#lastStart(id);
     return this.start(args, options);
   }
 
-  /** The process that was started last as that node. */
+  /** Returns the most recently started process of a node. */
   node(id: NodeId): RunningProcess {
     return this.#lastStart(id).running;
   }
 
+  /** The IDs of all nodes that the fixture has started, in ascending order. */
   get ids(): readonly NodeId[] {
     return [...new Set(this.starts.map(({ id }) => id))].toSorted((a, b) => a - b);
   }
 
+  /** Returns the IDs of all nodes except `excluded`, in ascending order. */
   idsExcept(excluded: NodeId): readonly NodeId[] {
     return this.ids.filter((id) => id !== excluded);
   }
 
+  /** The most recently started process of each node, in the order of the node IDs. */
   get nodes(): readonly RunningProcess[] {
     return this.ids.map((id) => this.node(id));
   }
 
-  /** Until each of these nodes takes part. */
+  /** Waits until each of the given nodes logs that it is ready. */
   async ready(ids = this.ids): Promise<void> {
     await Promise.all(ids.map((id) => this.node(id).ready()));
   }
 
-  /** Starts nodes 1..n, found by multicast alone, and waits until each says that it is ready. */
+  /**
+   * Starts nodes 1 to `n`, which discover each other by multicast, and waits until all are ready.
+   */
   async bootstrap(n: number, ...flags: string[]): Promise<void> {
     const size = n === 3 ? [] : ["--size", String(n)];
-    const ids = Array.from({ length: n }, (_, at) => at + 1);
+    const ids = Array.from({ length: n }, (_, i) => i + 1);
     for (const id of ids) this.up(id, ...size, ...flags);
     await this.ready(ids);
   }
 
-  /** The leader of a term above `after`, whose process runs. */
+  /** Waits for a running leader whose term is greater than `after`, and returns it. */
   leader(after: Term = 0): Promise<Leader> {
     return waitForLeader([this], after);
   }
 
-  /** The leader, then all others. */
+  /** Waits for a leader. Returns its ID followed by the IDs of all other nodes. */
   async roles(): Promise<[leader: NodeId, ...followers: NodeId[]]> {
     const { id } = await this.leader();
     return [id, ...this.idsExcept(id)];
   }
 
-  /** Until `raft status` finds nothing wrong. */
+  /** Waits until `raft status --check` reports a healthy cluster. */
   async waitUntilHealthy(): Promise<void> {
     await this.runUntil(["status", "--check"], 0, READY_TIMEOUT_MS);
   }
 
-  /** A client of the cluster in this process; it ends with the world. */
+  /** Connects a library client in this process to the cluster. `end` closes the client. */
   async client(options: Partial<ClientOptions> = {}): Promise<RaftClient> {
     const { cluster, multicastPort } = this;
     const defaults = { key: unauthenticatedKey(cluster), loopbackOnly: true, multicastPort };
@@ -379,7 +250,7 @@ export class ProcessFixture {
     return client;
   }
 
-  /** Runs a command to its end. */
+  /** Runs a command and waits until it exits. Kills the command if its timeout expires. */
   async run(args: readonly string[], options: RunOptions = {}): Promise<CommandResult> {
     const startedMs = performance.now();
     const running = this.#spawn(args, { ...options, stdin: options.stdin ?? "" });
@@ -396,15 +267,22 @@ export class ProcessFixture {
     return { code, stdout, stderr, timedOut, elapsedMs: performance.now() - startedMs };
   }
 
-  /** Like `run`, for a command that must succeed. Returns its stdout. */
+  /**
+   * Runs a command that must succeed, and returns its stdout.
+   *
+   * @throws If the command fails or times out.
+   */
   async mustRun(args: readonly string[], options: RunOptions = {}): Promise<string> {
     const result = await this.run(args, options);
     if (result.code === 0) return result.stdout;
-    const ended = result.timedOut ? "ran out of time" : `ended with ${result.code}`;
-    throw new Error(`raft ${args.join(" ")} ${ended}:\n${result.stdout}${result.stderr}`);
+    const outcome = result.timedOut ? "timed out" : `exited with ${result.code}`;
+    throw new Error(`raft ${args.join(" ")} ${outcome}:\n${result.stdout}${result.stderr}`);
   }
 
-  /** Runs a command until it ends with that code, or its stdout matches. Returns that stdout. */
+  /**
+   * Runs a command repeatedly until its exit code equals `expected` or its stdout matches
+   * `expected`. Returns the stdout of the last run.
+   */
   runUntil(
     args: readonly string[],
     expected: number | RegExp,
@@ -414,17 +292,17 @@ export class ProcessFixture {
       const { code, stdout } = await this.run(args);
       return (typeof expected === "number" ? code === expected : expected.test(stdout)) && stdout;
     };
-    return until(`raft ${args.join(" ")} gives ${expected}`, attempt, timeoutMs);
+    return until(`raft ${args.join(" ")} produces ${expected}`, attempt, timeoutMs);
   }
 
-  /** What all nodes printed, process by process in the order of their starts. */
+  /** Returns the output of all node processes, in the order in which they were started. */
   formatNodeOutput(): string {
     const text = ({ id, running }: NodeStart) =>
       `--- node ${id}, process ${running.pid}\n${running.lines.join("\n")}\n`;
     return this.starts.map(text).join("");
   }
 
-  /** Ends every process of this world and removes its directory. */
+  /** Closes the fixture's clients, kills its processes and deletes its directory. */
   async end(): Promise<void> {
     await Promise.all(this.#clients.splice(0).map((client) => client.close()));
     await Promise.all([...this.#processes].map((running) => running.kill()));
@@ -446,7 +324,7 @@ export class ProcessFixture {
       stdio: "pipe",
     });
     child.stdin.on("error", () => {
-      // A command may end before it has read its input: that is its right.
+      // Ignore EPIPE, because a command may exit before it has read all of its input.
     });
     if (options.stdin !== undefined) child.stdin.end(options.stdin);
     const running = new RunningProcess(child);
@@ -455,7 +333,10 @@ export class ProcessFixture {
   }
 }
 
-/** Whoever took over last, as the nodes of these machines say; null: nobody yet. It may be gone. */
+/**
+ * Returns the leader with the highest term that any node of `fixtures` has logged, or null if no
+ * node has logged a leader. The returned leader may have stopped since.
+ */
 export function lastReportedLeader(fixtures: readonly ProcessFixture[]): Leader | null {
   const nodes = fixtures.flatMap((fixture) => fixture.nodes);
   const reports = nodes.flatMap((node) => {
@@ -466,7 +347,7 @@ export function lastReportedLeader(fixtures: readonly ProcessFixture[]): Leader 
   return reports.toSorted((a, b) => b.term - a.term)[0] ?? null;
 }
 
-/** The leader of a term above `after`, once its process runs. */
+/** Waits until the nodes of `fixtures` report a running leader with a term greater than `after`. */
 export function waitForLeader(
   fixtures: readonly ProcessFixture[],
   after: Term = 0,
@@ -480,34 +361,11 @@ export function waitForLeader(
   return until(`a leader after term ${after}`, find, READY_TIMEOUT_MS, POLL_INTERVAL_MS);
 }
 
-/** Waits until `condition` holds (anything but false, null and undefined) and returns it. Fails
- *  with `description` when the time is over. */
-export async function until<T>(
-  description: string | (() => string),
-  condition: () => T | Promise<T>,
-  timeoutMs = DEFAULT_TIMEOUT_MS,
-  intervalMs = 50,
-): Promise<NonNullable<Exclude<T, false>>> {
-  const deadlineMs = performance.now() + timeoutMs;
-  for (;;) {
-    const value = await condition();
-    if (value !== false && value !== null && value !== undefined) {
-      return value as NonNullable<Exclude<T, false>>;
-    }
-    if (performance.now() > deadlineMs) {
-      const text = typeof description === "string" ? description : description();
-      throw new Error(`not within ${timeoutMs} ms: ${text}`);
-    }
-    await sleep(intervalMs);
-  }
-}
-
-/** Resolves after so many milliseconds. To wait for something there is `until`. */
-export function sleep(ms: number): Promise<void> {
-  return new Promise((resolve) => void setTimeout(resolve, ms));
-}
-
-/** Runs a tool of this machine to its end. Throws with what it said unless that went well. */
+/**
+ * Runs a system tool, such as `ip`, and blocks until it exits.
+ *
+ * @throws If the tool fails. The message contains its stderr.
+ */
 export function mustRun(command: string, commandArgs: readonly string[], input = ""): void {
   const { status, stderr, error } = spawnSync(command, commandArgs, { encoding: "utf8", input });
   if (status !== 0)
@@ -516,10 +374,10 @@ export function mustRun(command: string, commandArgs: readonly string[], input =
 
 const exitHandlers = new Set<() => void>();
 
-/** Clears up when this process ends, by itself or by a signal. */
+/** Registers a cleanup function that runs when this process exits or is terminated by a signal. */
 export function onProcessExit(handler: () => void): void {
   if (exitHandlers.size === 0) {
-    const runHandlers = () => exitHandlers.forEach((each) => each());
+    const runHandlers = () => exitHandlers.forEach((run) => run());
     process.on("exit", runHandlers);
     for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
       process.once(signal, () => {

@@ -1,16 +1,24 @@
-/** Faults of the disk under a running node, injected into its system calls by strace. Needs root
- *  and strace; whoever uses it skips without. */
+/**
+ * Simulates disk faults by using strace to inject errors and delays into the system calls of a
+ * running node.
+ */
 import { spawn } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
-import { until, type RunningProcess } from "./process-fixture.ts";
+import type { RunningProcess } from "./running-process.ts";
+import { until } from "./wait.ts";
 
+/** True if this process is root and strace is installed. Tests that inject faults need both. */
 export const canTrace = process.getuid?.() === 0 && Bun.which("strace") !== null;
 
 const DETACH_TIMEOUT_MS = 5_000;
 
-/** Attaches to every thread of a node. `calls`: the calls that are traced; `fault`: what happens to
- *  them, as strace writes it (`error=EIO:when=3`, `delay_enter=2000000`). It lasts until it is
- *  ended, or the node is. What comes back takes the fault away; the node goes on. */
+/**
+ * Attaches strace to every thread of a node, and injects a fault into the given system calls.
+ *
+ * @param calls - The names of the system calls, separated by commas.
+ * @param fault - The fault in strace's syntax, such as `error=EIO:when=3` or `delay_enter=2000000`.
+ * @returns A function that detaches strace, which removes the fault and leaves the node running.
+ */
 export async function injectSyscallFault(node: RunningProcess, calls: string, fault: string) {
   const tracer = spawn(
     "strace",
@@ -23,7 +31,7 @@ export async function injectSyscallFault(node: RunningProcess, calls: string, fa
   const exited = new Promise<void>((resolve) => tracer.once("close", () => resolve()));
   const detach = async () => {
     tracer.kill("SIGTERM");
-    // It waits for ever when a thread of the node ended while it was being attached.
+    // strace hangs if a thread of the node exited while strace was attaching to it.
     const timer = setTimeout(() => tracer.kill("SIGKILL"), DETACH_TIMEOUT_MS);
     await exited;
     clearTimeout(timer);
@@ -37,7 +45,7 @@ export async function injectSyscallFault(node: RunningProcess, calls: string, fa
   return detach;
 }
 
-/** True once every thread is followed. */
+/** Returns true if a tracer is attached to every thread of the process. */
 function isTraced(pid: number): boolean {
   try {
     return readdirSync(`/proc/${pid}/task`).every((thread) =>

@@ -12,7 +12,8 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { onTestFinished } from "vitest";
 import { temporaryFolder } from "../temporary-directory.ts";
-import { executable, runId, until } from "./process-fixture.ts";
+import { executable, runId } from "./process-fixture.ts";
+import { until } from "./wait.ts";
 
 const SYSTEMD = "/lib/systemd/systemd";
 const NAMESPACES = ["--pid", "--mount", "--net", "--ipc", "--uts", "--cgroup"];
@@ -24,7 +25,7 @@ const cgroupRoot = ["/sys/fs/cgroup", "/sys/fs/cgroup/unified"].find((path) =>
   existsSync(join(path, "cgroup.controllers")),
 );
 
-/** Why systemd cannot be booted here, or null. */
+/** The reason why this machine cannot boot systemd in a container, or null if it can. */
 export const noSystemdReason = checkSystemdSupport();
 if (noSystemdReason !== null) console.warn(`skipped: services under systemd (${noSystemdReason})`);
 
@@ -40,7 +41,7 @@ function checkSystemdSupport(): string | null {
   return isWritable ? null : "there is no writable cgroup v2 hierarchy";
 }
 
-/** A shell in the container, as the user ana in her private home, which contains ./raft. */
+/** Runs shell scripts in the container as the user "ana", whose home directory contains ./raft. */
 export interface SystemdFixture {
   /** Runs a script with `sh -e`. Returns its exit code, and stdout followed by stderr. */
   readonly run: (script: string) => Promise<{ readonly code: number; readonly output: string }>;

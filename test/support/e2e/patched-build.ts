@@ -1,0 +1,33 @@
+/** Builds variants of the executable from patched sources. */
+import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { expect } from "vitest";
+import { temporaryFolder } from "../temporary-directory.ts";
+
+const root = fileURLToPath(new URL("../../..", import.meta.url));
+
+/**
+ * Builds an executable from a patched copy of the sources, and returns its path. The executable is
+ * deleted when the current test ends.
+ *
+ * @param patches - For each patch, the file, the pattern to replace, and the replacement.
+ */
+export function buildWithPatches(
+  ...patches: (readonly [file: string, from: RegExp, to: string])[]
+): string {
+  const directory = temporaryFolder("changed");
+  cpSync(join(root, "src"), join(directory, "src"), { recursive: true });
+  cpSync(join(root, "package.json"), join(directory, "package.json"));
+  symlinkSync(join(root, "node_modules"), join(directory, "node_modules"));
+  for (const [file, from, to] of patches) {
+    const text = readFileSync(join(directory, file), "utf8");
+    expect(text).toMatch(from);
+    writeFileSync(join(directory, file), text.replace(from, to));
+  }
+  const [entry, out] = [join(directory, "src/cli/main.ts"), join(directory, "raft")];
+  const command = [process.execPath, join(root, "build/build.ts"), "--entry", entry, "--out", out];
+  const { stdout, stderr } = Bun.spawnSync(command, { timeout: 60_000, stderr: "pipe" });
+  expect(`${stdout}${stderr}`).toContain("Built raft ");
+  return out;
+}
