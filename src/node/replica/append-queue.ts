@@ -471,7 +471,7 @@ export class AppendQueue {
     );
   }
 
-  /** Responds to every attempt that is waiting for a record that is now committed. */
+  /** Tells the client that its record is committed, responding to the request and its retries. */
   #acknowledge(record: PendingRecord): void {
     const { firstIndex, lastIndex, term, timeMs, attempts } = record;
     const { core } = this.#deps;

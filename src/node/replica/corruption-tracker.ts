@@ -136,7 +136,7 @@ export class CorruptionTracker {
     return facts;
   }
 
-  /** The numbers of corrupt ranges and segment headers found and repaired since the node started. */
+  /** The numbers of corrupt ranges and segment headers found and repaired since startup. */
   get metrics(): NodeMetrics["corruption"] {
     const headers = this.#log.headerScrubber;
     return {

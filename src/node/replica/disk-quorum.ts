@@ -33,7 +33,7 @@ export interface DiskQuorumDependencies {
  */
 export class DiskQuorum {
   readonly #deps: DiskQuorumDependencies;
-  /** The latest report of each other member. */
+  /** The latest disk space report from each other member. */
   readonly #reports = new Map<
     Incarnation,
     { readonly receivedMs: MonotonicMs; readonly limitBytes: number }

@@ -88,8 +88,10 @@ export function hasSamePayloads(
 }
 
 /**
- * Reads the headers of consecutive records, ending with the record that contains `index`. Starts
- * fewer than `maxEntries` entries before `index`. Returns no headers if the log cannot be read now.
+ * Reads the headers of consecutive records, ending with the record that contains `index`.
+ *
+ * @param maxEntries - The maximum number of entries to cover, counting back from `index`.
+ * @returns The headers, or an empty array if the log cannot be read now.
  */
 function readHeadersEndingAt(
   log: SearchableLog,

@@ -677,7 +677,7 @@ export class Replica {
 
 const EMPTY = new Uint8Array(0);
 const PERIODIC_TASKS_INTERVAL_MS = 1_000;
-/** The time since the last contact within which a member counts as connected for a format change. */
+/** The time for which a member counts as connected after its last message, for a format change. */
 const RECENT_CONTACT_MS = 1_000;
 
 /** The rejection code for each reason why the Raft core can reject a membership change. */
