@@ -8,8 +8,8 @@
  */
 
 import type { RetentionPolicy, LogIndex, MonotonicMs, NodeId, Term } from "../base/types.ts";
-import { sentenceOf } from "../diagnostics/diagnostics.ts";
-import { commandVoice } from "../diagnostics/message-context.ts";
+import { formatDiagnostic } from "../diagnostics/diagnostics.ts";
+import { commandMessageContext } from "../diagnostics/message-context.ts";
 import { formatMemberExists } from "../diagnostics/request-failures.ts";
 import { sleep } from "../os/clock.ts";
 import type { LeaderHint, RejectionCode } from "../protocol/responses.ts";
@@ -246,18 +246,19 @@ export class AdminClient extends LeaseClientBase {
     tracker.discover(this.nowMs);
     const untilMs = Math.min(deadlineMs, this.nowMs + LEADER_QUERY_TIMEOUT_MS);
     return new Promise((resolve) => {
-      const hints: LeaderHint[] = [];
+      const suggestions: LeaderHint[] = [];
       const queries = tracker.nodes().map(async ({ remote: { identity } }) => {
         const response = await this.rpc
           .request({ type: "leader" }, identity.id, untilMs)
           .catch(() => null);
         const leader = response?.leader ?? null;
         if (leader === null) return;
-        if (hints.some(({ id, term }) => id === leader.id && term === leader.term)) resolve(leader);
-        hints.push(leader);
+        if (suggestions.some(({ id, term }) => id === leader.id && term === leader.term))
+          resolve(leader);
+        suggestions.push(leader);
       });
       void Promise.all(queries).then(() =>
-        resolve(hints.toSorted((a, b) => b.term - a.term)[0] ?? null),
+        resolve(suggestions.toSorted((a, b) => b.term - a.term)[0] ?? null),
       );
     });
   }
@@ -585,7 +586,10 @@ export class AdminClient extends LeaseClientBase {
         const isCommitted = report.commitIndex >= Math.max(changed.index, configuration.index);
         if (joining !== null) {
           onProgress?.(joining);
-          const progress = sentenceOf(joining, commandVoice(this.rpc.tracker.key.cluster));
+          const progress = formatDiagnostic(
+            joining,
+            commandMessageContext(this.rpc.tracker.key.cluster),
+          );
           failure = new RaftError("JOIN_INCOMPLETE", progress, { advice: JOIN_CONTINUES_ADVICE });
           if (timeoutMs === undefined && joining.entries > entries)
             deadlineMs = this.nowMs + JOIN_STALL_TIMEOUT_MS;

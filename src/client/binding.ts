@@ -9,7 +9,7 @@
  */
 
 import type { ClusterId, MonotonicMs } from "../base/types.ts";
-import { type PeerName, peerText, shortId } from "../diagnostics/format.ts";
+import { type PeerName, formatPeer, shortId } from "../diagnostics/format.ts";
 import { formatTwoClusters } from "../diagnostics/request-failures.ts";
 import type { Response } from "../protocol/responses.ts";
 import { whichIsSuccessor } from "../storage/directory/successor.ts";
@@ -167,7 +167,7 @@ export class ClusterBinding {
     const summary =
       `cluster "${this.#name}" has been replaced by a new cluster with the same name\n` +
       `This client was using the old cluster (ID ${ownId}), which no longer responds. ` +
-      `The client can reach only the new cluster (ID ${otherId}), through ${peerText(peerNameOf(other))}. ` +
+      `The client can reach only the new cluster (ID ${otherId}), through ${formatPeer(peerNameOf(other))}. ` +
       "The new cluster was restored, recovered or bootstrapped again, so it may lack entries of the old one.";
     const advice =
       "Nothing was changed, and this client will not switch to the new cluster. To use the new cluster, check what its log contains, then connect a new client.";

@@ -2,7 +2,7 @@
 
 import type { LogIndex, NodeId } from "../base/types.ts";
 import type { PeerName } from "../diagnostics/format.ts";
-import type { DiskFullFact } from "../diagnostics/request-failures.ts";
+import type { DiskFullDiagnostic } from "../diagnostics/request-failures.ts";
 import type { ClusterStatus, UnreachableDetails } from "./types.ts";
 
 /** Maps each error code to the type of `RaftError.details`. The type is `undefined` if errors with
@@ -23,7 +23,7 @@ export interface RaftErrorDetails {
   /** Too few voters have enough free disk space to commit new entries. */
   DISK_FULL: {
     /** The affected nodes and their disk usage. Null if those nodes have not reported it. */
-    readonly diskFull: DiskFullFact | null;
+    readonly diskFull: DiskFullDiagnostic | null;
   };
   /** The client already holds the maximum amount of unacknowledged entries. */
   QUEUE_FULL: undefined;
@@ -44,7 +44,7 @@ export interface RaftErrorDetails {
     /** Whether the cluster has since been replaced, as described for `CLUSTER_REPLACED`. */
     readonly isClusterReplaced: boolean;
     /** The nodes whose full disks keep the request from committing. Null if none are known. */
-    readonly diskFull: DiskFullFact | null;
+    readonly diskFull: DiskFullDiagnostic | null;
   };
   /** A node's copy of the requested entries is corrupt. */
   CORRUPT_LOG: undefined;
@@ -231,7 +231,7 @@ export function isClusterReplaced(error: unknown): boolean {
 }
 
 /** Returns the full disks that an error reports as its cause, or null if it reports none. */
-export function diskFullOf(error: RaftError): DiskFullFact | null {
+export function diskFullOf(error: RaftError): DiskFullDiagnostic | null {
   const mayReportDisks = error.code === "DISK_FULL" || error.code === "OUTCOME_UNKNOWN";
   return mayReportDisks ? error.details.diskFull : null;
 }

@@ -5,10 +5,10 @@
 
 import { formatNodes } from "../base/lists.ts";
 import type { LogIndex, MonotonicMs, NodeId, WallMs } from "../base/types.ts";
-import { networkFacts } from "../diagnostics/discovery-problems.ts";
+import { diagnoseDiscovery } from "../diagnostics/discovery-problems.ts";
 import { formatLatency } from "../diagnostics/durations.ts";
-import { asParagraph, countText, MAY_HAVE_LEADER } from "../diagnostics/format.ts";
-import { silenceText } from "../diagnostics/messages/availability.ts";
+import { asParagraph, formatCount, PARTITION_CAVEAT } from "../diagnostics/format.ts";
+import { formatUnreachableSince } from "../diagnostics/messages/availability.ts";
 import { formatDiskFull, formatTrimmedRead } from "../diagnostics/request-failures.ts";
 import { formatHourAndMinute } from "../os/clock.ts";
 import type { Request } from "../protocol/requests.ts";
@@ -108,7 +108,7 @@ export function unreachableError(
     methods: report.methods,
     seconds: waitedMs / 1_000,
     discovered: groupByCluster(report.discovered, key),
-    diagnostics: networkFacts(report, key),
+    diagnostics: diagnoseDiscovery(report, key),
   };
 
   const summary = `cannot reach cluster "${key.cluster}": no node responded within ${formatLatency(waitedMs)}`;
@@ -357,10 +357,10 @@ function formatUnresponsiveNode(id: NodeId, context: FailureContext): string {
   if ((status?.lastContactWallMs ?? null) === null || status === undefined)
     return `node ${id} did not respond within ${formatLatency(context.waitedMs)}`;
   const { lastContactWallMs: sinceMs, lastContactMs, stopped } = status;
-  const text = silenceText({
+  const text = formatUnreachableSince({
     peer: peerNameOfRow(status),
     sinceMs,
-    silentMs: lastContactMs ?? 0,
+    unresponsiveMs: lastContactMs ?? 0,
     stopped,
   });
   return stopped ? `${text}, so it cannot respond` : text;
@@ -493,8 +493,8 @@ function diagnoseTimeout(rejection: Rejection | null, context: FailureContext): 
     ids.length === 0 ? "" : `, but ${formatNodes(ids)} ${ids.length === 1 ? "is" : "are"} not`;
   const needed = majorityOf(voters);
   const heading = voters - ids.length < needed ? NO_LEADER_REACHABLE : "the cluster has no leader";
-  const caveat = ids.length >= needed ? ` ${MAY_HAVE_LEADER}` : "";
-  const quorum = `Electing a leader requires a quorum of ${needed} out of ${countText(voters, "voter")}.`;
+  const caveat = ids.length >= needed ? ` ${PARTITION_CAVEAT}` : "";
+  const quorum = `Electing a leader requires a quorum of ${needed} out of ${formatCount(voters, "voter")}.`;
   const electing =
     voters - ids.length < needed ? "" : " That is a quorum, but no leader has been elected yet.";
   const reachability = asParagraph(`${reachable}${missing}`);

@@ -128,7 +128,7 @@ export function failureJson(error: RaftError): Record<string, unknown> {
 /** Returns the JSON fields of an `UNREACHABLE` error. */
 export function unreachableJson(details: UnreachableDetails): Record<string, unknown> {
   const problems = details.diagnostics.flatMap((diagnostic) =>
-    diagnostic.type === "problem" ? [diagnostic.text] : [],
+    diagnostic.type === "discovery failed" ? [diagnostic.text] : [],
   );
   return {
     error: "cluster unreachable",

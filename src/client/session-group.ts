@@ -1,6 +1,6 @@
 /** Holds the state that all sessions of one client share, including their memory limit. */
 
-import { entriesText } from "../diagnostics/format.ts";
+import { formatEntryCount } from "../diagnostics/format.ts";
 import type { Entropy } from "../os/entropy.ts";
 import { RaftError } from "./errors.ts";
 import { notAppendedError } from "./failures.ts";
@@ -68,7 +68,7 @@ export class SessionGroup {
       throw notAppendedError(
         new RaftError(
           "QUEUE_FULL",
-          `this client's send queue is full (${entriesText(this.#pendingEntries)} not acknowledged yet)`,
+          `this client's send queue is full (${formatEntryCount(this.#pendingEntries)} not acknowledged yet)`,
         ),
         submission,
       );

@@ -4,8 +4,8 @@
  */
 
 import type { ClusterId, NodeId } from "../base/types.ts";
-import type { Fact } from "../diagnostics/diagnostics.ts";
-import { fillingDisk, fullDisks } from "../diagnostics/disk-usage.ts";
+import type { Diagnostic } from "../diagnostics/diagnostics.ts";
+import { diagnoseFillingDisk, diagnoseFullDisks } from "../diagnostics/disk-usage.ts";
 import type { JoiningDiagnostic } from "../diagnostics/messages/membership.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
@@ -24,17 +24,17 @@ import type { ClusterStatus, NodeStatus } from "./types.ts";
 export function diagnoseCluster(
   status: ClusterStatus,
   suspended: ReadonlyMap<NodeId, string> = new Map(),
-): readonly Fact[] {
+): readonly Diagnostic[] {
   const { bootstrapped: isBootstrapped, nodes: rows, disagreement, waitingFor } = status;
   if (!isBootstrapped) {
     const nonMemberIds = rows.filter(({ role }) => role === "non-member").map(({ id }) => id);
     const initialVoters = rows.map(({ id }) => id).filter((id) => !nonMemberIds.includes(id));
     // Report only the disagreement, because it is not yet clear which nodes are the initial
     // members.
-    if (disagreement !== null) return [{ type: "other founders", said: disagreement }];
+    if (disagreement !== null) return [{ type: "initial members mismatch", groups: disagreement }];
     return [
-      ...(waitingFor.length === 0 ? [] : [{ type: "not founded", ids: waitingFor } as const]),
-      ...nonMemberIds.map((id): Fact => ({ type: "not a founder", id, initialVoters })),
+      ...(waitingFor.length === 0 ? [] : [{ type: "not bootstrapped", ids: waitingFor } as const]),
+      ...nonMemberIds.map((id): Diagnostic => ({ type: "not initial member", id, initialVoters })),
       ...nodeWarnings(status),
     ];
   }
@@ -50,10 +50,10 @@ export function diagnoseCluster(
     ...diagnoseDisks(status),
   );
   for (const ids of status.leader === null ? [] : brokenLinks(rows.filter(mayVote), status.reports))
-    diagnostics.push({ type: "broken link", ids });
+    diagnostics.push({ type: "follower link down", ids });
   const intended = intendedVoterCount(status.voters, status.reports);
   if (intended > status.voters)
-    diagnostics.push({ type: "fewer voters", voters: status.voters, meant: intended });
+    diagnostics.push({ type: "too few voters", voters: status.voters, intendedVoters: intended });
   return [...diagnostics, ...nodeWarnings(status)];
 }
 
@@ -67,7 +67,7 @@ export function awaitedSuccessor({ leader, reports }: ClusterStatus): ClusterId 
 function diagnoseStorage(
   row: NodeStatus,
   { leader, reports, nodes: rows, voters }: ClusterStatus,
-): readonly Fact[] {
+): readonly Diagnostic[] {
   const { id, stalledMs, diskFull, cutOff, votingDisabledReason } = row;
   const healthOfNode = (node: NodeId | null): NodeReport["health"] =>
     reports.find((report) => report.id === node && report.state === "member")?.health;
@@ -80,7 +80,7 @@ function diagnoseStorage(
       other !== row && other.member !== "none" && !other.corrupt && other.stalledMs === null,
   );
   const intactFrom = mayHaveCopy ? null : (own?.intactFrom ?? null);
-  const diagnostics: Fact[] = [];
+  const diagnostics: Diagnostic[] = [];
   if (row.corrupt && own?.corrupt === true)
     diagnostics.push({ type: "corrupt log", id, intactFrom, hasLeader: leader !== null });
   if (row.corrupt && own?.corruptHeader === true) {
@@ -107,7 +107,7 @@ function diagnoseStorage(
 function voteRemedy(
   { id, votingDisabledReason }: NodeStatus,
   { leader, reports, nodes: rows, voters }: ClusterStatus,
-): Pick<Extract<Fact, { type: "does not vote" }>, "remedy"> {
+): Pick<Extract<Diagnostic, { type: "voting disabled" }>, "remedy"> {
   const health = reports.find(
     (report) => report.id === id && report.votingDisabledReason !== null,
   )?.health;
@@ -121,24 +121,24 @@ function voteRemedy(
  * Reports the members whose disks are full. If no disk is full, reports the disk that will fill up
  * first, if any.
  */
-export function diagnoseDisks({ nodes: rows }: ClusterStatus): readonly Fact[] {
+export function diagnoseDisks({ nodes: rows }: ClusterStatus): readonly Diagnostic[] {
   const members = rows.filter(({ member }) => member !== "none");
   const usages = members.flatMap((row) => {
     return row.disk === null ? [] : { ...row.disk, peer: peerNameOfRow(row), isFull: row.diskFull };
   });
-  const full = fullDisks(usages.filter(({ isFull }) => isFull));
-  return full.length > 0 ? full : fillingDisk(usages);
+  const full = diagnoseFullDisks(usages.filter(({ isFull }) => isFull));
+  return full.length > 0 ? full : diagnoseFillingDisk(usages);
 }
 
 /**
  * Returns the warnings from the nodes' own reports. A warning that several nodes report appears
  * once.
  */
-function nodeWarnings({ reports }: ClusterStatus): readonly Fact[] {
+function nodeWarnings({ reports }: ClusterStatus): readonly Diagnostic[] {
   const reporterByText = new Map(
     reports.flatMap(({ id, warnings }) => warnings.map((text) => [text, id])),
   );
-  return [...reporterByText].map(([text, id]) => ({ type: "trouble", id, text }));
+  return [...reporterByText].map(([text, id]) => ({ type: "node warning", id, text }));
 }
 
 /**
@@ -149,7 +149,7 @@ function diagnoseNode(
   row: NodeStatus,
   status: ClusterStatus,
   suspended: ReadonlyMap<NodeId, string>,
-): readonly Fact[] {
+): readonly Diagnostic[] {
   const { nodes: rows, votersWithoutData: lost, leader, reports } = status;
   const { id, member, role, votingDisabledReason, lostData, cutOff } = row;
   const peer = peerNameOfRow(row);
@@ -162,9 +162,15 @@ function diagnoseNode(
       return [{ type: "moved to successor", peer: { ...peer, userHost, dataDir }, successor }];
     }
     const { stopped, lastContactWallMs: sinceMs, lastContactMs } = row;
-    const lastContact = { sinceMs, silentMs: lastContactMs ?? 0, stopped };
+    const lastContact = { sinceMs, unresponsiveMs: lastContactMs ?? 0, stopped };
     return [
-      { type: "silent", peer, ...lastContact, suspended: suspended.get(id) ?? null, left: null },
+      {
+        type: "unreachable",
+        peer,
+        ...lastContact,
+        suspended: suspended.get(id) ?? null,
+        voterCounts: null,
+      },
     ];
   }
   if (lost.includes(id)) return [];
@@ -172,11 +178,18 @@ function diagnoseNode(
     return isForeign(row, leader, reports) ? [] : [diagnoseNonMember(row, rows)];
   if (votingDisabledReason !== null) {
     const remedy = voteRemedy(row, status);
-    return [{ type: "does not vote", peer, reason: votingDisabledReason, lostData, ...remedy }];
+    return [{ type: "voting disabled", peer, reason: votingDisabledReason, lostData, ...remedy }];
   }
   if (leader === null) return [];
   if (cutOff !== null)
-    return [{ type: "cut off", id, leader, heardBy: cutOff.filter((other) => other !== leader) }];
+    return [
+      {
+        type: "leader link down",
+        id,
+        leader,
+        reachableFrom: cutOff.filter((other) => other !== leader),
+      },
+    ];
   const leaderReport = reports.find((report) => report.id === leader);
   const diagnostic =
     member !== "joining" || leaderReport === undefined ? null : diagnoseJoining(id, leaderReport);
@@ -207,7 +220,7 @@ export function diagnoseJoining(
     : voters.filter((voter) => raisesQuorum && isOutOfContact(voter, MEMBER_CONTACT_TIMEOUT_MS));
   const entries = Math.max(0, countEntriesBetween(predecessor, firstIndex - 1, storedIndex));
   const of = countEntriesBetween(predecessor, firstIndex - 1, commitIndex);
-  return { type: "joining", id, entries, of, missing };
+  return { type: "joining", id, entries, totalEntries: of, waitingFor: missing };
 }
 
 /**
@@ -224,14 +237,14 @@ function isForeign(
   return leaderClusterId !== null && nodeClusterId !== null && leaderClusterId !== nodeClusterId;
 }
 
-function diagnoseNonMember(row: NodeStatus, rows: readonly NodeStatus[]): Fact {
+function diagnoseNonMember(row: NodeStatus, rows: readonly NodeStatus[]): Diagnostic {
   const { id } = row;
   const members = rows.filter((other) => other.member !== "none");
   const own = members.find((other) => other.id === id);
-  if (own?.reachable === true) return { type: "second node", peer: peerNameOfRow(row) };
-  if (own !== undefined) return { type: "fenced", id, createdAtMs: null };
+  if (own?.reachable === true) return { type: "duplicate id", peer: peerNameOfRow(row) };
+  if (own !== undefined) return { type: "data mismatch", id, createdAtMs: null };
   const ids = members.map((other) => other.id);
-  return { type: "outside", id, members: ids };
+  return { type: "non-member", id, members: ids };
 }
 
 /**
@@ -242,7 +255,7 @@ function diagnoseDataLoss({
   votersWithoutData: lost,
   voters,
   nodes: rows,
-}: ClusterStatus): readonly Fact[] {
+}: ClusterStatus): readonly Diagnostic[] {
   if (lost.length === 0) return [];
   // A non-member that reports a term still has a member's log, so its data directory was copied or
   // moved, not wiped.
@@ -250,7 +263,7 @@ function diagnoseDataLoss({
     return member === "none" && lost.includes(id) && term !== null;
   });
   const [copy] = copies.toSorted((a, b) => (b.lastIndex ?? 0) - (a.lastIndex ?? 0));
-  if (copy !== undefined) return [{ type: "copied", id: copy.id, lost }];
+  if (copy !== undefined) return [{ type: "data copied", id: copy.id, lost }];
   const best = rows
     .filter(({ member, role }) => member !== "none" && role !== "unreachable")
     .map(({ id, lastIndex, commitIndex }) => {
@@ -258,5 +271,5 @@ function diagnoseDataLoss({
     })
     .toSorted((a, b) => b.entries - a.entries)[0];
   const needed = majorityOf(voters) - (voters - lost.length);
-  return [{ type: "data gone", ids: lost, needed, best: best ?? null }];
+  return [{ type: "quorum data lost", ids: lost, needed, longestLog: best ?? null }];
 }

@@ -6,7 +6,7 @@
  * follow the members. Before the bootstrap, the view has one row for each initial member.
  */
 
-import { foundersSaid } from "../diagnostics/discovery-problems.ts";
+import { groupByInitialVoters } from "../diagnostics/discovery-problems.ts";
 import type { NodeReport, PeerReport } from "../protocol/status-report.ts";
 import { majorityOf } from "../raft/membership.ts";
 import type { ClusterKey } from "../transport/key.ts";
@@ -36,7 +36,7 @@ export function mergeStatus(received: readonly ReceivedReport[], key: ClusterKey
   const leader = leaderOf(reports);
   const configuration = newestConfiguration(reports);
   const members = configuration?.members ?? [];
-  const proposals = configuration === null ? foundersSaid(bootstrapReports(reports)) : [];
+  const proposals = configuration === null ? groupByInitialVoters(bootstrapReports(reports)) : [];
   const initialVoters = proposals[0]?.initialVoters ?? [];
   const knownIds = new Set([...members.map(({ id }) => id), ...initialVoters]);
   // A node with a member's ID but another data directory is not that member. It was wiped, or runs
@@ -101,7 +101,7 @@ export function isComplete(received: readonly ReceivedReport[]): boolean {
   const configuration = newestConfiguration(reports);
   const expected =
     configuration === null
-      ? (foundersSaid(bootstrapReports(reports))[0]?.initialVoters ?? [])
+      ? (groupByInitialVoters(bootstrapReports(reports))[0]?.initialVoters ?? [])
       : configuration.members.map(({ id }) => id);
   const leader = leaderOf(reports);
   if (

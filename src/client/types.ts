@@ -2,8 +2,8 @@
 
 import type { Address } from "../base/hosts.ts";
 import type { RetentionPolicy, LogIndex, NodeId, Term, WallMs } from "../base/types.ts";
-import type { Fact } from "../diagnostics/diagnostics.ts";
-import type { FoundersSaid } from "../diagnostics/messages/bootstrap.ts";
+import type { Diagnostic } from "../diagnostics/diagnostics.ts";
+import type { InitialVotersGroup } from "../diagnostics/messages/bootstrap.ts";
 import type { RelativeVersion } from "../discovery/beacon.ts";
 import type { LeaseChange } from "../protocol/leases.ts";
 import type { NodeReport, SuccessorNode } from "../protocol/status-report.ts";
@@ -212,7 +212,7 @@ export interface ClusterStatus {
    * The conflicting lists of initial members with which the nodes were started. Null if the nodes
    * agree or the cluster has been bootstrapped.
    */
-  readonly disagreement: readonly FoundersSaid[] | null;
+  readonly disagreement: readonly InitialVotersGroup[] | null;
   /**
    * The voters that have restarted without their data. Listed only if the other voters do not form
    * a quorum.
@@ -282,5 +282,5 @@ export interface UnreachableDetails {
    * The obstacles that the client detected, such as a firewall, a different key, or a peer whose
    * host name cannot be resolved.
    */
-  readonly diagnostics: readonly Fact[];
+  readonly diagnostics: readonly Diagnostic[];
 }

@@ -4,33 +4,33 @@ import type { NodeId } from "../base/types.ts";
 import { type PeerName, shellQuote } from "./format.ts";
 
 /** What was typed when nodes were started, and is typed again. */
-export interface Typed {
+export interface StartupSettings {
   /** The data of this command's own nodes, when it is not in the usual place. */
   readonly directoryOf: (id: NodeId) => string | null;
   /** Others of the cluster have their data elsewhere: so may one of which nothing is known. */
-  readonly areElsewhere: boolean;
+  readonly usesCustomDirectories: boolean;
   /** Flags that all nodes of the cluster have alike; called when they are needed. */
   readonly timingFlags: () => string;
   /** The key file that was found. */
   readonly keyFile: string;
 }
 
-const NOTHING: Typed = {
+const DEFAULT_SETTINGS: StartupSettings = {
   directoryOf: () => null,
-  areElsewhere: false,
+  usesCustomDirectories: false,
   timingFlags: () => "",
   keyFile: "raft.key",
 };
 /** What a person fills in. */
-const UNKNOWN_DIRECTORY = "DIR";
+const DIRECTORY_PLACEHOLDER = "DIR";
 
 /** A node whose place is known, or by its id alone one that runs nowhere yet, or here. */
-type Node = NodeId | (Pick<PeerName, "id" | "dataDir"> & Partial<PeerName>);
+type NodeReference = NodeId | (Pick<PeerName, "id" | "dataDir"> & Partial<PeerName>);
 
 /** How these founders were typed: `--size 3` or `--voters 1,2,5`. */
-export function foundersFlag(founders: readonly NodeId[]): string {
-  const isSize = founders.every((id, at) => id === at + 1);
-  return isSize ? `--size ${founders.length}` : `--voters ${founders.join(",")}`;
+export function initialVotersFlag(initialVoters: readonly NodeId[]): string {
+  const isOneToN = initialVoters.every((id, index) => id === index + 1);
+  return isOneToN ? `--size ${initialVoters.length}` : `--voters ${initialVoters.join(",")}`;
 }
 
 /** The flag that a command needs for another cluster than the default one. */
@@ -50,59 +50,62 @@ export function serviceNameOf(directory: string): string | null {
   return cluster === undefined ? null : serviceName(cluster, Number(id));
 }
 
-export class Hints {
+export class CommandSuggestions {
   /** "./raft" */
   readonly executable: string;
   /** " --cluster g4" where a bare command would mean another one, else "". */
   readonly clusterFlag: string;
   /** Nodes of `--local N`: they are started together, not one by one. */
-  readonly local: number | null;
-  readonly #typed: Typed;
+  readonly localSize: number | null;
+  readonly #settings: StartupSettings;
 
   constructor(
     executable: string,
     clusterFlag = "",
     local: number | null = null,
-    typed: Typed = NOTHING,
+    settings: StartupSettings = DEFAULT_SETTINGS,
   ) {
     this.executable = executable;
     this.clusterFlag = clusterFlag;
-    this.local = local;
-    this.#typed = typed;
+    this.localSize = local;
+    this.#settings = settings;
   }
 
   /** The same for the nodes of `--local count`. */
-  forLocal(count: number): Hints {
-    return new Hints(this.executable, this.clusterFlag, count, this.#typed);
+  forLocal(count: number): CommandSuggestions {
+    return new CommandSuggestions(this.executable, this.clusterFlag, count, this.#settings);
   }
 
   /** The same where that was typed. */
-  with(typed: Partial<Typed>): Hints {
-    const all = { ...this.#typed, ...typed };
-    return new Hints(this.executable, this.clusterFlag, this.local, all);
+  with(settings: Partial<StartupSettings>): CommandSuggestions {
+    const merged = { ...this.#settings, ...settings };
+    return new CommandSuggestions(this.executable, this.clusterFlag, this.localSize, merged);
   }
 
   /** Returns hints whose commands always name the cluster, so that they keep their meaning if a
    *  key file is added or removed later. */
-  namingCluster(cluster: string): Hints {
+  withExplicitCluster(cluster: string): CommandSuggestions {
     if (this.clusterFlag.startsWith(" --cluster ")) return this;
     const flags = ` --cluster ${cluster}${this.clusterFlag}`;
-    return new Hints(this.executable, flags, this.local, this.#typed);
+    return new CommandSuggestions(this.executable, flags, this.localSize, this.#settings);
   }
 
   get keyFile(): string {
-    return this.#typed.keyFile;
+    return this.#settings.keyFile;
   }
 
-  /** How a node is started: a new one by its id, one that was there where its data is. `more`:
+  /** How a node is started: a new one by its id, one that was there where its data is. `extraFlags`:
    *  further flags, as they are typed. */
-  up(node: Node, more = ""): string {
+  up(node: NodeReference, extraFlags = ""): string {
     const service = serviceNameOf(this.#directoryOf(node) ?? "");
-    if (service !== null && this.local === null && more === "")
+    if (service !== null && this.localSize === null && extraFlags === "")
       return `sudo systemctl start ${service}`;
-    const which = this.local === null ? `--id ${idOf(node)}` : `--local ${this.local}`;
-    const place = this.#dataFlag(node, this.local !== null);
-    return this.command(`up ${which}`, `${place}${this.#typed.timingFlags()}${more}`);
+    const nodeFlag = this.localSize === null ? `--id ${idOf(node)}` : `--local ${this.localSize}`;
+    const dataFlag = this.#dataFlag(node, this.localSize !== null);
+    return this.command(
+      `up ${nodeFlag}`,
+      `${dataFlag}${this.#settings.timingFlags()}${extraFlags}`,
+    );
   }
 
   /** The same node under a cluster name of its own. */
@@ -111,38 +114,40 @@ export class Hints {
   }
 
   /** How a stopped node is made new. */
-  wipe(node: Node): string {
+  wipe(node: NodeReference): string {
     return this.command(`wipe ${idOf(node)}`, this.#dataFlag(node));
   }
 
   /** How a new cluster begins with what that node holds. */
-  recover(node: Node): string {
+  recover(node: NodeReference): string {
     return this.command("recover", this.#dataFlag(node));
   }
 
-  /** Any other command: "status", "members add 4". `more`: what follows. */
-  command(rest: string, more = ""): string {
-    return `${this.executable} ${rest}${this.clusterFlag}${more}`;
+  /** Any other command: "status", "members add 4". `extraFlags`: what follows. */
+  command(subcommand: string, extraFlags = ""): string {
+    return `${this.executable} ${subcommand}${this.clusterFlag}${extraFlags}`;
   }
 
-  #directoryOf(node: Node): string | null {
-    return this.#typed.directoryOf(idOf(node)) ?? (typeof node === "number" ? null : node.dataDir);
+  #directoryOf(node: NodeReference): string | null {
+    return (
+      this.#settings.directoryOf(idOf(node)) ?? (typeof node === "number" ? null : node.dataDir)
+    );
   }
 
   /** Where data is not in the usual place a command without this would mean another node, an empty
-   *  one. `ofAll`: the nodes of `--local` have theirs side by side. */
-  #dataFlag(node: Node, ofAll = false): string {
-    const { areElsewhere } = this.#typed;
-    const known: Partial<PeerName> = typeof node === "number" ? {} : node;
-    const { userHost = "" } = known;
+   *  one. `useParentDirectory`: the nodes of `--local` have theirs side by side. */
+  #dataFlag(node: NodeReference, useParentDirectory = false): string {
+    const { usesCustomDirectories: areElsewhere } = this.#settings;
+    const peer: Partial<PeerName> = typeof node === "number" ? {} : node;
+    const { userHost = "" } = peer;
     const directory = this.#directoryOf(node);
     if (directory !== null)
-      return ` --data-dir ${shellQuote(ofAll ? directory.replace(/.\d+$/, "") : directory)}`;
-    return areElsewhere && userHost === null ? ` --data-dir ${UNKNOWN_DIRECTORY}` : "";
+      return ` --data-dir ${shellQuote(useParentDirectory ? directory.replace(/.\d+$/, "") : directory)}`;
+    return areElsewhere && userHost === null ? ` --data-dir ${DIRECTORY_PLACEHOLDER}` : "";
   }
 }
 
 /** Returns the ID of a node that is given by its ID or by its description. */
-export function idOf(node: Node): NodeId {
+export function idOf(node: NodeReference): NodeId {
   return typeof node === "number" ? node : node.id;
 }

@@ -5,7 +5,7 @@
  */
 
 import { formatNodes } from "../base/lists.ts";
-import type { MessageTable, Voice } from "./message-context.ts";
+import type { MessageTable, MessageContext } from "./message-context.ts";
 import { AVAILABILITY_MESSAGES, type AvailabilityDiagnostic } from "./messages/availability.ts";
 import { BOOTSTRAP_MESSAGES, type BootstrapDiagnostic } from "./messages/bootstrap.ts";
 import { MEMBERSHIP_MESSAGES, type MembershipDiagnostic } from "./messages/membership.ts";
@@ -22,7 +22,7 @@ import { SUCCESSOR_MESSAGES, type SuccessorDiagnostic } from "./messages/success
  *   console.warn("Nodes with a full disk:", event.diagnostic.peers.map(({ id }) => id));
  * }
  */
-export type Fact =
+export type Diagnostic =
   | NetworkDiagnostic
   | BootstrapDiagnostic
   | AvailabilityDiagnostic
@@ -31,7 +31,7 @@ export type Fact =
   | SuccessorDiagnostic;
 
 /** The function that formats the message of each type of diagnostic. */
-export const SENTENCES: MessageTable<Fact> = {
+export const MESSAGES: MessageTable<Diagnostic> = {
   ...NETWORK_MESSAGES,
   ...BOOTSTRAP_MESSAGES,
   ...AVAILABILITY_MESSAGES,
@@ -46,16 +46,24 @@ export const SENTENCES: MessageTable<Fact> = {
  *
  * @param durationSeconds - The time for which the problem has existed.
  */
-export function sentenceOf(fact: Fact, context: Voice, durationSeconds = 0): string {
+export function formatDiagnostic(
+  diagnostic: Diagnostic,
+  context: MessageContext,
+  durationSeconds = 0,
+): string {
   // TypeScript cannot tell that the function selected by `type` accepts this diagnostic.
-  const format = SENTENCES[fact.type] as (fact: Fact, context: Voice, seconds: number) => string;
-  return format(fact, context, durationSeconds);
+  const format = MESSAGES[diagnostic.type] as (
+    diagnostic: Diagnostic,
+    context: MessageContext,
+    seconds: number,
+  ) => string;
+  return format(diagnostic, context, durationSeconds);
 }
 
 /** Formats the message that a problem has ended. Returns null if the type has no such message. */
-export function endOf(fact: Fact): string | null {
-  if (fact.type !== "disk full") return null;
-  const ids = fact.peers.map(({ id }) => id);
+export function formatResolution(diagnostic: Diagnostic): string | null {
+  if (diagnostic.type !== "disk full") return null;
+  const ids = diagnostic.peers.map(({ id }) => id);
   return `${formatNodes(ids)} ${ids.length === 1 ? "has" : "have"} enough free disk space again`;
 }
 
@@ -63,20 +71,20 @@ export function endOf(fact: Fact): string | null {
  * The types of diagnostic that only the affected node can detect. A node includes their messages in
  * its status report, so that `raft status` can show them on any machine.
  */
-export const SEEN_BY_ONE: ReadonlySet<Fact["type"]> = new Set<Fact["type"]>([
-  "other version",
-  "other key",
-  "own multicast unheard",
-  "problem",
-  "not between them",
-  "other timings",
-  "other clusters",
+export const NODE_LOCAL_TYPES: ReadonlySet<Diagnostic["type"]> = new Set<Diagnostic["type"]>([
+  "version mismatch",
+  "key mismatch",
+  "multicast blocked",
+  "discovery failed",
+  "peer blocked",
+  "timing mismatch",
+  "cluster name mismatch",
   "older cluster",
   "two clusters",
-  "two foundings",
-  "left behind",
-  "clocks apart",
-  "rot",
+  "bootstrap conflict",
+  "superseded",
+  "clock skew",
+  "corrupt entries",
   "headers repaired",
   "retention delayed",
 ]);

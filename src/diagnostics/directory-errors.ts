@@ -6,7 +6,7 @@ import { DiskFailure } from "../os/disk.ts";
 import { isSuspended, machineBootId } from "../os/process.ts";
 import type { IdentityProblem } from "../storage/directory/identity.ts";
 import type { LockHolder } from "../storage/directory/lock.ts";
-import { clusterFlag, Hints } from "./command-suggestions.ts";
+import { clusterFlag, CommandSuggestions } from "./command-suggestions.ts";
 import { advice, shellQuote } from "./format.ts";
 
 /** A node and its cluster. */
@@ -16,9 +16,9 @@ export interface NodeOfCluster {
 }
 
 /** What was asked for. */
-export interface Refused extends NodeOfCluster {
+export interface DirectoryRequest extends NodeOfCluster {
   readonly path: string;
-  readonly hints: Hints;
+  readonly suggestions: CommandSuggestions;
 }
 
 /**
@@ -28,9 +28,9 @@ export interface Refused extends NodeOfCluster {
  * @param owner - The node that the directory belongs to, which may not be the requested one.
  * @param action - What the user tried to do, such as "recover". Omit it for starting the node.
  */
-export function heldSentence(
+export function formatDirectoryLocked(
   holder: LockHolder | null,
-  { path, cluster, id, hints }: Refused,
+  { path, cluster, id, suggestions }: DirectoryRequest,
   owner: NodeOfCluster,
   action?: string,
 ): string {
@@ -39,36 +39,36 @@ export function heldSentence(
   if (holder === null)
     return `${inUse} by another process\nThe process cannot be identified. Try again after it has exited.`;
   const { host, address, pid, sinceMs } = holder;
-  if (isElsewhere(holder)) {
-    const at = address === "" ? host : `${host} (${address.split(":")[0] ?? ""})`;
-    const shared = `${inUse} on another machine, ${at}\nThe two machines share this directory, for example as part of a network home directory.`;
+  if (isOnAnotherMachine(holder)) {
+    const holderMachine = address === "" ? host : `${host} (${address.split(":")[0] ?? ""})`;
+    const shared = `${inUse} on another machine, ${holderMachine}\nThe two machines share this directory, for example as part of a network home directory.`;
     return action === undefined
-      ? `${shared}\n${advice("Each machine needs its own node ID. To start a different node on this machine:", hints.up(id + 1))}`
+      ? `${shared}\n${advice("Each machine needs its own node ID. To start a different node on this machine:", suggestions.up(id + 1))}`
       : `${shared}\nStop the node on that machine first.`;
   }
-  const isWanted = owner.id === id && owner.cluster === cluster;
+  const isRequestedNode = owner.id === id && owner.cluster === cluster;
   const node = `node ${owner.id} of cluster "${owner.cluster}"`;
-  const subject = isWanted ? `${failed}${node}` : `${inUse} by ${node}, which`;
-  const suspended = suspendedText(holder);
+  const subject = isRequestedNode ? `${failed}${node}` : `${inUse} by ${node}, which`;
+  const suspended = formatSuspended(holder);
   if (suspended !== null) return `${subject} is ${suspended}`;
   const flag = clusterFlag(owner.cluster);
-  const state = isWanted && action === undefined ? "already running" : "running";
-  const where = pid === null ? "in another PID namespace, such as a container" : `PID ${pid}`;
+  const state = isRequestedNode && action === undefined ? "already running" : "running";
+  const processText = pid === null ? "in another PID namespace, such as a container" : `PID ${pid}`;
   return [
-    `${subject} is ${state} on this machine (${where}, since ${formatHourAndMinute(sinceMs)})`,
-    advice("To see its status:", `${hints.executable} status${flag}`),
-    advice("To stop it:", `${hints.executable} stop ${owner.id}${flag}`),
+    `${subject} is ${state} on this machine (${processText}, since ${formatHourAndMinute(sinceMs)})`,
+    advice("To see its status:", `${suggestions.executable} status${flag}`),
+    advice("To stop it:", `${suggestions.executable} stop ${owner.id}${flag}`),
   ].join("\n");
 }
 
 /** True when the holder runs on another machine, which shares the directory. */
-export function isElsewhere({ machineBootId: theirs }: LockHolder): boolean {
-  return theirs !== null && theirs !== machineBootId();
+export function isOnAnotherMachine({ machineBootId: holderBootId }: LockHolder): boolean {
+  return holderBootId !== null && holderBootId !== machineBootId();
 }
 
 /** Returns the rest of a message that begins with "node 1 is", if the holder is a suspended process
  *  on this machine, and null otherwise. */
-export function suspendedText(holder: LockHolder | null): string | null {
+export function formatSuspended(holder: LockHolder | null): string | null {
   const pid = holder?.pid ?? null;
   if (pid === null || !isSuspended(pid)) return null;
   const next = advice('To resume it, run "fg" in its terminal. To kill it:', `kill -9 ${pid}`);
@@ -76,17 +76,20 @@ export function suspendedText(holder: LockHolder | null): string | null {
 }
 
 /** Explains that a directory belongs to another node or program, or has a corrupt identity. */
-export function identitySentence(
+export function formatIdentityProblem(
   { problem, found, reason }: IdentityProblem,
-  { path, cluster, id, hints }: Refused,
+  { path, cluster, id, suggestions }: DirectoryRequest,
 ): string {
   if (problem === "unreadable")
-    return `corrupt data in ${path}: ${reason}\nThe node cannot start. Nothing was changed.\n${rejoinAdvice(hints.wipe(id), hints.up(id), hints.command(`members replace ${id}`))}`;
-  const failed = unusableSentence(path, reason);
+    return `corrupt data in ${path}: ${reason}\nThe node cannot start. Nothing was changed.\n${rejoinAdvice(suggestions.wipe(id), suggestions.up(id), suggestions.command(`members replace ${id}`))}`;
+  const failed = explainUnusable(path, reason);
   if (problem === "other files") return `${failed}\nChoose an empty directory with --data-dir DIR.`;
   const owner = found ?? { cluster, id };
-  const flag = owner.cluster === cluster ? hints.clusterFlag : ` --cluster ${owner.cluster}`;
-  const start = new Hints(hints.executable, flag).up({ id: owner.id, dataDir: path });
+  const flag = owner.cluster === cluster ? suggestions.clusterFlag : ` --cluster ${owner.cluster}`;
+  const start = new CommandSuggestions(suggestions.executable, flag).up({
+    id: owner.id,
+    dataDir: path,
+  });
   return [
     failed,
     advice("To start the node that the directory belongs to:", start),
@@ -95,13 +98,13 @@ export function identitySentence(
 }
 
 /** Returns the first line of a corruption report. `file` is "." if no single file is at fault. */
-export function corruptionText(
+export function formatCorruption(
   directory: string,
   { file, offset }: { readonly file: string; readonly offset: number },
   reason: string,
 ): string {
-  const place = file === "." ? directory : `${directory}/${file} at byte ${offset}`;
-  return `corrupt data in ${place}: ${reason}`;
+  const location = file === "." ? directory : `${directory}/${file} at byte ${offset}`;
+  return `corrupt data in ${location}: ${reason}`;
 }
 
 /** Explains how to bring back a node whose data cannot be repaired, given the three commands. */
@@ -124,26 +127,29 @@ export const UNSUPPORTED_FORMAT_ADVICE =
   "Nothing was changed. Use a version of raft that supports this data format.";
 
 /** Explains that a file of a running node was deleted or replaced. */
-export function goneSentence(file: string, { path, cluster, id, hints }: Refused): string {
+export function formatFileRemoved(
+  file: string,
+  { path, cluster, id, suggestions }: DirectoryRequest,
+): string {
   return [
     `${path}/${file} was deleted or replaced while the node was running`,
     advice(
       "The node has stopped, because it can no longer store entries safely. Start it again:",
-      hints.up(id),
+      suggestions.up(id),
     ),
     advice(
       `Then, to add it to cluster "${cluster}" again, run this on the machine of any other member:`,
-      hints.command(`members replace ${id}`),
+      suggestions.command(`members replace ${id}`),
     ),
   ].join("\n");
 }
 
 /** Explains why a data directory cannot be used. Suggests another directory only if this one cannot
  *  contain the node's data, because the node would otherwise start empty and forget its votes. */
-export function unusableSentence(path: string, error: unknown): string {
-  const isInTheWay = error instanceof DiskFailure && error.code === "ENOTDIR";
-  const another = isInTheWay ? "\nChoose another directory with --data-dir DIR." : "";
-  return `${formatUnusable(path, reasonAt(path, error))}${another}`;
+export function explainUnusable(path: string, error: unknown): string {
+  const isNotDirectory = error instanceof DiskFailure && error.code === "ENOTDIR";
+  const remedy = isNotDirectory ? "\nChoose another directory with --data-dir DIR." : "";
+  return `${formatUnusable(path, errorReason(path, error))}${remedy}`;
 }
 
 /** Says why a data directory cannot be used, without advice. */
@@ -152,14 +158,17 @@ export function formatUnusable(path: string, reason: string): string {
 }
 
 /** Explains that the disk is full, and warns against deleting the log to free some space. */
-export function noRoomSentence(error: DiskFailure, { path, hints }: Refused): string {
-  const read = `${hints.executable} log --offline ${shellQuote(path)}`;
-  return `${unusableSentence(path, error)}\n${advice("Do not delete any files in the data directory. To read the log in the meantime:", read)}`;
+export function formatNoFreeSpace(
+  error: DiskFailure,
+  { path, suggestions }: DirectoryRequest,
+): string {
+  const read = `${suggestions.executable} log --offline ${shellQuote(path)}`;
+  return `${explainUnusable(path, error)}\n${advice("Do not delete any files in the data directory. To read the log in the meantime:", read)}`;
 }
 
 /** Returns the message of an error for a text that already names `path`. The path in the error is
  *  omitted if it is `path` or lies below it. */
-export function reasonAt(path: string, error: unknown): string {
+export function errorReason(path: string, error: unknown): string {
   if (error instanceof DiskFailure && error.path.startsWith(path)) return error.reason;
   return error instanceof Error ? error.message : String(error);
 }

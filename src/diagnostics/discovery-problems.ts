@@ -8,61 +8,73 @@ import type { NodeId } from "../base/types.ts";
 import { relativeVersion } from "../discovery/beacon.ts";
 import type { DiscoveryReport } from "../discovery/discovery.ts";
 import { hasKeyTag, type ClusterKey } from "../transport/key.ts";
-import type { Fact } from "./diagnostics.ts";
-import type { FoundersSaid } from "./messages/bootstrap.ts";
+import type { Diagnostic } from "./diagnostics.ts";
+import type { InitialVotersGroup } from "./messages/bootstrap.ts";
 
 /** The most telling first. */
-export function networkFacts(report: DiscoveryReport, key: ClusterKey): readonly Fact[] {
-  const facts = [...strangersOfOurName(report, key)];
-  const [deaf] = report.multicastBlocked;
-  if (deaf !== undefined)
-    facts.push({ type: "own multicast unheard", interface: deaf, tryHost: elsewhere(report) });
-  return [...facts, ...report.problems.map((text): Fact => ({ type: "problem", text }))];
+export function diagnoseDiscovery(report: DiscoveryReport, key: ClusterKey): readonly Diagnostic[] {
+  const diagnostics = [...diagnoseIncompatibleNodes(report, key)];
+  const [blockedInterface] = report.multicastBlocked;
+  if (blockedInterface !== undefined)
+    diagnostics.push({
+      type: "multicast blocked",
+      interface: blockedInterface,
+      suggestedHost: findRemoteHost(report),
+    });
+  return [
+    ...diagnostics,
+    ...report.problems.map((text): Diagnostic => ({ type: "discovery failed", text })),
+  ];
 }
 
 /** Who was told to found with whom, what most were told first; several where they disagree. */
-export function foundersSaid(
+export function groupByInitialVoters(
   nodes: readonly { readonly id: NodeId; readonly initialVoters: readonly NodeId[] }[],
-): readonly FoundersSaid[] {
-  const said = new Map<
+): readonly InitialVotersGroup[] {
+  const groups = new Map<
     string,
-    { readonly initialVoters: readonly NodeId[]; readonly by: NodeId[] }
+    { readonly initialVoters: readonly NodeId[]; readonly nodeIds: NodeId[] }
   >();
-  for (const { id, initialVoters: founders } of nodes.toSorted((a, b) => a.id - b.id)) {
-    const group = said.get(founders.join()) ?? { initialVoters: founders, by: [] };
-    said.set(founders.join(), group);
-    group.by.push(id);
+  for (const { id, initialVoters } of nodes.toSorted((a, b) => a.id - b.id)) {
+    const group = groups.get(initialVoters.join()) ?? { initialVoters, nodeIds: [] };
+    groups.set(initialVoters.join(), group);
+    group.nodeIds.push(id);
   }
-  return [...said.values()].sort((a, b) => b.by.length - a.by.length);
+  return [...groups.values()].sort((a, b) => b.nodeIds.length - a.nodeIds.length);
 }
 
 /** Nodes of this cluster's name with another key or wire: one of each kind, as one node is heard
  *  once for each of its addresses. */
-function strangersOfOurName(
-  { discovered: heard }: DiscoveryReport,
+function diagnoseIncompatibleNodes(
+  { discovered }: DiscoveryReport,
   key: ClusterKey,
-): Iterable<Fact> {
-  const found = new Map<string, Fact>();
-  for (const { beacon, address } of heard) {
+): Iterable<Diagnostic> {
+  const byCause = new Map<string, Diagnostic>();
+  for (const { beacon, address } of discovered) {
     const version = relativeVersion(beacon);
     if (beacon.cluster !== key.cluster || (version === "same" && hasKeyTag(key, beacon.keyTag)))
       continue;
     const { host } = address;
-    const both = key.node === null ? "client" : "both";
-    const keyed = beacon.auth === key.auth ? both : beacon.auth === "key" ? "theirs" : "ours";
-    const fact: Fact =
+    const keyedCause = key.node === null ? "client key rejected" : "different keys";
+    const keyed =
+      beacon.auth === key.auth
+        ? keyedCause
+        : beacon.auth === "key"
+          ? "no local key"
+          : "no remote key";
+    const diagnostic: Diagnostic =
       version === "same"
-        ? { type: "other key", host, keyed }
-        : { type: "other version", host, version };
+        ? { type: "key mismatch", host, cause: keyed }
+        : { type: "version mismatch", host, version };
     const kind = version === "same" ? keyed : version;
-    if (!found.has(kind)) found.set(kind, fact);
+    if (!byCause.has(kind)) byCause.set(kind, diagnostic);
   }
-  return found.values();
+  return byCause.values();
 }
 
 /** A machine that is not this one, heard in spite of everything. */
-function elsewhere({ discovered: heard, interfaces }: DiscoveryReport): string | null {
-  const other = heard.find(
+function findRemoteHost({ discovered, interfaces }: DiscoveryReport): string | null {
+  const other = discovered.find(
     ({ address }) => !isLoopback(address.host) && !interfaces.includes(address.host),
   );
   return other?.address.host ?? null;

@@ -1,21 +1,21 @@
 /** Describes the node or command that prints a diagnostic, so that the advice fits the reader. */
 
 import type { NodeId } from "../base/types.ts";
-import { Hints } from "./command-suggestions.ts";
-import type { Site } from "./remedies.ts";
+import { CommandSuggestions } from "./command-suggestions.ts";
+import type { NodeLocation } from "./remedies.ts";
 
 /** The node or command that prints a diagnostic. */
-export interface Voice {
+export interface MessageContext {
   /** The ID of the node that prints the message, or 0 if a command prints it. */
   readonly self: NodeId;
   /** The name of the cluster. */
   readonly cluster: string;
-  readonly hints: Hints;
+  readonly suggestions: CommandSuggestions;
   /**
    * The way to stop the node that prints the message: "Ctrl-C", or a command if the node has no
    * terminal. Null if it is not known.
    */
-  readonly ending: string | null;
+  readonly stopMethod: string | null;
   /**
    * The words that refer to the local machine: "this machine", or its host name if the message will
    * be read on another machine.
@@ -30,7 +30,7 @@ export interface Voice {
 export type MessageTable<Union extends { readonly type: string }> = {
   readonly [Kind in Union as Kind["type"]]: (
     diagnostic: Kind,
-    context: Voice,
+    context: MessageContext,
     durationSeconds: number,
   ) => string;
 };
@@ -39,11 +39,18 @@ export type MessageTable<Union extends { readonly type: string }> = {
  * Returns the context for messages that a command prints. Without the second argument, the
  * suggested commands start with `raft`.
  */
-export function commandVoice(cluster: string, hints = new Hints("raft")): Voice {
-  return { self: 0, cluster, hints, ending: null, machine: "this machine" };
+export function commandMessageContext(
+  cluster: string,
+  suggestions = new CommandSuggestions("raft"),
+): MessageContext {
+  return { self: 0, cluster, suggestions, stopMethod: null, machine: "this machine" };
 }
 
 /** Returns the location of the node that prints the message. */
-export function ownSite({ self, machine, ending }: Voice): Site {
-  return { node: self, machine, ending };
+export function localNodeLocation({
+  self,
+  machine,
+  stopMethod: ending,
+}: MessageContext): NodeLocation {
+  return { node: self, machine, stopMethod: ending };
 }

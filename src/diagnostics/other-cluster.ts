@@ -1,15 +1,15 @@
 /** Advice about an expected node that was discovered under another cluster name. Pure. */
 
 import type { NodeId } from "../base/types.ts";
-import type { Hints } from "./command-suggestions.ts";
-import { advice, remoteName } from "./format.ts";
+import type { CommandSuggestions } from "./command-suggestions.ts";
+import { advice, formatRemoteName } from "./format.ts";
 
 /** A node that was discovered under another cluster name. */
 export interface OtherCluster {
   /** The ID of the discovered node. */
   readonly id: NodeId;
   /** The side that runs without a key, if the other side has one. */
-  readonly missingKey: "ours" | "theirs" | null;
+  readonly missingKey: "local" | "remote" | null;
   readonly host: string;
   readonly cluster: string;
   readonly userHost: string;
@@ -18,7 +18,7 @@ export interface OtherCluster {
 /** The node that prints the advice; see `Voice`. */
 interface Reporter {
   readonly self: NodeId;
-  readonly hints: Hints;
+  readonly suggestions: CommandSuggestions;
   readonly machine: string;
 }
 
@@ -26,19 +26,19 @@ interface Reporter {
  *  node that lacks the file usually has the wrong name as well. */
 export function formatOtherCluster(
   other: OtherCluster,
-  { self, hints, machine }: Reporter,
+  { self, suggestions, machine }: Reporter,
 ): string {
   const { id, cluster, host, userHost, missingKey } = other;
-  const found = `at ${host} (${remoteName(userHost)}) uses "${cluster}"`;
+  const description = `at ${host} (${formatRemoteName(userHost)}) uses "${cluster}"`;
   switch (missingKey) {
-    case "ours":
-      return `The node ${found} and requires a key. If "${cluster}" is your cluster, the likely cause is that node ${self} was started without the key file, which also sets the cluster name. Copy raft.key from ${host} to the directory of the raft executable on ${machine}, then restart node ${self}.`;
-    case "theirs":
-      return `Node ${id} ${found} and has no key. If that is your node ${id}, the likely cause is that it was started without the key file, which also sets the cluster name. Copy ${hints.keyFile} from ${machine} to the directory of the raft executable on ${host}, then restart node ${id}.`;
+    case "local":
+      return `The node ${description} and requires a key. If "${cluster}" is your cluster, the likely cause is that node ${self} was started without the key file, which also sets the cluster name. Copy raft.key from ${host} to the directory of the raft executable on ${machine}, then restart node ${self}.`;
+    case "remote":
+      return `Node ${id} ${description} and has no key. If that is your node ${id}, the likely cause is that it was started without the key file, which also sets the cluster name. Copy ${suggestions.keyFile} from ${machine} to the directory of the raft executable on ${host}, then restart node ${id}.`;
     case null:
       return advice(
-        `The node ${found}. If "${cluster}" is the correct name, restart node ${self} with:`,
-        hints.upInCluster(self, cluster),
+        `The node ${description}. If "${cluster}" is the correct name, restart node ${self} with:`,
+        suggestions.upInCluster(self, cluster),
       );
   }
 }

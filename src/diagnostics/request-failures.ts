@@ -7,47 +7,53 @@
 
 import { formatList, formatNodes } from "../base/lists.ts";
 import type { LogIndex, NodeId, WallMs } from "../base/types.ts";
-import type { Hints } from "./command-suggestions.ts";
+import type { CommandSuggestions } from "./command-suggestions.ts";
 import {
   advice,
-  dayAndTime,
-  hostText,
+  formatDayAndTime,
+  formatHost,
   lines,
   type PeerName,
-  peerText,
-  sizeText,
+  formatPeer,
+  formatSize,
 } from "./format.ts";
-import { spaceNeededText } from "./remedies.ts";
+import { formatSpaceNeeded } from "./remedies.ts";
 
 /** Reports nodes that respond and vote, but have too little free disk space for new entries. */
-export interface DiskFullFact {
+export interface DiskFullDiagnostic {
   readonly type: "disk full";
   readonly peers: readonly PeerName[];
   /** The largest amount of free space on any of these nodes. */
-  readonly leftBytes: number;
+  readonly freeBytes: number;
   /** The size of the log on disk. */
   readonly logBytes: number;
   /** The capacity of the disk, or 0 if it is not known. */
   readonly diskBytes: number;
   /** A size limit for the log that would free enough space. Null if trimming would not help. */
-  readonly keepBytes: number | null;
+  readonly suggestedLimitBytes: number | null;
 }
 
 /** Says which nodes have a full disk, and how much space they need. */
-export function formatDiskFull(fact: DiskFullFact): string {
-  const { peers, leftBytes, logBytes, diskBytes, keepBytes } = fact;
+export function formatDiskFull(diagnostic: DiskFullDiagnostic): string {
+  const {
+    peers,
+    freeBytes: leftBytes,
+    logBytes,
+    diskBytes,
+    suggestedLimitBytes: keepBytes,
+  } = diagnostic;
   const nodes = formatNodes(peers.map(({ id }) => id));
-  const [has, it] =
+  const [has, resumes] =
     peers.length === 1 ? ["has", "The node then resumes"] : ["have", "The nodes then resume"];
-  const share = `${sizeText(logBytes)} of the ${sizeText(diskBytes)} disk`;
+  const share = `${formatSize(logBytes)} of the ${formatSize(diskBytes)} disk`;
   const usage =
     keepBytes === null
       ? `The log uses only ${share}, so trimming it would not free enough space.`
-      : `The log uses ${share}, and at most ${sizeText(leftBytes)} is free.`;
+      : `The log uses ${share}, and at most ${formatSize(leftBytes)} is free.`;
   return lines(
     `${nodes} ${has} too little free disk space to store new entries`,
-    diskBytes > 0 && lines(spaceNeededText(diskBytes), usage),
-    `Free some disk space on ${formatList([...new Set(peers.map((peer) => hostText(peer)))])}. ${it} automatically.`,
+    diskBytes > 0 && lines(formatSpaceNeeded(diskBytes), usage),
+    `Free some disk space on ${formatList([...new Set(peers.map((peer) => formatHost(peer)))])}. ${resumes} automatically.`,
   );
 }
 
@@ -57,8 +63,8 @@ export function formatTrimmedRead(requestedIndex: LogIndex, firstIndex: LogIndex
 }
 
 /** Suggests the command that reads from the oldest entry that has not been trimmed. */
-export function trimmedReadAdvice(firstIndex: LogIndex, hints: Hints): string {
-  const command = hints.command(`log --from ${firstIndex}`);
+export function trimmedReadAdvice(firstIndex: LogIndex, suggestions: CommandSuggestions): string {
+  const command = suggestions.command(`log --from ${firstIndex}`);
   return advice("To read from the oldest available entry:", command);
 }
 
@@ -74,7 +80,7 @@ export function formatMemberExists(
   createdAtMs: WallMs | null = null,
   isSelf = false,
 ): string {
-  const created = createdAtMs === null ? "" : ` (created ${dayAndTime(createdAtMs)})`;
+  const created = createdAtMs === null ? "" : ` (created ${formatDayAndTime(createdAtMs)})`;
   return lines(
     `node ${id} cannot rejoin cluster "${cluster}"${created}`,
     `The cluster already has a member with ID ${id}, and that member used a different data directory. Its data was wiped or moved, or it ran on another machine.`,
@@ -83,13 +89,13 @@ export function formatMemberExists(
 }
 
 /** Suggests the commands that replace the member `id`, or start the node in another cluster. */
-export function memberExistsAdvice(id: NodeId, hints: Hints): string {
+export function memberExistsAdvice(id: NodeId, suggestions: CommandSuggestions): string {
   return lines(
     advice(
       "To replace the old member, run this on the machine of any other member:",
-      hints.command(`members replace ${id}`),
+      suggestions.command(`members replace ${id}`),
     ),
-    advice("If you meant to join a different cluster:", hints.upInCluster(id, "NAME")),
+    advice("If you meant to join a different cluster:", suggestions.upInCluster(id, "NAME")),
   );
 }
 
@@ -101,7 +107,7 @@ export function formatTwoClusters(
 ): string {
   return lines(
     `two clusters are named "${cluster}"`,
-    `One includes ${peerText(peers[0], true)}, and the other includes ${peerText(peers[1], true)}.` +
+    `One includes ${formatPeer(peers[0], true)}, and the other includes ${formatPeer(peers[1], true)}.` +
       (newer === null
         ? ""
         : ` The cluster of node ${peers[newer].id} is the newer one; it was recovered or restored from the other's log.`),
@@ -110,6 +116,9 @@ export function formatTwoClusters(
 }
 
 /** Suggests the command that compares two clusters with the same name. */
-export function twoClustersAdvice(hints: Hints): string {
-  return advice("To compare the clusters and see how to remove one:", hints.command("clusters"));
+export function twoClustersAdvice(suggestions: CommandSuggestions): string {
+  return advice(
+    "To compare the clusters and see how to remove one:",
+    suggestions.command("clusters"),
+  );
 }

@@ -4,7 +4,7 @@
 import { RaftError, diskFullOf, isClusterReplaced, type RaftErrorCode } from "../client/errors.ts";
 import { failureJson } from "../client/json.ts";
 import { parseRequestId } from "../client/request-id.ts";
-import { asParagraph, sizeText } from "../diagnostics/format.ts";
+import { asParagraph, formatSize } from "../diagnostics/format.ts";
 
 /** Whoever was told to come back later does so after this, seconds. */
 const RETRY_AFTER_S = "1";
@@ -139,7 +139,7 @@ function detailOf(error: RaftError): string {
 /** Formats what failed and why as a single line. */
 function formatCause(error: RaftError): string {
   const cause = asParagraph(error.summary).replace(/\s*\n\s*/g, " ");
-  const limitBytes = diskFullOf(error)?.keepBytes ?? null;
+  const limitBytes = diskFullOf(error)?.suggestedLimitBytes ?? null;
   if (limitBytes === null) return cause;
-  return `${cause} Alternatively, limit the log to ${sizeText(limitBytes)}.`;
+  return `${cause} Alternatively, limit the log to ${formatSize(limitBytes)}.`;
 }

@@ -6,7 +6,7 @@
  */
 
 import type { BootstrapRecord, MonotonicMs, NodeIdentity } from "../base/types.ts";
-import type { Fact } from "../diagnostics/diagnostics.ts";
+import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import type { Discovery } from "../discovery/discovery.ts";
 import type { Core } from "../raft/core.ts";
 import type { CoreEvent } from "../raft/ready.ts";
@@ -56,7 +56,7 @@ export interface NodeHooks {
   readonly log: () => LogStore | undefined;
   readonly discovery: () => Discovery | null;
   readonly startReplica: (record: BootstrapRecord | null) => void;
-  readonly diagnose: (nowMs: MonotonicMs) => readonly Fact[];
+  readonly diagnose: (nowMs: MonotonicMs) => readonly Diagnostic[];
   readonly onCoreEvent: (event: CoreEvent, nowMs: MonotonicMs) => void;
 }
 

@@ -7,17 +7,17 @@ import { type Address, formatAddress, parseAddress, splitUserHost } from "../bas
 import { MAX_MEMBERS, diskReserveBytes } from "../base/limits.ts";
 import type { ClusterId, BootstrapRecord, MonotonicMs, NodeId, WallMs } from "../base/types.ts";
 import {
-  corruptionText,
-  goneSentence,
-  heldSentence,
-  identitySentence,
-  noRoomSentence,
-  type Refused,
+  formatCorruption,
+  formatFileRemoved,
+  formatDirectoryLocked,
+  formatIdentityProblem,
+  formatNoFreeSpace,
+  type DirectoryRequest,
   rejoinAdvice,
   UNSUPPORTED_FORMAT_ADVICE,
-  unusableSentence,
+  explainUnusable,
   formatUnusable,
-  reasonAt,
+  errorReason,
 } from "../diagnostics/directory-errors.ts";
 import { advice } from "../diagnostics/format.ts";
 import type { Clock } from "../os/clock.ts";
@@ -84,7 +84,7 @@ export interface StorageEnvironment {
  */
 const CHECK_INTERVAL_MS = 1_000;
 
-interface DataDirectoryOptions extends Refused {
+interface DataDirectoryOptions extends DirectoryRequest {
   readonly entropy: Entropy;
   readonly clock: Clock;
   /** The user and host name of this process, such as "ana@lab-07". */
@@ -115,7 +115,7 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
         "DATA_DIR_LOCKED",
         `data directory ${path} is in use by another process`,
         {
-          message: heldSentence(acquired.holder, options, owner),
+          message: formatDirectoryLocked(acquired.holder, options, owner),
         },
       );
     }
@@ -128,8 +128,8 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
     if (error instanceof StartError) throw error;
     // Convert errors from the operating system into messages for the user.
     const isOutOfSpace = hasLog && error instanceof DiskFailure && isDiskFull(error);
-    const text = isOutOfSpace ? noRoomSentence(error, options) : unusableSentence(path, error);
-    const summary = formatUnusable(path, reasonAt(path, error));
+    const text = isOutOfSpace ? formatNoFreeSpace(error, options) : explainUnusable(path, error);
+    const summary = formatUnusable(path, errorReason(path, error));
     throw new StartError("DATA_DIR_UNUSABLE", summary, { message: text, cause: error });
   }
 }
@@ -140,7 +140,7 @@ function openLocked(options: DataDirectoryOptions, disk: Disk, lock: DirectoryLo
   const unsupportedReason = before?.unsupportedReason ?? null;
   if (unsupportedReason !== null)
     throw new StartError("UNSUPPORTED_FORMAT", formatUnusable(path, unsupportedReason), {
-      message: `${unusableSentence(path, unsupportedReason)}\n${UNSUPPORTED_FORMAT_ADVICE}`,
+      message: `${explainUnusable(path, unsupportedReason)}\n${UNSUPPORTED_FORMAT_ADVICE}`,
     });
   const opened = openIdentity(disk, {
     cluster,
@@ -150,7 +150,7 @@ function openLocked(options: DataDirectoryOptions, disk: Disk, lock: DirectoryLo
   });
   if (!opened.ok) {
     const code = opened.problem === "unreadable" ? "DATA_CORRUPT" : "DATA_DIR_MISMATCH";
-    const message = identitySentence(opened, options);
+    const message = formatIdentityProblem(opened, options);
     throw new StartError(code, formatUnusable(path, opened.reason), { message });
   }
   const existingState: ExistingState | null =
@@ -426,11 +426,11 @@ export class DataDirectory {
       // Check only that the identity file exists. On FAT, the ID of a file that is not open can
       // change.
       if (this.#disk.fileId(IDENTITY_FILE, false) === null)
-        return goneSentence(IDENTITY_FILE, this.#options);
+        return formatFileRemoved(IDENTITY_FILE, this.#options);
       if (name === undefined) return null;
       const file = this.#disk.fileId(name, false);
       const before = this.#activeSegment?.name === name ? this.#activeSegment.file : file;
-      if (file === null || file !== before) return goneSentence(name, this.#options);
+      if (file === null || file !== before) return formatFileRemoved(name, this.#options);
       this.#activeSegment = { name, file };
     } catch (error) {
       // Ignore a disk error here, because the next write will report it.
@@ -513,20 +513,24 @@ export class DataDirectory {
   }
 
   #formatProblem({ problem, reason, file, offset }: StoreProblem): string {
-    const { path, id, hints } = this.#options;
+    const { path, id, suggestions } = this.#options;
     if (problem === "refused") {
       const next = advice(
         "Do not delete any files in the data directory. After you have fixed the problem, start the node again:",
-        hints.up(id),
+        suggestions.up(id),
       );
       return `cannot open the data directory ${path}: ${reason}\n${next}`;
     }
     return [
-      corruptionText(path, { file, offset }, reason),
+      formatCorruption(path, { file, offset }, reason),
       problem === "corrupt"
         ? "The node cannot start. Nothing was changed."
         : "The node cannot start, because it might vote twice in the same term. Nothing was changed.",
-      rejoinAdvice(hints.wipe(id), hints.up(id), hints.command(`members replace ${id}`)),
+      rejoinAdvice(
+        suggestions.wipe(id),
+        suggestions.up(id),
+        suggestions.command(`members replace ${id}`),
+      ),
     ].join("\n");
   }
 }

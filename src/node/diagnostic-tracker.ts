@@ -7,7 +7,7 @@
  */
 
 import type { MonotonicMs } from "../base/types.ts";
-import type { Fact } from "../diagnostics/diagnostics.ts";
+import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import type { DiagnosticEvent } from "./events.ts";
 
 /** The times of the first reports, measured from the start of the problem. */
@@ -19,12 +19,12 @@ const REPEAT_INTERVAL_MS = 600_000;
  * The diagnostics that are first reported after 10 s instead of 2 s. They are normal while the user
  * is still starting the other nodes.
  */
-const DELAYED_TYPES: ReadonlySet<Fact["type"]> = new Set([
-  "own multicast unheard",
-  "problem",
-  "not between them",
-  "other clusters",
-  "unheard",
+const DELAYED_TYPES: ReadonlySet<Diagnostic["type"]> = new Set([
+  "multicast blocked",
+  "discovery failed",
+  "peer blocked",
+  "cluster name mismatch",
+  "undiscovered",
 ]);
 
 /** The names of all fields of `T`, at any depth. */
@@ -38,27 +38,27 @@ type FieldOf<T> = T extends readonly (infer Item)[]
  * The fields that are ignored when two diagnostics are compared. A change of address, time or size
  * does not make a problem a new one.
  */
-const VOLATILE_FIELDS: ReadonlySet<string> = new Set<FieldOf<Fact>>([
+const VOLATILE_FIELDS: ReadonlySet<string> = new Set<FieldOf<Diagnostic>>([
   "host",
-  "heard",
-  "tryHost",
-  "ownHost",
+  "discovered",
+  "suggestedHost",
+  "localHost",
   "address",
   "userHost",
   "dataDir",
   "entries",
   "createdAtMs",
   "sinceMs",
-  "silentMs",
-  "leftBytes",
+  "unresponsiveMs",
+  "freeBytes",
   "logBytes",
   "diskBytes",
-  "keepBytes",
+  "suggestedLimitBytes",
 ]);
 
 /** A problem that exists now, and the state of its reporting. */
 interface ActiveDiagnostic {
-  readonly diagnostic: Fact;
+  readonly diagnostic: Diagnostic;
   readonly sinceMs: MonotonicMs;
   isReported: boolean;
   /**
@@ -74,7 +74,7 @@ export class DiagnosticTracker {
   readonly #active = new Map<string, ActiveDiagnostic>();
 
   /** The problems that have been reported and still exist. */
-  get reported(): readonly Fact[] {
+  get reported(): readonly Diagnostic[] {
     return [...this.#active.values()].flatMap(({ diagnostic, isReported }) =>
       isReported ? [diagnostic] : [],
     );
@@ -83,10 +83,10 @@ export class DiagnosticTracker {
   /**
    * Replaces the list of current problems with `diagnostics`, and returns the events that are due.
    */
-  update(diagnostics: readonly Fact[], nowMs: MonotonicMs): readonly DiagnosticEvent[] {
+  update(diagnostics: readonly Diagnostic[], nowMs: MonotonicMs): readonly DiagnosticEvent[] {
     const current = new Map(diagnostics.map((diagnostic) => [keyOf(diagnostic), diagnostic]));
     const events: DiagnosticEvent[] = [];
-    const continued: Fact["type"][] = [];
+    const continued: Diagnostic["type"][] = [];
     for (const [key, { diagnostic, isReported, continues }] of this.#active) {
       if (current.has(key)) continue;
       this.#active.delete(key);
@@ -113,7 +113,8 @@ export class DiagnosticTracker {
         REPORT_DELAYS_MS[active.step] ??
         (active.step - REPORT_DELAYS_MS.length + 1) * REPEAT_INTERVAL_MS;
       // Report corruption only once, because its diagnostic remains active even after the repair.
-      const isReportedOnce = diagnostic.type === "rot" || diagnostic.type === "headers repaired";
+      const isReportedOnce =
+        diagnostic.type === "corrupt entries" || diagnostic.type === "headers repaired";
       if (lastedMs < dueMs || (active.isReported && isReportedOnce)) continue;
       active.isReported = true;
       active.step += 1;
@@ -128,7 +129,7 @@ export class DiagnosticTracker {
 }
 
 /** Returns the text that identifies a problem across checks. */
-function keyOf(diagnostic: Fact): string {
+function keyOf(diagnostic: Diagnostic): string {
   return JSON.stringify(diagnostic, (name, value: unknown) =>
     VOLATILE_FIELDS.has(name) ? undefined : value,
   );

@@ -13,7 +13,7 @@ import type {
   Term,
   WallMs,
 } from "../base/types.ts";
-import type { Fact } from "../diagnostics/diagnostics.ts";
+import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import type { PeerName } from "../diagnostics/format.ts";
 import type { AdminRequest } from "../protocol/requests.ts";
 import type { CoreEvent } from "../raft/ready.ts";
@@ -203,9 +203,13 @@ export type DiagnosticEvent =
    * A problem exists and has lasted for `durationSeconds`. The event repeats until the problem
    * ends.
    */
-  | { readonly type: "diagnostic"; readonly diagnostic: Fact; readonly durationSeconds: number }
+  | {
+      readonly type: "diagnostic";
+      readonly diagnostic: Diagnostic;
+      readonly durationSeconds: number;
+    }
   /** A problem that was reported earlier has ended. */
-  | { readonly type: "diagnostic resolved"; readonly diagnostic: Fact };
+  | { readonly type: "diagnostic resolved"; readonly diagnostic: Diagnostic };
 
 /** A summary of what a data directory held before the node started. */
 export interface ExistingState {

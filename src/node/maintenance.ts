@@ -1,7 +1,7 @@
 /** Runs the periodic work of a node: reconnecting, keep-alives, timeouts and diagnostics. */
 
 import type { BootstrapRecord, MonotonicMs } from "../base/types.ts";
-import type { Fact } from "../diagnostics/diagnostics.ts";
+import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import { MAINTENANCE_SLACK_MS } from "../os/clock.ts";
 import type { Core } from "../raft/core.ts";
 import type { Endpoint } from "../transport/endpoint.ts";
@@ -32,7 +32,7 @@ export interface MaintenanceDependencies {
   readonly bootstrapper: Pick<Bootstrapper, "advance" | "broadcastMembership">;
   readonly diagnostics: Pick<DiagnosticTracker, "update">;
   /** Returns every problem that the node has at this moment. */
-  readonly diagnose: (nowMs: MonotonicMs) => readonly Fact[];
+  readonly diagnose: (nowMs: MonotonicMs) => readonly Diagnostic[];
   /** Returns the Raft core, or undefined while this node has no replica. */
   readonly core: () => Pick<Core, "leader"> | undefined;
   /** Starts the replica, unless `record` is null or the replica is already running. */

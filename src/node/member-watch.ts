@@ -4,7 +4,7 @@
  */
 
 import type { LogIndex, MonotonicMs, NodeId, Term, NodeIdentity } from "../base/types.ts";
-import type { Fact } from "../diagnostics/diagnostics.ts";
+import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import type { PeerName } from "../diagnostics/format.ts";
 import type { Clock } from "../os/clock.ts";
 import type { Core } from "../raft/core.ts";
@@ -46,8 +46,8 @@ interface MemberStatus {
   readonly matchIndex: LogIndex | null;
 }
 
-function isQuorumLoss({ type }: Fact): boolean {
-  return type === "no majority";
+function isQuorumLoss({ type }: Diagnostic): boolean {
+  return type === "no quorum";
 }
 
 /** The dependencies of `MemberWatch`. */
@@ -186,7 +186,7 @@ export class MemberWatch {
    * immediately. Other nodes wait for the usual reporting delay, because followers rarely contact
    * each other.
    */
-  #trackQuorumLoss(causes: readonly Fact[]): void {
+  #trackQuorumLoss(causes: readonly Diagnostic[]): void {
     const { diagnostics, emit } = this.#deps;
     const outage = this.#outage;
     if (outage === null || outage.isReported) return;
@@ -201,7 +201,7 @@ export class MemberWatch {
    * @returns Diagnostics for the members that cannot vote and, if there is no leader, for the
    *   cause.
    */
-  check(nowMs: MonotonicMs): readonly Fact[] {
+  check(nowMs: MonotonicMs): readonly Diagnostic[] {
     const { self, peers, bootstrapper } = this.#deps;
     const status = this.#deps.core.status();
     this.#maybeReportPromotion(status);
@@ -209,8 +209,8 @@ export class MemberWatch {
     const members = this.#memberStatuses(status, nowMs);
     if (status.role === "leader" && nowMs >= this.#graceUntilMs)
       this.#reportUnreachable(members, status, nowMs);
-    const type = "does not vote";
-    const problems = status.peers.flatMap(({ id, state }): Fact[] => {
+    const type = "voting disabled";
+    const problems = status.peers.flatMap(({ id, state }): Diagnostic[] => {
       const reason = VOTING_DISABLED_REASONS[state];
       const lostData = state === "lost data";
       return reason === undefined ? [] : [{ type, peer: peers.nameOf(id), reason, lostData }];
@@ -228,7 +228,7 @@ export class MemberWatch {
     members: readonly MemberStatus[],
     { configuration }: CoreStatus,
     nowMs: MonotonicMs,
-  ): readonly Fact[] {
+  ): readonly Diagnostic[] {
     const { self, peers } = this.#deps;
     const voters = votersOf(configuration).length;
     // A non-voter takes no part in elections, so it receives a message from each voter only once a
@@ -242,11 +242,11 @@ export class MemberWatch {
     const quorum = majorityOf(voters);
     if (voters - ids.length < quorum) {
       const perPeer = unreachable.map((peer) => this.#unreachableDiagnostic(peer, nowMs, null));
-      return [{ type: "no majority", ids, needed: quorum, voters }, ...perPeer];
+      return [{ type: "no quorum", ids, quorum, voters }, ...perPeer];
     }
     // A quorum is reachable, so one of the unreachable voters may be the leader of the others.
-    const ownHost = peers.nameOf(self.id).address?.host ?? "HOST";
-    return ids.length === 0 ? [] : [{ type: "unheard", ids, ownHost }];
+    const localHost = peers.nameOf(self.id).address?.host ?? "HOST";
+    return ids.length === 0 ? [] : [{ type: "undiscovered", ids, localHost }];
   }
 
   #handleElected({ term, votes }: Extract<CoreEvent, { type: "role" }>, nowMs: MonotonicMs): void {
@@ -303,8 +303,8 @@ export class MemberWatch {
       const wasUnreachable = this.#unreachable.has(peer.id);
       if (isUnreachable(member)) {
         const diagnostic = this.#unreachableDiagnostic(member, nowMs, {
-          here: reachableVoters,
-          of: voters,
+          reachable: reachableVoters,
+          total: voters,
         });
         if (!wasUnreachable) emit({ type: "diagnostic", diagnostic, durationSeconds: 0 });
         this.#unreachable.add(peer.id);
@@ -318,11 +318,19 @@ export class MemberWatch {
   #unreachableDiagnostic(
     { name: peer, lastContactMs, stopped }: MemberStatus,
     nowMs: MonotonicMs,
-    left: Extract<Fact, { type: "silent" }>["left"],
-  ): Fact {
-    const silentMs = lastContactMs === null ? 0 : nowMs - lastContactMs;
-    const sinceMs = lastContactMs === null ? null : this.#deps.clock.wallMs() - silentMs;
-    return { type: "silent", peer, sinceMs, silentMs, stopped, suspended: null, left };
+    voterCounts: Extract<Diagnostic, { type: "unreachable" }>["voterCounts"],
+  ): Diagnostic {
+    const unresponsiveMs = lastContactMs === null ? 0 : nowMs - lastContactMs;
+    const sinceMs = lastContactMs === null ? null : this.#deps.clock.wallMs() - unresponsiveMs;
+    return {
+      type: "unreachable",
+      peer,
+      sinceMs,
+      unresponsiveMs,
+      stopped,
+      suspended: null,
+      voterCounts,
+    };
   }
 
   #memberStatuses(

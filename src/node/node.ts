@@ -10,7 +10,7 @@
 import { Histogram, LATENCY_BOUNDS_MS } from "../base/histogram.ts";
 import type { Address } from "../base/hosts.ts";
 import type { BootstrapRecord, MonotonicMs } from "../base/types.ts";
-import type { Fact } from "../diagnostics/diagnostics.ts";
+import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import type { Beacon } from "../discovery/beacon.ts";
 import type { Discovery } from "../discovery/discovery.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
@@ -221,7 +221,7 @@ export class RaftNode implements RunningNode {
   }
 
   /** Collects the current problems from all components. */
-  #diagnose(nowMs: MonotonicMs): readonly Fact[] {
+  #diagnose(nowMs: MonotonicMs): readonly Diagnostic[] {
     const { bootstrapper, shutdown, description } = this.#components;
     const discovery = this.#discovery;
     return [

@@ -4,10 +4,14 @@
  */
 
 import type { MonotonicMs, NodeIdentity } from "../base/types.ts";
-import { type Fact, SEEN_BY_ONE, sentenceOf } from "../diagnostics/diagnostics.ts";
-import { type DiskUse, fullDisks, fullInMs } from "../diagnostics/disk-usage.ts";
-import { hostText } from "../diagnostics/format.ts";
-import { commandVoice } from "../diagnostics/message-context.ts";
+import { type Diagnostic, NODE_LOCAL_TYPES, formatDiagnostic } from "../diagnostics/diagnostics.ts";
+import {
+  type DiskUsage,
+  diagnoseFullDisks,
+  estimateTimeUntilFull,
+} from "../diagnostics/disk-usage.ts";
+import { formatHost } from "../diagnostics/format.ts";
+import { commandMessageContext } from "../diagnostics/message-context.ts";
 import type { Beacon } from "../discovery/beacon.ts";
 import type { Clock } from "../os/clock.ts";
 import type { NodeHello } from "../protocol/hello.ts";
@@ -171,13 +175,13 @@ export class SelfDescription {
   }
 
   /** The diagnostic that reports a full disk, or an empty list if this node has free space. */
-  get diagnostics(): readonly Fact[] {
+  get diagnostics(): readonly Diagnostic[] {
     const { self, directory, peers } = this.#deps;
     if (directory.availableBytes > 0) return [];
-    return fullDisks([{ ...this.#diskUsage(), peer: peers.nameOf(self.id) }]);
+    return diagnoseFullDisks([{ ...this.#diskUsage(), peer: peers.nameOf(self.id) }]);
   }
 
-  #diskUsage(): DiskUse {
+  #diskUsage(): DiskUsage {
     const { directory, clock } = this.#deps;
     const log = this.#deps.replica()?.log;
     const logBytes = log?.recordBytes ?? 0;
@@ -187,7 +191,7 @@ export class SelfDescription {
     return {
       ...space,
       logBytes,
-      fullInMs: fullInMs(availableBytes, logBytes, policy, closed, clock.wallMs()),
+      fullInMs: estimateTimeUntilFull(availableBytes, logBytes, policy, closed, clock.wallMs()),
     };
   }
 
@@ -195,15 +199,15 @@ export class SelfDescription {
   #warnings(): readonly string[] {
     const { options, diagnostics, peers } = this.#deps;
     // Name this machine explicitly, because the report is usually read on another machine.
-    const machine = hostText(peers.nameOf(options.id), false);
+    const machine = formatHost(peers.nameOf(options.id), false);
     const context = {
-      ...commandVoice(options.key.cluster, commandSuggestionsFor(options)),
+      ...commandMessageContext(options.key.cluster, commandSuggestionsFor(options)),
       self: options.id,
       machine,
     };
-    const localOnly = diagnostics.reported.filter(({ type }) => SEEN_BY_ONE.has(type));
+    const localOnly = diagnostics.reported.filter(({ type }) => NODE_LOCAL_TYPES.has(type));
     const warnings = localOnly.map((diagnostic) =>
-      sentenceOf(diagnostic, context).slice(0, MAX_TEXT_CHARACTERS),
+      formatDiagnostic(diagnostic, context).slice(0, MAX_TEXT_CHARACTERS),
     );
     return warnings.slice(0, MAX_WARNINGS);
   }

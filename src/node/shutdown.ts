@@ -142,7 +142,7 @@ export class Shutdown {
     if (keepsId)
       return emit({
         type: "diagnostic",
-        diagnostic: { type: "second node", peer },
+        diagnostic: { type: "duplicate id", peer },
         durationSeconds: 0,
       });
     const sinceMs = clock.wallMs() - remote.uptimeMs;
@@ -153,7 +153,7 @@ export class Shutdown {
       peer,
       sinceMs,
       freeId,
-      founded: record !== null,
+      isBootstrapped: record !== null,
     } as const;
     emit({ type: "diagnostic", diagnostic, durationSeconds: 0 });
     this.isShuttingDown = true;

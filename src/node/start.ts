@@ -48,7 +48,7 @@ export async function startNodeIn(
     entropy: discovery.entropy,
     clock,
     userHost,
-    hints: commandSuggestionsFor(options),
+    suggestions: commandSuggestionsFor(options),
     storage,
   });
   let { uncleanShutdown } = directory;

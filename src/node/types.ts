@@ -3,7 +3,7 @@
 import type { Histogram } from "../base/histogram.ts";
 import type { Address } from "../base/hosts.ts";
 import type { NodeId, LogIndex } from "../base/types.ts";
-import { clusterFlag, Hints } from "../diagnostics/command-suggestions.ts";
+import { clusterFlag, CommandSuggestions } from "../diagnostics/command-suggestions.ts";
 import type { RejectionCode } from "../protocol/responses.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import type { RaftLimits, RaftTimings } from "../raft/types.ts";
@@ -68,11 +68,11 @@ export function advertisedDataDir({ dataDir, dataDirArgument }: NodeOptions): st
 }
 
 /** Returns a builder for the commands that messages about this node suggest to the user. */
-export function commandSuggestionsFor(options: NodeOptions): Hints {
+export function commandSuggestionsFor(options: NodeOptions): CommandSuggestions {
   const dataDir = advertisedDataDir(options);
-  return new Hints(options.executable, clusterFlag(options.key.cluster)).with({
+  return new CommandSuggestions(options.executable, clusterFlag(options.key.cluster)).with({
     directoryOf: (id) => (id === options.id ? dataDir : null),
-    areElsewhere: dataDir !== null,
+    usesCustomDirectories: dataDir !== null,
     timingFlags: () => formatTimingFlags(options.timings),
   });
 }

@@ -1,7 +1,7 @@
 /** What a person sees, as it was designed, on real processes: times, spans, addresses and names
  *  replaced. The lines are expected in this order; others may come between. */
 import { expect, it } from "vitest";
-import { MAY_HAVE_LEADER } from "../../src/diagnostics/format.ts";
+import { PARTITION_CAVEAT } from "../../src/diagnostics/format.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import {
   startCluster,
@@ -85,7 +85,7 @@ it("raft up says what its data holds when it is started again, and whom it needs
     // The entries that nobody sent, such as that which begins a term, count as well.
     /^Data directory: ~\/state\/raft\/raft\/1 \(4[2-5] entries, cluster created D Mon HH:MM, last used D Mon HH:MM\)$/,
     "this node has no leader and cannot reach a quorum (2 of 3 voters are needed; nodes 2 and 3 are unreachable)",
-    MAY_HAVE_LEADER,
+    PARTITION_CAVEAT,
     "node 2 has not responded yet",
     "If node 2 is stopped, start it on A.B.C.D:",
     "./raft up --id 2",
@@ -128,7 +128,7 @@ it("raft up tells the dead, the returned and the lost majority as they come", as
     /^this node is no longer the leader: no response from .* cannot reach a quorum \(1 of 3 voters reachable\)$/,
     "No acknowledged entry is lost.",
     /^this node has no leader and cannot reach a quorum \(2 of 3 voters are needed; nodes \d and \d are unreachable\)$/,
-    MAY_HAVE_LEADER,
+    PARTITION_CAVEAT,
     /^node \d has not responded since HH:MM:SS$/,
     /^If node \d is stopped, start it on HOST \(A\.B\.C\.D\):$/,
     /^\.\/raft up --id \d$/,
@@ -220,7 +220,7 @@ it("raft status has five states", async () => {
     'no leader: cluster "raft" has no quorum as seen from this machine ' +
       "(1 of 3 voters available, 2 needed)",
     "The reachable nodes cannot accept writes, but no acknowledged entry is lost. Authentication: none.",
-    MAY_HAVE_LEADER,
+    PARTITION_CAVEAT,
     ...[leader, dying].toSorted((a, b) => a - b).flatMap(missed),
     ...guide('If you cannot restart enough nodes for a quorum, see "Loss of quorum"'),
   ]);

@@ -50,7 +50,7 @@ describe("an idle cluster", () => {
       await cluster.run(cluster.nowMs + delayMs, () => false);
       let isReported = false;
       stage.onEvent = (event) => {
-        isReported ||= event.type === "diagnostic" && event.diagnostic.type === "silent";
+        isReported ||= event.type === "diagnostic" && event.diagnostic.type === "unreachable";
       };
       const crashMs = cluster.nowMs;
       stage.follower().kill();

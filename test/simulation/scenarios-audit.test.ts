@@ -77,7 +77,7 @@ describe("a learner", () => {
       if (
         machine === learner &&
         event.type === "diagnostic" &&
-        event.diagnostic.type === "no majority"
+        event.diagnostic.type === "no quorum"
       )
         reported.push(event.diagnostic.ids);
     };

@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { checkExitCode, formatStatus } from "../../src/cli/output/status-table.ts";
 import type { RaftClient } from "../../src/client/client.ts";
 import type { ClusterStatus } from "../../src/client/types.ts";
-import { Hints } from "../../src/diagnostics/command-suggestions.ts";
+import { CommandSuggestions } from "../../src/diagnostics/command-suggestions.ts";
 import { parseSegmentName, headerCopyName } from "../../src/storage/log/file-names.ts";
 import { FAST_DISK, type Machine } from "../support/simulator/host.ts";
 import { provenRecords } from "../support/simulator/nemesis/disks.ts";
@@ -23,7 +23,7 @@ async function startCluster(nodes = 3) {
 }
 
 function textOf(status: ClusterStatus): string {
-  return formatStatus(status, new Hints("raft"));
+  return formatStatus(status, new CommandSuggestions("raft"));
 }
 
 function setSyncMs(machine: Machine, syncMs: number): void {

@@ -71,7 +71,7 @@ it("a founder keeps its id before a younger machine, and says so once", async ()
   stage = new Stage();
   const { cluster } = stage;
   const said: NodeEvent[] = [];
-  const types = ["id in use", "second node"];
+  const types = ["id in use", "duplicate id"];
   stage.onEvent = (event) =>
     event.type === "diagnostic" && types.includes(event.diagnostic.type) && said.push(event);
   for (const id of [1, 2]) stage.machine(id).start();
@@ -82,5 +82,5 @@ it("a founder keeps its id before a younger machine, and says so once", async ()
   stage.machine(3).start();
   await stage.until("the younger one ends", () => double.ended !== null);
   await stage.until("all are members", () => stage.members().length === 3);
-  expect(said).toMatchObject([{ diagnostic: { type: "second node" } }]);
+  expect(said).toMatchObject([{ diagnostic: { type: "duplicate id" } }]);
 });

@@ -7,9 +7,14 @@ import type { NodeId } from "../../base/types.ts";
 import { RaftError, isClusterReplaced } from "../../client/errors.ts";
 import { failureJson } from "../../client/json.ts";
 import { diagnoseCluster } from "../../client/status-diagnostics.ts";
-import type { Hints } from "../../diagnostics/command-suggestions.ts";
-import type { Fact } from "../../diagnostics/diagnostics.ts";
-import { asParagraph, dayAndTime, entriesText, shellQuote } from "../../diagnostics/format.ts";
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
+import {
+  asParagraph,
+  formatDayAndTime,
+  formatEntryCount,
+  shellQuote,
+} from "../../diagnostics/format.ts";
 import { DEFAULT_CLUSTER, LOCAL_CLUSTER } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, exitCodeOf } from "../exit-codes.ts";
@@ -29,10 +34,10 @@ import { type LocalNodeSummary, formatUnreachable } from "./unreachable-message.
 /**
  * The diagnostics that explain why a cluster has no leader. Only `raft status` shows the others.
  */
-const NO_LEADER_CAUSES: ReadonlySet<Fact["type"]> = new Set([
-  "not founded",
-  "other founders",
-  "silent",
+const NO_LEADER_CAUSES: ReadonlySet<Diagnostic["type"]> = new Set([
+  "not bootstrapped",
+  "initial members mismatch",
+  "unreachable",
   "successor missing",
 ]);
 
@@ -46,7 +51,7 @@ const NO_LEADER_CAUSES: ReadonlySet<Fact["type"]> = new Set([
 export function explainClientError(
   error: unknown,
   context: CommandContext,
-  { cluster, hints }: ClusterTarget,
+  { cluster, suggestions }: ClusterTarget,
   targetNodeId: NodeId | null,
   includeAdvice: boolean,
 ): unknown {
@@ -55,11 +60,15 @@ export function explainClientError(
     new CommandError(text, exitCodeOf(error), failureJson(error));
 
   const allNodes = findLocalNodes(context.machine);
-  const text = includeAdvice ? formatClientError(error, hints) : formatErrorSummary(error, hints);
+  const text = includeAdvice
+    ? formatClientError(error, suggestions)
+    : formatErrorSummary(error, suggestions);
   if (error.code === "UNREACHABLE") {
     const details = error.details;
-    const summaries = summarizeLocalNodes(nodesOfCluster(allNodes, details.cluster), hints);
-    return withMessage(`${text}\n${formatUnreachable(details, summaries, context.argv, hints)}`);
+    const summaries = summarizeLocalNodes(nodesOfCluster(allNodes, details.cluster), suggestions);
+    return withMessage(
+      `${text}\n${formatUnreachable(details, summaries, context.argv, suggestions)}`,
+    );
   }
   const lines = [text];
   if (isClusterReplaced(error) && inheritedClusterId(cluster, context.machine.environment))
@@ -75,7 +84,7 @@ export function explainClientError(
     else if (status !== null) {
       const facts = diagnoseCluster(status, suspended);
       const reasons = facts.filter(({ type }) => NO_LEADER_CAUSES.has(type));
-      lines.push(...formatDiagnosticParagraphs(reasons, status, hints));
+      lines.push(...formatDiagnosticParagraphs(reasons, status, suggestions));
     }
   }
   return withMessage(lines.join("\n"));
@@ -97,13 +106,13 @@ function nodesOfCluster(allNodes: readonly LocalNode[], clusterName: string): re
  */
 export function summarizeLocalNodes(
   nodes: readonly LocalNode[],
-  hints: Hints,
+  suggestions: CommandSuggestions,
 ): readonly LocalNodeSummary[] {
   const initialVoters = nodes
     .map(({ directory }) => readInitialVoters(directory))
     .find((ids) => ids !== null);
   const [{ cluster } = { cluster: "" }] = nodes;
-  const sharedHints = suggestionsForLocalCluster(cluster, initialVoters ?? [], nodes, hints);
+  const sharedHints = suggestionsForLocalCluster(cluster, initialVoters ?? [], nodes, suggestions);
   const suspended = describeSuspendedNodes(nodes, cluster);
   return nodes.flatMap((node): LocalNodeSummary | [] => {
     const { id, lock, directory, dataDir } = node;
@@ -116,10 +125,12 @@ export function summarizeLocalNodes(
     if (data === null || (data.identity?.createdAtMs ?? null) === null) return [];
     const { entries, lastUsedMs } = data;
     const where = dataDir === null ? "" : ` ${shellQuote(dataDir)}`;
-    const used = lastUsedMs === null ? "" : ` and was last used ${dayAndTime(lastUsedMs)}`;
+    const used = lastUsedMs === null ? "" : ` and was last used ${formatDayAndTime(lastUsedMs)}`;
     const contents =
-      entries === null ? "" : `\nIts data directory${where} has ${entriesText(entries)}${used}.`;
-    const startCommand = (sharedHints ?? hints).up(node);
+      entries === null
+        ? ""
+        : `\nIts data directory${where} has ${formatEntryCount(entries)}${used}.`;
+    const startCommand = (sharedHints ?? suggestions).up(node);
     return {
       text: `${name} on this machine, but is not running${contents}`,
       startCommand,

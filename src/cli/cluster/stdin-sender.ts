@@ -7,7 +7,7 @@ import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import { splitLines } from "../../base/lines.ts";
 import { RaftError, isClusterReplaced, isRaftError } from "../../client/errors.ts";
 import type { AppendResult } from "../../client/types.ts";
-import { advice, entriesText, labeled, shellQuote } from "../../diagnostics/format.ts";
+import { advice, formatEntryCount, labeled, shellQuote } from "../../diagnostics/format.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
@@ -41,7 +41,7 @@ const SKIPPED_EXPLANATION =
   "that an earlier run already appended with this request ID. The cluster can no longer report the indexes or compare the contents with this input.";
 
 /** The parts of a client session that {@link StdinSender} uses. */
-export type SenderSession = Pick<ClientSession, "hints" | "timeoutMs" | "explain"> & {
+export type SenderSession = Pick<ClientSession, "suggestions" | "timeoutMs" | "explain"> & {
   readonly client: Pick<ClientSession["client"], "send">;
 };
 
@@ -128,7 +128,9 @@ export class StdinSender {
       return EXIT.interrupted;
     }
     if (this.#skippedLines > 0)
-      terminal.printMessage(`Skipped ${entriesText(this.#skippedLines)} ${SKIPPED_EXPLANATION}`);
+      terminal.printMessage(
+        `Skipped ${formatEntryCount(this.#skippedLines)} ${SKIPPED_EXPLANATION}`,
+      );
     if (this.#skippedLines === 0 || this.#acknowledged.entries > 0)
       terminal.printMessage(
         formatAppendSummary(this.#acknowledged, clock.monotonicMs() - startedMs),
@@ -261,7 +263,7 @@ export class StdinSender {
     if (!isQuiet)
       await terminal.writeOutput(formatAppendResult(result, this.#args.isEnabled("json")));
     if (isQuiet || !terminal.stdoutIsTerminal)
-      terminal.showProgress(`Appended ${entriesText(acknowledged.entries)} so far`);
+      terminal.showProgress(`Appended ${formatEntryCount(acknowledged.entries)} so far`);
   }
 
   async #skipLines(lines: number): Promise<void> {
@@ -300,7 +302,7 @@ export class StdinSender {
   #formatProgressAfterReplacement(): string {
     return advice(
       `The old cluster acknowledged ${this.#linesAppended} of the input lines. The new cluster may lack any line, even an acknowledged one. Check its log before you send the input again:`,
-      this.#session.hints.command(`log -n ${SUGGESTED_TAIL_ENTRIES}`),
+      this.#session.suggestions.command(`log -n ${SUGGESTED_TAIL_ENTRIES}`),
     );
   }
 
@@ -312,7 +314,7 @@ export class StdinSender {
    */
   #formatProgress(isOutcomeUnknown: boolean, isRejected = false): string {
     const { entries, firstIndex, lastIndex } = this.#acknowledged;
-    const { hints } = this.#session;
+    const { suggestions } = this.#session;
     const appended =
       entries === 1
         ? `The first input line was appended at index ${firstIndex}.`
@@ -329,14 +331,17 @@ export class StdinSender {
     if (this.#requestId !== undefined && !isRejected) {
       return advice(
         `${uncertainty} To append only the missing lines, run this with the same input:`,
-        hints.command(`send - --request-id ${shellQuote(this.#requestId)}`),
+        suggestions.command(`send - --request-id ${shellQuote(this.#requestId)}`),
       );
     }
     if (!isOutcomeUnknown && hasNoProgress)
       return "Nothing was appended, so it is safe to send the input again.";
     if (!isOutcomeUnknown) return `${rest} were not appended, so it is safe to send them again.`;
     const from = entries === 0 ? `-n ${SUGGESTED_TAIL_ENTRIES}` : `--from ${lastIndex + 1}`;
-    return advice(`${uncertainty} Check before you send them again:`, hints.command(`log ${from}`));
+    return advice(
+      `${uncertainty} Check before you send them again:`,
+      suggestions.command(`log ${from}`),
+    );
   }
 }
 

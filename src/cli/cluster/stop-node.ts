@@ -3,7 +3,7 @@
 import type { NodeId } from "../../base/types.ts";
 import { isRaftError } from "../../client/errors.ts";
 import type { ClusterStatus } from "../../client/types.ts";
-import { suspendedText } from "../../diagnostics/directory-errors.ts";
+import { formatSuspended } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
@@ -55,7 +55,7 @@ export async function stopNode(
   );
   const unresponsiveNode = isResponding ? undefined : localNodes.find((node) => node.id === target);
   if (unresponsiveNode !== undefined) {
-    const suspended = kill ? null : suspendedText(unresponsiveNode.lock?.holder ?? null);
+    const suspended = kill ? null : formatSuspended(unresponsiveNode.lock?.holder ?? null);
     if (suspended !== null)
       throw new CommandError(
         `cannot stop node ${target} gracefully because it is ${suspended}`,

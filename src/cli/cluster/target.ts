@@ -4,7 +4,7 @@
  */
 
 import { formatList } from "../../base/lists.ts";
-import { Hints } from "../../diagnostics/command-suggestions.ts";
+import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { shellQuote } from "../../diagnostics/format.ts";
 import { orNull } from "../../os/disk.ts";
 import { checkAccess, isReadable } from "../../os/file-system.ts";
@@ -30,7 +30,7 @@ export interface ClusterTarget {
   /** Reads the key file again, so that a running client can follow a key rotation. */
   readonly reloadKey: () => ClusterKey | null;
   /** The builder for suggested commands, which adds the options that select this cluster. */
-  readonly hints: Hints;
+  readonly suggestions: CommandSuggestions;
 }
 
 /**
@@ -78,8 +78,8 @@ export function readTarget(
       ?.found?.key;
     return latest === undefined ? null : { ...latest, cluster };
   };
-  const hints = new Hints(executable, flags.join("")).with({ keyFile });
-  return { cluster, key, keyPath: found?.path ?? null, reloadKey, hints };
+  const suggestions = new CommandSuggestions(executable, flags.join("")).with({ keyFile });
+  return { cluster, key, keyPath: found?.path ?? null, reloadKey, suggestions };
 }
 
 /**

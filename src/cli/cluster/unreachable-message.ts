@@ -6,10 +6,10 @@
 import { formatList, formatNodes } from "../../base/lists.ts";
 import { MIN_DISCOVERY_MS } from "../../client/failures.ts";
 import type { DiscoveredCluster, UnreachableDetails } from "../../client/types.ts";
-import type { Hints } from "../../diagnostics/command-suggestions.ts";
-import { sentenceOf } from "../../diagnostics/diagnostics.ts";
-import { advice, asParagraph, firstFew } from "../../diagnostics/format.ts";
-import { commandVoice } from "../../diagnostics/message-context.ts";
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import { formatDiagnostic } from "../../diagnostics/diagnostics.ts";
+import { advice, asParagraph, abbreviateList } from "../../diagnostics/format.ts";
+import { commandMessageContext } from "../../diagnostics/message-context.ts";
 import { CLIENT_TIMEOUT_MS } from "../args/options.ts";
 
 /** The default timeout of client commands, in seconds. */
@@ -35,15 +35,15 @@ export function formatUnreachable(
   details: UnreachableDetails,
   localNodes: readonly LocalNodeSummary[],
   argv: readonly string[],
-  hints: Hints,
+  suggestions: CommandSuggestions,
 ): string {
-  const messageContext = commandVoice(details.cluster, hints);
+  const messageContext = commandMessageContext(details.cluster, suggestions);
   return [
     ...formatSearchMethods(details),
-    ...details.diagnostics.map((fact) => asParagraph(sentenceOf(fact, messageContext))),
-    ...formatOtherClusters(details, hints),
+    ...details.diagnostics.map((fact) => asParagraph(formatDiagnostic(fact, messageContext))),
+    ...formatOtherClusters(details, suggestions),
     ...localNodes.map((node) => asParagraph(node.text)),
-    ...formatNextSteps(details, localNodes, argv, hints),
+    ...formatNextSteps(details, localNodes, argv, suggestions),
   ].join("\n");
 }
 
@@ -59,13 +59,13 @@ function formatSearchMethods({ interfaces, methods: ways }: UnreachableDetails):
 
 function formatOtherClusters(
   { discovered: heard, cluster }: UnreachableDetails,
-  hints: Hints,
+  suggestions: CommandSuggestions,
 ): readonly string[] {
   const others = heard.filter((other) => other.cluster !== cluster);
   if (others.length === 0) return [];
   const names = others.map((other) => `"${other.cluster}" (${formatClusterState(other)})`);
   return [
-    `Discovered other clusters: ${firstFew(names, `${hints.executable} clusters`).join(", ")}.`,
+    `Discovered other clusters: ${abbreviateList(names, `${suggestions.executable} clusters`).join(", ")}.`,
     "If you meant one of them, add --cluster NAME.",
   ];
 }
@@ -82,7 +82,7 @@ function formatNextSteps(
   { seconds, diagnostics: facts, hasNodeKey }: UnreachableDetails,
   localNodes: readonly LocalNodeSummary[],
   [name = "", ...rest]: readonly string[],
-  hints: Hints,
+  suggestions: CommandSuggestions,
 ): readonly string[] {
   const steps: string[] = [];
   // Abbreviate the user's other arguments, and put the suggested option before them. After them,
@@ -92,24 +92,24 @@ function formatNextSteps(
   // If the timeout was shorter than one round of discovery, the nodes may well be running.
   const isTimeoutTooShort = seconds * 1_000 < MIN_DISCOVERY_MS;
   if (isTimeoutTooShort) {
-    const command = hints.command(`${name} --timeout ${DEFAULT_TIMEOUT_SECONDS}s`, ellipsis);
+    const command = suggestions.command(`${name} --timeout ${DEFAULT_TIMEOUT_SECONDS}s`, ellipsis);
     steps.push(
       advice(`The timeout may have been too short. To wait longer${ellipsisNote}`, command),
     );
   }
   // If a diagnostic identifies the cause, it has its own advice, and starting a node or specifying
   // an address would not help.
-  const isCauseKnown = facts.some(({ type }) => type !== "problem");
+  const isCauseKnown = facts.some(({ type }) => type !== "discovery failed");
   const stopped = localNodes.flatMap(({ startCommand }) => startCommand ?? []);
   const startCommands = [...new Set(stopped)];
   const nodes = stopped.length > 1 ? "these nodes" : "this node";
   const where = startCommands.length > 1 ? ", each in its own terminal" : "";
   if (startCommands.length > 0) steps.push(advice(`To start ${nodes}${where}:`, ...startCommands));
   else if (hasNodeKey && !isTimeoutTooShort && !isCauseKnown && localNodes.length === 0)
-    steps.push(advice("If no node is running yet, start one:", hints.up(1)));
+    steps.push(advice("If no node is running yet, start one:", suggestions.up(1)));
   if (!isCauseKnown && !localNodes.some(({ isSuspended }) => isSuspended)) {
     const sentence = `If the cluster runs on other machines, specify the address of one of them${ellipsisNote}`;
-    steps.push(advice(sentence, hints.command(name, ` --peers HOST${ellipsis}`)));
+    steps.push(advice(sentence, suggestions.command(name, ` --peers HOST${ellipsis}`)));
   }
   return steps;
 }

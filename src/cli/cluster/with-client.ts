@@ -3,7 +3,7 @@
 import { parseTimeout } from "../../base/parse.ts";
 import type { NodeId } from "../../base/types.ts";
 import { RaftClient } from "../../client/client.ts";
-import type { Hints } from "../../diagnostics/command-suggestions.ts";
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { asParagraph } from "../../diagnostics/format.ts";
 import { DEFAULT_TIMINGS, formatTimingFlags } from "../../node/types.ts";
 import { sleep } from "../../os/clock.ts";
@@ -34,7 +34,7 @@ export interface ClientSession {
   /** The path of the key file, or null if the cluster is unauthenticated. */
   readonly keyPath: string | null;
   /** The builder for suggested commands, which adds the options that select this cluster. */
-  readonly hints: Hints;
+  readonly suggestions: CommandSuggestions;
   /** The timeout for one request, in milliseconds. */
   readonly timeoutMs: number;
   /** True if the user set the timeout with --timeout or RAFT_TIMEOUT. */
@@ -108,14 +108,14 @@ export async function withClient<Code extends number = ExitCode>(
     loopbackOnly: args.loopbackOnly(),
     userHost: userAtHost(),
   });
-  const hints = target.hints.with({
+  const suggestions = target.suggestions.with({
     timingFlags: () => formatTimingFlags(client.timings ?? DEFAULT_TIMINGS),
   });
   const explain = (error: unknown, includeAdvice = true): unknown =>
-    explainClientError(error, context, { ...target, hints }, targetNodeId, includeAdvice);
+    explainClientError(error, context, { ...target, suggestions }, targetNodeId, includeAdvice);
   const isTimeoutSpecified = args.text("timeout") !== null;
   const cancelWaitNotice = reportsLongWait
-    ? scheduleWaitNotice(client, targetNodeId, hints, context)
+    ? scheduleWaitNotice(client, targetNodeId, suggestions, context)
     : () => {};
   try {
     const { auth } = key;
@@ -124,7 +124,7 @@ export async function withClient<Code extends number = ExitCode>(
       cluster,
       auth,
       keyPath,
-      hints,
+      suggestions,
       timeoutMs,
       isTimeoutSpecified,
       explain,
@@ -144,7 +144,7 @@ export async function withClient<Code extends number = ExitCode>(
 function scheduleWaitNotice(
   client: RaftClient,
   targetNodeId: NodeId | null,
-  hints: Hints,
+  suggestions: CommandSuggestions,
   { clock, terminal }: CommandContext,
 ): () => void {
   if (!terminal.stderrIsTerminal) return () => {};
@@ -156,7 +156,9 @@ function scheduleWaitNotice(
     const reason = await client.diagnoseDelay(targetNodeId, clock.monotonicMs() - startMs);
     if (reason === null) return report();
     if (!cancellation.signal.aborted)
-      terminal.printMessage(asParagraph(`still waiting: ${formatErrorSummary(reason, hints)}`));
+      terminal.printMessage(
+        asParagraph(`still waiting: ${formatErrorSummary(reason, suggestions)}`),
+      );
   };
   void report();
   return () => cancellation.abort();

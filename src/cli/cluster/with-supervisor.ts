@@ -52,7 +52,7 @@ export async function withSupervisor(
     !program.isBoundToLease && !terminal.stderrIsTerminal && !args.isEnabled("verbose");
   const printProgress = isQuiet ? () => {} : (line: string) => terminal.printMessage(line);
   const supervise = async (session: ClientSession): Promise<number> => {
-    const { client, cluster, hints } = session;
+    const { client, cluster, suggestions } = session;
     if (inheritedLock(cluster, machine.environment) === program.name)
       throw new CommandError(
         `cannot acquire "${program.name}": this command was started by another raft command that already holds that lock\nWaiting for the lock would cause a deadlock. Use a different name for the inner command.`,
@@ -75,10 +75,10 @@ export async function withSupervisor(
         context.interceptSignals(() => {});
         runner.catchSignals(handler);
       },
-      onEvent: (event) => printProgress(formatLeaseEvent(event, file, hints)),
+      onEvent: (event) => printProgress(formatLeaseEvent(event, file, suggestions)),
       onUnavailable: isQuiet ? () => {} : createAvailabilityReporter(session, context),
     });
-    return reportOutcome(await task(supervisor), file, hints, printProgress);
+    return reportOutcome(await task(supervisor), file, suggestions, printProgress);
   };
   try {
     return await withClient(args, context, supervise, { reportsLongWait: false });

@@ -8,9 +8,9 @@ import type { RaftClient } from "../../client/client.ts";
 import { RaftError, isRaftError } from "../../client/errors.ts";
 import type { RecordsResponse } from "../../client/read-cursor.ts";
 import type { ClusterStatus } from "../../client/types.ts";
-import { corruptionText, UNSUPPORTED_FORMAT_ADVICE } from "../../diagnostics/directory-errors.ts";
+import { formatCorruption, UNSUPPORTED_FORMAT_ADVICE } from "../../diagnostics/directory-errors.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
-import { advice, shellQuote, shortId, sizeText } from "../../diagnostics/format.ts";
+import { advice, shellQuote, shortId, formatSize } from "../../diagnostics/format.ts";
 import { DiskFailure, isDiskFull, CorruptionError, UnsupportedFormatError } from "../../os/disk.ts";
 import { randomId, systemEntropy } from "../../os/entropy.ts";
 import { makeDirectory, maybeRemoveDirectory } from "../../os/file-system.ts";
@@ -112,7 +112,7 @@ function formatResult(result: BackupResult): string {
   const contents = formatRange(first, last);
   if (addedBytes === 0) return `There are no new entries. The backup contains ${contents}.`;
   const from = source === undefined ? "the leader" : `node ${source}`;
-  const added = `Backed up ${formatRange(firstAdded, last)} (${sizeText(addedBytes)} from ${from} in ${formatDuration(tookMs, "compact")}).`;
+  const added = `Backed up ${formatRange(firstAdded, last)} (${formatSize(addedBytes)} from ${from} in ${formatDuration(tookMs, "compact")}).`;
   return firstAdded === first ? added : `${added} The backup now contains ${contents}.`;
 }
 
@@ -124,7 +124,7 @@ function formatJson(cluster: string, directory: string, result: BackupResult): s
 /** Starts or extends the backup in `directory`. */
 async function backUp(
   directory: string,
-  { client, cluster, hints }: ClientSession,
+  { client, cluster, suggestions }: ClientSession,
   context: CommandContext,
 ): Promise<BackupResult> {
   // Wait for a leader first. If none is elected, the error from this call explains the cause.
@@ -146,11 +146,11 @@ async function backUp(
         `cannot back up cluster "${cluster}" (ID ${id}) to ${directory}: ${writer}`,
         advice(
           "Nothing was changed. Keep the existing backup, and back up this cluster to a new directory:",
-          hints.command("backup NEW-DIR"),
+          suggestions.command("backup NEW-DIR"),
         ),
         advice(
           "If you meant to extend the existing backup, specify the name of the cluster that it was taken from:",
-          `${hints.executable} backup ${shellQuote(directory)} --cluster NAME`,
+          `${suggestions.executable} backup ${shellQuote(directory)} --cluster NAME`,
         ),
       ];
       throw new CommandError(lines.join("\n"), 8);
@@ -221,7 +221,7 @@ async function copyLog(
       bytes += page.bytes.length;
       const fraction =
         countAddedEntries(page.lastIndex) / Math.max(1, countAddedEntries(page.commitIndex));
-      terminal.showProgress(`Backing up: ${Math.floor(fraction * 100)}% (${sizeText(bytes)})`);
+      terminal.showProgress(`Backing up: ${Math.floor(fraction * 100)}% (${formatSize(bytes)})`);
     }
     writer.close();
   } catch (error) {
@@ -333,7 +333,7 @@ function toCommandError(error: unknown, directory: string): unknown {
       8,
     );
   if (error instanceof CorruptionError) {
-    const corruption = corruptionText(directory, error, error.message);
+    const corruption = formatCorruption(directory, error, error.message);
     return new CommandError(`cannot extend the backup: ${corruption}\n${CORRUPT_BACKUP_ADVICE}`, 7);
   }
   if (error instanceof ConcurrentBackupError)

@@ -7,7 +7,7 @@ import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import { ENTRY_BYTES_LEAST, EntryForm, runName, type Verification } from "../../bench/entries.ts";
 import { Load, type LoadFigures } from "../../bench/load.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
-import { capitalized, countText, entriesText, sizeText } from "../../diagnostics/format.ts";
+import { capitalize, formatCount, formatEntryCount, formatSize } from "../../diagnostics/format.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
 import { systemEntropy } from "../../os/entropy.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
@@ -187,7 +187,7 @@ async function run(
 
 /** Shows the current phase of the benchmark on standard error. */
 function showPhase(phase: string, { terminal }: CommandContext): void {
-  const line = `${capitalized(phase)}...`;
+  const line = `${capitalize(phase)}...`;
   if (terminal.stderrIsTerminal) terminal.showProgress(line);
   else terminal.printMessage(line);
 }
@@ -227,7 +227,7 @@ async function reportResult(
 }
 
 function formatProblems({ problems, problemCount }: Verification): string {
-  const count = countText(problemCount, "problem");
+  const count = formatCount(problemCount, "problem");
   const omitted = problemCount - problems.length;
   return [
     `verification failed: the log does not match the acknowledgments (${count})`,
@@ -270,7 +270,7 @@ const MIN_REPORTED_PAUSE_MS = DEFAULT_TIMINGS.electionMinMs;
 
 const COLUMNS: readonly Column<LoadFigures>[] = [
   right("ENTRIES/S", (stats) => String(Math.round(stats.entriesPerSecond))),
-  right("BYTES/S", (stats) => sizeText(stats.bytesPerSecond)),
+  right("BYTES/S", (stats) => formatSize(stats.bytesPerSecond)),
   right("P50", (stats) => formatLatencyCell(stats.p50Us)),
   right("P90", (stats) => formatLatencyCell(stats.p90Us)),
   right("P99", (stats) => formatLatencyCell(stats.p99Us)),
@@ -328,11 +328,11 @@ export function benchJson(
 function formatLoad(options: BenchOptions, result: BenchResult): string {
   const { outstanding, rate, size, clients } = options;
   const { cluster, stats } = result;
-  const from = countText(clients, "client");
+  const from = formatCount(clients, "client");
   const load =
     rate === null
-      ? `${entriesText(outstanding ?? 0)} in flight`
-      : `${entriesText(rate)} per second`;
+      ? `${formatEntryCount(outstanding ?? 0)} in flight`
+      : `${formatEntryCount(rate)} per second`;
   const shortfall = stats.seconds < options.seconds ? ` of the requested ${options.seconds} s` : "";
   const duration =
     stats.timed === 0
@@ -378,7 +378,7 @@ function formatPauseNotes(stats: LoadFigures): readonly string[] {
 function formatVerification({ size }: BenchOptions, result: BenchResult): readonly string[] {
   const { verification, acknowledged, span } = result;
   if (span === null) return ["No entries were acknowledged."];
-  const count = `${entriesText(acknowledged)}, between index ${span.firstIndex} and ${span.lastIndex}`;
+  const count = `${formatEntryCount(acknowledged)}, between index ${span.firstIndex} and ${span.lastIndex}`;
   const outcome =
     verification === null
       ? "NOT verified, because the log could not be read."
@@ -388,7 +388,7 @@ function formatVerification({ size }: BenchOptions, result: BenchResult): readon
   return [
     `Acknowledged, including the warm-up: ${count}.`,
     outcome,
-    `The entries remain in the log, and add ${sizeText(acknowledged * size)} of data on each node.`,
+    `The entries remain in the log, and add ${formatSize(acknowledged * size)} of data on each node.`,
   ];
 }
 

@@ -3,7 +3,7 @@
 import { formatAddress } from "../../base/hosts.ts";
 import { publicAuth } from "../../client/json.ts";
 import type { DiscoveredCluster } from "../../client/types.ts";
-import { Hints } from "../../diagnostics/command-suggestions.ts";
+import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { labeled, shortId } from "../../diagnostics/format.ts";
 import { DEFAULT_TIMINGS, formatTimingFlags } from "../../node/types.ts";
 import { DEFAULT_CLUSTER, customFlag, FLAGS } from "../args/options.ts";
@@ -77,7 +77,10 @@ export const clustersCommand: RaftCommand = {
       });
       const byName = rows.toSorted((a, b) => (a.cluster < b.cluster ? -1 : 1));
       const advice = conflicts.map((conflict) =>
-        labeled("warning", formatNameConflict(conflict.name, conflict.clusters, conflict.hints)),
+        labeled(
+          "warning",
+          formatNameConflict(conflict.name, conflict.clusters, conflict.suggestions),
+        ),
       );
       const text = args.isEnabled("json")
         ? JSON.stringify({ clusters })
@@ -99,7 +102,7 @@ const MAX_CONFLICTS = 4;
 interface NameConflict {
   readonly name: string;
   readonly clusters: readonly ClusterSummary[];
-  readonly hints: Hints;
+  readonly suggestions: CommandSuggestions;
 }
 
 /** Reports whether another bootstrapped cluster has the same name and kind of authentication. */
@@ -118,7 +121,7 @@ function hasDuplicateName(
 /** Queries the nodes of clusters that share a name. Omits clusters whose key this client lacks. */
 async function findConflicts(
   discovered: readonly DiscoveredCluster[],
-  { client, cluster: ownName, hints: ownHints }: ClientSession,
+  { client, cluster: ownName, suggestions: ownSuggestions }: ClientSession,
 ): Promise<readonly NameConflict[]> {
   const duplicates = discovered.filter(
     (candidate) => candidate.clusterId !== null && hasDuplicateName(candidate, discovered),
@@ -129,10 +132,13 @@ async function findConflicts(
   const pending = [...targets.values()].slice(0, MAX_CONFLICTS).map(async (target) => {
     const name = target.cluster;
     const nodes = await client.survey((survey) => survey.nodes(), target);
-    const base = name === ownName ? ownHints : new Hints(ownHints.executable, ` --cluster ${name}`);
+    const base =
+      name === ownName
+        ? ownSuggestions
+        : new CommandSuggestions(ownSuggestions.executable, ` --cluster ${name}`);
     const timings = nodes[0]?.hello.timings ?? DEFAULT_TIMINGS;
-    const hints = base.with({ timingFlags: () => formatTimingFlags(timings) });
-    return { name, clusters: summarizeClusters(nodes), hints };
+    const suggestions = base.with({ timingFlags: () => formatTimingFlags(timings) });
+    return { name, clusters: summarizeClusters(nodes), suggestions };
   });
   return (await Promise.all(pending)).filter(({ clusters }) => clusters.length > 1);
 }

@@ -11,7 +11,7 @@
 import { parseDuration } from "../../base/parse.ts";
 import type { BootstrapRecord, LogIndex, WallMs } from "../../base/types.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
-import { advice, dayAndTime, labeled, momentOf } from "../../diagnostics/format.ts";
+import { advice, formatDayAndTime, labeled, formatPastTime } from "../../diagnostics/format.ts";
 import {
   formatLease,
   hasUnknownOutcome,
@@ -292,7 +292,7 @@ const COLUMNS: Readonly<Record<LeaseKind, readonly Column<LeaseView>[]>> = {
   once: [
     { ...NAME_COLUMN, title: "KEY" },
     { ...HOLDER_COLUMN, title: "RUN BY" },
-    right("STARTED", ({ lease }) => dayAndTime(lease.sinceMs)),
+    right("STARTED", ({ lease }) => formatDayAndTime(lease.sinceMs)),
     right("DURATION", formatJobDuration),
     left("EXIT CODE", formatJobOutcome),
   ],
@@ -337,7 +337,7 @@ function formatJobOutcome({ lease, nowMs }: LeaseView): string {
   if (hasUnknownOutcome(lease)) return "unknown";
   if (lease.done !== null) return String(lease.done.exit);
   if (!isUnresponsive(lease)) return "still running";
-  return `no contact since ${momentOf(nowMs - (lease.live?.lastContactMs ?? 0), nowMs)}`;
+  return `no contact since ${formatPastTime(nowMs - (lease.live?.lastContactMs ?? 0), nowMs)}`;
 }
 
 const UNRESPONSIVE_JOB_NOTE = `a job marked "no contact" may have stopped partway, or may still be running\nCheck the machine that ran it, because raft does not retry jobs.`;
@@ -381,7 +381,7 @@ function listLeases(
   kind: LeaseKind,
 ): Promise<ExitCode> {
   const { terminal, clock } = context;
-  return withClient(args, context, async ({ client, hints }) => {
+  return withClient(args, context, async ({ client, suggestions }) => {
     const leases = await client.leases(kind);
     if (args.isEnabled("json")) {
       await terminal.writeOutput(`${JSON.stringify({ leases: leases.map(leaseJson) })}\n`);
@@ -401,7 +401,7 @@ function listLeases(
       await terminal.writeOutput(`${table}\n`);
       if (kind === "once" && leases.some(isUnresponsive)) {
         const rerun = "To run the job again, give it a different name (KEY), or first delete it:";
-        const command = hints.command("once KEY --delete");
+        const command = suggestions.command("once KEY --delete");
         terminal.printMessage(
           labeled("note", `${UNRESPONSIVE_JOB_NOTE} ${advice(rerun, command)}`),
         );

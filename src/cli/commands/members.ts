@@ -7,7 +7,7 @@ import type { NodeId } from "../../base/types.ts";
 import { JOIN_STALL_TIMEOUT_MS } from "../../client/admin.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
-import { advice, entriesText } from "../../diagnostics/format.ts";
+import { advice, formatEntryCount } from "../../diagnostics/format.ts";
 import type { JoiningDiagnostic } from "../../diagnostics/messages/membership.ts";
 import { memberOf } from "../../raft/membership.ts";
 import type { Configuration } from "../../raft/types.ts";
@@ -159,13 +159,13 @@ function formatConfirmation(
  * @param copied - The number of entries that the node copied during the last `elapsedMs`.
  */
 export function formatJoinProgress(
-  { id, entries, of }: JoiningDiagnostic,
+  { id, entries, totalEntries: of }: JoiningDiagnostic,
   copied: number,
   elapsedMs: number,
 ): string {
   const entriesPerMs = copied / Math.max(1, elapsedMs);
   const estimate = `, ${Math.round(1_000 * entriesPerMs)}/s, ${formatDuration((of - entries) / entriesPerMs, "compact")} left`;
-  return `Node ${id} is joining: copied ${entries} of ${entriesText(of)}${copied > 0 ? estimate : ""} (Ctrl-C only stops waiting)`;
+  return `Node ${id} is joining: copied ${entries} of ${formatEntryCount(of)}${copied > 0 ? estimate : ""} (Ctrl-C only stops waiting)`;
 }
 
 function formatMembersJson(status: ClusterStatus): string {

@@ -10,10 +10,10 @@ import type { NodeId } from "../../base/types.ts";
 import { RaftError } from "../../client/errors.ts";
 import { diagnoseCluster } from "../../client/status-diagnostics.ts";
 import type { ClusterStatus } from "../../client/types.ts";
-import { corruptionText, isElsewhere } from "../../diagnostics/directory-errors.ts";
+import { formatCorruption, isOnAnotherMachine } from "../../diagnostics/directory-errors.ts";
 import {
   advice,
-  dayAndTime,
+  formatDayAndTime,
   labeled,
   onHost,
   shellQuote,
@@ -120,7 +120,7 @@ export async function recoverCluster(
   context: CommandContext,
   { discardsCorrupt = false, ignoresNetwork = false } = {},
 ): Promise<ExitCode> {
-  const { cluster, hints } = session;
+  const { cluster, suggestions } = session;
   const { terminal, executable, clock } = context;
   let status = await fetchLeaderlessStatus(session);
   const survivors = findSurvivors(cluster, dataDir, status, context);
@@ -134,7 +134,7 @@ export async function recoverCluster(
     throw new CommandError(lines.join("\n"), 2);
   }
   const { node, identity, data } = best;
-  const startAdvice = advice("To start the node:", hints.up(node));
+  const startAdvice = advice("To start the node:", suggestions.up(node));
   // If the node was already recovered and has not run since, only repeat the result. Recovering a
   // second time would create yet another cluster.
   const { bootstrapRecord } = identity;
@@ -173,7 +173,7 @@ export async function recoverCluster(
       const problem =
         result.problem === "refused"
           ? result.reason
-          : corruptionText(node.directory, result, result.reason);
+          : formatCorruption(node.directory, result, result.reason);
       throw new CommandError(`cannot recover from node ${node.id}: ${problem}`, 7);
     }
     await terminal.writeOutput(`${formatRecovered(result)}\n${startAdvice}\n`);
@@ -212,7 +212,8 @@ function findSurvivors(
     const identity = data?.identity ?? null;
     if (data === null || identity === null || identity.bootstrapRecord === null) return [];
     const holder = node.lock?.holder ?? null;
-    if (holder !== null && isElsewhere(holder)) throw nodeRunningError("recover", node, executable);
+    if (holder !== null && isOnAnotherMachine(holder))
+      throw nodeRunningError("recover", node, executable);
     return (data.lastIndex ?? 0) === 0 ? [] : { node, identity, data };
   });
   return survivors.toSorted((a, b) => compareLogs(a.data, b.data));
@@ -324,7 +325,7 @@ function isSameSubnet(first: string, second: string, netmask: string): boolean {
 function checkRecoveryIsNeeded(
   { node, identity, data }: Survivor,
   status: ClusterStatus | null,
-  { cluster, hints }: ClientSession,
+  { cluster, suggestions }: ClientSession,
 ): void {
   if (status === null) return;
   const { reachableVoters, voters } = status;
@@ -334,7 +335,7 @@ function checkRecoveryIsNeeded(
   ) {
     const lines = [
       `there is nothing to recover: ${reachableVoters} of ${voters} voters of cluster "${cluster}" are reachable, which is enough to elect a leader`,
-      advice("To check whether they have elected one:", hints.command("status")),
+      advice("To check whether they have elected one:", suggestions.command("status")),
       "If they remain without a leader, stop them and run this command again.",
     ];
     throw new CommandError(lines.join("\n"), 8);
@@ -346,7 +347,7 @@ function checkRecoveryIsNeeded(
     `Node ${newest.id}: ${formatLogEnd(newest)}. Node ${node.id}: ${formatLogEnd(data)}.`,
     advice(
       `To recover from node ${newest.id}, run this ${onHost(newest, false)}:`,
-      hints.recover(newest),
+      suggestions.recover(newest),
     ),
     `To recover from node ${node.id} anyway, and lose the entries that only node ${newest.id} has, stop node ${newest.id} and run this command again.`,
   ];
@@ -366,7 +367,7 @@ function checkRecoveryIsNeeded(
 function checkCorruption(
   node: LocalNode,
   discardsCorrupt: boolean,
-  { hints }: ClientSession,
+  { suggestions }: ClientSession,
   context: CommandContext,
 ): void {
   const { terminal, executable } = context;
@@ -388,7 +389,7 @@ function checkCorruption(
   const intactFrom = (last.lastIndex ?? 0) + 1;
   const consequences = advice(
     `The recovered cluster will not have the corrupt entries. Other old nodes may have the only intact copies, so save their logs before you wipe those nodes.\nNo node can join the recovered cluster while its log has a corrupt part, because a joining node must copy the whole log. After you start node ${node.id}, delete all entries before index ${intactFrom}, including the intact ones:`,
-    hints.command(`trim --before ${intactFrom}`),
+    suggestions.command(`trim --before ${intactFrom}`),
   );
   if (isRecoverable && discardsCorrupt)
     return terminal.printMessage(labeled("warning", `${corruption}\n${consequences}`));
@@ -416,7 +417,7 @@ function checkCorruption(
     `cannot recover: ${corruption}`,
     advice(
       "Nothing was changed. If another node still has its data, do not wipe anything, and recover from that node instead. Run this on its machine:",
-      hints.command("recover", " --data-dir DIR"),
+      suggestions.command("recover", " --data-dir DIR"),
     ),
     ...alternatives,
   ];
@@ -446,10 +447,10 @@ function formatRemainingNodes(
   best: Survivor,
   survivors: readonly Survivor[],
   status: ClusterStatus | null,
-  { cluster, hints }: ClientSession,
+  { cluster, suggestions }: ClientSession,
 ): readonly string[] {
   const localLines = survivors.map(({ node: { id }, data }) => {
-    const used = data.lastUsedMs === null ? "" : `, last used ${dayAndTime(data.lastUsedMs)}`;
+    const used = data.lastUsedMs === null ? "" : `, last used ${formatDayAndTime(data.lastUsedMs)}`;
     return `  Node ${id} (on this machine): ${formatLogEnd(data)}${used}`;
   });
   const isLocal = (id: NodeId): boolean => isSurvivor(id, survivors);
@@ -459,13 +460,13 @@ function formatRemainingNodes(
       (report) => `  Node ${report.id} (running ${onHost(report, false)}): ${formatLogEnd(report)}`,
     );
   const unreachable = (status === null ? [] : diagnoseCluster(status)).filter(
-    (diagnostic) => diagnostic.type === "silent" && !isLocal(diagnostic.peer.id),
+    (diagnostic) => diagnostic.type === "unreachable" && !isLocal(diagnostic.peer.id),
   );
   return [
     `Cluster "${cluster}" has no leader as seen from this machine. State of its nodes:`,
     ...localLines,
     ...remoteLines,
-    ...(status === null ? [] : formatDiagnosticParagraphs(unreachable, status, hints)),
+    ...(status === null ? [] : formatDiagnosticParagraphs(unreachable, status, suggestions)),
     "If you can start enough voters to form a quorum, start them instead of recovering, because recovery can lose entries.",
     "Nodes that do not respond may still be running, cut off by a failed switch or a firewall. Check their machines before you recover.",
     ...(awaitedSuccessorOf(best.identity.successors) === undefined
@@ -473,7 +474,7 @@ function formatRemainingNodes(
       : [
           advice(
             "These nodes stopped voting because a restored or recovered cluster replaced theirs. If that cluster has been deleted, run this instead:",
-            hints.command("resume"),
+            suggestions.command("resume"),
           ),
         ]),
     `Recovery makes node ${best.node.id} the only member of a new cluster. Any acknowledged entries that are not in its log will be lost.`,

@@ -2,13 +2,13 @@
 
 import type { NodeId } from "../../base/types.ts";
 import type { DiscoveredCluster } from "../../client/types.ts";
-import type { Hints } from "../../diagnostics/command-suggestions.ts";
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import {
   advice,
-  firstFew,
+  abbreviateList,
   labeled,
   type PeerName,
-  peerText,
+  formatPeer,
   shellQuote,
   shortId,
 } from "../../diagnostics/format.ts";
@@ -96,16 +96,16 @@ export const restoreCommand: RaftCommand = {
 async function restoreCluster(
   id: NodeId,
   args: ArgumentReader,
-  { client, cluster, keyPath, hints: defaultHints }: ClientSession,
+  { client, cluster, keyPath, suggestions: defaultHints }: ClientSession,
   context: CommandContext,
 ): Promise<ExitCode> {
   const { machine, clock, terminal } = context;
   const [from = ""] = args.positionals;
   const dataDir = args.text("data-dir");
-  const hints = defaultHints.namingCluster(cluster);
+  const suggestions = defaultHints.withExplicitCluster(cluster);
   const discovered = await client.clusters();
   const sameNameClusters = discovered.filter((other) => other.cluster === cluster);
-  if (sameNameClusters.length > 0) throw nameInUseError(cluster, sameNameClusters, hints);
+  if (sameNameClusters.length > 0) throw nameInUseError(cluster, sameNameClusters, suggestions);
   if (!args.loopbackOnly() && connectedInterfaces().length === 0)
     terminal.printMessage(
       labeled(
@@ -123,7 +123,7 @@ async function restoreCluster(
     const disk = openRealDisk(directory, false);
     finishWipe(disk);
     if (!hasNoNodeData(directory) || findUnrelatedFile(disk) !== undefined)
-      throw notEmptyError(directory, disk, cluster, node, hints);
+      throw notEmptyError(directory, disk, cluster, node, suggestions);
     identity = await copyLog(from, disk, { cluster, id }, context);
   } catch (error) {
     if (!(error instanceof CommandError) || error.exitCode !== EXIT.corrupt) throw error;
@@ -132,7 +132,7 @@ async function restoreCluster(
       ? formatCorruptBackupAdvice(absolutePath(machine, from), context)
       : advice(
           "Restore from the data of another node, or check whether this data can be repaired:",
-          `${hints.executable} verify ${shellQuote(from)}`,
+          `${suggestions.executable} verify ${shellQuote(from)}`,
         );
     throw new CommandError(`${error.message}\nNothing was restored. ${nextStep}`, 7);
   } finally {
@@ -145,11 +145,12 @@ async function restoreCluster(
     keyPath === null
       ? "It has no authentication."
       : `Nodes and clients authenticate with the key in ${keyPath}.`;
-  const start = advice("To start the node:", hints.up(node));
+  const start = advice("To start the node:", suggestions.up(node));
   await terminal.writeOutput(
     `Restored the log up to index ${lastIndex}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${name}). ${access}\n${start}\n`,
   );
-  if (keyPath === null) terminal.printMessage(labeled("warning", formatMissingKey(cluster, hints)));
+  if (keyPath === null)
+    terminal.printMessage(labeled("warning", formatMissingKey(cluster, suggestions)));
   return 0;
 }
 
@@ -161,13 +162,13 @@ function readOriginalName(directory: string): string | null {
   return name !== null && parseClusterName(name).ok ? name : null;
 }
 
-function formatMissingKey(cluster: string, hints: Hints): string {
+function formatMissingKey(cluster: string, suggestions: CommandSuggestions): string {
   return [
     `no cluster key was found, so anyone on the network will be able to read, write and stop cluster "${cluster}"`,
     "A backup does not contain the key. If the original cluster had one, copy its raft.key next to the raft executable before you start the node. You do not need to restore again.",
     advice(
       "If that key is lost, create a new one, and copy it to all nodes and clients:",
-      hints.command("key new"),
+      suggestions.command("key new"),
     ),
   ].join("\n");
 }
@@ -176,11 +177,11 @@ function formatMissingKey(cluster: string, hints: Hints): string {
 function nameInUseError(
   cluster: string,
   sameNameClusters: readonly DiscoveredCluster[],
-  hints: Hints,
+  suggestions: CommandSuggestions,
 ): CommandError {
   const nodes = sameNameClusters.flatMap((other) => other.nodes);
-  const names = nodes.map((node) => peerText({ ...node, dataDir: null }, true));
-  const listed = firstFew(names, `${hints.executable} clusters`).join(", ");
+  const names = nodes.map((node) => formatPeer({ ...node, dataDir: null }, true));
+  const listed = abbreviateList(names, `${suggestions.executable} clusters`).join(", ");
   const [verb, them] = nodes.length === 1 ? ["is", "that node"] : ["are", "those nodes"];
   const reason = sameNameClusters.some(({ clusterId }) => clusterId !== null)
     ? "Clients refuse to work if they discover two clusters with the same name."
@@ -200,7 +201,7 @@ function notEmptyError(
   disk: Disk,
   cluster: string,
   node: Pick<PeerName, "id" | "dataDir">,
-  hints: Hints,
+  suggestions: CommandSuggestions,
 ): CommandError {
   const { identity, entries } = tryInspect(directory) ?? {};
   const isSameNode = identity?.cluster === cluster && identity.id === node.id;
@@ -208,7 +209,7 @@ function notEmptyError(
     isSameNode && entries === 0 && findUnrelatedFile(disk) === undefined
       ? advice(
           `It belongs to node ${node.id} of cluster "${cluster}", which has no entries. Delete that node's data, and then restore again:`,
-          hints.wipe(node),
+          suggestions.wipe(node),
         )
       : "Move the directory elsewhere first, or choose another directory with --data-dir DIR.";
   return new CommandError(

@@ -63,7 +63,7 @@ async function resume(
   isLoopbackOnly: boolean,
   context: CommandContext,
 ): Promise<ExitCode> {
-  const { client, cluster, hints } = session;
+  const { client, cluster, suggestions } = session;
   const { terminal } = context;
   const { waiting, successors } = await client.survey(async (survey) => {
     const nodes = await survey.nodes();
@@ -115,7 +115,10 @@ async function resume(
   });
   const state =
     leader === null
-      ? advice("It has no leader yet. To see which nodes are unreachable:", hints.command("status"))
+      ? advice(
+          "It has no leader yet. To see which nodes are unreachable:",
+          suggestions.command("status"),
+        )
       : `Node ${leader.id} is the leader.`;
   await terminal.writeOutput(`Resumed cluster "${cluster}". ${state}\n`);
   return 0;
@@ -133,7 +136,7 @@ function awaitedSuccessorIds({ hello }: SurveyedNode): readonly ClusterId[] {
 function checkSuccessorsAreGone(
   successors: readonly ClusterId[],
   survey: Survey,
-  { hints }: ClientSession,
+  { suggestions }: ClientSession,
   { machine }: CommandContext,
 ): void {
   const running = successors.find((id) => survey.hasDiscovered(id));
@@ -142,7 +145,7 @@ function checkSuccessorsAreGone(
       `cannot resume: the new cluster that replaced this one (ID ${shortId(running)}) is still running\n` +
         advice(
           "To compare the two clusters and see how to remove one of them:",
-          hints.command("clusters"),
+          suggestions.command("clusters"),
         ),
       8,
     );
@@ -154,8 +157,8 @@ function checkSuccessorsAreGone(
       `cannot resume: the new cluster that replaced this one (ID ${id}) still has data in ${node.directory} and could be started again`,
       advice(
         "To save the new cluster's entries to a file and delete its data:",
-        `${hints.executable} log --offline ${shellQuote(node.directory)} --json > ${id}.jsonl`,
-        hints.wipe(node),
+        `${suggestions.executable} log --offline ${shellQuote(node.directory)} --json > ${id}.jsonl`,
+        suggestions.wipe(node),
       ),
       "Then run this command again.",
     ];

@@ -6,7 +6,7 @@
 import { parseFailure, type Parsed } from "../../base/parse.ts";
 import type { RetentionPolicy } from "../../base/types.ts";
 import { DAY_MS, HOUR_MS } from "../../diagnostics/durations.ts";
-import { ageText, labeled, sizeText } from "../../diagnostics/format.ts";
+import { formatRetentionAge, labeled, formatSize } from "../../diagnostics/format.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { FLAGS } from "../args/options.ts";
 import { confirmTrim, readFirstEntryFrom, formatAfterChange } from "../cluster/trimming.ts";
@@ -90,9 +90,9 @@ function formatDroppedLimit(before: RetentionPolicy, after: RetentionPolicy): st
   const message = (limit: string): string =>
     `the new policy removes the current ${limit}\nTo keep both limits, give a size and an age in the same command.`;
   if (before.bytes !== null && after.bytes === null && after.ageMs !== null)
-    return message(`size limit of ${sizeText(before.bytes)}`);
+    return message(`size limit of ${formatSize(before.bytes)}`);
   if (before.ageMs !== null && after.ageMs === null && after.bytes !== null)
-    return message(`age limit of ${ageText(before.ageMs)}`);
+    return message(`age limit of ${formatRetentionAge(before.ageMs)}`);
   return null;
 }
 
@@ -127,8 +127,8 @@ export function parseRetentionLimit(text: string): Parsed<Partial<RetentionPolic
 /** Describes a retention policy in one sentence. */
 export function formatPolicy({ bytes, ageMs }: RetentionPolicy): string {
   const limits = [
-    ...(bytes === null ? [] : [sizeText(bytes)]),
-    ...(ageMs === null ? [] : [ageText(ageMs)]),
+    ...(bytes === null ? [] : [formatSize(bytes)]),
+    ...(ageMs === null ? [] : [formatRetentionAge(ageMs)]),
   ];
   if (limits.length === 0) return "Retention policy: unlimited (no automatic trimming).";
   const whichever = limits.length > 1 ? ", whichever limit is reached first" : "";

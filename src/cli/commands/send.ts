@@ -161,7 +161,7 @@ function findEntryProblems(entries: readonly string[], executable: string): read
  * tells the user how to avoid a duplicate.
  */
 async function sendEntries(
-  { client, timeoutMs, hints }: SenderSession,
+  { client, timeoutMs, suggestions }: SenderSession,
   entries: readonly string[] | Uint8Array,
   options: SendOptions,
   args: ArgumentReader,
@@ -176,11 +176,11 @@ async function sendEntries(
       throw new CommandError("interrupted: this command appended nothing", exitCodeOf(error));
     const { requestId } = error;
     if (error.code !== "OUTCOME_UNKNOWN" || requestId === null) throw error;
-    const summary = formatErrorSummary(error, hints);
+    const summary = formatErrorSummary(error, suggestions);
     if (error.details.isClusterReplaced) {
       const message = advice(
         `${summary}\nThe old cluster may have committed the append. Check whether the new cluster has it before you send it again:`,
-        hints.command("log -n 20"),
+        suggestions.command("log -n 20"),
       );
       throw new CommandError(message, 5, { requestId, clusterReplaced: true });
     }
@@ -189,7 +189,7 @@ async function sendEntries(
     const retryArgs = ["--request-id", requestId, ...entryArgs].map(shellQuote).join(" ");
     const message = advice(
       `${summary}\nThe append may or may not have been committed. To retry without creating a duplicate:`,
-      `${hints.command("send")} ${retryArgs}`,
+      `${suggestions.command("send")} ${retryArgs}`,
     );
     throw new CommandError(message, 5, { requestId });
   }

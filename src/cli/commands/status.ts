@@ -87,14 +87,18 @@ export const statusCommand: RaftCommand = {
  *
  * @throws {CommandError} If several clusters have the same name. The message compares them.
  */
-async function fetchStatus({ client, cluster, hints }: ClientSession): Promise<ClusterStatus> {
+async function fetchStatus({
+  client,
+  cluster,
+  suggestions,
+}: ClientSession): Promise<ClusterStatus> {
   try {
     return await client.status();
   } catch (error) {
     if (!isRaftError(error, "AMBIGUOUS_CLUSTER")) throw error;
     const clusters = summarizeClusters(await client.survey((survey) => survey.nodes()));
     if (clusters.length < 2) throw error;
-    throw new CommandError(formatNameConflict(cluster, clusters, hints), 8);
+    throw new CommandError(formatNameConflict(cluster, clusters, suggestions), 8);
   }
 }
 

@@ -9,8 +9,8 @@ import { RaftError, isRaftError } from "../../client/errors.ts";
 import { diagnoseCluster } from "../../client/status-diagnostics.ts";
 import { peerNameOfRow } from "../../client/status-rows.ts";
 import type { ClusterStatus } from "../../client/types.ts";
-import type { Hints } from "../../diagnostics/command-suggestions.ts";
-import type { Fact } from "../../diagnostics/diagnostics.ts";
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import { advice, asParagraph, labeled } from "../../diagnostics/format.ts";
 import { majorityOf } from "../../raft/membership.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
@@ -73,7 +73,7 @@ export const stopCommand: RaftCommand = {
     const { machine, terminal, clock } = context;
     const localNodes = findLocalNodes(machine);
     const stop = async (session: ClientSession): Promise<ExitCode> => {
-      const { client, cluster, hints, explain } = session;
+      const { client, cluster, suggestions, explain } = session;
       const all = target === "all";
       const isLocal =
         target === null ||
@@ -87,7 +87,7 @@ export const stopCommand: RaftCommand = {
         cluster,
       );
       const ids: readonly (NodeId | "leader")[] =
-        target === null || all ? selectLocalIds(runningNodes, cluster, hints, all) : [target];
+        target === null || all ? selectLocalIds(runningNodes, cluster, suggestions, all) : [target];
       const isFound = runningNodes.some(({ id }) => ids.includes(id));
       if (
         !isFound &&
@@ -128,7 +128,7 @@ export const stopCommand: RaftCommand = {
           terminal.printMessage(`No node of cluster "${cluster}" is running on this machine.`);
         if (before !== null && quorumLost === true)
           terminal.printMessage(
-            labeled("warning", formatQuorumLost(before, stopped, hints, clock.wallMs())),
+            labeled("warning", formatQuorumLost(before, stopped, suggestions, clock.wallMs())),
           );
       }
       const [failure, ...others] = failures;
@@ -167,7 +167,7 @@ function withOtherClusters(
   error: unknown,
   id: NodeId | null,
   localNodes: readonly LocalNode[],
-  { cluster, hints, explain }: ClientSession,
+  { cluster, suggestions, explain }: ClientSession,
 ): unknown {
   const running = [...new Set(localNodes.map((node) => node.cluster))]
     .flatMap((name) => filterRunningNodes(localNodes, name))
@@ -179,7 +179,7 @@ function withOtherClusters(
   const others = running.map((node) =>
     advice(
       `This command applies to cluster "${cluster}", but a node ${node.id} of cluster "${node.cluster}" is running on this machine. To stop that node:`,
-      `${hints.executable} stop ${node.id} --cluster ${node.cluster}`,
+      `${suggestions.executable} stop ${node.id} --cluster ${node.cluster}`,
     ),
   );
   const message = [failure.message, ...others].join("\n");
@@ -210,7 +210,7 @@ function hasLocalNodeWithOtherKey(error: RaftError): boolean {
   if (error.code !== "UNREACHABLE") return false;
   const { diagnostics, interfaces } = error.details;
   return diagnostics.some(
-    (diagnostic) => diagnostic.type === "other key" && interfaces.includes(diagnostic.host),
+    (diagnostic) => diagnostic.type === "key mismatch" && interfaces.includes(diagnostic.host),
   );
 }
 
@@ -222,7 +222,7 @@ function hasLocalNodeWithOtherKey(error: RaftError): boolean {
 function selectLocalIds(
   runningNodes: readonly LocalNode[],
   cluster: string,
-  hints: Hints,
+  suggestions: CommandSuggestions,
   all: boolean,
 ): readonly NodeId[] {
   const running = runningNodes.map((node) => node.id);
@@ -231,11 +231,11 @@ function selectLocalIds(
     throw new UsageError(
       advice(
         `you are not running a node of cluster "${cluster}" on this machine\nTo stop a node on another machine, specify its ID:`,
-        hints.command("stop ID"),
+        suggestions.command("stop ID"),
       ),
       false,
     );
-  const commands = [...running, "all"].map((argument) => hints.command(`stop ${argument}`));
+  const commands = [...running, "all"].map((argument) => suggestions.command(`stop ${argument}`));
   throw new UsageError(
     advice(
       `${formatNodes(running)} of cluster "${cluster}" are running on this machine\nChoose which to stop with one of these commands:`,
@@ -297,24 +297,30 @@ export function computeQuorumImpact(
 function formatQuorumLost(
   before: ClusterStatus,
   ids: readonly NodeId[],
-  hints: Hints,
+  suggestions: CommandSuggestions,
   nowMs: WallMs,
 ): string {
-  const stoppedState = { sinceMs: nowMs, silentMs: 0, stopped: true, suspended: null, left: null };
+  const stoppedState = {
+    sinceMs: nowMs,
+    unresponsiveMs: 0,
+    stopped: true,
+    suspended: null,
+    voterCounts: null,
+  };
   const stoppedVoters = before.nodes.filter(
     ({ id, member }) => ids.includes(id) && member === "voter",
   );
-  const diagnostics = stoppedVoters.map((row): Fact => ({
-    type: "silent",
+  const diagnostics = stoppedVoters.map((row): Diagnostic => ({
+    type: "unreachable",
     peer: peerNameOfRow(row),
     ...stoppedState,
   }));
   for (const diagnostic of diagnoseCluster(before))
-    if (diagnostic.type === "silent" && !ids.includes(diagnostic.peer.id))
+    if (diagnostic.type === "unreachable" && !ids.includes(diagnostic.peer.id))
       diagnostics.push(diagnostic);
   return [
     "the cluster has lost its quorum",
     "No acknowledged entries are lost, but nothing can be appended until enough voters are running again.",
-    ...formatDiagnosticParagraphs(diagnostics, before, hints),
+    ...formatDiagnosticParagraphs(diagnostics, before, suggestions),
   ].join("\n");
 }

@@ -6,8 +6,8 @@
 import { spawn } from "node:child_process";
 import { formatAddress } from "../../base/hosts.ts";
 import { printable, shellQuote } from "../../base/text.ts";
-import { Hints, serviceNameOf } from "../../diagnostics/command-suggestions.ts";
-import { reasonAt, unusableSentence } from "../../diagnostics/directory-errors.ts";
+import { CommandSuggestions, serviceNameOf } from "../../diagnostics/command-suggestions.ts";
+import { errorReason, explainUnusable } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { NodeEnd, NodeEvent, NodeEventListener } from "../../node/events.ts";
 import { StartError } from "../../node/start-error.ts";
@@ -144,7 +144,7 @@ function checkSudoUserData({ nodes }: UpSettings, context: CommandContext): void
  * the same node elsewhere. The user probably meant to continue with that data.
  */
 function warnOfOtherData(
-  { nodes, hints }: UpSettings,
+  { nodes, suggestions }: UpSettings,
   log: Logger,
   { machine }: CommandContext,
 ): void {
@@ -157,7 +157,7 @@ function warnOfOtherData(
   const message = advice(
     `starting with an empty data directory, although ${other.directory} contains data of node ${id} of cluster "${key.cluster}"\n` +
       "To use that data, stop this node and run:",
-    hints.up(other),
+    suggestions.up(other),
   );
   log({ event: "storage.other_data_found", message, fields: { dataDir: other.directory } });
 }
@@ -179,7 +179,7 @@ function warnOfOtherClusters(
     const message = advice(
       `starting node ${id} of cluster "${key.cluster}" with an empty log, although ${directory} contains data of node ${id} of cluster "${cluster}"\n` +
         "If you meant to use that data, stop this node and run:",
-      new Hints(executable).namingCluster(cluster).up(other),
+      new CommandSuggestions(executable).withExplicitCluster(cluster).up(other),
     );
     log({ event: "storage.other_data_found", message, fields: { dataDir: directory } });
   }
@@ -191,8 +191,8 @@ async function runNode(
   log: Logger,
   context: CommandContext,
 ): Promise<ExitCode> {
-  const { nodes, hints, gatewayArgs, isChild, logLevel } = settings;
-  if (hints.local === null) {
+  const { nodes, suggestions, gatewayArgs, isChild, logLevel } = settings;
+  if (suggestions.localSize === null) {
     warnOfOtherData(settings, log, context);
     warnOfOtherClusters(settings, log, context);
   }
@@ -201,8 +201,8 @@ async function runNode(
   const isDetached = context.machine.environment[DETACHED_VARIABLE] !== undefined;
   const service = serviceNameOf(options.dataDir);
   const stopService = service === null ? undefined : `sudo systemctl stop ${service}`;
-  const stopHint = isDetached ? hints.command(`stop ${options.id}`) : stopService;
-  const formatEvent = createEventFormatter(options.id, options.key.cluster, hints, stopHint);
+  const stopHint = isDetached ? suggestions.command(`stop ${options.id}`) : stopService;
+  const formatEvent = createEventFormatter(options.id, options.key.cluster, suggestions, stopHint);
   let isReported = !isDetached;
   const logEvent: NodeEventListener = (event, wallMs) => {
     const records = formatEvent(event, wallMs);
@@ -311,7 +311,7 @@ async function detach(
 ): Promise<ExitCode> {
   const { terminal, machine } = context;
   const { dirname, join } = platformPath(machine);
-  const { nodes, hints, isParent } = settings;
+  const { nodes, suggestions, isParent } = settings;
   const [{ id, key, dataDir: directory }] = nodes;
   const logFile = join(dirname(directory), isParent ? "local.log" : `${id}.log`);
   // If the node is already running, report that before opening its log file, so that the failed
@@ -366,8 +366,8 @@ async function detach(
   const { pid } = child;
   await terminal.writeOutput(`${pid}\n`);
   const stopAdvice = isParent
-    ? advice("To stop all nodes:", hints.command("stop all"))
-    : advice("To stop the node:", hints.command(`stop ${id}`));
+    ? advice("To stop all nodes:", suggestions.command("stop all"))
+    : advice("To stop the node:", suggestions.command(`stop ${id}`));
   const message = `running in the background as process ${pid}\n${location}\n${stopAdvice}`;
   log({ event: "node.detached", message, fields: { pid, logFile } });
   return 0;
@@ -393,7 +393,7 @@ function openLogFile(
     checkFreeSpace(directory);
   } catch (error) {
     throw new CommandError(
-      `${unusableSentence(directory, error)}${formatSudoAdvice(error, context)}`,
+      `${explainUnusable(directory, error)}${formatSudoAdvice(error, context)}`,
       8,
     );
   }
@@ -402,7 +402,7 @@ function openLogFile(
   } catch (error) {
     const text = `cannot write the log file ${log}`;
     throw new CommandError(
-      `${text}: ${reasonAt(log, error)}${formatSudoAdvice(error, context)}`,
+      `${text}: ${errorReason(log, error)}${formatSudoAdvice(error, context)}`,
       8,
     );
   }

@@ -5,7 +5,7 @@
 
 import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
-import { clusterFlag, Hints } from "../../diagnostics/command-suggestions.ts";
+import { clusterFlag, CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { rejoinAdvice } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { CORRUPTION_MARKER_FILE } from "../../storage/directory/corruption-marker.ts";
@@ -147,11 +147,11 @@ export function formatDirectoryReport(
     lock === null
       ? "No corruption found."
       : "No corruption found. Files that are in use were not checked.";
-  const hints = new Hints(executable, clusterFlag(cluster));
+  const suggestions = new CommandSuggestions(executable, clusterFlag(cluster));
   const corruptText =
     lock === null
-      ? formatStoppedNodeAdvice(report, hints, flag)
-      : formatRunningNodeAdvice(id, report, hints);
+      ? formatStoppedNodeAdvice(report, suggestions, flag)
+      : formatRunningNodeAdvice(id, report, suggestions);
   return [heading, formatTable(COLUMNS, files), ...reasons, ok ? intactText : corruptText].join(
     "\n",
   );
@@ -161,18 +161,18 @@ export function formatDirectoryReport(
 function formatRunningNodeAdvice(
   id: NodeId,
   { problem, files }: DirectoryReport,
-  hints: Hints,
+  suggestions: CommandSuggestions,
 ): string {
   if (problem === null && hasOnlyRepairableHeaders(files))
     return "Corruption found in a segment header. No action is needed: the node checks its headers regularly and will repair this one from a spare copy.";
   return problem === null
     ? advice(
         "Corruption found in log entries. The node repairs them from another member when it reads them from disk. If they are recent entries, restart the node first, because it serves those from memory. To make it read the log:",
-        hints.command(`log --node ${id}`),
+        suggestions.command(`log --node ${id}`),
       )
     : advice(
         "Corruption found in the identity file. The node cannot restart until the file is repaired. It rewrites the file by itself within a few seconds, and also when you shut it down gracefully:",
-        hints.command(`stop ${id}`),
+        suggestions.command(`stop ${id}`),
       );
 }
 
@@ -188,7 +188,7 @@ function hasOnlyRepairableHeaders(files: readonly FileReport[]): boolean {
  */
 function formatStoppedNodeAdvice(
   { identity, isBackup, files }: DirectoryReport,
-  hints: Hints,
+  suggestions: CommandSuggestions,
   flag: string,
 ): string {
   if (isBackup) return `Corruption found. ${CORRUPT_BACKUP_ADVICE}`;
@@ -200,14 +200,14 @@ function formatStoppedNodeAdvice(
       file !== CORRUPTION_MARKER_FILE &&
       isHeaderRepairable !== true,
   );
-  const up = hints.command(`up --id ${id}`, flag);
+  const up = suggestions.command(`up --id ${id}`, flag);
   if (hasOnlyRepairableHeaders(files))
     return advice(
       "Corruption found in a segment header. To repair it from its spare copy, start the node:",
       up,
     );
-  const wipe = hints.command(`wipe ${id}`, flag);
-  const replace = hints.command(`members replace ${id}`);
+  const wipe = suggestions.command(`wipe ${id}`, flag);
+  const replace = suggestions.command(`members replace ${id}`);
   if (cannotStart)
     return `Corruption found. The node cannot start with this data.\n${rejoinAdvice(wipe, up, replace)}`;
   return [
@@ -215,6 +215,6 @@ function formatStoppedNodeAdvice(
       "Corruption found in log entries. The node repairs them from another member when it reads them. Start the node:",
       up,
     ),
-    advice("Then make it read its log:", hints.command(`log --node ${id}`)),
+    advice("Then make it read its log:", suggestions.command(`log --node ${id}`)),
   ].join("\n");
 }

@@ -6,7 +6,7 @@
 import { formatList, formatNodes } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
 import { clusterFlag } from "../../diagnostics/command-suggestions.ts";
-import { advice, dayAndTime, entriesText } from "../../diagnostics/format.ts";
+import { advice, formatDayAndTime, formatEntryCount } from "../../diagnostics/format.ts";
 import { awaitedSuccessorOf } from "../../node/bootstrap/successors.ts";
 import { checkAccess } from "../../os/file-system.ts";
 import { wipeDirectory } from "../../storage/directory/wipe.ts";
@@ -167,12 +167,12 @@ function describeNode(node: LocalNode, executable: string): readonly string[] {
   if (data === null) return [...lines, "  Log:       unreadable"];
   const { identity, entries, lastUsedMs } = data;
   const createdMs = identity?.createdAtMs ?? null;
-  lines.push(`  Log:       ${entries === null ? "unreadable" : entriesText(entries)}`);
+  lines.push(`  Log:       ${entries === null ? "unreadable" : formatEntryCount(entries)}`);
   if (identity !== null)
     lines.push(
-      `  Cluster:   ${createdMs === null ? "never bootstrapped" : `created ${dayAndTime(createdMs)}`}`,
+      `  Cluster:   ${createdMs === null ? "never bootstrapped" : `created ${formatDayAndTime(createdMs)}`}`,
     );
-  if (lastUsedMs !== null) lines.push(`  Last used: ${dayAndTime(lastUsedMs)}`);
+  if (lastUsedMs !== null) lines.push(`  Last used: ${formatDayAndTime(lastUsedMs)}`);
   // Explain how to rejoin only if the node's cluster has not been replaced by a restored or
   // recovered cluster, of which the node would not be a member.
   if (identity?.member === true && awaitedSuccessorOf(identity.successors) === undefined) {

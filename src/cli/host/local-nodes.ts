@@ -6,12 +6,12 @@
 import { join } from "node:path";
 import { type Address, parseAddress, splitUserHost } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
-import { clusterFlag, Hints } from "../../diagnostics/command-suggestions.ts";
+import { clusterFlag, CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import {
-  heldSentence,
-  isElsewhere,
+  formatDirectoryLocked,
+  isOnAnotherMachine,
   type NodeOfCluster,
-  suspendedText,
+  formatSuspended,
 } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { type Clock, sleep, systemClock, formatHourAndMinute } from "../../os/clock.ts";
@@ -217,7 +217,7 @@ export function filterRunningNodes(
     ({ lock, cluster: nodeCluster }) =>
       nodeCluster === cluster &&
       lock !== null &&
-      (lock.holder === null || !isElsewhere(lock.holder)),
+      (lock.holder === null || !isOnAnotherMachine(lock.holder)),
   );
 }
 
@@ -285,7 +285,7 @@ export function describeSuspendedNodes(
 ): ReadonlyMap<NodeId, string> {
   const found = new Map<NodeId, string>();
   for (const node of nodes) {
-    const text = node.cluster === cluster ? suspendedText(node.lock?.holder ?? null) : null;
+    const text = node.cluster === cluster ? formatSuspended(node.lock?.holder ?? null) : null;
     if (text !== null) found.set(node.id, text);
   }
   return found;
@@ -323,9 +323,9 @@ export function directoryInUseError(
   { cluster, id }: NodeOfCluster = node,
 ): CommandError {
   const { directory: path, lock } = node;
-  const hints = new Hints(executable, clusterFlag(cluster));
+  const suggestions = new CommandSuggestions(executable, clusterFlag(cluster));
   return new CommandError(
-    heldSentence(lock?.holder ?? null, { path, cluster, id, hints }, node),
+    formatDirectoryLocked(lock?.holder ?? null, { path, cluster, id, suggestions }, node),
     EXIT.rejected,
   );
 }
@@ -338,8 +338,16 @@ export function nodeRunningError(
   executable: string,
 ): CommandError {
   const { directory: path, lock, cluster, id } = node;
-  const subject = { path, cluster, id, hints: new Hints(executable, clusterFlag(cluster)) };
-  return new CommandError(heldSentence(lock?.holder ?? null, subject, node, action), EXIT.rejected);
+  const subject = {
+    path,
+    cluster,
+    id,
+    suggestions: new CommandSuggestions(executable, clusterFlag(cluster)),
+  };
+  return new CommandError(
+    formatDirectoryLocked(lock?.holder ?? null, subject, node, action),
+    EXIT.rejected,
+  );
 }
 
 /**

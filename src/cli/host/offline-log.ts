@@ -8,7 +8,7 @@ import type { LogOptions } from "../../client/options.ts";
 import type { RecordsResponse } from "../../client/read-cursor.ts";
 import { readLog } from "../../client/reader.ts";
 import type { LogPage } from "../../client/types.ts";
-import { corruptionText } from "../../diagnostics/directory-errors.ts";
+import { formatCorruption } from "../../diagnostics/directory-errors.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import { CorruptionError } from "../../os/disk.ts";
 import { openOfflineDisk } from "../../os/real-disk.ts";
@@ -84,7 +84,7 @@ function corruptionError(
   damage: CorruptionError,
   nextStep?: string,
 ): CommandError {
-  const corruption = corruptionText(directory, damage, damage.message);
+  const corruption = formatCorruption(directory, damage, damage.message);
   return new CommandError(
     nextStep === undefined ? corruption : `${corruption}\n${nextStep}`,
     EXIT.corrupt,

@@ -2,7 +2,7 @@
  *  commands, so this file adds them according to each error's code and details. */
 
 import { diskFullOf, RaftError, type RaftErrorCode } from "../../client/errors.ts";
-import { Hints } from "../../diagnostics/command-suggestions.ts";
+import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { lines } from "../../diagnostics/format.ts";
 import { retentionAdvice } from "../../diagnostics/remedies.ts";
 import {
@@ -12,7 +12,7 @@ import {
 } from "../../diagnostics/request-failures.ts";
 
 /** Suggests commands with the default executable name and no options. */
-const DEFAULT_HINTS = new Hints("raft");
+const DEFAULT_SUGGESTIONS = new CommandSuggestions("raft");
 
 /** Advice for users of the command line, which replaces the library's advice for programmers. */
 const COMMAND_LINE_ADVICE: Readonly<Partial<Record<RaftErrorCode, string>>> = {
@@ -24,26 +24,26 @@ const COMMAND_LINE_ADVICE: Readonly<Partial<Record<RaftErrorCode, string>>> = {
 };
 
 /** Formats what failed, the commands that can fix the cause, and whether a retry is safe. */
-export function formatClientError(error: RaftError, hints = DEFAULT_HINTS): string {
+export function formatClientError(error: RaftError, suggestions = DEFAULT_SUGGESTIONS): string {
   // Keep the library's advice if the error wraps another `RaftError`, because that advice describes
   // a partly completed operation.
   const replacement = error.cause instanceof RaftError ? null : COMMAND_LINE_ADVICE[error.code];
-  return lines(formatErrorSummary(error, hints), replacement ?? error.advice ?? false);
+  return lines(formatErrorSummary(error, suggestions), replacement ?? error.advice ?? false);
 }
 
 /** Formats what failed and the commands that can fix the cause, without advice about a retry. */
-export function formatErrorSummary(error: RaftError, hints = DEFAULT_HINTS): string {
-  return lines(error.summary, suggestedCommands(error, hints) ?? false);
+export function formatErrorSummary(error: RaftError, suggestions = DEFAULT_SUGGESTIONS): string {
+  return lines(error.summary, suggestedCommands(error, suggestions) ?? false);
 }
 
-function suggestedCommands(error: RaftError, hints: Hints): string | null {
-  if (error.code === "TRIMMED") return trimmedReadAdvice(error.details.firstIndex, hints);
-  if (error.code === "MEMBER_EXISTS") return memberExistsAdvice(error.details.id, hints);
-  if (error.code === "AMBIGUOUS_CLUSTER") return twoClustersAdvice(hints);
-  const limitBytes = diskFullOf(error)?.keepBytes ?? null;
+function suggestedCommands(error: RaftError, suggestions: CommandSuggestions): string | null {
+  if (error.code === "TRIMMED") return trimmedReadAdvice(error.details.firstIndex, suggestions);
+  if (error.code === "MEMBER_EXISTS") return memberExistsAdvice(error.details.id, suggestions);
+  if (error.code === "AMBIGUOUS_CLUSTER") return twoClustersAdvice(suggestions);
+  const limitBytes = diskFullOf(error)?.suggestedLimitBytes ?? null;
   if (limitBytes === null) return null;
   // Indent the advice to match the message's paragraph about full disks. An `OUTCOME_UNKNOWN`
   // message indents that paragraph more deeply.
   const indent = " ".repeat(error.code === "OUTCOME_UNKNOWN" ? 4 : 2);
-  return retentionAdvice(limitBytes, hints).replace(/^/gm, indent);
+  return retentionAdvice(limitBytes, suggestions).replace(/^/gm, indent);
 }

@@ -5,8 +5,8 @@ import { printable } from "../../base/text.ts";
 import { decodeUtf8 } from "../../client/json.ts";
 import type { LogEntry, AppendResult } from "../../client/types.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
-import { entriesText, retentionText } from "../../diagnostics/format.ts";
-import { cutText } from "../../diagnostics/terminal-width.ts";
+import { formatEntryCount, formatRetentionPolicy } from "../../diagnostics/format.ts";
+import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
 import { formatToVersion } from "../../protocol/format.ts";
 import { type LeaseChange, UNKNOWN_OUTCOME } from "../../protocol/leases.ts";
 
@@ -28,7 +28,8 @@ export function formatAppendResult(
   const lineOf = (offset: number): string => {
     if (asJson) return JSON.stringify({ index: index + offset, term, timeMs, duplicate });
     const entry = entries.length > 1 ? entries[offset] : undefined;
-    const echo = entry === undefined ? "" : `  "${cutText(printable(entry), MAX_ECHO_COLUMNS)}"`;
+    const echo =
+      entry === undefined ? "" : `  "${truncateToWidth(printable(entry), MAX_ECHO_COLUMNS)}"`;
     return `${index + offset}  term ${term}, ${outcome}${echo}`;
   };
   return Array.from({ length: count }, (_, offset) => `${lineOf(offset)}\n`).join("");
@@ -55,7 +56,7 @@ export function formatAppendSummary(
   if (entries === 0) return "Appended nothing, because the input was empty.";
   const span = entries === 1 ? `index ${firstIndex}` : `indexes ${firstIndex} to ${lastIndex}`;
   const between = lastIndex - firstIndex + 1 > entries ? " Other entries lie between them." : "";
-  return `Appended ${entriesText(entries)} at ${span} in ${formatLatency(tookMs)}.${between}`;
+  return `Appended ${formatEntryCount(entries)} at ${span} in ${formatLatency(tookMs)}.${between}`;
 }
 
 /** Formats one line of `raft log`: the index and the entry, with control characters escaped. */
@@ -72,7 +73,7 @@ function formatEntryBody(entry: LogEntry): string {
     case "trim":
       return `(trim: entries before index ${entry.firstEntry} are deleted)`;
     case "retention":
-      return `(retention policy: ${retentionText(entry.retention ?? { bytes: null, ageMs: null })})`;
+      return `(retention policy: ${formatRetentionPolicy(entry.retention ?? { bytes: null, ageMs: null })})`;
     case "acquire":
     case "release":
     case "done":

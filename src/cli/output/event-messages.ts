@@ -10,21 +10,25 @@ import type {
   WallMs,
 } from "../../base/types.ts";
 import { publicAuth } from "../../client/json.ts";
-import { clusterFlag, type Hints } from "../../diagnostics/command-suggestions.ts";
-import { endOf, type Fact, sentenceOf } from "../../diagnostics/diagnostics.ts";
+import { clusterFlag, type CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import {
+  formatResolution,
+  type Diagnostic,
+  formatDiagnostic,
+} from "../../diagnostics/diagnostics.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import {
   advice,
-  dayAndTime,
-  entriesText,
-  numberWord,
+  formatDayAndTime,
+  formatEntryCount,
+  spellNumber,
   type PeerName,
-  peerText,
-  remoteName,
-  retentionText,
+  formatPeer,
+  formatRemoteName,
+  formatRetentionPolicy,
   shortId,
 } from "../../diagnostics/format.ts";
-import { commandVoice, type Voice } from "../../diagnostics/message-context.ts";
+import { commandMessageContext, type MessageContext } from "../../diagnostics/message-context.ts";
 import type { Caller, NodeEvent, NoticeTopic } from "../../node/events.ts";
 import type { AdminRequest } from "../../protocol/requests.ts";
 import { successorStartIndex } from "../../storage/directory/successor.ts";
@@ -63,10 +67,10 @@ type EventOf<Type extends NodeEvent["type"]> = Extract<NodeEvent, { readonly typ
 export function createEventFormatter(
   self: NodeId,
   cluster: string,
-  hints: Hints,
+  suggestions: CommandSuggestions,
   stopHint = "Ctrl-C",
 ): EventFormatter {
-  const context = { ...commandVoice(cluster, hints), self, ending: stopHint };
+  const context = { ...commandMessageContext(cluster, suggestions), self, stopMethod: stopHint };
   const recentMs = new Map<string, WallMs>();
   const isNew = ({ message }: LogRecord, wallMs: WallMs): boolean => {
     if (Math.abs(wallMs - (recentMs.get(message) ?? -Infinity)) < REPEAT_INTERVAL_MS) return false;
@@ -76,9 +80,9 @@ export function createEventFormatter(
   };
   const limitRejections = createRejectionLimit();
   return (event, timeMs) => {
-    if (hints.local !== null && isRoutineLocalEvent(event)) return [];
+    if (suggestions.localSize !== null && isRoutineLocalEvent(event)) return [];
     const described =
-      event.type === "started" ? describeStart(event, hints) : describe(event, context);
+      event.type === "started" ? describeStart(event, suggestions) : describe(event, context);
     const records = [described ?? []].flat().map((record) => ({ ...record, timeMs }));
     if (event.type === "diagnostic" || event.type === "notice")
       return records.filter((record) => isNew(record, timeMs));
@@ -112,7 +116,7 @@ function createRejectionLimit(): (record: LogRecord, wallMs: WallMs) => readonly
 function isRoutineLocalEvent(event: NodeEvent): boolean {
   const hasStartedWaiting =
     event.type === "diagnostic" &&
-    event.diagnostic.type === "not founded" &&
+    event.diagnostic.type === "not bootstrapped" &&
     event.durationSeconds === 0;
   return event.type === "peer connected" || hasStartedWaiting;
 }
@@ -137,7 +141,10 @@ function record(event: EventName, message: string, fields: LogRecord["fields"] =
   return { event, message, fields };
 }
 
-function describe(event: Exclude<NodeEvent, EventOf<"started">>, context: Voice): LogRecord | null {
+function describe(
+  event: Exclude<NodeEvent, EventOf<"started">>,
+  context: MessageContext,
+): LogRecord | null {
   switch (event.type) {
     case "notice":
       return record(NOTICE_EVENTS[event.topic], event.text);
@@ -146,7 +153,7 @@ function describe(event: Exclude<NodeEvent, EventOf<"started">>, context: Voice)
     case "diagnostic":
       return record(
         diagnosticName(event.diagnostic),
-        sentenceOf(event.diagnostic, context, event.durationSeconds),
+        formatDiagnostic(event.diagnostic, context, event.durationSeconds),
         {
           ...diagnosticFields(event.diagnostic),
           durationMs: diagnosticDurationMs(event),
@@ -159,7 +166,7 @@ function describe(event: Exclude<NodeEvent, EventOf<"started">>, context: Voice)
     case "peer connected":
       return record(
         "peer.connected",
-        `connected to ${peerText(event.peer, true)}`,
+        `connected to ${formatPeer(event.peer, true)}`,
         peerFields(event.peer),
       );
     case "bootstrapped":
@@ -245,32 +252,33 @@ function describeLeadership(
   }
 }
 
-function diagnosticName(diagnostic: Fact): EventName {
-  if (diagnostic.type === "silent" && diagnostic.stopped) return "peer.stopped";
-  if (diagnostic.type === "rot" && diagnostic.left === 0) return "storage.repaired";
+function diagnosticName(diagnostic: Diagnostic): EventName {
+  if (diagnostic.type === "unreachable" && diagnostic.stopped) return "peer.stopped";
+  if (diagnostic.type === "corrupt entries" && diagnostic.remaining === 0)
+    return "storage.repaired";
   return DIAGNOSTIC_EVENTS[diagnostic.type][0];
 }
 
 function diagnosticDurationMs({ diagnostic, durationSeconds }: EventOf<"diagnostic">): number {
   // Count from the last contact, because a peer has already been unreachable for some time when the
   // node detects the problem.
-  if (diagnostic.type === "silent" && diagnostic.sinceMs !== null)
-    return Math.round(diagnostic.silentMs);
+  if (diagnostic.type === "unreachable" && diagnostic.sinceMs !== null)
+    return Math.round(diagnostic.unresponsiveMs);
   return durationSeconds * 1_000;
 }
 
-function diagnosticFields(diagnostic: Fact): LogRecord["fields"] {
-  if (diagnostic.type === "no majority")
-    return { unreachable: diagnostic.ids, quorum: diagnostic.needed, voters: diagnostic.voters };
-  if (diagnostic.type === "rot")
-    return { corruptEntries: diagnostic.left, repairedEntries: diagnostic.repaired };
-  if (diagnostic.type === "silent")
+function diagnosticFields(diagnostic: Diagnostic): LogRecord["fields"] {
+  if (diagnostic.type === "no quorum")
+    return { unreachable: diagnostic.ids, quorum: diagnostic.quorum, voters: diagnostic.voters };
+  if (diagnostic.type === "corrupt entries")
+    return { corruptEntries: diagnostic.remaining, repairedEntries: diagnostic.repaired };
+  if (diagnostic.type === "unreachable")
     return {
       ...peerFields(diagnostic.peer),
       lastContactAt: diagnostic.sinceMs === null ? null : formatTime(diagnostic.sinceMs),
-      ...(diagnostic.left !== null && {
-        reachableVoters: diagnostic.left.here,
-        voters: diagnostic.left.of,
+      ...(diagnostic.voterCounts !== null && {
+        reachableVoters: diagnostic.voterCounts.reachable,
+        voters: diagnostic.voterCounts.total,
       }),
     };
   if ("peer" in diagnostic) return peerFields(diagnostic.peer);
@@ -279,12 +287,12 @@ function diagnosticFields(diagnostic: Fact): LogRecord["fields"] {
   return "host" in diagnostic ? { peerAddress: diagnostic.host } : {};
 }
 
-function describeDiagnosticEnd(diagnostic: Fact, context: Voice): LogRecord | null {
+function describeDiagnosticEnd(diagnostic: Diagnostic, context: MessageContext): LogRecord | null {
   const [, event] = DIAGNOSTIC_EVENTS[diagnostic.type];
   if (event === null) return null;
-  const [summary] = sentenceOf(diagnostic, context).split("\n");
+  const [summary] = formatDiagnostic(diagnostic, context).split("\n");
   const message =
-    endOf(diagnostic) ?? `this node no longer detects the following problem: ${summary}`;
+    formatResolution(diagnostic) ?? `this node no longer detects the following problem: ${summary}`;
   return record(event, message, {
     diagnostic: diagnosticName(diagnostic),
     ...diagnosticFields(diagnostic),
@@ -300,19 +308,22 @@ function formatTime(wallMs: WallMs): string | null {
   return new Date(wallMs).toJSON();
 }
 
-function describeStart(event: EventOf<"started">, hints: Hints): readonly LogRecord[] {
+function describeStart(
+  event: EventOf<"started">,
+  suggestions: CommandSuggestions,
+): readonly LogRecord[] {
   const { version, id, cluster, clusterId, predecessor, dataDir, existingState, unavailablePort } =
     event;
   const address = formatAddress(event.address);
   // All nodes of `--local` log the same text here, so that the parent process prints it only once.
   const [subject, directory] =
-    hints.local === null
+    suggestions.localSize === null
       ? [`node ${id} of cluster "${cluster}" on ${address}`, dataDir]
       : [`cluster "${cluster}" on this machine`, dataDir.replace(/.\d+$/, "")];
   const lines = [
     `starting ${subject} (raft ${version})`,
-    `Data directory: ${directory} (${formatExistingData(event, hints)})`,
-    formatAuthentication(event, hints),
+    `Data directory: ${directory} (${formatExistingData(event, suggestions)})`,
+    formatAuthentication(event, suggestions),
   ];
   const records = [
     record("node.started", lines.join("\n"), {
@@ -326,7 +337,7 @@ function describeStart(event: EventOf<"started">, hints: Hints): readonly LogRec
   ];
   if (clusterId !== null && predecessor !== null)
     records.push(describeOrigin(clusterId, predecessor));
-  if (unavailablePort !== null && hints.local === null) {
+  if (unavailablePort !== null && suggestions.localSize === null) {
     const { port } = event.address;
     const message = `UDP port ${unavailablePort} is already in use, so this node uses port ${port} instead\nThe node has saved this choice and will use port ${port} again after a restart.`;
     records.push(record("network.port_in_use", message, { port }));
@@ -357,25 +368,28 @@ function describeOrigin(
   );
 }
 
-function formatExistingData({ existingState }: EventOf<"started">, hints: Hints): string {
+function formatExistingData(
+  { existingState }: EventOf<"started">,
+  suggestions: CommandSuggestions,
+): string {
   if (existingState === null) return "new";
   const created =
     existingState.createdAtMs === null
       ? "cluster not bootstrapped yet"
-      : `cluster created ${dayAndTime(existingState.createdAtMs)}`;
-  if (hints.local !== null) return created;
-  return `${entriesText(existingState.entries)}, ${created}, last used ${dayAndTime(existingState.lastUsedMs)}`;
+      : `cluster created ${formatDayAndTime(existingState.createdAtMs)}`;
+  if (suggestions.localSize !== null) return created;
+  return `${formatEntryCount(existingState.entries)}, ${created}, last used ${formatDayAndTime(existingState.lastUsedMs)}`;
 }
 
 function formatAuthentication(
   { auth, address, cluster }: EventOf<"started">,
-  hints: Hints,
+  suggestions: CommandSuggestions,
 ): string {
   if (auth === "key") return "Nodes and clients authenticate with a key.";
   const scope = isLoopback(address.host) ? "machine" : "network";
   const risk = `No authentication: anyone on this ${scope} can read, write or falsify the log and stop the cluster.`;
-  const command = `${hints.executable} key new${clusterFlag(cluster)}`;
-  if (hints.local !== null) return advice(`${risk} To create a cluster key:`, command);
+  const command = `${suggestions.executable} key new${clusterFlag(cluster)}`;
+  if (suggestions.localSize !== null) return advice(`${risk} To create a cluster key:`, command);
   return advice(
     `${risk} If your other nodes already have a key, copy their raft.key next to the raft executable and restart this node. Only if no node has a key yet, create one:`,
     command,
@@ -389,28 +403,31 @@ function describeUncleanShutdown(event: EventOf<"unclean shutdown">): LogRecord 
     : "The process crashed or was killed, or the machine lost power.";
   return record(
     "node.unclean_shutdown",
-    `the previous run of this node (started ${dayAndTime(startedMs)}) did not shut down cleanly\n${cause} The node recovers automatically.`,
+    `the previous run of this node (started ${formatDayAndTime(startedMs)}) did not shut down cleanly\n${cause} The node recovers automatically.`,
     { previousStartAt: formatTime(startedMs), rebooted },
   );
 }
 
-function describeBootstrap(event: EventOf<"bootstrapped">, { hints, self }: Voice): LogRecord {
+function describeBootstrap(
+  event: EventOf<"bootstrapped">,
+  { suggestions, self }: MessageContext,
+): LogRecord {
   const { cluster, clusterId, initialMembers, faultTolerance } = event;
   const voters = initialMembers.map(({ id }) => id);
   const heading = `bootstrapped cluster "${cluster}" (${shortId(clusterId)}) with`;
   const fields = { clusterId, members: voters };
   if (event.hasMixedUsers) {
     const message = advice(
-      `${heading} nodes that were started by different users: ${formatList(initialMembers.map((peer) => peerText(peer)))}\n` +
+      `${heading} nodes that were started by different users: ${formatList(initialMembers.map((peer) => formatPeer(peer)))}\n` +
         "Nodes on one network form a cluster automatically if they use the same cluster name. If you did not intend to share a cluster, stop this node and start it with another name:",
-      hints.upInCluster(self, "NAME"),
+      suggestions.upInCluster(self, "NAME"),
     );
     return record("bootstrap.mixed_users", message, fields);
   }
   const tolerance =
     faultTolerance === 0
       ? "it cannot tolerate the failure of any node"
-      : `it tolerates the failure of any ${numberWord(faultTolerance)} ${faultTolerance === 1 ? "node" : "nodes"}`;
+      : `it tolerates the failure of any ${spellNumber(faultTolerance)} ${faultTolerance === 1 ? "node" : "nodes"}`;
   return record("bootstrap.completed", `${heading} ${formatNodes(voters)}; ${tolerance}`, fields);
 }
 
@@ -418,14 +435,14 @@ function describeBootstrap(event: EventOf<"bootstrapped">, { hints, self }: Voic
  * Formats the message that the node accepts requests. The message must start with "ready:", because
  * scripts wait for that text.
  */
-function formatReady({ hints, ending: stopHint }: Voice): string {
-  const commands = [`${hints.command("send")} "hello"`, hints.command("status")];
-  const subject = hints.local === null ? "this node" : "the cluster";
+function formatReady({ suggestions, stopMethod: stopHint }: MessageContext): string {
+  const commands = [`${suggestions.command("send")} "hello"`, suggestions.command("status")];
+  const subject = suggestions.localSize === null ? "this node" : "the cluster";
   const heading = `ready: ${subject} accepts requests`;
   if (stopHint === "Ctrl-C")
     return advice(`${heading} (press Ctrl-C to stop it)\nTry it in another terminal:`, ...commands);
   const usage = advice(`${heading}\nTo append an entry and check the cluster:`, ...commands);
-  if (hints.local !== null || stopHint === null) return usage;
+  if (suggestions.localSize !== null || stopHint === null) return usage;
   return `${usage}\n${advice("To stop this node:", stopHint)}`;
 }
 
@@ -524,10 +541,10 @@ function describeAction(action: AdminRequest, previousPolicy?: RetentionPolicy):
     case "retention": {
       const { policy } = action;
       const fields = { maxBytes: policy.bytes, maxAgeMs: policy.ageMs };
-      const rest = `the retention policy to "${retentionText(policy)}"`;
+      const rest = `the retention policy to "${formatRetentionPolicy(policy)}"`;
       if (previousPolicy === undefined)
         return text("retention.changed", "set", "set", rest, fields);
-      const change = `${rest} (previously "${retentionText(previousPolicy)}")`;
+      const change = `${rest} (previously "${formatRetentionPolicy(previousPolicy)}")`;
       const previous = {
         previousMaxBytes: previousPolicy.bytes,
         previousMaxAgeMs: previousPolicy.ageMs,
@@ -554,7 +571,7 @@ function formatCaller({ userHost, address, via }: Caller): string {
     ...(address === null ? [] : [address.host]),
     ...(via === null ? [] : [`via node ${via}`]),
   ];
-  const name = userHost === null ? "an unnamed client" : remoteName(userHost, "client");
+  const name = userHost === null ? "an unnamed client" : formatRemoteName(userHost, "client");
   return `${name} (${origin.join(", ")})`;
 }
 

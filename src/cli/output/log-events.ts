@@ -1,7 +1,7 @@
 /** The name and level of everything that a node or an HTTP gateway logs. Operators filter and alert
  *  on these names, so never rename one. src/docs/logging.md lists them with their meanings. */
 
-import type { Fact } from "../../diagnostics/diagnostics.ts";
+import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 
 /** The log levels, from the most severe to the least. */
 export const LOG_LEVELS = ["error", "warn", "info", "debug"] as const;
@@ -136,47 +136,47 @@ export type EventName = keyof typeof EVENT_LEVELS;
  * down.
  */
 export const DIAGNOSTIC_EVENTS: Readonly<
-  Record<Fact["type"], readonly [start: EventName, end: EventName | null]>
+  Record<Diagnostic["type"], readonly [start: EventName, end: EventName | null]>
 > = {
-  "other version": ["peer.version_mismatch", "diagnostic.cleared"],
-  "other key": ["peer.key_mismatch", "diagnostic.cleared"],
-  "own multicast unheard": ["network.multicast_blocked", "diagnostic.cleared"],
-  problem: ["network.discovery_failed", "diagnostic.cleared"],
-  "not between them": ["network.peer_blocked", "diagnostic.cleared"],
-  "not founded": ["bootstrap.waiting", null],
-  "other founders": ["bootstrap.members_mismatch", "diagnostic.cleared"],
-  "other timings": ["peer.timing_mismatch", "diagnostic.cleared"],
-  "other clusters": ["peer.other_cluster", null],
-  unheard: ["peer.undiscovered", null],
-  "no majority": ["quorum.lost", null],
-  silent: ["peer.unreachable", null],
-  "cut off": ["network.leader_link_down", "diagnostic.cleared"],
-  "broken link": ["network.follower_link_down", "diagnostic.cleared"],
+  "version mismatch": ["peer.version_mismatch", "diagnostic.cleared"],
+  "key mismatch": ["peer.key_mismatch", "diagnostic.cleared"],
+  "multicast blocked": ["network.multicast_blocked", "diagnostic.cleared"],
+  "discovery failed": ["network.discovery_failed", "diagnostic.cleared"],
+  "peer blocked": ["network.peer_blocked", "diagnostic.cleared"],
+  "not bootstrapped": ["bootstrap.waiting", null],
+  "initial members mismatch": ["bootstrap.members_mismatch", "diagnostic.cleared"],
+  "timing mismatch": ["peer.timing_mismatch", "diagnostic.cleared"],
+  "cluster name mismatch": ["peer.other_cluster", null],
+  undiscovered: ["peer.undiscovered", null],
+  "no quorum": ["quorum.lost", null],
+  unreachable: ["peer.unreachable", null],
+  "leader link down": ["network.leader_link_down", "diagnostic.cleared"],
+  "follower link down": ["network.follower_link_down", "diagnostic.cleared"],
   joining: ["member.joining", null],
-  "fewer voters": ["cluster.too_few_voters", "diagnostic.cleared"],
-  "clocks apart": ["retention.clock_skew", "diagnostic.cleared"],
+  "too few voters": ["cluster.too_few_voters", "diagnostic.cleared"],
+  "clock skew": ["retention.clock_skew", "diagnostic.cleared"],
   "retention delayed": ["retention.delayed", null],
-  rot: ["storage.corrupt", "diagnostic.cleared"],
-  "let go": ["log.read_trimmed", null],
+  "corrupt entries": ["storage.corrupt", "diagnostic.cleared"],
+  trimmed: ["log.read_trimmed", null],
   "disk full": ["disk.full", "disk.space_available"],
-  "disk fills": ["disk.filling", "diagnostic.cleared"],
-  "does not vote": ["member.not_voting", "diagnostic.cleared"],
+  "disk filling": ["disk.filling", "diagnostic.cleared"],
+  "voting disabled": ["member.not_voting", "diagnostic.cleared"],
   stalled: ["peer.stalled", "diagnostic.cleared"],
   "corrupt log": ["storage.corrupt", "diagnostic.cleared"],
   "corrupt header": ["storage.corrupt_header", "diagnostic.cleared"],
   "headers repaired": ["storage.header_repaired", null],
-  "data gone": ["quorum.data_lost", "diagnostic.cleared"],
-  trouble: ["peer.problem", "diagnostic.cleared"],
-  "second node": ["peer.duplicate_id", null],
+  "quorum data lost": ["quorum.data_lost", "diagnostic.cleared"],
+  "node warning": ["peer.problem", "diagnostic.cleared"],
+  "duplicate id": ["peer.duplicate_id", null],
   "id in use": ["node.id_in_use", null],
-  "not a founder": ["bootstrap.not_initial_member", null],
-  outside: ["member.not_member", null],
-  fenced: ["member.data_mismatch", null],
-  copied: ["member.data_copied", null],
+  "not initial member": ["bootstrap.not_initial_member", null],
+  "non-member": ["member.not_member", null],
+  "data mismatch": ["member.data_mismatch", null],
+  "data copied": ["member.data_copied", null],
   "older cluster": ["cluster.old_data", "diagnostic.cleared"],
-  "left behind": ["cluster.replaced", "diagnostic.cleared"],
+  superseded: ["cluster.replaced", "diagnostic.cleared"],
   "successor missing": ["cluster.replacement_unreachable", "diagnostic.cleared"],
   "moved to successor": ["cluster.member_moved", "diagnostic.cleared"],
   "two clusters": ["cluster.name_conflict", "diagnostic.cleared"],
-  "two foundings": ["bootstrap.conflict", "diagnostic.cleared"],
+  "bootstrap conflict": ["bootstrap.conflict", "diagnostic.cleared"],
 };

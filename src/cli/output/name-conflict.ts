@@ -6,8 +6,8 @@ import { formatList } from "../../base/lists.ts";
 import type { ClusterId, BootstrapRecord, LogIndex, NodeId } from "../../base/types.ts";
 import { isSuperseded as isNodeSuperseded } from "../../client/binding.ts";
 import type { SurveyedNode } from "../../client/survey.ts";
-import { clusterFlag, type Hints } from "../../diagnostics/command-suggestions.ts";
-import { hostText, type PeerName, shellQuote, shortId } from "../../diagnostics/format.ts";
+import { clusterFlag, type CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import { formatHost, type PeerName, shellQuote, shortId } from "../../diagnostics/format.ts";
 import type { NodeReport } from "../../protocol/status-report.ts";
 import { votersOf } from "../../raft/membership.ts";
 import { clusterIdOf, logIdOf } from "../../storage/directory/cluster-id.ts";
@@ -78,7 +78,7 @@ const COLUMNS: readonly Column<ClusterSummary>[] = [
 export function formatNameConflict(
   name: string,
   clusters: readonly ClusterSummary[],
-  hints: Hints,
+  suggestions: CommandSuggestions,
 ): string {
   const count = clusters.length === 2 ? "two" : clusters.length;
   const isBlocked = clusters.filter(({ isSuperseded }) => !isSuperseded).length > 1;
@@ -99,12 +99,12 @@ export function formatNameConflict(
     const keyFile = `--key-file ${name}-separate.key`;
     lines.push(
       `To run unrelated clusters on one network, give one of them a key of its own: create a key file, copy it to all machines of that cluster, and use ${keyFile} for its nodes and clients. To create the file:`,
-      `    ${hints.executable} key new${clusterFlag(name)} ${keyFile}`,
+      `    ${suggestions.executable} key new${clusterFlag(name)} ${keyFile}`,
     );
   }
   for (const kept of clusters) {
     const removed = clusters.filter((cluster) => cluster !== kept);
-    lines.push("", ...formatRemoval(kept, removed, hints));
+    lines.push("", ...formatRemoval(kept, removed, suggestions));
   }
   return lines.join("\n").replaceAll("\n\n\n", "\n\n");
 }
@@ -129,7 +129,7 @@ function formatOrigin(
 function formatRemoval(
   kept: ClusterSummary,
   removed: readonly ClusterSummary[],
-  hints: Hints,
+  suggestions: CommandSuggestions,
 ): readonly string[] {
   const keptId = shortId(kept.clusterId);
   const removedIds = formatList(removed.map(({ clusterId }) => shortId(clusterId)));
@@ -138,7 +138,7 @@ function formatRemoval(
   ];
   const step = (node: PeerName, action: string, ...commands: string[]): void =>
     void lines.push(
-      `  On ${hostText(node)}, ${action}:`,
+      `  On ${formatHost(node)}, ${action}:`,
       ...commands.map((command) => `      ${command}`),
     );
   for (const { clusterId, reports, members } of removed) {
@@ -147,18 +147,18 @@ function formatRemoval(
       const directory = shellQuote(dataPath ?? dataDir ?? "DATA-DIR");
       // Save every node's whole log. The logs may differ even before the index of the recovery, and
       // the remaining nodes can accept entries until they are stopped too.
-      const save = `${hints.executable} log --offline ${directory} --json > ${shortId(clusterId)}-${id}.jsonl`;
+      const save = `${suggestions.executable} log --offline ${directory} --json > ${shortId(clusterId)}-${id}.jsonl`;
       const isAmbiguous = kept.reports.some(
         (other) => other.id === id && other.address.host === address.host,
       );
       const target = isAmbiguous ? `the process that uses ${directory}` : `node ${id}`;
-      const stop = isAmbiguous ? [] : [hints.command(`stop ${id}`)];
+      const stop = isAmbiguous ? [] : [suggestions.command(`stop ${id}`)];
       step(
         report,
         `stop ${target}, save its log to a file, and delete its data`,
         ...stop,
         save,
-        hints.wipe(report),
+        suggestions.wipe(report),
       );
     }
     const running = [...reports, ...kept.reports].map(({ id }) => id);
@@ -167,16 +167,16 @@ function formatRemoval(
   }
   const keptNode = kept.reports[0]!;
   if (kept.isSuperseded)
-    step(keptNode, `put cluster ${keptId} back into service`, hints.command("resume"));
+    step(keptNode, `put cluster ${keptId} back into service`, suggestions.command("resume"));
   // The nodes must rejoin one at a time, because a full set of empty nodes would bootstrap yet
   // another cluster.
   for (const node of findRejoiningNodes(kept, removed)) {
     const action = kept.members.includes(node.id) ? "replace" : "add";
-    step(node, `start node ${node.id} again with an empty data directory`, hints.up(node));
+    step(node, `start node ${node.id} again with an empty data directory`, suggestions.up(node));
     step(
       keptNode,
       `make node ${node.id} a member of cluster ${keptId}`,
-      hints.command(`members ${action} ${node.id}`),
+      suggestions.command(`members ${action} ${node.id}`),
     );
   }
   return lines;

@@ -2,7 +2,7 @@
 
 import type { LogIndex } from "../../base/types.ts";
 import type { RetentionInfo, LogEntry } from "../../client/types.ts";
-import { dayOf, sizeText } from "../../diagnostics/format.ts";
+import { formatDay, formatSize } from "../../diagnostics/format.ts";
 import type { JsonHelp } from "../command.ts";
 
 /** The help paragraph about what happens to trimmed entries. */
@@ -39,11 +39,11 @@ export function formatRetained(
 ): string {
   const trimmed = formatTrimmed(firstIndex);
   if (oldest === null) return `${trimmed}The log contains no entries.`;
-  const size = bytes === null ? "" : ` (${sizeText(bytes)} on each node)`;
+  const size = bytes === null ? "" : ` (${formatSize(bytes)} on each node)`;
   const age =
     oldest.timeMs === null
       ? "The oldest entry is corrupt."
-      : `The oldest entry was written on ${dayOf(oldest.timeMs)}.`;
+      : `The oldest entry was written on ${formatDay(oldest.timeMs)}.`;
   const range =
     firstIndex < lastIndex ? `indexes ${firstIndex} to ${lastIndex}` : `index ${firstIndex}`;
   const skipped = gaps
@@ -77,6 +77,6 @@ export function formatRange(first: LogIndex, last: LogIndex): string {
  */
 export function formatWritten(oldest: DatedEntry, newest: DatedEntry): string {
   if (oldest.timeMs === null || newest.timeMs === null) return "";
-  const [first, last] = [dayOf(oldest.timeMs), dayOf(newest.timeMs)];
+  const [first, last] = [formatDay(oldest.timeMs), formatDay(newest.timeMs)];
   return first === last ? ` (written on ${first})` : ` (written from ${first} to ${last})`;
 }

@@ -8,7 +8,7 @@ import type { NodeId } from "../../base/types.ts";
 import { statusJson } from "../../client/json.ts";
 import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
 import { labeled } from "../../diagnostics/format.ts";
-import { brokenAtWords } from "../../diagnostics/terminal-width.ts";
+import { wrapAtWords } from "../../diagnostics/terminal-width.ts";
 import { connectedInterfaces, userAtHost } from "../../os/host.ts";
 import { clusterIdOf } from "../../storage/directory/cluster-id.ts";
 import type { ClientSession } from "../cluster/with-client.ts";
@@ -29,7 +29,7 @@ import { terminalColumns } from "./terminal.ts";
  */
 export function formatStatusReport(
   status: ClusterStatus,
-  { hints }: ClientSession,
+  { suggestions }: ClientSession,
   { machine }: CommandContext,
   asJson = false,
   removed: NodeId | null = null,
@@ -39,12 +39,12 @@ export function formatStatusReport(
   const suspended = describeSuspendedNodes(localNodes, status.cluster);
   const columns = terminalColumns();
   const shown = withLocalSuccessors(status, localNodes);
-  const lines = [formatStatus(shown, hints, columns, suspended, removed)];
+  const lines = [formatStatus(shown, suggestions, columns, suspended, removed)];
   const isRemote = ({ role, address }: NodeStatus): boolean =>
     role === "unreachable" && address !== null && !isLoopback(address.host);
   if (status.nodes.some(isRemote) && connectedInterfaces().length === 0)
     lines.push(NO_NETWORK_WARNING);
-  return brokenAtWords(lines.join("\n\n"), columns);
+  return wrapAtWords(lines.join("\n\n"), columns);
 }
 
 const NO_NETWORK_WARNING = labeled(

@@ -10,11 +10,11 @@ import type { NodeId } from "../../base/types.ts";
 import { awaitedSuccessor, diagnoseCluster } from "../../client/status-diagnostics.ts";
 import { canStore } from "../../client/status-quorum.ts";
 import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
-import type { Hints } from "../../diagnostics/command-suggestions.ts";
-import { type Fact, sentenceOf } from "../../diagnostics/diagnostics.ts";
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import { type Diagnostic, formatDiagnostic } from "../../diagnostics/diagnostics.ts";
 import { formatDuration, formatLatency } from "../../diagnostics/durations.ts";
-import { advice, asParagraph, countText, MAY_HAVE_LEADER } from "../../diagnostics/format.ts";
-import { commandVoice } from "../../diagnostics/message-context.ts";
+import { advice, asParagraph, formatCount, PARTITION_CAVEAT } from "../../diagnostics/format.ts";
+import { commandMessageContext } from "../../diagnostics/message-context.ts";
 import { majorityOf } from "../../raft/membership.ts";
 import { LOCAL_CLUSTER } from "../args/options.ts";
 import type { ExitCode } from "../exit-codes.ts";
@@ -62,21 +62,21 @@ export function checkExitCode(status: ClusterStatus): ExitCode {
  */
 export function formatStatus(
   status: ClusterStatus,
-  hints: Hints,
+  suggestions: CommandSuggestions,
   terminalColumns?: number,
   suspended: ReadonlyMap<NodeId, string> = new Map(),
   removed: NodeId | null = null,
 ): string {
   const diagnostics = diagnoseCluster(status, suspended).map((diagnostic) =>
-    diagnostic.type === "outside" && diagnostic.id === removed
+    diagnostic.type === "non-member" && diagnostic.id === removed
       ? { ...diagnostic, wasRemoved: true }
       : diagnostic,
   );
   return [
     formatTable(COLUMNS, status.nodes, terminalColumns, MAX_STATUS_TABLE_WIDTH),
     formatSummary(status).join("\n"),
-    ...formatDiagnosticParagraphs(diagnostics, status, hints),
-    ...formatPermanentLossAdvice(diagnostics, status, hints),
+    ...formatDiagnosticParagraphs(diagnostics, status, suggestions),
+    ...formatPermanentLossAdvice(diagnostics, status, suggestions),
   ].join("\n\n");
 }
 
@@ -85,31 +85,33 @@ export function formatStatus(
  * command, because the member may only be unreachable, and the procedures can discard data.
  */
 function formatPermanentLossAdvice(
-  diagnostics: readonly Fact[],
+  diagnostics: readonly Diagnostic[],
   status: ClusterStatus,
-  hints: Hints,
+  suggestions: CommandSuggestions,
 ): readonly string[] {
   const isMissing = diagnostics.some(
-    (diagnostic) => diagnostic.type === "silent" && diagnostic.suspended === null,
+    (diagnostic) => diagnostic.type === "unreachable" && diagnostic.suspended === null,
   );
-  const isLocalCluster = suggestionsFor(status, hints).local !== null;
+  const isLocalCluster = suggestionsFor(status, suggestions).localSize !== null;
   if (!isMissing || isLocalCluster || awaitedSuccessor(status) !== null) return [];
   const isQuorumLost =
     healthOf(status) === "no leader" && status.reachableVoters < majorityOf(status.voters);
   const sentence = isQuorumLost
     ? 'If you cannot restart enough nodes for a quorum, see "Loss of quorum"'
     : `If a node's machine or disk is permanently lost, see "Replace a machine"`;
-  return [advice(`${sentence} in the operations guide:`, `${hints.executable} help operations`)];
+  return [
+    advice(`${sentence} in the operations guide:`, `${suggestions.executable} help operations`),
+  ];
 }
 
 /** Formats each diagnostic (a detected problem and its remedy) as a paragraph. */
 export function formatDiagnosticParagraphs(
-  diagnostics: readonly Fact[],
+  diagnostics: readonly Diagnostic[],
   status: ClusterStatus,
-  hints: Hints,
+  suggestions: CommandSuggestions,
 ): readonly string[] {
-  const context = commandVoice(status.cluster, suggestionsFor(status, hints));
-  return diagnostics.map((diagnostic) => asParagraph(sentenceOf(diagnostic, context)));
+  const context = commandMessageContext(status.cluster, suggestionsFor(status, suggestions));
+  return diagnostics.map((diagnostic) => asParagraph(formatDiagnostic(diagnostic, context)));
 }
 
 const COLUMNS: readonly Column<NodeStatus>[] = [
@@ -158,19 +160,22 @@ function formatOrDash(value: number | null, text: (value: number) => string = St
  * Adapts the suggested commands to the way the nodes were started: together by `raft up --local`,
  * or separately with their own data directories.
  */
-function suggestionsFor({ cluster, nodes: rows, reports }: ClusterStatus, hints: Hints): Hints {
+function suggestionsFor(
+  { cluster, nodes: rows, reports }: ClusterStatus,
+  suggestions: CommandSuggestions,
+): CommandSuggestions {
   const addresses = rows.flatMap(({ address }) => address?.host ?? []);
   if (addresses.length > 0 && addresses.every(isLoopback)) {
     const together = suggestionsForLocalCluster(
       cluster,
       reports[0]?.initialVoters ?? [],
       rows,
-      hints,
+      suggestions,
     );
     if (together !== null) return together;
   }
-  return hints.with({
-    areElsewhere: rows.some(({ dataDir }) => dataDir !== null),
+  return suggestions.with({
+    usesCustomDirectories: rows.some(({ dataDir }) => dataDir !== null),
     // If two nodes respond with the same ID because a data directory was copied, the ID does not
     // identify a directory.
     directoryOf: (id) => {
@@ -191,15 +196,15 @@ export function suggestionsForLocalCluster(
   cluster: string,
   initialVoters: readonly NodeId[],
   nodes: readonly Pick<NodeStatus, "dataDir">[],
-  hints: Hints,
-): Hints | null {
+  suggestions: CommandSuggestions,
+): CommandSuggestions | null {
   const together = initialVoters.length > 0 && initialVoters.every((id, index) => id === index + 1);
   if (cluster !== LOCAL_CLUSTER || !together) return null;
   // The data directories of a local cluster differ only in the node ID at the end of the path.
   const [knownDirectory = null] = nodes.flatMap(({ dataDir }) => dataDir ?? []);
   const directoryOf = (id: NodeId): string | null =>
     knownDirectory?.replace(/\d+$/, String(id)) ?? null;
-  return hints.forLocal(initialVoters.length).with({ directoryOf });
+  return suggestions.forLocal(initialVoters.length).with({ directoryOf });
 }
 
 /** Formats the health of the cluster in a line that starts with a stable word, and the details in
@@ -222,7 +227,7 @@ function formatSummary(status: ClusterStatus): readonly string[] {
     return [
       `${label} ${cluster} ${formatLeaderless(status)}`,
       `${effect} ${auth}`,
-      ...(mayHaveQuorumElsewhere(status) ? [MAY_HAVE_LEADER] : []),
+      ...(mayHaveQuorumElsewhere(status) ? [PARTITION_CAVEAT] : []),
     ];
   }
   const label = styleText(health === "healthy" ? "green" : "yellow", `${health}:`);
@@ -258,5 +263,5 @@ function formatTolerance(status: ClusterStatus): string {
   if (listReachableVoters(status).filter(canStore).length < majorityOf(voters))
     return "but cannot accept writes";
   if (failureTolerance === 0) return "and cannot tolerate a failure";
-  return `and can tolerate ${countText(failureTolerance, "failure")}`;
+  return `and can tolerate ${formatCount(failureTolerance, "failure")}`;
 }

@@ -5,7 +5,7 @@
 
 import { formatList } from "../../base/lists.ts";
 import type { LogIndex } from "../../base/types.ts";
-import type { Hints } from "../../diagnostics/command-suggestions.ts";
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { advice, labeled, shellQuote } from "../../diagnostics/format.ts";
 import { formatHourAndMinute } from "../../os/clock.ts";
@@ -16,7 +16,11 @@ import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
 import { formatClientError } from "./client-errors.ts";
 
 /** Returns the message for a progress report about a lease. */
-export function formatLeaseEvent(event: LeaseEvent, file: string, hints: Hints): string {
+export function formatLeaseEvent(
+  event: LeaseEvent,
+  file: string,
+  suggestions: CommandSuggestions,
+): string {
   switch (event.type) {
     case "waiting":
       return `Waiting for ${formatLock(event.lease)}, which ${formatHolder(event.lease)}.`;
@@ -45,7 +49,7 @@ export function formatLeaseEvent(event: LeaseEvent, file: string, hints: Hints):
     case "entry failed": {
       const { name, index, exitCode, retryInMs } = event;
       const failure = `the command "${file}" failed on entry ${index} (exit code ${exitCode}); retrying in ${formatLatency(retryInMs)}`;
-      const skip = advice("To skip this entry:", formatMoveCommand(name, index + 1, hints));
+      const skip = advice("To skip this entry:", formatMoveCommand(name, index + 1, suggestions));
       return labeled("warning", `${failure}\n${skip}`);
     }
     case "offset moved":
@@ -80,7 +84,7 @@ export function formatProcessEvent(event: ProcessEvent, file: string, leaseName:
 export function reportOutcome(
   outcome: SupervisorOutcome,
   file: string,
-  hints: Hints,
+  suggestions: CommandSuggestions,
   printProgress: (line: string) => void,
 ): number {
   switch (outcome.type) {
@@ -114,7 +118,7 @@ export function reportOutcome(
       );
     case "start index trimmed": {
       const { name, from, firstIndex } = outcome;
-      const command = `${formatMoveCommand(name, firstIndex, hints)} -- COMMAND`;
+      const command = `${formatMoveCommand(name, firstIndex, suggestions)} -- COMMAND`;
       throw new CommandError(
         `cannot create consumer "${name}" at index ${from}: entries before index ${firstIndex} have been trimmed\n${advice("To start at the oldest available entry:", command)}`,
         EXIT.rejected,
@@ -122,7 +126,7 @@ export function reportOutcome(
     }
     case "unprocessed entries trimmed": {
       const { name, offset, firstIndex } = outcome;
-      const command = formatMoveCommand(name, firstIndex, hints);
+      const command = formatMoveCommand(name, firstIndex, suggestions);
       throw new CommandError(
         `consumer "${name}" cannot continue: entries before index ${firstIndex} have been trimmed\n` +
           `It has only processed the log up to index ${offset}. ` +
@@ -153,8 +157,8 @@ export function unknownConsumerError(name: string, consumers: readonly string[])
 }
 
 /** Returns the command line that makes a consumer continue at index `from`. */
-function formatMoveCommand(name: string, from: LogIndex, hints: Hints): string {
-  return hints.command(`consume ${shellQuote(name)} --from ${from}`);
+function formatMoveCommand(name: string, from: LogIndex, suggestions: CommandSuggestions): string {
+  return suggestions.command(`consume ${shellQuote(name)} --from ${from}`);
 }
 
 function formatAcquired(lease: Lease): string {

@@ -4,7 +4,7 @@
  */
 
 import { styleText } from "node:util";
-import { cutText } from "../../diagnostics/terminal-width.ts";
+import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
 import { terminalColumns } from "./terminal.ts";
 
 /** The default maximum width of a table, in terminal columns. */
@@ -78,7 +78,10 @@ export function formatTable<Row>(
     texts
       .map((text, index) => {
         const width = widths[index] ?? 0;
-        const truncated = cutText(text, index === texts.length - 1 ? width : MAX_TABLE_WIDTH);
+        const truncated = truncateToWidth(
+          text,
+          index === texts.length - 1 ? width : MAX_TABLE_WIDTH,
+        );
         const padding = " ".repeat(Math.max(0, width - Bun.stringWidth(truncated)));
         return columns[index]?.align === "right"
           ? padding + style(truncated, index)

@@ -7,8 +7,8 @@ import { createInterface } from "node:readline";
 import type { Writable } from "node:stream";
 import { isatty } from "node:tty";
 import { Worker } from "node:worker_threads";
-import { countText, dayOf, labeled } from "../../diagnostics/format.ts";
-import { brokenAtWords, cutText } from "../../diagnostics/terminal-width.ts";
+import { formatCount, formatDay, labeled } from "../../diagnostics/format.ts";
+import { wrapAtWords, truncateToWidth } from "../../diagnostics/terminal-width.ts";
 import { type Clock, systemClock } from "../../os/clock.ts";
 
 /** The standard input, output and error of a command. Tests replace this interface with a fake. */
@@ -80,11 +80,11 @@ export function openTerminal(onFailure: (failure: OutputFailure) => void): Termi
       await stdoutWriter?.written;
       if (openedStderr !== null) await new Promise((resolve) => void stderr().write("", resolve));
     },
-    printMessage: (line) => writeLine(brokenAtWords(line, columns())),
+    printMessage: (line) => writeLine(wrapAtWords(line, columns())),
     writeLine,
     neverBlock: (formatDropped) => void (thread ??= new OutputThread(formatDropped)),
     showProgress(text) {
-      if (stderrIsTerminal) stderr().write(`\r\u001b[K${cutText(text, columns())}`);
+      if (stderrIsTerminal) stderr().write(`\r\u001b[K${truncateToWidth(text, columns())}`);
     },
     async prompt(question) {
       stderr().write(question);
@@ -117,7 +117,8 @@ export function terminalColumns(stream: NodeJS.WriteStream = process.stdout): nu
  * the very first message, because successive runs may append to the same file.
  */
 export function createDatedPrinter(terminal: Terminal, clock: Clock): (line: string) => void {
-  const today = (): string => `${dayOf(clock.wallMs())} ${new Date(clock.wallMs()).getFullYear()}`;
+  const today = (): string =>
+    `${formatDay(clock.wallMs())} ${new Date(clock.wallMs()).getFullYear()}`;
   let lastPrintedDay = terminal.stderrIsTerminal ? today() : null;
   return (line) => {
     const day = today();
@@ -189,7 +190,7 @@ interface WriteRequest {
 
 /** Returns the message that reports dropped output. */
 export function formatDroppedNotice(count: number): string {
-  return `dropped ${countText(count, "message")} here because the output was blocked or could not be written`;
+  return `dropped ${formatCount(count, "message")} here because the output was blocked or could not be written`;
 }
 
 /**

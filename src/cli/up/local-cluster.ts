@@ -37,7 +37,7 @@ export async function runLocalCluster(
   context: CommandContext,
 ): Promise<ExitCode> {
   const { signal, clock } = context;
-  const { nodes, hints, gatewayArgs, logLevel } = settings;
+  const { nodes, suggestions, gatewayArgs, logLevel } = settings;
   const [{ key }] = nodes;
   checkClusterSize(settings);
   const missing = nodes.filter(({ dataDir }) => readLockState(dataDir) === null);
@@ -45,7 +45,7 @@ export async function runLocalCluster(
     const ids = nodes.map(({ id }) => id);
     const message = advice(
       `${formatNodes(ids)} of cluster "${key.cluster}" ${ids.length === 1 ? "is" : "are"} already running on this machine\nTo check the cluster:`,
-      hints.command("status"),
+      suggestions.command("status"),
     );
     log({ event: "node.already_running", message });
     return 0;
@@ -80,7 +80,7 @@ export async function runLocalCluster(
  *
  * @throws {CommandError} If the existing cluster has other initial members (exit code 8).
  */
-function checkClusterSize({ nodes, hints }: UpSettings): void {
+function checkClusterSize({ nodes, suggestions }: UpSettings): void {
   const [{ key }] = nodes;
   for (const { dataDir, dataDirArgument } of nodes) {
     const initialVoters = readInitialVoters(dataDir);
@@ -91,14 +91,16 @@ function checkClusterSize({ nodes, hints }: UpSettings): void {
     // `wipe all` finds only the nodes in the default data directory.
     const deleteCommands =
       dataDirArgument === null
-        ? [hints.command("wipe all")]
-        : initialVoters.map((id) => hints.wipe(id));
+        ? [suggestions.command("wipe all")]
+        : initialVoters.map((id) => suggestions.wipe(id));
     const lines = [
       `cannot start a ${nodes.length}-node cluster, because this machine already has the data of cluster "${key.cluster}" with ${formatNodes(initialVoters)}`,
-      ...(isLocal ? [advice("To start the existing cluster:", hints.forLocal(size).up(1))] : []),
+      ...(isLocal
+        ? [advice("To start the existing cluster:", suggestions.forLocal(size).up(1))]
+        : []),
       advice(
         "To start a second cluster under another name:",
-        `${hints.executable} up --local ${nodes.length} --cluster NAME`,
+        `${suggestions.executable} up --local ${nodes.length} --cluster NAME`,
       ),
       advice("To delete the existing cluster and all its entries:", ...deleteCommands),
     ];

@@ -6,7 +6,7 @@ import { parseDuration } from "../../base/parse.ts";
 import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
-import type { Hints } from "../../diagnostics/command-suggestions.ts";
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { DEFAULT_TIMINGS, type NodeOptions, formatTimingFlags } from "../../node/types.ts";
 import { isSameFile } from "../../os/file-system.ts";
 import { MAX_DATAGRAM_BYTES } from "../../protocol/frames.ts";
@@ -94,7 +94,7 @@ export interface UpSettings {
   readonly isChild: boolean;
   /** The path of the key file in use. Null if the cluster has no authentication. */
   readonly keyPath: string | null;
-  readonly hints: Hints;
+  readonly suggestions: CommandSuggestions;
   readonly logLevel: LogLevel;
   /** The arguments of `raft http` for the gateway, except `--peers`; null without `--http`. */
   readonly gatewayArgs: readonly string[] | null;
@@ -139,14 +139,14 @@ export function readUpSettings(
     reader.problems.push("--http-token-file has no effect without --http");
   // Report all invalid options before reading any file.
   reader.throwIfInvalid();
-  const { cluster, key, keyPath, hints } = readTarget(
+  const { cluster, key, keyPath, suggestions } = readTarget(
     reader,
     context,
     isLocal ? [LOCAL_CLUSTER] : [],
   );
   if (key.node === null) {
     throw new CommandError(
-      `cannot start a node with ${hints.keyFile}, because it is a client key\nA node needs the cluster key. Copy raft.key from the machine of another node.`,
+      `cannot start a node with ${suggestions.keyFile}, because it is a client key\nA node needs the cluster key. Copy raft.key from the machine of another node.`,
       8,
     );
   }
@@ -183,10 +183,10 @@ export function readUpSettings(
     isChild,
     logLevel: logging.level,
     keyPath,
-    hints: (localSize === null ? hints : hints.forLocal(localSize)).with({
+    suggestions: (localSize === null ? suggestions : suggestions.forLocal(localSize)).with({
       directoryOf: (nodeId) =>
         isCustomDirectory && (isLocal || nodeId === id) ? directoryOf(nodeId) : null,
-      areElsewhere: isCustomDirectory,
+      usesCustomDirectories: isCustomDirectory,
       timingFlags: () => formatTimingFlags(flags.timings),
     }),
     gatewayArgs:

@@ -61,7 +61,7 @@ const MIN_UNPRIVILEGED_PORT = 1_024;
  */
 export async function printUnit(
   args: ArgumentReader,
-  { nodes: [node], hints, keyPath }: UpSettings,
+  { nodes: [node], suggestions, keyPath }: UpSettings,
   { terminal, machine, selfCommand }: CommandContext,
 ): Promise<ExitCode> {
   const { id } = node;
@@ -112,7 +112,7 @@ export async function printUnit(
   const isInstalled = fileIdentity(stateDirectory) !== null;
   const mustStop = !isInstalled && readLockState(dataDirectory) !== null;
   const commands = formatInstallCommands(service, {
-    stopCommand: mustStop ? hints.command(`stop ${id}`) : null,
+    stopCommand: mustStop ? suggestions.command(`stop ${id}`) : null,
     executable: executable === self ? null : { from: self, to: executable },
     secrets: copies,
   });

@@ -10,13 +10,13 @@ import { formatDuration } from "../durations.ts";
 import {
   advice,
   asParagraph,
-  entriesText,
+  formatEntryCount,
   lines,
-  momentOf,
-  numberWord,
+  formatPastTime,
+  spellNumber,
   onHost,
   type PeerName,
-  MAY_HAVE_LEADER,
+  PARTITION_CAVEAT,
 } from "../format.ts";
 import type { MessageTable } from "../message-context.ts";
 import { rebuildAdvice, recoverAdvice, restartAdvice } from "../remedies.ts";
@@ -32,23 +32,23 @@ export type AvailabilityDiagnostic =
 
 /** Reports that the local node has no leader, usually because too few voters are reachable. */
 export interface NoQuorumDiagnostic {
-  readonly type: "no majority";
+  readonly type: "no quorum";
   /** The IDs of the unreachable voters. */
   readonly ids: readonly NodeId[];
   /** The number of voters that are needed to elect a leader. */
-  readonly needed: number;
+  readonly quorum: number;
   /** The total number of voters. */
   readonly voters: number;
 }
 
 /** Reports a member that does not respond, or that has announced its shutdown. */
 export interface UnreachableDiagnostic {
-  readonly type: "silent";
+  readonly type: "unreachable";
   readonly peer: PeerName;
   /** The time of the last contact with the member. Null if the member has never responded. */
   readonly sinceMs: WallMs | null;
   /** The time between the last contact with the member and the creation of this diagnostic. */
-  readonly silentMs: number;
+  readonly unresponsiveMs: number;
   /** True if the member announced a graceful shutdown. */
   readonly stopped: boolean;
   /**
@@ -60,7 +60,7 @@ export interface UnreachableDiagnostic {
    * The number of reachable voters and of all voters. Null if another message already gives these
    * numbers.
    */
-  readonly left: Readonly<{ here: number; of: number }> | null;
+  readonly voterCounts: Readonly<{ reachable: number; total: number }> | null;
 }
 
 /** Reports a running member that has entries to store but makes no progress. */
@@ -78,7 +78,7 @@ export interface StalledDiagnostic {
 
 /** Reports a member that refuses to vote because it cannot trust its own log. */
 export interface VotingDisabledDiagnostic {
-  readonly type: "does not vote";
+  readonly type: "voting disabled";
   readonly peer: PeerName;
   /** The member's own explanation, as a clause that starts in lowercase. */
   readonly reason: string;
@@ -93,7 +93,7 @@ export interface VotingDisabledDiagnostic {
 
 /** Reports that the voters that still have their original data are too few to form a quorum. */
 export interface QuorumDataLostDiagnostic {
-  readonly type: "data gone";
+  readonly type: "quorum data lost";
   /** The IDs of the voters that are running without their original data. */
   readonly ids: readonly NodeId[];
   /** The number of voters in `ids` that must get their data back to restore the quorum. */
@@ -102,12 +102,12 @@ export interface QuorumDataLostDiagnostic {
    * The reachable member with the longest log, or null if no member is reachable. `knowsCommitted`
    * is false if that member has not learned the commit index since it restarted.
    */
-  readonly best: Readonly<{ id: NodeId; entries: number; knowsCommitted: boolean }> | null;
+  readonly longestLog: Readonly<{ id: NodeId; entries: number; knowsCommitted: boolean }> | null;
 }
 
 /** Quotes a warning from a node's status report, for a problem that only that node can detect. */
 export interface NodeWarningDiagnostic {
-  readonly type: "trouble";
+  readonly type: "node warning";
   readonly id: NodeId;
   /** The complete message, as formatted by the reporting node. */
   readonly text: string;
@@ -116,27 +116,28 @@ export interface NodeWarningDiagnostic {
 /** The function that formats the message of each availability diagnostic. */
 export const AVAILABILITY_MESSAGES: MessageTable<AvailabilityDiagnostic> = {
   // No advice, because each unreachable node is reported as a fact of its own.
-  "no majority": ({ ids, needed, voters }) => {
+  "no quorum": ({ ids, quorum: needed, voters }) => {
     const quorum = `${needed} of ${voters} voters ${needed === 1 ? "is" : "are"} needed`;
     const missing = `${formatNodes(ids)} ${ids.length === 1 ? "is" : "are"} unreachable`;
     if (voters - ids.length < needed)
       return lines(
         `this node has no leader and cannot reach a quorum (${quorum}; ${missing})`,
-        ids.length >= needed && MAY_HAVE_LEADER,
+        ids.length >= needed && PARTITION_CAVEAT,
       );
     return `there is no leader at the moment (${quorum} to elect one${ids.length === 0 ? "" : `; ${missing}`})\nEnough voters are reachable, but they have not elected a leader yet.`;
   },
 
-  silent: (fact, { hints }) =>
+  unreachable: (diagnostic, { suggestions }) =>
     lines(
-      silenceText(fact),
-      fact.left !== null && quorumText(fact.left.here, fact.left.of),
-      fact.suspended === null
-        ? restartAdvice(fact.peer, fact.stopped, hints)
-        : asSentences(`node ${fact.peer.id} is ${fact.suspended}`),
+      formatUnreachableSince(diagnostic),
+      diagnostic.voterCounts !== null &&
+        formatQuorumMargin(diagnostic.voterCounts.reachable, diagnostic.voterCounts.total),
+      diagnostic.suspended === null
+        ? restartAdvice(diagnostic.peer, diagnostic.stopped, suggestions)
+        : asSentences(`node ${diagnostic.peer.id} is ${diagnostic.suspended}`),
     ),
 
-  stalled: ({ peer, stalledMs, cause }, { hints }) => {
+  stalled: ({ peer, stalledMs, cause }, { suggestions }) => {
     const heading = `node ${peer.id} has stored no new entries for ${formatDuration(stalledMs)}`;
     if (cause === "disk")
       return lines(
@@ -145,7 +146,7 @@ export const AVAILABILITY_MESSAGES: MessageTable<AvailabilityDiagnostic> = {
       );
     const transfer = advice(
       `To have a different leader send the entries to node ${peer.id}, transfer leadership:`,
-      hints.command("transfer-leader"),
+      suggestions.command("transfer-leader"),
     );
     if (cause === "leader's log")
       return lines(`${heading}, and the leader's log is corrupt`, transfer);
@@ -156,45 +157,45 @@ export const AVAILABILITY_MESSAGES: MessageTable<AvailabilityDiagnostic> = {
     );
   },
 
-  "does not vote": ({ peer, reason, lostData, remedy }, { hints }) => {
+  "voting disabled": ({ peer, reason, lostData, remedy }, { suggestions }) => {
     const heading = `node ${peer.id} does not vote: ${reason}`;
-    if (lostData || remedy === "replace") return lines(heading, rebuildAdvice(peer, hints));
+    if (lostData || remedy === "replace") return lines(heading, rebuildAdvice(peer, suggestions));
     if (remedy === undefined) return heading;
     return lines(
       heading,
       advice(
         "It will vote again when its log is repaired, or when it has caught up with a newly elected leader. To elect a new leader:",
-        hints.command("transfer-leader"),
+        suggestions.command("transfer-leader"),
       ),
     );
   },
 
-  "data gone": ({ ids, needed, best }, { hints }) => {
+  "quorum data lost": ({ ids, needed, longestLog: best }, { suggestions }) => {
     const isOne = ids.length === 1;
     const all = `${formatNodes(ids)} ${isOne ? "is restarted with its" : "are restarted with their"}`;
-    const some = `${numberWord(needed)} of these nodes ${needed === 1 ? "is restarted with its" : "are restarted with their"}`;
+    const some = `${spellNumber(needed)} of these nodes ${needed === 1 ? "is restarted with its" : "are restarted with their"}`;
     return lines(
       `quorum is lost because ${formatNodes(ids)} ${isOne ? "is running without its" : "are running without their"} original data`,
       `The cluster can continue only if ${needed === ids.length ? all : some} original data directory.`,
       best !== null &&
         (best.knowsCommitted
-          ? recoverAdvice(best.id, `the machine of node ${best.id}`, hints)
-          : `Do not wipe node ${best.id}. It has the longest remaining log (${entriesText(best.entries)}).`),
+          ? recoverAdvice(best.id, `the machine of node ${best.id}`, suggestions)
+          : `Do not wipe node ${best.id}. It has the longest remaining log (${formatEntryCount(best.entries)}).`),
     );
   },
 
-  trouble: ({ id, text }) => `node ${id} reports: ${text}`,
+  "node warning": ({ id, text }) => `node ${id} reports: ${text}`,
 };
 
 /** Says in one line since when a member has been unreachable. */
-export function silenceText({
+export function formatUnreachableSince({
   peer: { id },
   sinceMs,
-  silentMs,
+  unresponsiveMs: silentMs,
   stopped,
-}: Pick<UnreachableDiagnostic, "peer" | "sinceMs" | "silentMs" | "stopped">): string {
+}: Pick<UnreachableDiagnostic, "peer" | "sinceMs" | "unresponsiveMs" | "stopped">): string {
   if (sinceMs === null) return `node ${id} has not responded yet`;
-  const moment = momentOf(sinceMs, sinceMs + silentMs);
+  const moment = formatPastTime(sinceMs, sinceMs + silentMs);
   return `node ${id} ${stopped ? "was shut down at" : "has not responded since"} ${moment}`;
 }
 
@@ -204,7 +205,7 @@ function asSentences(message: string): string {
   return lines(asParagraph(first), ...rest);
 }
 
-function quorumText(reachable: number, voters: number): string {
+function formatQuorumMargin(reachable: number, voters: number): string {
   const needed = majorityOf(voters);
   const count = `${reachable} of ${voters} voters ${reachable === 1 ? "is" : "are"} reachable`;
   if (reachable < needed) return `Only ${count}, but a quorum needs ${needed}.`;

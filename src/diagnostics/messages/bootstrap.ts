@@ -2,18 +2,24 @@
 
 import { formatList, formatNodes } from "../../base/lists.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
-import { foundersFlag } from "../command-suggestions.ts";
+import { initialVotersFlag } from "../command-suggestions.ts";
 import {
   advice,
-  capitalized,
-  dayOf,
-  entriesText,
+  capitalize,
+  formatDay,
+  formatEntryCount,
   lines,
   type PeerName,
-  peerText,
+  formatPeer,
 } from "../format.ts";
-import { type MessageTable, ownSite } from "../message-context.ts";
-import { recoverAdvice, regainQuorumText, siteOf, START_LOCAL, wipeAdvice } from "../remedies.ts";
+import { type MessageTable, localNodeLocation } from "../message-context.ts";
+import {
+  recoverAdvice,
+  formatRegainQuorumClause,
+  locationOf,
+  START_LOCAL_SENTENCE,
+  wipeAdvice,
+} from "../remedies.ts";
 
 /** Any of the bootstrap diagnostics that this file describes. */
 export type BootstrapDiagnostic =
@@ -25,16 +31,16 @@ export type BootstrapDiagnostic =
 
 /** Reports that the bootstrap is waiting for some of the initial members to connect. */
 export interface NotBootstrappedDiagnostic {
-  readonly type: "not founded";
+  readonly type: "not bootstrapped";
   /** The IDs of the initial members that have not connected yet. */
   readonly ids: readonly NodeId[];
 }
 
 /** Reports that the nodes were started with different lists of initial members. */
 export interface InitialMembersMismatchDiagnostic {
-  readonly type: "other founders";
+  readonly type: "initial members mismatch";
   /** The nodes, grouped by the list that they were started with. The largest group is first. */
-  readonly said: readonly FoundersSaid[];
+  readonly groups: readonly InitialVotersGroup[];
 }
 
 /**
@@ -42,7 +48,7 @@ export interface InitialMembersMismatchDiagnostic {
  * join.
  */
 export interface NotInitialMemberDiagnostic {
-  readonly type: "not a founder";
+  readonly type: "not initial member";
   readonly id: NodeId;
   readonly initialVoters: readonly NodeId[];
 }
@@ -78,7 +84,7 @@ export interface OlderClusterDiagnostic {
  * than the local node. This happens if a node is wiped during the bootstrap.
  */
 export interface BootstrapConflictDiagnostic {
-  readonly type: "two foundings";
+  readonly type: "bootstrap conflict";
   /**
    * The conflicting nodes that have not become members. They have no entries, so they can be wiped.
    */
@@ -90,34 +96,37 @@ export interface BootstrapConflictDiagnostic {
 }
 
 /** The nodes that were started with the same list of initial voters. */
-export interface FoundersSaid {
+export interface InitialVotersGroup {
   readonly initialVoters: readonly NodeId[];
   /** The IDs of the nodes that were started with this list, in ascending order. */
-  readonly by: readonly NodeId[];
+  readonly nodeIds: readonly NodeId[];
 }
 
 /** The function that formats the message of each bootstrap diagnostic. */
 export const BOOTSTRAP_MESSAGES: MessageTable<BootstrapDiagnostic> = {
-  "not founded": ({ ids }, { hints }) => {
+  "not bootstrapped": ({ ids }, { suggestions }) => {
     const start = `Start ${ids.length === 1 ? "the" : "each"} missing node on another machine or in another terminal:`;
     return lines(
       `waiting for ${formatNodes(ids)} to start`,
       "The cluster is bootstrapped when all of its initial members are running.",
-      advice(hints.local === null ? start : START_LOCAL, ...new Set(ids.map((id) => hints.up(id)))),
+      advice(
+        suggestions.localSize === null ? start : START_LOCAL_SENTENCE,
+        ...new Set(ids.map((id) => suggestions.up(id))),
+      ),
     );
   },
 
-  "other founders": ({ said }) =>
+  "initial members mismatch": ({ groups: said }) =>
     lines(
       "cannot bootstrap the cluster because the nodes disagree on its initial members",
       ...said.map(
-        ({ initialVoters: founders, by }) =>
-          `${capitalized(formatNodes(by))} ${by.length === 1 ? "uses" : "use"} ${foundersFlag(founders)}.`,
+        ({ initialVoters: founders, nodeIds: by }) =>
+          `${capitalize(formatNodes(by))} ${by.length === 1 ? "uses" : "use"} ${initialVotersFlag(founders)}.`,
       ),
       "Restart the nodes that have the wrong setting, so that all use the same one.",
     ),
 
-  "not a founder": ({ id, initialVoters: founders }, { cluster, hints }) => {
+  "not initial member": ({ id, initialVoters: founders }, { cluster, suggestions }) => {
     // The count is odd, because one more voter would not let the cluster tolerate more failures.
     const count = Math.max(3, founders.length - ((founders.length + 1) % 2));
     const first = Math.max(1, id - count + 1);
@@ -126,53 +135,53 @@ export const BOOTSTRAP_MESSAGES: MessageTable<BootstrapDiagnostic> = {
       `node ${id} is not an initial member of cluster "${cluster}" (initial members: ${founders.join(", ")})`,
       advice(
         `When the cluster has been bootstrapped, add node ${id} to it:`,
-        hints.command(`members add ${id}`),
+        suggestions.command(`members add ${id}`),
       ),
       advice(
         "To bootstrap with other initial members instead, start each of them with its own --id and the same --voters, for example:",
-        hints.up(id, ` --voters ${mine.join(",")}`),
+        suggestions.up(id, ` --voters ${mine.join(",")}`),
       ),
     );
   },
 
-  "older cluster": (fact, voice) => {
-    const { peer, createdAtMs, entries, otherMembers, lost, selfIsOlder } = fact;
-    const { cluster, hints, self } = voice;
+  "older cluster": (diagnostic, context) => {
+    const { peer, createdAtMs, entries, otherMembers, lost, selfIsOlder } = diagnostic;
+    const { cluster, suggestions, self } = context;
     const [older, empty] = selfIsOlder
-      ? [`node ${self}`, peerText(peer)]
-      : [peerText(peer), `node ${self}`];
+      ? [`node ${self}`, formatPeer(peer)]
+      : [formatPeer(peer), `node ${self}`];
     const details = [
-      ...(createdAtMs === null ? [] : [`created ${dayOf(createdAtMs)}`]),
-      ...(entries === null ? [] : [entriesText(entries)]),
+      ...(createdAtMs === null ? [] : [`created ${formatDay(createdAtMs)}`]),
+      ...(entries === null ? [] : [formatEntryCount(entries)]),
     ];
     const about = details.length === 0 ? "" : ` (${details.join(", ")})`;
-    const holder = selfIsOlder ? ownSite(voice) : siteOf(peer);
+    const holder = selfIsOlder ? localNodeLocation(context) : locationOf(peer);
     const emptyId = selfIsOlder ? peer.id : self;
-    const keep = `To keep the older cluster, ${regainQuorumText([...lost, ...otherMembers])}.`;
+    const keep = `To keep the older cluster, ${formatRegainQuorumClause([...lost, ...otherMembers])}.`;
     return lines(
       `${older} belongs to an older cluster "${cluster}"${about}, but ${empty} has an empty data directory`,
       "The older cluster has no quorum, and its data prevents the bootstrap of a new one.",
       lost.length > 0
-        ? lines(keep, recoverAdvice(holder.node, holder.machine, hints))
+        ? lines(keep, recoverAdvice(holder.node, holder.machine, suggestions))
         : advice(
-            `To keep the older cluster, ${regainQuorumText(otherMembers)}. Then add the empty node ${emptyId} in place of the old node ${emptyId}:`,
-            hints.command(`members replace ${emptyId}`),
+            `To keep the older cluster, ${formatRegainQuorumClause(otherMembers)}. Then add the empty node ${emptyId} in place of the old node ${emptyId}:`,
+            suggestions.command(`members replace ${emptyId}`),
           ),
       // This may be the last copy of the log, so the advice that deletes it comes last.
-      wipeAdvice("To discard the older cluster and its entries instead", holder, hints),
+      wipeAdvice("To discard the older cluster and its entries instead", holder, suggestions),
     );
   },
 
-  "two foundings": ({ peers, members, selfIsMember }, voice) => {
-    const others = formatList([...members, ...peers].map((peer) => peerText(peer)));
-    const sites = [...(selfIsMember ? [] : [ownSite(voice)]), ...peers.map(siteOf)];
+  "bootstrap conflict": ({ peers, members, selfIsMember }, context) => {
+    const others = formatList([...members, ...peers].map((peer) => formatPeer(peer)));
+    const sites = [...(selfIsMember ? [] : [localNodeLocation(context)]), ...peers.map(locationOf)];
     return lines(
-      `there are two conflicting attempts to bootstrap cluster "${voice.cluster}"`,
-      `${capitalized(others)} accepted a different initial configuration than node ${voice.self}. This happens if a node is wiped during the bootstrap, or if two nodes have the same ID.`,
+      `there are two conflicting attempts to bootstrap cluster "${context.cluster}"`,
+      `${capitalize(others)} accepted a different initial configuration than node ${context.self}. This happens if a node is wiped during the bootstrap, or if two nodes have the same ID.`,
       selfIsMember || members.length > 0
         ? "The nodes named below have not become members and have no entries, so it is safe to wipe them."
-        : `Neither attempt has completed. Node ${voice.self} has no entries, so it is safe to wipe it. Wipe another node only if its own output also says that it is safe.`,
-      ...sites.map((site) => wipeAdvice("To retry the bootstrap", site, voice.hints)),
+        : `Neither attempt has completed. Node ${context.self} has no entries, so it is safe to wipe it. Wipe another node only if its own output also says that it is safe.`,
+      ...sites.map((site) => wipeAdvice("To retry the bootstrap", site, context.suggestions)),
     );
   },
 };

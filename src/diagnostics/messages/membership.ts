@@ -7,12 +7,12 @@ import type { NodeId, WallMs } from "../../base/types.ts";
 import { formatHourAndMinute } from "../../os/clock.ts";
 import {
   advice,
-  capitalized,
-  countText,
+  capitalize,
+  formatCount,
   lines,
   onHost,
   type PeerName,
-  peerText,
+  formatPeer,
 } from "../format.ts";
 import type { MessageTable } from "../message-context.ts";
 import { CTRL_C, recoverAdvice } from "../remedies.ts";
@@ -35,12 +35,12 @@ export interface JoiningDiagnostic {
   /** The number of committed entries that the joining member has stored. */
   readonly entries: number;
   /** The number of committed entries in the leader's log. */
-  readonly of: number;
+  readonly totalEntries: number;
   /**
    * The IDs of the unresponsive nodes that delay the promotion. These are either voters or the
    * joining member itself.
    */
-  readonly missing: readonly NodeId[];
+  readonly waitingFor: readonly NodeId[];
 }
 
 /**
@@ -48,16 +48,16 @@ export interface JoiningDiagnostic {
  * voters than its predecessor had.
  */
 export interface TooFewVotersDiagnostic {
-  readonly type: "fewer voters";
+  readonly type: "too few voters";
   /** The current number of voters. */
   readonly voters: number;
   /** The number of voters that the predecessor cluster had. */
-  readonly meant: number;
+  readonly intendedVoters: number;
 }
 
 /** Reports a second process that uses the node ID of a running member. */
 export interface DuplicateIdDiagnostic {
-  readonly type: "second node";
+  readonly type: "duplicate id";
   /** The second process. */
   readonly peer: PeerName;
 }
@@ -74,12 +74,12 @@ export interface IdInUseDiagnostic {
   /**
    * True if the cluster has been bootstrapped, so that a node with `freeId` must be added to it.
    */
-  readonly founded: boolean;
+  readonly isBootstrapped: boolean;
 }
 
 /** Reports a running node that has not been added to the cluster, or that has been removed. */
 export interface NonMemberDiagnostic {
-  readonly type: "outside";
+  readonly type: "non-member";
   readonly id: NodeId;
   /** The IDs of the cluster's current members. */
   readonly members: readonly NodeId[];
@@ -95,7 +95,7 @@ export interface NonMemberDiagnostic {
  * for its ID.
  */
 export interface DataMismatchDiagnostic {
-  readonly type: "fenced";
+  readonly type: "data mismatch";
   readonly id: NodeId;
   /** The time at which the cluster was bootstrapped. Null if it is not known. */
   readonly createdAtMs: WallMs | null;
@@ -105,7 +105,7 @@ export interface DataMismatchDiagnostic {
  * Reports a node that may not vote because its data directory is a copy of a member's directory.
  */
 export interface DataCopiedDiagnostic {
-  readonly type: "copied";
+  readonly type: "data copied";
   readonly id: NodeId;
   /**
    * The IDs of the voters that are running without their original data, including this node. The
@@ -116,7 +116,7 @@ export interface DataCopiedDiagnostic {
 
 /** The function that formats the message of each membership diagnostic. */
 export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
-  joining: ({ id, entries, of, missing }) => {
+  joining: ({ id, entries, totalEntries: of, waitingFor: missing }) => {
     const percent = Math.floor((100 * entries) / Math.max(1, of));
     const heading = `node ${id} is joining the cluster and has copied ${percent}% of the log`;
     if (missing.length === 0)
@@ -132,35 +132,42 @@ export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
     );
   },
 
-  "fewer voters": ({ voters, meant }, { hints }) =>
+  "too few voters": ({ voters, intendedVoters: meant }, { suggestions }) =>
     lines(
-      `this cluster has only ${countText(voters, "voter")}, but it was recovered or restored from a cluster that had ${meant}`,
+      `this cluster has only ${formatCount(voters, "voter")}, but it was recovered or restored from a cluster that had ${meant}`,
       advice(
         "It cannot tolerate the failure of any voter. Start more nodes, then add each one by its node ID:",
-        hints.command("members add ID"),
+        suggestions.command("members add ID"),
       ),
     ),
 
-  "second node": ({ peer }) =>
+  "duplicate id": ({ peer }) =>
     lines(
       `a second node with ID ${peer.id} was started ${onHost(peer)}`,
       "Each node needs its own ID. Stop the second node if it is still running, or start it with a different --id.",
     ),
 
-  "id in use": ({ peer, sinceMs, freeId, founded }, { cluster, hints }) =>
+  "id in use": ({ peer, sinceMs, freeId, isBootstrapped: founded }, { cluster, suggestions }) =>
     lines(
       `node ${peer.id} of cluster "${cluster}" is already running`,
-      `${capitalized(peerText(peer, true))} was started at ${formatHourAndMinute(sinceMs)}, and each node needs its own ID.`,
-      advice(`To join cluster "${cluster}", start this node with an unused ID:`, hints.up(freeId)),
-      founded && advice("Then add it to the cluster:", hints.command(`members add ${freeId}`)),
+      `${capitalize(formatPeer(peer, true))} was started at ${formatHourAndMinute(sinceMs)}, and each node needs its own ID.`,
+      advice(
+        `To join cluster "${cluster}", start this node with an unused ID:`,
+        suggestions.up(freeId),
+      ),
+      founded &&
+        advice("Then add it to the cluster:", suggestions.command(`members add ${freeId}`)),
       advice(
         "To run a separate cluster, choose another name and use it on all of your machines:",
-        hints.upInCluster(peer.id, "NAME"),
+        suggestions.upInCluster(peer.id, "NAME"),
       ),
     ),
 
-  outside: ({ id, members, wasRemoved }, { self, cluster, hints, ending }) => {
-    const stop = (id === self ? ending : null) ?? hints.command(`stop ${id}`);
+  "non-member": (
+    { id, members, wasRemoved },
+    { self, cluster, suggestions, stopMethod: ending },
+  ) => {
+    const stop = (id === self ? ending : null) ?? suggestions.command(`stop ${id}`);
     if (wasRemoved === true)
       return lines(
         `node ${id} was removed from cluster "${cluster}", but it is still running`,
@@ -170,7 +177,7 @@ export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
       `node ${id} is not a member of cluster "${cluster}" (member IDs: ${members.join(", ")})`,
       advice(
         "It is running and waiting to be added. To add it, run this on the machine of any member:",
-        hints.command(`members add ${id}`),
+        suggestions.command(`members add ${id}`),
       ),
       stop === CTRL_C
         ? "If it should not join, stop it with Ctrl-C."
@@ -178,21 +185,24 @@ export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
     );
   },
 
-  fenced: ({ id, createdAtMs }, { cluster, hints, self }) =>
-    lines(formatMemberExists(id, cluster, createdAtMs, id === self), memberExistsAdvice(id, hints)),
+  "data mismatch": ({ id, createdAtMs }, { cluster, suggestions, self }) =>
+    lines(
+      formatMemberExists(id, cluster, createdAtMs, id === self),
+      memberExistsAdvice(id, suggestions),
+    ),
 
-  copied: ({ id, lost }, { hints }) =>
+  "data copied": ({ id, lost }, { suggestions }) =>
     lines(
       `node ${id} cannot vote because its data directory is a copy`,
       `The directory was moved, restored or cloned. If another process still uses the original directory, node ${id} could vote twice in one term. The node will keep running without a vote.`,
       lost.length === 0
         ? advice(
             `If the original directory is no longer in use, register the copy as node ${id} by running this on the machine of any other member:`,
-            hints.command(`members replace ${id}`),
+            suggestions.command(`members replace ${id}`),
           )
         : lines(
             `The cluster cannot register the copy as node ${id}, because it has no quorum without the original data of ${formatNodes(lost)}.`,
-            recoverAdvice(id, `the machine of node ${id}`, hints),
+            recoverAdvice(id, `the machine of node ${id}`, suggestions),
           ),
     ),
 };

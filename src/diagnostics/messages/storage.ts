@@ -4,17 +4,17 @@ import type { RetentionPolicy, LogIndex, NodeId } from "../../base/types.ts";
 import { DAY_MS, formatDuration, HOUR_MS } from "../durations.ts";
 import {
   advice,
-  countText,
-  entriesText,
+  formatCount,
+  formatEntryCount,
   lines,
   onHost,
   type PeerName,
-  sizeText,
+  formatSize,
 } from "../format.ts";
 import type { MessageTable } from "../message-context.ts";
-import { rebuildAdvice, retentionAdvice, withoutDamageText } from "../remedies.ts";
+import { rebuildAdvice, retentionAdvice, trimCorruptionAdvice } from "../remedies.ts";
 import {
-  type DiskFullFact,
+  type DiskFullDiagnostic,
   formatDiskFull,
   formatTrimmedRead,
   trimmedReadAdvice,
@@ -26,7 +26,7 @@ export type StorageDiagnostic =
   | RetentionDelayedDiagnostic
   | CorruptEntriesDiagnostic
   | TrimmedDiagnostic
-  | DiskFullFact
+  | DiskFullDiagnostic
   | DiskFillingDiagnostic
   | CorruptLogDiagnostic
   | CorruptHeaderDiagnostic
@@ -36,7 +36,7 @@ export type StorageDiagnostic =
  * Reports that trimming by age is paused because the members' clocks differ by more than an hour.
  */
 export interface ClockSkewDiagnostic {
-  readonly type: "clocks apart";
+  readonly type: "clock skew";
 }
 
 /**
@@ -49,36 +49,36 @@ export interface RetentionDelayedDiagnostic {
 
 /** Reports the corrupt or unreadable entries that the local node has found since it started. */
 export interface CorruptEntriesDiagnostic {
-  readonly type: "rot";
+  readonly type: "corrupt entries";
   /** The number of corrupt entries that have been repaired. */
   readonly repaired: number;
   /** The number of entries that are still corrupt. */
-  readonly left: number;
+  readonly remaining: number;
   /**
    * The first index after the corruption, for the advice to trim the log. Null unless the local
    * node is the leader and the only voter.
    */
-  readonly keepFrom: LogIndex | null;
+  readonly intactFrom: LogIndex | null;
 }
 
 /** Reports an attempt to read an entry that has been trimmed. */
 export interface TrimmedDiagnostic {
-  readonly type: "let go";
-  readonly from: LogIndex;
+  readonly type: "trimmed";
+  readonly requestedIndex: LogIndex;
   /** The index of the oldest entry that is still in the log. */
-  readonly first: LogIndex;
+  readonly firstIndex: LogIndex;
 }
 
 /** Reports a disk that will soon be full if the log keeps growing at its current rate. */
 export interface DiskFillingDiagnostic {
-  readonly type: "disk fills";
+  readonly type: "disk filling";
   readonly peer: PeerName;
   /** The size of the log on disk. */
   readonly logBytes: number;
   /** The estimated time until the disk is full. */
-  readonly leftMs: number;
+  readonly fullInMs: number;
   /** A size limit for the log that would free enough space. Null if trimming would not help. */
-  readonly keepBytes: number | null;
+  readonly suggestedLimitBytes: number | null;
 }
 
 /** Reports a member whose log has corruption that has not been repaired yet. */
@@ -111,13 +111,13 @@ export interface HeadersRepairedDiagnostic {
 
 /** The function that formats the message of each storage diagnostic. */
 export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
-  "clocks apart": () =>
+  "clock skew": () =>
     lines(
       "old entries are not being trimmed because the members' clocks differ by more than an hour",
       "The age limit of the retention policy depends on these clocks. Set the correct time on every machine.",
     ),
 
-  "retention delayed": ({ policy: { bytes, ageMs } }, { hints }) => {
+  "retention delayed": ({ policy: { bytes, ageMs } }, { suggestions }) => {
     const size = bytes === null ? "" : `${bytes / 1e6}MB `;
     const age = ageMs ?? 0;
     const limit =
@@ -127,38 +127,46 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
       "The leader has recently restarted, or a clock has jumped. A wrong clock could make entries expire too early, so the leader waits before it deletes them. No action is needed.",
       advice(
         "Setting the current retention policy again ends the wait. If the clocks are correct and you want to permanently delete the expired entries now, run:",
-        hints.command(`retention ${size}${limit}`),
+        suggestions.command(`retention ${size}${limit}`),
       ),
     );
   },
 
-  rot: ({ repaired, left, keepFrom }, { hints, machine }) => {
-    if (left === 0)
+  "corrupt entries": ({ repaired, remaining, intactFrom: keepFrom }, { suggestions, machine }) => {
+    if (remaining === 0)
       return lines(
-        `repaired ${countText(repaired, "corrupt entry", "corrupt entries")} with intact copies from other members`,
+        `repaired ${formatCount(repaired, "corrupt entry", "corrupt entries")} with intact copies from other members`,
         `The disk of ${machine} may be failing.`,
       );
     return lines(
-      `${entriesText(left)} on the disk of ${machine} ${left === 1 ? "is" : "are"} corrupt and cannot be read`,
+      `${formatEntryCount(remaining)} on the disk of ${machine} ${remaining === 1 ? "is" : "are"} corrupt and cannot be read`,
       "The node repairs its log as soon as it can reach a member that has an intact copy.",
-      keepFrom !== null && `If no member has an intact copy, ${withoutDamageText(keepFrom, hints)}`,
+      keepFrom !== null &&
+        `If no member has an intact copy, ${trimCorruptionAdvice(keepFrom, suggestions)}`,
     );
   },
 
-  "let go": ({ from, first }, { hints }) =>
-    lines(formatTrimmedRead(from, first), trimmedReadAdvice(first, hints)),
+  trimmed: ({ requestedIndex: from, firstIndex: first }, { suggestions }) =>
+    lines(formatTrimmedRead(from, first), trimmedReadAdvice(first, suggestions)),
 
-  "disk full": (fact, { hints }) =>
-    lines(formatDiskFull(fact), fact.keepBytes !== null && retentionAdvice(fact.keepBytes, hints)),
-
-  "disk fills": ({ peer, logBytes, leftMs, keepBytes }, { hints }) =>
+  "disk full": (diagnostic, { suggestions }) =>
     lines(
-      `the disk of node ${peer.id} will be full in about ${formatDuration(leftMs)} if the log keeps growing at its current rate`,
-      `The log uses ${sizeText(logBytes)}. Free some disk space ${onHost(peer)}.`,
-      keepBytes !== null && retentionAdvice(keepBytes, hints),
+      formatDiskFull(diagnostic),
+      diagnostic.suggestedLimitBytes !== null &&
+        retentionAdvice(diagnostic.suggestedLimitBytes, suggestions),
     ),
 
-  "corrupt log": ({ id, intactFrom, hasLeader }, { hints }) => {
+  "disk filling": (
+    { peer, logBytes, fullInMs: leftMs, suggestedLimitBytes: keepBytes },
+    { suggestions },
+  ) =>
+    lines(
+      `the disk of node ${peer.id} will be full in about ${formatDuration(leftMs)} if the log keeps growing at its current rate`,
+      `The log uses ${formatSize(logBytes)}. Free some disk space ${onHost(peer)}.`,
+      keepBytes !== null && retentionAdvice(keepBytes, suggestions),
+    ),
+
+  "corrupt log": ({ id, intactFrom, hasLeader }, { suggestions }) => {
     const heading = lines(
       `the log of node ${id} is corrupt`,
       "The node repairs its log as soon as it can reach a member that has an intact copy.",
@@ -167,36 +175,36 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
     if (hasLeader)
       return lines(
         heading,
-        `If no member has an intact copy, ${withoutDamageText(intactFrom, hints)}`,
+        `If no member has an intact copy, ${trimCorruptionAdvice(intactFrom, suggestions)}`,
       );
     return lines(
       heading,
       advice(
         "If no member has an intact copy, stop the node and restore a backup. For instructions:",
-        `${hints.executable} restore --help`,
+        `${suggestions.executable} restore --help`,
       ),
       advice(
         "To read the intact entries, run the following, where DIR is the node's data directory. Add --from INDEX to read the entries after the corruption:",
-        hints.command("log --offline DIR"),
+        suggestions.command("log --offline DIR"),
       ),
     );
   },
 
-  "corrupt header": ({ peer, isReplaceable }, { hints }) =>
+  "corrupt header": ({ peer, isReplaceable }, { suggestions }) =>
     lines(
       `node ${peer.id} has a log file with a corrupt header that it cannot repair`,
       "The node may be unable to start again after it stops.",
       isReplaceable
-        ? rebuildAdvice(peer, hints)
+        ? rebuildAdvice(peer, suggestions)
         : advice(
             "Keep it running until the other voters are healthy, and back up the log now:",
-            hints.command("backup DIR"),
+            suggestions.command("backup DIR"),
           ),
     ),
 
   "headers repaired": ({ count }, { machine }) =>
     lines(
-      `repaired ${countText(count, "corrupt log file header")}`,
+      `repaired ${formatCount(count, "corrupt log file header")}`,
       `The disk of ${machine} may be failing.`,
     ),
 };

@@ -6,15 +6,15 @@
 import type { ClusterId, LogIndex, NodeId } from "../../base/types.ts";
 import {
   advice,
-  entriesText,
+  formatEntryCount,
   lines,
   onHost,
   type PeerName,
   shellQuote,
   shortId,
 } from "../format.ts";
-import { type MessageTable, ownSite } from "../message-context.ts";
-import { stopCommands, stopText } from "../remedies.ts";
+import { type MessageTable, localNodeLocation } from "../message-context.ts";
+import { stopCommands, formatStopClause } from "../remedies.ts";
 import { formatTwoClusters, twoClustersAdvice } from "../request-failures.ts";
 
 /** Any of the successor diagnostics that this file describes. */
@@ -29,12 +29,12 @@ export type SuccessorDiagnostic =
  * replaced.
  */
 export interface SupersededDiagnostic {
-  readonly type: "left behind";
+  readonly type: "superseded";
   readonly id: NodeId;
   /** The ID of the replaced cluster, to which the local node belongs. */
-  readonly own: ClusterId;
+  readonly clusterId: ClusterId;
   /** The ID of the recovered or restored cluster. */
-  readonly child: ClusterId;
+  readonly successor: ClusterId;
   /**
    * The number of entries at the end of the local log that the successor does not have. Null if the
    * last index that the two logs have in common is not known.
@@ -44,7 +44,7 @@ export interface SupersededDiagnostic {
    * The index of the first local entry that the successor does not have. Meaningless if `entries`
    * is null.
    */
-  readonly from: LogIndex;
+  readonly firstUniqueIndex: LogIndex;
   /** The path of the local node's data directory. */
   readonly dataDir: string;
 }
@@ -79,27 +79,30 @@ export interface TwoClustersDiagnostic {
 
 /** The function that formats the message of each successor diagnostic. */
 export const SUCCESSOR_MESSAGES: MessageTable<SuccessorDiagnostic> = {
-  "left behind": ({ id, own, child, entries, from, dataDir }, voice) => {
-    const { hints } = voice;
+  superseded: (
+    { id, clusterId: own, successor: child, entries, firstUniqueIndex: from, dataDir },
+    context,
+  ) => {
+    const { suggestions } = context;
     const [old, successor] = [shortId(own), shortId(child)];
     const unique =
       entries === null
         ? `Its last entries may be missing from cluster ${successor}.`
         : entries === 0
           ? `It has no newer entries than cluster ${successor}, but it may have the only intact copy of older entries.`
-          : `It has ${entriesText(entries)} that cluster ${successor} does not have.`;
-    const log = `${hints.executable} log --offline ${shellQuote(dataDir)}`;
-    const site = { ...ownSite(voice), node: id };
+          : `It has ${formatEntryCount(entries)} that cluster ${successor} does not have.`;
+    const log = `${suggestions.executable} log --offline ${shellQuote(dataDir)}`;
+    const site = { ...localNodeLocation(context), node: id };
     return lines(
       `node ${id} belongs to cluster ${old}, which was replaced by the recovered or restored cluster ${successor}`,
       `The node will keep running, but it does not vote. ${unique}`,
       advice(
         `If cluster ${successor} has been deleted, do not wipe node ${id}. Put cluster ${old} back into service:`,
-        hints.command("resume"),
+        suggestions.command("resume"),
       ),
       // Only the ends of the logs are compared. The successor may have lost or trimmed any entry.
       advice(
-        `Otherwise, ${stopText(site)} and save its log. Run the following on ${site.machine}:`,
+        `Otherwise, ${formatStopClause(site)} and save its log. Run the following on ${site.machine}:`,
         ...stopCommands(site),
         `${log} --json > ${old}-${id}.jsonl`,
       ),
@@ -111,39 +114,39 @@ export const SUCCESSOR_MESSAGES: MessageTable<SuccessorDiagnostic> = {
       // Only a node without data can learn whether the successor has a member with this ID.
       advice(
         `To move node ${id} to cluster ${successor}, delete its data, including its log, and start it again. The node then prints the command that adds it as a member:`,
-        hints.wipe(id),
-        hints.up(id),
+        suggestions.wipe(id),
+        suggestions.up(id),
       ),
     );
   },
 
-  "successor missing": ({ successor }, { hints }) =>
+  "successor missing": ({ successor }, { suggestions }) =>
     lines(
       `the nodes do not vote because this cluster was replaced by cluster ${shortId(successor)}`,
       `Cluster ${shortId(successor)} was recovered or restored from this cluster's log, but none of its nodes is reachable. If you still use it, start its nodes.`,
       advice(
         `If cluster ${shortId(successor)} has been deleted, do not wipe any node. Put this cluster back into service:`,
-        hints.command("resume"),
+        suggestions.command("resume"),
       ),
     ),
 
-  "moved to successor": ({ peer, successor }, { hints }) =>
+  "moved to successor": ({ peer, successor }, { suggestions }) =>
     lines(
       `node ${peer.id} ${onHost(peer, false)} now belongs to cluster ${shortId(successor)}, which was recovered or restored from this cluster`,
       `Do not start node ${peer.id} with the data of cluster ${shortId(successor)}. Both clusters have the same name, and clients refuse to work while both are running.`,
       `If the data that node ${peer.id} had in this cluster still exists, start the node with that data.`,
       advice(
         `Otherwise, delete the node's data, including the log of cluster ${shortId(successor)}, and start it again. The wipe command shows the data directory and asks for confirmation. To save the entries first, answer no and run 'raft log --offline' on that directory. Run the following ${onHost(peer, false)}:`,
-        hints.wipe(peer),
-        hints.up(peer),
+        suggestions.wipe(peer),
+        suggestions.up(peer),
       ),
       advice(
         `Then add the wiped node in place of the old node ${peer.id} by running this on the machine of any other member:`,
-        hints.command(`members replace ${peer.id}`),
+        suggestions.command(`members replace ${peer.id}`),
       ),
     ),
 
   // Both clusters have entries, so the message does not suggest wiping either.
-  "two clusters": (fact, { cluster, hints }) =>
-    lines(formatTwoClusters(fact, cluster), twoClustersAdvice(hints)),
+  "two clusters": (diagnostic, { cluster, suggestions }) =>
+    lines(formatTwoClusters(diagnostic, cluster), twoClustersAdvice(suggestions)),
 };

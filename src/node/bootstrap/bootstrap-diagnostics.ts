@@ -4,8 +4,8 @@
  */
 
 import type { ClusterId, BootstrapRecord, NodeId } from "../../base/types.ts";
-import type { Fact } from "../../diagnostics/diagnostics.ts";
-import { foundersSaid, networkFacts } from "../../diagnostics/discovery-problems.ts";
+import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
+import { groupByInitialVoters, diagnoseDiscovery } from "../../diagnostics/discovery-problems.ts";
 import type { PeerName } from "../../diagnostics/format.ts";
 import type { DiscoveredNode } from "../../discovery/discovered-nodes.ts";
 import type { DiscoveryReport } from "../../discovery/discovery.ts";
@@ -47,7 +47,7 @@ export function nameOf({ id, userHost, addresses, dataDir }: NodeHello): PeerNam
 export function diagnosePeers(
   state: BootstrapState,
   cluster: ObservedCluster | null = null,
-): readonly Fact[] {
+): readonly Diagnostic[] {
   const { phase } = state;
   const hellos = state.hellos;
   if (phase === "member" || phase === "copy") return diagnoseAsMember(state, hellos, cluster);
@@ -74,18 +74,19 @@ export interface BootstrapContext {
 export function diagnoseBootstrap(
   state: BootstrapState,
   { discovery, key, localHost, cluster, unconnected }: BootstrapContext,
-): readonly Fact[] {
+): readonly Diagnostic[] {
   const { phase, waitingFor, hellos, effectiveVoters } = state;
-  const network = networkFacts(discovery, key);
+  const network = diagnoseDiscovery(discovery, key);
   // Any node with a different key may be the cause if this node is not a member yet, or if it is a
   // member that reaches no peer. Otherwise, only the unconnected nodes of its own cluster matter.
   const isIsolated = phase !== "member" || (hellos.length === 0 && effectiveVoters.length > 1);
   const relevant = isIsolated
     ? network
-    : networkFacts({ ...discovery, discovered: unconnected }, key);
+    : diagnoseDiscovery({ ...discovery, discovered: unconnected }, key);
   const mismatches = relevant.filter(isKeyOrVersionMismatch);
   const fromPeers = diagnosePeers(state, cluster).filter((diagnostic) => {
-    if (diagnostic.type === "not a founder" && isClusterDiscovered(discovery, key)) return false;
+    if (diagnostic.type === "not initial member" && isClusterDiscovered(discovery, key))
+      return false;
     return mismatches.length === 0 || !SUGGESTS_NEW_CLUSTER.has(diagnostic.type);
   });
   if (phase === "member" || waitingFor.length === 0) return [...mismatches, ...fromPeers];
@@ -96,7 +97,7 @@ export function diagnoseBootstrap(
   ];
   // Do not suggest a firewall problem if there is no network, which the node has already reported.
   if (diagnostics.length > 0 || localHost === null) return diagnostics;
-  return [{ type: "unheard", ids: waitingFor, ownHost: localHost }];
+  return [{ type: "undiscovered", ids: waitingFor, localHost }];
 }
 
 /**
@@ -106,13 +107,13 @@ export function diagnoseBootstrap(
 export function diagnoseTimings(
   hellos: Iterable<NodeHello>,
   timings: RaftTimings,
-): readonly Fact[] {
-  const local = formatTimings(timings);
+): readonly Diagnostic[] {
+  const localFlags = formatTimings(timings);
   return [...hellos].flatMap((hello) => {
-    const theirs = formatTimings(hello.timings);
-    return theirs === local
+    const peerFlags = formatTimings(hello.timings);
+    return peerFlags === localFlags
       ? []
-      : { type: "other timings", peer: nameOf(hello), theirs, ours: local };
+      : { type: "timing mismatch", peer: nameOf(hello), peerFlags, localFlags };
   });
 }
 
@@ -120,21 +121,21 @@ export function diagnoseTimings(
  * The diagnostics that advise creating a new cluster. That advice would be harmful if the real
  * cause is a key or version mismatch.
  */
-const SUGGESTS_NEW_CLUSTER: ReadonlySet<Fact["type"]> = new Set([
-  "not a founder",
+const SUGGESTS_NEW_CLUSTER: ReadonlySet<Diagnostic["type"]> = new Set([
+  "not initial member",
   "older cluster",
   "two clusters",
-  "two foundings",
+  "bootstrap conflict",
 ]);
 
 /**
  * Reports whether a diagnostic shows a version or key mismatch that affects this node. If this node
  * has a key, it ignores a cluster of the same name that has none.
  */
-function isKeyOrVersionMismatch(diagnostic: Fact): boolean {
+function isKeyOrVersionMismatch(diagnostic: Diagnostic): boolean {
   return (
-    diagnostic.type === "other version" ||
-    (diagnostic.type === "other key" && diagnostic.keyed !== "ours")
+    diagnostic.type === "version mismatch" ||
+    (diagnostic.type === "key mismatch" && diagnostic.cause !== "no remote key")
   );
 }
 
@@ -157,15 +158,17 @@ function diagnoseOtherClusters(
   waitingFor: readonly NodeId[],
   { discovered }: DiscoveryReport,
   key: ClusterKey,
-): readonly Fact[] {
+): readonly Diagnostic[] {
   const byCluster = new Map(
     discovered.flatMap(({ beacon: { id, cluster, userHost, auth }, address: { host } }) => {
       if (cluster === key.cluster || !waitingFor.includes(id)) return [];
-      const missingKey = auth === key.auth ? null : auth === "key" ? "ours" : "theirs";
+      const missingKey = auth === key.auth ? null : auth === "key" ? "local" : "remote";
       return [[cluster, { id, host, cluster, userHost, missingKey }] as const];
     }),
   );
-  return byCluster.size === 0 ? [] : [{ type: "other clusters", heard: [...byCluster.values()] }];
+  return byCluster.size === 0
+    ? []
+    : [{ type: "cluster name mismatch", discovered: [...byCluster.values()] }];
 }
 
 /**
@@ -174,21 +177,24 @@ function diagnoseOtherClusters(
 function diagnoseInitialVoters(
   state: BootstrapState,
   hellos: readonly NodeHello[],
-): readonly Fact[] {
-  const diagnostics: Fact[] = [];
+): readonly Diagnostic[] {
+  const diagnostics: Diagnostic[] = [];
   const others = state.initialVoters.filter((id) => id !== state.id);
   const fresh = hellos.filter(
     (hello) => hello.bootstrapRecord === null && others.includes(hello.id),
   );
   const proposals = fresh.map(({ id, initialVoters }) => ({ id, initialVoters }));
-  const said = foundersSaid([{ id: state.id, initialVoters: state.initialVoters }, ...proposals]);
-  if (said.length > 1) diagnostics.push({ type: "other founders", said });
+  const said = groupByInitialVoters([
+    { id: state.id, initialVoters: state.initialVoters },
+    ...proposals,
+  ]);
+  if (said.length > 1) diagnostics.push({ type: "initial members mismatch", groups: said });
   for (const peer of fresh) {
     if (!isSameIds(peer.initialVoters, state.initialVoters)) continue;
     for (const id of others) {
       const isConnectedToPeer = peer.connectedMembers.some((other) => other.id === id);
       if (isConnectedToPeer && state.hellosFrom(id).length === 0)
-        diagnostics.push({ type: "not between them", hears: peer.id, unheard: id });
+        diagnostics.push({ type: "peer blocked", reachableFrom: peer.id, blockedId: id });
     }
   }
   return diagnostics;
@@ -199,7 +205,7 @@ function diagnoseForeignRecords(
   state: BootstrapState,
   hellos: readonly NodeHello[],
   cluster: ObservedCluster | null,
-): readonly Fact[] {
+): readonly Diagnostic[] {
   const { id, phase } = state;
   const foreign = hellos.filter((hello) => isForeign(state, hello));
   const members = foreign.filter(hasLog);
@@ -211,7 +217,7 @@ function diagnoseForeignRecords(
   );
   if (phase === "accepted")
     return foreign.length === 0 ? [] : [conflictDiagnostic(accepted, members, false)];
-  const diagnostics: Fact[] = [];
+  const diagnostics: Diagnostic[] = [];
   if (conflicting.length > 0 && members.length === 0)
     diagnostics.push(conflictDiagnostic(conflicting, [], false));
   const [first] = members;
@@ -238,12 +244,12 @@ function diagnoseForeignRecords(
         selfIsOlder: false,
         ...quorumLoss,
       });
-    } else if (ids.includes(state.id)) diagnostics.push({ type: "fenced", id, createdAtMs });
-    else diagnostics.push({ type: "outside", id, members: ids });
+    } else if (ids.includes(state.id)) diagnostics.push({ type: "data mismatch", id, createdAtMs });
+    else diagnostics.push({ type: "non-member", id, members: ids });
   } else if (phase === "non-member") {
     const initialVoters =
       accepted[0]?.bootstrapRecord?.initialMembers.map(({ id }) => id) ?? state.initialVoters;
-    diagnostics.push({ type: "not a founder", id, initialVoters });
+    diagnostics.push({ type: "not initial member", id, initialVoters });
   }
   return diagnostics;
 }
@@ -292,7 +298,7 @@ function diagnoseAsMember(
   state: BootstrapState,
   hellos: readonly NodeHello[],
   cluster: ObservedCluster | null,
-): Fact[] {
+): Diagnostic[] {
   const { record } = state;
   if (record === null) return [];
   // Skip peers that are waiting for a successor cluster, because they report the conflict
@@ -304,7 +310,7 @@ function diagnoseAsMember(
       awaitedSuccessorOf(successors) === undefined,
   );
   const { id, isMember } = state;
-  const diagnostics: Fact[] = [];
+  const diagnostics: Diagnostic[] = [];
   const members = conflicting.filter(hasLog);
   const peers = conflicting.filter((hello) => !hasLog(hello));
   const [other] = members;
@@ -324,7 +330,7 @@ function diagnoseAsMember(
     const originals = withData.map((hello) => hello.id);
     const quorumLoss = analyzeQuorumLoss(ids, originals, [id, ...hellos.map((hello) => hello.id)]);
     if (all.some((entry) => entry.id === id))
-      diagnostics.push({ type: "copied", id, lost: quorumLoss?.lost ?? [] });
+      diagnostics.push({ type: "data copied", id, lost: quorumLoss?.lost ?? [] });
     return diagnostics;
   }
   const present = [id, ...withData.map((hello) => hello.id)];
@@ -348,9 +354,9 @@ function conflictDiagnostic(
   peers: readonly NodeHello[],
   members: readonly NodeHello[],
   selfIsMember: boolean,
-): Fact {
+): Diagnostic {
   const [peerNames, memberNames] = [peers.map(nameOf), members.map(nameOf)];
-  return { type: "two foundings", peers: peerNames, members: memberNames, selfIsMember };
+  return { type: "bootstrap conflict", peers: peerNames, members: memberNames, selfIsMember };
 }
 
 /**

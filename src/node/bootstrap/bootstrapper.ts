@@ -14,7 +14,7 @@ import type {
   WallMs,
   NodeIdentity,
 } from "../../base/types.ts";
-import type { Fact } from "../../diagnostics/diagnostics.ts";
+import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import type { Beacon } from "../../discovery/beacon.ts";
 import type { DiscoveredNode } from "../../discovery/discovered-nodes.ts";
 import type { DiscoveryReport } from "../../discovery/discovery.ts";
@@ -186,7 +186,7 @@ export class Bootstrapper {
    * A node that is added again learns this from its log, so a newer local configuration takes
    * precedence.
    */
-  get #removalDiagnostic(): Fact | null {
+  get #removalDiagnostic(): Diagnostic | null {
     const { self, directory } = this.#deps;
     const local = this.#deps.core()?.configuration;
     const { clusterId, createdAtMs, index, members } = this.#latestNotice;
@@ -202,8 +202,8 @@ export class Bootstrapper {
     const { id } = self;
     const ids = members.map((member) => member.id);
     return ids.includes(id)
-      ? { type: "fenced", id, createdAtMs }
-      : { type: "outside", id, members: ids };
+      ? { type: "data mismatch", id, createdAtMs }
+      : { type: "non-member", id, members: ids };
   }
 
   /**
@@ -295,7 +295,7 @@ export class Bootstrapper {
    * Returns the problems that keep this node from forming, joining or taking part in its cluster.
    * Also updates whether the node withholds its vote, so call this method periodically.
    */
-  diagnose(discovery: DiscoveryReport): readonly Fact[] {
+  diagnose(discovery: DiscoveryReport): readonly Diagnostic[] {
     const { options, bootstrapState, peers, directory } = this.#deps;
     this.#updateAbstention();
     const successor = this.#awaitedSuccessor;
@@ -317,8 +317,10 @@ export class Bootstrapper {
     const removal = this.#removalDiagnostic;
     // Omit the advice to replace this member if another diagnostic already explains the situation,
     // because the notice may come from a cluster that has lost its quorum.
-    const isCovered = diagnostics.some(({ type }) => type === "older cluster" || type === "copied");
-    return removal === null || (removal.type === "fenced" && isCovered)
+    const isCovered = diagnostics.some(
+      ({ type }) => type === "older cluster" || type === "data copied",
+    );
+    return removal === null || (removal.type === "data mismatch" && isCovered)
       ? diagnostics
       : [...diagnostics, removal];
   }
@@ -336,7 +338,7 @@ export class Bootstrapper {
     );
     if (ids.length === 0 || this.#reportedWaitingFor === ids.join()) return;
     this.#reportedWaitingFor = ids.join();
-    emit({ type: "diagnostic", diagnostic: { type: "not founded", ids }, durationSeconds: 0 });
+    emit({ type: "diagnostic", diagnostic: { type: "not bootstrapped", ids }, durationSeconds: 0 });
   }
 
   /**

@@ -4,7 +4,7 @@
  */
 
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
-import type { Fact } from "../../diagnostics/diagnostics.ts";
+import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import type { Clock } from "../../os/clock.ts";
 import { readRecordHeader } from "../../protocol/record.ts";
 import { clusterIdOf } from "../../storage/directory/cluster-id.ts";
@@ -50,7 +50,7 @@ export class SupersededReport {
    * Returns the diagnostic for the given successor cluster. Call this method periodically, because
    * it also retries the comparison of the logs.
    */
-  diagnostics({ clusterId }: KnownSuccessor): readonly Fact[] {
+  diagnostics({ clusterId }: KnownSuccessor): readonly Diagnostic[] {
     const { options, directory } = this.#deps;
     if (!this.#isCompared) this.#compareWithSuccessor(clusterId);
     const lastIndex = this.#deps.log()?.lastIndex ?? 0;
@@ -59,7 +59,17 @@ export class SupersededReport {
     const { id, dataDir } = options;
     const from = (lastCommonIndex ?? 0) + 1;
     const own = directory.clusterId ?? "";
-    return [{ type: "left behind", id, own, child: clusterId, entries, from, dataDir }];
+    return [
+      {
+        type: "superseded",
+        id,
+        clusterId: own,
+        successor: clusterId,
+        entries,
+        firstUniqueIndex: from,
+        dataDir,
+      },
+    ];
   }
 
   /**

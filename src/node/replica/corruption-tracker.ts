@@ -8,7 +8,7 @@
  */
 
 import type { LogIndex, MonotonicMs, Term } from "../../base/types.ts";
-import type { Fact } from "../../diagnostics/diagnostics.ts";
+import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import type { Frame } from "../../protocol/frames.ts";
 import type { Core } from "../../raft/core.ts";
 import { votersOf } from "../../raft/membership.ts";
@@ -119,18 +119,19 @@ export class CorruptionTracker {
   }
 
   /** The diagnostics that tell the operator about corrupt or repaired entries and headers. */
-  get facts(): readonly Fact[] {
+  get facts(): readonly Diagnostic[] {
     const { core } = this.#deps;
-    const facts: Fact[] = [];
+    const facts: Diagnostic[] = [];
     const repaired = this.#repairedEntries;
-    const left = this.#log.repair.corruptRanges.reduce(
+    const remaining = this.#log.repair.corruptRanges.reduce(
       (sum, { from, to }) => sum + this.#countEntries(from, to),
       0,
     );
-    const isOnlyVoter = left > 0 && votersOf(core.configuration).length === 1;
+    const isOnlyVoter = remaining > 0 && votersOf(core.configuration).length === 1;
     // Suggest a trim past the corruption only on the leader, because only a leader can trim.
-    const keepFrom = isOnlyVoter && core.role === "leader" ? this.#log.repair.intactFrom : null;
-    if (repaired + left > 0) facts.push({ type: "rot", repaired, left, keepFrom });
+    const intactFrom = isOnlyVoter && core.role === "leader" ? this.#log.repair.intactFrom : null;
+    if (repaired + remaining > 0)
+      facts.push({ type: "corrupt entries", repaired, remaining, intactFrom });
     const headers = this.#log.headerScrubber.repaired;
     if (headers > 0) facts.push({ type: "headers repaired", count: headers });
     return facts;

@@ -10,7 +10,7 @@
  */
 
 import type { RetentionPolicy, LogIndex, MonotonicMs, WallMs } from "../../base/types.ts";
-import type { Fact } from "../../diagnostics/diagnostics.ts";
+import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import { encodeRetention, encodeTrim } from "../../protocol/control-command.ts";
 import { RECORD_KIND, type RecordKind } from "../../protocol/record.ts";
 import type { RetentionRequest } from "../../protocol/requests.ts";
@@ -107,8 +107,8 @@ export class LogTrimmer {
   }
 
   /** The diagnostics that explain why this leader is not trimming entries by age. */
-  get facts(): readonly Fact[] {
-    if (this.lacksAgreedTime) return [{ type: "clocks apart" }];
+  get facts(): readonly Diagnostic[] {
+    if (this.lacksAgreedTime) return [{ type: "clock skew" }];
     const { policy } = this.#deps.log.state.summary.retention;
     return this.#isDelayed ? [{ type: "retention delayed", policy }] : [];
   }

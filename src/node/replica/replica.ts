@@ -10,7 +10,7 @@ import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
 import type { Address } from "../../base/hosts.ts";
 import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../../base/types.ts";
-import type { Fact } from "../../diagnostics/diagnostics.ts";
+import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import { MAINTENANCE_SLACK_MS, type Clock } from "../../os/clock.ts";
 import type { Entropy } from "../../os/entropy.ts";
 import { encodeFormat, encodeMembers } from "../../protocol/control-command.ts";
@@ -458,8 +458,8 @@ export class Replica {
   }
 
   /** The diagnostics that tell the operator about corruption and about delayed retention. */
-  get facts(): readonly Fact[] {
-    const facts: Fact[] = this.core.role === "leader" ? [...this.#trimmer.facts] : [];
+  get facts(): readonly Diagnostic[] {
+    const facts: Diagnostic[] = this.core.role === "leader" ? [...this.#trimmer.facts] : [];
     return [...facts, ...this.#corruptionTracker.facts];
   }
 

@@ -10,7 +10,7 @@ import type { HostEnvironment } from "../../../src/cli/host/paths.ts";
 import { createEventFormatter } from "../../../src/cli/output/event-messages.ts";
 import { emptyRow } from "../../../src/client/status-rows.ts";
 import type { ClusterStatus, AppendResult, NodeStatus } from "../../../src/client/types.ts";
-import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
+import { CommandSuggestions } from "../../../src/diagnostics/command-suggestions.ts";
 import type { PeerName } from "../../../src/diagnostics/format.ts";
 import type { NodeEvent } from "../../../src/node/events.ts";
 import { systemClock } from "../../../src/os/clock.ts";
@@ -23,7 +23,7 @@ export function at(hours: number, minutes: number, seconds = 0): number {
   return new Date(2025, 10, 14, hours, minutes, seconds).getTime();
 }
 
-export const hints = new Hints("./raft");
+export const suggestions = new CommandSuggestions("./raft");
 
 export function linuxMachine(changes: Partial<HostEnvironment> = {}): HostEnvironment {
   return {
@@ -143,7 +143,7 @@ export const lab = {
 export function told(
   self: number,
   events: readonly (readonly [number, NodeEvent])[],
-  with_ = hints,
+  with_ = suggestions,
 ): string {
   const narrate = createEventFormatter(self, "raft", with_);
   return events

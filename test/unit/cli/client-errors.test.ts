@@ -5,22 +5,22 @@ import { exitCodeOf } from "../../../src/cli/exit-codes.ts";
 import { formatClientError } from "../../../src/cli/output/client-errors.ts";
 import { RaftError } from "../../../src/client/errors.ts";
 import { outcomeUnknownError, progressUnknownError } from "../../../src/client/failures.ts";
-import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
+import { CommandSuggestions } from "../../../src/diagnostics/command-suggestions.ts";
 
-const hints = new Hints("./raft", " --cluster g4");
+const suggestions = new CommandSuggestions("./raft", " --cluster g4");
 const diskFull = {
   type: "disk full",
   peers: [],
-  leftBytes: 0,
+  freeBytes: 0,
   logBytes: 9e9,
   diskBytes: 1e10,
-  keepBytes: 5e9,
+  suggestedLimitBytes: 5e9,
 } as const;
 
 describe("formatClientError", () => {
   it("suggests a command with the user's executable and cluster if entries were trimmed", () => {
     const details = { requestedIndex: 2, firstIndex: 4 };
-    expect(formatClientError(new RaftError("TRIMMED", "trimmed", { details }), hints)).toBe(
+    expect(formatClientError(new RaftError("TRIMMED", "trimmed", { details }), suggestions)).toBe(
       "trimmed\nTo read from the oldest available entry:\n    ./raft log --from 4 --cluster g4",
     );
   });
@@ -29,7 +29,7 @@ describe("formatClientError", () => {
     new RaftError("DISK_FULL", "full", { details: { diskFull }, advice: "Retry." }),
     outcomeUnknownError("full", { advice: "Retry." }, { diskFull }),
   ])("suggests a retention policy before the advice of $code if disks are full", (error) => {
-    expect(formatClientError(error, hints)).toMatch(
+    expect(formatClientError(error, suggestions)).toMatch(
       /^full\n +Alternatively, .*:\n +\.\/raft retention 5GB --cluster g4\nRetry\.$/,
     );
   });

@@ -5,7 +5,7 @@ import { afterAll, describe, expect, it } from "vitest";
 import { summarizeLocalNodes } from "../../../src/cli/cluster/client-failure.ts";
 import { listDefaultNodesChecked, findLocalNodes } from "../../../src/cli/host/local-nodes.ts";
 import { wipeDirectory } from "../../../src/storage/directory/wipe.ts";
-import { hints, linuxMachine, makeNode } from "../../support/cli/cli-fixture.ts";
+import { suggestions, linuxMachine, makeNode } from "../../support/cli/cli-fixture.ts";
 import { FOUNDING } from "../../support/storage/log-fixture.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";
 
@@ -35,7 +35,7 @@ describe("stopped nodes that were founded together", () => {
       const dataDir = path[0] === "together" ? null : directory;
       return { cluster, id, directory, dataDir, lock: null };
     });
-    return summarizeLocalNodes(nodes, hints).map((node) => node.startCommand);
+    return summarizeLocalNodes(nodes, suggestions).map((node) => node.startCommand);
   };
 
   it("by --local are started together, wherever their data is", () => {

@@ -2,7 +2,7 @@
 
 import { expect, it } from "vitest";
 import { withoutDuplicates } from "../../../src/cli/up/local-cluster.ts";
-import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
+import { CommandSuggestions } from "../../../src/diagnostics/command-suggestions.ts";
 import { at, peer, told } from "../../support/cli/cli-fixture.ts";
 
 it("nodes tell each happening once, and the next one again", () => {
@@ -42,7 +42,7 @@ it("nodes that are started together say nothing of their handshakes, and all els
       networkDisk: false,
     }) as const;
   const said = [1, 2].map((id) => {
-    const fact = { type: "not founded", ids: [3] } as const;
+    const fact = { type: "not bootstrapped", ids: [3] } as const;
     const events = [
       opened(id),
       { type: "peer connected", peer: peer(3) },
@@ -50,7 +50,7 @@ it("nodes that are started together say nothing of their handshakes, and all els
       { type: "ready" },
     ] as const;
     const moments = events.map((event) => [at(14, 5, 24), event] as const);
-    return told(id, moments, new Hints("./raft", "", 3));
+    return told(id, moments, new CommandSuggestions("./raft", "", 3));
   });
   const text = [
     'starting cluster "local" on this machine (raft 1.0.0)',

@@ -11,6 +11,12 @@ it.each([
     "Node 4 is joining: copied 25000 of 41000 entries, 2000/s, 8s left (Ctrl-C only stops waiting)",
   ],
 ])("after %i entries in %i ms: %s", (copied, spentMs, line) => {
-  const fact = { type: "joining", id: 4, entries: 25_000, of: 41_000, missing: [] } as const;
+  const fact = {
+    type: "joining",
+    id: 4,
+    entries: 25_000,
+    totalEntries: 41_000,
+    waitingFor: [],
+  } as const;
   expect(formatJoinProgress(fact, copied, spentMs)).toBe(line);
 });

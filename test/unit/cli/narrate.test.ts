@@ -3,7 +3,7 @@
 import { expect, it } from "vitest";
 import { createEventFormatter } from "../../../src/cli/output/event-messages.ts";
 import type { NodeEvent } from "../../../src/node/events.ts";
-import { at, hints, lab, peer, told } from "../../support/cli/cli-fixture.ts";
+import { at, suggestions, lab, peer, told } from "../../support/cli/cli-fixture.ts";
 
 const founded: Extract<NodeEvent, { type: "bootstrapped" }> = {
   type: "bootstrapped",
@@ -16,7 +16,7 @@ const founded: Extract<NodeEvent, { type: "bootstrapped" }> = {
 
 const missing: NodeEvent = {
   type: "diagnostic",
-  diagnostic: { type: "not founded", ids: [3] },
+  diagnostic: { type: "not bootstrapped", ids: [3] },
   durationSeconds: 0,
 };
 
@@ -60,7 +60,7 @@ it.each([
 });
 
 it("it says the same once, and without a terminal how it is stopped", () => {
-  const narrate = createEventFormatter(1, "raft", hints, "./raft stop 1");
+  const narrate = createEventFormatter(1, "raft", suggestions, "./raft stop 1");
   expect(narrate(missing, at(14, 5))).toHaveLength(1);
   expect(narrate(missing, at(14, 5, 1))).toEqual([]);
   const [ready] = narrate({ type: "ready" }, at(14, 5, 24));
@@ -68,8 +68,8 @@ it("it says the same once, and without a terminal how it is stopped", () => {
 });
 
 it("logs a second loss of the quorum, however soon it follows the first", () => {
-  const narrate = createEventFormatter(1, "raft", hints);
-  const fact = { type: "no majority", ids: [2, 3], needed: 2, voters: 3 } as const;
+  const narrate = createEventFormatter(1, "raft", suggestions);
+  const fact = { type: "no quorum", ids: [2, 3], quorum: 2, voters: 3 } as const;
   const lost = { type: "diagnostic", diagnostic: fact, durationSeconds: 0 } as const;
   const restored = { type: "quorum restored", leader: 1, term: 2, outageMs: 900 } as const;
   const events = [
@@ -100,7 +100,7 @@ it("logs a new retention policy with its age in days", () => {
 });
 
 it("limits a flood of rejected requests, says so, and still logs the accepted ones", () => {
-  const narrate = createEventFormatter(1, "raft", hints);
+  const narrate = createEventFormatter(1, "raft", suggestions);
   const request = {
     type: "admin",
     action: { type: "trim", firstEntry: 5 },
@@ -116,7 +116,7 @@ it("limits a flood of rejected requests, says so, and still logs the accepted on
 });
 
 it("logs an election only on the node that won it", () => {
-  const narrate = createEventFormatter(1, "raft", hints);
+  const narrate = createEventFormatter(1, "raft", suggestions);
   const won = { type: "leader changed", leader: 1, term: 2, votes: [1, 3] } as const;
   const learned = { type: "leader changed", leader: 2, term: 3, votes: [] } as const;
   const names = [won, learned].flatMap((one) => narrate(one, at(14, 5))).map(({ event }) => event);
@@ -124,12 +124,17 @@ it("logs an election only on the node that won it", () => {
 });
 
 it("counts the duration of a peer's silence from the last contact", () => {
-  const silence = { sinceMs: at(14, 5) - 760, silentMs: 760, stopped: false, suspended: null };
-  const fact = { type: "silent", peer: peer(2), left: null, ...silence } as const;
+  const silence = {
+    sinceMs: at(14, 5) - 760,
+    unresponsiveMs: 760,
+    stopped: false,
+    suspended: null,
+  };
+  const fact = { type: "unreachable", peer: peer(2), voterCounts: null, ...silence } as const;
   const records = createEventFormatter(
     1,
     "raft",
-    hints,
+    suggestions,
   )({ type: "diagnostic", diagnostic: fact, durationSeconds: 0 }, at(14, 5));
   expect(records).toMatchObject([{ event: "peer.unreachable", fields: { durationMs: 760 } }]);
 });

@@ -22,7 +22,7 @@ import {
   formatExecutable,
   userDataDirectory,
 } from "../../../src/cli/host/paths.ts";
-import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
+import { CommandSuggestions } from "../../../src/diagnostics/command-suggestions.ts";
 import { openAppend } from "../../../src/os/file-system.ts";
 import { formatKeyFile } from "../../../src/transport/key-file.ts";
 import { generateKey } from "../../../src/transport/key.ts";
@@ -43,10 +43,10 @@ describe("a hint names the cluster", () => {
     ["of --local where its data is elsewhere", { "data-dir": "d" }, ["local"], " --cluster local"],
   ])("%s", (_, args, running, flag) => {
     const reader = new ArgumentReader(args, {});
-    const { hints } = readTarget(reader, commandContext(machine, [], []), running);
-    expect(hints.command("status")).toBe(`./raft status${flag}`);
-    expect(hints.up(1)).toBe(`./raft up --id 1${flag}`);
-    expect(hints.wipe(1)).toBe(`./raft wipe 1${flag}`);
+    const { suggestions } = readTarget(reader, commandContext(machine, [], []), running);
+    expect(suggestions.command("status")).toBe(`./raft status${flag}`);
+    expect(suggestions.up(1)).toBe(`./raft up --id 1${flag}`);
+    expect(suggestions.wipe(1)).toBe(`./raft wipe 1${flag}`);
   });
 });
 
@@ -74,13 +74,13 @@ describe("where the data is", () => {
 
 describe("a hint names the directory", () => {
   const elsewhere = { id: 2, userHost: "lab-08", dataDir: null };
-  const hints = new Hints("./raft").with({
+  const suggestions = new CommandSuggestions("./raft").with({
     directoryOf: (id) => (id === 1 ? "/home/ana/d1" : null),
-    areElsewhere: true,
+    usesCustomDirectories: true,
   });
   it.each([
-    ["not of a new node", hints.up(4), "./raft up --id 4"],
-    ["not of one in the usual place", hints.up(elsewhere), "./raft up --id 2"],
+    ["not of a new node", suggestions.up(4), "./raft up --id 4"],
+    ["not of one in the usual place", suggestions.up(elsewhere), "./raft up --id 2"],
   ])("%s", (_, hint, text) => expect(hint).toBe(text));
 });
 

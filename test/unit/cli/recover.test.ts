@@ -15,7 +15,7 @@ import { LOG_LIMITS } from "../../../src/storage/types.ts";
 import {
   commandContext,
   endOf,
-  hints,
+  suggestions,
   linuxMachine,
   makeNode,
 } from "../../support/cli/cli-fixture.ts";
@@ -86,7 +86,12 @@ async function recover(
   const said: string[] = [];
   const machine = linuxMachine({ environment: { XDG_STATE_HOME: folder } });
   const context = commandContext(machine, ["recover"], said, answer);
-  const session = { client, cluster: "raft", hints, timeoutMs: 1 } as unknown as ClientSession;
+  const session = {
+    client,
+    cluster: "raft",
+    suggestions,
+    timeoutMs: 1,
+  } as unknown as ClientSession;
   const run = () => recoverCluster(session, null, isSure, context);
   const ended = await endOf(run());
   lock?.release();

@@ -8,7 +8,12 @@ import type { CommandContext } from "../../../src/cli/command.ts";
 import { CommandError, exitCodeOf } from "../../../src/cli/exit-codes.ts";
 import { RaftError } from "../../../src/client/errors.ts";
 import { outcomeUnknownError } from "../../../src/client/failures.ts";
-import { commandContext, hints, linuxMachine, receipt } from "../../support/cli/cli-fixture.ts";
+import {
+  commandContext,
+  suggestions,
+  linuxMachine,
+  receipt,
+} from "../../support/cli/cli-fixture.ts";
 
 const sendInput = (...given: ConstructorParameters<typeof StdinSender>): Promise<number> =>
   new StdinSender(...given).run();
@@ -28,7 +33,7 @@ function fakeLog(failing = 0, failure: RaftError | null = null) {
   let underWay = 0;
   let underWayMax = 0;
   const session: SenderSession = {
-    hints,
+    suggestions,
     timeoutMs: 5_000,
     explain: (error, isAdvised = true) =>
       error instanceof RaftError

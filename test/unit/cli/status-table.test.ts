@@ -6,7 +6,7 @@ import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { checkExitCode, formatStatus } from "../../../src/cli/output/status-table.ts";
 import { statusJson } from "../../../src/client/json.ts";
 import type { ClusterStatus, NodeStatus } from "../../../src/client/types.ts";
-import { hints, row, status } from "../../support/cli/cli-fixture.ts";
+import { suggestions, row, status } from "../../support/cli/cli-fixture.ts";
 import { REPORT } from "../../support/fuzz/sample-frames.ts";
 
 const leads: Partial<NodeStatus> = { role: "leader", lag: null };
@@ -19,7 +19,7 @@ const healthy = status([
 ]);
 
 function rendered(value: ClusterStatus): string {
-  return formatStatus(value, hints);
+  return formatStatus(value, suggestions);
 }
 
 describe("statusJson", () => {
@@ -61,7 +61,9 @@ describe("raft status", () => {
     const degraded = status(rows, { healthy: false, leader: 1 });
     expect(rendered(degraded)).toMatch(/"Replace a machine".*\n +\.\/raft help operations$/);
     const suspended = new Map([[3, "suspended"]]);
-    expect(formatStatus(degraded, hints, undefined, suspended)).not.toContain("help operations");
+    expect(formatStatus(degraded, suggestions, undefined, suspended)).not.toContain(
+      "help operations",
+    );
   });
 
   it.each([
@@ -109,7 +111,7 @@ describe("the table", () => {
 
   it("leaves out on a narrow terminal what can be missed, so that no row wraps", () => {
     const narrow = (columns: number, value = healthy): readonly string[] =>
-      formatStatus(value, hints, columns).split("\n").slice(0, 4);
+      formatStatus(value, suggestions, columns).split("\n").slice(0, 4);
     expect(narrow(80)).toEqual([
       "ID  ROLE      TERM  LAST  COMMIT  LAG  CONTACT  VERSION  ADDRESS        HOST",
       " 1  follower     1    42      42    0     12ms  1.0.0    10.0.0.7:7401  lab-07",

@@ -12,7 +12,7 @@ import {
   type OutputFailure,
   createDatedPrinter,
 } from "../../../src/cli/output/terminal.ts";
-import { brokenAtWords } from "../../../src/diagnostics/terminal-width.ts";
+import { wrapAtWords } from "../../../src/diagnostics/terminal-width.ts";
 import { systemClock } from "../../../src/os/clock.ts";
 import { at, commandContext, linuxMachine } from "../../support/cli/cli-fixture.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";
@@ -58,7 +58,7 @@ describe("lines of a node that runs for days", () => {
 
 describe("a line on a narrow terminal", () => {
   const rows = (line: string): string[] =>
-    (brokenAtWords(line, 40).match(/.{1,40}/g) ?? []).map((row) => row.trimEnd());
+    (wrapAtWords(line, 40).match(/.{1,40}/g) ?? []).map((row) => row.trimEnd());
 
   it.each([
     ["14:05:02  ", "          "],
@@ -78,7 +78,7 @@ describe("a line on a narrow terminal", () => {
 
   it("is never broken inside quotes, which would change what is sent", () => {
     const typed = `./raft send --request-id a7 "an entry  of several words" 'it is "mine"'`;
-    const shown = brokenAtWords(`To finish it without adding it twice: ${typed}`, 40);
+    const shown = wrapAtWords(`To finish it without adding it twice: ${typed}`, 40);
     expect(shown.replace(/ {3,}/g, " ")).toContain(typed);
   });
 

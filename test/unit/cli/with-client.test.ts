@@ -6,11 +6,11 @@ import { formatUnreachable } from "../../../src/cli/cluster/unreachable-message.
 import { statusCommand } from "../../../src/cli/commands/status.ts";
 import { unreachableJson } from "../../../src/client/json.ts";
 import type { DiscoveredCluster, UnreachableDetails } from "../../../src/client/types.ts";
-import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
+import { CommandSuggestions } from "../../../src/diagnostics/command-suggestions.ts";
 import type { Identity } from "../../../src/storage/directory/identity.ts";
 import {
   commandContext,
-  hints,
+  suggestions,
   linuxMachine,
   makeNode,
   runTyped,
@@ -89,27 +89,27 @@ describe("what is said", () => {
   });
 
   it("without the advice to start a node, where the key is a client's", () => {
-    const text = formatUnreachable({ ...nobody, hasNodeKey: false }, [], ["status"], hints);
+    const text = formatUnreachable({ ...nobody, hasNodeKey: false }, [], ["status"], suggestions);
     expect(text).toContain("specify the address of one");
     expect(text).not.toContain("raft up");
   });
 
   it("with three of the clusters that are heard, and where the rest is shown", () => {
     const heard = Array.from({ length: 9 }, () => nobody.discovered).flat();
-    const text = formatUnreachable({ ...nobody, discovered: heard }, [], ["status"], hints);
+    const text = formatUnreachable({ ...nobody, discovered: heard }, [], ["status"], suggestions);
     expect(text).toContain(
       `"g4" (leader bob@lab-21), and 15 more (run './raft clusters' to list them)`,
     );
   });
 
   it("with the command that was typed, and three dots for its words", () => {
-    const next = (seconds: number, typed: readonly string[], with_ = hints): string => {
+    const next = (seconds: number, typed: readonly string[], with_ = suggestions): string => {
       return formatUnreachable({ ...nobody, seconds }, [], typed, with_);
     };
     expect(next(2, ["send", "--if-last", "3", "Nova entrada", "--cluster", "g9"])).toContain(
       ":\n    ./raft send --peers HOST ...",
     );
-    const named = new Hints("./raft", " --cluster g9");
+    const named = new CommandSuggestions("./raft", " --cluster g9");
     expect(next(0.005, ["members", "add", "4", "--timeout", "5ms"], named)).toContain(
       ":\n    ./raft members --timeout 2s --cluster g9 ...\nIf the cluster runs on other machines",
     );

@@ -258,7 +258,8 @@ describe("an operator who lets a member in", () => {
   it("looks on until it has a vote, and is told how far it is", async () => {
     const { cluster, client, told } = await letIn();
     const seen = new Set<number>();
-    const onJoining = ({ entries, of }: JoiningDiagnostic): void => void seen.add(entries / of);
+    const onJoining = ({ entries, totalEntries: of }: JoiningDiagnostic): void =>
+      void seen.add(entries / of);
     const adding = client.addMember(4, { onProgress: onJoining });
     await cluster.time.run(500);
     told.entries = 61;

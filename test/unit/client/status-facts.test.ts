@@ -21,11 +21,11 @@ it("nothing, where all is well", () => expect(diagnoseCluster(status(voters))).t
 it("who is silent, since when, and whether he is suspended on this machine", () => {
   const gone = away(3, { lastContactWallMs: at(14, 12), stopped: true });
   const silent = {
-    type: "silent",
+    type: "unreachable",
     peer: peerNameOfRow(gone),
     sinceMs: at(14, 12),
-    silentMs: 500,
-    left: null,
+    unresponsiveMs: 500,
+    voterCounts: null,
   };
   const facts = diagnoseCluster(status([row(1, {}), away(2), gone]), new Map([[2, "suspended"]]));
   expect(facts).toEqual([
@@ -43,13 +43,13 @@ it("who is silent, since when, and whether he is suspended on this machine", () 
 it("a stranger by what he is: not let in, or under the id of a member", () => {
   const of = (...rows: readonly NodeStatus[]): unknown => diagnoseCluster(status(rows));
   const members = [1, 2, 3];
-  expect(of(...voters, stranger(4))).toEqual([{ type: "outside", id: 4, members }]);
+  expect(of(...voters, stranger(4))).toEqual([{ type: "non-member", id: 4, members }]);
   expect(of(...voters, stranger(2))).toEqual([
-    { type: "second node", peer: peerNameOfRow(stranger(2)) },
+    { type: "duplicate id", peer: peerNameOfRow(stranger(2)) },
   ]);
   // One advice, not two: nobody is told to start the member.
   expect(of(row(1, {}), away(2), row(3, {}), stranger(2))).toEqual([
-    { type: "fenced", id: 2, createdAtMs: null },
+    { type: "data mismatch", id: 2, createdAtMs: null },
   ]);
 });
 
@@ -58,16 +58,16 @@ it("whose data is gone, where too few are left, and who holds most of the rest",
     row(1, { lastIndex: 57, commitIndex }),
     ...[away(2), away(3), stranger(2), stranger(3)],
   ];
-  const gone = { type: "data gone", ids: [2, 3], needed: 1 };
+  const gone = { type: "quorum data lost", ids: [2, 3], needed: 1 };
   const best = { id: 1, entries: 57, knowsCommitted: true };
   const of = (commitIndex: number): unknown =>
     diagnoseCluster(status(rows(commitIndex), { leader: null, votersWithoutData: [2, 3] }));
-  expect(of(57)).toEqual([{ ...gone, best }]);
-  expect(of(0)).toEqual([{ ...gone, best: { ...best, knowsCommitted: false } }]);
+  expect(of(57)).toEqual([{ ...gone, longestLog: best }]);
+  expect(of(0)).toEqual([{ ...gone, longestLog: { ...best, knowsCommitted: false } }]);
   // Copies of their directories hold what the cluster needs.
   const moved = [1, 2].map((id) => stranger(id, { term: 2, lastIndex: 50 + id }));
   const all = status([away(1), away(2), ...moved], { leader: null, votersWithoutData: [1, 2] });
-  expect(diagnoseCluster(all)).toEqual([{ type: "copied", id: 2, lost: [1, 2] }]);
+  expect(diagnoseCluster(all)).toEqual([{ type: "data copied", id: 2, lost: [1, 2] }]);
 });
 
 it("who does not vote, is cut off, or has no room", () => {
@@ -79,9 +79,9 @@ it("who does not vote, is cut off, or has no room", () => {
     row(3, ill),
   ];
   expect(diagnoseCluster(status(rows))).toEqual([
-    { type: "cut off", id: 1, leader: 2, heardBy: [3] },
+    { type: "leader link down", id: 1, leader: 2, reachableFrom: [3] },
     {
-      type: "does not vote",
+      type: "voting disabled",
       peer: peerNameOfRow(row(3, {})),
       reason: ill.votingDisabledReason,
       lostData: false,
@@ -89,10 +89,10 @@ it("who does not vote, is cut off, or has no room", () => {
     {
       type: "disk full",
       peers: [peerNameOfRow(row(2, {}))],
-      leftBytes: 512e6,
+      freeBytes: 512e6,
       logBytes: 16e6,
       diskBytes: 250e9,
-      keepBytes: null,
+      suggestedLimitBytes: null,
     },
   ]);
 });
@@ -100,7 +100,9 @@ it("who does not vote, is cut off, or has no room", () => {
 it("what single nodes see, once", () => {
   const reports = [1, 2].map((id) => ({ id, warnings: ["10.0.0.9 is heard"] }));
   const seen = status(voters, { reports: reports as unknown as ClusterStatus["reports"] });
-  expect(diagnoseCluster(seen)).toEqual([{ type: "trouble", id: 2, text: "10.0.0.9 is heard" }]);
+  expect(diagnoseCluster(seen)).toEqual([
+    { type: "node warning", id: 2, text: "10.0.0.9 is heard" },
+  ]);
 });
 
 it("before founding who is missing and who is no founder, unless founders disagree", () => {
@@ -108,9 +110,9 @@ it("before founding who is missing and who is no founder, unless founders disagr
   const of = (changes: Partial<ClusterStatus>): unknown =>
     diagnoseCluster(status(rows, { bootstrapped: false, leader: null, ...changes }));
   expect(of({ waitingFor: [3] })).toEqual([
-    { type: "not founded", ids: [3] },
-    { type: "not a founder", id: 5, initialVoters: [1, 2, 3] },
+    { type: "not bootstrapped", ids: [3] },
+    { type: "not initial member", id: 5, initialVoters: [1, 2, 3] },
   ]);
-  const said = [1, 5].map((id) => ({ initialVoters: [id], by: [id] }));
-  expect(of({ disagreement: said })).toEqual([{ type: "other founders", said }]);
+  const said = [1, 5].map((id) => ({ initialVoters: [id], nodeIds: [id] }));
+  expect(of({ disagreement: said })).toEqual([{ type: "initial members mismatch", groups: said }]);
 });

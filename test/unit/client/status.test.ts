@@ -88,13 +88,8 @@ it("a cluster that was founded anew is well once it can lose a voter, if the one
     const [one, ...others] = [1, 2, 3].slice(0, voters);
     const peers = others.map((id) => peer(id));
     const leads = { role: "leader", leaderSinceMs: 500, peers } as const;
-    const told = others.map((id) =>
-      report(id, { configuration, predecessorVoters: predecessorVoters }),
-    );
-    return merge(
-      report(one!, { configuration, predecessorVoters: predecessorVoters, ...leads }),
-      ...told,
-    ).healthy;
+    const told = others.map((id) => report(id, { configuration, predecessorVoters }));
+    return merge(report(one!, { configuration, predecessorVoters, ...leads }), ...told).healthy;
   };
   expect([1, 2, 3].map((voters) => isWell(voters, 3))).toEqual([false, false, true]);
   expect([isWell(1, 0), isWell(1, 1), isWell(3, 5)]).toEqual([true, true, true]);
@@ -147,8 +142,8 @@ describe("before founding", () => {
     expect(status).toMatchObject({
       waitingFor: [],
       disagreement: [
-        { initialVoters: [1, 2, 3], by: [1, 2] },
-        { initialVoters: [1, 2, 3, 4, 5], by: [3] },
+        { initialVoters: [1, 2, 3], nodeIds: [1, 2] },
+        { initialVoters: [1, 2, 3, 4, 5], nodeIds: [3] },
       ],
     });
     expect(status.nodes.map(({ id }) => id)).toEqual([1, 2, 3]);
@@ -233,7 +228,7 @@ describe("status", () => {
       );
       return { ...leader, configuration, peers };
     };
-    const fact = { type: "joining", id: 4, entries: 35, of: 57, missing: [] };
+    const fact = { type: "joining", id: 4, entries: 35, totalEntries: 57, waitingFor: [] };
     const status = merge(told(35), report(2), report(3), report(4));
     expect(status).toMatchObject({
       healthy: false,
@@ -242,15 +237,15 @@ describe("status", () => {
       failureTolerance: 1,
     });
     expect(diagnoseCluster(status)).toEqual([fact]);
-    expect(diagnoseJoining(4, told(35, [9_000]))).toEqual({ ...fact, missing: [2] });
-    expect(diagnoseJoining(4, told(35, [0, 0, 9_000]))).toEqual({ ...fact, missing: [4] });
+    expect(diagnoseJoining(4, told(35, [9_000]))).toEqual({ ...fact, waitingFor: [2] });
+    expect(diagnoseJoining(4, told(35, [0, 0, 9_000]))).toEqual({ ...fact, waitingFor: [4] });
     // Outside it says little.
     expect(diagnoseJoining(4, told(0, [0, 0, 9_000]))).toEqual({ ...fact, entries: 0 });
     expect(diagnoseJoining(3, told(35))).toBeNull();
     // No entry has a number between the log that a cluster was founded on and its own.
     const parent = { clusterId: "", index: 57, term: 2, checksum: 0, earlierIndexes: [] };
     const child = { ...told(35), predecessor: parent, commitIndex: 1_000_000_003 };
-    expect(diagnoseJoining(4, child)).toEqual({ ...fact, of: 60 });
+    expect(diagnoseJoining(4, child)).toEqual({ ...fact, totalEntries: 60 });
     expect(merge(child).nodes.find(({ id }) => id === 4)?.lag).toBe(25);
     // The backup of a second restore began after the gap of the first one, so that gap is unknown.
     const trimmed = {

@@ -1,7 +1,11 @@
 /** When a disk is said to be full or to fill up, and how much of the log to keep then. */
 
 import { describe, expect, it } from "vitest";
-import { fillingDisk, fullDisks, fullInMs } from "../../../src/diagnostics/disk-usage.ts";
+import {
+  diagnoseFillingDisk,
+  diagnoseFullDisks,
+  estimateTimeUntilFull,
+} from "../../../src/diagnostics/disk-usage.ts";
 import { lab } from "../../support/cli/cli-fixture.ts";
 
 const DAY_MS = 86_400_000;
@@ -14,9 +18,11 @@ describe("a full disk", () => {
     ["a small log is not what fills it", 16e6, 300e6, 250e9, null],
     ["a small disk has little to spare", 28e6, 8.3e6, 42e6, 20e6],
     ["one of which nobody can tell", 28e6, 0, 0, null],
-  ])("%s", (_, logBytes, freeBytes, diskBytes, keepBytes) => {
+  ])("%s", (_, logBytes, freeBytes, diskBytes, suggestedLimitBytes) => {
     const use = { peer: lab[3], logBytes, freeBytes, diskBytes, fullInMs: null };
-    expect(fullDisks([use])).toMatchObject([{ peers: [lab[3]], logBytes, diskBytes, keepBytes }]);
+    expect(diagnoseFullDisks([use])).toMatchObject([
+      { peers: [lab[3]], logBytes, diskBytes, suggestedLimitBytes },
+    ]);
   });
 
   it("is told with others that the same helps, and then of the most that all can keep", () => {
@@ -26,11 +32,11 @@ describe("a full disk", () => {
       { ...full, peer: lab[2], logBytes: 1e6 },
       { ...full, peer: lab[3], logBytes: 12e9 },
     ];
-    expect(fullDisks(uses)).toMatchObject([
-      { peers: [lab[1], lab[3]], keepBytes: 9e9 },
-      { peers: [lab[2]], keepBytes: null },
+    expect(diagnoseFullDisks(uses)).toMatchObject([
+      { peers: [lab[1], lab[3]], suggestedLimitBytes: 9e9 },
+      { peers: [lab[2]], suggestedLimitBytes: null },
     ]);
-    expect(fullDisks([])).toEqual([]);
+    expect(diagnoseFullDisks([])).toEqual([]);
   });
 });
 
@@ -54,22 +60,24 @@ describe("the time until a disk is full", () => {
     ["or the age of its entries", 12e9, { bytes: null, ageMs: 20 * DAY_MS }, null],
     ["ends all the same if the rule is too large", 12e9, { bytes: 30e9, ageMs: null }, 12],
   ])("%s", (_, roomBytes, rule, days) => {
-    const leftMs = fullInMs(roomBytes, 10e9, rule, closed, nowMs);
+    const leftMs = estimateTimeUntilFull(roomBytes, 10e9, rule, closed, nowMs);
     expect(leftMs === null ? null : Math.round(leftMs / DAY_MS)).toBe(days);
   });
 
   it("is not foreseen in a young log, nor in one that does not grow", () => {
-    expect(fullInMs(1, 0, KEEP_ALL, [], nowMs)).toBe(null);
-    expect(fullInMs(1, 1e9, KEEP_ALL, closed.slice(0, 2), DAY_MS + 60_000)).toBe(null);
-    expect(fullInMs(1, 1e9, KEEP_ALL, closed, 99 * DAY_MS)).toBe(null);
+    expect(estimateTimeUntilFull(1, 0, KEEP_ALL, [], nowMs)).toBe(null);
+    expect(estimateTimeUntilFull(1, 1e9, KEEP_ALL, closed.slice(0, 2), DAY_MS + 60_000)).toBe(null);
+    expect(estimateTimeUntilFull(1, 1e9, KEEP_ALL, closed, 99 * DAY_MS)).toBe(null);
   });
 
   it("is told of the first disk, if it is soon", () => {
     const use = { freeBytes: 9e9, diskBytes: 250e9, logBytes: 41e9 };
     const later = { ...use, peer: lab[1], fullInMs: 20 * DAY_MS };
     const first = { ...use, peer: lab[3], fullInMs: 12 * DAY_MS };
-    expect(fillingDisk([later, first])).toMatchObject([{ peer: lab[3], keepBytes: 30e9 }]);
-    expect(fillingDisk([{ ...later, fullInMs: 31 * DAY_MS }])).toEqual([]);
-    expect(fillingDisk([{ ...later, fullInMs: null }])).toEqual([]);
+    expect(diagnoseFillingDisk([later, first])).toMatchObject([
+      { peer: lab[3], suggestedLimitBytes: 30e9 },
+    ]);
+    expect(diagnoseFillingDisk([{ ...later, fullInMs: 31 * DAY_MS }])).toEqual([]);
+    expect(diagnoseFillingDisk([{ ...later, fullInMs: null }])).toEqual([]);
   });
 });

@@ -4,106 +4,125 @@
 import { describe, expect, it } from "vitest";
 import { formatCommandHelp } from "../../../src/cli/help/usage.ts";
 import { loadCommand } from "../../../src/cli/registry.ts";
-import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
+import { CommandSuggestions } from "../../../src/diagnostics/command-suggestions.ts";
 import {
-  type Fact,
-  SEEN_BY_ONE,
-  SENTENCES,
-  sentenceOf,
+  type Diagnostic,
+  NODE_LOCAL_TYPES,
+  MESSAGES,
+  formatDiagnostic,
 } from "../../../src/diagnostics/diagnostics.ts";
 import {
-  goneSentence,
-  heldSentence,
-  identitySentence,
+  formatFileRemoved,
+  formatDirectoryLocked,
+  formatIdentityProblem,
 } from "../../../src/diagnostics/directory-errors.ts";
-import { commandVoice } from "../../../src/diagnostics/message-context.ts";
-import { at, hints, lab } from "../../support/cli/cli-fixture.ts";
+import { commandMessageContext } from "../../../src/diagnostics/message-context.ts";
+import { at, suggestions, lab } from "../../support/cli/cli-fixture.ts";
 
 const host = "10.0.0.9";
 const silent = {
-  type: "silent",
+  type: "unreachable",
   peer: lab[2],
   sinceMs: at(14, 12, 30),
-  silentMs: 9_000,
+  unresponsiveMs: 9_000,
   stopped: false,
   suspended: null,
-  left: null,
+  voterCounts: null,
 } as const;
 const MEMBERS_UNKNOWN =
   "it cannot be sure who the members are, because its log has corrupt entries that may include a membership change";
 const SUSPENDED = `suspended (Ctrl-Z, PID 4711)\nTo resume it, run "fg" in its terminal. To kill it:\n    kill -9 4711`;
-const gone = { type: "data gone", needed: 1 } as const;
-const otherThings = { leftBytes: 512e6, logBytes: 16e6, diskBytes: 250e9, keepBytes: null };
+const gone = { type: "quorum data lost", needed: 1 } as const;
+const otherThings = {
+  freeBytes: 512e6,
+  logBytes: 16e6,
+  diskBytes: 250e9,
+  suggestedLimitBytes: null,
+};
 const behind = {
-  type: "left behind",
+  type: "superseded",
   id: 2,
-  own: "5f3c19ab".padEnd(32, "0"),
-  child: "9c01d2e4".padEnd(32, "0"),
-  from: 918_205,
+  clusterId: "5f3c19ab".padEnd(32, "0"),
+  successor: "9c01d2e4".padEnd(32, "0"),
+  firstUniqueIndex: 918_205,
   dataDir: "/data/2",
 } as const;
 const older = { type: "older cluster", otherMembers: [3], lost: [] } as const;
 
-function clusters(count: number): Extract<Fact, { type: "other clusters" }>["heard"] {
+function clusters(
+  count: number,
+): Extract<Diagnostic, { type: "cluster name mismatch" }>["discovered"] {
   return Array.from({ length: count }, (_, at) => {
     return { id: 3, host, cluster: `g${at + 1}`, userHost: "bob@lab-09", missingKey: null };
   });
 }
 
 /** In the order of the table, each as it may be: sentences.txt says how they read. */
-const EXAMPLES: readonly Fact[] = [
-  { type: "other version", host, version: "older" },
-  { type: "other version", host, version: "newer" },
-  { type: "other key", host, keyed: "both" },
-  { type: "other key", host, keyed: "theirs" },
-  { type: "other key", host, keyed: "ours" },
-  { type: "other key", host, keyed: "client" },
-  { type: "own multicast unheard", interface: "10.0.0.7", tryHost: null },
-  { type: "problem", text: 'cannot resolve the --peers host "lab-8" to an IPv4 address' },
-  { type: "not between them", hears: 2, unheard: 3 },
-  { type: "not founded", ids: [2, 3] },
+const EXAMPLES: readonly Diagnostic[] = [
+  { type: "version mismatch", host, version: "older" },
+  { type: "version mismatch", host, version: "newer" },
+  { type: "key mismatch", host, cause: "different keys" },
+  { type: "key mismatch", host, cause: "no local key" },
+  { type: "key mismatch", host, cause: "no remote key" },
+  { type: "key mismatch", host, cause: "client key rejected" },
+  { type: "multicast blocked", interface: "10.0.0.7", suggestedHost: null },
+  { type: "discovery failed", text: 'cannot resolve the --peers host "lab-8" to an IPv4 address' },
+  { type: "peer blocked", reachableFrom: 2, blockedId: 3 },
+  { type: "not bootstrapped", ids: [2, 3] },
   {
-    type: "other founders",
-    said: [
-      { initialVoters: [1, 2, 3], by: [1, 2] },
-      { initialVoters: [3, 4, 5], by: [3] },
+    type: "initial members mismatch",
+    groups: [
+      { initialVoters: [1, 2, 3], nodeIds: [1, 2] },
+      { initialVoters: [3, 4, 5], nodeIds: [3] },
     ],
   },
   {
-    type: "other timings",
+    type: "timing mismatch",
     peer: lab[2],
-    theirs: "--heartbeat-interval 500ms --election-timeout 1500ms",
-    ours: "--heartbeat-interval 50ms --election-timeout 250ms",
+    peerFlags: "--heartbeat-interval 500ms --election-timeout 1500ms",
+    localFlags: "--heartbeat-interval 50ms --election-timeout 250ms",
   },
-  { type: "other clusters", heard: clusters(1) },
-  { type: "other clusters", heard: [{ ...clusters(1)[0]!, missingKey: "ours" }] },
-  { type: "other clusters", heard: [{ ...clusters(1)[0]!, missingKey: "theirs" }] },
+  { type: "cluster name mismatch", discovered: clusters(1) },
+  { type: "cluster name mismatch", discovered: [{ ...clusters(1)[0]!, missingKey: "local" }] },
+  { type: "cluster name mismatch", discovered: [{ ...clusters(1)[0]!, missingKey: "remote" }] },
   // Anybody can invent them.
-  { type: "other clusters", heard: clusters(171) },
-  { type: "unheard", ids: [3], ownHost: "10.0.0.7" },
-  { type: "no majority", ids: [2, 3], needed: 2, voters: 3 },
-  { type: "no majority", ids: [3], needed: 2, voters: 3 },
+  { type: "cluster name mismatch", discovered: clusters(171) },
+  { type: "undiscovered", ids: [3], localHost: "10.0.0.7" },
+  { type: "no quorum", ids: [2, 3], quorum: 2, voters: 3 },
+  { type: "no quorum", ids: [3], quorum: 2, voters: 3 },
   silent,
-  { ...silent, left: { here: 4, of: 5 } },
-  { ...silent, left: { here: 1, of: 3 } },
-  { ...silent, left: { here: 2, of: 3 } },
+  { ...silent, voterCounts: { reachable: 4, total: 5 } },
+  { ...silent, voterCounts: { reachable: 1, total: 3 } },
+  { ...silent, voterCounts: { reachable: 2, total: 3 } },
   { ...silent, stopped: true },
   { ...silent, sinceMs: null, suspended: SUSPENDED },
-  { type: "cut off", id: 3, leader: 1, heardBy: [2] },
-  { type: "broken link", ids: [2, 3] },
-  { type: "joining", id: 4, entries: 61, of: 100, missing: [] },
-  { type: "joining", id: 4, entries: 100, of: 100, missing: [3] },
-  { type: "joining", id: 4, entries: 0, of: 0, missing: [4] },
-  { type: "fewer voters", voters: 1, meant: 3 },
-  { type: "clocks apart" },
+  { type: "leader link down", id: 3, leader: 1, reachableFrom: [2] },
+  { type: "follower link down", ids: [2, 3] },
+  { type: "joining", id: 4, entries: 61, totalEntries: 100, waitingFor: [] },
+  { type: "joining", id: 4, entries: 100, totalEntries: 100, waitingFor: [3] },
+  { type: "joining", id: 4, entries: 0, totalEntries: 0, waitingFor: [4] },
+  { type: "too few voters", voters: 1, intendedVoters: 3 },
+  { type: "clock skew" },
   { type: "retention delayed", policy: { bytes: 30e9, ageMs: 30 * 86_400_000 } },
-  { type: "rot", repaired: 3, left: 0, keepFrom: null },
-  { type: "rot", repaired: 3, left: 1, keepFrom: 5_000 },
-  { type: "let go", from: 17, first: 5_000 },
+  { type: "corrupt entries", repaired: 3, remaining: 0, intactFrom: null },
+  { type: "corrupt entries", repaired: 3, remaining: 1, intactFrom: 5_000 },
+  { type: "trimmed", requestedIndex: 17, firstIndex: 5_000 },
   { type: "disk full", ...otherThings, peers: [lab[3]] },
   { type: "disk full", ...otherThings, peers: [lab[1], lab[3]] },
-  { type: "disk full", ...otherThings, peers: [lab[1], lab[3]], logBytes: 41e9, keepBytes: 30e9 },
-  { type: "disk fills", peer: lab[3], logBytes: 41e9, leftMs: 12 * 86_400_000, keepBytes: 30e9 },
+  {
+    type: "disk full",
+    ...otherThings,
+    peers: [lab[1], lab[3]],
+    logBytes: 41e9,
+    suggestedLimitBytes: 30e9,
+  },
+  {
+    type: "disk filling",
+    peer: lab[3],
+    logBytes: 41e9,
+    fullInMs: 12 * 86_400_000,
+    suggestedLimitBytes: 30e9,
+  },
   { type: "stalled", peer: lab[3], stalledMs: 12_000, cause: "disk" },
   { type: "stalled", peer: lab[3], stalledMs: 12_000, cause: "leader's log" },
   { type: "stalled", peer: lab[3], stalledMs: 12_000, cause: "unknown" },
@@ -113,49 +132,49 @@ const EXAMPLES: readonly Fact[] = [
   { type: "corrupt header", peer: lab[3], isReplaceable: true },
   { type: "corrupt header", peer: lab[3], isReplaceable: false },
   { type: "headers repaired", count: 2 },
-  { type: "does not vote", peer: lab[3], reason: MEMBERS_UNKNOWN, lostData: false },
+  { type: "voting disabled", peer: lab[3], reason: MEMBERS_UNKNOWN, lostData: false },
   {
-    type: "does not vote",
+    type: "voting disabled",
     peer: lab[3],
     reason: MEMBERS_UNKNOWN,
     lostData: false,
     remedy: "new term",
   },
   {
-    type: "does not vote",
+    type: "voting disabled",
     peer: lab[3],
     reason: "its log differs from the leader's log at committed index 5",
     lostData: false,
     remedy: "replace",
   },
   {
-    type: "does not vote",
+    type: "voting disabled",
     peer: lab[3],
     reason: "its disk lost entry 5, which it had acknowledged",
     lostData: true,
   },
-  { ...gone, ids: [2, 3], best: { id: 1, entries: 57, knowsCommitted: true } },
-  { ...gone, ids: [2], best: { id: 1, entries: 57, knowsCommitted: false } },
+  { ...gone, ids: [2, 3], longestLog: { id: 1, entries: 57, knowsCommitted: true } },
+  { ...gone, ids: [2], longestLog: { id: 1, entries: 57, knowsCommitted: false } },
   {
-    type: "trouble",
+    type: "node warning",
     id: 2,
     text: "repaired 1 corrupt log file header\nThe disk of lab-08 may be failing.",
   },
-  { type: "second node", peer: lab[2] },
-  { type: "id in use", peer: lab[1], sinceMs: at(14, 5), freeId: 4, founded: true },
+  { type: "duplicate id", peer: lab[2] },
+  { type: "id in use", peer: lab[1], sinceMs: at(14, 5), freeId: 4, isBootstrapped: true },
   // An odd number of founders, three or more.
-  { type: "not a founder", id: 1, initialVoters: [2, 3, 4] },
-  { type: "not a founder", id: 5, initialVoters: [1] },
-  { type: "not a founder", id: 3, initialVoters: [1, 2] },
-  { type: "not a founder", id: 9, initialVoters: [1, 2, 3, 4] },
-  { type: "not a founder", id: 9, initialVoters: [1, 2, 3, 4, 5] },
-  { type: "outside", id: 1, members: [2, 3, 4] },
+  { type: "not initial member", id: 1, initialVoters: [2, 3, 4] },
+  { type: "not initial member", id: 5, initialVoters: [1] },
+  { type: "not initial member", id: 3, initialVoters: [1, 2] },
+  { type: "not initial member", id: 9, initialVoters: [1, 2, 3, 4] },
+  { type: "not initial member", id: 9, initialVoters: [1, 2, 3, 4, 5] },
+  { type: "non-member", id: 1, members: [2, 3, 4] },
   // Another node, which is ended from here.
-  { type: "outside", id: 4, members: [1] },
-  { type: "fenced", id: 1, createdAtMs: at(14, 5) },
-  { type: "fenced", id: 4, createdAtMs: null },
-  { type: "copied", id: 1, lost: [] },
-  { type: "copied", id: 1, lost: [1, 2] },
+  { type: "non-member", id: 4, members: [1] },
+  { type: "data mismatch", id: 1, createdAtMs: at(14, 5) },
+  { type: "data mismatch", id: 4, createdAtMs: null },
+  { type: "data copied", id: 1, lost: [] },
+  { type: "data copied", id: 1, lost: [1, 2] },
   { ...older, peer: lab[2], createdAtMs: at(14, 5), entries: 42, selfIsOlder: false },
   { ...older, peer: lab[2], createdAtMs: null, entries: null, selfIsOlder: true },
   { ...older, peer: lab[3], createdAtMs: null, entries: 42, selfIsOlder: false, lost: [1, 2] },
@@ -165,12 +184,20 @@ const EXAMPLES: readonly Fact[] = [
   { type: "successor missing", successor: "9c01d2e4".padEnd(32, "0") },
   { type: "moved to successor", peer: lab[2], successor: "9c01d2e4".padEnd(32, "0") },
   { type: "two clusters", peers: [lab[1], lab[2]], newer: 1 },
-  { type: "two foundings", peers: [lab[2]], members: [], selfIsMember: false },
-  { type: "two foundings", peers: [lab[2]], members: [lab[3]], selfIsMember: true },
+  { type: "bootstrap conflict", peers: [lab[2]], members: [], selfIsMember: false },
+  { type: "bootstrap conflict", peers: [lab[2]], members: [lab[3]], selfIsMember: true },
 ];
 
-function said(fact: Fact, by: Hints = hints, machine = "this machine"): string {
-  return sentenceOf(fact, { ...commandVoice("raft", by), self: 1, ending: "Ctrl-C", machine }, 10);
+function said(
+  fact: Diagnostic,
+  by: CommandSuggestions = suggestions,
+  machine = "this machine",
+): string {
+  return formatDiagnostic(
+    fact,
+    { ...commandMessageContext("raft", by), self: 1, stopMethod: "Ctrl-C", machine },
+    10,
+  );
 }
 
 it("each fact is told as sentences.txt has it; -u writes it anew", async () => {
@@ -179,13 +206,13 @@ it("each fact is told as sentences.txt has it; -u writes it anew", async () => {
     return `${type}\n${sentences.join("\n\n")}\n`;
   });
   await expect(told.join("\n")).toMatchFileSnapshot("sentences.txt");
-  expect(new Set(EXAMPLES.map(({ type }) => type))).toEqual(new Set(Object.keys(SENTENCES)));
+  expect(new Set(EXAMPLES.map(({ type }) => type))).toEqual(new Set(Object.keys(MESSAGES)));
 });
 
 it("what a node says that others quote is never about the place where that is read", () => {
-  const quoted = EXAMPLES.filter(({ type }) => SEEN_BY_ONE.has(type));
+  const quoted = EXAMPLES.filter(({ type }) => NODE_LOCAL_TYPES.has(type));
   for (const fact of quoted)
-    expect(said(fact, hints, "lab-07")).not.toMatch(/\bhere\b|this machine/i);
+    expect(said(fact, suggestions, "lab-07")).not.toMatch(/\bhere\b|this machine/i);
 });
 
 it("puts each command on a line of its own, after a sentence that ends in a colon", () => {
@@ -209,26 +236,32 @@ it("says what is deleted or lost before each destructive command", () => {
 
 it("includes the command that stops a node without a terminal before it suggests a wipe", () => {
   const fact = { ...older, peer: lab[2], createdAtMs: null, entries: null, selfIsOlder: true };
-  const voice = { ...commandVoice("raft", hints), self: 1, ending: "./raft stop 1" };
-  expect(sentenceOf(fact, voice)).toContain(":\n    ./raft stop 1\n    ./raft wipe 1\n");
+  const voice = {
+    ...commandMessageContext("raft", suggestions),
+    self: 1,
+    stopMethod: "./raft stop 1",
+  };
+  expect(formatDiagnostic(fact, voice)).toContain(":\n    ./raft stop 1\n    ./raft wipe 1\n");
 });
 
 /** Why a data directory cannot be used. */
 function refusals(): readonly string[] {
-  const refused = { path: "/d", cluster: "raft", id: 1, hints };
+  const refused = { path: "/d", cluster: "raft", id: 1, suggestions };
   const holder = { user: "ana", host: "lab-07", pid: 1, address: "", sinceMs: 0 };
   const problems = ["unreadable", "other id"] as const;
   return [
     ...[null, "another machine"].map((machineBootId) =>
-      heldSentence({ ...holder, machineBootId }, refused, refused),
+      formatDirectoryLocked({ ...holder, machineBootId }, refused, refused),
     ),
-    ...problems.map((problem) => identitySentence({ problem, reason: "", found: null }, refused)),
-    goneSentence("identity", refused),
+    ...problems.map((problem) =>
+      formatIdentityProblem({ problem, reason: "", found: null }, refused),
+    ),
+    formatFileRemoved("identity", refused),
   ];
 }
 
 describe("what a person is told to type", () => {
-  const local = new Hints("./raft", "", 3);
+  const local = new CommandSuggestions("./raft", "", 3);
   const text = EXAMPLES.map((fact) => `${said(fact)}\n${said(fact, local)}`)
     .concat(refusals())
     .join("\n");

@@ -1,6 +1,6 @@
 /** The common message format. */
 import { describe, expect, it } from "vitest";
-import { advice, asParagraph, hostText, labeled } from "../../../src/diagnostics/format.ts";
+import { advice, asParagraph, formatHost, labeled } from "../../../src/diagnostics/format.ts";
 
 const message = `node 2 is stopped\n${advice("To start it:", "raft up --id 2")}`;
 
@@ -28,6 +28,6 @@ describe("hostText", () => {
     ["ana@lab-08.example", "lab-08.example"],
     ['ana@x": run this', 'host "x\\": run this"'],
   ])("quotes the host name in %s only if it has unusual characters", (userHost, text) => {
-    expect(hostText({ id: 2, userHost, address: null, dataDir: null })).toBe(text);
+    expect(formatHost({ id: 2, userHost, address: null, dataDir: null })).toBe(text);
   });
 });

@@ -154,10 +154,10 @@ describe("problemOf", () => {
     const diskFull = {
       type: "disk full",
       peers: [],
-      leftBytes: 0,
+      freeBytes: 0,
       logBytes: 9e9,
       diskBytes: 1e10,
-      keepBytes: 5e9,
+      suggestedLimitBytes: 5e9,
     } as const;
     const error = new RaftError("DISK_FULL", "the disk is full\n  One.", { details: { diskFull } });
     expect(problemOf(error).message).toBe(

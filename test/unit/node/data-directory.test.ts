@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
-import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
+import { CommandSuggestions } from "../../../src/diagnostics/command-suggestions.ts";
 import { unauthenticatedKey, startNode } from "../../../src/index.ts";
 import { type DataDirectory, openDataDirectory } from "../../../src/node/data-directory.ts";
 import { errorToNodeEnd } from "../../../src/node/shutdown.ts";
@@ -34,7 +34,7 @@ function open(disk: Disk, limits = LOG_LIMITS, space: DiskSpace | null = null): 
     entropy: systemEntropy,
     clock: systemClock,
     userHost: "ana@lab-07",
-    hints: new Hints("./raft").with({ directoryOf: () => "data" }),
+    suggestions: new CommandSuggestions("./raft").with({ directoryOf: () => "data" }),
     storage: {
       lock: () => ({
         ok: true,

@@ -1,7 +1,7 @@
 /** What stands between a node and its cluster while that is founded, and after. */
 
 import { expect, it } from "vitest";
-import type { Fact } from "../../../src/diagnostics/diagnostics.ts";
+import type { Diagnostic } from "../../../src/diagnostics/diagnostics.ts";
 import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
 import type { DiscoveryReport } from "../../../src/discovery/discovery.ts";
 import {
@@ -42,18 +42,18 @@ function factsOf(
   formation: BootstrapState,
   discovery: DiscoveryReport,
   unmet: readonly DiscoveredNode[] = [],
-): readonly Fact[] {
+): readonly Diagnostic[] {
   const around = { discovery, key: KEY, localHost: "10.0.0.7", cluster: null, unconnected: unmet };
   return diagnoseBootstrap(formation, around);
 }
 
-const unheard = { type: "unheard", ids: [2, 3], ownHost: "10.0.0.7" };
+const unheard = { type: "undiscovered", ids: [2, 3], localHost: "10.0.0.7" };
 
 it("a founder suspects a firewall only where nothing was measured", () => {
   const text = "no IPv4 address is known for nosuchhost (--peers)";
   expect(factsOf(formationOf(1), quiet)).toEqual([unheard]);
   expect(factsOf(formationOf(1), { ...quiet, problems: [text] })).toEqual([
-    { type: "problem", text },
+    { type: "discovery failed", text },
   ]);
 });
 
@@ -61,9 +61,9 @@ it("another machine that is heard is named, never this one, where the own multic
   const tried = (...heard: readonly DiscoveredNode[]): unknown =>
     factsOf(formationOf(1), { ...hears(...heard), multicastBlocked: ["10.0.0.7"] });
   const own = [heardFrom("127.0.0.1"), heardFrom("10.0.0.7")];
-  const deaf = { type: "own multicast unheard", interface: "10.0.0.7" };
-  expect(tried(...own)).toEqual([{ ...deaf, tryHost: null }]);
-  expect(tried(...own, heardFrom("10.0.0.8"))).toEqual([{ ...deaf, tryHost: "10.0.0.8" }]);
+  const deaf = { type: "multicast blocked", interface: "10.0.0.7" };
+  expect(tried(...own)).toEqual([{ ...deaf, suggestedHost: null }]);
+  expect(tried(...own, heardFrom("10.0.0.8"))).toEqual([{ ...deaf, suggestedHost: "10.0.0.8" }]);
 });
 
 it("who runs with other timings is named, and nobody else", () => {
@@ -73,7 +73,7 @@ it("who runs with other timings is named, and nobody else", () => {
     { ...helloOf({ id: 3 }), timings: { ...timings, heartbeatMs: 500 } },
   ];
   expect(diagnoseTimings(hellos, timings)).toMatchObject([
-    { type: "other timings", peer: { id: 3 } },
+    { type: "timing mismatch", peer: { id: 3 } },
   ]);
 });
 
@@ -87,7 +87,7 @@ it("a founder that left before it had signed is waited for", () => {
 it("who is no founder is told so, but not beside a cluster that it hears", () => {
   const heard = heardFrom("10.0.0.8", { clusterId: "5f".repeat(16) });
   expect(factsOf(formationOf(5), quiet)).toEqual([
-    { type: "not a founder", id: 5, initialVoters: [1, 2, 3] },
+    { type: "not initial member", id: 5, initialVoters: [1, 2, 3] },
   ]);
   expect(factsOf(formationOf(5), hears(heard))).toEqual([]);
 });
@@ -98,7 +98,7 @@ it("a member is told of another key where it meets nobody, or where another memb
   const options = { cluster: CLUSTER, id: 1, incarnation: "1a", initialVoters: [1, 2, 3] };
   const member = new BootstrapState({ ...options, record, isMember: true });
   const other = hears(heardFrom("10.0.0.8", { keyTag: 8 }));
-  const fact = { type: "other key", host: "10.0.0.8", keyed: "both" };
+  const fact = { type: "key mismatch", host: "10.0.0.8", cause: "different keys" };
   expect(factsOf(member, other)).toEqual([fact]);
   hear(member, helloOf({ id: 2, incarnation: "2a", bootstrapRecord: record, isMember: true }));
   expect(factsOf(member, other)).toEqual([]);
@@ -107,7 +107,7 @@ it("a member is told of another key where it meets nobody, or where another memb
 
 it("nobody is told to begin anew while a cluster of this name has another key", () => {
   const key = { keyTag: 8, auth: "key" } as const;
-  const missing = { type: "other key", host: "10.0.0.8", keyed: "theirs" };
+  const missing = { type: "key mismatch", host: "10.0.0.8", cause: "no local key" };
   expect(factsOf(formationOf(5), hears(heardFrom("10.0.0.8", key)))).toEqual([missing]);
   const founders = [1, 2, 3].map((id) => ({ id, incarnation: id === 1 ? "old" : `${id}a` }));
   const renewed = formationOf(1);
@@ -116,6 +116,6 @@ it("nobody is told to begin anew while a cluster of this name has another key", 
   const types = (parts: Parameters<typeof beaconOf>[1]): readonly string[] =>
     factsOf(renewed, hears(heardFrom("10.0.0.8", parts))).map(({ type }) => type);
   expect(types({ ...key, cluster: "g4" })).toContain("older cluster");
-  expect(types(key)).toContain("other key");
+  expect(types(key)).toContain("key mismatch");
   expect(types(key)).not.toContain("older cluster");
 });

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { BootstrapRecord, NodeId } from "../../../src/base/types.ts";
-import type { Fact } from "../../../src/diagnostics/diagnostics.ts";
+import type { Diagnostic } from "../../../src/diagnostics/diagnostics.ts";
 import {
   nameOf,
   diagnosePeers,
@@ -60,7 +60,7 @@ function told(
   formation: BootstrapState,
   hellos: readonly NodeHello[],
   cluster: ObservedCluster | null = null,
-): readonly Fact[] {
+): readonly Diagnostic[] {
   hear(formation, ...hellos);
   return diagnosePeers(formation, cluster);
 }
@@ -93,18 +93,20 @@ describe("signing", () => {
   it("waits for founders that disagree on the founders, and names both sets", () => {
     const one = founder(1);
     const said = [
-      { initialVoters: [1, 2, 3], by: [1, 3] },
-      { initialVoters: [1, 2], by: [2] },
+      { initialVoters: [1, 2, 3], nodeIds: [1, 3] },
+      { initialVoters: [1, 2], nodeIds: [2] },
     ];
     const hellos = [metOne({ id: 2, initialVoters: [1, 2] }), metOne({ id: 3 })];
-    expect(told(one, hellos)).toContainEqual({ type: "other founders", said });
+    expect(told(one, hellos)).toContainEqual({ type: "initial members mismatch", groups: said });
     expect(one.record).toBeNull();
   });
 
   it("does not take a record of another incarnation or cluster, nor sign beside it", () => {
     const three = founder(3);
     const other = helloOf({ id: 1, bootstrapRecord: recordOf("1a", "2a", "3b") });
-    expect(told(three, [helloOf({ id: 2 }), other])).toMatchObject([{ type: "two foundings" }]);
+    expect(told(three, [helloOf({ id: 2 }), other])).toMatchObject([
+      { type: "bootstrap conflict" },
+    ]);
     hear(three, helloOf({ id: 1, bootstrapRecord: { ...R, cluster: "g4" } }));
     expect(three.record).toBeNull();
   });
@@ -112,7 +114,7 @@ describe("signing", () => {
   it("never signs when the id is not a founder's", () => {
     const four = founder(4);
     const hellos = [1, 2, 3].map((id) => helloOf({ id }));
-    const fact = { type: "not a founder", id: 4, initialVoters: [1, 2, 3] };
+    const fact = { type: "not initial member", id: 4, initialVoters: [1, 2, 3] };
     expect([told(four, hellos), four.record, four.phase]).toEqual([[fact], null, "non-member"]);
   });
 });
@@ -141,7 +143,7 @@ describe("what people are told", () => {
       "a founder that only a peer hears",
       founder(1),
       [helloOf({ id: 2, connectedMembers: [{ id: 3, incarnation: "3a" }] })],
-      [{ type: "not between them", hears: 2, unheard: 3 }],
+      [{ type: "peer blocked", reachableFrom: 2, blockedId: 3 }],
     ],
     [
       "to a wiped founder: that one member holds what it had",
@@ -153,7 +155,7 @@ describe("what people are told", () => {
       "... that a majority does, and knows it by other data",
       wipedTwo(),
       [member(1), member(3)],
-      [{ type: "fenced", id: 2, createdAtMs: null }],
+      [{ type: "data mismatch", id: 2, createdAtMs: null }],
     ],
     [
       "... whose data is lost when too few are left to go on without it",
@@ -165,13 +167,13 @@ describe("what people are told", () => {
       "... who has signed with the one before",
       wipedTwo(),
       [signed(1)],
-      [{ type: "two foundings" }],
+      [{ type: "bootstrap conflict" }],
     ],
     [
       "to who has signed: that the other was wiped",
       founder(1, R),
       [two],
-      [{ type: "two foundings" }],
+      [{ type: "bootstrap conflict" }],
     ],
     [
       "to a member: that founders of its own founding are new",
@@ -181,24 +183,30 @@ describe("what people are told", () => {
     ],
     ["... nothing of it where a majority goes on without it", memberOne(), [member(3), two], []],
     ["... nor in a cluster that lives, however few of it are met", memberOne(), [two], [], living],
-    ["to a wiped founder of one that lives", wipedTwo(), [member(1)], [{ type: "fenced" }], living],
+    [
+      "to a wiped founder of one that lives",
+      wipedTwo(),
+      [member(1)],
+      [{ type: "data mismatch" }],
+      living,
+    ],
     [
       "an id outside a living cluster that it waits to be admitted",
       founder(22),
       [member(1)],
-      [{ type: "outside", id: 22, members: [1, 2, 3] }],
+      [{ type: "non-member", id: 22, members: [1, 2, 3] }],
     ],
     [
       "to a copy of a member's data, which waits; nobody is told to wipe it",
       founder(3, R, { incarnation: "3b" }),
       [member(1)],
-      [{ type: "copied", id: 3, lost: [] }],
+      [{ type: "data copied", id: 3, lost: [] }],
     ],
     [
       "... that nobody can be let in, with two copies of three",
       founder(3, R, { incarnation: "3b" }),
       [member(1), helloOf({ id: 2, incarnation: "2b", bootstrapRecord: R })],
-      [{ type: "copied", id: 3, lost: [2, 3] }],
+      [{ type: "data copied", id: 3, lost: [2, 3] }],
     ],
     [
       "... and to a wiped founder that such a copy has old data",
@@ -239,7 +247,7 @@ describe("what people are told", () => {
     const wiped = wipedTwo();
     const holders = [1, 3].map((id) => helloOf({ id, bootstrapRecord: five, isMember: true }));
     expect(told(wiped, holders)).toMatchObject([{ type: "older cluster" }]);
-    expect(told(wiped, [], cluster)).toMatchObject([{ type: "fenced" }]);
+    expect(told(wiped, [], cluster)).toMatchObject([{ type: "data mismatch" }]);
   });
 });
 

@@ -143,12 +143,12 @@ it("a cluster lives from when one of its nodes that are here has known a leader"
     hears("1a.1", null),
   ];
   const older = "older cluster";
-  expect(told).toEqual([older, older, older, "fenced", "fenced"]);
+  expect(told).toEqual([older, older, older, "data mismatch", "data mismatch"]);
 });
 
 it("a removal is over when the log names this node again, and a second one is told", () => {
   const { show, look, core } = setUp(4, configuration(0, [1, 2, 3, 4]));
-  const removed = { type: "outside", id: 4, members: [1, 2, 3] };
+  const removed = { type: "non-member", id: 4, members: [1, 2, 3] };
   show("A", configuration(5, [1, 2, 3]));
   expect(look()).toEqual([removed]);
   core.configuration = configuration(6, [1, 2, 3, 4]);

@@ -2,7 +2,7 @@
  *  lasts. */
 
 import { describe, expect, it } from "vitest";
-import type { Fact } from "../../../src/diagnostics/diagnostics.ts";
+import type { Diagnostic } from "../../../src/diagnostics/diagnostics.ts";
 import type { NodeEvent } from "../../../src/node/events.ts";
 import { MemberWatch } from "../../../src/node/member-watch.ts";
 import type { CoreEvent } from "../../../src/raft/ready.ts";
@@ -19,7 +19,7 @@ class Stage {
   stopped = 0;
   leaderCommitIndex = 0;
   /** The facts that the node has logged because they lasted long enough. */
-  readonly told: Fact[] = [];
+  readonly told: Diagnostic[] = [];
   readonly #watch: MemberWatch;
   readonly #events: NodeEvent[] = [];
 
@@ -80,9 +80,9 @@ describe("a leader", () => {
     const stage = new Stage(1, { peers: [progress(2, 99)] });
     stage.heardMs = { 2: 0, 3: 0 };
     stage.stopped = 2;
-    const left = { here: 2, of: 3 };
+    const left = { reachable: 2, total: 3 };
     expect(stage.look(100)).toMatchObject([
-      { diagnostic: { type: "silent", stopped: true, left } },
+      { diagnostic: { type: "unreachable", stopped: true, voterCounts: left } },
     ]);
     expect(stage.look(500)).toEqual([]);
     stage.stopped = 0;
@@ -97,7 +97,9 @@ describe("a leader", () => {
     stage.heardMs = { 2: 0, 3: 9_000 };
     expect(stage.look(9_000)).toEqual([]);
     stage.heardMs = { 2: 0, 3: 11_000 };
-    expect(stage.look(11_000)).toMatchObject([{ diagnostic: { left: { here: 2, of: 2 } } }]);
+    expect(stage.look(11_000)).toMatchObject([
+      { diagnostic: { voterCounts: { reachable: 2, total: 2 } } },
+    ]);
   });
 
   it.each([
@@ -124,11 +126,11 @@ it("who leads is told again when it is heard after a moment of silence", () => {
 it("a member without a leader says whom it misses, and whether they are too many", () => {
   const stage = new Stage(1, { role: "pre-candidate", leader: null });
   stage.heardMs = { 3: 5_000 };
-  expect(stage.facts(5_000)).toMatchObject([{ type: "unheard", ids: [2] }]);
+  expect(stage.facts(5_000)).toMatchObject([{ type: "undiscovered", ids: [2] }]);
   expect(stage.facts(6_000)).toMatchObject([
-    { type: "no majority", ids: [2, 3], needed: 2, voters: 3 },
-    { type: "silent", peer: { id: 2 }, sinceMs: null },
-    { type: "silent", peer: { id: 3 }, sinceMs: 49_000 },
+    { type: "no quorum", ids: [2, 3], quorum: 2, voters: 3 },
+    { type: "unreachable", peer: { id: 2 }, sinceMs: null },
+    { type: "unreachable", peer: { id: 3 }, sinceMs: 49_000 },
   ]);
 });
 
@@ -158,7 +160,7 @@ describe("the loss of the quorum", () => {
     stage.take({ ...role, role: "leader" });
     stage.status = { ...stage.status, role: "follower", leader: null };
     stage.take({ ...role, role: "follower" });
-    expect(stage.look(5_100)).toMatchObject([{ diagnostic: { type: "no majority" } }]);
+    expect(stage.look(5_100)).toMatchObject([{ diagnostic: { type: "no quorum" } }]);
     expect(stage.look(5_200)).toEqual([]);
     expect(stage.take(newLeader)).toEqual(["leader changed", "quorum restored"]);
   });
@@ -175,7 +177,7 @@ describe("the loss of the quorum", () => {
 });
 
 it("a disk that lost what its node had acknowledged is told by that node and by its leader", () => {
-  const told = { type: "does not vote", peer: { id: 3 }, lostData: true };
+  const told = { type: "voting disabled", peer: { id: 3 }, lostData: true };
   expect(new Stage(1, { peers: [progress(3, 0, "lost data")] }).facts(0)).toMatchObject([told]);
   const mute = "this disk lost entry 5";
   expect(new Stage(3, { votingDisabledReason: mute, hasLostData: true }).facts(0)).toMatchObject([

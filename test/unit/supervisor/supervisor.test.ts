@@ -10,7 +10,7 @@ import { formatLeaseEvent, reportOutcome } from "../../../src/cli/output/supervi
 import { RaftError } from "../../../src/client/errors.ts";
 import { outcomeUnknownError } from "../../../src/client/failures.ts";
 import type { LogEntry } from "../../../src/client/types.ts";
-import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
+import { CommandSuggestions } from "../../../src/diagnostics/command-suggestions.ts";
 import type { LeaseKind, Lease } from "../../../src/protocol/leases.ts";
 import { moveConsumer, runConsumer } from "../../../src/supervisor/consumer.ts";
 import { runWithLock } from "../../../src/supervisor/lock.ts";
@@ -40,7 +40,7 @@ interface FakeRun {
   readonly end: (ended?: Partial<RunResult>) => void;
 }
 
-const HINTS = new Hints("./raft", "");
+const SUGGESTIONS = new CommandSuggestions("./raft", "");
 
 /** A holder whose client answers as a test says, else as if all were well. */
 function stage(answers: Partial<LeaseClient> = {}, entries: readonly LogEntry[] = []) {
@@ -101,7 +101,7 @@ function stage(answers: Partial<LeaseClient> = {}, entries: readonly LogEntry[] 
       };
     },
     catchSignals: (taker) => void (take = taker),
-    onEvent: (event) => void said.push(formatLeaseEvent(event, "./hold.sh", HINTS)),
+    onEvent: (event) => void said.push(formatLeaseEvent(event, "./hold.sh", SUGGESTIONS)),
     onUnavailable: () => {},
   });
   const count = (call: string): number => calls.filter((one) => one.includes(` ${call}`)).length;
@@ -140,7 +140,7 @@ function nameConflict(): RaftError {
 /** The exit code that a command ends with. */
 async function codeOf(running: Promise<SupervisorOutcome>): Promise<number> {
   return running
-    .then((outcome) => reportOutcome(outcome, "./hold.sh", HINTS, () => {}))
+    .then((outcome) => reportOutcome(outcome, "./hold.sh", SUGGESTIONS, () => {}))
     .catch((error: RaftError | { exitCode: number }) =>
       error instanceof RaftError ? exitCodeOf(error) : error.exitCode,
     );
