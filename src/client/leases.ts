@@ -207,7 +207,7 @@ export class LeaseClientBase {
     checkArgument("token", token, RULES.token);
     checkOptions(options, RENEW_OPTION_RULES);
     const { ttlMs, signal } = options;
-    const rpcOptions = { everyMs: ttlMs / RENEWAL_ATTEMPTS_PER_TTL, signal };
+    const rpcOptions: RpcOptions = { retryIntervalMs: ttlMs / RENEWAL_ATTEMPTS_PER_TTL, signal };
     const { rows } = await this.#request(
       { type: "get", name, token },
       this.deadlineMs(options),
