@@ -70,7 +70,11 @@ export function createEventFormatter(
   suggestions: CommandSuggestions,
   stopHint = "Ctrl-C",
 ): EventFormatter {
-  const context = { ...commandMessageContext(cluster, suggestions), self, stopMethod: stopHint };
+  const context: MessageContext = {
+    ...commandMessageContext(cluster, suggestions),
+    self,
+    stopMethod: stopHint,
+  };
   const recentMs = new Map<string, WallMs>();
   const isNew = ({ message }: LogRecord, wallMs: WallMs): boolean => {
     if (Math.abs(wallMs - (recentMs.get(message) ?? -Infinity)) < REPEAT_INTERVAL_MS) return false;
