@@ -61,8 +61,9 @@ export class Histogram {
 
 /** Returns bucket bounds that start at `first` and grow by `factor` until they reach `last`. */
 export function exponentialBounds(first: number, last: number, factor: number): readonly number[] {
-  const length = Math.ceil(Math.log(last / first) / Math.log(factor)) + 1;
-  return Array.from({ length }, (_, bucket) => first * factor ** bucket);
+  const bounds = [first];
+  while (bounds.at(-1)! < last) bounds.push(bounds.at(-1)! * factor);
+  return bounds;
 }
 
 /** The bucket bounds of the latency metrics, from 0.1 ms to 2.5 s. */
