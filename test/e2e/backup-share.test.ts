@@ -39,24 +39,27 @@ describe.skipIf(!canTrace)("raft backup on a network share", () => {
   });
   afterAll(() => world.end());
 
-  it.each(["EINVAL", "EOPNOTSUPP"])("works if every optional call fails with %s", async (code) => {
-    const share = newShare();
-    const calls = "fsync,fdatasync,fallocate,flock,ftruncate,fchmod,fchmodat,linkat,symlinkat";
-    const options = failing({ [calls]: `error=${code}` });
-    await world.mustRun(["backup", share], options);
-    await world.mustRun(["send", code]);
-    await world.mustRun(["backup", share], options);
-    await world.mustRun(["verify", share], options);
-    await expectComplete(share);
-  });
+  it.each(["EINVAL", "EOPNOTSUPP"])(
+    "succeeds if every optional system call fails with %s",
+    async (code) => {
+      const share = newShare();
+      const calls = "fsync,fdatasync,fallocate,flock,ftruncate,fchmod,fchmodat,linkat,symlinkat";
+      const options = failing({ [calls]: `error=${code}` });
+      await world.mustRun(["backup", share], options);
+      await world.mustRun(["send", code]);
+      await world.mustRun(["backup", share], options);
+      await world.mustRun(["verify", share], options);
+      await expectComplete(share);
+    },
+  );
 
-  it("works without file locks", async () => {
+  it("succeeds if the file system does not support file locks", async () => {
     const share = newShare();
     await world.mustRun(["backup", share], failing({ fcntl: "error=ENOLCK" }, join(share, "lock")));
     await expectComplete(share);
   });
 
-  it("ignores the files that servers and file managers create", async () => {
+  it("ignores the files that file servers and file managers create in the directory", async () => {
     const share = newShare();
     for (const name of [".DS_Store", "Thumbs.db", ".nfs0001"]) writeFileSync(join(share, name), "");
     for (const name of ["@eaDir", "#recycle", ".snapshot"]) mkdirSync(join(share, name));
@@ -86,7 +89,7 @@ describe.skipIf(!canTrace)("raft backup on a network share", () => {
     expect(readdirSync(share)).toEqual([]);
   });
 
-  it("still refuses such a file system as a node's data directory", async () => {
+  it("still rejects a file system without directory sync as a node's data directory", async () => {
     const [backup, share] = [newShare(), newShare()];
     const options = failing({ fsync: "error=EINVAL" }, share);
     const node = ["--id", "1", "--cluster", "strict", "--data-dir", share];

@@ -1,5 +1,7 @@
-/** What was typed wrongly, what is in the way, and what is not there: each ends with one clear
- *  sentence and the exit code that says which kind of failure it was, and nothing is lost. */
+/**
+ * Tests that invalid arguments, unusable key files and missing resources each produce a clear error
+ * message and the documented exit code.
+ */
 import { spawnSync } from "node:child_process";
 import { chmodSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -16,7 +18,7 @@ import { boundSocket } from "../support/sockets.ts";
 
 const ENTRY_BYTES_MAX = 1_048_576;
 
-describe("a mistyped command", () => {
+describe("an invalid command line", () => {
   it.each<[string, RegExp]>([
     ["sned x", /^error: unknown command "sned"\n {2}Did you mean '\S+ send'\?\n/],
     ["hlep", /Did you mean '\S+ help'\?/],
@@ -41,16 +43,16 @@ describe("a mistyped command", () => {
     ["send ", /the entry is empty/],
     ["send a ", /entry 2 is empty/],
     ["log --from 9 --to 3", /--from 9 must not be greater than --to 3/],
-    ["stop somebody", /"somebody": expected a node ID from 1 to 999, "leader" or "all"/],
+    ["stop unknown", /"unknown": expected a node ID from 1 to 999, "leader" or "all"/],
     ["members add", /missing node ID[^]*members add ID/],
     ["retention 30GB 20GB", /"30GB 20GB": specify a size, an age, one of each, or "unlimited"/],
     ["retention all", /"all".* or "unlimited"/],
     ["trim", /--before INDEX is required/],
-  ])("raft %s ends with 2 and a sentence", async (typed, sentence) => {
+  ])("exits with code 2 and a clear message for raft %s", async (typed, sentence) => {
     await expectFailure(createFixture(), typed.split(" "), 2, sentence);
   });
 
-  it("is told all its problems at once", async () => {
+  it("reports all invalid options in one error message", async () => {
     const typed = "up --id 0 --size 99 --port 70000 --mtu 12 --peers a/b";
     const said = await expectFailure(
       createFixture(),
@@ -65,29 +67,29 @@ describe("a mistyped command", () => {
   });
 });
 
-describe("a key file", () => {
-  /** A machine, a place for a key there, and the flag that names it. */
+describe("key files", () => {
+  /** Returns a new fixture, a path for a key file in its directory, and the flag for that path. */
   function place() {
     const made = createFixture();
     const path = join(made.directory, "raft.key");
-    return { made, path, own: ["--key-file", path] };
+    return { fixture: made, path, keyFlag: ["--key-file", path] };
   }
 
   it.each<[string, (path: string) => void, RegExp]>([
-    ["is not there", () => {}, /key file \S+raft\.key does not exist/],
+    ["does not exist", () => {}, /key file \S+raft\.key does not exist/],
     ["cannot be read", (path) => mkdirSync(path), /cannot read the key file/],
-    ["holds no key", (path) => writeFileSync(path, "hunter2\n", { mode: 0o600 }), /raft\.key: /],
-  ])("that %s is named (2)", async (_, prepare, sentence) => {
-    const { made, path, own } = place();
+    ["contains no key", (path) => writeFileSync(path, "hunter2\n", { mode: 0o600 }), /raft\.key: /],
+  ])("exits with code 2 and a clear message if the key file %s", async (_, prepare, sentence) => {
+    const { fixture: made, path, keyFlag } = place();
     prepare(path);
-    await expectFailure(made, ["up", "--id", "1", ...own], 2, sentence);
+    await expectFailure(made, ["up", "--id", "1", ...keyFlag], 2, sentence);
   });
 
-  it("is refused where everybody on the machine can read it, and never overwritten (8)", async () => {
-    const { made, path, own } = place();
-    await made.mustRun(["key", "new", ...own]);
+  it("refuses to overwrite a key file, or to use one that all users can read", async () => {
+    const { fixture: made, path, keyFlag } = place();
+    await made.mustRun(["key", "new", ...keyFlag]);
     const before = readFileSync(path, "utf8");
-    await expectFailure(made, ["key", "new", ...own], 8, /already exists/);
+    await expectFailure(made, ["key", "new", ...keyFlag], 8, /already exists/);
     expect(readFileSync(path, "utf8")).toBe(before);
     chmodSync(path, 0o644);
     const sentence = /every user of this machine has access to it\n.*\n +chmod 600/;
@@ -95,14 +97,14 @@ describe("a key file", () => {
       ["up", "--id", "1"],
       ["send", "x"],
     ])
-      await expectFailure(made, [...command, ...own], 8, sentence);
+      await expectFailure(made, [...command, ...keyFlag], 8, sentence);
   });
 
-  it("for clients sends and reads; it makes no node, stops none and changes no members (8)", async () => {
-    const { made, own } = place();
-    await made.mustRun(["key", "new", "--cluster", made.cluster, ...own]);
-    const clients = ["--key-file", (await made.mustRun(["key", "client", ...own])).trim()];
-    await made.bootstrap(3, ...own);
+  it("allows appends and reads with a client key, but rejects administrative commands", async () => {
+    const { fixture: made, keyFlag } = place();
+    await made.mustRun(["key", "new", "--cluster", made.cluster, ...keyFlag]);
+    const clients = ["--key-file", (await made.mustRun(["key", "client", ...keyFlag])).trim()];
+    await made.bootstrap(3, ...keyFlag);
     await made.mustRun(["send", "-", ...clients], { stdin: "one\ntwo\n" });
     expect(await made.mustRun(["log", "--raw", ...clients])).toBe("one\ntwo\n");
     for (const command of [["status", "--check"], ["leader"], ["bench", "--seconds", "0.1"]])
@@ -110,69 +112,71 @@ describe("a key file", () => {
     const needsOwn = /a client key[^]* (requires|needs) the cluster key/;
     for (const order of ["stop 1", "transfer-leader", "members remove 1", "up --id 4"])
       await expectFailure(made, [...order.split(" "), ...clients], 8, needsOwn);
-    await made.mustRun(["stop", "1", ...own]);
+    await made.mustRun(["stop", "1", ...keyFlag]);
   });
 
-  it("that was changed while the cluster runs shuts out whoever uses it, and is named", async () => {
-    const { made, path, own } = place();
-    await made.mustRun(["key", "new", "--cluster", made.cluster, ...own]);
-    await made.bootstrap(3, ...own);
-    await made.mustRun(["send", "before", ...own]);
+  it("reports a key mismatch if the key file is replaced while the cluster is running", async () => {
+    const { fixture: made, path, keyFlag } = place();
+    await made.mustRun(["key", "new", "--cluster", made.cluster, ...keyFlag]);
+    await made.bootstrap(3, ...keyFlag);
+    await made.mustRun(["send", "before", ...keyFlag]);
     renameSync(path, `${path}.old`);
-    await made.mustRun(["key", "new", "--cluster", made.cluster, ...own]);
+    await made.mustRun(["key", "new", "--cluster", made.cluster, ...keyFlag]);
     await made.mustRun(["send", "nodes keep their key", "--key-file", `${path}.old`]);
-    await expectFailure(made, ["send", "x", ...own], 3, /uses a different key for cluster/);
+    await expectFailure(made, ["send", "x", ...keyFlag], 3, /uses a different key for cluster/);
     await made.node(3).stop();
     const changed = made.restart(3);
     await changed.waitForLine(/uses a different key for cluster/);
     await changed.stop();
     renameSync(`${path}.old`, path);
     await made.restart(3).ready();
-    const log = await made.mustRun(["log", "--raw", "--node", "3", ...own]);
+    const log = await made.mustRun(["log", "--raw", "--node", "3", ...keyFlag]);
     expect(log).toBe("before\nnodes keep their key\n");
   });
 });
 
-it("an executable of another version of the wire is told apart, by nodes and by commands", async () => {
-  const made = createFixture();
-  const newWire = ["src/transport/datagram.ts", /(WIRE_VERSION = )\d+/, "$19"] as const;
-  const newer = createFixture({
-    executable: buildWithPatches(newWire),
-    cluster: made.cluster,
-    sameNetworkAs: made,
+describe("connection and port errors", () => {
+  it("reports which side is newer if two executables use different wire protocol versions", async () => {
+    const made = createFixture();
+    const newWire = ["src/transport/datagram.ts", /(WIRE_VERSION = )\d+/, "$19"] as const;
+    const newer = createFixture({
+      executable: buildWithPatches(newWire),
+      cluster: made.cluster,
+      sameNetworkAs: made,
+    });
+    const [one, two] = [made.up(1), newer.up(2)];
+    await one.waitForLine(/127\.0\.0\.1 runs a newer version of raft/);
+    await two.waitForLine(/127\.0\.0\.1 runs an older version of raft/);
+    await one.kill();
+    await expectFailure(
+      made,
+      ["status"],
+      3,
+      /Copy the newer raft executable from \S+ to this machine/,
+    );
   });
-  const [one, two] = [made.up(1), newer.up(2)];
-  await one.waitForLine(/127\.0\.0\.1 runs a newer version of raft/);
-  await two.waitForLine(/127\.0\.0\.1 runs an older version of raft/);
-  await one.kill();
-  await expectFailure(
-    made,
-    ["status"],
-    3,
-    /Copy the newer raft executable from \S+ to this machine/,
-  );
+
+  it("lists the other discovered clusters if the requested cluster is not found", async () => {
+    const other = createFixture();
+    other.up(1);
+    const heard = `Discovered other clusters: "${other.cluster}" \\(waiting for nodes 2 and 3\\)`;
+    await expectFailure(createFixture({ sameNetworkAs: other }), ["status"], 3, new RegExp(heard));
+  });
+
+  it("exits with code 8 if the given --port is in use, but starts without --port", async () => {
+    const socket = await boundSocket();
+    onTestFinished(() => void socket.close());
+    const { port } = socket.address();
+    const made = createFixture();
+    const typed = ["up", "--id", "1", "--port", String(port)];
+    await expectFailure(made, typed, 8, `cannot listen on UDP port ${port}`);
+    const untyped = made.up(1);
+    await untyped.waitForLine(/waiting for nodes 2 and 3/);
+    expect(await untyped.stop("SIGINT")).toBe(130);
+  });
 });
 
-it("where no cluster is, those of other names are named", async () => {
-  const other = createFixture();
-  other.up(1);
-  const heard = `Discovered other clusters: "${other.cluster}" \\(waiting for nodes 2 and 3\\)`;
-  await expectFailure(createFixture({ sameNetworkAs: other }), ["status"], 3, new RegExp(heard));
-});
-
-it("a typed port that is taken ends with 8, one that was not typed is replaced", async () => {
-  const socket = await boundSocket();
-  onTestFinished(() => void socket.close());
-  const { port } = socket.address();
-  const made = createFixture();
-  const typed = ["up", "--id", "1", "--port", String(port)];
-  await expectFailure(made, typed, 8, `cannot listen on UDP port ${port}`);
-  const untyped = made.up(1);
-  await untyped.waitForLine(/waiting for nodes 2 and 3/);
-  expect(await untyped.stop("SIGINT")).toBe(130);
-});
-
-describe("a cluster of one node", () => {
+describe("commands on a single-node cluster", () => {
   let made: ProcessFixture;
   beforeAll(async () => {
     made = new ProcessFixture();
@@ -180,12 +184,12 @@ describe("a cluster of one node", () => {
   });
   afterAll(() => made.end());
 
-  it("says that the target of a leadership transfer is already the leader", async () => {
+  it("reports that the target of a leadership transfer is already the leader", async () => {
     const { code, stderr } = await made.run(["transfer-leader", "1"]);
     expect([code, stderr]).toEqual([0, "Node 1 is already the leader.\n"]);
   });
 
-  it("knows no node 9, whatever is to become of it", async () => {
+  it("rejects an unknown node ID in every command that takes a node ID", async () => {
     const asked: [string, number, RegExp][] = [
       ["stop 9", 8, /node 9 is not a member .*\(member IDs: 1\)/],
       ["log --node 9", 8, /node 9 is not a member .*\(member IDs: 1\)/],
@@ -201,7 +205,7 @@ describe("a cluster of one node", () => {
     );
   });
 
-  it("takes an entry of 1 MiB, refuses one more byte, says which line, and keeps what came before", async () => {
+  it("appends a 1 MiB input line, and stops with an error at a line one byte longer", async () => {
     const entry = "y".repeat(ENTRY_BYTES_MAX);
     const stdin = `${entry}\n${entry}z\nafter\n`;
     const said = await expectFailure(made, ["send", "-q", "-"], 2, /line 2 exceeds the maximum/, {
@@ -211,7 +215,7 @@ describe("a cluster of one node", () => {
     expect(await made.mustRun(["log", "--raw", "-n", "1"])).toBe(`${entry}\n`);
   });
 
-  it("gives any bytes back as they came, or as base64, and shows a terminal no order", async () => {
+  it("returns a binary entry unchanged or as base64, and escapes it in text output", async () => {
     const bytes = Uint8Array.from({ length: 256 }, (_, byte) => byte).filter((byte) => byte !== 10);
     await made.mustRun(["send", "-"], { stdin: bytes });
     const [shown] = parseLog(await made.mustRun(["log", "--json", "-n", "1"]));
@@ -223,8 +227,8 @@ describe("a cluster of one node", () => {
   });
 });
 
-describe("a cluster that is not there yet", () => {
-  it("refuses entries with 4, safe to send again, and status says whom it waits for", async () => {
+describe("cluster bootstrap", () => {
+  it("rejects appends with exit code 4 and names the missing nodes before the bootstrap", async () => {
     const made = createFixture();
     await made.up(1).waitForLine(/waiting for nodes 2 and 3/);
     await expectFailure(
@@ -238,7 +242,7 @@ describe("a cluster that is not there yet", () => {
     expect(status.stdout).toMatch(/not bootstrapped: .*\n.*\n\nWaiting for nodes 2 and 3/);
   });
 
-  it("counts --size at founding only: later another value is one sentence", async () => {
+  it("ignores a different --size after the bootstrap, and logs one line about it", async () => {
     const made = await startCluster(1);
     expect(await made.node(1).stop()).toBe(0);
     const again = made.up(1, "--size", "3");

@@ -1,4 +1,4 @@
-/** The benchmark, once and small, so that it cannot rot. */
+/** Runs the benchmark script briefly, so that changes elsewhere cannot break it unnoticed. */
 import { spawn } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
@@ -13,7 +13,10 @@ const script = fileURLToPath(new URL("../bench/bench.ts", import.meta.url));
 const reason = noProcReason();
 if (reason !== null) console.warn(`skipped: npm run bench (${reason})`);
 
-/** One run of a scenario, its data below `directory`; no node of it outlives the test. */
+/**
+ * Starts one run of a benchmark scenario with its data in a temporary directory. The run is stopped
+ * when the current test ends.
+ */
 function start(...flags: string[]): { running: RunningProcess; directory: string } {
   const directory = temporaryFolder("bench");
   const command = [script, "closed-64", "--runs", "1", "--dir", directory, ...flags];
@@ -22,7 +25,7 @@ function start(...flags: string[]): { running: RunningProcess; directory: string
   return { running, directory };
 }
 
-/** Nodes and commands that were told of something below `directory`. */
+/** Returns the command lines of all processes whose arguments mention `directory`. */
 function processesOf(directory: string): readonly string[] {
   const lines = readdirSync("/proc").map((pid) => {
     try {
@@ -35,7 +38,7 @@ function processesOf(directory: string): readonly string[] {
 }
 
 describe.skipIf(reason !== null)("npm run bench", () => {
-  it("measures a cluster and verifies what it wrote", async () => {
+  it("measures a cluster and verifies the entries that were written", async () => {
     const { running, directory } = start("--seconds", "0.3", "--json");
     expect((await running.exited).code, running.lines.join("\n")).toBe(0);
     const { setting, runs } = JSON.parse(running.stdoutLines.join("\n")) as Report;
@@ -50,7 +53,7 @@ describe.skipIf(reason !== null)("npm run bench", () => {
     expect(readdirSync(directory)).toEqual([]);
   });
 
-  it("compares with another executable", async () => {
+  it("prints the ratio to a second executable given with --before", async () => {
     const { running } = start("--seconds", "0.3", "--before", executable);
     expect((await running.exited).code, running.lines.join("\n")).toBe(0);
     const row = running.stdoutLines.find((line) => line.startsWith("closed-64")) ?? "";
@@ -61,7 +64,7 @@ describe.skipIf(reason !== null)("npm run bench", () => {
     expect(ratio).toBeCloseTo(now / before, 1);
   });
 
-  it("leaves nothing behind on Ctrl-C: no node, no client, no directory", async () => {
+  it("removes all of its processes and directories after Ctrl-C", async () => {
     const { running, directory } = start("--seconds", "600");
     const nodes = () => processesOf(directory).filter((line) => line.includes(" up ")).length;
     await until("three nodes run", () => nodes() === 3, 60_000);

@@ -1,6 +1,6 @@
 /** Size limits, names that are easy to confuse and the start of a trimmed log, on a real
  *  cluster. */
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import {
   MAX_ENTRIES_PER_RECORD,
   MAX_ENTRY_BYTES,
@@ -13,80 +13,87 @@ import { SIMILAR_NAMES } from "../support/similar-names.ts";
 
 const timeoutMs = 30_000;
 
-it("replicates calls that are exactly at each size limit, and rejects one unit more", async () => {
-  const made = await startCluster(2);
-  const client = await made.client({ timeoutMs });
-  const largest = new Uint8Array(MAX_ENTRY_BYTES).fill(7);
-  const empty = new Uint8Array(0);
-  // The second entry has a three-byte header and fills the request.
-  const restBytes = MAX_PAYLOADS_BYTES - encodePayloads([largest]).length - 3;
-  const fullest = [largest, new Uint8Array(restBytes)];
-  expect(encodePayloads(fullest)).toHaveLength(MAX_PAYLOADS_BYTES);
-  const most = Array.from({ length: MAX_ENTRIES_PER_RECORD }, () => empty);
+describe("boundary cases on a real cluster", () => {
+  it("replicates appends that are exactly at each size limit, and rejects larger ones", async () => {
+    const made = await startCluster(2);
+    const client = await made.client({ timeoutMs });
+    const largest = new Uint8Array(MAX_ENTRY_BYTES).fill(7);
+    const empty = new Uint8Array(0);
+    // The second entry has a three-byte header and fills the request.
+    const restBytes = MAX_PAYLOADS_BYTES - encodePayloads([largest]).length - 3;
+    const fullest = [largest, new Uint8Array(restBytes)];
+    expect(encodePayloads(fullest)).toHaveLength(MAX_PAYLOADS_BYTES);
+    const most = Array.from({ length: MAX_ENTRIES_PER_RECORD }, () => empty);
 
-  const tooLarge = [
-    [new Uint8Array(MAX_ENTRY_BYTES + 1)],
-    [largest, new Uint8Array(restBytes + 1)],
-    [...most, empty],
-  ];
-  for (const entries of tooLarge)
-    await expect(client.send(entries)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
-  const accepted = [[largest], fullest, most];
-  for (const entries of accepted) await client.send(entries);
-  for (const node of made.ids) {
-    const lengths = await Array.fromAsync(client.log({ node }), ({ bytes }) => bytes.length);
-    expect(lengths).toEqual(accepted.flat().map(({ length }) => length));
-  }
-});
+    const tooLarge = [
+      [new Uint8Array(MAX_ENTRY_BYTES + 1)],
+      [largest, new Uint8Array(restBytes + 1)],
+      [...most, empty],
+    ];
+    for (const entries of tooLarge)
+      await expect(client.send(entries)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+    const accepted = [[largest], fullest, most];
+    for (const entries of accepted) await client.send(entries);
+    for (const node of made.ids) {
+      const lengths = await Array.fromAsync(client.log({ node }), ({ bytes }) => bytes.length);
+      expect(lengths).toEqual(accepted.flat().map(({ length }) => length));
+    }
+  });
 
-it("keeps similar lock names and request IDs apart, also after a restart", async () => {
-  const made = await startCluster(1);
-  const client = await made.client({ timeoutMs });
-  const claimant = { userHost: "ana@lab-07", ttlMs: 600_000 };
-  for (const [at, name] of SIMILAR_NAMES.entries()) {
-    const process = at.toString(16).padStart(32, "a");
-    expect(await client.acquire(name, "lock", { ...claimant, holderId: process })).toMatchObject({
-      acquired: true,
-      lease: { name },
+  it("distinguishes similar lock names and request IDs, also after a restart", async () => {
+    const made = await startCluster(1);
+    const client = await made.client({ timeoutMs });
+    const claimant = { userHost: "ana@lab-07", ttlMs: 600_000 };
+    for (const [at, name] of SIMILAR_NAMES.entries()) {
+      const process = at.toString(16).padStart(32, "a");
+      expect(await client.acquire(name, "lock", { ...claimant, holderId: process })).toMatchObject({
+        acquired: true,
+        lease: { name },
+      });
+      expect(await client.send("same", { requestId: name })).toMatchObject({ duplicate: false });
+    }
+    const tooLong = client.acquire(`${SIMILAR_NAMES.at(-1)}x`, "lock", {
+      ...claimant,
+      holderId: "b".repeat(32),
     });
-    expect(await client.send("same", { requestId: name })).toMatchObject({ duplicate: false });
-  }
-  const tooLong = client.acquire(`${SIMILAR_NAMES.at(-1)}x`, "lock", {
-    ...claimant,
-    holderId: "b".repeat(32),
+    await expect(tooLong).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+
+    await made.node(1).kill();
+    await made.restart(1).ready();
+    const names = (await client.leases("lock")).map(({ name }) => name);
+    expect(names.toSorted()).toEqual(SIMILAR_NAMES.toSorted());
+    for (const requestId of SIMILAR_NAMES)
+      expect(await client.send("same", { requestId })).toMatchObject({ duplicate: true });
   });
-  await expect(tooLong).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
 
-  await made.node(1).kill();
-  await made.restart(1).ready();
-  const names = (await client.leases("lock")).map(({ name }) => name);
-  expect(names.toSorted()).toEqual(SIMILAR_NAMES.toSorted());
-  for (const requestId of SIMILAR_NAMES)
-    expect(await client.send("same", { requestId })).toMatchObject({ duplicate: true });
-});
+  it("fails reads that start before the oldest entry of a trimmed log", async () => {
+    const made = await startCluster(1);
+    const client = await made.client({ timeoutMs });
+    await client.send("trimmed");
+    const { index } = await client.send("kept");
+    await client.trim(index);
+    await until("the log is trimmed", async () => (await client.retention()).firstIndex === index);
 
-it("tells readers that need the whole log that its start has been trimmed", async () => {
-  const made = await startCluster(1);
-  const client = await made.client({ timeoutMs });
-  await client.send("trimmed");
-  const { index } = await client.send("kept");
-  await client.trim(index);
-  await until("the log is trimmed", async () => (await client.retention()).firstIndex === index);
+    await expect(client.follow().next()).rejects.toMatchObject({
+      code: "TRIMMED",
+      details: { firstIndex: index },
+    });
+    expect((await client.follow({ from: "oldest" }).next()).value).toMatchObject({ index });
+    expect(await made.mustRun(["log", "--raw"])).toBe("kept\n");
+    await expectFailure(made, ["log", "--follow", "--from", "1"], 8, `--from ${index}`);
+    await expectFailure(
+      made,
+      ["consume", "index", "--from", "1", "--", "cat"],
+      8,
+      `--from ${index}`,
+    );
+    expect(await client.leases("consumer")).toEqual([]);
 
-  await expect(client.follow().next()).rejects.toMatchObject({
-    code: "TRIMMED",
-    details: { firstIndex: index },
+    // A consumer that is past the trimmed entries can be restarted with its original command line.
+    for (const from of [index, 1]) {
+      const consumer = made.start(["consume", "index", "--from", String(from), "--", "cat"]);
+      await consumer.waitForLine(/^Acquired the lock of consumer "index"/);
+      await consumer.stop();
+    }
   });
-  expect((await client.follow({ from: "oldest" }).next()).value).toMatchObject({ index });
-  expect(await made.mustRun(["log", "--raw"])).toBe("kept\n");
-  await expectFailure(made, ["log", "--follow", "--from", "1"], 8, `--from ${index}`);
-  await expectFailure(made, ["consume", "index", "--from", "1", "--", "cat"], 8, `--from ${index}`);
-  expect(await client.leases("consumer")).toEqual([]);
-
-  // A consumer that is past the trimmed entries can be restarted with its original command line.
-  for (const from of [index, 1]) {
-    const consumer = made.start(["consume", "index", "--from", String(from), "--", "cat"]);
-    await consumer.waitForLine(/^Acquired the lock of consumer "index"/);
-    await consumer.stop();
-  }
 });

@@ -1,5 +1,7 @@
-/** What nodes need stays bounded, whatever others do: memory, and processor time for each entry.
- *  The limits leave room for a machine that is busy otherwise. */
+/**
+ * Tests that the memory and CPU time of nodes stay bounded under heavy or uncooperative load. The
+ * limits leave a margin for a busy machine.
+ */
 import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { describe, expect, it, onTestFinished } from "vitest";
@@ -12,18 +14,23 @@ import { noteIfSlow } from "../support/speed.ts";
 import { startCluster, executable, sleep } from "../support/e2e/cluster-fixture.ts";
 
 const hasProc = existsSync("/proc/self/status");
-if (!hasProc) console.warn("skipped: what processes use (there is no /proc that tells it)");
+if (!hasProc) console.warn("skipped: resource usage of processes (there is no /proc)");
 
 const peakMegabytes = (pid: number) => processUse(pid).rssPeakBytes / 1e6;
 
-describe.skipIf(!hasProc)("nodes that others trouble", () => {
-  /** After this a node has its segments, its pages and its compiled code. */
+describe.skipIf(!hasProc)("resource usage of nodes under load", () => {
+  /**
+   * The data to write before measuring, so that each node has allocated its buffers and compiled
+   * its code.
+   */
   const FIRST_MEGABYTES = 30;
   const WRITTEN_MEGABYTES = 150;
-  /** Of the peak, while WRITTEN_MEGABYTES are written; 22 to 77 were measured. Whoever kept it all
-   *  would hold that beside what it needs anyway. */
+  /**
+   * The allowed growth of a node's peak memory while `WRITTEN_MEGABYTES` are written. Measured
+   * values were 22 to 77 MB. A node that kept all entries in memory would exceed the limit.
+   */
   const NODE_GROWTH_MEGABYTES_MAX = 120;
-  /** The same of `raft log -f`; none was measured. */
+  /** The allowed growth of the peak memory of `raft log -f`. The measured growth was zero. */
   const READER_GROWTH_MEGABYTES_MAX = 40;
 
   async function write(client: RaftClient, megabytes: number): Promise<void> {
@@ -35,7 +42,7 @@ describe.skipIf(!hasProc)("nodes that others trouble", () => {
     await Promise.all(Array.from({ length: 64 }, work));
   }
 
-  /** Waits until a process has nothing more to do. */
+  /** Waits until the CPU time of a process stops increasing. */
   async function quiet(pid: number): Promise<void> {
     for (let before = -1, now = 0; now !== before; now = processUse(pid).cpuSeconds) {
       before = now;
@@ -43,14 +50,14 @@ describe.skipIf(!hasProc)("nodes that others trouble", () => {
     }
   }
 
-  it("do not grow with what a dead follower misses, nor with what a reader leaves unread", async () => {
+  it("keeps memory bounded while a follower is down and a reader does not read its output", async () => {
     const made = await startCluster(3);
     const client = await made.client();
     await write(client, FIRST_MEGABYTES);
     const before = await made.leader();
     const [leader, dead = 0, follower = 0] = await made.roles();
     await made.node(dead).kill();
-    // Nobody reads its output beyond what a pipe and a stream hold.
+    // The test never reads the output of this process, so the pipe and stream buffers fill up.
     const reader = spawn(executable, ["log", "-f", "--raw"], { env: made.env, stdio: "pipe" });
     onTestFinished(() => void reader.kill("SIGKILL"));
     await new Promise((resolve) => reader.stdout.once("readable", resolve));
@@ -63,12 +70,12 @@ describe.skipIf(!hasProc)("nodes that others trouble", () => {
     const [grown = Infinity, ...ofNodes] = pids.map((each, at) => peakMegabytes(each) - peaks[at]!);
     expect(grown).toBeLessThan(READER_GROWTH_MEGABYTES_MAX);
     expect(Math.max(...ofNodes), ofNodes.join(" ")).toBeLessThan(NODE_GROWTH_MEGABYTES_MAX);
-    // The dead one is as good as silent: its machine refuses what is sent to it.
+    // Datagrams to the dead follower are rejected by its host, which must not cause an election.
     expect(await made.leader()).toEqual(before);
   });
 
-  it("elect nobody and take small entries while 15 clients send more of 1 MiB than fit", async () => {
-    // Four requests of each client are under way at once, the others wait there.
+  it("keeps the leader and commits small entries while 15 clients flood it with 1 MiB entries", async () => {
+    // Each client has four requests in flight at a time, and queues its other appends.
     const [clients, outstanding] = [15, 90];
     const made = await startCluster(3);
     const small = new LibraryLoad([await made.client()], 100);
@@ -78,7 +85,7 @@ describe.skipIf(!hasProc)("nodes that others trouble", () => {
     const large = new LibraryLoad([first!, ...others], 1_048_576);
     const terms = [(await made.leader()).term];
     const smallP50Ms: number[] = [];
-    // A machine that is busy otherwise may spoil one of them.
+    // Run three floods and tolerate an election in one, because the machine may be busy.
     for (let flood = 0; flood < 3; flood++) {
       const stop = small.start(1);
       await large.run(outstanding, 2, 0);
@@ -87,7 +94,7 @@ describe.skipIf(!hasProc)("nodes that others trouble", () => {
     }
     const quiet = terms.filter((one, at) => at > 0 && one === terms[at - 1]);
     expect(quiet.length, `terms ${terms.join(" ")}`).toBeGreaterThanOrEqual(2);
-    // 15 to 40 ms were measured, and peaks of 190 to 300 MB.
+    // Measured medians were 15 to 40 ms, with peak memory of 190 to 300 MB.
     noteIfSlow("the median latency of small entries in a flood (ms)", median(smallP50Ms), 250);
     const peaks = made.nodes.map(({ pid }) => peakMegabytes(pid));
     expect(Math.max(...peaks), peaks.join(" ")).toBeLessThan(400);
@@ -95,10 +102,12 @@ describe.skipIf(!hasProc)("nodes that others trouble", () => {
     await small.verify();
   });
 
-  /** Processor time of the nodes for an entry, in units of one sealed datagram, which the same
-   *  machine seals and opens in the same minute: a machine that is merely busy does not fail here.
-   *  One entry outstanding is the disk's affair; test/simulation/costs.test.ts counts what each takes. */
-  it("store every entry with 1,000 in flight, and report a high CPU time per entry", async () => {
+  /**
+   * Measures the nodes' CPU time per entry relative to the time that this machine needs to encrypt
+   * and decrypt one datagram, so that a busy machine does not distort the result. With only one
+   * append in flight the disk dominates; test/simulation/costs.test.ts covers that case.
+   */
+  it("stores every entry with 1,000 appends in flight, and notes a high CPU time per entry", async () => {
     const made = await startCluster(3);
     const load = new LibraryLoad([await made.client()], 100);
     const cpuUs = () =>
@@ -111,7 +120,7 @@ describe.skipIf(!hasProc)("nodes that others trouble", () => {
       await load.run(1_000, 0.7);
       ratios.push((cpuUs() - beforeUs) / (load.count - before) / sealUs);
     }
-    // Medians of 1.4 to 1.8 were measured beside other tests.
+    // Measured medians were 1.4 to 1.8 while other tests were running.
     noteIfSlow("the CPU time per entry (in encrypted datagrams)", median(ratios), 5);
     await load.verify();
   });

@@ -1,4 +1,6 @@
-/** The build refuses to finish with an executable that is not sound. */
+/**
+ * Tests the build scripts: the checks on the built executable, comment wrapping and macOS signing.
+ */
 import { createHash } from "node:crypto";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,9 +12,10 @@ import { temporaryFolder } from "../support/temporary-directory.ts";
 
 const build = fileURLToPath(new URL("../../build/build.ts", import.meta.url));
 const hasStrace = Bun.which("strace") !== null;
-if (!hasStrace) console.warn("skipped: watching what the executable opens (there is no strace)");
+if (!hasStrace)
+  console.warn("skipped: tracing the files that the executable opens (there is no strace)");
 
-/** Builds a program of one file in a temporary folder. */
+/** Returns a function that builds a single-file program in a temporary directory. */
 function builder() {
   const directory = temporaryFolder("build");
   const [entry, out] = [join(directory, "main.ts"), join(directory, "raft")];
@@ -20,41 +23,47 @@ function builder() {
   return (program: string) => {
     writeFileSync(entry, program);
     const run = Bun.spawnSync(command, { timeout: 60_000, stderr: "pipe" });
-    return { code: run.exitCode, said: `${run.stdout}${run.stderr}`, isThere: existsSync(out) };
+    return {
+      code: run.exitCode,
+      output: `${run.stdout}${run.stderr}`,
+      hasExecutable: existsSync(out),
+    };
   };
 }
 
-/** What somebody may have lying where the executable is started. */
+/**
+ * Files that an attacker could plant in the working directory, and that a program must not load.
+ */
 const baits = [".env", "bunfig.toml", "node_modules/msgpackr-extract", "prebuilds"];
 
-describe("the build", () => {
-  it("compiles the commit in, and does nothing when nothing has changed", () => {
+describe("the build script", () => {
+  it("embeds the commit ID, and skips the build if the sources have not changed", () => {
     const make = builder();
     const program = "console.log('raft', RAFT_COMMIT);";
     const first = make(program);
-    expect(first.said).toMatch(/Built raft \w+/);
-    expect(first).toMatchObject({ code: 0, isThere: true });
-    expect(make(program).said).toMatch(/is up to date/);
-    expect(make("console.log('another');").said).toMatch(/Built another/);
+    expect(first.output).toMatch(/Built raft \w+/);
+    expect(first).toMatchObject({ code: 0, hasExecutable: true });
+    expect(make(program).output).toMatch(/is up to date/);
+    expect(make("console.log('another');").output).toMatch(/Built another/);
   });
 
   it.each([
-    ["ends with an error", "console.log('raft'); process.exit(3);", /does not run.*exit 3/],
+    ["exits with an error", "console.log('raft'); process.exit(3);", /does not run.*exit 3/],
     ["cannot be bundled", "import { x } from './not-there.ts'; console.log(x);", /not-there/],
     ...(hasStrace ? baits : []).map((name) => [
-      `looks at ${name} where it is started`,
+      `accesses ${name} in its working directory`,
       `import { existsSync } from "node:fs"; console.log(existsSync("${name}") ? "yes" : "no");`,
       new RegExp(`must not trust.*${name}`),
     ]),
-  ] as [string, string, RegExp][])("refuses a program that %s", (_, program, why) => {
+  ] as [string, string, RegExp][])("rejects a program that %s", (_, program, why) => {
     const made = builder()(program);
-    expect(made).toMatchObject({ code: 1, isThere: false });
-    expect(made.said).toMatch(why);
+    expect(made).toMatchObject({ code: 1, hasExecutable: false });
+    expect(made.output).toMatch(why);
   });
 });
 
-describe("npm run fix", () => {
-  it("breaks a comment that is too wide, and no other line", () => {
+describe("wrapComments", () => {
+  it("wraps a comment that is too wide, and leaves code lines unchanged", () => {
     const words = "a word ".repeat(16).trim();
     const wrapped = wrapComments(`/** ${words} */\nconst a = "${words}";\n`);
     const lines = wrapped.split("\n");
@@ -66,7 +75,7 @@ describe("npm run fix", () => {
   });
 });
 
-/** A Mach-O file of 3 pages and a half, with a signature of 10 bytes that fits nothing. */
+/** Returns a Mach-O file of three and a half pages, with an invalid 10-byte signature. */
 function macExecutable(): Uint8Array {
   const [signedBytes, linkEditAt] = [14_336, 12_288];
   const view = new DataView(new ArrayBuffer(signedBytes + 10));
@@ -86,20 +95,22 @@ function macExecutable(): Uint8Array {
   return file;
 }
 
-it("a Mac executable gets a signature that fits each of its pages", () => {
-  const signed = signMacExecutable(macExecutable());
-  const view = new DataView(signed.buffer);
-  const signature = view.getUint32(176 + 8, true);
-  expect(signature + view.getUint32(176 + 12, true)).toBe(signed.length);
-  expect(12_288 + Number(view.getBigUint64(104 + 48, true))).toBe(signed.length);
-  const directory = signature + view.getUint32(signature + 16);
-  const hashesAt = directory + view.getUint32(directory + 16);
-  expect(view.getUint32(directory + 28)).toBe(4);
-  for (let page = 0; page < 4; page += 1) {
-    const bytes = signed.subarray(page * 4_096, Math.min(signature, (page + 1) * 4_096));
-    const hash = signed.subarray(hashesAt + 32 * page, hashesAt + 32 * (page + 1));
-    expect(Buffer.from(hash)).toEqual(createHash("sha256").update(bytes).digest());
-  }
-  // Nothing is left to do then.
-  expect(Buffer.from(signMacExecutable(signed))).toEqual(Buffer.from(signed));
+describe("signMacExecutable", () => {
+  it("writes a signature with the correct hash of every page", () => {
+    const signed = signMacExecutable(macExecutable());
+    const view = new DataView(signed.buffer);
+    const signature = view.getUint32(176 + 8, true);
+    expect(signature + view.getUint32(176 + 12, true)).toBe(signed.length);
+    expect(12_288 + Number(view.getBigUint64(104 + 48, true))).toBe(signed.length);
+    const directory = signature + view.getUint32(signature + 16);
+    const hashesAt = directory + view.getUint32(directory + 16);
+    expect(view.getUint32(directory + 28)).toBe(4);
+    for (let page = 0; page < 4; page += 1) {
+      const bytes = signed.subarray(page * 4_096, Math.min(signature, (page + 1) * 4_096));
+      const hash = signed.subarray(hashesAt + 32 * page, hashesAt + 32 * (page + 1));
+      expect(Buffer.from(hash)).toEqual(createHash("sha256").update(bytes).digest());
+    }
+    // Signing an already signed file must not change it.
+    expect(Buffer.from(signMacExecutable(signed))).toEqual(Buffer.from(signed));
+  });
 });

@@ -1,5 +1,7 @@
-/** What the scripts that prove answer to a person: to mistakes, to Ctrl-C, and to the history that
- *  test/README.md shows. */
+/**
+ * Tests the scripts that run chaos campaigns, simulations and history checks: their command lines,
+ * their reports, and their handling of Ctrl-C.
+ */
 import { spawn } from "node:child_process";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -32,7 +34,7 @@ async function typed(...args: string[]) {
   return { code, out: running.stdoutLines.join("\n"), errors: running.stderrLines };
 }
 
-describe("a mistake on the command line is a sentence and exit code 2", () => {
+describe("the command lines of the chaos, simulator and mutation scripts", () => {
   it.each([
     [[PROVE, "--seconds", "x"], "--seconds x: expected a number above 0"],
     [[PROVE, "--bogus"], "Unknown option '--bogus'"],
@@ -43,14 +45,14 @@ describe("a mistake on the command line is a sentence and exit code 2", () => {
       "--only comit-older-term: unknown name; did you mean commit-older-term?",
     ],
     [[CHECK, "no/such"], "no/such: no such file"],
-  ])("%j", async (args, sentence) => {
+  ])("exits with code 2 and a clear message for %j", async (args, sentence) => {
     const errors = [sentence, "Use --help to list the options."];
     expect(await typed(...args)).toEqual({ code: 2, out: "", errors });
   });
 });
 
-describe("prove", () => {
-  it("--help names every measure and every flag", async () => {
+describe("the chaos runner", () => {
+  it("lists every campaign and every option in --help", async () => {
     const { code, out } = await typed(PROVE, "--help");
     expect(code).toBe(0);
     const words = out.replace(/ +/g, " ");
@@ -59,15 +61,15 @@ describe("prove", () => {
       expect(out).toContain(`--${flag}`);
   });
 
-  it("--ci does a fixed amount of work from a fixed seed, without a time budget", async () => {
+  it("uses a fixed seed and no time limit with --ci", async () => {
     const running = start([PROVE, "--ci", "--only", "bootstrap"]);
     const [firstLine] = await running.waitForLine(/^campaigns: .*/);
     await running.stop("SIGINT", 30_000);
     expect(firstLine).toBe("campaigns: 1; no time limit; seed: 1");
   });
 
-  it("says after Ctrl-C how far it got, and leaves nothing", async () => {
-    const place = temporaryFolder("typed");
+  it("reports its progress and removes its temporary files after Ctrl-C", async () => {
+    const place = temporaryFolder("chaos-runner");
     const asked = ["--only", "bootstrap,kill", "--seconds", "120"];
     const running = start([PROVE, ...asked], { TMPDIR: place, CI: "" });
     await running.waitForLine(/^ {2}kill: /, 60_000);
@@ -82,15 +84,15 @@ describe("prove", () => {
     expect(readdirSync(place)).toEqual([]);
   });
 
-  it("shares out an hour, and as much in each of the lists that run side by side", () => {
+  it("divides 60 minutes among the campaigns of each parallel group", () => {
     const sums = BESIDE.map((list) =>
       [...ALONE, ...list].reduce((sum, { minutes }) => sum + minutes, 0),
     );
     expect(sums).toEqual([60, 60]);
   });
 
-  it("ends a measure that never ends by itself", async () => {
-    const script = join(temporaryFolder("typed"), "endless.ts");
+  it("kills a campaign process that is still running after its time limit", async () => {
+    const script = join(temporaryFolder("chaos-runner"), "endless.ts");
     writeFileSync(script, "for (;;);");
     expect(await new OwnProcess("endless", script, []).figure(1)).toBe(
       "endless was stopped by a signal, because it was still running after 1 s",
@@ -103,7 +105,7 @@ describe("prove", () => {
     ["passed so far", { done: 1 }, 2],
     ["too slow", { done: 1, fallsShort: true, failures: ["slow"] }],
     ["FAILED", { done: 1, fallsShort: true, failures: ["slow"], bad: 1 }],
-  ])("calls it %s: %j", (verdict, changes, target = 1) => {
+  ])('gives the verdict "%s" to the result %j', (verdict, changes, target = 1) => {
     const figure = { bad: 0, text: "", failures: [], ...changes };
     const line = { measure: MEASURES[0]!, seconds: 1, tookSeconds: 1, seed: 1 };
     expect(verdictOf({ ...line, target, figure })).toBe(verdict);
@@ -133,38 +135,45 @@ describe("the scoreboard", () => {
   });
 });
 
-it("the simulator by hand ends with a verdict", async () => {
-  const { code, out } = await typed(RUN, "--seed", "3", "--elections", "4", "--quiet");
-  expect(out).toMatch(
-    /^ok: every promise held \(seed 3: [\d.]+ cluster-hours, [\d,]+ faults, [\d,]+ operations\)$/m,
-  );
-  expect(code).toBe(0);
+describe("the simulator script", () => {
+  it("prints a summary and exits with code 0 if no invariant is violated", async () => {
+    const { code, out } = await typed(RUN, "--seed", "3", "--elections", "4", "--quiet");
+    expect(out).toMatch(
+      /^ok: every promise held \(seed 3: [\d.]+ cluster-hours, [\d,]+ faults, [\d,]+ operations\)$/m,
+    );
+    expect(code).toBe(0);
+  });
 });
 
 describe("check-history", () => {
-  /** The history that test/README.md shows. */
+  /** The lines of the example history in test/README.md. */
   const shown = readFileSync(join(root, "test/README.md"), "utf8").match(
     /(?<=^ {4}){"kind":.*$/gm,
   )!;
 
   it.each([
     [
-      "finds the history of test/README.md right",
+      "accepts the example history in test/README.md",
       shown,
       0,
       "the history is linearizable, and no entry is lost or duplicated",
     ],
-    ["judges no empty file", [], 2, "the history has no operations, so there is nothing to check"],
-    ["judges nothing that is not JSON", ["hello"], 2, "line 1 is not JSON: hello"],
-    ["judges no other kind", ['{"kind":"x"}'], 2, "line 1 has the kind x, not send, read or final"],
+    ["rejects an empty file", [], 2, "the history has no operations, so there is nothing to check"],
+    ["rejects a line that is not JSON", ["hello"], 2, "line 1 is not JSON: hello"],
     [
-      "judges nothing that lacks a field",
+      "rejects an operation of an unknown kind",
+      ['{"kind":"x"}'],
+      2,
+      "line 1 has the kind x, not send, read or final",
+    ],
+    [
+      "rejects an operation that lacks a required field",
       shown.map((line) => line.replace('"count":3,', "")),
       2,
       "line 2 (read) lacks the field count",
     ],
   ])("%s", async (_, lines, code, sentence) => {
-    const file = join(temporaryFolder("typed"), "history.jsonl");
+    const file = join(temporaryFolder("chaos-runner"), "history.jsonl");
     writeFileSync(file, lines.map((line) => `${line}\n`).join(""));
     const judged = await typed(CHECK, file);
     const said = [judged.out, ...judged.errors].find((line) => line !== "");

@@ -1,93 +1,100 @@
-/** Two of what there may be only one of: an id, a data directory, a name. Both sides say who the
- *  other is, and nothing that was acknowledged is harmed. */
+/**
+ * Tests conflicts over a node ID or a data directory. The error must identify the other party, and
+ * no acknowledged entry may be lost.
+ */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { startCluster, until, waitForText, createFixture } from "../support/e2e/cluster-fixture.ts";
 import { normalizeOutput } from "../support/e2e/normalize-output.ts";
 
-it("an id that is in use belongs to its member: both sides say who the other is, and nobody replaces it", async () => {
-  const made = await startCluster(3);
-  const [leader, id = 0] = await made.roles();
-  const elsewhere = ["--data-dir", join(made.directory, "elsewhere")];
-  const said = await expectFailure(
-    made,
-    ["up", "--id", String(id), ...elsewhere],
-    8,
-    /already running/,
-  );
-  expect(normalizeOutput(said, made).replaceAll(/^ /gm, "")).toContain(
-    [
-      `node ${id} of cluster "raft" is already running`,
-      `Node ${id} (ana@HOST, A.B.C.D) was started at HH:MM, and each node needs its own ID.`,
-      'To join cluster "raft", start this node with an unused ID:',
-      "./raft up --id 4",
-      "Then add it to the cluster:",
-      "./raft members add 4",
-      "To run a separate cluster, choose another name and use it on all of your machines:",
-      `./raft up --id ${id} --cluster NAME`,
-    ].join("\n"),
-  );
-  await made.node(id).waitForLine(/a second node with ID \d was started on /);
-  const status = await made.mustRun(["status"]);
-  expect(status).toMatch(/healthy: .* 3 of 3 voters/);
-  expect(status + (await made.mustRun(["members"]))).not.toMatch(/non-member|replace/);
-  await expectFailure(made, ["members", "replace", String(id)], 4, /nothing to replace/);
-  // Whoever misses the member later names its place, not that of the other one.
-  await made.mustRun(["stop", String(id)]);
-  const missed = await waitForText(made.node(leader), /node \d was shut down at [^]*? up --id .*/);
-  expect(missed).toMatch(new RegExp(`^node ${id} [^]* up --id ${id}`));
-  expect(missed).not.toMatch(/elsewhere/);
-});
-
-it("a data directory that is in use is not wiped, nor used by others; its holder and owner are named", async () => {
-  const made = await startCluster(1);
-  const says = async (...words: string[]) =>
-    normalizeOutput(await expectFailure(made, words, 8, String(made.node(1).pid)), made);
-  const runs = "running on this machine (PID N, since HH:MM)";
-  expect(await says("up", "--id", "1")).toBe(
-    `error: node 1 of cluster "raft" is already ${runs}\n To see its status:\n ./raft status\n To stop it:\n ./raft stop 1`,
-  );
-  expect(await says("wipe", "1", "--yes")).toContain(runs);
-  await made.node(1).pause();
-  expect(await says("up", "--id", "1")).toBe(
-    'error: node 1 of cluster "raft" is suspended (Ctrl-Z, PID N)\n To resume it, run "fg" in its terminal. To kill it:\n kill -9 N',
-  );
-  made.node(1).resume();
-  await made.mustRun(["send", "precious"]);
-  await made.node(1).stop();
-  const foreign = ["up", "--id", "1", "--cluster", "g4", "--data-dir", made.dataDirOf(1)];
-  const owner = `belongs to .*\n +To start the node .*:\n.* up --id 1 --cluster ${made.cluster}`;
-  await expectFailure(made, foreign, 8, new RegExp(owner));
-  await made.restart(1).ready();
-  expect(await made.mustRun(["log", "--raw"])).toBe("precious\n");
-});
-
-it.each([
-  ["/proc/raft", /\/proc\/raft/],
-  ["taken", /^error: cannot use .*\/taken.* is a file, not a directory\n.* --data-dir DIR\.\n$/],
-  ["taken/1", /^error: cannot use .*\/taken.* is a file, not a directory\n.* --data-dir DIR/],
-])("a data directory that cannot be made is named: %s", async (directory, sentence) => {
-  const made = createFixture();
-  const file = join(made.directory, "work", "taken");
-  writeFileSync(file, "precious");
-  for (const more of [[], ["-d"]])
-    await expectFailure(made, ["up", "--id", "1", "--data-dir", directory, ...more], 8, sentence);
-  expect(readFileSync(file, "utf8")).toBe("precious");
-});
-
-it("one directory has one process however many are started at once", async () => {
-  const made = createFixture();
-  const started = Array.from({ length: 4 }, () => made.up(1, "--size", "1"));
-  const ended = () => started.filter((running) => !running.isRunning);
-  await until("three of four have ended", () => ended().length === 3);
-  for (const running of ended()) {
-    expect((await running.exited).code).toBe(8);
-    expect(running.lines.join("\n")).toMatch(
-      /already running on this machine|in use by another process/,
+describe("raft up with a conflicting node ID or data directory", () => {
+  it("rejects a second node with the ID of a running member, and leaves the member in place", async () => {
+    const made = await startCluster(3);
+    const [leader, id = 0] = await made.roles();
+    const elsewhere = ["--data-dir", join(made.directory, "elsewhere")];
+    const said = await expectFailure(
+      made,
+      ["up", "--id", String(id), ...elsewhere],
+      8,
+      /already running/,
     );
-  }
-  await started.find((running) => running.isRunning)?.ready();
-  await made.mustRun(["send", "mine"]);
+    expect(normalizeOutput(said, made).replaceAll(/^ /gm, "")).toContain(
+      [
+        `node ${id} of cluster "raft" is already running`,
+        `Node ${id} (ana@HOST, A.B.C.D) was started at HH:MM, and each node needs its own ID.`,
+        'To join cluster "raft", start this node with an unused ID:',
+        "./raft up --id 4",
+        "Then add it to the cluster:",
+        "./raft members add 4",
+        "To run a separate cluster, choose another name and use it on all of your machines:",
+        `./raft up --id ${id} --cluster NAME`,
+      ].join("\n"),
+    );
+    await made.node(id).waitForLine(/a second node with ID \d was started on /);
+    const status = await made.mustRun(["status"]);
+    expect(status).toMatch(/healthy: .* 3 of 3 voters/);
+    expect(status + (await made.mustRun(["members"]))).not.toMatch(/non-member|replace/);
+    await expectFailure(made, ["members", "replace", String(id)], 4, /nothing to replace/);
+    // When the real member stops, the leader must suggest its data directory, not the duplicate's.
+    await made.mustRun(["stop", String(id)]);
+    const missed = await waitForText(
+      made.node(leader),
+      /node \d was shut down at [^]*? up --id .*/,
+    );
+    expect(missed).toMatch(new RegExp(`^node ${id} [^]* up --id ${id}`));
+    expect(missed).not.toMatch(/elsewhere/);
+  });
+
+  it("names the process or cluster that owns a data directory, and protects its data", async () => {
+    const made = await startCluster(1);
+    const says = async (...words: string[]) =>
+      normalizeOutput(await expectFailure(made, words, 8, String(made.node(1).pid)), made);
+    const runs = "running on this machine (PID N, since HH:MM)";
+    expect(await says("up", "--id", "1")).toBe(
+      `error: node 1 of cluster "raft" is already ${runs}\n To see its status:\n ./raft status\n To stop it:\n ./raft stop 1`,
+    );
+    expect(await says("wipe", "1", "--yes")).toContain(runs);
+    await made.node(1).pause();
+    expect(await says("up", "--id", "1")).toBe(
+      'error: node 1 of cluster "raft" is suspended (Ctrl-Z, PID N)\n To resume it, run "fg" in its terminal. To kill it:\n kill -9 N',
+    );
+    made.node(1).resume();
+    await made.mustRun(["send", "precious"]);
+    await made.node(1).stop();
+    const foreign = ["up", "--id", "1", "--cluster", "g4", "--data-dir", made.dataDirOf(1)];
+    const owner = `belongs to .*\n +To start the node .*:\n.* up --id 1 --cluster ${made.cluster}`;
+    await expectFailure(made, foreign, 8, new RegExp(owner));
+    await made.restart(1).ready();
+    expect(await made.mustRun(["log", "--raw"])).toBe("precious\n");
+  });
+
+  it.each([
+    ["/proc/raft", /\/proc\/raft/],
+    ["taken", /^error: cannot use .*\/taken.* is a file, not a directory\n.* --data-dir DIR\.\n$/],
+    ["taken/1", /^error: cannot use .*\/taken.* is a file, not a directory\n.* --data-dir DIR/],
+  ])("reports that the data directory %s cannot be created", async (directory, sentence) => {
+    const made = createFixture();
+    const file = join(made.directory, "work", "taken");
+    writeFileSync(file, "precious");
+    for (const more of [[], ["-d"]])
+      await expectFailure(made, ["up", "--id", "1", "--data-dir", directory, ...more], 8, sentence);
+    expect(readFileSync(file, "utf8")).toBe("precious");
+  });
+
+  it("lets only one of four simultaneously started nodes use a data directory", async () => {
+    const made = createFixture();
+    const started = Array.from({ length: 4 }, () => made.up(1, "--size", "1"));
+    const ended = () => started.filter((running) => !running.isRunning);
+    await until("three of the four nodes have exited", () => ended().length === 3);
+    for (const running of ended()) {
+      expect((await running.exited).code).toBe(8);
+      expect(running.lines.join("\n")).toMatch(
+        /already running on this machine|in use by another process/,
+      );
+    }
+    await started.find((running) => running.isRunning)?.ready();
+    await made.mustRun(["send", "mine"]);
+  });
 });

@@ -1,5 +1,7 @@
-/** People who keep their data where they work: whatever is printed names the directory, so that who
- *  follows a hint starts that node and no empty one. */
+/**
+ * Tests nodes with a custom `--data-dir`. Every suggested command must include the directory, so
+ * that a user who runs the command restarts the existing node instead of an empty one.
+ */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
@@ -7,21 +9,21 @@ import { expectFailure } from "../support/e2e/assertions.ts";
 import { type ProcessFixture, createFixture, waitForText } from "../support/e2e/cluster-fixture.ts";
 import { normalizeOutput, normalizeLines } from "../support/e2e/normalize-output.ts";
 
-/** Nodes 1 to 3, their data in d1 to d3 of the working directory, and an entry. */
+/** Bootstraps nodes 1 to 3 with the data directories d1 to d3, and appends one entry. */
 async function founded(made: ProcessFixture, ...flags: string[]): Promise<void> {
   for (const id of [1, 2, 3]) made.up(id, "--data-dir", `d${id}`, ...flags);
   await made.ready();
   await made.mustRun(["send", "kept"]);
 }
 
-/** The words of the command that stands at the end of a printed text, without the executable. */
+/** Returns the arguments of the first `raft up` command that `text` suggests. */
 function commandIn(text: string): string[] {
   const [, typed = ""] = /\S*raft (up --id .*)$/m.exec(text) ?? [];
   return typed.trim().split(/ +/);
 }
 
-describe("a node whose data is not in the usual place", () => {
-  it("comes back by the hints of the leader and of status, stopped or killed", async () => {
+describe("a node with a custom --data-dir", () => {
+  it("can be restarted with the suggested command after it was stopped or killed", async () => {
     const made = createFixture();
     await founded(made, "--election-timeout", "300ms");
     const timings = "--heartbeat-interval T --election-timeout T";
@@ -50,7 +52,7 @@ describe("a node whose data is not in the usual place", () => {
     }
   });
 
-  it("is found below the working directory when nobody answers, and what is not known is left open", async () => {
+  it("is found under the working directory when stopped, or gets a placeholder path in hints", async () => {
     const made = createFixture();
     await founded(made);
     for (const node of made.nodes) await node.stop();
@@ -76,7 +78,7 @@ describe("a node whose data is not in the usual place", () => {
         " To use that data, stop this node and run:\n ./raft up --id 2 --data-dir HERE/d2",
     );
     await empty.stop();
-    // Node 2 was not heard by these processes: nothing is known of its directory.
+    // The new processes have never connected to node 2, so they do not know its data directory.
     for (const id of [1, 3]) made.up(id, "--data-dir", `d${id}`);
     const { id } = await made.leader();
     await waitForText(
@@ -88,7 +90,7 @@ describe("a node whose data is not in the usual place", () => {
     expect(await made.mustRun(["log", "--raw"])).toBe("kept\n");
   });
 
-  it("is named as what it is when another id is started on it", async () => {
+  it("is named as the owner if a node with another ID is started on its directory", async () => {
     const made = createFixture({ cluster: "raft" });
     await founded(made);
     const other = ["up", "--id", "7", "--data-dir", "d2"];
@@ -105,13 +107,13 @@ describe("a node whose data is not in the usual place", () => {
     await made.start(commandIn(stopped)).ready();
   });
 
-  it("is checked and wiped there, and started by --local there", async () => {
+  it("can be started with --local, verified and wiped in that directory", async () => {
     const made = createFixture({ env: { RAFT_CLUSTER: "" } });
     const cwd = join(made.directory, "work", "labs");
     mkdirSync(cwd);
     const up = ["up", "--data-dir", "ours", "--local"];
     const nodes = made.start([...up, "2"], { cwd });
-    // The data is not where clients look for what runs here.
+    // Clients do not search this data directory, so the suggested command must name the cluster.
     const ready = /node\.ready.* \S+ (send --cluster local) "hello"$/;
     const [, send = ""] = await nodes.waitForLine(ready, 60_000);
     await made.mustRun([...send.split(" "), "hello"], { cwd });

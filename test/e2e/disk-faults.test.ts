@@ -1,45 +1,52 @@
-/** Disks that fail at one call while a node starts. What they do to nodes that run is measured:
- *  test/chaos/disk-faults.ts. */
+/**
+ * Tests I/O errors while a node starts. The campaign in test/chaos/disk-faults.ts covers errors in
+ * nodes that are already running.
+ */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { canTrace } from "../support/e2e/strace.ts";
 
-if (!canTrace) console.warn("skipped: disks that fail at a start (needs root and strace)");
+if (!canTrace) console.warn("skipped: disk faults during startup (needs root and strace)");
 
-it.skipIf(!canTrace)(
-  "one ends the start with a sentence, and leaves a directory that the next start takes",
-  async () => {
-    const made = createFixture();
-    const up = ["up", "--id", "1", "--size", "1"];
-    // The first row meets a fresh directory, the others a member's after a kill.
-    const failures = [
-      "fdatasync 5",
-      "rename 3",
-      "fsync 4",
-      "pwrite64 3",
-      "fdatasync 4",
-      "rename 4",
-    ];
-    for (const failure of failures) {
-      const [calls, at] = failure.split(" ");
-      const output = join(made.directory, "calls");
-      const filter = ["-o", output, "-e", `trace=${calls}`];
-      const fault = ["-e", `inject=${calls}:error=EIO:when=${at}`];
-      const within = ["strace", "-D", "-f", "-qq", ...filter, ...fault];
-      const { code, stderr, timedOut } = await made.run(up, { wrapper: within });
-      const what = `${failure}: ${stderr}`;
-      expect(timedOut, what).toBe(false);
-      expect(readFileSync(output, "utf8"), what).toContain("(INJECTED)");
-      expect([7, 8], what).toContain(code);
-      expect(stderr, what).toMatch(/ERROR .*EIO: i\/o error.*\n(.* ERROR .*\n)*$/);
-      const node = made.start(up);
-      await node.ready();
-      await made.mustRun(["send", failure, "--timeout", "10s"]);
-      await node.kill();
-    }
-    await made.start(up).ready();
-    expect(await made.mustRun(["log", "--raw"])).toBe(failures.map((each) => `${each}\n`).join(""));
-  },
-);
+describe("raft up on a failing disk", () => {
+  it.skipIf(!canTrace)(
+    "exits with a clear error after an I/O error, and the next start loses no entry",
+    async () => {
+      const made = createFixture();
+      const up = ["up", "--id", "1", "--size", "1"];
+      // Each fault names a system call and which of its calls fails. The first fault hits an empty
+      // data directory, and the others hit the directory of a node that was killed.
+      const failures = [
+        "fdatasync 5",
+        "rename 3",
+        "fsync 4",
+        "pwrite64 3",
+        "fdatasync 4",
+        "rename 4",
+      ];
+      for (const failure of failures) {
+        const [calls, at] = failure.split(" ");
+        const output = join(made.directory, "calls");
+        const filter = ["-o", output, "-e", `trace=${calls}`];
+        const fault = ["-e", `inject=${calls}:error=EIO:when=${at}`];
+        const within = ["strace", "-D", "-f", "-qq", ...filter, ...fault];
+        const { code, stderr, timedOut } = await made.run(up, { wrapper: within });
+        const what = `${failure}: ${stderr}`;
+        expect(timedOut, what).toBe(false);
+        expect(readFileSync(output, "utf8"), what).toContain("(INJECTED)");
+        expect([7, 8], what).toContain(code);
+        expect(stderr, what).toMatch(/ERROR .*EIO: i\/o error.*\n(.* ERROR .*\n)*$/);
+        const node = made.start(up);
+        await node.ready();
+        await made.mustRun(["send", failure, "--timeout", "10s"]);
+        await node.kill();
+      }
+      await made.start(up).ready();
+      expect(await made.mustRun(["log", "--raw"])).toBe(
+        failures.map((each) => `${each}\n`).join(""),
+      );
+    },
+  );
+});

@@ -1,4 +1,4 @@
-/** Disks that are full, small or read-only, under one node of three. */
+/** Tests nodes whose disk is full, small or read-only. */
 import { spawnSync } from "node:child_process";
 import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -20,7 +20,10 @@ function canMountTmpfs(): boolean {
   return status === 0;
 }
 
-/** A world with a small disk, of this many MiB; a place on it, and the flag for data there. */
+/**
+ * Creates a fixture with a small tmpfs disk. Returns the fixture, the mount point, and the flag
+ * that puts a data directory on that disk.
+ */
 function onSmallDisk(mebibytes: number, option = "nr_inodes=0") {
   const made = createFixture();
   const disk = join(made.directory, "small");
@@ -28,10 +31,10 @@ function onSmallDisk(mebibytes: number, option = "nr_inodes=0") {
   const options = ["-t", "tmpfs", "-o", `size=${mebibytes}m,${option}`];
   mustRun("mount", [...options, "raft-test", disk]);
   onTestFinished(() => void spawnSync("umount", ["-l", disk]));
-  return { made, disk, place: ["--data-dir", join(disk, "1")] };
+  return { fixture: made, disk, dataDirFlag: ["--data-dir", join(disk, "1")] };
 }
 
-/** Writes to a file until its disk has no byte left. */
+/** Appends to a file on `disk` until the disk is full. */
 function fill(disk: string): void {
   const zeros = Buffer.alloc(4_096);
   expect(() => {
@@ -39,30 +42,35 @@ function fill(disk: string): void {
   }).toThrow(/ENOSPC/);
 }
 
-describe.skipIf(!canMount)("a start", () => {
+describe.skipIf(!canMount)("raft up on an unusable disk", () => {
   it.each([
-    ["on a full disk", "nr_inodes=0", "the disk is full (ENOSPC)\n  Free some space on that disk."],
+    ["is full", "nr_inodes=0", "the disk is full (ENOSPC)\n  Free some space on that disk."],
     [
-      "without free inodes",
+      "has no free inodes",
       "nr_inodes=2",
       "the disk has no free inodes (ENOSPC)\n  Delete some unrelated files from that disk.",
     ],
-  ])("%s says that, in the background too", async (_on, option, reason) => {
-    const { made, disk, place } = onSmallDisk(1, option);
+  ])("reports that the disk %s, also with -d", async (_on, option, reason) => {
+    const { fixture: made, disk, dataDirFlag } = onSmallDisk(1, option);
     if (option === "nr_inodes=0") fill(disk);
     else writeFileSync(join(disk, "filling"), "");
     for (const more of [[], ["-d"]])
-      expect(await expectFailure(made, ["up", "--id", "1", ...place, ...more], 8, reason)).toBe(
-        `error: cannot use the data directory ${disk}/1: ${reason}\n`,
-      );
+      expect(
+        await expectFailure(made, ["up", "--id", "1", ...dataDirFlag, ...more], 8, reason),
+      ).toBe(`error: cannot use the data directory ${disk}/1: ${reason}\n`);
   });
 
-  it("on a disk that is mounted read-only says how that is changed; its data can be verified", async () => {
-    const { made, disk, place } = onSmallDisk(100);
-    await made.bootstrap(1, ...place);
+  it("suggests how to remount a read-only disk, whose data can still be verified", async () => {
+    const { fixture: made, disk, dataDirFlag } = onSmallDisk(100);
+    await made.bootstrap(1, ...dataDirFlag);
     await made.node(1).stop();
     spawnSync("mount", ["-o", "remount,ro", disk]);
-    const said = await expectFailure(made, ["up", "--id", "1", ...place], 8, /read-only \(EROFS\)/);
+    const said = await expectFailure(
+      made,
+      ["up", "--id", "1", ...dataDirFlag],
+      8,
+      /read-only \(EROFS\)/,
+    );
     expect(await made.mustRun(["verify", join(disk, "1")])).toMatch(/\nNo corruption found\.\n$/);
     const [, cure = "false"] = /^ +sudo (mount .*)$/m.exec(said) ?? [];
     expect(spawnSync("sh", ["-c", cure]).status, said).toBe(0);
@@ -71,34 +79,39 @@ describe.skipIf(!canMount)("a start", () => {
 });
 
 describe.skipIf(!canMount)("a full disk", () => {
-  it("lets no node start; its log can be read, and wiped to make room", async () => {
-    const { made, disk, place } = onSmallDisk(100);
-    await made.bootstrap(1, ...place);
+  it("prevents a node from starting, but its log can still be read offline and wiped", async () => {
+    const { fixture: made, disk, dataDirFlag } = onSmallDisk(100);
+    await made.bootstrap(1, ...dataDirFlag);
     await made.mustRun(["send", "kept"]);
     await made.node(1).stop();
     fill(disk);
     const said = await expectFailure(
       made,
-      ["up", "--id", "1", ...place],
+      ["up", "--id", "1", ...dataDirFlag],
       8,
       /Do not delete any files/,
     );
     const [, read = ""] = / (log --offline .*)/.exec(said) ?? [];
     expect(await made.mustRun(read.split(" "))).toMatch(/ kept\n$/);
-    await made.mustRun(["wipe", "--yes", ...place]);
+    await made.mustRun(["wipe", "--yes", ...dataDirFlag]);
   });
 
-  it("ends a restore with 4: nothing is damaged, and it may be typed again", async () => {
-    const { made, place } = onSmallDisk(1);
+  it("makes raft restore exit with code 4, which means that it is safe to retry", async () => {
+    const { fixture: made, dataDirFlag } = onSmallDisk(1);
     await made.bootstrap(1);
     await made.mustRun(["send", "-q", "-"], { stdin: `${"x".repeat(1_000_000)}\n`.repeat(2) });
     const backup = join(made.directory, "backup");
     await made.mustRun(["backup", backup]);
     await made.node(1).stop();
-    await expectFailure(made, ["restore", backup, "--id", "1", ...place], 4, /the disk is full/);
+    await expectFailure(
+      made,
+      ["restore", backup, "--id", "1", ...dataDirFlag],
+      4,
+      /the disk is full/,
+    );
   });
 
-  it("never names a process that crashed as the one that has a directory", () => {
+  it("does not cause a crashed process to be reported as the holder of a directory lock", () => {
     const { disk } = onSmallDisk(1);
     const node = join(disk, "1");
     const who = { user: "ana", host: "lab-07", address: "", machineBootId: null, sinceMs: 0 };
@@ -112,9 +125,9 @@ describe.skipIf(!canMount)("a full disk", () => {
     if (next.ok) next.lock.release();
   });
 
-  it("refuses cleanly, stays readable, and goes on once what it advises is typed", async () => {
-    const { made, place } = onSmallDisk(40);
-    await made.bootstrap(1, ...place);
+  it("makes a node reject appends but serve reads until the suggested retention policy is set", async () => {
+    const { fixture: made, dataDirFlag } = onSmallDisk(40);
+    await made.bootstrap(1, ...dataDirFlag);
     const entry = "x".repeat(1_000_000);
     const send = () => made.run(["send", "-q", "--timeout", "2s", "-"], { stdin: entry });
     let acknowledged = 0;
@@ -132,14 +145,14 @@ describe.skipIf(!canMount)("a full disk", () => {
     const held = async () => (await made.mustRun(["log", "--raw"])).length / (entry.length + 1);
     expect(await held()).toBe(acknowledged);
     await made.mustRun(["retention", told.exec(sent.stderr)?.[1] ?? "", "--yes"]);
-    await until("it takes entries again", async () => (await send()).code === 0);
+    await until("the node accepts appends again", async () => (await send()).code === 0);
     expect(await held()).toBeLessThan(acknowledged);
     expect(await made.node(1).stop()).toBe(0);
   });
 
-  it("that other files fill is told by status and by the node itself, before an entry is at risk", async () => {
-    const { made, disk, place } = onSmallDisk(40);
-    made.up(1, ...place);
+  it("is reported by raft status and by the node if unrelated files filled it", async () => {
+    const { fixture: made, disk, dataDirFlag } = onSmallDisk(40);
+    made.up(1, ...dataDirFlag);
     for (const id of [2, 3]) made.up(id);
     await made.ready();
     await made.waitUntilHealthy();

@@ -1,14 +1,14 @@
-/** Moving a consumer of `raft consume` while it runs. */
+/** Tests changing the offset of a consumer while `raft consume` is running. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { startCluster, until } from "../support/e2e/cluster-fixture.ts";
 
-/** Prints its entry, and succeeds once a file of that name exists. */
+/** A command that prints its entry, and then waits until a file named after the entry exists. */
 const COMMAND = ["sh", "-c", 'e=$(cat); echo "$e"; until [ -e "$e" ]; do sleep 0.05; done'];
 
 describe.skipIf(process.platform === "win32")("raft consume --from", () => {
-  it("moves a running consumer before its next entry, with or without a command", async () => {
+  it("changes the offset of a running consumer before its next entry, with or without a command", async () => {
     const made = await startCluster(1);
     const client = await made.client({ timeoutMs: 30_000 });
     const { index } = await client.send(["a", "b", "c", "d", "e", "f"]);
@@ -23,7 +23,10 @@ describe.skipIf(process.platform === "win32")("raft consume --from", () => {
     expect(consumer.stdoutLines).toEqual(["a", "c"]);
 
     made.start([...from(5), "--", ...COMMAND]);
-    await until("it is moved", async () => (await client.lease("mailer"))?.offset === index + 4);
+    await until(
+      "the offset has changed",
+      async () => (await client.lease("mailer"))?.offset === index + 4,
+    );
     finish("c");
     await consumer.waitForLine(/^[d-f]$/);
     expect(consumer.stdoutLines).toEqual(["a", "c", "f"]);

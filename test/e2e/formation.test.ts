@@ -1,5 +1,7 @@
-/** Nodes find each other and found a cluster: by addresses alone, in an empty directory with an
- *  empty environment, and in one terminal; later others join and go. */
+/**
+ * Tests bootstrapping a cluster without multicast, without environment variables and with
+ * `raft up --local`, and then adding and removing a member.
+ */
 import { mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
@@ -8,11 +10,11 @@ import { expectFailure } from "../support/e2e/assertions.ts";
 import { sleep, until, createFixture } from "../support/e2e/cluster-fixture.ts";
 import { normalizeOutput, normalizeLines } from "../support/e2e/normalize-output.ts";
 
-describe("a cluster on one machine", () => {
-  it("is found by --peers where no multicast is heard", async () => {
+describe("cluster bootstrap", () => {
+  it("succeeds with --peers if multicast does not work", async () => {
     const made = createFixture();
     const ports = await freePorts(4);
-    // Every process has a multicast port of its own, so that none hears another.
+    // Give every process a different multicast port, so that multicast discovery finds nothing.
     const deaf = async () => ({ env: { RAFT_MULTICAST_PORT: String((await freePorts(1))[0]) } });
     for (const [at, port] of ports.entries()) {
       const others = ports.flatMap((other, i) => (i === at ? [] : [`${i + 1}=127.0.0.1:${other}`]));
@@ -26,7 +28,7 @@ describe("a cluster on one machine", () => {
     await made.mustRun(["status", "--check", ...peers], await deaf());
   });
 
-  it("is founded from an empty directory with an empty environment", async () => {
+  it("succeeds in an empty directory with no environment variables", async () => {
     const made = createFixture();
     const directory = join(made.directory, "empty");
     mkdirSync(directory);
@@ -42,7 +44,7 @@ describe("a cluster on one machine", () => {
 });
 
 describe("raft up --local", () => {
-  it("is what a client advises that finds its nodes stopped, also one that was told no name", async () => {
+  it("is found by a client without --cluster, which suggests it again once the nodes stop", async () => {
     const made = createFixture({ env: { RAFT_CLUSTER: "" } });
     const early = made.start(["leader", "--wait"]);
     const up = made.start(["up", "--local", "3"]);
@@ -60,7 +62,7 @@ describe("raft up --local", () => {
     );
   });
 
-  it("ends its nodes when its own process is killed, and starts those that are missing", async () => {
+  it("stops its nodes when it is killed, and starts only the nodes that are not running", async () => {
     const made = createFixture();
     const up = made.start(["up", "--local", "4"]);
     await up.ready();
@@ -76,8 +78,8 @@ describe("raft up --local", () => {
   });
 });
 
-describe("the members", () => {
-  it("are joined by a node that was let in, and left by one that was removed; each is told", async () => {
+describe("raft members add and remove", () => {
+  it("adds a waiting node as a voter and removes it again, and the node logs each change", async () => {
     const made = createFixture();
     const stranger = made.up(17);
     for (const id of [1, 2, 3])
@@ -98,10 +100,10 @@ describe("the members", () => {
     expect(normalizeOutput(await made.mustRun(["status"]), made)).toMatch(
       /\nNode 17 is not a member of cluster "raft" .*\n.*\n \.\/raft members add 17\n.*\n \.\/raft stop 17$/,
     );
-    // Nobody is let in who does not answer.
+    // The leader must refuse to add a node that does not respond.
     const client = await made.client();
     await stranger.pause();
-    // What has just spoken is taken for alive.
+    // Wait, because the leader considers a node reachable for a short time after its last contact.
     await sleep(1_000);
     await expectFailure(
       made,
@@ -110,11 +112,11 @@ describe("the members", () => {
       /node 17 is not connected to the leader; start the node first/,
     );
     stranger.resume();
-    // It becomes a voter whatever becomes of the terminal that asked.
+    // The node must become a voter even if the command that added it is killed.
     const asking = made.start(["members", "add", "17"]);
-    await until("it is let in", async () => {
-      const { nodes: rows } = await client.status();
-      return rows.some(({ id, member }) => id === 17 && member !== "none");
+    await until("node 17 is a member", async () => {
+      const { nodes } = await client.status();
+      return nodes.some(({ id, member }) => id === 17 && member !== "none");
     });
     await asking.kill();
     await stranger.waitForLine(/this node is now a voter/);

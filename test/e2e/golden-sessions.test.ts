@@ -1,6 +1,8 @@
-/** What a person sees, as it was designed, on real processes: times, spans, addresses and names
- *  replaced. The lines are expected in this order; others may come between. */
-import { expect, it } from "vitest";
+/**
+ * Compares the output of `raft up`, `raft status` and `raft send` on real processes with the
+ * expected text. Times, durations, addresses and names are replaced with placeholders first.
+ */
+import { describe, expect, it } from "vitest";
 import { PARTITION_CAVEAT } from "../../src/diagnostics/format.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import {
@@ -12,8 +14,10 @@ import {
 } from "../support/e2e/cluster-fixture.ts";
 import { normalizeOutput, normalizeLines } from "../support/e2e/normalize-output.ts";
 
-/** Waits until these golden lines have been printed, in this order. A pattern stands for what may
- *  vary. */
+/**
+ * Waits until the normalized output of a process contains the expected lines in the given order.
+ * Other lines may appear between them.
+ */
 async function expectLines(
   running: RunningProcess,
   made: ProcessFixture,
@@ -31,7 +35,10 @@ async function expectLines(
 
 const HEADER = "ID ROLE TERM LAST COMMIT LAG CONTACT RTT FSYNC VERSION ADDRESS HOST";
 
-/** `raft status`, golden, once `verdict` stands in it; no line is wider than a terminal. */
+/**
+ * Runs `raft status` until its output matches `verdict`, and returns the normalized lines. Asserts
+ * that no table row is wider than 110 columns.
+ */
 async function statusOf(made: ProcessFixture, verdict: RegExp): Promise<string[]> {
   const text = await made.runUntil(["status"], verdict);
   const lines = text.trimEnd().split("\n");
@@ -40,211 +47,221 @@ async function statusOf(made: ProcessFixture, verdict: RegExp): Promise<string[]
   return lines.map((line) => normalizeOutput(line, made));
 }
 
-it("raft up says whom it waits for, whom it met, what was founded and what to type next", async () => {
-  const made = createFixture();
-  const one = made.up(1);
-  await expectLines(one, made, [
-    /^starting node 1 of cluster "raft" on A\.B\.C\.D:P \(raft \d+\.\d+\.\d+\)$/,
-    "Data directory: ~/state/raft/raft/1 (new)",
-    /^No authentication: anyone on this (network|machine) can read, write or falsify the log and stop the cluster\. (To create a cluster key|If your other nodes already have a key, .* create one):$/,
-    "./raft key new",
-    "waiting for nodes 2 and 3 to start",
-    "Start each missing node on another machine or in another terminal:",
-    "./raft up --id 2",
-    "./raft up --id 3",
-  ]);
-  made.up(2);
-  await expectLines(one, made, [
-    "connected to node 2 (ana@HOST, A.B.C.D)",
-    "waiting for node 3 to start",
-    "no response from node 3 for 10 s",
-    "If it is running, a firewall is probably blocking the traffic. Allow UDP ports 7400-7499 on every machine.",
-    "./raft up --id 1 --peers HOST-OF-3",
-    "./raft up --id 3 --peers A.B.C.D",
-  ]);
-  made.up(3);
-  await expectLines(one, made, [
-    "connected to node 3 (ana@HOST, A.B.C.D)",
-    `bootstrapped cluster "raft" (CLUSTERID) with nodes 1, 2 and 3; it tolerates the failure of any one node`,
-    /^node \d is the leader in term \d+( \(elected by nodes \d and \d\))?$/,
-    "ready: this node accepts requests (press Ctrl-C to stop it)",
-    "Try it in another terminal:",
-    './raft send "hello"',
-    "./raft status",
-  ]);
-  // Only first lines start in lowercase. Different messages may share their other lines.
-  const said = normalizeLines(one.lines, made).filter((line) => /^[a-z]/.test(line));
-  expect(new Set(said).size, `each line once:\n${said.join("\n")}`).toBe(said.length);
-});
+describe("the output of raft up", () => {
+  it("logs the missing nodes, each connection, the bootstrap and the next steps", async () => {
+    const made = createFixture();
+    const one = made.up(1);
+    await expectLines(one, made, [
+      /^starting node 1 of cluster "raft" on A\.B\.C\.D:P \(raft \d+\.\d+\.\d+\)$/,
+      "Data directory: ~/state/raft/raft/1 (new)",
+      /^No authentication: anyone on this (network|machine) can read, write or falsify the log and stop the cluster\. (To create a cluster key|If your other nodes already have a key, .* create one):$/,
+      "./raft key new",
+      "waiting for nodes 2 and 3 to start",
+      "Start each missing node on another machine or in another terminal:",
+      "./raft up --id 2",
+      "./raft up --id 3",
+    ]);
+    made.up(2);
+    await expectLines(one, made, [
+      "connected to node 2 (ana@HOST, A.B.C.D)",
+      "waiting for node 3 to start",
+      "no response from node 3 for 10 s",
+      "If it is running, a firewall is probably blocking the traffic. Allow UDP ports 7400-7499 on every machine.",
+      "./raft up --id 1 --peers HOST-OF-3",
+      "./raft up --id 3 --peers A.B.C.D",
+    ]);
+    made.up(3);
+    await expectLines(one, made, [
+      "connected to node 3 (ana@HOST, A.B.C.D)",
+      `bootstrapped cluster "raft" (CLUSTERID) with nodes 1, 2 and 3; it tolerates the failure of any one node`,
+      /^node \d is the leader in term \d+( \(elected by nodes \d and \d\))?$/,
+      "ready: this node accepts requests (press Ctrl-C to stop it)",
+      "Try it in another terminal:",
+      './raft send "hello"',
+      "./raft status",
+    ]);
+    // Check that no message is repeated. Compare only first lines, which start in lowercase, because
+    // different messages may share their other lines.
+    const said = normalizeLines(one.lines, made).filter((line) => /^[a-z]/.test(line));
+    expect(new Set(said).size, `a message is repeated:\n${said.join("\n")}`).toBe(said.length);
+  });
 
-it("raft up says what its data holds when it is started again, and whom it needs", async () => {
-  const made = await startCluster(3);
-  await made.mustRun(["send", "-q", "-"], { stdin: "entry\n".repeat(42) });
-  await Promise.all(made.nodes.map((each) => each.kill()));
-  await expectLines(made.up(1), made, [
-    // The entries that nobody sent, such as that which begins a term, count as well.
-    /^Data directory: ~\/state\/raft\/raft\/1 \(4[2-5] entries, cluster created D Mon HH:MM, last used D Mon HH:MM\)$/,
-    "this node has no leader and cannot reach a quorum (2 of 3 voters are needed; nodes 2 and 3 are unreachable)",
-    PARTITION_CAVEAT,
-    "node 2 has not responded yet",
-    "If node 2 is stopped, start it on A.B.C.D:",
-    "./raft up --id 2",
-  ]);
-  const { stdout } = await made.run(["status"]);
-  expect(stdout).toMatch(
-    /Node 2 has not responded yet\.\n.* on 127\.0\.0\.1:\n[^]*Node 3 has not responded yet\.\n.* on 127/,
-  );
-});
-
-it("raft up tells the dead, the returned and the lost majority as they come", async () => {
-  const made = await startCluster(3);
-  await made.mustRun(["send", "one"]);
-  const { id: leader, term } = await made.leader();
-  const [, dying = 0] = await made.roles();
-  const away = (id: number) => [
-    `node ${id} has not responded since HH:MM:SS`,
-    "2 of 3 voters are reachable, which is the minimum for a quorum.",
-    `If node ${id} is stopped, start it on HOST (A.B.C.D):`,
-    `./raft up --id ${id}`,
-  ];
-  await made.node(dying).kill();
-  await expectLines(made.node(leader), made, away(dying));
-  await made.mustRun(["send", "-q", "-"], { stdin: "while away\n".repeat(20) });
-  made.restart(dying);
-  await expectLines(made.node(leader), made, [
-    `node ${dying} is reachable again and has caught up (3 of 3 voters are reachable)`,
-  ]);
-  await made.node(leader).kill();
-  const next = await made.leader(term);
-  const taker = made.node(next.id);
-  await expectLines(taker, made, [
-    `the leader, node ${leader}, has not responded for T; trying to elect a new leader`,
-    /^node \d is the leader in term \d+ \(elected by nodes \d and \d\)$/,
-    ...away(leader),
-  ]);
-  const other = made.ids.find((id) => id !== leader && id !== next.id) ?? 0;
-  await made.node(other).kill();
-  await expectLines(taker, made, [
-    /^this node is no longer the leader: no response from .* cannot reach a quorum \(1 of 3 voters reachable\)$/,
-    "No acknowledged entry is lost.",
-    /^this node has no leader and cannot reach a quorum \(2 of 3 voters are needed; nodes \d and \d are unreachable\)$/,
-    PARTITION_CAVEAT,
-    /^node \d has not responded since HH:MM:SS$/,
-    /^If node \d is stopped, start it on HOST \(A\.B\.C\.D\):$/,
-    /^\.\/raft up --id \d$/,
-  ]);
-  const nowhere = ["send", "nowhere", "--timeout", "2s"];
-  const notAppended = normalizeOutput(await expectFailure(made, nowhere, 4, /not appended/), made);
-  expect(notAppended).toMatch(
-    /^error: the entry was not appended: no leader is reachable from this machine\n Electing a leader requires a quorum of 2 out of 3 voters\. Node \d is reachable, but nodes \d and \d are not\. If the network is partitioned, .*\n It is safe to retry\.\n/,
-  );
-  expect(notAppended.match(/ \.\/raft up --id \d$/gm)).toHaveLength(2);
-});
-
-it("raft status has five states", async () => {
-  const made = createFixture();
-  const nobody = await expectFailure(made, ["status"], 3, /start one:\n {6}\S+ up --id 1/);
-  expect(normalizeOutput(nobody, made)).toMatch(
-    /^error: cannot reach cluster "raft": no node responded within T\n It is safe to retry\.\n Searched for nodes by multicast.* from A\.B\.C\.D/,
-  );
-
-  for (const id of [1, 2]) made.up(id);
-  const founding = await statusOf(made, /Waiting for node 3/);
-  const waiting = /^\d waiting - - - - (-|T) (-|T) (-|T) \d+\.\d+\.\d+ A\.B\.C\.D:P HOST$/;
-  expect(founding).toEqual([
-    HEADER,
-    expect.stringMatching(waiting),
-    expect.stringMatching(waiting),
-    "3 undiscovered - - - - - - - - - -",
-    "",
-    'not bootstrapped: cluster "raft" is waiting for its initial members',
-    "Authentication: none.",
-    "",
-    "Waiting for node 3 to start.",
-    "The cluster is bootstrapped when all of its initial members are running.",
-    "Start the missing node on another machine or in another terminal:",
-    "./raft up --id 3",
-  ]);
-  const check = async () => (await made.run(["status", "--check"])).code;
-  expect(await check()).toBe(4);
-
-  made.up(3);
-  await made.ready();
-  const healthy = await statusOf(made, /healthy:/);
-  const [leader, dying = 0, staying = 0] = await made.roles();
-  expect(healthy[0]).toBe(HEADER);
-  expect(healthy[leader]).toMatch(
-    /^\d leader \d+ \d+ \d+ - - - T \d+\.\d+\.\d+ A\.B\.C\.D:P HOST$/,
-  );
-  for (const id of [dying, staying])
-    expect(healthy[id]).toMatch(
-      /^\d follower \d+ \d+ \d+ \d+ T (T|-) T \d+\.\d+\.\d+ A\.B\.C\.D:P HOST$/,
+  it("describes the existing data and the unreachable nodes after a restart", async () => {
+    const made = await startCluster(3);
+    await made.mustRun(["send", "-q", "-"], { stdin: "entry\n".repeat(42) });
+    await Promise.all(made.nodes.map((each) => each.kill()));
+    await expectLines(made.up(1), made, [
+      // The count includes internal entries, such as the no-op at the start of each term.
+      /^Data directory: ~\/state\/raft\/raft\/1 \(4[2-5] entries, cluster created D Mon HH:MM, last used D Mon HH:MM\)$/,
+      "this node has no leader and cannot reach a quorum (2 of 3 voters are needed; nodes 2 and 3 are unreachable)",
+      PARTITION_CAVEAT,
+      "node 2 has not responded yet",
+      "If node 2 is stopped, start it on A.B.C.D:",
+      "./raft up --id 2",
+    ]);
+    const { stdout } = await made.run(["status"]);
+    expect(stdout).toMatch(
+      /Node 2 has not responded yet\.\n.* on 127\.0\.0\.1:\n[^]*Node 3 has not responded yet\.\n.* on 127/,
     );
-  const leads = expect.stringMatching(
-    `^Leader: node ${leader}, elected (T|\\d+ s) ago. Authentication: none.$`,
-  );
-  expect(healthy.slice(5)).toEqual([
-    'healthy: cluster "raft" has 3 of 3 voters available and can tolerate 1 failure',
-    leads,
-  ]);
-  expect(await check()).toBe(0);
+  });
 
-  const missed = (id: number) => [
-    "",
-    `Node ${id} has not responded since HH:MM:SS.`,
-    `If node ${id} is stopped, start it on HOST (A.B.C.D):`,
-    `./raft up --id ${id}`,
-  ];
-  const guide = (sentence: string) => [
-    "",
-    `${sentence} in the operations guide:`,
-    "./raft help operations",
-  ];
-  await made.node(dying).kill();
-  const degraded = await statusOf(made, /degraded:/);
-  expect(degraded[dying]).toMatch(/^\d unreachable \d+ \d+ \d+ \d+ T - - - A\.B\.C\.D:P HOST$/);
-  expect(degraded.slice(5)).toEqual([
-    'degraded: cluster "raft" has 2 of 3 voters available and cannot tolerate a failure',
-    leads,
-    ...missed(dying),
-    ...guide(`If a node's machine or disk is permanently lost, see "Replace a machine"`),
-  ]);
-  expect(await check()).toBe(6);
-
-  await made.node(leader).kill();
-  const leaderless = await statusOf(made, /no leader:.*1 of 3/);
-  expect(leaderless[staying]).toMatch(
-    /^\d (pre-candidate|candidate|follower) \d+ \d+ \d+ - (-|T) (-|T) T \d+\.\d+\.\d+ A\.B\.C\.D:P HOST$/,
-  );
-  expect(leaderless.slice(5)).toEqual([
-    'no leader: cluster "raft" has no quorum as seen from this machine ' +
-      "(1 of 3 voters available, 2 needed)",
-    "The reachable nodes cannot accept writes, but no acknowledged entry is lost. Authentication: none.",
-    PARTITION_CAVEAT,
-    ...[leader, dying].toSorted((a, b) => a - b).flatMap(missed),
-    ...guide('If you cannot restart enough nodes for a quorum, see "Loss of quorum"'),
-  ]);
-  expect(await check()).toBe(4);
+  it("logs a failed node, its return, a new leader and the loss of the quorum", async () => {
+    const made = await startCluster(3);
+    await made.mustRun(["send", "one"]);
+    const { id: leader, term } = await made.leader();
+    const [, dying = 0] = await made.roles();
+    const away = (id: number) => [
+      `node ${id} has not responded since HH:MM:SS`,
+      "2 of 3 voters are reachable, which is the minimum for a quorum.",
+      `If node ${id} is stopped, start it on HOST (A.B.C.D):`,
+      `./raft up --id ${id}`,
+    ];
+    await made.node(dying).kill();
+    await expectLines(made.node(leader), made, away(dying));
+    await made.mustRun(["send", "-q", "-"], { stdin: "while away\n".repeat(20) });
+    made.restart(dying);
+    await expectLines(made.node(leader), made, [
+      `node ${dying} is reachable again and has caught up (3 of 3 voters are reachable)`,
+    ]);
+    await made.node(leader).kill();
+    const next = await made.leader(term);
+    const taker = made.node(next.id);
+    await expectLines(taker, made, [
+      `the leader, node ${leader}, has not responded for T; trying to elect a new leader`,
+      /^node \d is the leader in term \d+ \(elected by nodes \d and \d\)$/,
+      ...away(leader),
+    ]);
+    const other = made.ids.find((id) => id !== leader && id !== next.id) ?? 0;
+    await made.node(other).kill();
+    await expectLines(taker, made, [
+      /^this node is no longer the leader: no response from .* cannot reach a quorum \(1 of 3 voters reachable\)$/,
+      "No acknowledged entry is lost.",
+      /^this node has no leader and cannot reach a quorum \(2 of 3 voters are needed; nodes \d and \d are unreachable\)$/,
+      PARTITION_CAVEAT,
+      /^node \d has not responded since HH:MM:SS$/,
+      /^If node \d is stopped, start it on HOST \(A\.B\.C\.D\):$/,
+      /^\.\/raft up --id \d$/,
+    ]);
+    const nowhere = ["send", "nowhere", "--timeout", "2s"];
+    const notAppended = normalizeOutput(
+      await expectFailure(made, nowhere, 4, /not appended/),
+      made,
+    );
+    expect(notAppended).toMatch(
+      /^error: the entry was not appended: no leader is reachable from this machine\n Electing a leader requires a quorum of 2 out of 3 voters\. Node \d is reachable, but nodes \d and \d are not\. If the network is partitioned, .*\n It is safe to retry\.\n/,
+    );
+    expect(notAppended.match(/ \.\/raft up --id \d$/gm)).toHaveLength(2);
+  });
 });
 
-it("raft send prints a receipt for each entry, and says when one was already there", async () => {
-  const made = await startCluster(3);
-  const send = async (...words: string[]) =>
-    normalizeOutput((await made.mustRun(["send", ...words])).replaceAll("\n", "|"), made);
-  const receipt = "term \\d+, committed in T, stored on nodes \\d(, \\d)? and \\d";
-  const first = await send("Nova entrada de log");
-  expect(first).toMatch(new RegExp(`^\\d+ ${receipt}\\|$`));
-  const index = Number.parseInt(first, 10);
-  expect(await send("Nova", "entrada")).toMatch(
-    new RegExp(`^${index + 1} ${receipt} "Nova"\\|${index + 2} ${receipt} "entrada"\\|$`),
-  );
-  await send("--request-id", "9f2c81d0", "once");
-  expect(await send("--request-id", "9f2c81d0", "once")).toMatch(
-    new RegExp(`^${index + 3} term \\d+, already committed by an earlier attempt\\|$`),
-  );
-  const many = await made.run(["send", "-q", "-"], { stdin: "x\n".repeat(1000) });
-  expect(many).toMatchObject({ code: 0, stdout: "" });
-  expect(normalizeOutput(many.stderr, made)).toBe(
-    `Appended 1000 entries at indexes ${index + 4} to ${index + 1003} in T.`,
-  );
+describe("the output of raft status", () => {
+  it("describes an unreachable, unbootstrapped, healthy, degraded and leaderless cluster", async () => {
+    const made = createFixture();
+    const nobody = await expectFailure(made, ["status"], 3, /start one:\n {6}\S+ up --id 1/);
+    expect(normalizeOutput(nobody, made)).toMatch(
+      /^error: cannot reach cluster "raft": no node responded within T\n It is safe to retry\.\n Searched for nodes by multicast.* from A\.B\.C\.D/,
+    );
+
+    for (const id of [1, 2]) made.up(id);
+    const founding = await statusOf(made, /Waiting for node 3/);
+    const waiting = /^\d waiting - - - - (-|T) (-|T) (-|T) \d+\.\d+\.\d+ A\.B\.C\.D:P HOST$/;
+    expect(founding).toEqual([
+      HEADER,
+      expect.stringMatching(waiting),
+      expect.stringMatching(waiting),
+      "3 undiscovered - - - - - - - - - -",
+      "",
+      'not bootstrapped: cluster "raft" is waiting for its initial members',
+      "Authentication: none.",
+      "",
+      "Waiting for node 3 to start.",
+      "The cluster is bootstrapped when all of its initial members are running.",
+      "Start the missing node on another machine or in another terminal:",
+      "./raft up --id 3",
+    ]);
+    const check = async () => (await made.run(["status", "--check"])).code;
+    expect(await check()).toBe(4);
+
+    made.up(3);
+    await made.ready();
+    const healthy = await statusOf(made, /healthy:/);
+    const [leader, dying = 0, staying = 0] = await made.roles();
+    expect(healthy[0]).toBe(HEADER);
+    expect(healthy[leader]).toMatch(
+      /^\d leader \d+ \d+ \d+ - - - T \d+\.\d+\.\d+ A\.B\.C\.D:P HOST$/,
+    );
+    for (const id of [dying, staying])
+      expect(healthy[id]).toMatch(
+        /^\d follower \d+ \d+ \d+ \d+ T (T|-) T \d+\.\d+\.\d+ A\.B\.C\.D:P HOST$/,
+      );
+    const leads = expect.stringMatching(
+      `^Leader: node ${leader}, elected (T|\\d+ s) ago. Authentication: none.$`,
+    );
+    expect(healthy.slice(5)).toEqual([
+      'healthy: cluster "raft" has 3 of 3 voters available and can tolerate 1 failure',
+      leads,
+    ]);
+    expect(await check()).toBe(0);
+
+    const missed = (id: number) => [
+      "",
+      `Node ${id} has not responded since HH:MM:SS.`,
+      `If node ${id} is stopped, start it on HOST (A.B.C.D):`,
+      `./raft up --id ${id}`,
+    ];
+    const guide = (sentence: string) => [
+      "",
+      `${sentence} in the operations guide:`,
+      "./raft help operations",
+    ];
+    await made.node(dying).kill();
+    const degraded = await statusOf(made, /degraded:/);
+    expect(degraded[dying]).toMatch(/^\d unreachable \d+ \d+ \d+ \d+ T - - - A\.B\.C\.D:P HOST$/);
+    expect(degraded.slice(5)).toEqual([
+      'degraded: cluster "raft" has 2 of 3 voters available and cannot tolerate a failure',
+      leads,
+      ...missed(dying),
+      ...guide(`If a node's machine or disk is permanently lost, see "Replace a machine"`),
+    ]);
+    expect(await check()).toBe(6);
+
+    await made.node(leader).kill();
+    const leaderless = await statusOf(made, /no leader:.*1 of 3/);
+    expect(leaderless[staying]).toMatch(
+      /^\d (pre-candidate|candidate|follower) \d+ \d+ \d+ - (-|T) (-|T) T \d+\.\d+\.\d+ A\.B\.C\.D:P HOST$/,
+    );
+    expect(leaderless.slice(5)).toEqual([
+      'no leader: cluster "raft" has no quorum as seen from this machine ' +
+        "(1 of 3 voters available, 2 needed)",
+      "The reachable nodes cannot accept writes, but no acknowledged entry is lost. Authentication: none.",
+      PARTITION_CAVEAT,
+      ...[leader, dying].toSorted((a, b) => a - b).flatMap(missed),
+      ...guide('If you cannot restart enough nodes for a quorum, see "Loss of quorum"'),
+    ]);
+    expect(await check()).toBe(4);
+  });
+});
+
+describe("the output of raft send", () => {
+  it("prints the index of each entry, and reports an entry that was already committed", async () => {
+    const made = await startCluster(3);
+    const send = async (...words: string[]) =>
+      normalizeOutput((await made.mustRun(["send", ...words])).replaceAll("\n", "|"), made);
+    const receipt = "term \\d+, committed in T, stored on nodes \\d(, \\d)? and \\d";
+    const first = await send("Nova entrada de log");
+    expect(first).toMatch(new RegExp(`^\\d+ ${receipt}\\|$`));
+    const index = Number.parseInt(first, 10);
+    expect(await send("Nova", "entrada")).toMatch(
+      new RegExp(`^${index + 1} ${receipt} "Nova"\\|${index + 2} ${receipt} "entrada"\\|$`),
+    );
+    await send("--request-id", "9f2c81d0", "once");
+    expect(await send("--request-id", "9f2c81d0", "once")).toMatch(
+      new RegExp(`^${index + 3} term \\d+, already committed by an earlier attempt\\|$`),
+    );
+    const many = await made.run(["send", "-q", "-"], { stdin: "x\n".repeat(1000) });
+    expect(many).toMatchObject({ code: 0, stdout: "" });
+    expect(normalizeOutput(many.stderr, made)).toBe(
+      `Appended 1000 entries at indexes ${index + 4} to ${index + 1003} in T.`,
+    );
+  });
 });

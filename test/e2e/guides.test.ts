@@ -1,4 +1,4 @@
-/** Follows the procedures in the guides on the executable, with all nodes on one machine. */
+/** Runs the procedures of the user guides against the executable, with all nodes on one machine. */
 
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
@@ -31,7 +31,7 @@ async function follow(made: ProcessFixture, guide: string, title: string): Promi
   return output;
 }
 
-/** What a node prints when the user can go on to the next step. */
+/** The output that shows that a node has started and the user can continue with the next step. */
 const STARTED = /ready|members (add|replace)/i;
 
 describe("raft help", () => {
@@ -46,7 +46,7 @@ describe("raft help", () => {
 });
 
 describe("the getting-started guide", () => {
-  it("crashes the leader and retries a write", async () => {
+  it("has working steps for crashing the leader and retrying a write", async () => {
     const made = await startCluster(3);
     const crash = await follow(made, "getting-started", "Crash the leader");
     expect(crash).toMatch(/no-op[^]*no-op.*\n\d+ +after the crash/);
@@ -62,7 +62,7 @@ describe("the operations guide", () => {
     return (list as { members: { id: number }[] }).members.map(({ id }) => id);
   };
 
-  it("adds, removes and replaces a machine", async () => {
+  it("has working steps for adding, removing and replacing a machine", async () => {
     const made = await startCluster(3);
     await operate(made, "Add a machine");
     expect(await members(made)).toEqual([1, 2, 3, 4]);
@@ -73,7 +73,7 @@ describe("the operations guide", () => {
     expect(await members(made)).toEqual([1, 2, 3]);
   });
 
-  it("restores a backup and recovers from a surviving node", async () => {
+  it("has working steps for restoring a backup and recovering from a surviving node", async () => {
     const made = await startCluster(3);
     await made.mustRun(["send", "in the backup"]);
     await made.mustRun(["backup", join(made.directory, "backup")]);
@@ -89,7 +89,7 @@ describe("the operations guide", () => {
     expect(await made.mustRun(["log", "--raw"])).toBe("in the backup\nafter the restore\n");
   });
 
-  it("tests a backup under another cluster name", async () => {
+  it("has working steps for testing a backup under another cluster name", async () => {
     const made = await startCluster(1);
     await made.mustRun(["send", "in the backup"]);
     await made.mustRun(["backup", join(made.directory, "backup")]);

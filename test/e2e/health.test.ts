@@ -1,4 +1,6 @@
-/** Corrupt headers and retention by age, on the executable. */
+/**
+ * Tests how real nodes handle corrupt segment headers and entries, and how they delete old entries.
+ */
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
@@ -52,7 +54,7 @@ describe("a corrupt segment header", () => {
 });
 
 describe("a single voter with a corrupt entry in its newest segment", () => {
-  it("is given advice that works without a leader, and no claim that nothing is lost", async () => {
+  it("suggests a working offline read, and does not claim that no entry is lost", async () => {
     const made = await startCluster(1);
     for (const entry of ["first", "second", "third"]) await made.mustRun(["send", entry]);
     await made.node(1).stop();
@@ -72,8 +74,8 @@ describe("a single voter with a corrupt entry in its newest segment", () => {
   });
 });
 
-describe("raft retention", () => {
-  it("deletes what it reports from a quiet log, for every kind of reader", async () => {
+describe("raft trim and raft retention", () => {
+  it("removes the deleted entries from online reads, offline reads and backups of an idle log", async () => {
     const made = await startCluster(1);
     const client = await made.client();
     const { index } = await client.send(["first", "second", "third"]);

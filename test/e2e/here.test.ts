@@ -1,5 +1,7 @@
-/** What lies and runs on this machine, as commands see it: several clusters under one account,
- *  commands side by side, nodes in the background. */
+/**
+ * Tests the commands that act on the nodes of the local machine: with several clusters under one
+ * account, with concurrent commands, and with nodes in the background.
+ */
 import { Database } from "bun:sqlite";
 import { mkdirSync, readFileSync, utimesSync } from "node:fs";
 import { join } from "node:path";
@@ -15,7 +17,7 @@ import {
 } from "../support/e2e/cluster-fixture.ts";
 import { boundSocket } from "../support/sockets.ts";
 
-/** A founded cluster of one node. */
+/** Starts a single-node cluster with the given name, and waits until it is ready. */
 async function alone(
   made: ProcessFixture,
   name: string,
@@ -26,7 +28,10 @@ async function alone(
   return node;
 }
 
-/** What a command says that starts nodes in the background; they end with the test. */
+/**
+ * Runs `raft up -d`, and returns the background process's ID and the command's stderr. The
+ * background process is stopped when the current test ends.
+ */
 async function detached(made: ProcessFixture, words: readonly string[], options: RunOptions = {}) {
   const { stdout, stderr } = await made.run(["up", ...words, "-d"], options);
   const pid = Number(stdout);
@@ -34,12 +39,12 @@ async function detached(made: ProcessFixture, words: readonly string[], options:
   return { pid, stderr };
 }
 
-describe("clusters on one machine", () => {
-  it("are not mixed up by commands side by side, all listed, and asked for when several run", async () => {
+describe("several clusters on one machine", () => {
+  it("lists all running clusters, and requires --cluster only if more than one is running", async () => {
     const made = createFixture({ env: { RAFT_CLUSTER: "" } });
     for (const name of ["old-1", "old-2"]) await (await alone(made, name)).stop();
     await alone(made, "one");
-    // No look at a directory is taken for a node that runs there.
+    // A command that probes the lock of a data directory must not be mistaken for a running node.
     await Promise.all(
       Array.from({ length: 12 }, () => made.mustRun(["leader", "--wait", "--timeout", "20s"])),
     );
@@ -55,7 +60,7 @@ describe("clusters on one machine", () => {
     await expectFailure(made, ["leader"], 2, /Choose one with --cluster one or --cluster two/);
   });
 
-  it("are none for a program that hears none", async () => {
+  it("prints an empty list and an error for raft clusters --json if no cluster is running", async () => {
     const { code, stdout, stderr } = await createFixture().run(["clusters", "--json"]);
     expect([code, stderr]).toEqual([3, ""]);
     expect(JSON.parse(stdout)).toEqual({
@@ -65,8 +70,8 @@ describe("clusters on one machine", () => {
   });
 });
 
-describe("the nodes of this machine", () => {
-  it("of one cluster are stopped together, and wiped together then", async () => {
+describe("commands for the nodes on this machine", () => {
+  it("stops and wipes all nodes of one cluster, without affecting another cluster", async () => {
     const made = createFixture();
     await alone(made, "other");
     const nodes = made.start(["up", "--local", "3"]);
@@ -78,7 +83,7 @@ describe("the nodes of this machine", () => {
     expect(stopped.stderr).toMatch(
       /^Stopped nodes 1, 2 and 3\.\nwarning: the cluster has lost its quorum/,
     );
-    // The next start finds the directory free.
+    // The lock must already be released, so that the node can be started again immediately.
     expect(lockHolder(made.dataDirOf(2))).toBe(null);
     expect((await nodes.exited).code).toBe(0);
     const wiped = await made.run(["wipe", "all", "--yes"]);
@@ -86,14 +91,17 @@ describe("the nodes of this machine", () => {
     await made.mustRun(["send", "x", "--cluster", "other"]);
   });
 
-  it.each(["1", "leader"])("determine the cluster of `raft stop %s`", async (target) => {
-    const made = createFixture({ env: { RAFT_CLUSTER: "" } });
-    const node = await alone(made, made.cluster);
-    await made.mustRun(["stop", target]);
-    expect((await node.exited).code).toBe(0);
-  });
+  it.each(["1", "leader"])(
+    "infers the cluster of `raft stop %s` from the running node",
+    async (target) => {
+      const made = createFixture({ env: { RAFT_CLUSTER: "" } });
+      const node = await alone(made, made.cluster);
+      await made.mustRun(["stop", target]);
+      expect((await node.exited).code).toBe(0);
+    },
+  );
 
-  it("are stopped wherever their data is, without the key that they lack; nothing is wrong when none runs", async () => {
+  it("stops a node despite a different key or a custom data directory, and reports if none runs", async () => {
     const made = createFixture();
     const silent = await alone(made, made.cluster);
     const keyFile = ["--key-file", join(made.directory, "raft.key")];
@@ -106,9 +114,10 @@ describe("the nodes of this machine", () => {
     expect(await stop("all")).toMatch(/^No node of cluster \S+ is running on this machine\.\n$/);
   });
 
-  it("that are suspended hide neither who was stopped nor what that means", async () => {
+  it("reports both the stopped nodes and a suspended node that could not be stopped", async () => {
     const made = await startCluster(3);
-    // Without its leader a cluster has no majority that could be taken away.
+    // Keep the suspended node from being the leader, because a leaderless cluster has no quorum to
+    // lose.
     await made.mustRun(["transfer-leader", "1"]);
     await made.node(2).pause();
     const { code, stderr } = await made.run(["stop", "all"]);
@@ -122,10 +131,10 @@ describe("the nodes of this machine", () => {
     await made.mustRun(["stop", "2", "--kill"]);
   });
 
-  it("were last used when their logs were last written to, not when they were started", async () => {
+  it("reports the time of the last log write as the time that a node was last used", async () => {
     const made = await startCluster(1);
     await made.node(1).kill();
-    // As if it had run for two days since its start.
+    // Simulate a node that last wrote to its log two days after it started.
     const last = new Date(Date.now() + 2 * 86_400_000);
     utimesSync(join(made.dataDirOf(1), "0000000001.log"), last, last);
     const day = `[Ll]ast used:? ${last.getDate()} ${last.toLocaleString("en", { month: "short" })} `;
@@ -135,11 +144,11 @@ describe("the nodes of this machine", () => {
   });
 });
 
-describe("a node in the background", () => {
-  it("that may not start says why, and the log of the one that runs stays as it is", async () => {
+describe("raft up -d", () => {
+  it("fails if the node is already running, and leaves the log file of that node unchanged", async () => {
     const made = createFixture();
     const alone = ["--id", "1", "--size", "1"];
-    // It names the program as it was typed, in quotes once.
+    // Suggested commands must use the path by which the program was called, quoted exactly once.
     const within = ["bash", "-c", 'exec -a "/my lab/raft" "$0" "$@"'];
     const { pid } = await detached(made, alone, { wrapper: within });
     await made.mustRun(["leader", "--wait", "--timeout", "10s"]);
@@ -153,13 +162,13 @@ describe("a node in the background", () => {
       8,
       `already running on this machine (PID ${pid}`,
     );
-    // No terminal of its own is there to hang up.
+    // A background node has no terminal, so SIGHUP must not stop it.
     process.kill(pid, "SIGHUP");
     await made.mustRun(["send", "after"]);
     expect(log()).toBe(before);
   });
 
-  it("is left to itself when it takes part, with what it said until then", async () => {
+  it("returns once the node is waiting or ready, and prints the node's output until then", async () => {
     const made = createFixture();
     const waiting = await detached(made, ["--id", "2"]);
     expect(waiting.stderr).toMatch(/[Ww]aiting for nodes 1 and 3 to start/);
@@ -168,13 +177,13 @@ describe("a node in the background", () => {
     await made.mustRun(["leader", ...named]);
   });
 
-  it("that fails, at once or late, shows its last words", async () => {
+  it("reports the exit code and the log file if the node fails during startup", async () => {
     const made = createFixture();
     const taken = await boundSocket();
     onTestFinished(() => void taken.close());
     const directory = join(made.directory, "data");
     mkdirSync(directory);
-    // Whoever only looks at the lock keeps a start waiting, here for too long.
+    // Hold a read lock on the lock file, so that the node waits for the lock and then fails.
     const looking = new Database(join(directory, "lock"), { create: true });
     onTestFinished(() => looking.close());
     looking.run("BEGIN");

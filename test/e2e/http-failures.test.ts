@@ -1,11 +1,11 @@
-/** What HTTP clients see when the cluster is unavailable, trimmed or replaced. */
+/** Tests the responses of the HTTP gateway when the cluster is unavailable, trimmed or replaced. */
 
 import { describe, expect, it } from "vitest";
 import { startCluster, until, createFixture } from "../support/e2e/cluster-fixture.ts";
 import { startGateway, startWithGateway } from "../support/e2e/http-fixture.ts";
 
-describe("during an outage, the gateway", () => {
-  it("ends follow streams, and advises only retries that can finish", async () => {
+describe("the HTTP gateway during an outage", () => {
+  it("ends follow streams, and explains whether a timed-out append is safe to retry", async () => {
     const made = await startCluster(1);
     const { api } = await startGateway(made, "--timeout", "2s");
     const { index } = await api.post("before");
@@ -44,8 +44,8 @@ describe("during an outage, the gateway", () => {
   });
 });
 
-describe("after a restore", () => {
-  it("the old gateway fails, and readers of a new one cross the index gap", async () => {
+describe("the HTTP gateway after a restore", () => {
+  it("rejects requests for the old cluster, and reads across the index gap of the new one", async () => {
     const made = await startCluster(1);
     const { api: old } = await startGateway(made);
     const { index } = await old.post("old entry");
@@ -81,8 +81,8 @@ describe("after a restore", () => {
   });
 });
 
-describe("after a trim", () => {
-  it("GET /log starts at the oldest entry, and trimmed entries are gone", async () => {
+describe("the HTTP gateway after a trim", () => {
+  it("starts GET /log at the oldest entry, and responds with 410 for trimmed entries", async () => {
     const made = createFixture();
     const { api } = await startWithGateway(made);
     const first = await api.post("first");

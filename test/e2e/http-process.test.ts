@@ -1,4 +1,7 @@
-/** The gateway of `raft up --http` as a child process: isolation, supervision and shutdown. */
+/**
+ * Tests the isolation, supervision and shutdown of the gateway process that `raft up --http`
+ * starts.
+ */
 
 import { describe, expect, it } from "vitest";
 import { childPids, isAlive, noProcReason, processUse } from "../bench/process-use.ts";
@@ -9,14 +12,14 @@ import { runInTerminal } from "../support/e2e/terminal.ts";
 const noProc = noProcReason();
 if (noProc !== null) console.warn(`skipped: the gateway's process (${noProc})`);
 
-describe.skipIf(noProc !== null)("the gateway's process", () => {
+describe.skipIf(noProc !== null)("the HTTP gateway process", () => {
   it("keeps a flood of pipelined requests away from the node", async () => {
     const made = createFixture();
     const { api, node } = await startWithGateway(made);
     const before = processUse(node.pid).cpuSeconds;
     const request = "GET /metrics HTTP/1.1\r\nHost: x\r\n";
     await api.exchange(`${`${request}\r\n`.repeat(10_000)}${request}Connection: close\r\n\r\n`);
-    // This is work, not elapsed time. Serving the requests would cost the node several seconds.
+    // Compare CPU time, not elapsed time. Serving the requests would cost the node several seconds.
     expect(processUse(node.pid).cpuSeconds - before).toBeLessThan(0.5);
     expect(await api.post("after")).toMatchObject({ status: 200 });
   });
@@ -39,7 +42,7 @@ describe.skipIf(noProc !== null)("the gateway's process", () => {
   });
 
   it.each(["SIGKILL", "SIGTERM"] as const)(
-    "neither blocks nor outlives a node that gets %s, even if it is stopped",
+    "neither blocks nor outlives a node that receives %s, even while the gateway is paused",
     async (signal) => {
       const made = createFixture();
       const { node } = await startWithGateway(made);
@@ -78,7 +81,7 @@ describe.skipIf(noProc !== null)("the gateway's process", () => {
 
   it("disconnects clients that do not read large responses if memory is short", async () => {
     const { api } = await startWithGateway(createFixture());
-    // JSON makes each of these bytes six times as large, which no socket buffer holds.
+    // JSON escapes each zero byte as six characters, so the response exceeds any socket buffer.
     const { index } = await api.post(new Uint8Array(1 << 20));
     const path = `/log?from=${index}`;
     await until("the memory for responses is exhausted", async () => {
@@ -90,7 +93,7 @@ describe.skipIf(noProc !== null)("the gateway's process", () => {
     await until("large responses are served again", isServed, 60_000, 500);
   });
 
-  it("drains and exits with the nodes of --local on Ctrl-C", async () => {
+  it("ends its streams and exits when raft up --local receives Ctrl-C", async () => {
     const made = createFixture();
     const api = await GatewayClient.onFreePort();
     const terminal = runInTerminal(made, ["up", "--local", "1", "--http", String(api.port)]);
@@ -108,30 +111,33 @@ describe.skipIf(noProc !== null)("the gateway's process", () => {
   });
 });
 
-describe("a graceful stop", () => {
-  it.each(["a signal", "raft stop"])("by %s responds to every appended request", async (how) => {
-    const made = createFixture();
-    const { api, node } = await startWithGateway(made);
-    const acknowledged: string[] = [];
-    const unknown: string[] = [];
-    const senders = Array.from({ length: 16 }, async (_, sender) => {
-      for (let count = 0; ; count++) {
-        const body = `${sender}-${count}`;
-        const init = { method: "POST", body, keepalive: true };
-        const response = await api.fetch("/log", init).catch(() => null);
-        // On a busy machine, an append may outlast the time for draining.
-        if (response?.status === 504) unknown.push(body);
-        if (response?.status !== 200) return;
-        acknowledged.push(body);
-      }
-    });
-    await until("the senders are running", () => acknowledged.length > 200);
-    if (how === "a signal") node.signal("SIGTERM");
-    else await made.mustRun(["stop", "1", "--timeout", "20s"]);
-    await Promise.all([...senders, node.exited]);
-    await made.restart(1).ready();
-    const logged = (await made.mustRun(["log", "--raw"])).trimEnd().split("\n");
-    const known = logged.filter((body) => !unknown.includes(body));
-    expect(known.toSorted()).toEqual(acknowledged.toSorted());
-  });
+describe("graceful shutdown of a node with an HTTP gateway", () => {
+  it.each(["a signal", "raft stop"])(
+    "responds to every request that was appended, if triggered by %s",
+    async (how) => {
+      const made = createFixture();
+      const { api, node } = await startWithGateway(made);
+      const acknowledged: string[] = [];
+      const unknown: string[] = [];
+      const senders = Array.from({ length: 16 }, async (_, sender) => {
+        for (let count = 0; ; count++) {
+          const body = `${sender}-${count}`;
+          const init = { method: "POST", body, keepalive: true };
+          const response = await api.fetch("/log", init).catch(() => null);
+          // On a busy machine, an append may outlast the time for draining.
+          if (response?.status === 504) unknown.push(body);
+          if (response?.status !== 200) return;
+          acknowledged.push(body);
+        }
+      });
+      await until("the senders are running", () => acknowledged.length > 200);
+      if (how === "a signal") node.signal("SIGTERM");
+      else await made.mustRun(["stop", "1", "--timeout", "20s"]);
+      await Promise.all([...senders, node.exited]);
+      await made.restart(1).ready();
+      const logged = (await made.mustRun(["log", "--raw"])).trimEnd().split("\n");
+      const known = logged.filter((body) => !unknown.includes(body));
+      expect(known.toSorted()).toEqual(acknowledged.toSorted());
+    },
+  );
 });

@@ -1,4 +1,4 @@
-/** What real HTTP clients and reverse proxies send, and who may use the gateway. */
+/** Tests the HTTP gateway with unusual requests, with bearer tokens and with reverse proxies. */
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -27,7 +27,7 @@ beforeAll(async () => {
 });
 afterAll(() => made.end());
 
-describe("the gateway", () => {
+describe("the HTTP gateway", () => {
   it.each([
     "OPTIONS / HTTP/1.0",
     "OPTIONS /readyz HTTP/1.0",
@@ -35,7 +35,7 @@ describe("the gateway", () => {
     "GET /log?from=1 HTTP/1.0",
     "GET /log?from=1 HTTP/1.0\r\nHost: localhost:99999",
     "GET http://localhost/log?from=1 HTTP/1.1\r\nHost: localhost\r\nConnection: close",
-  ])("accepts %j", async (head) => {
+  ])("accepts the request %j", async (head) => {
     expect(await api.exchange(`${head}\r\n\r\n`)).toMatch(/^HTTP\/1.1 200 /);
   });
 
@@ -62,7 +62,7 @@ describe("the gateway", () => {
   it.each([
     ["a Content-Length that counts characters", "Content-Length: 5\r\n\r\nhéllö"],
     ["a trailer field", "Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\nX-Sum: 1\r\n\r\n"],
-  ])("appends nothing if the server itself rejects %s", async (_, rest) => {
+  ])("appends nothing if the HTTP parser rejects %s", async (_, rest) => {
     const { index } = await api.post("before");
     const response = await api.exchange(`POST /log HTTP/1.1\r\nHost: localhost\r\n${rest}`);
     expect(response).toMatch(/^HTTP\/1.1 400 /);
@@ -105,20 +105,23 @@ describe("GET /log/INDEX", () => {
     expect(await (await api.fetch(`/log/${index + 7}`)).text()).toBe("");
   });
 
-  it.skipIf(noNamespace !== null)("transfers one entry, not its record or page", async () => {
-    const [machine] = lan(1);
-    const node = machine!.up(1, "--size", "1", "--http", "8080");
-    await node.ready();
-    const entries = Array.from({ length: 2_000 }, (_, at) => String(at).padStart(100, "0"));
-    const lines = ["-H", "Content-Type: application/x-ndjson", "--data-binary", "@-"];
-    await curlOn(node, [...lines, "http://127.0.0.1:8080/log"], entries.join("\n"));
-    const loopbackBytes = (): number =>
-      Number(/lo:\s*(\d+)/.exec(readFileSync(`/proc/${node.pid}/net/dev`, "utf8"))![1]);
-    const before = loopbackBytes();
-    const text = await curlOn(node, ["http://127.0.0.1:8080/log/[502-601]"]);
-    expect(text).toBe(entries.slice(500, 600).join(""));
-    expect((loopbackBytes() - before) / 100).toBeLessThan(5_000);
-  });
+  it.skipIf(noNamespace !== null)(
+    "transfers only the requested entry, not the other entries of its record",
+    async () => {
+      const [machine] = lan(1);
+      const node = machine!.up(1, "--size", "1", "--http", "8080");
+      await node.ready();
+      const entries = Array.from({ length: 2_000 }, (_, at) => String(at).padStart(100, "0"));
+      const lines = ["-H", "Content-Type: application/x-ndjson", "--data-binary", "@-"];
+      await curlOn(node, [...lines, "http://127.0.0.1:8080/log"], entries.join("\n"));
+      const loopbackBytes = (): number =>
+        Number(/lo:\s*(\d+)/.exec(readFileSync(`/proc/${node.pid}/net/dev`, "utf8"))![1]);
+      const before = loopbackBytes();
+      const text = await curlOn(node, ["http://127.0.0.1:8080/log/[502-601]"]);
+      expect(text).toBe(entries.slice(500, 600).join(""));
+      expect((loopbackBytes() - before) / 100).toBeLessThan(5_000);
+    },
+  );
 });
 
 /** Runs curl in the network namespace of `node`, and returns its output. */
@@ -134,7 +137,7 @@ describe("--http-token-file", () => {
     return join(directory, "token");
   };
 
-  it("is recommended for a keyed cluster, and then protects everything but monitoring", async () => {
+  it("is recommended if the cluster has a key, and protects everything except monitoring", async () => {
     const keyed = createFixture();
     const keyFile = ["--key-file", "raft.key"];
     await keyed.mustRun(["key", "new", ...keyFile]);
@@ -155,7 +158,7 @@ describe("--http-token-file", () => {
     expect(node.lines.join("\n")).not.toMatch(/http\.insecure|s3cret/);
   });
 
-  it("must name a file with a token", async () => {
+  it("is rejected without --http, or if the file is missing or contains no token", async () => {
     const own = createFixture();
     const up = ["up", "--id", "1", "--http-token-file"];
     await expectFailure(own, [...up, writeToken(own)], 2, /no effect without --http/);
@@ -168,24 +171,30 @@ describe("--http-token-file", () => {
     );
   });
 
-  it.skipIf(noNamespace !== null)("serves other machines at the printed addresses", async () => {
-    const [server, other] = lan(2);
-    const flags = ["--http", "0.0.0.0:8080", "--http-token-file", writeToken(server!)];
-    const node = server!.up(1, "--size", "1", ...flags);
-    const tokenless = other!.start(["http", "0.0.0.0:8080"]);
-    await node.ready();
-    const [, logUrl = ""] = await node.waitForLine(/127.0.0.1:8080\/log and (\S+)/);
-    const [, metricsUrl = ""] = await tokenless.waitForLine(/serving metrics at (\S+)/);
-    const status = ["-o", "/dev/null", "-w", "%{http_code}"];
-    const withToken = ["-H", "Authorization: Bearer s3cret", "-H", "Host: raft.example.org"];
-    expect(await curlOn(tokenless, [...status, ...withToken, "-d", "x", logUrl])).toBe("200");
-    expect(await curlOn(tokenless, [...status, logUrl])).toBe("401");
-    expect(await curlOn(node, [...status, "-0", "-H", "Host:", metricsUrl])).toBe("200");
-    expect(await curlOn(node, [...status, metricsUrl.replace("metrics", "log")])).toBe("403");
-  });
+  it.skipIf(noNamespace !== null)(
+    "lets other machines use the gateway at the printed addresses",
+    async () => {
+      const [server, other] = lan(2);
+      const flags = ["--http", "0.0.0.0:8080", "--http-token-file", writeToken(server!)];
+      const node = server!.up(1, "--size", "1", ...flags);
+      const tokenless = other!.start(["http", "0.0.0.0:8080"]);
+      await node.ready();
+      const [, logUrl = ""] = await node.waitForLine(/127.0.0.1:8080\/log and (\S+)/);
+      const [, metricsUrl = ""] = await tokenless.waitForLine(/serving metrics at (\S+)/);
+      const status = ["-o", "/dev/null", "-w", "%{http_code}"];
+      const withToken = ["-H", "Authorization: Bearer s3cret", "-H", "Host: raft.example.org"];
+      expect(await curlOn(tokenless, [...status, ...withToken, "-d", "x", logUrl])).toBe("200");
+      expect(await curlOn(tokenless, [...status, logUrl])).toBe("401");
+      expect(await curlOn(node, [...status, "-0", "-H", "Host:", metricsUrl])).toBe("200");
+      expect(await curlOn(node, [...status, metricsUrl.replace("metrics", "log")])).toBe("403");
+    },
+  );
 });
 
-/** Each configuration has Debian's defaults, apart from paths and ports. */
+/**
+ * The reverse proxies to test. Each configuration has Debian's defaults, except for paths and
+ * ports.
+ */
 const proxies = {
   nginx: {
     args: (file: string) => ["-p", made.directory, "-e", "stderr", "-c", file],
@@ -216,31 +225,36 @@ const proxies = {
   },
 };
 
-for (const [name, { args, configuration }] of Object.entries(proxies)) {
-  const program = Bun.which(name, { PATH: `${process.env["PATH"]}:/usr/sbin` });
-  if (program === null) console.warn(`skipped: the gateway behind ${name} (it is not installed)`);
+describe("the HTTP gateway with a reverse proxy", () => {
+  for (const [name, { args, configuration }] of Object.entries(proxies)) {
+    const program = Bun.which(name, { PATH: `${process.env["PATH"]}:/usr/sbin` });
+    if (program === null) console.warn(`skipped: the gateway behind ${name} (it is not installed)`);
 
-  it.skipIf(program === null)(`${name} forwards appends, reads and follow streams`, async () => {
-    const proxy = await GatewayClient.onFreePort();
-    const file = join(made.directory, `${name}.conf`);
-    writeFileSync(file, configuration(proxy.port));
-    const running = new RunningProcess(spawn(program!, args(file), { stdio: "pipe" }));
-    onTestFinished(() => running.kill());
-    if (name === "haproxy") await running.waitForLine(/Health check .* succeeded.* code: 200/);
-    await proxy.ready();
+    it.skipIf(program === null)(
+      `serves appends, reads and follow streams through ${name}`,
+      async () => {
+        const proxy = await GatewayClient.onFreePort();
+        const file = join(made.directory, `${name}.conf`);
+        writeFileSync(file, configuration(proxy.port));
+        const running = new RunningProcess(spawn(program!, args(file), { stdio: "pipe" }));
+        onTestFinished(() => running.kill());
+        if (name === "haproxy") await running.waitForLine(/Health check .* succeeded.* code: 200/);
+        await proxy.ready();
 
-    const { index } = await proxy.post("first");
-    const large = "x".repeat(500_000);
-    expect(await proxy.post(large)).toMatchObject({ status: 200, index: index + 1 });
-    expect(await (await proxy.fetch(`/log/${index + 1}`)).text()).toBe(large);
-    const { headers } = await proxy.fetch(`/log?from=${index}`);
-    expect(headers.get("raft-next")).toBe(String(index + 2));
-    expect(headers.get("raft-cluster-id")).toMatch(/^[0-9a-f]{32}$/);
+        const { index } = await proxy.post("first");
+        const large = "x".repeat(500_000);
+        expect(await proxy.post(large)).toMatchObject({ status: 200, index: index + 1 });
+        expect(await (await proxy.fetch(`/log/${index + 1}`)).text()).toBe(large);
+        const { headers } = await proxy.fetch(`/log?from=${index}`);
+        expect(headers.get("raft-next")).toBe(String(index + 2));
+        expect(headers.get("raft-cluster-id")).toMatch(/^[0-9a-f]{32}$/);
 
-    const stream = proxy.follow(index + 2);
-    for (const entry of ["one", "two"]) {
-      await proxy.post(entry);
-      await stream.waitFor(`"entry":"${entry}"`);
-    }
-  });
-}
+        const stream = proxy.follow(index + 2);
+        for (const entry of ["one", "two"]) {
+          await proxy.post(entry);
+          await stream.waitFor(`"entry":"${entry}"`);
+        }
+      },
+    );
+  }
+});

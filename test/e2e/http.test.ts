@@ -1,5 +1,7 @@
-/** The log over HTTP on a real cluster: what programs in any language do with it, and what comes of
- *  those that are slow, hostile or broken. One cluster for all; node 1 answers. */
+/**
+ * Tests the HTTP API with the guide's examples, with ordinary clients, and with slow, broken or
+ * hostile clients. Most tests share one three-node cluster, in which node 1 runs the gateway.
+ */
 
 import { spawn, spawnSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
@@ -41,7 +43,7 @@ async function post(body: string, headers: Record<string, string> = {}, query = 
   return { status: answer.status, ...told };
 }
 
-describe("the programs in `raft help http`", () => {
+describe("the examples in `raft help http`", () => {
   const text = readFileSync(fileURLToPath(new URL("../../src/docs/http.md", import.meta.url)));
   const programOf = (heading: string): string => {
     const [, section = ""] = text.toString().split(`\n### ${heading}\n`);
@@ -49,7 +51,7 @@ describe("the programs in `raft help http`", () => {
   };
 
   const hasCurl = Bun.which("curl") !== null;
-  it.skipIf(!hasCurl)("print what the guide shows, for every curl command", async () => {
+  it.skipIf(!hasCurl)("shows the actual output of every curl command", async () => {
     const fresh = createFixture();
     const { api } = await startWithGateway(fresh);
     const sessions = text.toString().match(/(?<=^```console\n)[^]*?(?=^```)/gm) ?? [];
@@ -71,7 +73,8 @@ describe("the programs in `raft help http`", () => {
   });
 
   const languages = [
-    // What runs last ends with the process that is ended here.
+    // Use `exec` for the last command of each script, so that killing the shell also ends that
+    // command.
     ["Shell", "curl", (program: string) => ["sh", "-c", program.replace("curl -N", "exec $&")]],
     ["Python", "python3", (program: string) => ["python3", "-u", "-c", program]],
     ["Go", "go", (program: string) => ["sh", "-c", GO, program]],
@@ -81,21 +84,24 @@ describe("the programs in `raft help http`", () => {
   for (const [heading, command, run] of languages) {
     const isMissing = spawnSync("which", [command]).status !== 0;
     if (isMissing) console.warn(`skipped: the program in ${heading} (there is no ${command} here)`);
-    it.skipIf(isMissing)(`${heading} adds an entry and is told of the next one`, async () => {
-      const [first = "", ...rest] = run(programOf(heading));
-      const running = new RunningProcess(
-        spawn(first, rest, { cwd: made.directory, stdio: "pipe" }),
-      );
-      onTestFinished(() => running.kill());
-      await running.waitForLine(/entry['"]: ?['"]hello from/, 60_000);
-      await post(`for ${heading}`);
-      await running.waitForLine(new RegExp(`for ${heading}`));
-    });
+    it.skipIf(isMissing)(
+      `has a ${heading} program that appends an entry and receives the next one`,
+      async () => {
+        const [first = "", ...rest] = run(programOf(heading));
+        const running = new RunningProcess(
+          spawn(first, rest, { cwd: made.directory, stdio: "pipe" }),
+        );
+        onTestFinished(() => running.kill());
+        await running.waitForLine(/entry['"]: ?['"]hello from/, 60_000);
+        await post(`for ${heading}`);
+        await running.waitForLine(new RegExp(`for ${heading}`));
+      },
+    );
   }
 });
 
-describe("a program", () => {
-  it("adds once what it sends twice, whoever leads, and only under its condition", async () => {
+describe("the HTTP API", () => {
+  it("deduplicates a retry across a leader change, and enforces the if-last condition", async () => {
     const key = { "idempotency-key": "invoice 17" };
     const first = await post("paid", key);
     expect(first).toMatchObject({ status: 200, duplicate: false });
@@ -108,7 +114,7 @@ describe("a program", () => {
     expect(await made.mustRun(["log", "--from", String(index)])).toBe(`${index}  paid\n`);
   });
 
-  it("asks through raft http where no node runs", async () => {
+  it("is served by a standalone raft http process", async () => {
     const [other] = await freePorts(1);
     const gateway = made.start(["http", String(other)]);
     await gateway.waitForLine(/serving the log of cluster ".*" at http/);
@@ -125,7 +131,7 @@ describe("a program", () => {
     await mistyped.waitForLine(/cannot reach cluster/);
   });
 
-  it("sends as the benchmark does: many entries a request, or one on each connection", async () => {
+  it("stores all entries of the benchmark's load, over one connection or over many", async () => {
     for (const connections of [0, 19]) {
       const others = Array.from({ length: connections }, () => new HttpClient("raft", port));
       const clients = [new HttpClient("raft", port), ...others] as const;
@@ -136,7 +142,7 @@ describe("a program", () => {
     }
   });
 
-  it("finds states for monitors", async () => {
+  it("serves the status, health and metrics endpoints for monitoring", async () => {
     const at = (path: string) => fetch(`http://127.0.0.1:${port}${path}`);
     const status = (await (await at("/status")).json()) as Record<string, unknown>;
     const { term } = await made.leader();
@@ -150,16 +156,16 @@ describe("a program", () => {
   });
 
   it.each([
-    ["a foreign name", { host: "evil.example" }],
-    ["a foreign page", { origin: "https://evil.example" }],
-  ])("is refused under %s, and nothing is added", async (_, headers) => {
+    ["a foreign Host header", { host: "evil.example" }],
+    ["a foreign Origin header", { origin: "https://evil.example" }],
+  ])("responds with 403 and appends nothing for a request with %s", async (_, headers) => {
     const { index } = await post("before");
     expect(await post("evil", headers)).toMatchObject({ status: 403 });
     expect(await (await fetch(`${log}?from=${index}`)).text()).toMatch(/^\{.*"before"\}\n$/);
   });
 });
 
-/** A connection on which that was sent; it ends with the current test. */
+/** Opens a connection, sends `text`, and closes the connection when the current test ends. */
 function raw(text: string, to = port): Socket {
   const socket = connect(to, "127.0.0.1");
   socket.on("error", () => undefined);
@@ -168,7 +174,9 @@ function raw(text: string, to = port): Socket {
   return socket;
 }
 
-/** Everything that comes until the other side closes, or `enough` matches. */
+/**
+ * Collects a response until the connection closes, an error status arrives, or `enough` matches.
+ */
 function answerOf(socket: Socket, enough = /$^/): Promise<string> {
   return new Promise((resolve) => {
     let text = "";
@@ -182,8 +190,8 @@ function answerOf(socket: Socket, enough = /$^/): Promise<string> {
 
 const GET = `HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n`;
 
-describe("whoever is slow, broken or hostile", () => {
-  it("sends no headers of megabytes and no body without end", async () => {
+describe("the HTTP gateway with slow, broken or hostile clients", () => {
+  it("rejects oversized headers, an endless body and an oversized entry", async () => {
     const { index } = await post("before");
     const headers = raw(`GET /log HTTP/1.1\r\nHost: 127.0.0.1\r\nX: ${"x".repeat(2 << 20)}`);
     expect(await answerOf(headers)).toMatch(/^(HTTP\/1.1 4\d\d |$)/);
@@ -197,13 +205,15 @@ describe("whoever is slow, broken or hostile", () => {
     expect(await (await fetch(`${log}?from=${index}`)).text()).toMatch(/^\{.*"before"\}\n$/);
   });
 
-  it("keeps nobody out with 2,000 connections that say nothing", async () => {
+  it("accepts an append while 2,000 idle connections are open", async () => {
     const silent = Array.from({ length: 2_000 }, () => raw("GET /log HTT"));
-    await Promise.all(silent.map((each) => until("connected", () => !each.connecting)));
+    await Promise.all(
+      silent.map((each) => until("the connection is open", () => !each.connecting)),
+    );
     expect(await post("through")).toMatchObject({ status: 200 });
   });
 
-  it("is one of 1,000 who follow, and the others are told of every entry", async () => {
+  it("streams every entry to 900 readers while 100 other readers are stalled", async () => {
     const { index } = await post("begin");
     const follow = `GET /log?follow=1&from=${index} ${GET}`;
     const readers = Array.from({ length: 900 }, () => answerOf(raw(follow), /"the end"/));
@@ -216,7 +226,7 @@ describe("whoever is slow, broken or hostile", () => {
 
   const hasProc = existsSync("/proc/self/status");
   if (!hasProc) console.warn("skipped: the memory of slow readers (there is no /proc)");
-  it.skipIf(!hasProc)("takes no memory for what it does not read", async () => {
+  it.skipIf(!hasProc)("does not buffer the log for readers that are stalled", async () => {
     const { index } = await post("begin");
     for (let at = 0; at < 10; at++) await post(`${"x".repeat(999)}\n`.repeat(1_000), NDJSON);
     const pid = gatewayPid(made.node(1));
@@ -227,35 +237,39 @@ describe("whoever is slow, broken or hostile", () => {
     await answerOf(reader, /"entry":"x{999}"/);
     await post("the end");
     await answerOf(reader, /"the end"/);
-    // Together they were to have 500 MB.
+    // Buffering the log for all 50 stalled readers would take 500 MB.
     expect((processUse(pid).rssBytes - before) / 1e6).toBeLessThan(200);
   });
 });
 
 const prlimit = Bun.which("prlimit");
-if (prlimit === null)
-  console.warn("skipped: a node with few descriptors (there is no prlimit); it has many");
+if (prlimit === null) console.warn("skipped: the file descriptor limit (there is no prlimit)");
 
-it("no node ends because its port is taken, or all descriptors by connections", async () => {
-  const [taken = 0] = await freePorts(1);
-  const other = createServer();
-  await new Promise<void>((resolve) => other.listen(taken, "127.0.0.1", () => resolve()));
-  const own = createFixture();
-  const within = prlimit === null ? [] : [prlimit, "--nofile=1000"];
-  const running = own.start(["up", "--id", "1", "--size", "1", "--http", `${taken}`], {
-    wrapper: within,
+describe("a node started with --http", () => {
+  it("keeps running if the HTTP port is in use or connections exhaust the file descriptors", async () => {
+    const [taken = 0] = await freePorts(1);
+    const other = createServer();
+    await new Promise<void>((resolve) => other.listen(taken, "127.0.0.1", () => resolve()));
+    const own = createFixture();
+    const within = prlimit === null ? [] : [prlimit, "--nofile=1000"];
+    const running = own.start(["up", "--id", "1", "--size", "1", "--http", `${taken}`], {
+      wrapper: within,
+    });
+    await running.waitForLine(/cannot start the HTTP gateway .* already in use/);
+    await running.ready();
+    await new Promise<void>((resolve) => other.close(() => resolve()));
+    await running.waitForLine(/serving the log at http/);
+    const answer = await fetch(`http://127.0.0.1:${taken}/log`, { method: "POST", body: "hello" });
+    expect(answer.status).toBe(200);
+    const silent = Array.from({ length: 3_000 }, () => raw("GET /log HTT", taken));
+    await until(
+      "over 1,000 connections are open",
+      () => silent.filter((each) => !each.connecting).length > 1_000,
+    );
+    await own.mustRun(["send", "goes on"]);
+    for (const each of silent) each.destroy();
+    const livez = () => fetch(`http://127.0.0.1:${taken}/livez`).catch(() => null);
+    await until("the gateway responds again", async () => (await livez())?.ok);
+    expect(await running.stop()).toBe(0);
   });
-  await running.waitForLine(/cannot start the HTTP gateway .* already in use/);
-  await running.ready();
-  await new Promise<void>((resolve) => other.close(() => resolve()));
-  await running.waitForLine(/serving the log at http/);
-  const answer = await fetch(`http://127.0.0.1:${taken}/log`, { method: "POST", body: "hello" });
-  expect(answer.status).toBe(200);
-  const silent = Array.from({ length: 3_000 }, () => raw("GET /log HTT", taken));
-  await until("many are connected", () => silent.filter((each) => !each.connecting).length > 1_000);
-  await own.mustRun(["send", "goes on"]);
-  for (const each of silent) each.destroy();
-  const livez = () => fetch(`http://127.0.0.1:${taken}/livez`).catch(() => null);
-  await until("the gateway responds again", async () => (await livez())?.ok);
-  expect(await running.stop()).toBe(0);
 });
