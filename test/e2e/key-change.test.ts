@@ -1,62 +1,64 @@
-/** A cluster gets its first key, and then another one, while it runs. */
+/** Tests `raft key rotate` on a running cluster, which gets its first key and then a second one. */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { startCluster, createFixture } from "../support/e2e/cluster-fixture.ts";
 
 const FORMER = /^former .*\n/m;
 
-it("changes its key node by node, and every send in between succeeds", async () => {
-  const made = await startCluster(3);
-  const path = join(made.directory, "raft.key");
-  const env: Record<string, string> = {};
-  let sent = 0;
-  const send = () => made.mustRun(["send", `entry ${++sent}`], { env });
-  const restartAll = async (): Promise<void> => {
-    for (const id of made.ids) {
-      await made.node(id).stop();
-      await made.start(["up", "--id", String(id)], { env }).ready();
+describe("raft key rotate", () => {
+  it("changes the key with rolling restarts, during which every send succeeds", async () => {
+    const made = await startCluster(3);
+    const path = join(made.directory, "raft.key");
+    const env: Record<string, string> = {};
+    let sent = 0;
+    const send = () => made.mustRun(["send", `entry ${++sent}`], { env });
+    const restartAll = async (): Promise<void> => {
+      for (const id of made.ids) {
+        await made.node(id).stop();
+        await made.start(["up", "--id", String(id)], { env }).ready();
+        await send();
+      }
+    };
+    // The steps are the same for adding the first key and for replacing an existing key.
+    for (let changes = 0; changes < 2; changes++) {
+      const typed = ["key", "rotate", "--key-file", path];
+      const { code, stdout, stderr } = await made.run(typed);
+      expect([code, stdout]).toEqual([0, `${path}\n`]);
+      expect(stderr).toContain(
+        changes === 0 ? "clients without a key" : "previous key remains valid",
+      );
+      expect(stderr).toMatch(
+        /\n1\. Copy [^]*\n2\. Restart [^]*\n3\. Copy [^]*\n4\. Delete .*"former"/,
+      );
+      expect(await made.mustRun(["key", "show", "--key-file", path])).toContain(
+        "rotation in progress",
+      );
+      // The health check that `raft key rotate` suggests must work before any node has the new key.
+      const [, check = ""] = /^ +\S+ (status --check.*)$/m.exec(stderr) ?? [];
+      await made.runUntil(check.split(" "), 0);
+      env["RAFT_KEY_FILE"] = path;
       await send();
+      await restartAll();
+      expect((await made.run(typed)).code).toBe(8);
+      writeFileSync(path, readFileSync(path, "utf8").replace(FORMER, ""));
+      await restartAll();
     }
-  };
-  // The open cluster gets a key, as one that has a key gets the next.
-  for (let changes = 0; changes < 2; changes++) {
-    const typed = ["key", "rotate", "--key-file", path];
-    const { code, stdout, stderr } = await made.run(typed);
-    expect([code, stdout]).toEqual([0, `${path}\n`]);
-    expect(stderr).toContain(
-      changes === 0 ? "clients without a key" : "previous key remains valid",
-    );
-    expect(stderr).toMatch(
-      /\n1\. Copy [^]*\n2\. Restart [^]*\n3\. Copy [^]*\n4\. Delete .*"former"/,
-    );
-    expect(await made.mustRun(["key", "show", "--key-file", path])).toContain(
-      "rotation in progress",
-    );
-    // The health check in the steps must work as printed, before any node has the new key.
-    const [, check = ""] = /^ +\S+ (status --check.*)$/m.exec(stderr) ?? [];
-    await made.runUntil(check.split(" "), 0);
-    env["RAFT_KEY_FILE"] = path;
-    await send();
-    await restartAll();
-    expect((await made.run(typed)).code).toBe(8);
-    writeFileSync(path, readFileSync(path, "utf8").replace(FORMER, ""));
-    await restartAll();
-  }
-  expect((await made.run(["send", "x", "--timeout", "1s"])).code).not.toBe(0);
-  const log = await made.mustRun(["log", "--raw"], { env });
-  expect(log).toBe(Array.from({ length: sent }, (_, at) => `entry ${at + 1}\n`).join(""));
-});
+    expect((await made.run(["send", "x", "--timeout", "1s"])).code).not.toBe(0);
+    const log = await made.mustRun(["log", "--raw"], { env });
+    expect(log).toBe(Array.from({ length: sent }, (_, at) => `entry ${at + 1}\n`).join(""));
+  });
 
-it("rejects the former spelling of key rotate, and writes no key", async () => {
-  const made = createFixture();
-  const path = join(made.directory, "raft.key");
-  await expectFailure(
-    made,
-    ["key", "new", "--add", "--key-file", path],
-    2,
-    /Did you mean .*key rotate/,
-  );
-  expect(existsSync(path)).toBe(false);
+  it("is suggested in place of the obsolete key new --add, which writes no key", async () => {
+    const made = createFixture();
+    const path = join(made.directory, "raft.key");
+    await expectFailure(
+      made,
+      ["key", "new", "--add", "--key-file", path],
+      2,
+      /Did you mean .*key rotate/,
+    );
+    expect(existsSync(path)).toBe(false);
+  });
 });

@@ -35,7 +35,7 @@ describe("key rotation", () => {
     expect(attributesOf(path)).toBe(before);
   });
 
-  it("keeps clients running from an open cluster through two keys", async () => {
+  it("keeps long-running clients working while a cluster gets its first key and then a second", async () => {
     const machine = createFixture();
     const [nodes = "", clients = ""] = ["config", "clients"].map((name) => {
       fs.mkdirSync(join(machine.directory, name, "raft"), { recursive: true });
@@ -69,7 +69,7 @@ describe("key rotation", () => {
       await machine.node(1).stop();
       await machine.restart(1).ready();
     };
-    await expectWorking("open");
+    await expectWorking("no key");
     for (const stage of ["first key", "second key"]) {
       const path = join(nodes, "raft.key");
       await machine.mustRun(["key", "rotate", "--key-file", path]);
@@ -80,7 +80,7 @@ describe("key rotation", () => {
       await restart();
       await expectWorking(stage);
     }
-    // The holder can release its lock only if it has followed the rotations.
+    // The lock holder can release its lock only if it has loaded the new keys.
     holder.end();
     expect((await holder.exited).code).toBe(0);
     await machine.mustRun(["lock", "--no-wait", "service", "--", "true"]);
@@ -88,7 +88,7 @@ describe("key rotation", () => {
 });
 
 describe.skipIf(!isRoot)("commands run as root", () => {
-  it("preserve the owner of a key file, and give client.key the same one", async () => {
+  it("preserve the owner of a key file, and give client.key the same owner", async () => {
     const machine = createFixture();
     const path = join(machine.directory, "raft.key");
     const key = (...words: string[]) => machine.mustRun(["key", ...words, "--key-file", path]);
@@ -102,7 +102,7 @@ describe.skipIf(!isRoot)("commands run as root", () => {
       expect(attributesOf(join(machine.directory, name))).toBe(`${USER}:${GROUP} 640`);
   });
 
-  it("leave no file of their own in another user's directory", async () => {
+  it("leave no root-owned file in another user's directory", async () => {
     const machine = createFixture();
     const home = join(machine.directory, "home");
     fs.mkdirSync(home);
@@ -131,7 +131,7 @@ describe.skipIf(!isRoot)("commands run as root", () => {
     );
     fs.mkdirSync(home);
     fs.chownSync(home, USER, GROUP);
-    // These are the numbers of /dev/null on Linux. A FIFO stands in where mknod is not permitted.
+    // Device 1,3 is /dev/null on Linux. If mknod is not permitted, the test uses a FIFO instead.
     if (kind === "an empty file") fs.writeFileSync(target, "");
     else execSync(`mknod target c 1 3 || mkfifo target`, { cwd: machine.directory, stdio: "pipe" });
     fs.chmodSync(target, 0o666);
@@ -142,7 +142,7 @@ describe.skipIf(!isRoot)("commands run as root", () => {
     expect(stderr).toContain("does not contain a raft key");
   });
 
-  it("neither change a file nor signal a process that a link in the data leads to", async () => {
+  it("do not follow a symbolic link in a data directory to open a file or to find a process", async () => {
     const machine = createFixture();
     await machine.bootstrap(1);
     const data = join(machine.directory, "data");
@@ -155,7 +155,7 @@ describe.skipIf(!isRoot)("commands run as root", () => {
     expect([lock, join(data, "link")].map(lockOwnerPid)).toEqual([machine.node(1).pid, null]);
   });
 
-  it("neither write a key into another user's empty file nor follow a planted link", async () => {
+  it("do not write to an empty key file or through a symbolic link that another user has created", async () => {
     const machine = createFixture();
     fs.chmodSync(machine.directory, 0o1777);
     const planted = join(machine.directory, "raft.key");

@@ -11,8 +11,8 @@ const CTRL_S = "\u0013";
 /** A script that ignores SIGTERM and appends its process ID to the file `$0`. */
 const STUBBORN = 'trap "" TERM; echo $$ >>"$0"; exec sleep 600';
 
-describe.skipIf(process.platform !== "linux")("the watchdog", () => {
-  it("kills the command although a terminal is stopped or an entry is not read", async () => {
+describe.skipIf(process.platform !== "linux")("the watchdog of raft lock and raft consume", () => {
+  it("kills the command during an outage, even if Ctrl-S blocks the terminal or the command does not read its input", async () => {
     const made = await startCluster(1);
     const files = ["stopped", "unread"].map((name) => join(made.directory, name));
     const [stopped = "", unread = ""] = files;
@@ -20,7 +20,9 @@ describe.skipIf(process.platform !== "linux")("the watchdog", () => {
     // The entry is larger than a pipe's buffer.
     await made.mustRun(["send", "-"], { stdin: "x".repeat(500_000) });
     made.start(["consume", "unread", "--from", "1", "--", "sh", "-c", STUBBORN, unread]);
-    const pids = await Promise.all(files.map((file) => until("it runs", () => readLines(file)[0])));
+    const pids = await Promise.all(
+      files.map((file) => until("the command runs", () => readLines(file)[0])),
+    );
 
     terminal.type(CTRL_S);
     await made.node(1).pause();
@@ -28,7 +30,7 @@ describe.skipIf(process.platform !== "linux")("the watchdog", () => {
     await until("both commands have been killed", () => !pids.map(Number).some(isAlive));
   });
 
-  it("kills the command although the watchdog itself has received SIGSTOP", async () => {
+  it("kills the command during an outage, even if the watchdog itself has received SIGSTOP", async () => {
     const made = await startCluster(1);
     const script = "echo $PPID $$; exec sleep 600";
     const holder = made.start(["lock", "stopped", "--", "sh", "-c", script]);

@@ -22,7 +22,7 @@ beforeAll(async () => {
 });
 afterAll(() => made.end());
 
-/** The words that precede the command. */
+/** For each wrapper program, a function that returns the arguments that precede the command. */
 const WRAPPERS = {
   flock: () => ["flock", "--close", join(made.directory, `flock-${names++}`)],
   timeout: () => ["timeout", "--foreground", "600"],
@@ -35,7 +35,10 @@ function newDirectory(): string {
   return mkdtempSync(join(made.directory, "run-"));
 }
 
-/** Starts a bash script, in which `"$@"` is the wrapper, in a new directory and process group. */
+/**
+ * Starts a bash script in a new directory and process group. In the script, `"$@"` expands to the
+ * wrapper program and its arguments.
+ */
 function startScript(wrapper: Wrapper, script: string) {
   const cwd = newDirectory();
   const child = spawn("bash", ["-c", script, "bash", ...WRAPPERS[wrapper]()], {
@@ -51,7 +54,10 @@ function startScript(wrapper: Wrapper, script: string) {
   return { child, pid: child.pid ?? 0, result, output: () => output };
 }
 
-/** Expects the script to print the same under raft as under each reference, and returns that. */
+/**
+ * Asserts that a script prints the same output under `raft lock`, `raft once` and each of the
+ * reference wrappers. Returns that output.
+ */
 async function compare(script: string, references: readonly Wrapper[]): Promise<string> {
   const wrappers = [...references, "lock", "once"] as const;
   const outputs = await Promise.all(wrappers.map((one) => startScript(one, script).result));
@@ -90,7 +96,11 @@ describe.skipIf(!isSupported)("a command under raft lock and raft once", () => {
         2> >(cat >/dev/null) | cat`,
       /^hello\nflags:\t00\nflags:\t01\nflags:\t0\d*0001\n$/,
     ],
-    ["standard input that is not consumed", `seq 3 | { "$@" true; cat; }`, "1\n2\n3\n"],
+    [
+      "a standard input from which the wrapper has read nothing",
+      `seq 3 | { "$@" true; cat; }`,
+      "1\n2\n3\n",
+    ],
     [
       "the umask, priority, limits and a non-UTF-8 working directory",
       String.raw`mkdir $'\xff'; cd $'\xff'; umask 027; ulimit -n 500
@@ -105,18 +115,18 @@ describe.skipIf(!isSupported)("a command under raft lock and raft once", () => {
       "SigBlk:\t0000008000000800\n",
     ],
     [
-      "its exit code",
+      "its exit code passed to the caller",
       `for code in 0 3 130 255; do "\${@/#once-/once-$code}" sh -c "exit $code"; echo $?; done`,
       "0\n3\n130\n255\n",
     ],
-    ["128 + N after signal N", `"$@" sh -c 'kill -USR2 $$'; echo $?`, "140\n"],
+    ["exit code 128 + N if signal N kills it", `"$@" sh -c 'kill -USR2 $$'; echo $?`, "140\n"],
     [
       "a shell if it has no #! line",
       `echo 'echo $0 $1' >job; chmod +x job; "$@" ./job a`,
       "./job a",
     ],
     [
-      "a reader that the calling shell started for it",
+      "its output delivered to a process substitution of the calling shell",
       `("$@" echo hello > >(cat >copy; sleep 0.3; cat copy)); :`,
       "hello\n",
     ],
@@ -124,18 +134,21 @@ describe.skipIf(!isSupported)("a command under raft lock and raft once", () => {
     expect(await compare(script, ["flock", "timeout"])).toMatch(expected);
   });
 
-  it.skipIf(!hasStrace)("gets no descriptor of raft on a kernel without close_range", async () => {
-    const oldKernel = "strace -f -o /dev/null -e close_range -e inject=close_range:error=ENOSYS";
-    const script = `${oldKernel} "$@" sh -c 'ls /proc/$$/fd; :'`;
-    expect(await compare(script, ["timeout"])).toMatch(/^0\n1\n2\n/);
-  });
+  it.skipIf(!hasStrace)(
+    "inherits no file descriptor from raft on a kernel without close_range",
+    async () => {
+      const oldKernel = "strace -f -o /dev/null -e close_range -e inject=close_range:error=ENOSYS";
+      const script = `${oldKernel} "$@" sh -c 'ls /proc/$$/fd; :'`;
+      expect(await compare(script, ["timeout"])).toMatch(/^0\n1\n2\n/);
+    },
+  );
 
   it("inherits ignored signals, as under flock", async () => {
     const script = `trap '' HUP INT QUIT USR1 TERM 40; "$@" grep SigIgn /proc/self/status`;
     expect(await compare(script, ["flock"])).toMatch(/SigIgn:\t0000008000004207/);
   });
 
-  it("fails with 126 or 127 if it cannot be run, as under timeout, and keeps its key free", async () => {
+  it("fails with 126 or 127 if it cannot be run, as under timeout, and can be retried with the same name", async () => {
     const script = String.raw`touch plain; printf '#!/missing\n' >orphan; chmod +x orphan
       for file in '' missing ./missing ./orphan ./plain plain . ./plain/x; do
         PATH=$PATH:. "$@" "$file" --json; echo $?
@@ -151,7 +164,10 @@ const REPORTER = String.raw`perl -e '$| = 1;
   $SIG{$_} = sub { print "$_[0]\n"; exit 7 if $_[0] eq "TERM" } for grep !/^(TSTP|__)/, keys %SIG;
   print "ready\n"; sleep 1 while 1'`;
 
-/** Sends signals one by one to a wrapper or its group. Returns what the command reported. */
+/**
+ * Sends signals one by one to a wrapper process or its process group, followed by SIGTERM. Returns
+ * the names of the signals that the command received, and the exit code.
+ */
 async function reportedSignals(wrapper: Wrapper, signals: readonly number[], toGroup: boolean) {
   const { child, pid, output, result } = startScript(wrapper, `exec "$@" ${REPORTER}`);
   const reported = (): string[] => output().split("\n").slice(1, -1);
@@ -191,7 +207,7 @@ describe.skipIf(!isSupported)("a signal to raft lock", () => {
     expect(await result).toBe("ready\nTERM\n");
   });
 
-  it("ends it while it waits for the lock, unless the signal is ignored", async () => {
+  it("terminates raft lock while it waits for the lock, unless the signal is ignored", async () => {
     const holder = made.start(["lock", "busy", "--", "sleep", "600"]);
     await holder.waitForLine(/^Acquired lock/);
     const within = ["bash", "-c", `trap '' INT; exec "$0" "$@"`];
@@ -204,15 +220,15 @@ describe.skipIf(!isSupported)("a signal to raft lock", () => {
   });
 });
 
-describe.skipIf(!isSupported)("on a terminal", () => {
+describe.skipIf(!isSupported)("job control on a terminal", () => {
   it.each<Wrapper>(["flock", "lock"])(
-    "%s supports Ctrl-Z, fg, Ctrl-C and stty",
+    "supports Ctrl-Z, fg, Ctrl-C and stty for a command under %s",
     async (wrapper) => {
       let text = "";
       const cwd = newDirectory();
       writeFileSync(
         join(cwd, "job"),
-        'echo ready; read -r word; echo "heard $word"; exec sleep 600',
+        'echo ready; read -r word; echo "received $word"; exec sleep 600',
       );
       const prefix = WRAPPERS[wrapper]().join(" ");
       const shell = Bun.spawn(["bash", "--norc", "--noediting", "-i"], {
@@ -229,10 +245,10 @@ describe.skipIf(!isSupported)("on a terminal", () => {
           () => expected.test(text),
         );
       };
-      // A lease must outlast the suspension, however slow the machine is.
+      // The long TTL keeps the lease valid while Ctrl-Z suspends the job, even on a slow machine.
       await type(`${prefix.replace(/ --$/, " --ttl 600s --")} sh job\n`, /ready/);
       await type("\u001a", /Stopped/);
-      await type("fg\nhello\n", /heard hello/);
+      await type("fg\nhello\n", /received hello/);
       await type("\u0003", /[$#] $/);
       await type('echo "exit $?"\n', /exit 130/);
       await type(`${prefix} stty -echoctl; stty\n`, /speed.*-echoctl/s);
@@ -240,7 +256,7 @@ describe.skipIf(!isSupported)("on a terminal", () => {
   );
 });
 
-describe.skipIf(!isSupported)("background processes", () => {
+describe.skipIf(!isSupported)("background processes of a supervised command", () => {
   const WAIT_FOR_GO = "until [ -e go ]; do sleep 0.05; done";
 
   it("keep the lock until they exit if the command succeeded", async () => {
@@ -263,7 +279,7 @@ describe.skipIf(!isSupported)("background processes", () => {
     expect(existsSync(`/proc/${pid}`)).toBe(false);
   });
 
-  it("finish before raft consume goes on to the next entry, which it passes through a pipe", async () => {
+  it("finish before raft consume starts the command for the next entry", async () => {
     const cwd = newDirectory();
     const { index } = await (await made.client()).send(["one", "two"]);
     const script = `entry=$(cat /dev/stdin); echo "start $entry" >>log
@@ -278,8 +294,8 @@ describe.skipIf(!isSupported)("background processes", () => {
   });
 });
 
-describe.skipIf(!isSupported)("SIGKILL to every process that is called raft", () => {
-  it("spares the watchdog, which kills the command's children", async () => {
+describe.skipIf(!isSupported)("SIGKILL to raft lock", () => {
+  it("makes the watchdog kill the command's children, and killing raft by name cannot match the watchdog", async () => {
     const running = made.start([
       "lock",
       "named",

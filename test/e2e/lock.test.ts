@@ -1,5 +1,7 @@
-/** Commands that run because of a name in the cluster, with real processes: never two at a time,
- *  whichever of the processes around them is killed or stopped. */
+/**
+ * Tests `raft lock`, `raft once` and `raft consume` with real processes. Two commands must never
+ * run under the same lease at once, even if raft or its watchdog is killed or suspended.
+ */
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -21,30 +23,39 @@ import {
 } from "../support/e2e/lock-writer.ts";
 import { runInTerminal } from "../support/e2e/terminal.ts";
 
-/** One node: on a busy machine three would elect now and then, and that is another test. */
+/**
+ * The cluster that the tests share. It has one node, because on a busy machine three nodes would
+ * hold unplanned elections.
+ */
 let made: ProcessFixture;
 beforeAll(async () => {
   made = new ProcessFixture();
   await made.bootstrap(1);
-  // Some seconds later nobody can tell how this one ended.
+  // Kill a job now, so that the `raft once` test later finds it listed as "no contact".
   const killed = made.start(["once", "killed", "-v", "--", "sleep", "1"]);
   await killed.waitForLine(/Running the command "sleep"/);
   await killed.kill();
 });
 afterAll(() => made.end());
 
-/** Which of its processes get which signal: the first one, the second one. */
-type Harm = [how: string, places: readonly number[], signal: NodeJS.Signals];
+/**
+ * A signal that the test sends to the processes of a lock holder. In `positions`, 0 is `raft lock`
+ * and 1 is its watchdog.
+ */
+type Harm = [label: string, positions: readonly number[], signal: NodeJS.Signals];
 
-/** Two want the same lock, and something happens to the processes of the first one. */
+/**
+ * Starts a lock holder and a waiter, and signals the holder's processes. Asserts that the waiter's
+ * command starts, and that the two commands never run at the same time.
+ */
 async function goesOn(...[how, places, signal]: Harm): Promise<void> {
   const first = startWriter(made, how);
-  const token = await until("the first one writes", () => readTokens(made, how)[0]);
+  const token = await until("the first command writes", () => readTokens(made, how)[0]);
   const second = startWriter(made, how);
   await second.waitForLine(/^Waiting for lock .* ana@\S+ has held since .* token \d+\)\.$/);
   expect(first.isRunning, first.lines.join("\n")).toBe(true);
   signalProcessChain(first.pid, places, signal);
-  await until("the second one writes", () => readTokens(made, how).at(-1) !== token);
+  await until("the second command writes", () => readTokens(made, how).at(-1) !== token);
   await sleep(300);
   const tokens = readTokens(made, how);
   expect(tokens).toEqual(tokens.toSorted((a, b) => a - b));
@@ -53,26 +64,26 @@ async function goesOn(...[how, places, signal]: Harm): Promise<void> {
 
 describe.skipIf(process.platform !== "linux")("raft lock", () => {
   it.each<Harm>([
-    ["was asked to end", [0], "SIGTERM"],
-    ["lost its second process (schedule 10)", [1], "SIGKILL"],
-  ])("that %s: another one begins, and never beside it", goesOn);
+    ["the holder receives SIGTERM", [0], "SIGTERM"],
+    ["the holder's watchdog is killed", [1], "SIGKILL"],
+  ])("passes the lock to a waiter without overlapping commands if %s", goesOn);
 
   it.concurrent.each<Harm>([
-    ["was killed", [0], "SIGKILL"],
-    ["was killed with its second process (schedule 11)", [0, 1], "SIGKILL"],
-    ["was stopped, and its command ignores SIGTERM", [0], "SIGSTOP"],
-  ])("that %s: another one begins after 5 s, and never beside it", goesOn);
+    ["the holder is killed", [0], "SIGKILL"],
+    ["the holder and its watchdog are killed", [0, 1], "SIGKILL"],
+    ["the holder is suspended and its command ignores SIGTERM", [0], "SIGSTOP"],
+  ])("passes the lock to a waiter after the TTL, without overlapping commands, if %s", goesOn);
 
-  it("goes on while another node is elected, and ends its command when none is left", async () => {
+  it("keeps the command running through a leader change, and stops it when all nodes are down", async () => {
     const three = await startCluster(3);
     const running = startWriter(three, "steady");
     const written = (): number[] => readTokens(three, "steady");
-    await until("it writes", () => written()[0]);
+    await until("the command writes", () => written()[0]);
     await three.node((await three.leader()).id).kill();
-    // Before that it would have been ended if nobody had confirmed the lock since.
+    // Wait long enough that the command would have been killed if no renewal had been confirmed.
     await sleep(4_500);
     const lines = written().length;
-    await until("it still writes", () => written().length > lines);
+    await until("the command still writes", () => written().length > lines);
     expect(new Set(written()).size).toBe(1);
     await Promise.all(three.nodes.map((node) => node.kill()));
     await running.waitForLine(
@@ -82,7 +93,7 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
     await running.waitForLine(/^error: lock "steady" was lost, so the command "sh" was stopped$/);
   });
 
-  it("that waits for one whose holder waits for its own does so until somebody ends one", async () => {
+  it("stays deadlocked if two holders wait for each other's lock, until one holder is stopped", async () => {
     const go = join(made.directory, "go");
     const script = 'until [ -e "$0" ]; do sleep 0.05; done; exec "$@"';
     const both = (one: string, other: string): RunningProcess => {
@@ -93,7 +104,7 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
     await Promise.all([left, right].map((each) => each.waitForLine(/^Acquired lock/)));
     writeFileSync(go, "");
     await Promise.all([left, right].map((each) => each.waitForLine(/^Waiting for lock/)));
-    await until("both are listed as waited for", async () => {
+    await until("both locks are listed with a waiter", async () => {
       const listed = (await made.mustRun(["lock"])).match(/^(left|right) .* 1$/gm);
       return listed?.length === 2;
     });
@@ -103,14 +114,14 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
     expect(right.stderrLines.join("\n")).not.toContain("background processes");
   });
 
-  it("ends with the command's code, or its own where that cannot run or another has the lock", async () => {
+  it("exits with the command's exit code, or with its own if the command cannot run or the lock is held", async () => {
     const lock = async (...words: string[]) => (await made.run(["lock", ...words])).code;
     expect(await lock("a", "--", "sh", "-c", "exit 3")).toBe(3);
     expect(await lock("a b/c", "sh", "-c", "kill -9 $$")).toBe(137);
     expect(await lock("a", "--", "./nothing")).toBe(127);
     expect(await lock("a", "--", made.directory)).toBe(126);
     expect(await lock("", "--", "true")).toBe(2);
-    // It would wait for itself.
+    // A nested `raft lock` for the same lock fails, because it would wait for itself.
     expect(await lock("a", "--", executable, "lock", "a", "--", "true")).toBe(125);
     const holder = made.start(["lock", "a", "--", "sleep", "100"]);
     await holder.waitForLine(/^Acquired lock/);
@@ -132,21 +143,21 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
     expect([before > 0, readLines(file).length]).toEqual([true, before]);
   });
 
-  it("gives the command the terminal: it can ask for a password, and has Ctrl-C once", async () => {
+  it("lets the command read from the terminal, and delivers Ctrl-C to it exactly once", async () => {
     const script =
-      'trap "echo interrupted" INT; read -r word </dev/tty; echo "heard $word"; read -r x';
+      'trap "echo interrupted" INT; read -r word </dev/tty; echo "received $word"; read -r x';
     const { child, text, type } = runInTerminal(made, ["lock", "tty", "--", "sh", "-c", script]);
-    await until("it runs", () => text().includes('Running the command "sh"'));
+    await until("the command runs", () => text().includes('Running the command "sh"'));
     await sleep(300);
     type("secret\n");
-    await until("it has heard", () => text().includes("heard secret"));
+    await until("the command has read the line", () => text().includes("received secret"));
     type("\u0003");
-    await until("it was interrupted", () => text().includes("interrupted"));
+    await until("the command is interrupted", () => text().includes("interrupted"));
     await child.exited;
     expect(text().match(/interrupted/g)).toHaveLength(1);
   });
 
-  it("protects a log from whoever had the lock before", async () => {
+  it("lets the current holder append entries, and rejects an append with a stale fencing token", async () => {
     await made.mustRun(["lock", "vip", "--", executable, "send", "mine"]);
     const env = { RAFT_LOCK: "vip", RAFT_LOCK_TOKEN: "1" };
     await expectFailure(
@@ -160,14 +171,14 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
   });
 });
 
-/** The lines of the manual from this one on, up to an empty one. */
+/** Returns the example in `text` that starts with `first` and ends at the next empty line. */
 function exampleOf(text: string, first: string): string {
   const example = text.slice(text.indexOf(first)).split("\n\n")[0] ?? "";
   return example.replaceAll(/^ {4}/gm, "");
 }
 
-describe.skipIf(Bun.which("python3") === null)("the programs of raft help locks", () => {
-  it("do what they are for", async () => {
+describe.skipIf(Bun.which("python3") === null)("the example programs in raft help locks", () => {
+  it("append an entry under a lock, and save a consumed entry to a file", async () => {
     const manual = await made.mustRun(["help", "locks"]);
     // A crontab looks for commands in /usr/bin and /bin only.
     expect(manual).not.toMatch(/\* {2}raft /);
@@ -179,7 +190,7 @@ describe.skipIf(Bun.which("python3") === null)("the programs of raft help locks"
     const running = made.start(["lock", "api", "--", "python3", "-c", service], { env });
     await running.waitForLine(/^\d+ {2}term \d+, committed in/);
     await running.kill();
-    // Larger than a pipe holds, for a command that reads it and for one that does not.
+    // The entry is larger than a pipe's buffer. One consumer reads the entry, and another does not.
     const entry = "x".repeat(500_000);
     await made.mustRun(["send", "-"], { stdin: entry });
     const from = String(parseLog(await made.mustRun(["log", "--json", "-n", "1"]))[0]?.index);
@@ -188,16 +199,18 @@ describe.skipIf(Bun.which("python3") === null)("the programs of raft help locks"
       env,
     });
     const file = join(made.directory, "entries", from);
-    await until("it is written", () => readLines(file)[0] === entry);
-    const unread = ["sh", "-c", `echo >${file}-deaf`];
-    const deaf = made.start(["consume", "deaf", "--from", from, "--", ...unread]);
-    await until("it is over", async () => /^deaf .* 0$/m.test(await made.mustRun(["consume"])));
+    await until("the entry is saved to a file", () => readLines(file)[0] === entry);
+    const unread = ["sh", "-c", `echo >${file}-unread`];
+    const deaf = made.start(["consume", "unread", "--from", from, "--", ...unread]);
+    await until("the consumer has caught up", async () =>
+      /^unread .* 0$/m.test(await made.mustRun(["consume"])),
+    );
     await Promise.all([each.kill(), deaf.kill()]);
   });
 });
 
 describe.skipIf(process.platform === "win32")("raft once", () => {
-  it("runs the command on one machine", async () => {
+  it("runs a job only once among concurrent callers, and runs a killed job again after --delete", async () => {
     const file = join(made.directory, "once");
     const job = ["once", "backup 1", "--", "sh", "-c", 'echo ran >>"$0"; exit 3', file];
     const ends = await Promise.all([made.run(job), made.run(job), made.run(job)]);
@@ -223,24 +236,24 @@ describe.skipIf(process.platform === "win32")("raft once", () => {
 });
 
 describe.skipIf(process.platform !== "linux")("raft consume", () => {
-  it("gives the command every entry in order, and goes on where a killed one was", async () => {
+  it("passes every entry to the command in order, and resumes at the saved offset after a kill", async () => {
     const entries = Array.from({ length: 6 }, (_, at) => `entry ${at + 1}`);
     const file = join(made.directory, "each");
     const add = 'echo "$RAFT_INDEX $(cat)" >>"$0"';
     const each = ["consume", "list", "--from", "1", "--", "sh", "-c", add, file];
     await made.mustRun(["send", ...entries.slice(0, 3)]);
     const first = made.start(each);
-    await until("three are done", () => readLines(file).at(-1)?.endsWith("entry 3"));
+    await until("three entries are processed", () => readLines(file).at(-1)?.endsWith("entry 3"));
     await first.kill();
     await made.mustRun(["send", ...entries.slice(3)]);
     const second = made.start(each);
-    await until("all are done", () => readLines(file).at(-1)?.endsWith("entry 6"));
-    // An entry whose command was killed is given again.
+    await until("all entries are processed", () => readLines(file).at(-1)?.endsWith("entry 6"));
+    // Remove duplicates, because an entry is delivered again if its command was killed.
     const done = [...new Set(readLines(file).filter((line) => line.includes("entry ")))];
     const order = done.map((line) => Number(line.split(" ")[0]));
     expect(order).toEqual(order.toSorted((a, b) => a - b));
     expect(done.map((line) => line.slice(line.indexOf("entry")))).toEqual(entries);
-    await until("it is caught up", async () =>
+    await until("the consumer has caught up", async () =>
       /^list .* 0$/m.test(await made.mustRun(["consume"])),
     );
     await expectFailure(

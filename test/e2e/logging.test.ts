@@ -91,7 +91,7 @@ describe("JSON logs", () => {
     ]);
   });
 
-  it("name the user who changed the retention policy, trimmed the log or was rejected", async () => {
+  it("name the user who changed the retention policy, trimmed the log or made a rejected request", async () => {
     const made = createFixture(JSON_LOGS);
     await made.bootstrap(1);
     const node = made.node(1);

@@ -16,7 +16,7 @@ const alerts = readFileSync(join(docs, "alerts.yml"), "utf8");
 const noProc = noProcReason();
 if (noProc !== null) console.warn(`skipped: the metrics that need /proc (${noProc})`);
 
-// The tests share one cluster. Each test starts the nodes again that it has stopped.
+// The tests share one cluster. A test that stops a node must start it again.
 let made: ProcessFixture;
 const apis = new Map<number, GatewayClient>();
 beforeAll(async () => {
@@ -46,7 +46,7 @@ async function expectSoon(id: number, values: Record<string, number>): Promise<v
 }
 
 describe("the metrics of a healthy cluster", () => {
-  it("report the lag of a consumer on every node, until it is deleted", async () => {
+  it("report the lag of a consumer on every node, until the consumer is deleted", async () => {
     const client = await made.client({ timeoutMs: 30_000 });
     const series = 'raft_consumer_lag_entries{consumer="mail \\"x\\""}';
     const { index } = await client.send("first");
@@ -145,13 +145,16 @@ describe("the metrics of a healthy cluster", () => {
       socket.send("garbage", Number(address.split(":")[1]), "127.0.0.1");
     await expectSoon(1, { [series("malformed")]: 3 });
     const stranger = made.start(["status", "--cluster", "other", "--peers", address]);
-    await until("they are counted", async () => (await scrape(1))[series("wrong_key")]! > 0);
+    await until(
+      "the datagrams with the wrong key are counted",
+      async () => (await scrape(1))[series("wrong_key")]! > 0,
+    );
     await stranger.kill();
   });
 });
 
 describe("the metrics of a failing cluster", () => {
-  it("show a crashed voter as soon as raft status does, then its lag, then no leader", async () => {
+  it("show a crashed voter as soon as raft status does, then the voter's lag, then the loss of the leader", async () => {
     await made.waitUntilHealthy();
     const client = await made.client({ timeoutMs: 30_000 });
     const [leader, survivor = 0, victim = 0] = await made.roles();
@@ -160,7 +163,10 @@ describe("the metrics of a failing cluster", () => {
     await expectSoon(survivor, { raft_has_leader: 1, raft_voters_reachable: 3 });
 
     await made.node(victim).kill();
-    await until("status shows it", async () => (await client.status()).reachableVoters === 2);
+    await until(
+      "the status shows the crash",
+      async () => (await client.status()).reachableVoters === 2,
+    );
     for (const values of await Promise.all([leader, survivor].map(scrape)))
       expect(values["raft_voters_reachable"]).toBeLessThan(3);
     await expectSoon(survivor, { raft_voters_reachable: 2 });

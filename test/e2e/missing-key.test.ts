@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { waitForText, type ProcessFixture, createFixture } from "../support/e2e/cluster-fixture.ts";
 
-/** Returns a machine on which only a key file can name the cluster. */
+/** Creates a simulated machine on which only a key file can supply the cluster name. */
 function machine(beside?: ProcessFixture): ProcessFixture {
   return createFixture({
     env: { RAFT_CLUSTER: "", RAFT_TIMEOUT: "20s" },
@@ -32,7 +32,7 @@ function suggested(name: string, text: string): string[] {
 }
 
 describe("a node that was started without the key", () => {
-  it("is diagnosed on both sides, and can be stopped after the key is copied", async () => {
+  it("is reported in its own log and its peer's, and can still be stopped after the key is copied", async () => {
     const keyed = await machineWithKey();
     const keyless = machine(keyed);
     const [first, third] = [keyed.up(1, "--voters", "1,3"), keyless.up(3, "--voters", "1,3")];
@@ -68,7 +68,7 @@ describe("raft restore on a machine without the key", () => {
     return { lost, backup, restore: ["restore", backup, "--id", "1"] };
   }
 
-  it("uses the original name, and explains what an empty node blocks", async () => {
+  it("keeps the cluster's original name, and explains how to remove an empty node that blocks the restore", async () => {
     const { lost, restore } = await lostCluster();
     const fresh = machine(lost);
     await fresh.up(1, "--cluster", "prod").waitForLine(/waiting for nodes 2 and 3/);
@@ -90,7 +90,7 @@ describe("raft restore on a machine without the key", () => {
     expect(withKey.stderr).toBe("");
   });
 
-  it("leads back to the data if the backup has no name and the key is copied later", async () => {
+  it("creates a cluster that raft up points to, if the backup has no cluster name and the key is copied later", async () => {
     const { lost, backup, restore } = await lostCluster();
     rmSync(join(backup, "cluster-name"));
     const fresh = machine(lost);

@@ -1,20 +1,22 @@
-/** Names instead of addresses: a name server that is silent, and names that are known only
- *  later. */
+/**
+ * Tests host names in `--peers`, with a DNS server that does not respond and with names that become
+ * resolvable only later.
+ */
 import { describe, expect, it } from "vitest";
 import { lan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 
 /** How long a lookup blocks. A write that waited for one would exceed `SEND_TIMEOUT`. */
 const LOOKUP_SECONDS = 30;
 const SEND_TIMEOUT = "15s";
-/** How long entries are sent while the nodes try to look up the missing node. */
+/** How long the test sends entries while the nodes try to resolve the address of a stopped node. */
 const SENDING_MS = 5_000;
 
-describe.skipIf(noLanReason !== null)("with --peers NAME", () => {
-  it("a silent name server holds up no entry and deposes no leader", async () => {
+describe.skipIf(noLanReason !== null)("host names in --peers", () => {
+  it("do not delay appends if the DNS server does not respond", async () => {
     const [machine] = lan(1) as [LanHost];
     machine.setHostNames({}, LOOKUP_SECONDS);
     await machine.bootstrap(3, "--peers", "lab-01.example,lab-02.example,lab-03.local");
-    // While somebody is missing, names are looked up again and again.
+    // The nodes resolve the host names repeatedly as long as a member is unreachable.
     await machine.node(3).stop();
     for (const endMs = performance.now() + SENDING_MS; performance.now() < endMs;) {
       const sent = await machine.run(["send", "-q", "an entry", "--timeout", SEND_TIMEOUT]);
@@ -22,7 +24,7 @@ describe.skipIf(noLanReason !== null)("with --peers NAME", () => {
     }
   });
 
-  it("nodes behind firewalls meet as soon as the names are known", async () => {
+  it("let nodes with firewalls connect as soon as the names can be resolved", async () => {
     const [one, two] = lan(2) as [LanHost, LanHost];
     for (const machine of [one, two]) {
       machine.dropUnsolicited();

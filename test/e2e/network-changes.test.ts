@@ -1,34 +1,38 @@
-/** Networks that change while everything runs. The cluster has a leader again within a second or
- *  two, and whoever sends and reads meanwhile waits that long and notices nothing else. */
+/**
+ * Tests network changes while a cluster is in use. The cluster should have a leader again within
+ * about two seconds, and clients must notice nothing but that delay.
+ */
 import { describe, expect, it } from "vitest";
 import { noteIfSlow } from "../support/speed.ts";
 import { sleep, until } from "../support/e2e/cluster-fixture.ts";
 import { bootstrapLan, lan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 
-/** Two seconds, and what a busy machine adds to it. */
+/**
+ * The longest expected wait for an acknowledgment: two seconds, plus a margin for a busy machine.
+ */
 const WAIT_AIM_MS = 5_000;
-/** So long is sent after the change. */
+/** How long the test continues to send entries after the network change. */
 const AFTER_MS = 2_500;
 
 interface Stage {
   readonly leader: LanHost;
   readonly others: readonly LanHost[];
-  /** Where entries are sent and followed. */
+  /** The host on which the test runs `raft send` and `raft log --follow`. */
   readonly client: LanHost;
 }
 
 interface Change {
-  readonly what: string;
-  /** The client is on the machine of a follower; otherwise on one of its own. */
+  readonly description: string;
+  /** True if the client runs on a follower's host. By default, it runs on a host without a node. */
   readonly isWithNode?: boolean;
-  /** Before anything runs. */
+  /** Configures the network before any node starts. */
   readonly prepare?: (machines: readonly LanHost[]) => void;
-  readonly change: (stage: Stage) => void | Promise<void>;
+  readonly change: (hosts: Stage) => void | Promise<void>;
 }
 
 const CHANGES: readonly Change[] = [
   {
-    what: "one machine after another gets another address, the client's too",
+    description: "every host in turn gets a new IP address",
     change: async ({ leader, others, client }) => {
       for (const [at, machine] of [leader, ...others, client].entries()) {
         machine.changeAddress(`10.77.0.${101 + at}`);
@@ -37,29 +41,29 @@ const CHANGES: readonly Change[] = [
     },
   },
   {
-    what: "the leader's cable is moved to another port",
+    description: "the leader moves to another interface",
     change: ({ leader }) => {
       leader.setLinkUp(false);
       leader.addInterface("10.77.0.101");
     },
   },
   {
-    what: "of the leader's two cables the one in use dies",
+    description: "the leader's active link of two fails",
     prepare: (machines) => {
       for (const [at, machine] of machines.entries()) machine.addInterface(`10.77.0.${101 + at}`);
     },
     change: ({ leader }) => leader.setLinkUp(false),
   },
   {
-    // Nobody reaches a node elsewhere that never asked: clients talk to the one beside them.
-    what: "firewalls that drop what is unasked come up on all machines",
+    // The firewalls block clients on other hosts, so the client must share a host with a node.
+    description: "all nodes' hosts enable a firewall",
     isWithNode: true,
     change: ({ leader, others }) => {
       for (const machine of [leader, ...others]) machine.dropUnsolicited();
     },
   },
   {
-    what: "a router in front of the client translates to another port each second",
+    description: "NAT keeps changing the client's port",
     prepare: (machines) => machines.at(-1)?.setPortTranslation(1),
     change: async ({ client }) => {
       for (let key = 2; key <= 4; key++) {
@@ -70,43 +74,49 @@ const CHANGES: readonly Change[] = [
   },
 ];
 
-describe.skipIf(noLanReason !== null)("while entries are sent and followed", () => {
-  it.each(CHANGES)("$what", async ({ what, isWithNode, prepare, change }) => {
-    const machines = lan(4);
-    prepare?.(machines);
-    // What is asked is whether the change makes an election, not whether a busy machine does.
-    const { leader, others } = await bootstrapLan(
-      machines.slice(0, 3),
-      "--election-timeout",
-      "600ms",
-    );
-    const client = isWithNode === true ? others[0] : (machines[3] as LanHost);
-    const follower = client.start(["log", "--follow", "--raw"]);
-    const sender = client.start(["send", "-"]);
-    const waitsMs: number[] = [];
-    const state = { over: false };
-    const sending = (async () => {
-      while (!state.over) {
-        const startedMs = performance.now();
-        sender.write(`entry ${waitsMs.length}\n`);
-        const isThere = () => sender.stdoutLines.length > waitsMs.length;
-        await until("an acknowledgement", isThere, 20_000, 1);
-        waitsMs.push(performance.now() - startedMs);
-      }
-    })();
-    // It fails where that is awaited.
-    sending.catch(() => undefined);
-    await until("entries flow", () => waitsMs.length > 1);
-    await change({ leader, others, client });
-    await sleep(AFTER_MS);
-    state.over = true;
-    await sending;
-    await until("all are followed", () => follower.stdoutLines.length >= waitsMs.length);
-    expect([...sender.stderrLines, ...follower.stderrLines]).toEqual([]);
-    expect(follower.stdoutLines).toEqual(waitsMs.map((_, at) => `entry ${at}`));
-    noteIfSlow(`the longest wait when ${what} (ms)`, Math.max(...waitsMs), WAIT_AIM_MS);
-    sender.end();
-    expect(await sender.exited).toMatchObject({ code: 0 });
-    await client.waitUntilHealthy();
-  });
+describe.skipIf(noLanReason !== null)("raft send and raft log --follow", () => {
+  it.each(CHANGES)(
+    "deliver every entry in order and report no error when $description",
+    async ({ description, isWithNode, prepare, change }) => {
+      const machines = lan(4);
+      prepare?.(machines);
+      // Use a long election timeout, so that a busy machine does not cause an election by itself.
+      const { leader, others } = await bootstrapLan(
+        machines.slice(0, 3),
+        "--election-timeout",
+        "600ms",
+      );
+      const client = isWithNode === true ? others[0] : (machines[3] as LanHost);
+      const follower = client.start(["log", "--follow", "--raw"]);
+      const sender = client.start(["send", "-"]);
+      const waitsMs: number[] = [];
+      const state = { isDone: false };
+      const sending = (async () => {
+        while (!state.isDone) {
+          const startedMs = performance.now();
+          sender.write(`entry ${waitsMs.length}\n`);
+          const isThere = () => sender.stdoutLines.length > waitsMs.length;
+          await until("an acknowledgment", isThere, 20_000, 1);
+          waitsMs.push(performance.now() - startedMs);
+        }
+      })();
+      // Avoid an unhandled rejection. A failure is reported below, where `sending` is awaited.
+      sending.catch(() => undefined);
+      await until("the first entries are acknowledged", () => waitsMs.length > 1);
+      await change({ leader, others, client });
+      await sleep(AFTER_MS);
+      state.isDone = true;
+      await sending;
+      await until(
+        "raft log has printed all entries",
+        () => follower.stdoutLines.length >= waitsMs.length,
+      );
+      expect([...sender.stderrLines, ...follower.stderrLines]).toEqual([]);
+      expect(follower.stdoutLines).toEqual(waitsMs.map((_, at) => `entry ${at}`));
+      noteIfSlow(`the longest wait when ${description} (ms)`, Math.max(...waitsMs), WAIT_AIM_MS);
+      sender.end();
+      expect(await sender.exited).toMatchObject({ code: 0 });
+      await client.waitUntilHealthy();
+    },
+  );
 });

@@ -1,12 +1,14 @@
-/** Networks as they are: firewalls on both sides, losses, cables that come out, clients that do not
- *  reach everybody. */
+/**
+ * Tests clusters on a simulated LAN with firewalls, slow links, disconnected cables and partial
+ * connectivity.
+ */
 import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { executable, until } from "../support/e2e/cluster-fixture.ts";
 import { bootstrapLan, lan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 import { waitForLeader } from "../support/e2e/process-fixture.ts";
 
-/** Nodes that run are not told to be started. */
+/** Asserts that every suggestion to start a node also says what to do if that node is running. */
 function expectNoBlindStart(text: string): void {
   const starts = text.match(/.*\n.* up --id \d.*\n.*/g) ?? [];
   expect(starts.length).toBeGreaterThan(0);
@@ -16,8 +18,8 @@ function expectNoBlindStart(text: string): void {
     );
 }
 
-describe.skipIf(noLanReason !== null)("machines on one network", () => {
-  it("find each other by broadcast where multicast is dropped", async () => {
+describe.skipIf(noLanReason !== null)("nodes on a LAN", () => {
+  it("discover each other by broadcast if multicast is dropped", async () => {
     const machines = lan(3);
     for (const machine of machines) machine.dropMulticast();
     const { leader } = await bootstrapLan(machines);
@@ -25,7 +27,7 @@ describe.skipIf(noLanReason !== null)("machines on one network", () => {
   });
 
   it.each([2, 3])(
-    "%i, behind firewalls that drop what is unasked, work with --peers on all sides",
+    "form a cluster with --peers on %i hosts whose firewalls drop unsolicited packets",
     async (count) => {
       const machines = lan(count);
       for (const machine of machines) machine.dropUnsolicited();
@@ -38,7 +40,8 @@ describe.skipIf(noLanReason !== null)("machines on one network", () => {
       for (const machine of machines) await machine.mustRun(["send", `from ${machine.id}`]);
       const log = machines.map(({ id }) => `from ${id}\n`).join("");
       for (const machine of machines) expect(await machine.mustRun(["log", "--raw"])).toBe(log);
-      // The leader goes: the others elect although neither was ever asked from outside.
+      // Kill the leader. The other two nodes must reach each other through the firewalls to elect
+      // one.
       const { id } = await waitForLeader(machines);
       await machines
         .find((machine) => machine.ids.includes(id))
@@ -48,17 +51,19 @@ describe.skipIf(noLanReason !== null)("machines on one network", () => {
     },
   );
 
-  it("of 1.6 megabits a second commit what fits through, and elect nobody", async ({ skip }) => {
+  it("keep their leader under load when the leader's link is limited to 1.6 Mbit/s", async ({
+    skip,
+  }) => {
     const machines = lan(4);
     const { leader } = await bootstrapLan(machines.slice(0, 3));
-    if (!leader.limitBandwidth("1600kbit")) skip("this kernel narrows no links (tbf)");
+    if (!leader.limitBandwidth("1600kbit")) skip("this kernel cannot limit bandwidth (tbf)");
     const load = ["bench", "--outstanding", "60", "--entry-size", "1000", "--seconds", "3"];
     const answer = await machines[3]?.mustRun([...load, "--yes", "--json"], { timeoutMs: 60_000 });
-    // 100 copies for each of two followers fit through the leader's link in a second.
+    // The leader's link carries only about 100 entries per second to each of the two followers.
     expect(JSON.parse(answer ?? "")).toMatchObject({ leaderChanges: 0, verified: true });
   });
 
-  it("elect another leader when the cable of theirs comes out, and take it back; neither side is told to start what may run", async () => {
+  it("replace a disconnected leader, advise checking the network, and let the old leader rejoin", async () => {
     const machines = lan(3);
     const { leader: cut, others } = await bootstrapLan(machines);
     const [other] = others;
@@ -88,9 +93,11 @@ describe.skipIf(noLanReason !== null)("machines on one network", () => {
   });
 });
 
-// These wait until somebody has been silent for long enough: at the same time.
-describe.skipIf(noLanReason !== null).concurrent("whoever waits for others", () => {
-  it("is told no address that only its own containers reach", async ({ onTestFinished }) => {
+// These tests run concurrently, because they mostly wait for a node to be reported unresponsive.
+describe.skipIf(noLanReason !== null).concurrent("raft on a LAN with connectivity problems", () => {
+  it("suggests the LAN address for --peers, not the address of a Docker bridge", async ({
+    onTestFinished,
+  }) => {
     const [machine] = lan(1, onTestFinished) as [LanHost];
     machine.bridge("docker0", "172.17.0.1/16");
     const nodes = [machine.up(1), machine.up(2)];
@@ -102,7 +109,9 @@ describe.skipIf(noLanReason !== null).concurrent("whoever waits for others", () 
     expect(said).not.toContain("172.17.0.1");
   });
 
-  it("is told which link is cut, and who hears both ends", async ({ onTestFinished }) => {
+  it("names the two nodes that cannot communicate, and the node that reaches both", async ({
+    onTestFinished,
+  }) => {
     const machines = lan(3, onTestFinished);
     const { leader, others } = await bootstrapLan(machines);
     const [cut, between] = others as [LanHost, LanHost];
@@ -113,18 +122,20 @@ describe.skipIf(noLanReason !== null).concurrent("whoever waits for others", () 
       `  Check the network between nodes ${cut.id} and ${leader.id}, and allow UDP ports 7400-7499 in both directions.`,
     ].join("\n");
     for (const machine of machines)
-      await until("the cut link is named", async () => {
+      await until("the status names the broken link", async () => {
         const [, advice] =
           /degraded: .* 2 of 3 voters .* cannot tolerate a failure\n.*\n\n([^]*)\n$/.exec(
             await machine.mustRun(["status"]),
           ) ?? [];
         return advice === told;
       });
-    await cut.mustRun(["send", "through the one between"]);
+    await cut.mustRun(["send", "forwarded by the other follower"]);
     await cut.node(cut.id).waitForLine(new RegExp(`no response from node ${leader.id} for 10 s`));
   });
 
-  it("cannot replace a member by another node with its id", async ({ onTestFinished }) => {
+  it("refuses to replace a running member with a second node that has the same ID", async ({
+    onTestFinished,
+  }) => {
     const machines = lan(4, onTestFinished);
     const [one, two, , four] = machines as [LanHost, LanHost, LanHost, LanHost];
     const { leader } = await bootstrapLan(machines.slice(0, 3));
@@ -138,7 +149,9 @@ describe.skipIf(noLanReason !== null).concurrent("whoever waits for others", () 
     expect(await one.mustRun(["members"])).toMatch(/^ 2 .* 10\.77\.0\.2:/m);
   });
 
-  it("without --peers is told that it is the firewall", async ({ onTestFinished }) => {
+  it("reports that a host does not receive its own multicast if a firewall blocks discovery", async ({
+    onTestFinished,
+  }) => {
     const machines = lan(2, onTestFinished);
     for (const machine of machines) machine.dropUnsolicited();
     const nodes = machines.map((machine) => machine.up(machine.id));
@@ -149,7 +162,9 @@ describe.skipIf(noLanReason !== null).concurrent("whoever waits for others", () 
     await Promise.all(nodes.map((node, at) => node.waitForLine(told(at), 40_000)));
   });
 
-  it("behind such a firewall finds a cluster once that is named", async ({ onTestFinished }) => {
+  it("blames the client's firewall if discovery fails, and reaches the cluster with --peers", async ({
+    onTestFinished,
+  }) => {
     const [one, client] = lan(2, onTestFinished) as [LanHost, LanHost];
     await bootstrapLan([one]);
     client.dropUnsolicited();
@@ -161,7 +176,9 @@ describe.skipIf(noLanReason !== null).concurrent("whoever waits for others", () 
     await Promise.all(commands);
   });
 
-  it("with --listen goes on when its address comes, and comes back", async ({ onTestFinished }) => {
+  it("waits for a missing --listen address, and resumes whenever the address is assigned", async ({
+    onTestFinished,
+  }) => {
     const [one, two] = lan(2, onTestFinished) as [LanHost, LanHost];
     two.setAddressAssigned(false);
     const late = two.up(2, "--size", "2", "--listen", two.address);

@@ -26,7 +26,7 @@ describe.skipIf(process.platform === "win32")("raft once", () => {
     );
   });
 
-  it("prints only errors unless it runs on a terminal or with -v", async () => {
+  it("prints only errors, unless it runs on a terminal or with -v", async () => {
     const made = await startCluster(1);
     const job = ["once", "nightly", "--", "true"];
     const silent = { code: 0, stdout: "", stderr: "" };
@@ -36,11 +36,13 @@ describe.skipIf(process.platform === "win32")("raft once", () => {
       /^Skipped job "nightly", because ana@\S+ has already run it/,
     );
     const { text } = runInTerminal(made, job);
-    await until("it reports who ran the job", () => text().includes('Skipped job "nightly"'));
+    await until("raft once reports the skipped job", () =>
+      text().includes('Skipped job "nightly"'),
+    );
     await expectFailure(made, ["once", "other", "--", "./missing"], 127, /command not found/);
   });
 
-  it("leaves a job unfinished if its watchdog is killed, because it may still run", async () => {
+  it("leaves a job unfinished if the watchdog is killed, because the command may still be running", async () => {
     const made = await startCluster(1);
     const job = ["once", "orphan", "--", "sh", "-c", "kill -9 $PPID"];
     await expectFailure(
@@ -53,7 +55,7 @@ describe.skipIf(process.platform === "win32")("raft once", () => {
     expect(await client.lease("orphan")).toMatchObject({ done: null });
   });
 
-  it("states in its help how many keys it remembers", async () => {
+  it("states in its help how many finished jobs the cluster remembers", async () => {
     const made = createFixture();
     const limit = MAX_FINISHED_JOBS.toLocaleString("en-US");
     expect(await made.mustRun(["once", "--help"])).toContain(limit);

@@ -1,22 +1,24 @@
-/** The executables for other machines, under emulators: whether they work, not how fast. They are
- *  tested where they have been built:
+/**
+ * Runs the executables for other platforms under emulators, to check that they work. Speed is not
+ * tested. A platform is skipped unless its executable has been built:
  *
- *      npm run build -- --targets linux-arm64,windows-x64-baseline */
+ *     npm run build -- --targets linux-arm64,windows-x64-baseline
+ */
 import { spawnSync } from "node:child_process";
 import { existsSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 import { temporaryFolder } from "../support/temporary-directory.ts";
 import { executable, createFixture } from "../support/e2e/cluster-fixture.ts";
 
 const release = fileURLToPath(new URL("../../build/out/release", import.meta.url));
 
-/** An emulator needs seconds for what a machine does in milliseconds. */
+/** The timeout for each step. It is long because an emulator is far slower than real hardware. */
 const EMULATED_MS = 120_000;
 const PATIENT = ["--timeout", "60s"];
 
-/** The one library that Debian 12's Wine lacks. */
+/** The only library that raft needs and that Wine in Debian 12 lacks. */
 const PRNG_LIBRARY = "bcryptprimitives.dll";
 const PRNG_SOURCE = `
 #include <windows.h>
@@ -31,9 +33,9 @@ interface Emulated {
   readonly file: string;
   readonly emulator: string;
   readonly packages: string;
-  /** What it needs in the environment; whatever it starts or makes ends with the test. */
+  /** Sets up the emulator until the end of the test, and returns its environment variables. */
   readonly prepare: () => Record<string, string>;
-  /** For `up`. */
+  /** Additional options for `raft up`. */
   readonly flags: readonly string[];
 }
 
@@ -56,15 +58,17 @@ const MACHINES: readonly Emulated[] = [
   },
 ];
 
-/** A Windows of its own, whose services run already: those that a command starts would keep its
- *  output open. */
+/**
+ * Creates a temporary Wine installation and starts its services. If a raft command started the
+ * services instead, they would keep that command's output open.
+ */
 function startWine(): Record<string, string> {
   const prefix = temporaryFolder("wine");
   const settings = {
     WINEPREFIX: prefix,
     WINEDEBUG: "-all",
     WINEDLLOVERRIDES: "mscoree,mshtml=",
-    // Otherwise words lose their accents on the way.
+    // Without a UTF-8 locale, non-ASCII characters in arguments are lost.
     LC_ALL: "C.UTF-8",
   };
   const run = (program: string, ...args: string[]) =>
@@ -88,25 +92,27 @@ function whyNot({ file, emulator, packages }: Emulated): string | null {
   if (Bun.which(emulator) === null) return `there is no ${emulator} (Debian: ${packages})`;
   const path = join(release, file);
   if (!existsSync(path)) return "it has not been built";
-  return statSync(path).mtimeMs < statSync(executable).mtimeMs ? "its build is an old one" : null;
+  return statSync(path).mtimeMs < statSync(executable).mtimeMs ? "its build is outdated" : null;
 }
 
-for (const emulated of MACHINES) {
-  const { machine, file, emulator, prepare, flags } = emulated;
-  const reason = whyNot(emulated);
-  if (reason !== null) console.warn(`skipped: the executable for ${machine}: ${reason}`);
-  it.skipIf(reason !== null)(
-    `on ${machine} a node runs, takes an entry and shows it`,
-    async () => {
-      const env = prepare();
-      const made = createFixture({ executable: join(release, file), env, wrapper: [emulator] });
-      const options = { timeoutMs: EMULATED_MS };
-      expect(await made.mustRun(["version"], options)).toMatch(/^raft \d/);
-      const node = made.up(1, "--size", "1", ...flags);
-      await node.waitForLine(/\bready:/, EMULATED_MS);
-      expect(await made.mustRun(["send", "olá", ...PATIENT], options)).toMatch(/^2 /);
-      expect(await made.mustRun(["log", "--raw", ...PATIENT], options)).toBe("olá\n");
-    },
-    5 * EMULATED_MS,
-  );
-}
+describe("a cross-compiled executable", () => {
+  for (const emulated of MACHINES) {
+    const { machine, file, emulator, prepare, flags } = emulated;
+    const reason = whyNot(emulated);
+    if (reason !== null) console.warn(`skipped: the executable for ${machine}: ${reason}`);
+    it.skipIf(reason !== null)(
+      `runs a node, appends an entry and reads it back on ${machine}`,
+      async () => {
+        const env = prepare();
+        const made = createFixture({ executable: join(release, file), env, wrapper: [emulator] });
+        const options = { timeoutMs: EMULATED_MS };
+        expect(await made.mustRun(["version"], options)).toMatch(/^raft \d/);
+        const node = made.up(1, "--size", "1", ...flags);
+        await node.waitForLine(/\bready:/, EMULATED_MS);
+        expect(await made.mustRun(["send", "olá", ...PATIENT], options)).toMatch(/^2 /);
+        expect(await made.mustRun(["log", "--raw", ...PATIENT], options)).toBe("olá\n");
+      },
+      5 * EMULATED_MS,
+    );
+  }
+});

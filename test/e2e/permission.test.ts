@@ -1,5 +1,7 @@
-/** Data that belongs to another user: what cannot be read or written, whose it is, and what to
- *  type. */
+/**
+ * Tests the errors for data that belongs to another user. Each error must name the path, its owner,
+ * and a command that solves the problem.
+ */
 import { spawnSync } from "node:child_process";
 import { chmodSync, chownSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
@@ -21,15 +23,15 @@ const canDrop =
 if (!canDrop)
   console.warn("skipped: data of another user (needs root, setpriv, an executable open to all)");
 
-/** A machine whose home everybody may enter. */
+/** Creates a fixture whose home directory all users can read. */
 function openWorld() {
   const made = createFixture();
   chmodSync(made.directory, 0o755);
   return made;
 }
 
-describe.skipIf(!canDrop)("data of another user", () => {
-  it("is said to be that by raft verify and raft wipe, not to be missing", async () => {
+describe.skipIf(!canDrop)("data that belongs to another user", () => {
+  it("makes raft verify and raft wipe report the owner instead of reporting missing data", async () => {
     const made = openWorld();
     await made.bootstrap(1);
     await made.node(1).stop();
@@ -47,7 +49,7 @@ describe.skipIf(!canDrop)("data of another user", () => {
     }
   });
 
-  it("keeps a start from writing: the data directory, or the log beside it, is named", async () => {
+  it("makes raft up name the data directory or log file that it cannot write", async () => {
     const made = openWorld();
     const closed = join(made.directory, "closed");
     const own = join(closed, "own");
@@ -77,30 +79,33 @@ describe.skipIf(!canDrop)("data of another user", () => {
 
   it.each([
     ["in an empty home", false],
-    ["on data of one's own", true],
-  ])("stays the user's after a start with sudo %s, or is given back", async (_, hasOwn) => {
-    const made = openWorld();
-    chownSync(made.directory, NOBODY, NOBODY);
-    const env = { XDG_STATE_HOME: join(made.directory, "own", "state") };
-    const up = ["up", "--id", "1", "--size", "1"];
-    const startAndStop = async (options: RunOptions): Promise<void> => {
-      const node = made.start(up, options);
-      await node.ready();
-      await node.stop();
-    };
-    if (hasOwn) await startAndStop({ env, wrapper: within });
-    await startAndStop({ env });
-    await startAndStop({ env, wrapper: within });
-    // Earlier versions left what they had created to root.
-    const created = hasOwn ? `own/state/raft/${made.cluster}/1/identity` : "own";
-    mustRun("chown", ["-R", "0:0", join(made.directory, created)]);
-    const own = /belongs to user root\n.* To make yourself its owner:\n.* sudo chown/;
-    const said = await expectFailure(made, up, 8, own, { env, wrapper: within });
-    expect(said).not.toContain("--data-dir");
-    for (const words of [[...up, "-d"], ["verify"]])
-      expect((await made.run(words, { env, wrapper: within })).stderr).toMatch(own);
-    const [, cure = "false"] = / {4}sudo (chown -R .*)$/m.exec(said) ?? [];
-    expect(spawnSync("sh", ["-c", cure]).status, said).toBe(0);
-    await startAndStop({ env, wrapper: within });
-  });
+    ["on the user's existing data", true],
+  ])(
+    "is not created by sudo raft up %s, and root-owned data is fixed by the suggested chown",
+    async (_, hasOwn) => {
+      const made = openWorld();
+      chownSync(made.directory, NOBODY, NOBODY);
+      const env = { XDG_STATE_HOME: join(made.directory, "own", "state") };
+      const up = ["up", "--id", "1", "--size", "1"];
+      const startAndStop = async (options: RunOptions): Promise<void> => {
+        const node = made.start(up, options);
+        await node.ready();
+        await node.stop();
+      };
+      if (hasOwn) await startAndStop({ env, wrapper: within });
+      await startAndStop({ env });
+      await startAndStop({ env, wrapper: within });
+      // Imitate earlier versions of raft, which left the files that they created owned by root.
+      const created = hasOwn ? `own/state/raft/${made.cluster}/1/identity` : "own";
+      mustRun("chown", ["-R", "0:0", join(made.directory, created)]);
+      const own = /belongs to user root\n.* To make yourself its owner:\n.* sudo chown/;
+      const said = await expectFailure(made, up, 8, own, { env, wrapper: within });
+      expect(said).not.toContain("--data-dir");
+      for (const words of [[...up, "-d"], ["verify"]])
+        expect((await made.run(words, { env, wrapper: within })).stderr).toMatch(own);
+      const [, cure = "false"] = / {4}sudo (chown -R .*)$/m.exec(said) ?? [];
+      expect(spawnSync("sh", ["-c", cure]).status, said).toBe(0);
+      await startAndStop({ env, wrapper: within });
+    },
+  );
 });

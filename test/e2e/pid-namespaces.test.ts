@@ -22,7 +22,9 @@ async function suspend(pid: number): Promise<void> {
   await until("the node is suspended", isSuspended);
 }
 
-/** Starts an unrelated process and stores its PID as that of node 1, as a PID collision would. */
+/**
+ * Starts an unrelated process and writes its PID to node 1's lock file, to imitate a PID collision.
+ */
 function startBystander(machine: ProcessFixture) {
   const bystander = spawn("sleep", ["600"]);
   onTestFinished(() => void bystander.kill("SIGKILL"));
@@ -33,7 +35,7 @@ function startBystander(machine: ProcessFixture) {
 }
 
 describe.skipIf(!hasNamespaces)("a node in another PID namespace", () => {
-  it("is named and killed by its PID on the host", async () => {
+  it("is reported and killed by the PID that it has on the host", async () => {
     const machine = createFixture();
     const container = machine.start(["up", "--id", "1", "--size", "1"], { wrapper: CONTAINER });
     await container.ready();
@@ -54,7 +56,7 @@ describe.skipIf(!hasNamespaces)("a node in another PID namespace", () => {
     expect(bystander.signalCode).toBeNull();
   });
 
-  it("is neither named nor signaled from a namespace that cannot see it", async () => {
+  it("is not signaled, and no kill command is suggested, from a namespace that cannot see it", async () => {
     const machine = await startCluster(1);
     const inside = { wrapper: CONTAINER };
     await expectFailure(machine, ["wipe", "1", "--yes"], 8, "in another PID namespace", inside);

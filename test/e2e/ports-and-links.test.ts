@@ -1,4 +1,4 @@
-/** Which port a node takes, and what it says while its machine has no network. */
+/** Tests which UDP port a node chooses, and what the node logs while its network link is down. */
 import { describe, expect, it } from "vitest";
 import { openRealDisk } from "../../src/os/real-disk.ts";
 import { readIdentity, writeIdentity } from "../../src/storage/directory/identity.ts";
@@ -12,7 +12,7 @@ async function portOf(node: RunningProcess): Promise<number> {
 }
 
 describe.skipIf(noLanReason !== null)("raft up", () => {
-  it("keeps a second cluster and a large node ID within 7401-7499, across restarts", async () => {
+  it("chooses a port in 7401-7499 for a second cluster or a large node ID, and reuses it after a restart", async () => {
     const machine = lan(1)[0]!;
     expect(await portOf(machine.up(1, "--size", "1"))).toBe(7_401);
     const second = await portOf(machine.up(1, "--size", "1", "--cluster", "second"));
@@ -35,7 +35,7 @@ describe.skipIf(noLanReason !== null)("raft up", () => {
     expect(await portOf(machine.restart(150))).toBe(7_550);
   });
 
-  it("says that the link is down, that the network will have access, and when it is up", async () => {
+  it("logs that the link is down, warns about unauthenticated access, and logs when the link is up", async () => {
     const machine = lan(1)[0]!;
     machine.setLinkUp(false);
     const node = machine.up(1, "--size", "1");

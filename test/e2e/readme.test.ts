@@ -8,7 +8,7 @@ const readme = readDocument("README.md");
 const manifest: { scripts: Record<string, string> } = JSON.parse(readDocument("package.json"));
 const { codeBlocks, codeSpans } = partsOf(readme);
 
-/** The commands after `$ `, each with the lines that the README shows below it. */
+/** The commands of the README's terminal session, each with the output that the README shows. */
 const session = codeBlocks
   .filter(({ language }) => language === "console")
   .flatMap(({ lines }) => lines.join("\n").split(/^\$ /m).slice(1))
@@ -17,8 +17,7 @@ const session = codeBlocks
     return { args: raftCommandsIn(command)[0] ?? [], shown };
   });
 
-/** Numbers, durations, addresses, lists of nodes, host and cluster names replaced, columns closed
- *  up. */
+/** Replaces numbers, durations, addresses and names with placeholders, and collapses whitespace. */
 function shape(text: string): string {
   return text
     .trim()
@@ -43,12 +42,12 @@ describe("the README", () => {
     expect(["ci", ...Object.keys(manifest.scripts)]).toEqual(expect.arrayContaining(names));
   });
 
-  it("shows commands that the demo understands, and what they print", async () => {
+  it("shows commands that work with the demo cluster, and their real output", async () => {
     const script = manifest.scripts["demo"] ?? "";
-    // Without the quotes Windows takes the first slash for the beginning of a flag.
+    // The path must be quoted, because Windows would otherwise treat its first slash as an option.
     const demo = /"build\/out\/raft" (.*)$/.exec(script)?.[1] ?? "";
     expect(demo).toBe("up --local 3");
-    // As for a reader, the commands must find the demo's cluster without being given its name.
+    // A reader of the README sets no cluster name, so the commands must work without one.
     const here = createFixture({ env: { RAFT_CLUSTER: "" } });
     const nodes = here.start(demo.split(" "));
     await nodes.waitForLine(/node\.ready.*raft send .*"hello"/, 90_000);

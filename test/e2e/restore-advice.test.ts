@@ -27,17 +27,17 @@ function corrupt(file: string, where: number | string): void {
   writeFileSync(file, bytes, { flag: "r+" });
 }
 
-describe("a node whose cluster was recovered from a corrupt log", () => {
-  it("advises saving its log before the wipe, which preserves the lost entry", async () => {
+describe("a node whose cluster was recovered from another node's corrupt log", () => {
+  it("advises exporting its log before a wipe, and the export contains the lost entry", async () => {
     const made = await patientCluster(3);
     const client = await made.client({ timeoutMs: 30_000 });
     await client.send("precious");
-    // Enough to close the first segment.
+    // Append enough data to fill the first segment, so that the node starts a second one.
     for (let count = 0; count < 6; count += 1) await client.send("x".repeat(900_000));
     await expectEqualLogs(made, (await client.send("last")).index);
     await Promise.all(made.nodes.map((node) => node.kill()));
     corrupt(join(made.dataDirOf(3), fileName(1)), "precious");
-    // It waits for the whole timeout, because no node responds.
+    // Use a short timeout, because `raft recover` waits for all of it when no node responds.
     await made.mustRun([
       "recover",
       "--yes",
@@ -58,7 +58,7 @@ describe("a node whose cluster was recovered from a corrupt log", () => {
 });
 
 describe("a restored cluster", () => {
-  it("is degraded until it can lose a voter, if the old cluster could", async () => {
+  it("is degraded until it has three voters again, if the original cluster had three", async () => {
     const made = await patientCluster(3);
     const backup = join(made.directory, "backup");
     await made.mustRun(["backup", backup]);
@@ -89,7 +89,7 @@ describe("a restored cluster", () => {
     await made.mustRun(["backup", second]);
     await made.node(2).stop();
 
-    // The record that spans the gap is corrupt.
+    // Corrupt the record that spans the index gap left by the first restore.
     await made.mustRun(["restore", second, "--id", "3"]);
     await made.up(3).ready();
     await made.node(3).stop();
@@ -100,7 +100,7 @@ describe("a restored cluster", () => {
     expect(Number(count)).toBeLessThan(20);
     await made.node(3).stop();
 
-    // The file that contains the gap is deleted, and the consumer's position is before it.
+    // Delete the backup file that contains the index gap. The consumer's offset is before the gap.
     rmSync(join(second, fileName(1)));
     await made.mustRun(["restore", second, "--id", "4"]);
     await made.up(4).ready();
@@ -122,7 +122,10 @@ describe("raft restore of a corrupt backup", () => {
     const restore = (from: string) => ["restore", from, "--id", "2", "--data-dir", newDirectory()];
     const read = async (words: string[]) => (await made.mustRun([...words, "--raw"])).trim();
 
-    /** Damages a copy of the backup, and returns the entries that each piece of advice yields. */
+    /**
+     * Corrupts a copy of the backup, follows each suggestion that `raft restore` prints, and
+     * returns the entries that each suggestion recovers.
+     */
     async function followAdvice(damage: (file: (number: number) => string) => void) {
       const copy = newDirectory();
       cpSync(backup, copy, { recursive: true });

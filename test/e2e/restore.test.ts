@@ -14,7 +14,7 @@ async function singleNode(): Promise<ProcessFixture> {
 }
 
 describe("a backup directory", () => {
-  it("accepts only the cluster that it belongs to", async () => {
+  it("accepts backups only from the cluster that created it", async () => {
     const made = await singleNode();
     const [real, ofTrial] = [join(made.directory, "real"), join(made.directory, "of-trial")];
     await made.mustRun(["send", "one"]);
@@ -34,7 +34,7 @@ describe("a backup directory", () => {
     await made.mustRun(["backup", real]);
     expect(await made.mustRun(["log", "--raw", "--offline", real])).toBe("one\ntwo\n");
 
-    // The two trial clusters have the same last index, so there seems to be nothing new.
+    // Both trial clusters have the same last index, so the index alone cannot tell them apart.
     await made.mustRun(["backup", ofTrial, "--cluster", "trial"]);
     await expectFailure(
       made,
@@ -54,7 +54,7 @@ describe("a restored cluster", () => {
     const made = await singleNode();
     const backup = join(made.directory, "backup");
     const client = await made.client({ timeoutMs: 20_000 });
-    // Enough sessions that the table does not fit into one datagram.
+    // Create so many sessions that the session table does not fit into one datagram.
     const ids = Array.from({ length: 3_000 }, (_, at) => `trimmed-${at}`);
     await Promise.all(ids.map((requestId) => client.send("old", { requestId, timeoutMs: 30_000 })));
     const { index } = await client.send("kept", { requestId: "kept" });
@@ -70,7 +70,7 @@ describe("a restored cluster", () => {
     for (const id of ["trimmed-0", "trimmed-2999"])
       await expectFailure(made, ["send", "old", "--request-id", id], 8, /already appended/);
     for (const id of ["kept", "later"]) await made.mustRun(["send", id, "--request-id", id]);
-    // The ID of an unknown client that started before the backup's first entry.
+    // This request ID belongs to an unknown session that started before the backup's first entry.
     await expectFailure(
       made,
       ["send", "old", "--request-id", "0123456789abcdef-1-1"],
@@ -102,24 +102,27 @@ describe("a restored cluster", () => {
   });
 });
 
-describe.skipIf(noLanReason !== null)("a machine that reaches only a follower", () => {
-  it("starts a backup of a trimmed log, with its request IDs", async () => {
-    const machines = lan(3);
-    const client = machines[2]!;
-    const { leader, others } = await bootstrapLan(machines.slice(0, 2));
-    await leader.mustRun(["send", "trimmed", "--request-id", "order-1"]);
-    const { index } = JSON.parse(await leader.mustRun(["send", "kept", "--json"]));
-    await leader.mustRun(["trim", "--before", `${index}`, "--yes"]);
-    await others[0].runUntil(["log", "--stale", "--raw", "--node", `${others[0].id}`], /^kept/);
-    client.blockAddress(leader.address);
-    const backup = join(client.directory, "backup");
-    await client.mustRun(["backup", backup, "--timeout", "10s"]);
+describe.skipIf(noLanReason !== null)(
+  "raft backup on a machine that reaches only a follower",
+  () => {
+    it("backs up a trimmed log, including the request IDs of the trimmed entries", async () => {
+      const machines = lan(3);
+      const client = machines[2]!;
+      const { leader, others } = await bootstrapLan(machines.slice(0, 2));
+      await leader.mustRun(["send", "trimmed", "--request-id", "order-1"]);
+      const { index } = JSON.parse(await leader.mustRun(["send", "kept", "--json"]));
+      await leader.mustRun(["trim", "--before", `${index}`, "--yes"]);
+      await others[0].runUntil(["log", "--stale", "--raw", "--node", `${others[0].id}`], /^kept/);
+      client.blockAddress(leader.address);
+      const backup = join(client.directory, "backup");
+      await client.mustRun(["backup", backup, "--timeout", "10s"]);
 
-    const trial = ["--cluster", "trial"];
-    await client.mustRun(["restore", backup, "--id", "3", ...trial]);
-    await client.up(3, ...trial).ready();
-    expect(await client.mustRun(["log", "--raw", ...trial])).toBe("kept\n");
-    const retry = ["send", "trimmed", "--request-id", "order-1", ...trial];
-    await expectFailure(client, retry, 8, /already appended/);
-  }, 120_000);
-});
+      const trial = ["--cluster", "trial"];
+      await client.mustRun(["restore", backup, "--id", "3", ...trial]);
+      await client.up(3, ...trial).ready();
+      expect(await client.mustRun(["log", "--raw", ...trial])).toBe("kept\n");
+      const retry = ["send", "trimmed", "--request-id", "order-1", ...trial];
+      await expectFailure(client, retry, 8, /already appended/);
+    }, 120_000);
+  },
+);

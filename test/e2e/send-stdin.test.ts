@@ -1,4 +1,7 @@
-/** What goes in comes out: many lines, large ones, empty ones, bytes of any kind; and each once. */
+/**
+ * Tests `raft send` with input from stdin or a file. Each entry must be appended unchanged and
+ * exactly once.
+ */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
@@ -9,7 +12,7 @@ import { normalizeOutput } from "../support/e2e/normalize-output.ts";
 const MEBIBYTE = 1_048_576;
 
 describe("raft send -", () => {
-  it("takes 100,000 lines in order and says where they are", async () => {
+  it("appends 100,000 lines in order and reports their indexes", async () => {
     // An election would put a no-op entry between the lines, so a busy machine must not cause one.
     const made = await startCluster(3, "--election-timeout", "2s");
     const lines = Array.from({ length: 100_000 }, (_, number) => `line ${number}`);
@@ -24,7 +27,7 @@ describe("raft send -", () => {
     await expectEqualLogs(made, Number(last));
   });
 
-  it("takes empty lines, bytes that are not UTF-8, ends of lines from Windows, and a last line without an end", async () => {
+  it("accepts empty lines, invalid UTF-8, CRLF line endings and a last line without a newline", async () => {
     const made = await startCluster(3);
     const input = Buffer.concat([
       Buffer.from("\n\nolá\n"),
@@ -39,44 +42,46 @@ describe("raft send -", () => {
   });
 });
 
-it("raft send tells an unknown outcome from what was not added, and finishes it under an id without doubling", async () => {
-  // The leader believes in itself until the commands have given up.
-  const made = await startCluster(3, "--election-timeout", "2s");
-  // No session begins before the leader's own first entry is committed, and a read waits for that.
-  await made.mustRun(["log"]);
-  const [, ...followers] = await made.roles();
-  for (const id of followers) await made.node(id).pause();
-  const lines = ["send", "-", "--timeout", "1s"];
-  const stdin = "q1\nq2\n";
-  const asked = await Promise.all([
-    made.run(["send", "Nova entrada", "--timeout", "1s"]),
-    made.run(lines, { stdin: "p1\np2\n" }),
-    made.run([...lines, "--request-id", "once"], { stdin }),
-  ]);
-  for (const id of followers) made.node(id).resume();
-  expect(asked).toMatchObject([{ code: 5 }, { code: 5 }, { code: 5 }]);
-  const [word = "", bare, named] = asked.map(({ stderr }) => normalizeOutput(stderr, made));
-  const [what, retry, repeat = ""] = word.split("\n");
-  expect(what).toMatch(
-    /^error: outcome unknown: the entry was sent to node \d, which did not complete the request within T$/,
-  );
-  expect(retry).toContain("To retry without creating a duplicate:");
-  const [, id = ""] = /^ \.\/raft send --request-id (\S+) -- "Nova entrada"$/.exec(repeat) ?? [];
-  expect(bare).toMatch(
-    /No input line was acknowledged, but some may be in the log\. .*:\n \.\/raft log -n 20$/,
-  );
-  expect(named).toMatch(/with the same input:\n \.\/raft send - --request-id once$/);
-  const patient = ["--timeout", "20s", "--request-id"];
-  await made.mustRun(["send", ...patient, id, "Nova entrada"]);
-  await made.mustRun(["send", "-", ...patient, "once"], { stdin });
-  const log = (await made.mustRun(["log", "--raw"])).trimEnd().split("\n");
-  expect(log.filter((line) => !line.startsWith("p")).toSorted()).toEqual([
-    ...["Nova entrada", "q1", "q2"],
-  ]);
+describe("raft send", () => {
+  it("reports an unknown outcome if the quorum is lost, and a retry with the request ID appends no duplicate", async () => {
+    // With this election timeout, the leader does not step down before the commands time out.
+    const made = await startCluster(3, "--election-timeout", "2s");
+    // A session cannot start until the leader has committed its no-op entry. A read waits for that.
+    await made.mustRun(["log"]);
+    const [, ...followers] = await made.roles();
+    for (const id of followers) await made.node(id).pause();
+    const lines = ["send", "-", "--timeout", "1s"];
+    const stdin = "q1\nq2\n";
+    const asked = await Promise.all([
+      made.run(["send", "Nova entrada", "--timeout", "1s"]),
+      made.run(lines, { stdin: "p1\np2\n" }),
+      made.run([...lines, "--request-id", "once"], { stdin }),
+    ]);
+    for (const id of followers) made.node(id).resume();
+    expect(asked).toMatchObject([{ code: 5 }, { code: 5 }, { code: 5 }]);
+    const [word = "", bare, named] = asked.map(({ stderr }) => normalizeOutput(stderr, made));
+    const [what, retry, repeat = ""] = word.split("\n");
+    expect(what).toMatch(
+      /^error: outcome unknown: the entry was sent to node \d, which did not complete the request within T$/,
+    );
+    expect(retry).toContain("To retry without creating a duplicate:");
+    const [, id = ""] = /^ \.\/raft send --request-id (\S+) -- "Nova entrada"$/.exec(repeat) ?? [];
+    expect(bare).toMatch(
+      /No input line was acknowledged, but some may be in the log\. .*:\n \.\/raft log -n 20$/,
+    );
+    expect(named).toMatch(/with the same input:\n \.\/raft send - --request-id once$/);
+    const patient = ["--timeout", "20s", "--request-id"];
+    await made.mustRun(["send", ...patient, id, "Nova entrada"]);
+    await made.mustRun(["send", "-", ...patient, "once"], { stdin });
+    const log = (await made.mustRun(["log", "--raw"])).trimEnd().split("\n");
+    expect(log.filter((line) => !line.startsWith("p")).toSorted()).toEqual([
+      ...["Nova entrada", "q1", "q2"],
+    ]);
+  });
 });
 
 describe("raft send --file", () => {
-  it("takes a whole file of any bytes as one entry, up to the limit, and gives it back", async () => {
+  it("appends a binary file of the maximum size as one entry", async () => {
     const made = await startCluster(3);
     const path = join(made.directory, "work", "a file");
     const bytes = Buffer.alloc(MEBIBYTE).map((_, at) => at * 7 + (at >> 8));
@@ -86,7 +91,7 @@ describe("raft send --file", () => {
     expect(Buffer.from(entry?.base64 ?? "", "base64").equals(bytes)).toBe(true);
   });
 
-  it("says the limit when the file is too large, and what else is wrong with it", async () => {
+  it("explains the error if the file is too large, empty, missing or not a regular file", async () => {
     const made = createFixture();
     const work = join(made.directory, "work");
     writeFileSync(join(work, "large"), Buffer.alloc(MEBIBYTE + 1, "line\n"));

@@ -8,8 +8,10 @@ import {
   type SystemdFixture,
 } from "../support/e2e/systemd-fixture.ts";
 
-/** Runs the indented lines that `up FLAGS --print-systemd-unit` prints on stderr, and waits for the
- *  service. */
+/**
+ * Installs the service by running the commands that `raft up --print-systemd-unit` suggests, and
+ * waits until the cluster has a leader.
+ */
 async function install(host: SystemdFixture, flags: string): Promise<void> {
   const steps = await host.mustRun(`./raft up ${flags} --print-systemd-unit >/dev/null`);
   await host.mustRun(steps.replaceAll(/^\S.*\n/gm, ""));
@@ -17,7 +19,7 @@ async function install(host: SystemdFixture, flags: string): Promise<void> {
 }
 
 describe.skipIf(noSystemdReason !== null)("a node installed as a service", () => {
-  it("runs confined, and root's commands find its data and key", async () => {
+  it("runs in a sandbox, and commands run as root find its data and key", async () => {
     const host = await bootSystemd();
     await host.mustRun("./raft key new --cluster lab; (umask 077; echo secret >token)");
     await install(host, "--id 1 --size 1 --http 80 --http-token-file token --peers localhost");
@@ -33,7 +35,7 @@ describe.skipIf(noSystemdReason !== null)("a node installed as a service", () =>
     await until("the gateway appends", async () => (await host.run(post)).code === 0);
     expect(await host.mustRun("sudo cat /run/services.log")).toContain("systemctl stop raft-lab-1");
 
-    // The service's key takes precedence over the original beside ./raft.
+    // The service's key file takes precedence over the original raft.key next to the executable.
     expect(await host.mustRun("sudo ./raft key rotate")).toContain("/etc/raft/lab/raft.key");
     await host.mustRun("rm raft.key; sudo sed -i /^former/d /etc/raft/lab/raft.key");
     await host.mustRun("sudo systemctl restart raft-lab-1; sudo raft status --timeout 30s");

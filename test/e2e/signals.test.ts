@@ -1,5 +1,8 @@
-/** Ending: on request a node hands over; what Ctrl-C has ended dies by that signal, as shells
- *  expect it, when it has cleaned up; and nobody is disturbed by a reader that has seen enough. */
+/**
+ * Tests how processes exit. A leader transfers leadership before it shuts down. After Ctrl-C, a
+ * command cleans up and then dies by SIGINT, as shells expect. A closed output pipe is not an
+ * error.
+ */
 import { spawn, spawnSync } from "node:child_process";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { noteIfSlow } from "../support/speed.ts";
@@ -13,8 +16,7 @@ import {
   createFixture,
 } from "../support/e2e/cluster-fixture.ts";
 
-/** What a shell makes of a line in which `raft` stands for the executable; a pipe fails with any of
- *  its parts. */
+/** Runs a bash command line with `pipefail`, after replacing `raft` with the executable's path. */
 function shell(made: ProcessFixture, line: string) {
   const script = `set -o pipefail; ${line.replaceAll("raft ", `'${executable}' `)}`;
   return spawnSync("bash", ["-c", script], { env: made.env, timeout: 20_000, encoding: "utf8" });
@@ -26,7 +28,7 @@ describe("raft up", () => {
     ["SIGTERM", 0],
     ["SIGHUP", 0],
     ["raft stop leader", 0],
-  ] as const)("ends on %s with %i, after handing over", async (how, code) => {
+  ] as const)("transfers leadership on %s and exits with code %i", async (how, code) => {
     const made = await startCluster(3);
     const { id, term } = await made.leader();
     const leader = made.node(id);
@@ -41,7 +43,7 @@ describe("raft up", () => {
     await made.mustRun(["send", "after"]);
   });
 
-  it("goes on when its terminal is closed, if it was started with nohup", async () => {
+  it("keeps running after SIGHUP if it was started with nohup", async () => {
     const made = createFixture();
     const node = made.start(["up", "--id", "1", "--size", "1"], { wrapper: ["nohup"] });
     await node.ready();
@@ -50,15 +52,15 @@ describe("raft up", () => {
     expect(await node.stop()).toBe(0);
   });
 
-  it("ends when its majority is gone, too", async () => {
+  it("shuts down on SIGTERM even if the cluster has no quorum", async () => {
     const made = await startCluster(3);
     await Promise.all([2, 3].map((id) => made.node(id).kill()));
     expect(await made.node(1).stop("SIGTERM", 5_000)).toBe(0);
   });
 });
 
-describe("a client", () => {
-  it("that waits, follows or watches ends on Ctrl-C with 130", async () => {
+describe("a client command", () => {
+  it("exits with code 130 on Ctrl-C while it waits for a leader or watches the status", async () => {
     const made = createFixture();
     await made.up(1).waitForLine(/waiting for nodes 2 and 3/);
     const sending = made.start(["send", "x", "--timeout", "60s"]);
@@ -72,7 +74,7 @@ describe("a client", () => {
     expect(await watching.stop("SIGINT", 3_000)).toBe(130);
   });
 
-  it("that only looks ends at once on Ctrl-C, also while nobody answers", async () => {
+  it("exits with code 130 on Ctrl-C while no node responds", async () => {
     const looking = createFixture().start(["leader", "--wait", "--timeout", "60s"]);
     await sleep(700);
     const sentMs = performance.now();
@@ -80,9 +82,9 @@ describe("a client", () => {
     noteIfSlow("exiting after Ctrl-C (ms)", performance.now() - sentMs, 900);
   });
 
-  it("ends the loop around it on Ctrl-C", async () => {
+  it("dies by SIGINT on Ctrl-C, so that an enclosing shell loop stops too", async () => {
     const script = `for i in 1 2 3; do '${executable}' simulate --entries 100000; echo next; done`;
-    // A group of its own, as a terminal makes it: Ctrl-C reaches all of it.
+    // Start the shell in its own process group, because Ctrl-C signals a terminal's whole group.
     const loop = spawn("bash", ["-c", script], { stdio: "pipe", detached: true });
     const running = new RunningProcess(loop);
     onTestFinished(() => running.kill());
@@ -93,7 +95,7 @@ describe("a client", () => {
     expect(running.lines).not.toContain("next");
   });
 
-  it("does its work to the end, whatever becomes of its output", async () => {
+  it("appends all of its input even if standard output is closed or full", async () => {
     const made = await startCluster(1);
     const unread = shell(made, "seq 10000 | raft send - | head -1");
     expect(unread).toMatchObject({
@@ -106,7 +108,7 @@ describe("a client", () => {
     );
     expect(full.status).toBe(5);
     expect((await made.mustRun(["log", "--raw"])).split("\n")).toHaveLength(20_001);
-    // A reader that has seen enough ends it quietly.
+    // `raft log` exits without an error when `head` closes the pipe.
     for (const command of ["log", "log -f", "log --json"])
       expect(shell(made, `raft ${command} | head -1`)).toMatchObject({
         status: 0,

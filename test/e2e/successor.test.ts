@@ -17,7 +17,10 @@ function allowSlowCommands(...worlds: ProcessFixture[]): void {
   for (const { env } of worlds) env["RAFT_TIMEOUT"] = "20s";
 }
 
-/** Runs the indented commands of `advice`. `worldOf` maps the line above them to a machine. */
+/**
+ * Runs the indented commands in `advice`. `hostFor` receives the heading above each command and
+ * returns the machine on which to run that command.
+ */
 async function follow(advice: string, worldOf: (heading: string) => ProcessFixture): Promise<void> {
   let heading = "";
   for (const line of advice.split("\n")) {
@@ -35,7 +38,10 @@ async function follow(advice: string, worldOf: (heading: string) => ProcessFixtu
   }
 }
 
-/** Returns the IDs of the clusters in a comparison, and the steps that keep each one. */
+/**
+ * Parses raft's comparison of two clusters. Returns each cluster's ID and the suggested steps for
+ * keeping that cluster.
+ */
 function choicesIn(text: string): { id: string; steps: string }[] {
   const choices = [...text.matchAll(/^ *To keep cluster (\w{8}) .*\n((?: .*\n)+)/gm)];
   return choices.map(([, id = "", steps = ""]) => ({ id, steps }));
@@ -47,7 +53,7 @@ function savedEntries(machine: LanHost, clusterId: string): (string | undefined)
 }
 
 describe("raft resume", () => {
-  it("ends the wait for a restored cluster only after that cluster is deleted", async () => {
+  it("puts a superseded cluster back into service, but only after its restored successor is deleted", async () => {
     const made = await startCluster(3);
     allowSlowCommands(made);
     const [backup, trial] = [join(made.directory, "backup"), join(made.directory, "work", "trial")];
@@ -87,15 +93,16 @@ describe("raft resume", () => {
 });
 
 describe("a member whose ID a restored cluster has used", () => {
-  it("is not advised to start again, even after the other members have restarted", async () => {
+  it("is reported as belonging to the restored cluster, even after the other members restart", async () => {
     const made = await startCluster(3);
     allowSlowCommands(made);
-    // Its data is not in this world's state directory, so only the other members can know of it.
+    // Restore on a separate machine, so that `raft status` can learn of it only from the members.
     const elsewhere = createFixture({ sameNetworkAs: made, cluster: made.cluster });
     const backup = join(made.directory, "backup");
     await made.mustRun(["backup", backup]);
     await made.node(3).stop();
-    // restore refuses while it hears the cluster.
+    // Use another multicast port, because `raft restore` refuses to run if it discovers the
+    // cluster.
     const unheard = `${createFixture().multicastPort}`;
     await elsewhere.mustRun(["restore", backup, "--id", "3"], {
       env: { RAFT_MULTICAST_PORT: unheard },
@@ -104,7 +111,9 @@ describe("a member whose ID a restored cluster has used", () => {
     const stray = elsewhere.up(3);
     for (const id of [1, 2]) {
       const identity = join(made.dataDirOf(id), "identity");
-      await until("it is saved", () => readFileSync(identity, "utf8").includes("successors"));
+      await until("the successor cluster is saved in the identity file", () =>
+        readFileSync(identity, "utf8").includes("successors"),
+      );
     }
     await stray.stop();
     for (const id of [1, 2]) await made.node(id).stop();
@@ -118,7 +127,7 @@ describe("a member whose ID a restored cluster has used", () => {
   });
 });
 
-describe.skipIf(noLanReason !== null)("raft recover on a machine whose cable is pulled", () => {
+describe.skipIf(noLanReason !== null)("raft recover on a disconnected machine", () => {
   /** Starts three machines and recovers the node of a disconnected follower. */
   async function recoverStray(whileUnplugged?: (stray: LanHost) => Promise<void>) {
     const machines = lan(3);
@@ -161,7 +170,7 @@ describe.skipIf(noLanReason !== null)("raft recover on a machine whose cable is 
     await until("the command runs again", () => service.stdoutLines.length >= 2);
   });
 
-  it("refuses by default, and the advice restores the majority if it was forced", async () => {
+  it("refuses by default, and after a forced recovery the suggested steps restore the original cluster", async () => {
     const { leader, stray, at } = await recoverStray(async (machine) => {
       machine.bridge("docker0", "172.17.0.1/16");
       await expectFailure(
@@ -196,7 +205,7 @@ describe.skipIf(noLanReason !== null)("raft recover on a machine whose cable is 
     const [original, recovered] = choicesIn(comparison);
     const [stop = "", ...rest] = original!.steps.split(/(?<=raft stop .*\n)/);
     await follow(stop, at);
-    // A user who stops here must not be told to start the stray node again.
+    // A user who has run only the first step must not be told to start the stray node again.
     await leader.runUntil(["status"], new RegExp(`now belongs to cluster ${recovered!.id}`));
     await follow(`  on ${stray.address}:\n${rest.join("")}`, at);
     await leader.waitUntilHealthy();
@@ -204,7 +213,7 @@ describe.skipIf(noLanReason !== null)("raft recover on a machine whose cable is 
     expect(savedEntries(stray, recovered!.id)).toEqual(["shared", "only in the stray"]);
   }, 120_000);
 
-  it("also gives working advice for keeping the recovered cluster", async () => {
+  it("leads to suggested steps that keep the recovered cluster and export the original log", async () => {
     const { leader, stray, at } = await recoverStray();
     const [original, recovered] = choicesIn(await reconnect(stray, leader));
     await follow(recovered!.steps, at);

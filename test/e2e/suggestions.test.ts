@@ -1,10 +1,10 @@
-/** "Did you mean" on the executable, for typos, old names and names known from other tools. */
-import { expect, it } from "vitest";
+/** Tests the "Did you mean" suggestions for typos, obsolete names and names from other tools. */
+import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 
 /** Each command line with its suggestions. "raft" stands for the executable. */
-const CASES: readonly (readonly [typed: string, ...meant: string[]])[] = [
+const CASES: readonly (readonly [commandLine: string, ...suggestions: string[]])[] = [
   // Typos.
   ["stauts", "raft status"],
   ["members replce 2", "raft members replace"],
@@ -47,38 +47,43 @@ const CASES: readonly (readonly [typed: string, ...meant: string[]])[] = [
   ["help put", "raft help send"],
   // A value without its option.
   ["trim 20", "--before 20"],
-  // No suggestion is better than a wrong one.
+  // Names that get no suggestion, because a wrong suggestion would be worse than none.
   ["banana"],
   ["help banana"],
   ["status --unit"],
   ["trim all"],
 ];
 
-it("rejects each unknown name with exit code 2 and suggests the right one", async () => {
-  const made = createFixture();
-  for (const [typed, ...meant] of CASES) {
-    const stderr = await expectFailure(made, typed.split(" "), 2, /^error: /);
-    const [, question = ""] = /^ {2}Did you mean (.*)\?$/m.exec(stderr) ?? [];
-    const suggested = [...question.matchAll(/'([^']*)'/g)].map(([, text]) => text);
-    const expected = meant.map((line) => line.replace(/^raft/, made.executable));
-    expect(suggested, typed).toEqual(expected);
-  }
-});
+describe("the command line", () => {
+  it("rejects an unknown command or option with exit code 2 and suggests the right one", async () => {
+    const made = createFixture();
+    for (const [typed, ...meant] of CASES) {
+      const stderr = await expectFailure(made, typed.split(" "), 2, /^error: /);
+      const [, question = ""] = /^ {2}Did you mean (.*)\?$/m.exec(stderr) ?? [];
+      const suggested = [...question.matchAll(/'([^']*)'/g)].map(([, text]) => text);
+      const expected = meant.map((line) => line.replace(/^raft/, made.executable));
+      expect(suggested, typed).toEqual(expected);
+    }
+  });
 
-it.each([
-  ["up --id 1 --metrics :9100", /unknown option --metrics\n.*'--http 0\.0\.0\.0:PORT'.*token-file/],
-  ["up --id 1 --log-file=node.log", /unknown option --log-file\n.*'2>> FILE'.*'-d'/],
-  ["up --id 1 --http :8080", /the host is missing\n.*'0\.0\.0\.0:8080'.*'8080'/],
-  ["http :8080", /the host is missing\n.*'0\.0\.0\.0:8080'.*'8080'/],
-  ["http :99999", /expected PORT or HOST:PORT/],
-])("explains what to use instead of %s", async (typed, advice) => {
-  await expectFailure(createFixture(), typed.split(" "), 2, advice);
-});
+  it.each([
+    [
+      "up --id 1 --metrics :9100",
+      /unknown option --metrics\n.*'--http 0\.0\.0\.0:PORT'.*token-file/,
+    ],
+    ["up --id 1 --log-file=node.log", /unknown option --log-file\n.*'2>> FILE'.*'-d'/],
+    ["up --id 1 --http :8080", /the host is missing\n.*'0\.0\.0\.0:8080'.*'8080'/],
+    ["http :8080", /the host is missing\n.*'0\.0\.0\.0:8080'.*'8080'/],
+    ["http :99999", /expected PORT or HOST:PORT/],
+  ])("explains what to use instead of %s", async (typed, advice) => {
+    await expectFailure(createFixture(), typed.split(" "), 2, advice);
+  });
 
-it("prints the same help with no arguments, with --help and with help", async () => {
-  const made = createFixture();
-  const help = await made.mustRun([]);
-  expect(help).toContain("Basic commands:");
-  expect([await made.mustRun(["--help"]), await made.mustRun(["help"])]).toEqual([help, help]);
-  expect(await made.mustRun(["help", "send"])).toBe(await made.mustRun(["send", "--help"]));
+  it("prints the same help with no arguments, with --help and with help", async () => {
+    const made = createFixture();
+    const help = await made.mustRun([]);
+    expect(help).toContain("Basic commands:");
+    expect([await made.mustRun(["--help"]), await made.mustRun(["help"])]).toEqual([help, help]);
+    expect(await made.mustRun(["help", "send"])).toBe(await made.mustRun(["send", "--help"]));
+  });
 });

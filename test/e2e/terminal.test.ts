@@ -1,4 +1,4 @@
-/** What a person sees on a terminal and types there. */
+/** Tests line wrapping and control keys when raft runs on a terminal. */
 import { describe, expect, it } from "vitest";
 import { startCluster, until, createFixture } from "../support/e2e/cluster-fixture.ts";
 import { runInTerminal } from "../support/e2e/terminal.ts";
@@ -9,11 +9,14 @@ const CTRL_D = "\u0004";
 const CTRL_S = "\u0013";
 const CTRL_Q = "\u0011";
 
-describe.skipIf(process.platform === "win32")("on a terminal", () => {
-  it("a line that is too long is broken between words, and is one line when copied", async () => {
+describe.skipIf(process.platform === "win32")("raft on a terminal", () => {
+  it("wraps a long command between words, so that it is still one line when copied", async () => {
     const made = createFixture();
     const node = runInTerminal(made, ["up", "--id", "1", "--election-timeout", "300ms"]);
-    const line = await until("it waits", () => /^.* up --id 2 .*(?=\r?\n)/m.exec(node.text())?.[0]);
+    const line = await until(
+      "the node suggests starting node 2",
+      () => /^.* up --id 2 .*(?=\r?\n)/m.exec(node.text())?.[0],
+    );
     const rows = line.trimEnd().match(new RegExp(`.{1,${COLUMNS}}`, "g")) ?? [];
     expect(rows.length).toBeGreaterThan(1);
     expect(rows.slice(1).every((row) => /^ {16}\S/.test(row))).toBe(true);
@@ -23,12 +26,12 @@ describe.skipIf(process.platform === "win32")("on a terminal", () => {
     );
   });
 
-  it("a question that is interrupted by Ctrl-C, or ended by Ctrl-D, changes nothing", async () => {
+  it("changes nothing if a confirmation prompt gets Ctrl-C or Ctrl-D", async () => {
     const made = await startCluster(1);
     await made.mustRun(["send", "one", "two"]);
     const ended = async (key: string, words: readonly string[]): Promise<unknown> => {
       const { child, text, type } = runInTerminal(made, words);
-      await until(`raft ${words.join(" ")} asks`, () =>
+      await until(`raft ${words.join(" ")} prompts`, () =>
         /(\[y\/N\]|cluster name \(\S+\):) $/.test(text()),
       );
       type(key);
@@ -45,20 +48,22 @@ describe.skipIf(process.platform === "win32")("on a terminal", () => {
     expect(await made.mustRun(["log", "--raw"])).toBe("one\ntwo\n");
   });
 
-  it("Ctrl-S does not hold up the node, and all is shown when it goes on", async () => {
+  it("keeps a node working while Ctrl-S blocks its output, and prints that output after Ctrl-Q", async () => {
     const made = createFixture();
     const { child, text, type } = runInTerminal(made, ["up", "--id", "1", "--size", "1"]);
     type(CTRL_S);
     await made.mustRun(["send", "x", "--timeout", "20s"]);
     expect(text()).toBe("");
     type(CTRL_Q);
-    await until("all is shown", () => /bootstrapped cluster[^]*ready:/.test(text()));
+    await until("the blocked output is printed", () =>
+      /bootstrapped cluster[^]*ready:/.test(text()),
+    );
     type(CTRL_S);
     await made.mustRun(["stop", "1"]);
     expect(await child.exited).toBe(0);
   });
 
-  it("Ctrl-S does not keep several nodes from ending", async () => {
+  it("shuts down up --local 3 on SIGTERM while Ctrl-S blocks its output", async () => {
     const made = createFixture();
     const { child, type } = runInTerminal(made, ["up", "--local", "3"]);
     type(CTRL_S);

@@ -1,8 +1,10 @@
-/** A cluster goes over to another release one node at a time, with two real executables: this one,
- *  and one of the same sources that knows one format more. */
+/**
+ * Tests upgrades with two real executables: the current build, and a build of the same sources with
+ * a higher format version.
+ */
 import { cpSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { CURRENT_FORMAT, formatToVersion } from "../../src/protocol/format.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { BackgroundWriter } from "../support/e2e/background-writer.ts";
@@ -16,7 +18,10 @@ import { buildWithPatches } from "../support/e2e/patched-build.ts";
 
 const NEXT = CURRENT_FORMAT + 100;
 
-/** The same machine and cluster, for the next release. */
+/**
+ * Builds an executable with a higher format version. Returns a fixture that runs this executable on
+ * the same cluster and data directories.
+ */
 function nextOf(now: ProcessFixture): ProcessFixture {
   const executable = buildWithPatches(
     ["src/protocol/format.ts", /const CURRENT_FORMAT = [\d_]+/, `const CURRENT_FORMAT = ${NEXT}`],
@@ -30,61 +35,63 @@ async function isRaised(made: ProcessFixture): Promise<boolean> {
   return log.includes('"kind":"format"');
 }
 
-/** All that a node has written, the lock apart. */
+/** Returns the name and hash of each file in a data directory, except for the lock files. */
 function contents(place: string): readonly (readonly [string, string])[] {
   const names = readdirSync(place).filter((name) => !name.startsWith("lock"));
   return names.map((name) => [name, Bun.hash(readFileSync(join(place, name))).toString()]);
 }
 
-it("under load, with no failed send, and back again until the last one is done", async () => {
-  const now = await startCluster(3);
-  const next = nextOf(now);
-  const flow = new BackgroundWriter(await now.client());
-  const running = new Map(now.ids.map((id) => [id, now.node(id)]));
-  const restart = async (id: number, as: ProcessFixture): Promise<void> => {
-    expect(await running.get(id)?.stop()).toBe(0);
-    running.set(id, as.up(id));
-    await running.get(id)?.ready();
-  };
-  await restart(1, next);
-  await restart(2, next);
-  await restart(1, now);
-  await restart(1, next);
-  expect(await isRaised(now)).toBe(false);
-  await restart(3, next);
-  await until("the log may hold what the next release knows", () => isRaised(now));
+describe("an upgrade to a release with a newer format", () => {
+  it("fails no send during rolling restarts, and can be rolled back until the last node is upgraded", async () => {
+    const now = await startCluster(3);
+    const next = nextOf(now);
+    const flow = new BackgroundWriter(await now.client());
+    const running = new Map(now.ids.map((id) => [id, now.node(id)]));
+    const restart = async (id: number, as: ProcessFixture): Promise<void> => {
+      expect(await running.get(id)?.stop()).toBe(0);
+      running.set(id, as.up(id));
+      await running.get(id)?.ready();
+    };
+    await restart(1, next);
+    await restart(2, next);
+    await restart(1, now);
+    await restart(1, next);
+    expect(await isRaised(now)).toBe(false);
+    await restart(3, next);
+    await until("the cluster has raised its format", () => isRaised(now));
 
-  expect(await running.get(2)?.stop()).toBe(0);
-  const before = contents(now.dataDirOf(2));
-  await expectFailure(
-    now,
-    ["up", "--id", "2"],
-    8,
-    `: the data requires raft ${formatToVersion(NEXT)} or later\n`,
-  );
-  expect(contents(now.dataDirOf(2))).toEqual(before);
-  await next.up(2).ready();
-  await flow.stop();
-  const log = (await now.mustRun(["log", "--raw"])).trimEnd().split("\n");
-  expect(log).toEqual([...flow.acknowledged.keys()]);
-});
+    expect(await running.get(2)?.stop()).toBe(0);
+    const before = contents(now.dataDirOf(2));
+    await expectFailure(
+      now,
+      ["up", "--id", "2"],
+      8,
+      `: the data requires raft ${formatToVersion(NEXT)} or later\n`,
+    );
+    expect(contents(now.dataDirOf(2))).toEqual(before);
+    await next.up(2).ready();
+    await flow.stop();
+    const log = (await now.mustRun(["log", "--raw"])).trimEnd().split("\n");
+    expect(log).toEqual([...flow.acknowledged.keys()]);
+  });
 
-it("with a log that was moved, or whose majority is lost, before all could allow it", async () => {
-  const now = await startCluster(1);
-  await now.mustRun(["send", "before"]);
-  await now.node(1).stop();
-  const next = nextOf(now);
-  cpSync(now.dataDirOf(1), join(next.directory, "work", "big"), { recursive: true });
-  rmSync(now.dataDirOf(1), { recursive: true });
-  await next
-    .up(1, "--data-dir", "big")
-    .waitForLine(/The cluster cannot register the copy as node 1/);
-  // What it says is all that has to be typed.
-  const words = (text: string): string[] =>
-    (/raft ((?:recover|up) .*)$/m.exec(text)?.[1] ?? "").split(" ");
-  const recovered = await next.mustRun([...words(await next.mustRun(["status"])), "--yes"]);
-  await next.start(words(recovered)).ready();
-  await next.mustRun(["status", "--check"]);
-  expect(await next.mustRun(["log", "--raw"])).toBe("before\n");
-  await until("the new cluster allows it by itself", () => isRaised(next));
+  it("can recover a moved data directory that still has the old format", async () => {
+    const now = await startCluster(1);
+    await now.mustRun(["send", "before"]);
+    await now.node(1).stop();
+    const next = nextOf(now);
+    cpSync(now.dataDirOf(1), join(next.directory, "work", "big"), { recursive: true });
+    rmSync(now.dataDirOf(1), { recursive: true });
+    await next
+      .up(1, "--data-dir", "big")
+      .waitForLine(/The cluster cannot register the copy as node 1/);
+    // Run the suggested commands exactly as they are printed.
+    const words = (text: string): string[] =>
+      (/raft ((?:recover|up) .*)$/m.exec(text)?.[1] ?? "").split(" ");
+    const recovered = await next.mustRun([...words(await next.mustRun(["status"])), "--yes"]);
+    await next.start(words(recovered)).ready();
+    await next.mustRun(["status", "--check"]);
+    expect(await next.mustRun(["log", "--raw"])).toBe("before\n");
+    await until("the recovered cluster has raised its format", () => isRaised(next));
+  });
 });

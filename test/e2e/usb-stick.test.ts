@@ -1,20 +1,23 @@
-/** Keys on a USB stick: its file system has neither permissions nor hard links. */
+/** Tests key files on a USB stick, whose file system has neither permissions nor hard links. */
 import { spawnSync } from "node:child_process";
 import { chmodSync, mkdirSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 
 const run = (command: string) => spawnSync("sh", ["-c", command], { encoding: "utf8" });
 
-/** What sticks are formatted with, and how this machine may mount it. */
+/** The commands that create and mount the file systems that are common on USB sticks. */
 const FILE_SYSTEMS = [
   ["mkfs.vfat", "mount -t vfat -o umask=022"],
   ["mkfs.exfat", "mount -i -t exfat -o umask=022"],
   ["mkfs.exfat", "mount.exfat-fuse -o umask=022"],
 ] as const;
 
-/** Mounts a stick of 16 MiB there until the test ends; false where the machine cannot. */
+/**
+ * Mounts a 16 MiB FAT or exFAT image at `directory` until the test ends. Returns false if this
+ * machine cannot create or mount the image.
+ */
 function insertStick(directory: string): boolean {
   const image = `${directory}.image`;
   writeFileSync(image, "");
@@ -29,19 +32,21 @@ function insertStick(directory: string): boolean {
   );
 }
 
-it("a key can be made on a USB stick and used from there", async (context) => {
-  const made = createFixture();
-  const stick = join(made.directory, "stick");
-  if (!insertStick(stick)) {
-    // Finished, and skipped on purpose: only trying tells whether this machine can make one.
-    const reason = "a USB stick (needs root, loop devices, exfatprogs and exfat-fuse)";
-    console.warn(`skipped: ${reason}`);
-    return context.skip(reason);
-  }
-  const key = join(stick, "raft.key");
-  await made.mustRun(["key", "new", "--cluster", made.cluster, "--key-file", key]);
-  chmodSync(key, 0o600);
-  expect(statSync(key).mode & 0o077).not.toBe(0);
-  await made.bootstrap(1, "--key-file", key);
-  expect(await made.mustRun(["send", "carried", "--key-file", key])).toMatch(/^2 /);
+describe("a key file on a FAT or exFAT file system", () => {
+  it("can be created and used although its permissions cannot be restricted", async (context) => {
+    const made = createFixture();
+    const stick = join(made.directory, "stick");
+    if (!insertStick(stick)) {
+      // Skip at run time, because only an attempt shows whether this machine can mount the image.
+      const reason = "a USB stick (needs root, loop devices, exfatprogs and exfat-fuse)";
+      console.warn(`skipped: ${reason}`);
+      return context.skip(reason);
+    }
+    const key = join(stick, "raft.key");
+    await made.mustRun(["key", "new", "--cluster", made.cluster, "--key-file", key]);
+    chmodSync(key, 0o600);
+    expect(statSync(key).mode & 0o077).not.toBe(0);
+    await made.bootstrap(1, "--key-file", key);
+    expect(await made.mustRun(["send", "carried", "--key-file", key])).toMatch(/^2 /);
+  });
 });
