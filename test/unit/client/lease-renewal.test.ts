@@ -1,12 +1,13 @@
 /** Tests how the client retransmits lease renewals, against scripted nodes on virtual time. */
 
 import { describe, expect, it } from "vitest";
-import { connected, failure } from "../../support/client/fake-cluster.ts";
+import { connectedWith, failure } from "../../support/client/fake-cluster.ts";
 
 describe("RaftClient.renew", () => {
   it("retransmits an unanswered renewal every hundredth of the TTL, without backoff", async () => {
-    const { cluster, client } = await connected();
-    cluster.node(1).heardByClient = false;
+    const { cluster, client } = await connectedWith("x");
+    for (const node of cluster.nodes.values())
+      node.script = ({ type }) => (type === "leases" ? "silence" : undefined);
     await failure(cluster, client.renew("vip", 2, { ttlMs: 1_000, timeoutMs: 500 }));
     const renewals = cluster.requests.filter(({ request }) => request.type === "leases");
     expect(renewals.length).toBeGreaterThanOrEqual(45);
