@@ -10,23 +10,23 @@ import type { ClientOptions } from "../client/options.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import type { LogLimits } from "../storage/types.ts";
 import { unauthenticatedKey, type ClusterKey } from "../transport/key.ts";
-import { Machine, type MachineOptions, type MachineWatcher } from "./machine.ts";
-import { type LinkQuality, Network, type NetworkFault } from "./network.ts";
-import { entropyOf, Fingerprint, stream } from "./random-streams.ts";
-import { Life, Schedule } from "./schedule.ts";
+import { SimMachine, type MachineOptions, type MachineObserver } from "./machine.ts";
+import { type LinkQuality, SimNetwork, type NetworkFault } from "./network.ts";
+import { entropyOf, Fingerprint, createRandomStream } from "./random-streams.ts";
+import { SimProcess, Scheduler } from "./schedule.ts";
 
-const CLUSTER = "sim";
+const CLUSTER_NAME = "sim";
 
 /** What a cluster is made of: everything that is chosen before it starts. */
-export interface Plan {
+export interface ClusterPlan {
   readonly seed: number;
   /** Founders: ids 1 to this. */
   readonly nodes: number;
   readonly timings: RaftTimings;
-  readonly quality: LinkQuality;
+  readonly linkQuality: LinkQuality;
   readonly limits: LogLimits;
   /** The largest datagram of nodes, bytes. */
-  readonly datagramBytes: number;
+  readonly maxDatagramBytes: number;
   /** The receive buffer of every socket, bytes: windows follow from it. */
   readonly receiveBufferBytes: number;
   /** Nodes tell what they do, for a transcript. */
@@ -34,76 +34,76 @@ export interface Plan {
 }
 
 /** What looks on while a cluster runs. */
-export interface ClusterWatcher extends MachineWatcher {
+export interface ClusterObserver extends MachineObserver {
   /** One fault of the many, as a sentence. Datagrams' faults are only counted. */
-  onFault?(sentence: string): void;
+  onLog?(message: string): void;
   /** A fault of one datagram on a directed link, "from>to" by host. */
   onDatagramFault?(fault: NetworkFault, link: string, datagram: Uint8Array): void;
 }
 
-export class Cluster {
-  readonly plan: Plan;
-  readonly schedule = new Schedule();
-  readonly network: Network;
-  readonly key: ClusterKey = unauthenticatedKey(CLUSTER);
+export class SimCluster {
+  readonly plan: ClusterPlan;
+  readonly scheduler = new Scheduler();
+  readonly network: SimNetwork;
+  readonly key: ClusterKey = unauthenticatedKey(CLUSTER_NAME);
   /** By id. Founders from the start; others when `addMachine` makes them. */
-  readonly machines = new Map<NodeId, Machine>();
+  readonly machines = new Map<NodeId, SimMachine>();
   readonly clients: SimClient[] = [];
   readonly fingerprint = new Fingerprint();
   /** How often each kind of trouble befell machines or links on purpose. */
-  readonly strikes = new Map<string, number>();
+  readonly majorFaults = new Map<string, number>();
   /** How often each kind of fault befell one datagram, one sync, one call, one program. */
-  readonly faults = new Map<string, number>();
-  readonly #watcher: ClusterWatcher;
-  #promises = true;
+  readonly minorFaults = new Map<string, number>();
+  readonly #observer: ClusterObserver;
+  #hasPendingMicrotasks = true;
 
-  constructor(plan: Plan, watcher: ClusterWatcher = {}) {
+  constructor(plan: ClusterPlan, observer: ClusterObserver = {}) {
     this.plan = plan;
-    this.#watcher = watcher;
-    const { schedule, fingerprint } = this;
-    this.network = new Network(schedule, this.stream("network"), {
-      onPromise: () => this.#mustSettle(),
+    this.#observer = observer;
+    const { scheduler, fingerprint } = this;
+    this.network = new SimNetwork(scheduler, this.randomStream("network"), {
+      requestMicrotaskFlush: () => this.#requestMicrotaskFlush(),
       onFault: (fault, link, datagram) => {
-        this.count(fault);
-        watcher.onDatagramFault?.(fault, link, datagram);
+        this.recordFault(fault);
+        observer.onDatagramFault?.(fault, link, datagram);
       },
       onArrival: (_from, _to, datagram) => {
-        fingerprint.add(schedule.nowMs);
-        fingerprint.addEnd(datagram);
+        fingerprint.add(scheduler.nowMs);
+        fingerprint.addDatagram(datagram);
       },
     });
-    this.network.quality = plan.quality;
+    this.network.quality = plan.linkQuality;
     this.network.receiveBufferBytes = plan.receiveBufferBytes;
     for (let id = 1; id <= plan.nodes; id++) this.addMachine(id);
   }
 
   get nowMs(): MonotonicMs {
-    return this.schedule.nowMs;
+    return this.scheduler.nowMs;
   }
 
   /** Chance for one concern. */
-  stream(name: string): Random {
-    return stream(this.plan.seed, name);
+  randomStream(name: string): Random {
+    return createRandomStream(this.plan.seed, name);
   }
 
-  addMachine(id: NodeId): Machine {
-    const machine = this.makeMachine(this.machineOptions(id, `10.0.0.${id}`, this.key));
+  addMachine(id: NodeId): SimMachine {
+    const machine = this.createMachine(this.machineOptions(id, `10.0.0.${id}`, this.key));
     this.machines.set(id, machine);
     return machine;
   }
 
-  protected makeMachine(options: MachineOptions): Machine {
-    return new Machine(options);
+  protected createMachine(options: MachineOptions): SimMachine {
+    return new SimMachine(options);
   }
 
   protected machineOptions(id: NodeId, host: string, key: ClusterKey): MachineOptions {
-    const { plan, schedule, network } = this;
+    const { plan, scheduler, network } = this;
     return {
-      schedule,
+      scheduler,
       network,
       host,
-      diskRandom: this.stream(`disk ${host}`),
-      entropyStream: this.stream(`dice ${host}`),
+      diskRandom: this.randomStream(`disk ${host}`),
+      entropyStream: this.randomStream(`dice ${host}`),
       node: {
         id,
         initialVoters: Array.from({ length: plan.nodes }, (_, at) => at + 1),
@@ -115,7 +115,7 @@ export class Cluster {
         listen: null,
         port: null,
         loopbackOnly: false,
-        mtuBytes: plan.datagramBytes,
+        mtuBytes: plan.maxDatagramBytes,
         timings: plan.timings,
         multicastPort: DISCOVERY_PORT,
         verbose: plan.verbose,
@@ -123,8 +123,8 @@ export class Cluster {
         version: "simulated",
       },
       limits: plan.limits,
-      watcher: this.#watcher,
-      onPromise: () => this.#mustSettle(),
+      observer: this.#observer,
+      requestMicrotaskFlush: () => this.#requestMicrotaskFlush(),
     };
   }
 
@@ -132,88 +132,88 @@ export class Cluster {
   addClient(options: Partial<ClientOptions> = {}, host?: string): SimClient {
     const number = this.clients.length + 1;
     const simClient = new SimClient({
-      schedule: this.schedule,
+      scheduler: this.scheduler,
       network: this.network,
-      random: this.stream(`customer ${number}`),
+      random: this.randomStream(`customer ${number}`),
       host: host ?? `10.0.1.${number}`,
       client: { key: this.key, ...options },
-      onPromise: () => this.#mustSettle(),
+      requestMicrotaskFlush: () => this.#requestMicrotaskFlush(),
     });
     this.clients.push(simClient);
     return simClient;
   }
 
-  /** Notes a fault; with a `sentence`, which says what happened for people, it is a strike. */
-  count(fault: string, sentence?: string): void {
-    const counts = sentence === undefined ? this.faults : this.strikes;
+  /** Notes a fault; with a `message`, which says what happened for people, it is a strike. */
+  recordFault(fault: string, message?: string): void {
+    const counts = message === undefined ? this.minorFaults : this.majorFaults;
     counts.set(fault, (counts.get(fault) ?? 0) + 1);
-    if (sentence !== undefined) this.tell(sentence);
+    if (message !== undefined) this.log(message);
   }
 
   /** What happened and is no fault, as a sentence. */
-  tell(sentence: string): void {
-    this.#watcher.onFault?.(sentence);
+  log(message: string): void {
+    this.#observer.onLog?.(message);
   }
 
-  /** Runs until `done`, which is asked after each event, or until the moment `untilMs`. */
-  async run(untilMs: MonotonicMs, done: () => boolean = () => false): Promise<void> {
+  /** Runs until `isDone`, which is asked after each event, or until the moment `untilMs`. */
+  async run(untilMs: MonotonicMs, isDone: () => boolean = () => false): Promise<void> {
     for (;;) {
-      if (this.#promises) await this.#settle();
-      if (done()) return;
-      if (this.schedule.nextMs() > untilMs) return this.schedule.passTo(untilMs);
-      this.schedule.step();
+      if (this.#hasPendingMicrotasks) await this.#flushMicrotasks();
+      if (isDone()) return;
+      if (this.scheduler.nextEventMs() > untilMs) return this.scheduler.advanceTo(untilMs);
+      this.scheduler.step();
     }
   }
 
   /** Ends everything: no event has an effect any more. */
-  end(): void {
+  shutDown(): void {
     for (const machine of this.machines.values()) machine.kill();
-    for (const simClient of this.clients) simClient.end();
+    for (const simClient of this.clients) simClient.kill();
   }
 
-  #mustSettle(): void {
-    this.#promises = true;
+  #requestMicrotaskFlush(): void {
+    this.#hasPendingMicrotasks = true;
   }
 
   /** Lets promises go on that an event has settled. So many turns of the queue suffice for every
    *  chain there is; what would need more goes on after the next event, in every run alike. */
-  async #settle(): Promise<void> {
-    this.#promises = false;
-    for (let turn = 0; turn < 16; turn++) await Promise.resolve();
+  async #flushMicrotasks(): Promise<void> {
+    this.#hasPendingMicrotasks = false;
+    for (let round = 0; round < 16; round++) await Promise.resolve();
   }
 }
 
 interface SimClientOptions {
-  readonly schedule: Schedule;
-  readonly network: Network;
+  readonly scheduler: Scheduler;
+  readonly network: SimNetwork;
   readonly random: Random;
   readonly host: string;
   readonly client: ClientOptions;
   /** After each of its events: promises must be let run. */
-  readonly onPromise: () => void;
+  readonly requestMicrotaskFlush: () => void;
 }
 
 /** A program that uses the cluster: a process with the production client in it, on a simulated
  *  wire. */
 export class SimClient {
-  readonly life: Life;
+  readonly process: SimProcess;
   readonly host: string;
   readonly #options: SimClientOptions;
 
   constructor(options: SimClientOptions) {
     this.#options = options;
     this.host = options.host;
-    this.life = new Life(options.schedule, 1, 0, options.onPromise);
+    this.process = new SimProcess(options.scheduler, 1, 0, options.requestMicrotaskFlush);
   }
 
   connect(): Promise<RaftClient> {
-    const { network, random, host, client, onPromise } = this.#options;
-    onPromise();
+    const { network, random, host, client, requestMicrotaskFlush } = this.#options;
+    requestMicrotaskFlush();
     return RaftClient.connect(
       client,
       createEnvironment(() => ({
-        ...network.around(this.life, host, entropyOf(random)),
-        clock: this.life.clock,
+        ...network.environmentFor(this.process, host, entropyOf(random)),
+        clock: this.process.clock,
         maxDatagramBytes: () => 1_200,
       })),
     );
@@ -221,12 +221,12 @@ export class SimClient {
 
   /** Waits in the world's time. */
   sleep(ms: number): Promise<void> {
-    return new Promise((resolve) => this.life.clock.after(ms, resolve));
+    return new Promise((resolve) => this.process.clock.after(ms, resolve));
   }
 
   /** Its process ends, whatever it was about. */
-  end(): void {
-    this.life.alive = false;
-    this.#options.network.forget(this.life);
+  kill(): void {
+    this.process.alive = false;
+    this.#options.network.closeSocketsOf(this.process);
   }
 }

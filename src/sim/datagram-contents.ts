@@ -45,7 +45,7 @@ export class DatagramContents {
   }
 
   /** Returns one line for each message in a datagram that has just been sent. */
-  of(datagram: Uint8Array): readonly string[] {
+  describe(datagram: Uint8Array): readonly string[] {
     if (isDiscoveryDatagram(datagram)) return ["discovery (not a Raft message)"];
     return this.#messages.get(datagram) ?? ["connection handshake (not a Raft message)"];
   }

@@ -7,14 +7,14 @@ import { RaftError } from "../client/errors.ts";
 import type { NodeEvent } from "../node/events.ts";
 import { DEFAULT_TIMINGS } from "../node/types.ts";
 import { payloadsOf } from "../protocol/record.ts";
-import { Cluster, type Plan } from "./cluster.ts";
+import { SimCluster, type ClusterPlan } from "./cluster.ts";
 import { DatagramContents } from "./datagram-contents.ts";
-import type { Machine } from "./machine.ts";
-import { CALM, type NetworkFault } from "./network.ts";
-import { Properties } from "./properties.ts";
+import type { SimMachine } from "./machine.ts";
+import { HEALTHY_LINK, type NetworkFault } from "./network.ts";
+import { SafetyChecker } from "./properties.ts";
 import { pick } from "./random-streams.ts";
 
-export interface Wish {
+export interface DemonstrationOptions {
   readonly seed: number;
   readonly nodes: number;
   /** Parts of all datagrams between machines, 0 to 1. */
@@ -28,17 +28,17 @@ export interface Wish {
   readonly entries: number;
 }
 
-interface Audience {
+interface DemonstrationOutput {
   /** What happens, at a moment of the world, ms. `detail`: for those who want every message. */
-  readonly tell: (nowMs: number, line: string, detail: boolean) => void;
+  readonly log: (nowMs: number, line: string, detail: boolean) => void;
   /** Awaited every few events: the time to show what was told. Changes nothing in the run. */
-  readonly breathe: () => Promise<void>;
+  readonly flush: () => Promise<void>;
   /** True: enough. Asked after each event. */
-  readonly isOver: () => boolean;
+  readonly isAborted: () => boolean;
 }
 
 /** What came of a run. */
-export interface Demonstration {
+export interface DemonstrationResult {
   /** Broken promises, as sentences. */
   readonly violations: readonly string[];
   readonly acknowledged: number;
@@ -54,87 +54,90 @@ export interface Demonstration {
   >;
   readonly fingerprint: string;
   readonly events: number;
-  readonly worldMs: number;
+  readonly simulatedMs: number;
   /** False: it was interrupted. */
   readonly finished: boolean;
 }
 
 /** Founding and the first election are over by then. */
 const FIRST_ENTRY_MS = 1_500;
-const BETWEEN_ENTRIES_MS = 100;
-const DOWN_MS = 2_000;
+const ENTRY_INTERVAL_MS = 100;
+const MAX_FAULT_DURATION_MS = 2_000;
 const CLIENT_TIMEOUT_MS = 10_000;
 /** After the last fault: a cluster that has not agreed by then never will. */
-const AGREE_MS = 60_000;
-const SLICE_MS = 20;
+const CONVERGENCE_TIMEOUT_MS = 60_000;
+const FLUSH_INTERVAL_MS = 20;
 /** A trouble that finds nobody to befall waits so long. */
-const TRY_AGAIN_MS = 250;
+const FAULT_RETRY_DELAY_MS = 250;
 
 /** Runs to the end, or until it is over for the audience. */
-export async function demonstrate(wish: Wish, audience: Audience): Promise<Demonstration> {
-  const { isOver } = audience;
+export async function demonstrate(
+  options: DemonstrationOptions,
+  output: DemonstrationOutput,
+): Promise<DemonstrationResult> {
+  const { isAborted } = output;
   const violations: string[] = [];
-  const properties = new Properties((sentence) => violations.push(sentence));
+  const checker = new SafetyChecker((message) => violations.push(message));
   const contents = new DatagramContents();
-  const cluster: Cluster = new Cluster(planOf(wish), {
-    onEvent: ({ id }, event) => tellEvent(id, event, (line, more) => say(line, more)),
-    onEnd: ({ id }, end) => {
+  const cluster: SimCluster = new SimCluster(planOf(options), {
+    onEvent: ({ id }, event) => printEvent(id, event, (line, isDetail) => print(line, isDetail)),
+    onExit: ({ id }, end) => {
       if (end.type === "bug")
         violations.push(`node ${id} stopped because of an internal error: ${end.text}`);
     },
-    onTurn: ({ id, process }) => {
-      if (process?.replica) properties.look(id, process.replica);
+    onStep: ({ id, node }) => {
+      if (node?.replica) checker.check(id, node.replica);
     },
-    onFault: (sentence) => say(sentence, false),
+    onLog: (message) => print(message, false),
     onDatagramFault: (fault, link, datagram) => {
-      const ends = link.split(">").map((host) => NODE_HOST.exec(host)?.[1] ?? "client");
-      for (const message of contents.of(datagram))
-        say(`${ends.join(" -> ")}  ${DATAGRAM_FAULTS[fault]}: ${message}`, true);
+      const endpoints = link.split(">").map((host) => NODE_HOST.exec(host)?.[1] ?? "client");
+      for (const message of contents.describe(datagram))
+        print(`${endpoints.join(" -> ")}  ${DATAGRAM_FAULTS[fault]}: ${message}`, true);
     },
   });
   cluster.network.recorder = (from, to, datagram, plaintext) =>
     contents.record(from, to, datagram, plaintext);
-  const say = (line: string, detail: boolean): void => audience.tell(cluster.nowMs, line, detail);
+  const print = (line: string, detail: boolean): void => output.log(cluster.nowMs, line, detail);
 
-  for (const machine of cluster.machines.values()) startMachine(machine, say);
-  const client = sendEntries(cluster, wish.entries, say);
-  const troubledMs = FIRST_ENTRY_MS + wish.entries * BETWEEN_ENTRIES_MS;
-  const random = cluster.stream("trouble");
-  const troubles = new Troubles(cluster, random, say);
-  troubles.schedule(wish.crashes, troubledMs, () => troubles.crash());
-  troubles.schedule(wish.partitions, troubledMs, () => troubles.partition());
-  const stop = (): boolean => isOver() || violations.length > 0;
+  for (const machine of cluster.machines.values()) startMachine(machine, print);
+  const client = sendEntries(cluster, options.entries, print);
+  const faultPhaseEndMs = FIRST_ENTRY_MS + options.entries * ENTRY_INTERVAL_MS;
+  const random = cluster.randomStream("trouble");
+  const injector = new FaultInjector(cluster, random, print);
+  injector.scheduler(options.crashes, faultPhaseEndMs, () => injector.crash());
+  injector.scheduler(options.partitions, faultPhaseEndMs, () => injector.partition());
+  const shouldStop = (): boolean => isAborted() || violations.length > 0;
   const settled = (): boolean =>
-    troubles.left === 0 && client.settled() && commonIndex(cluster) !== null;
-  const done = (): boolean => stop() || settled();
-  let calmMs = 0;
-  while (!done() && cluster.nowMs < calmMs + AGREE_MS) {
-    await cluster.run(cluster.nowMs + SLICE_MS, done);
-    if (troubles.left > 0 || cluster.nowMs < troubledMs) calmMs = cluster.nowMs;
-    await audience.breathe();
+    injector.pendingCount === 0 && client.isComplete() && convergedIndex(cluster) !== null;
+  const isDone = (): boolean => shouldStop() || settled();
+  let lastFaultMs = 0;
+  while (!isDone() && cluster.nowMs < lastFaultMs + CONVERGENCE_TIMEOUT_MS) {
+    await cluster.run(cluster.nowMs + FLUSH_INTERVAL_MS, isDone);
+    if (injector.pendingCount > 0 || cluster.nowMs < faultPhaseEndMs) lastFaultMs = cluster.nowMs;
+    await output.flush();
   }
-  if (settled()) violations.push(...missing(cluster, client.acknowledged));
-  const verdict: Demonstration = {
+  if (settled()) violations.push(...findLostEntries(cluster, client.acknowledged));
+  const result: DemonstrationResult = {
     violations,
     acknowledged: client.acknowledged.size,
     unknown: client.unknown,
-    leaders: properties.leaders.size,
-    lastIndex: commonIndex(cluster),
+    leaders: checker.leaders.size,
+    lastIndex: convergedIndex(cluster),
     faults: countFaults(cluster),
-    fingerprint: cluster.fingerprint.text(),
-    events: cluster.schedule.ran,
-    worldMs: cluster.nowMs,
-    finished: !isOver(),
+    fingerprint: cluster.fingerprint.toHex(),
+    events: cluster.scheduler.eventCount,
+    simulatedMs: cluster.nowMs,
+    finished: !isAborted(),
   };
-  cluster.end();
-  return verdict;
+  cluster.shutDown();
+  return result;
 }
 
-function countFaults({ strikes, faults }: Cluster): Demonstration["faults"] {
-  const datagrams = (fault: NetworkFault): number => faults.get(fault) ?? 0;
+function countFaults({ majorFaults, minorFaults }: SimCluster): DemonstrationResult["faults"] {
+  const datagrams = (fault: NetworkFault): number => minorFaults.get(fault) ?? 0;
   return {
-    crashes: strikes.get("kill") ?? 0,
-    partitions: strikes.get("partition") ?? 0,
+    crashes: majorFaults.get("kill") ?? 0,
+    partitions: majorFaults.get("partition") ?? 0,
     lost: datagrams("lost"),
     duplicated: datagrams("duplicated"),
     delayed: datagrams("delayed"),
@@ -142,13 +145,13 @@ function countFaults({ strikes, faults }: Cluster): Demonstration["faults"] {
   };
 }
 
-function planOf(wish: Wish): Plan {
-  const { seed, nodes, loss, duplicate, reorder } = wish;
+function planOf(options: DemonstrationOptions): ClusterPlan {
+  const { seed, nodes, loss, duplicate, reorder } = options;
   return {
     seed,
     nodes,
     timings: DEFAULT_TIMINGS,
-    quality: { ...CALM, delayMinMs: 0.2, delayMaxMs: 1, loss, duplicate, reorder },
+    linkQuality: { ...HEALTHY_LINK, minDelayMs: 0.2, maxDelayMs: 1, loss, duplicate, reorder },
     limits: {
       minSegmentBytes: 65_536,
       maxSegmentBytes: 1_048_576,
@@ -156,72 +159,76 @@ function planOf(wish: Wish): Plan {
       cachePageBytes: 65_536,
       maxSessions: 1_024,
     },
-    datagramBytes: 1_200,
+    maxDatagramBytes: 1_200,
     receiveBufferBytes: 1_048_576,
     verbose: true,
   };
 }
 
-type Say = (line: string, detail: boolean) => void;
+type Print = (line: string, detail: boolean) => void;
 
-function tellEvent(id: number, event: NodeEvent, say: Say): void {
+function printEvent(id: number, event: NodeEvent, print: Print): void {
   if (event.type === "bootstrapped")
-    say(`node ${id} completes the cluster bootstrap and is now a member`, false);
+    print(`node ${id} completes the cluster bootstrap and is now a member`, false);
   if (event.type !== "trace") return;
-  if (event.source === "message") return say(event.text, true);
-  say(`node ${id} ${event.text}`, false);
+  if (event.source === "message") return print(event.text, true);
+  print(`node ${id} ${event.text}`, false);
 }
 
-function startMachine(machine: Machine, say: Say): void {
+function startMachine(machine: SimMachine, print: Print): void {
   if (machine.running) return;
-  say(`node ${machine.id} starts`, false);
+  print(`node ${machine.id} starts`, false);
   machine.start();
 }
 
-interface Sending {
+interface SendProgress {
   /** By index. */
   readonly acknowledged: ReadonlyMap<number, string>;
   unknown: number;
-  readonly settled: () => boolean;
+  readonly isComplete: () => boolean;
 }
 
 /** Sends "entry 1", "entry 2", ..., each at its moment, whether or not the last is acknowledged. */
-function sendEntries(cluster: Cluster, entries: number, say: Say): Sending {
+function sendEntries(cluster: SimCluster, entries: number, print: Print): SendProgress {
   const simClient = cluster.addClient({ timeoutMs: CLIENT_TIMEOUT_MS });
   let settled = 0;
   const acknowledged = new Map<number, string>();
-  const sending: Sending = { acknowledged, unknown: 0, settled: () => settled === entries };
+  const progress: SendProgress = {
+    acknowledged,
+    unknown: 0,
+    isComplete: () => settled === entries,
+  };
   const send = async (client: Awaited<ReturnType<typeof simClient.connect>>, number: number) => {
     const text = `entry ${number}`;
-    say(`client sends "${text}"`, true);
+    print(`client sends "${text}"`, true);
     try {
-      const { index, term, persistedOn: holders, tookMs } = await client.send(text);
+      const { index, term, persistedOn, tookMs } = await client.send(text);
       acknowledged.set(index, text);
-      const where = `index ${index}, term ${term}, stored on ${disksOf(holders)}`;
-      say(
+      const where = `index ${index}, term ${term}, stored on ${formatDisks(persistedOn)}`;
+      print(
         `client receives the acknowledgment for "${text}" after ${tookMs.toFixed(1)} ms: ${where}`,
         false,
       );
     } catch (error) {
       if (!(error instanceof RaftError)) throw error;
-      if (error.code === "OUTCOME_UNKNOWN") sending.unknown += 1;
-      say(`client stops waiting for "${text}": ${error.message.split("\n")[0] ?? ""}`, false);
+      if (error.code === "OUTCOME_UNKNOWN") progress.unknown += 1;
+      print(`client stops waiting for "${text}": ${error.message.split("\n")[0] ?? ""}`, false);
     }
     settled += 1;
   };
   void (async () => {
     const client = await simClient.connect();
     for (let number = 1; number <= entries; number++) {
-      await simClient.sleep(number === 1 ? FIRST_ENTRY_MS : BETWEEN_ENTRIES_MS);
+      await simClient.sleep(number === 1 ? FIRST_ENTRY_MS : ENTRY_INTERVAL_MS);
       void send(client, number);
     }
   })();
-  return sending;
+  return progress;
 }
 
 /** "nodes 1 and 3". A new leader may not have heard yet who holds an older entry. */
-function disksOf(holders: readonly number[]): string {
-  return holders.length === 0 ? "a majority of the nodes" : formatNodes(holders);
+function formatDisks(persistedOn: readonly number[]): string {
+  return persistedOn.length === 0 ? "a majority of the nodes" : formatNodes(persistedOn);
 }
 
 /** Machines are 10.0.0.ID. */
@@ -236,113 +243,121 @@ const DATAGRAM_FAULTS: Readonly<Partial<Record<NetworkFault, string>>> = {
 };
 
 /** Crashes and partitions: each struck as soon as a node is there that it can befall. */
-class Troubles {
+class FaultInjector {
   /** Not over yet. */
-  left = 0;
-  readonly #cluster: Cluster;
+  pendingCount = 0;
+  readonly #cluster: SimCluster;
   readonly #random: Random;
-  readonly #say: Say;
-  readonly #cutOff = new Set<Machine>();
+  readonly #print: Print;
+  readonly #isolated = new Set<SimMachine>();
 
-  constructor(cluster: Cluster, random: Random, say: Say) {
+  constructor(cluster: SimCluster, random: Random, print: Print) {
     this.#cluster = cluster;
     this.#random = random;
-    this.#say = say;
+    this.#print = print;
   }
 
   /** So many, each at a moment between the first entry and `untilMs`, or as soon after it as
-   *  `strike` does anything: it says so. */
-  schedule(count: number, untilMs: number, strike: () => boolean): void {
-    const { schedule } = this.#cluster;
-    this.left += count;
+   *  `inject` does anything: it says so. */
+  scheduler(count: number, untilMs: number, inject: () => boolean): void {
+    const { scheduler } = this.#cluster;
+    this.pendingCount += count;
     const attempt = (): void => {
-      if (!strike()) schedule.at(schedule.nowMs + TRY_AGAIN_MS, attempt);
+      if (!inject()) scheduler.at(scheduler.nowMs + FAULT_RETRY_DELAY_MS, attempt);
     };
-    for (let trouble = 0; trouble < count; trouble++)
-      schedule.at(FIRST_ENTRY_MS + this.#random() * (untilMs - FIRST_ENTRY_MS), attempt);
+    for (let i = 0; i < count; i++)
+      scheduler.at(FIRST_ENTRY_MS + this.#random() * (untilMs - FIRST_ENTRY_MS), attempt);
   }
 
   crash(): boolean {
-    const machine = this.#victim((candidate) => candidate.running);
+    const machine = this.#pickTarget((candidate) => candidate.running);
     if (machine === null) return false;
-    this.#cluster.count("kill", `${this.#named(machine)} crashes`);
+    this.#cluster.recordFault("kill", `${this.#formatNode(machine)} crashes`);
     machine.kill();
-    this.#after(DOWN_MS * this.#random(), () => startMachine(machine, this.#say));
+    this.#undoAfter(MAX_FAULT_DURATION_MS * this.#random(), () =>
+      startMachine(machine, this.#print),
+    );
     return true;
   }
 
   partition(): boolean {
     const { network, machines } = this.#cluster;
-    const alone = this.#victim((candidate) => !this.#cutOff.has(candidate));
-    if (alone === null) return false;
-    this.#cluster.count("partition", `${this.#named(alone)} is partitioned from the other nodes`);
-    this.#cutOff.add(alone);
-    const others = [...machines.values()].filter((machine) => machine !== alone);
+    const isolated = this.#pickTarget((candidate) => !this.#isolated.has(candidate));
+    if (isolated === null) return false;
+    this.#cluster.recordFault(
+      "partition",
+      `${this.#formatNode(isolated)} is partitioned from the other nodes`,
+    );
+    this.#isolated.add(isolated);
+    const others = [...machines.values()].filter((machine) => machine !== isolated);
     for (const { host } of others) {
-      network.cut(alone.host, host);
-      network.cut(host, alone.host);
+      network.cut(isolated.host, host);
+      network.cut(host, isolated.host);
     }
-    this.#after(DOWN_MS * (0.5 + this.#random() / 2), () => {
-      this.#say(`the partition of node ${alone.id} ends`, false);
-      this.#cutOff.delete(alone);
+    this.#undoAfter(MAX_FAULT_DURATION_MS * (0.5 + this.#random() / 2), () => {
+      this.#print(`the partition of node ${isolated.id} ends`, false);
+      this.#isolated.delete(isolated);
       for (const other of others) {
-        if (this.#cutOff.has(other)) continue;
-        network.mend(alone.host, other.host);
-        network.mend(other.host, alone.host);
+        if (this.#isolated.has(other)) continue;
+        network.heal(isolated.host, other.host);
+        network.heal(other.host, isolated.host);
       }
     });
     return true;
   }
 
-  #after(delayMs: number, undo: () => void): void {
-    const { schedule } = this.#cluster;
-    schedule.at(schedule.nowMs + delayMs, () => {
+  #undoAfter(delayMs: number, undo: () => void): void {
+    const { scheduler } = this.#cluster;
+    scheduler.at(scheduler.nowMs + delayMs, () => {
       undo();
-      this.left -= 1;
+      this.pendingCount -= 1;
     });
   }
 
-  #named(machine: Machine): string {
-    return `node ${machine.id}${leads(machine) ? " (the leader)" : ""}`;
+  #formatNode(machine: SimMachine): string {
+    return `node ${machine.id}${isLeader(machine) ? " (the leader)" : ""}`;
   }
 
   /** The leader more often than not: it is the one worth watching. Null: nobody fits. */
-  #victim(fits: (machine: Machine) => boolean): Machine | null {
-    const machines = [...this.#cluster.machines.values()].filter(fits);
+  #pickTarget(isEligible: (machine: SimMachine) => boolean): SimMachine | null {
+    const machines = [...this.#cluster.machines.values()].filter(isEligible);
     if (machines.length === 0) return null;
-    const leader = machines.find(leads);
+    const leader = machines.find(isLeader);
     return leader !== undefined && this.#random() < 0.6 ? leader : pick(this.#random, machines);
   }
 }
 
-function leads({ process }: Machine): boolean {
-  return process?.replica?.core.role === "leader";
+function isLeader({ node }: SimMachine): boolean {
+  return node?.replica?.core.role === "leader";
 }
 
 /** What was acknowledged and is not in the logs, which agree, at its index. */
-function missing(cluster: Cluster, acknowledged: ReadonlyMap<number, string>): readonly string[] {
-  const log = [...cluster.machines.values()][0]?.process?.replica?.log;
+function findLostEntries(
+  cluster: SimCluster,
+  acknowledged: ReadonlyMap<number, string>,
+): readonly string[] {
+  const log = [...cluster.machines.values()][0]?.node?.replica?.log;
   return [...acknowledged].flatMap(([index, text]) => {
     const read = log?.read(index, 0) ?? null;
     const payload = read && payloadsOf(read.bytes, 0)?.[index - read.firstIndex];
-    const held = payload ? new TextDecoder().decode(payload) : null;
-    if (held === text) return [];
-    const found = held === null ? "no client entry" : `"${held}"`;
+    const stored = payload ? new TextDecoder().decode(payload) : null;
+    if (stored === text) return [];
+    const found = stored === null ? "no client entry" : `"${stored}"`;
     return [`"${text}" was acknowledged at index ${index}, but the log has ${found} at that index`];
   });
 }
 
 /** The last index, where all nodes run and hold the same log, all of it committed; else null. */
-function commonIndex(cluster: Cluster): number | null {
-  const logs = [...cluster.machines.values()].map(({ process }) => process?.replica ?? null);
-  const [first] = logs;
+function convergedIndex(cluster: SimCluster): number | null {
+  const replicas = [...cluster.machines.values()].map(({ node }) => node?.replica ?? null);
+  const [first] = replicas;
   if (first === undefined || first === null) return null;
-  const { lastIndex, lastChecksum: lastChain } = first.log;
-  const same = logs.every(
-    (member) =>
-      member?.log.lastIndex === lastIndex &&
-      member.log.lastChecksum === lastChain &&
-      member.core.commitIndex === lastIndex,
+  const { lastIndex, lastChecksum } = first.log;
+  const isConverged = replicas.every(
+    (replica) =>
+      replica?.log.lastIndex === lastIndex &&
+      replica.log.lastChecksum === lastChecksum &&
+      replica.core.commitIndex === lastIndex,
   );
-  return same ? lastIndex : null;
+  return isConverged ? lastIndex : null;
 }

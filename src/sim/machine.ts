@@ -15,25 +15,25 @@ import {
   type DiskSpace,
 } from "../os/disk.ts";
 import type { LogLimits } from "../storage/types.ts";
-import type { Network } from "./network.ts";
+import type { SimNetwork } from "./network.ts";
 import { entropyOf } from "./random-streams.ts";
-import { Life, type Schedule } from "./schedule.ts";
+import { SimProcess, type Scheduler } from "./schedule.ts";
 
 /** How a process ended by itself. */
-export type ProcessEnd = NodeEnd | { readonly type: "refused"; readonly text: string };
+export type ProcessExit = NodeEnd | { readonly type: "refused"; readonly text: string };
 
 /** What looks on at a machine. */
-export interface MachineWatcher {
-  onEvent?(machine: Machine, event: NodeEvent): void;
+export interface MachineObserver {
+  onEvent?(machine: SimMachine, event: NodeEvent): void;
   /** Its process ended by itself, or did not start. */
-  onEnd?(machine: Machine, end: ProcessEnd): void;
+  onExit?(machine: SimMachine, exit: ProcessExit): void;
   /** After each event of its process: the moment to look at it. */
-  onTurn?(machine: Machine): void;
+  onStep?(machine: SimMachine): void;
 }
 
 export interface MachineOptions {
-  readonly schedule: Schedule;
-  readonly network: Network;
+  readonly scheduler: Scheduler;
+  readonly network: SimNetwork;
   /** Latencies of the disk. */
   readonly diskRandom: Random;
   /** The node's own entropy. */
@@ -41,34 +41,34 @@ export interface MachineOptions {
   readonly host: string;
   readonly node: Omit<NodeOptions, "onEvent">;
   readonly limits: LogLimits;
-  readonly watcher: MachineWatcher;
+  readonly observer: MachineObserver;
   /** Something went on that only promises know: they must be let run. */
-  readonly onPromise: () => void;
+  readonly requestMicrotaskFlush: () => void;
 }
 
-const SYNC_MS_MIN = 0.1;
-const SYNC_MS_MAX = 0.5;
+const MIN_SYNC_MS = 0.1;
+const MAX_SYNC_MS = 0.5;
 
-export class Machine {
+export class SimMachine {
   readonly id: NodeId;
   readonly host: string;
   /** The clock of the next process: its rate, and how far the wall clock is ahead. */
   clockRate = 1;
-  wallAheadMs = 1_700_000_000_000;
+  wallClockOffsetMs = 1_700_000_000_000;
   /** The running process; null: none. */
-  life: Life | null = null;
+  process: SimProcess | null = null;
   /** Null while it starts. */
-  process: RaftNode | null = null;
+  node: RaftNode | null = null;
   /** Why the last process ended by itself, or did not start. */
-  ended: ProcessEnd | null = null;
+  lastExit: ProcessExit | null = null;
   protected readonly options: MachineOptions;
-  readonly #disk = new SimulatedDisk((run) => {
-    const { schedule, diskRandom } = this.options;
-    const syncMs = SYNC_MS_MIN + diskRandom() * (SYNC_MS_MAX - SYNC_MS_MIN);
-    this.life?.at(schedule.nowMs + syncMs, run);
+  readonly #disk = new SimDisk((run) => {
+    const { scheduler, diskRandom } = this.options;
+    const syncMs = MIN_SYNC_MS + diskRandom() * (MAX_SYNC_MS - MIN_SYNC_MS);
+    this.process?.at(scheduler.nowMs + syncMs, run);
   });
   /** The process that was asked to stop: what it does now goes on by promises. */
-  #stopping: Life | null = null;
+  #stopping: SimProcess | null = null;
 
   constructor(options: MachineOptions) {
     this.options = options;
@@ -77,85 +77,85 @@ export class Machine {
   }
 
   get running(): boolean {
-    return this.life?.alive === true;
+    return this.process?.alive === true;
   }
 
   /** Starts a process; whether it stays shows later. */
   start(): void {
     if (this.running) return;
-    const { schedule, watcher, onPromise } = this.options;
-    this.ended = null;
-    this.process = null;
-    const life = new Life(schedule, this.clockRate, this.wallAheadMs, () => {
-      if (this.#stopping === life) onPromise();
-      watcher.onTurn?.(this);
+    const { scheduler, observer, requestMicrotaskFlush } = this.options;
+    this.lastExit = null;
+    this.node = null;
+    const process = new SimProcess(scheduler, this.clockRate, this.wallClockOffsetMs, () => {
+      if (this.#stopping === process) requestMicrotaskFlush();
+      observer.onStep?.(this);
     });
-    this.life = life;
+    this.process = process;
     const options: NodeOptions = {
       ...this.options.node,
       onEvent: (event) => {
-        if (event.type === "stop requested") this.#stopping = life;
-        if (event.type !== "trace") onPromise();
-        if (life.alive) watcher.onEvent?.(this, event);
+        if (event.type === "stop requested") this.#stopping = process;
+        if (event.type !== "trace") requestMicrotaskFlush();
+        if (process.alive) observer.onEvent?.(this, event);
       },
     };
-    onPromise();
-    const envOf = (enter: CallbackRunner): NodeEnvironment => {
-      life.enter = enter;
-      return this.#environment(life);
+    requestMicrotaskFlush();
+    const createEnvironment = (enter: CallbackRunner): NodeEnvironment => {
+      process.callbackRunner = enter;
+      return this.#environment(process);
     };
-    startNodeIn(envOf, options).then(
-      (process) => {
-        if (!life.alive) return;
-        this.process = process;
-        void process.ended.then((end) => this.#over(life, end));
+    startNodeIn(createEnvironment, options).then(
+      (node) => {
+        if (!process.alive) return;
+        this.node = node;
+        void node.ended.then((exit) => this.#handleExit(process, exit));
       },
       (error: unknown) => {
         const text = error instanceof Error ? error.message : String(error);
-        this.#over(life, { type: "refused", text });
+        this.#handleExit(process, { type: "refused", text });
       },
     );
   }
 
   /** Asks the process to stop, as SIGTERM does. */
   stop(): void {
-    this.options.onPromise();
-    this.#stopping = this.life;
-    void this.process?.stop();
+    this.options.requestMicrotaskFlush();
+    this.#stopping = this.process;
+    void this.node?.stop();
   }
 
   /** SIGKILL: what was written stays. */
   kill(): void {
-    if (this.life === null) return;
-    this.life.alive = false;
-    this.options.network.forget(this.life);
-    this.life = null;
+    if (this.process === null) return;
+    this.process.alive = false;
+    this.options.network.closeSocketsOf(this.process);
     this.process = null;
+    this.node = null;
   }
 
   /** As the process that starts now sees it. */
-  protected openDisk(_life: Life): Disk {
+  protected openDisk(_process: SimProcess): Disk {
     return this.#disk;
   }
 
   /** Null: nobody looks. */
-  protected space(): DiskSpace | null {
+  protected diskSpace(): DiskSpace | null {
     return null;
   }
 
-  #over(life: Life, end: ProcessEnd): void {
-    if (this.life !== life || !life.alive) return;
-    this.ended = end;
+  #handleExit(process: SimProcess, exit: ProcessExit): void {
+    if (this.process !== process || !process.alive) return;
+    this.lastExit = exit;
     this.kill();
-    this.options.watcher.onEnd?.(this, end);
+    this.options.observer.onExit?.(this, exit);
   }
 
-  #environment(life: Life): NodeEnvironment {
+  #environment(process: SimProcess): NodeEnvironment {
     const { network, entropyStream, host, limits } = this.options;
-    const disk = this.openDisk(life);
+    const disk = this.openDisk(process);
     return {
-      ...network.around(life, host, entropyOf(entropyStream)),
-      clock: life.clock,
+      ...network.environmentFor(process, host, entropyOf(entropyStream)),
+      clock: process.clock,
       userHost: `ana@lab-${this.id}`,
       localHosts: () => [host],
       cpuTimeMs: () => 0,
@@ -164,7 +164,7 @@ export class Machine {
         lock: () => ({ ok: true, lock: { updateHolder() {}, release() {}, abandon() {} } }),
         openDisk: () => disk,
         isNetworkDisk: () => false,
-        queryDiskSpace: (_, done) => done(this.space()),
+        queryDiskSpace: (_, done) => done(this.diskSpace()),
         limits,
         syncProblem: null,
       },
@@ -178,28 +178,28 @@ export class Machine {
 // tests does both (test/support/storage/fake-disk.ts).
 
 /** A file apart from its name. */
-interface Content {
+interface Inode {
   readonly number: number;
   bytes: Uint8Array;
 }
 
 /** Runs it once the disk has done something, if the process still lives. */
-type Soon = (run: () => void) => void;
-type Done = (error: DiskError | null) => void;
+type ScheduleCompletion = (run: () => void) => void;
+type CompletionCallback = (error: DiskError | null) => void;
 
-export class SimulatedDisk implements Disk {
-  readonly #files = new Map<string, Content>();
-  readonly #soon: Soon;
-  #made = 0;
+export class SimDisk implements Disk {
+  readonly #files = new Map<string, Inode>();
+  readonly #scheduleCompletion: ScheduleCompletion;
+  #inodeCount = 0;
 
-  constructor(soon: Soon) {
-    this.#soon = soon;
+  constructor(scheduleCompletion: ScheduleCompletion) {
+    this.#scheduleCompletion = scheduleCompletion;
   }
 
   open(path: string, create: boolean): DiskFile {
     if (create && !this.exists(path))
-      this.#files.set(path, { number: ++this.#made, bytes: new Uint8Array(0) });
-    return new SimulatedFile(path, this.#find(path), this.#soon);
+      this.#files.set(path, { number: ++this.#inodeCount, bytes: new Uint8Array(0) });
+    return new SimFile(path, this.#find(path), this.#scheduleCompletion);
   }
 
   list(): readonly string[] {
@@ -216,80 +216,80 @@ export class SimulatedDisk implements Disk {
   }
 
   rename(from: string, to: string): void {
-    const content = this.#find(from);
+    const inode = this.#find(from);
     this.#files.delete(from);
-    this.#files.set(to, content);
+    this.#files.set(to, inode);
   }
 
   syncDirectory(): void {}
 
-  syncDirectoryAsync(done: Done): void {
-    this.#soon(() => done(null));
+  syncDirectoryAsync(done: CompletionCallback): void {
+    this.#scheduleCompletion(() => done(null));
   }
 
   fileId(path: string, birth: boolean): string | null {
-    const content = this.#files.get(path);
-    return content === undefined ? null : `${content.number}${birth ? ":1" : ""}`;
+    const inode = this.#files.get(path);
+    return inode === undefined ? null : `${inode.number}${birth ? ":1" : ""}`;
   }
 
   modifiedMs(): null {
     return null;
   }
 
-  #find(path: string): Content {
-    const content = this.#files.get(path);
-    if (content === undefined) throw new DiskFailure("ENOENT", path, "no such file");
-    return content;
+  #find(path: string): Inode {
+    const inode = this.#files.get(path);
+    if (inode === undefined) throw new DiskFailure("ENOENT", path, "no such file");
+    return inode;
   }
 }
 
-class SimulatedFile implements DiskFile {
+class SimFile implements DiskFile {
   readonly path: string;
-  readonly #content: Content;
-  readonly #soon: Soon;
+  readonly #inode: Inode;
+  readonly #soon: ScheduleCompletion;
   #isClosed = false;
 
-  constructor(path: string, content: Content, soon: Soon) {
+  constructor(path: string, inode: Inode, scheduleCompletion: ScheduleCompletion) {
     this.path = path;
-    this.#content = content;
-    this.#soon = soon;
+    this.#inode = inode;
+    this.#soon = scheduleCompletion;
   }
 
   size(): number {
-    return this.#opened().bytes.length;
+    return this.#requireOpen().bytes.length;
   }
 
   readSync(position: number, length: number, into?: Uint8Array): Uint8Array {
-    const found = this.#opened().bytes.subarray(position, position + length);
+    const found = this.#requireOpen().bytes.subarray(position, position + length);
     if (into === undefined) return found.slice();
     into.set(found);
     return into.subarray(0, found.length);
   }
 
   writeSync(position: number, bytes: Uint8Array): void {
-    put(this.#opened(), position, bytes);
+    writeAt(this.#requireOpen(), position, bytes);
   }
 
-  fsyncAsync(done: Done): void {
-    this.#change(() => {}, done);
+  fsyncAsync(done: CompletionCallback): void {
+    this.#applyAsync(() => {}, done);
   }
 
-  writeDurablyAsync(position: number, bytes: Uint8Array, done: Done): void {
-    this.#change((content) => put(content, position, bytes), done);
+  writeDurablyAsync(position: number, bytes: Uint8Array, done: CompletionCallback): void {
+    this.#applyAsync((inode) => writeAt(inode, position, bytes), done);
   }
 
   allocate(size: number): boolean {
-    put(this.#opened(), this.size(), new Uint8Array(Math.max(0, size - this.size())));
+    writeAt(this.#requireOpen(), this.size(), new Uint8Array(Math.max(0, size - this.size())));
     return true;
   }
 
   fsyncSync(): void {
-    this.#opened();
+    this.#requireOpen();
   }
 
   truncateAsync(size: number): void {
-    this.#change(
-      (content) => (content.bytes = content.bytes.slice(0, size)),
+    this.#applyAsync(
+      (inode) => (inode.bytes = inode.bytes.slice(0, size)),
       () => {},
     );
   }
@@ -299,27 +299,27 @@ class SimulatedFile implements DiskFile {
   }
 
   /** What is under way when a file is closed still happens, and nobody is told. */
-  #change(change: (content: Content) => unknown, done: Done): void {
-    const content = this.#opened();
+  #applyAsync(change: (inode: Inode) => unknown, done: CompletionCallback): void {
+    const content = this.#requireOpen();
     this.#soon(() => {
       change(content);
       if (!this.#isClosed) done(null);
     });
   }
 
-  #opened(): Content {
+  #requireOpen(): Inode {
     if (this.#isClosed) throw new DiskFailure("EBADF", this.path, "it is closed");
-    return this.#content;
+    return this.#inode;
   }
 }
 
-function put(content: Content, position: number, bytes: Uint8Array): void {
+function writeAt(inode: Inode, position: number, bytes: Uint8Array): void {
   if (bytes.length === 0) return;
-  const end = position + bytes.length;
-  if (end > content.bytes.length) {
-    const longer = new Uint8Array(end);
-    longer.set(content.bytes);
-    content.bytes = longer;
+  const exit = position + bytes.length;
+  if (exit > inode.bytes.length) {
+    const grown = new Uint8Array(exit);
+    grown.set(inode.bytes);
+    inode.bytes = grown;
   }
-  content.bytes.set(bytes, position);
+  inode.bytes.set(bytes, position);
 }

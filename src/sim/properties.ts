@@ -8,110 +8,117 @@ import type { Replica } from "../node/replica/replica.ts";
 import type { Core } from "../raft/core.ts";
 
 /** An entry, and with it all that is before it. */
-interface Place {
+interface LogPosition {
   readonly index: LogIndex;
   readonly checksum: number;
 }
 
 /** What of a process was there after its last event. */
-interface Sight {
+interface NodeState {
   /** The term in which it leads; 0: it does not. */
-  readonly leads: Term;
-  readonly last: Place;
+  readonly leaderTerm: Term;
+  readonly last: LogPosition;
   readonly commitIndex: LogIndex;
 }
 
-const NOTHING: Place = { index: 0, checksum: 0 };
+const EMPTY_LOG: LogPosition = { index: 0, checksum: 0 };
 
-export class Properties {
+export class SafetyChecker {
   /** Who leads in each term. */
   readonly leaders = new Map<Term, NodeId>();
-  readonly #onBroken: (sentence: string) => void;
-  readonly #seen = new WeakMap<Core, Sight>();
+  readonly #onViolation: (message: string) => void;
+  readonly #lastStates = new WeakMap<Core, NodeState>();
   /** How logs have ended, by the index and term of their last entry. */
-  readonly #ends = new Map<string, number>();
+  readonly #lastEntryChecksums = new Map<string, number>();
   /** Chains of the committed entries with which a record ends. */
-  readonly #committed = new Map<LogIndex, number>();
+  readonly #committedChecksums = new Map<LogIndex, number>();
   /** The last entry that was committed by the end of a term; terms rise. */
-  readonly #tips: (Place & { readonly term: Term })[] = [];
+  readonly #lastCommitByTerm: (LogPosition & { readonly term: Term })[] = [];
 
-  /** `parent`: the log on which that cluster was founded: all of it is committed from the start. */
-  constructor(onBroken: (sentence: string) => void, parent: BootstrapRecord["predecessor"] = null) {
-    this.#onBroken = onBroken;
-    if (parent === null) return;
-    this.#committed.set(parent.index, parent.checksum);
-    this.#tips.push(parent);
+  /** `predecessor`: the log on which that cluster was founded: all of it is committed from the start. */
+  constructor(
+    onViolation: (message: string) => void,
+    predecessor: BootstrapRecord["predecessor"] = null,
+  ) {
+    this.#onViolation = onViolation;
+    if (predecessor === null) return;
+    this.#committedChecksums.set(predecessor.index, predecessor.checksum);
+    this.#lastCommitByTerm.push(predecessor);
   }
 
   /** After each event of a node. */
-  look(id: NodeId, { core, log }: Replica): void {
+  check(id: NodeId, { core, log }: Replica): void {
     const { term, commitIndex } = core;
     const last = { index: log.lastIndex, checksum: log.lastChecksum };
-    const leads = core.role === "leader" ? term : 0;
-    const before = this.#seen.get(core) ?? { leads: 0, last: NOTHING, commitIndex: 0 };
-    const isSame = before.leads === leads && before.commitIndex === commitIndex;
-    if (isSame && before.last.index === last.index && before.last.checksum === last.checksum)
+    const leaderTerm = core.role === "leader" ? term : 0;
+    const previous = this.#lastStates.get(core) ?? {
+      leaderTerm: 0,
+      last: EMPTY_LOG,
+      commitIndex: 0,
+    };
+    const isSame = previous.leaderTerm === leaderTerm && previous.commitIndex === commitIndex;
+    if (isSame && previous.last.index === last.index && previous.last.checksum === last.checksum)
       return;
-    this.#seen.set(core, { leads, last, commitIndex });
-    if (leads > 0 && leads !== before.leads) this.#elected(id, term, log);
-    else if (leads > 0 && !holds(log, before.last))
-      this.#onBroken(
-        `Leader Append-Only: leader ${id} overwrote or deleted its entry at index ${before.last.index}`,
+    this.#lastStates.set(core, { leaderTerm, last, commitIndex });
+    if (leaderTerm > 0 && leaderTerm !== previous.leaderTerm) this.#checkNewLeader(id, term, log);
+    else if (leaderTerm > 0 && !containsEntry(log, previous.last))
+      this.#onViolation(
+        `Leader Append-Only: leader ${id} overwrote or deleted its entry at index ${previous.last.index}`,
       );
     // A term that damage hides is a guess.
-    if (core.areTermsKnown) this.#compareEnd(core.termAt(last.index), last);
-    if (commitIndex > before.commitIndex) this.#commit(id, term, commitIndex, log);
+    if (core.areTermsKnown) this.#checkLogMatching(core.termAt(last.index), last);
+    if (commitIndex > previous.commitIndex) this.#checkCommit(id, term, commitIndex, log);
   }
 
-  #elected(id: NodeId, term: Term, log: Replica["log"]): void {
+  #checkNewLeader(id: NodeId, term: Term, log: Replica["log"]): void {
     const other = this.leaders.get(term);
     this.leaders.set(term, id);
     if (other !== undefined)
-      this.#onBroken(
+      this.#onViolation(
         `Election Safety: nodes ${other} and ${id} were both elected leader in term ${term}`,
       );
-    const tip = this.#tips.findLast((each) => each.term < term) ?? NOTHING;
-    if (!holds(log, tip))
-      this.#onBroken(
-        `Leader Completeness: leader ${id} lacks the committed entry at index ${tip.index}`,
+    const lastCommit = this.#lastCommitByTerm.findLast((commit) => commit.term < term) ?? EMPTY_LOG;
+    if (!containsEntry(log, lastCommit))
+      this.#onViolation(
+        `Leader Completeness: leader ${id} lacks the committed entry at index ${lastCommit.index}`,
       );
   }
 
-  #compareEnd(term: Term | undefined, { index, checksum: chain }: Place): void {
+  #checkLogMatching(term: Term | undefined, { index, checksum }: LogPosition): void {
     const end = `index ${index} and term ${term}`;
-    const known = this.#ends.get(end);
-    if (known === undefined) this.#ends.set(end, chain);
-    else if (known !== chain)
-      this.#onBroken(
+    const known = this.#lastEntryChecksums.get(end);
+    if (known === undefined) this.#lastEntryChecksums.set(end, checksum);
+    else if (known !== checksum)
+      this.#onViolation(
         `Log Matching: two logs contain an entry with ${end}, but are not identical up to that entry`,
       );
   }
 
-  #commit(id: NodeId, term: Term, commitIndex: LogIndex, log: Replica["log"]): void {
-    const tip = this.#tips.at(-1) ?? { ...NOTHING, term: 0 };
-    const index = Math.min(commitIndex, tip.index);
-    const chain = this.#committed.get(index);
-    if (chain !== undefined && !holds(log, { index, checksum: chain }))
-      this.#onBroken(
+  #checkCommit(id: NodeId, term: Term, commitIndex: LogIndex, log: Replica["log"]): void {
+    const lastCommit = this.#lastCommitByTerm.at(-1) ?? { ...EMPTY_LOG, term: 0 };
+    const index = Math.min(commitIndex, lastCommit.index);
+    const checksum = this.#committedChecksums.get(index);
+    if (checksum !== undefined && !containsEntry(log, { index, checksum }))
+      this.#onViolation(
         `State Machine Safety: node ${id} committed a different entry at index ${index} than was committed before`,
       );
-    let last: Place = tip;
-    const from = Math.max(tip.index, log.baseIndex) + 1;
+    let last: LogPosition = lastCommit;
+    const from = Math.max(lastCommit.index, log.baseIndex) + 1;
     for (let next = from; next <= commitIndex; next = last.index + 1) {
       const record = log.checksumAt(next);
       if (record === undefined) break;
       last = { index: record.lastIndex, checksum: record.checksum };
-      this.#committed.set(last.index, last.checksum);
+      this.#committedChecksums.set(last.index, last.checksum);
     }
-    if (last === tip) return;
-    if (tip.term >= term) this.#tips.pop();
-    this.#tips.push({ ...last, term: Math.max(term, tip.term) });
+    if (last === lastCommit) return;
+    if (lastCommit.term >= term) this.#lastCommitByTerm.pop();
+    this.#lastCommitByTerm.push({ ...last, term: Math.max(term, lastCommit.term) });
   }
 }
 
 /** True also while the entry would have to be looked for on the disk. */
-function holds(log: Replica["log"], { index, checksum: chain }: Place): boolean {
+function containsEntry(log: Replica["log"], { index, checksum }: LogPosition): boolean {
   if (index > log.lastIndex) return false;
-  const here = index === 0 ? undefined : log.checksumAt(index);
-  return here === undefined || here.checksum === chain;
+  const local = index === 0 ? undefined : log.checksumAt(index);
+  return local === undefined || local.checksum === checksum;
 }

@@ -5,7 +5,7 @@ import { type Random, seededRandom } from "../base/random.ts";
 import type { Entropy } from "../os/entropy.ts";
 
 /** The stream of a concern: the same (seed, name) gives the same numbers for ever. */
-export function stream(seed: number, name: string): Random {
+export function createRandomStream(seed: number, name: string): Random {
   let hash = 0x811c9dc5 ^ seed;
   for (let at = 0; at < name.length; at++) {
     hash = Math.imul(hash ^ name.charCodeAt(at), 0x01000193);
@@ -33,8 +33,8 @@ export function pick<T>(random: Random, list: readonly T[]): T {
 
 /** The same items in an order of chance. */
 export function shuffled<T>(random: Random, list: readonly T[]): readonly T[] {
-  const places = list.map((item) => ({ item, at: random() }));
-  return places.toSorted((a, b) => a.at - b.at).map(({ item }) => item);
+  const keyed = list.map((item) => ({ item, at: random() }));
+  return keyed.toSorted((a, b) => a.at - b.at).map(({ item }) => item);
 }
 
 /** A hash of everything that happened, in order: equal for equal runs. */
@@ -51,7 +51,7 @@ export class Fingerprint {
   }
 
   /** The last eight bytes: of a sealed datagram they are a function of all the others. */
-  addEnd(bytes: Uint8Array): void {
+  addDatagram(bytes: Uint8Array): void {
     let value = bytes.length;
     for (let at = Math.max(0, bytes.length - 8); at < bytes.length; at++) {
       value = Math.imul(value, 31) + (bytes[at] ?? 0);
@@ -59,7 +59,7 @@ export class Fingerprint {
     this.add(value | 0);
   }
 
-  text(): string {
+  toHex(): string {
     const hex = (value: number): string => (value >>> 0).toString(16).padStart(8, "0");
     return hex(this.#a) + hex(this.#b);
   }

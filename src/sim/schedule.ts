@@ -6,27 +6,27 @@ import type { Clock } from "../os/clock.ts";
 
 interface ScheduledEvent {
   readonly atMs: MonotonicMs;
-  readonly order: number;
+  readonly sequence: number;
   /** Null once it was cancelled. */
   run: (() => void) | null;
 }
 
-export class Schedule {
+export class Scheduler {
   nowMs: MonotonicMs = 0;
   /** How many events were run. */
-  ran = 0;
+  eventCount = 0;
   readonly #heap: ScheduledEvent[] = [];
-  #order = 0;
+  #nextSequence = 0;
 
   /** Runs at `atMs`, or now if that has passed. */
   at(atMs: MonotonicMs, run: () => void): ScheduledEvent {
-    const event = { atMs: Math.max(atMs, this.nowMs), order: this.#order++, run };
+    const event = { atMs: Math.max(atMs, this.nowMs), sequence: this.#nextSequence++, run };
     this.#push(event);
     return event;
   }
 
   /** The moment of the next event; Infinity when there is none. */
-  nextMs(): MonotonicMs {
+  nextEventMs(): MonotonicMs {
     for (let top = this.#heap[0]; top !== undefined; top = this.#heap[0]) {
       if (top.run !== null) return top.atMs;
       this.#pop();
@@ -36,28 +36,28 @@ export class Schedule {
 
   /** Runs the next event; false when there is none. */
   step(): boolean {
-    if (this.nextMs() === Infinity) return false;
+    if (this.nextEventMs() === Infinity) return false;
     const { atMs, run } = this.#pop();
     this.nowMs = Math.max(this.nowMs, atMs);
-    this.ran += 1;
+    this.eventCount += 1;
     run?.();
     return true;
   }
 
   /** Lets time pass in which nothing happens. */
-  passTo(atMs: MonotonicMs): void {
-    this.nowMs = Math.max(this.nowMs, Math.min(atMs, this.nextMs()));
+  advanceTo(atMs: MonotonicMs): void {
+    this.nowMs = Math.max(this.nowMs, Math.min(atMs, this.nextEventMs()));
   }
 
   #push(event: ScheduledEvent): void {
     const heap = this.#heap;
     let at = heap.length;
     while (at > 0) {
-      const up = (at - 1) >> 1;
-      const parent = heap[up];
-      if (parent === undefined || !before(event, parent)) break;
+      const parentIndex = (at - 1) >> 1;
+      const parent = heap[parentIndex];
+      if (parent === undefined || !isEarlier(event, parent)) break;
       heap[at] = parent;
-      at = up;
+      at = parentIndex;
     }
     heap[at] = event;
   }
@@ -70,25 +70,25 @@ export class Schedule {
     if (heap.length === 0) return top;
     let at = 0;
     for (;;) {
-      let down = 2 * at + 1;
-      let child = heap[down];
+      let childIndex = 2 * at + 1;
+      let child = heap[childIndex];
       if (child === undefined) break;
-      const right = heap[down + 1];
-      if (right !== undefined && before(right, child)) {
+      const right = heap[childIndex + 1];
+      if (right !== undefined && isEarlier(right, child)) {
         child = right;
-        down += 1;
+        childIndex += 1;
       }
-      if (!before(child, last)) break;
+      if (!isEarlier(child, last)) break;
       heap[at] = child;
-      at = down;
+      at = childIndex;
     }
     heap[at] = last;
     return top;
   }
 }
 
-function before(a: ScheduledEvent, b: ScheduledEvent): boolean {
-  return a.atMs < b.atMs || (a.atMs === b.atMs && a.order < b.order);
+function isEarlier(a: ScheduledEvent, b: ScheduledEvent): boolean {
+  return a.atMs < b.atMs || (a.atMs === b.atMs && a.sequence < b.sequence);
 }
 
 // ---------------------------------------------------------------------------------------------
@@ -96,111 +96,116 @@ function before(a: ScheduledEvent, b: ScheduledEvent): boolean {
 // that wait while it is paused.
 
 /** How long a turn of the loop takes: whatever arrives within it shares the next one. */
-const TURN_MS = 0.05;
+const LOOP_ITERATION_MS = 0.05;
 /** The shortest timer: a deadline that is nearer than numbers can tell must still be reached. */
-const TIMER_MS_MIN = 0.01;
+const MIN_TIMER_MS = 0.01;
 
 /** What a paused process is to do when it goes on. */
-interface Waiting {
+interface DeferredEvent {
   readonly run: () => void;
   /** It came from outside: no timer of its own, no disk. */
-  readonly arrived: boolean;
+  readonly isExternal: boolean;
 }
 
-export class Life {
+export class SimProcess {
   readonly clock: Clock;
   /** False: nothing that it does has an effect any more. */
   alive = true;
   /** The way into what runs in it. */
-  enter: CallbackRunner = (run) => run();
-  readonly #schedule: Schedule;
+  callbackRunner: CallbackRunner = (run) => run();
+  readonly #scheduler: Scheduler;
   /** Run after every event of this life. */
-  readonly #after: () => void;
-  #paused: Waiting[] | null = null;
+  readonly #afterEvent: () => void;
+  #deferred: DeferredEvent[] | null = null;
   #rate: number;
-  #anchorMs: MonotonicMs;
-  #ownMs = 0;
-  #wallAheadMs: number;
+  #rateChangedAtMs: MonotonicMs;
+  #clockAtRateChangeMs = 0;
+  #wallClockOffsetMs: number;
 
-  /** `rate`: its milliseconds in one of the world's. `wallAheadMs`: its wall clock at the start of
+  /** `rate`: its milliseconds in one of the world's. `wallClockOffsetMs`: its wall clock at the start of
    *  time. */
-  constructor(schedule: Schedule, rate: number, wallAheadMs: WallMs, after: () => void) {
-    this.#schedule = schedule;
+  constructor(
+    scheduler: Scheduler,
+    rate: number,
+    wallClockOffsetMs: WallMs,
+    afterEvent: () => void,
+  ) {
+    this.#scheduler = scheduler;
     this.#rate = rate;
-    this.#anchorMs = schedule.nowMs;
-    this.#wallAheadMs = wallAheadMs;
-    this.#after = after;
+    this.#rateChangedAtMs = scheduler.nowMs;
+    this.#wallClockOffsetMs = wallClockOffsetMs;
+    this.#afterEvent = afterEvent;
     this.clock = {
       monotonicMs: () => this.#monotonicMs(),
-      wallMs: () => Math.floor(this.#wallAheadMs + schedule.nowMs),
+      wallMs: () => Math.floor(this.#wallClockOffsetMs + scheduler.nowMs),
       after: (delayMs, run) => {
-        const task = this.at(schedule.nowMs + Math.max(TIMER_MS_MIN, delayMs) / this.#rate, run);
+        const task = this.at(scheduler.nowMs + Math.max(MIN_TIMER_MS, delayMs) / this.#rate, run);
         return () => {
           task.run = null;
         };
       },
-      defer: (run) => void this.at(schedule.nowMs + TURN_MS, run),
+      defer: (run) => void this.at(scheduler.nowMs + LOOP_ITERATION_MS, run),
     };
   }
 
   get paused(): boolean {
-    return this.#paused !== null;
+    return this.#deferred !== null;
   }
 
   /** Runs in this process at the world's moment `atMs`: never after its end, and not before the end
    *  of a pause. `run` null cancels it, during a pause too. */
   at(atMs: MonotonicMs, run: () => void): { run: (() => void) | null } {
     const task: { run: (() => void) | null } = { run };
-    this.#schedule.at(atMs, () => {
-      if (task.run !== null) this.#enter(() => task.run?.(), false);
+    this.#scheduler.at(atMs, () => {
+      if (task.run !== null) this.#dispatch(() => task.run?.(), false);
     });
     return task;
   }
 
   /** Runs what arrived from outside: now, or when the pause ends. */
-  run(run: () => void): void {
-    this.#enter(run, true);
+  deliver(run: () => void): void {
+    this.#dispatch(run, true);
   }
 
   /** SIGSTOP. */
   pause(): void {
-    this.#paused ??= [];
+    this.#deferred ??= [];
   }
 
   /** SIGCONT: everything that came meanwhile is there at once, each an event of its own, as it
    *  came. A loop may as well look at its sockets before its timers: then a process takes in what
-   *  arrived while it does not know yet how long it stood still. */
-  resume(order: "as it came" | "sockets first" = "as it came"): void {
-    const waiting = this.#paused ?? [];
-    this.#paused = null;
-    const late = order === "as it came" ? [] : waiting.filter(({ arrived }) => !arrived);
-    const first = late.length === 0 ? waiting : waiting.filter(({ arrived }) => arrived);
-    for (const { run, arrived } of [...first, ...late])
-      this.#schedule.at(this.#schedule.nowMs, () => this.#enter(run, arrived));
+   *  isExternal while it does not know yet how long it stood still. */
+  resume(order: "arrival order" | "sockets first" = "arrival order"): void {
+    const deferred = this.#deferred ?? [];
+    this.#deferred = null;
+    const late = order === "arrival order" ? [] : deferred.filter(({ isExternal }) => !isExternal);
+    const first = late.length === 0 ? deferred : deferred.filter(({ isExternal }) => isExternal);
+    for (const { run, isExternal } of [...first, ...late])
+      this.#scheduler.at(this.#scheduler.nowMs, () => this.#dispatch(run, isExternal));
   }
 
   /** From now on its clock runs at another rate. */
-  setRate(rate: number): void {
-    this.#ownMs = this.#monotonicMs();
-    this.#anchorMs = this.#schedule.nowMs;
+  setClockRate(rate: number): void {
+    this.#clockAtRateChangeMs = this.#monotonicMs();
+    this.#rateChangedAtMs = this.#scheduler.nowMs;
     this.#rate = rate;
   }
 
-  jumpWall(byMs: number): void {
-    this.#wallAheadMs += byMs;
+  jumpWallClock(byMs: number): void {
+    this.#wallClockOffsetMs += byMs;
   }
 
-  #enter(run: () => void, arrived: boolean): void {
+  #dispatch(run: () => void, isExternal: boolean): void {
     if (!this.alive) return;
-    if (this.#paused !== null) {
-      this.#paused.push({ run, arrived });
+    if (this.#deferred !== null) {
+      this.#deferred.push({ run, isExternal });
       return;
     }
-    this.enter(run);
-    this.#after();
+    this.callbackRunner(run);
+    this.#afterEvent();
   }
 
   #monotonicMs(): MonotonicMs {
-    return this.#ownMs + (this.#schedule.nowMs - this.#anchorMs) * this.#rate;
+    return this.#clockAtRateChangeMs + (this.#scheduler.nowMs - this.#rateChangedAtMs) * this.#rate;
   }
 }

@@ -10,14 +10,14 @@ import { simulate } from "../support/simulator/simulation.ts";
 /** Long enough for elections and most faults, in election timeouts. */
 const SHORT_ELECTIONS = 6;
 /** What differs between runtimes differs with one client, too. */
-const QUIET = { clients: 1, outstanding: 2, strikes: 4 };
+const QUIET = { clients: 1, concurrency: 2, intensity: 4 };
 const NODES = [3, 3, 5];
 
 const [from = 1, to = 1] = process.argv.slice(2).map(Number);
 const names = NEMESES.map(({ name }) => name);
 for (let seed = from; seed <= to; seed++) {
   const plan = swarmPlan(seed, NODES[seed % NODES.length] ?? 3, names);
-  const faultsMs = plan.timings.electionMaxMs * SHORT_ELECTIONS;
-  const { fingerprint, events } = await simulate({ ...plan, ...QUIET, faultsMs });
+  const faultPhaseMs = plan.timings.electionMaxMs * SHORT_ELECTIONS;
+  const { fingerprint, events } = await simulate({ ...plan, ...QUIET, faultPhaseMs });
   console.log(`${seed} ${fingerprint} ${events}`);
 }

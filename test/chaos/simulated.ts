@@ -1,32 +1,32 @@
 /** Measures on simulated clusters under swarm settings, every invariant looking on: how many hours
  *  of them break nothing; and that a random quorum goes on that is healed after faults, while the
  *  rest stays dead or cut one way: it elects, takes entries, and its logs become equal. */
-import { runSeed, type SeedWish, Tally } from "../support/simulator/swarm.ts";
+import { runSeed, type SeedOptions, SwarmStats } from "../support/simulator/swarm.ts";
 import { type Budget, grouped, type Measure } from "./measure.ts";
 
 /** Faults strike for so many election timeouts of each seed: many short worlds differ more than a
  *  few long ones. */
-const HOURS: SeedWish = { elections: 40 };
+const HOURS: SeedOptions = { elections: 40 };
 /** And so many times as often as usual: a cluster that nothing has hurt is not counted. */
-const HEALING: SeedWish = { elections: 12, strikes: 6 };
+const HEALING: SeedOptions = { elections: 12, intensity: 6 };
 
 /** Runs seeds until `done` is what is asked, or the time is over. What they went through, in
  *  words. */
 async function runSeeds(
   { target, seconds, seed: first, progress }: Budget,
-  wish: SeedWish,
-  done: (tally: Tally) => number,
+  wish: SeedOptions,
+  done: (tally: SwarmStats) => number,
 ) {
   const endsMs = performance.now() + seconds * 1_000;
-  const tally = new Tally();
+  const tally = new SwarmStats();
   for (let seed = first; done(tally) < target && performance.now() < endsMs; seed++) {
     tally.add(await runSeed(seed, wish));
     progress(() => `${tally.seeds} seeds, ${tally.failures.length} violations`);
   }
   const sums = tally.summary();
   const faults =
-    `The simulator injected ${grouped(sums.strikes)} faults into whole nodes, disks and links, ` +
-    `and ${grouped(sums.faults)} into single datagrams, syncs and calls.`;
+    `The simulator injected ${grouped(sums.majorFaults)} faults into whole nodes, disks and links, ` +
+    `and ${grouped(sums.minorFaults)} into single datagrams, syncs and calls.`;
   return { ...sums, done: done(tally), told: faults };
 }
 
@@ -41,7 +41,7 @@ export const simulated: Measure = {
   minutes: 8,
   async run(budget) {
     const startedMs = performance.now();
-    const sums = await runSeeds(budget, HOURS, ({ worldHours }) => worldHours);
+    const sums = await runSeeds(budget, HOURS, ({ simulatedHours }) => simulatedHours);
     const { done, seeds, events, operations, violations: bad, failures, told } = sums;
     const perSecond = events / ((performance.now() - startedMs) / 1_000);
     const hours = [3, 5, 7].map(

@@ -5,9 +5,9 @@
 
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
-import { CALM } from "../../src/sim/network.ts";
+import { HEALTHY_LINK } from "../../src/sim/network.ts";
 import { LOG_LIMITS } from "../../src/storage/types.ts";
-import { Stage } from "../support/simulator/scenario-fixture.ts";
+import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
 const ENTRY = "x".repeat(100);
 
@@ -26,11 +26,11 @@ interface Costs {
  *  disk syncs in 0.5 ms, every time. */
 async function costsOf(nodes: number, clients: number, outstanding: number): Promise<Costs> {
   const entries = clients * outstanding * 40 + 200;
-  const stage = await Stage.founded({
+  const stage = await ScenarioFixture.bootstrapped({
     nodes,
-    datagramBytes: 60_000,
-    quality: { ...CALM, delayMinMs: 0.1, delayMaxMs: 0.1 },
-    disk: { syncMinMs: 0.5, syncMaxMs: 0.5, slow: 0, slowMs: 0 },
+    maxDatagramBytes: 60_000,
+    linkQuality: { ...HEALTHY_LINK, minDelayMs: 0.1, maxDelayMs: 0.1 },
+    disk: { minSyncMs: 0.5, maxSyncMs: 0.5, slowProbability: 0, maxSlowSyncMs: 0 },
     limits: {
       minSegmentBytes: 16 << 20,
       maxSegmentBytes: 32 << 20,
@@ -40,14 +40,14 @@ async function costsOf(nodes: number, clients: number, outstanding: number): Pro
     },
   });
   const senders: RaftClient[] = [];
-  while (senders.length < clients) senders.push(await stage.client());
+  while (senders.length < clients) senders.push(await stage.connectClient());
   for (const client of senders) await stage.send(client, ENTRY);
   const leader = stage.leader();
   if (leader === null) throw new Error("nobody leads");
-  const { log } = stage.member(leader.id);
+  const { log } = stage.replica(leader.id);
   const firstIndex = log.lastIndex + 1;
   // The next segment is filled first: without haste, and not for these entries.
-  await stage.pass(20);
+  await stage.runFor(20);
   const counted = countFromNow(stage);
   let begun = 0;
   const work = async (client: RaftClient): Promise<void> => {
@@ -56,7 +56,7 @@ async function costsOf(nodes: number, clients: number, outstanding: number): Pro
   const loops = senders.flatMap((client) =>
     Array.from({ length: outstanding }, () => work(client)),
   );
-  await stage.settled("all entries", Promise.all(loops));
+  await stage.waitFor("all entries", Promise.all(loops));
   let logBytes = 0;
   for (let index = firstIndex; index <= log.lastIndex;) {
     const read = log.read(index, 1);
@@ -72,7 +72,11 @@ async function costsOf(nodes: number, clients: number, outstanding: number): Pro
   };
 }
 
-function countFromNow(stage: Stage): { datagrams: number; wireBytes: number; syncs: number } {
+function countFromNow(stage: ScenarioFixture): {
+  datagrams: number;
+  wireBytes: number;
+  syncs: number;
+} {
   const counted = { datagrams: 0, wireBytes: 0, syncs: 0 };
   const hosts = new Set([...stage.cluster.machines.values()].map(({ host }) => host));
   stage.cluster.network.recorder = (from, to, datagram) => {
@@ -103,22 +107,24 @@ describe("what an entry costs does not rise", () => {
 });
 
 it("what is sent to a follower that pauses fits into a stock kernel's receive buffer", async () => {
-  const stage = await Stage.founded({ receiveBufferBytes: 212_992 });
-  const client = await stage.client();
+  const stage = await ScenarioFixture.bootstrapped({ receiveBufferBytes: 212_992 });
+  const client = await stage.connectClient();
   await stage.send(client, ENTRY);
   const follower = stage.machine(stage.leader()?.id === 1 ? 2 : 1);
   const sent = Promise.all(Array.from({ length: 8 }, () => client.send("x".repeat(100_000))));
-  follower.life?.pause();
-  await stage.settled("all entries", sent);
-  follower.life?.resume();
-  expect(stage.cluster.faults.get("queue full") ?? 0).toBe(0);
+  follower.process?.pause();
+  await stage.waitFor("all entries", sent);
+  follower.process?.resume();
+  expect(stage.cluster.minorFaults.get("queue full") ?? 0).toBe(0);
 });
 
 it("a reader acknowledges what arrives together in one datagram", async () => {
-  const stage = await Stage.founded({ quality: { ...CALM, delayMinMs: 0.1, delayMaxMs: 0.1 } });
-  const client = await stage.client();
+  const stage = await ScenarioFixture.bootstrapped({
+    linkQuality: { ...HEALTHY_LINK, minDelayMs: 0.1, maxDelayMs: 0.1 },
+  });
+  const client = await stage.connectClient();
   await stage.send(client, "x".repeat(100_000));
-  const reader = await stage.client("10.0.9.9");
+  const reader = await stage.connectClient("10.0.9.9");
   let [said, heard] = [0, 0];
   stage.cluster.network.recorder = (from, to) => {
     if (from.host === "10.0.9.9") said += 1;
@@ -129,7 +135,7 @@ it("a reader acknowledges what arrives together in one datagram", async () => {
     for await (const _ of reader.log()) entries += 1;
     return entries;
   };
-  expect(await stage.settled("it is read", read())).toBe(1);
+  expect(await stage.waitFor("it is read", read())).toBe(1);
   expect(heard).toBeGreaterThan(80);
   expect(said).toBeLessThan(heard / 2);
 });
@@ -143,22 +149,22 @@ it("64 outstanding keep 85% of their rate where 10% of all datagrams are lost, a
 /** Entries a second of simulated time, where each link between two nodes loses that part. */
 async function rateAt(loss: number): Promise<number> {
   const entries = 10_000;
-  const stage = await Stage.founded({
-    datagramBytes: 1_200,
-    disk: { syncMinMs: 0.3, syncMaxMs: 0.6, slow: 0, slowMs: 0 },
+  const stage = await ScenarioFixture.bootstrapped({
+    maxDatagramBytes: 1_200,
+    disk: { minSyncMs: 0.3, maxSyncMs: 0.6, slowProbability: 0, maxSlowSyncMs: 0 },
     limits: LOG_LIMITS,
   });
-  const client = await stage.client();
+  const client = await stage.connectClient();
   await stage.send(client, ENTRY);
   const hosts = [...stage.cluster.machines.values()].map(({ host }) => host);
   for (const from of hosts)
     for (const to of hosts)
-      stage.cluster.network.setQuality(from, to, { ...CALM, delayMinMs: 0.1, loss });
+      stage.cluster.network.setQuality(from, to, { ...HEALTHY_LINK, minDelayMs: 0.1, loss });
   const startedMs = stage.cluster.nowMs;
   let begun = 0;
   const work = async (): Promise<void> => {
     while (begun++ < entries) await client.send(ENTRY, { timeoutMs: 60_000 });
   };
-  await stage.settled("all entries", Promise.all(Array.from({ length: 64 }, work)));
+  await stage.waitFor("all entries", Promise.all(Array.from({ length: 64 }, work)));
   return (entries * 1_000) / (stage.cluster.nowMs - startedMs);
 }

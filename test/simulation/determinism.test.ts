@@ -5,23 +5,23 @@ import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { ln } from "../support/simulator/ln.ts";
 import { NEMESES } from "../support/simulator/nemesis/index.ts";
-import { type Plan, swarmPlan, timingsOf } from "../support/simulator/plan.ts";
+import { type RunPlan, swarmPlan, timingsOf } from "../support/simulator/plan.ts";
 import { type RunOutcome, simulate } from "../support/simulator/simulation.ts";
 
 const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 12);
 const NAMES = NEMESES.map(({ name }) => name);
 
-const SMALL = { clients: 1, outstanding: 1, thinkMs: 200 };
+const SMALL = { clients: 1, concurrency: 1, thinkTimeMs: 200 };
 
 /** Short, and with every nemesis in turn. */
-function planOf(seed: number): Plan {
+function planOf(seed: number): RunPlan {
   const timings = timingsOf(50);
   const nemeses = NAMES.filter((_, at) => at % 3 === seed % 3);
   const nodes = [3, 3, 5][seed % 3] ?? 3;
   return swarmPlan(seed, nodes, NAMES, {
     timings,
     nemeses,
-    faultsMs: timings.electionMaxMs * 5,
+    faultPhaseMs: timings.electionMaxMs * 5,
     ...SMALL,
   });
 }

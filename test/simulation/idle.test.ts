@@ -2,21 +2,21 @@
  *  what it costs on a real machine. */
 
 import { describe, expect, it, vi } from "vitest";
-import type { Machine } from "../support/simulator/host.ts";
+import type { FaultyMachine } from "../support/simulator/host.ts";
 import { MemberWatch } from "../../src/node/member-watch.ts";
-import { Stage } from "../support/simulator/scenario-fixture.ts";
+import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
 const PERIOD_MS = 20_000;
 
-async function idleCluster(): Promise<Stage> {
-  const stage = await Stage.founded();
+async function idleCluster(): Promise<ScenarioFixture> {
+  const stage = await ScenarioFixture.bootstrapped();
   await stage.cluster.run(stage.cluster.nowMs + 10_000, () => false);
   return stage;
 }
 
 /** Counts the timers of a node that expire from now on. */
-function countWakeups(machine: Machine): () => number {
-  const clock = machine.life?.clock;
+function countWakeups(machine: FaultyMachine): () => number {
+  const clock = machine.process?.clock;
   if (clock === undefined) throw new Error("the node is not running");
   const { after } = clock;
   let wakeups = 0;
@@ -54,7 +54,7 @@ describe("an idle cluster", () => {
       };
       const crashMs = cluster.nowMs;
       stage.follower().kill();
-      await stage.until("the leader reports it", () => isReported);
+      await stage.runUntil("the leader reports it", () => isReported);
       expect(cluster.nowMs - crashMs).toBeLessThan(cluster.plan.timings.electionMaxMs + 150);
     },
   );

@@ -7,12 +7,12 @@ import { checkHistory, checkHistoryText } from "../support/simulator/linearizabi
 import { independentVerdict } from "../chaos/check-history.ts";
 import { isLinearizable } from "../support/simulator/brute-force.ts";
 import {
-  type Made,
+  type GeneratedHistory,
   read,
-  rightHistories,
+  validHistories,
   send,
-  spoil,
-  spoils,
+  mutateHistory,
+  historyMutations,
 } from "../support/simulator/history-generator.ts";
 
 const log = ["a", "b", null, "c"] as const;
@@ -20,7 +20,7 @@ const a = send({ payloads: ["a"], index: 1, callNs: 0, returnNs: 10 });
 const b = send({ payloads: ["b"], index: 2, callNs: 20, returnNs: 30 });
 const c = send({ payloads: ["c"], index: 4, callNs: 40, returnNs: 50 });
 
-function textOf({ operations, finalLog }: Made): string {
+function textOf({ operations, finalLog }: GeneratedHistory): string {
   const finals = finalLog.map(
     (payload, at) => ({ kind: "final", node: 1, index: at + 1, payload }) as const,
   );
@@ -78,7 +78,7 @@ describe("the checker accepts", () => {
 
   it("everything that a right log can answer", () => {
     fc.assert(
-      fc.property(rightHistories(60), (made) => {
+      fc.property(validHistories(60), (made) => {
         expect(checkHistory(made.operations, made.finalLog)).toEqual([]);
       }),
       { numRuns: 300 },
@@ -90,13 +90,17 @@ describe("the three checkers agree", () => {
   it("on tiny histories, right and spoilt, with the definition of linearizability", () => {
     const verdicts = { right: 0, wrong: 0 };
     fc.assert(
-      fc.property(rightHistories(5), fc.array(spoils, { maxLength: 2 }), (right, changes) => {
-        const made = changes.reduce(spoil, right);
-        const violations = checkHistory(made.operations, made.finalLog);
-        const definition = isLinearizable(made.operations, made.finalLog);
-        verdicts[definition ? "right" : "wrong"]++;
-        expect(violations.length === 0, violations.join("\n")).toBe(definition);
-      }),
+      fc.property(
+        validHistories(5),
+        fc.array(historyMutations, { maxLength: 2 }),
+        (right, changes) => {
+          const made = changes.reduce(mutateHistory, right);
+          const violations = checkHistory(made.operations, made.finalLog);
+          const definition = isLinearizable(made.operations, made.finalLog);
+          verdicts[definition ? "right" : "wrong"]++;
+          expect(violations.length === 0, violations.join("\n")).toBe(definition);
+        },
+      ),
       { numRuns: 2_000 },
     );
     expect(Math.min(verdicts.right, verdicts.wrong)).toBeGreaterThan(250);
@@ -105,14 +109,18 @@ describe("the three checkers agree", () => {
   it("on longer ones, with the independent reader of the file", () => {
     let wrong = 0;
     fc.assert(
-      fc.property(rightHistories(40), fc.array(spoils, { maxLength: 1 }), (right, changes) => {
-        const made = changes.reduce(spoil, right);
-        const text = textOf(made);
-        const ours = checkHistoryText(text);
-        const theirs = independentVerdict(text);
-        if (ours.length > 0) wrong++;
-        expect(theirs === null, `${theirs} / ${ours.join("; ")}`).toBe(ours.length === 0);
-      }),
+      fc.property(
+        validHistories(40),
+        fc.array(historyMutations, { maxLength: 1 }),
+        (right, changes) => {
+          const made = changes.reduce(mutateHistory, right);
+          const text = textOf(made);
+          const ours = checkHistoryText(text);
+          const theirs = independentVerdict(text);
+          if (ours.length > 0) wrong++;
+          expect(theirs === null, `${theirs} / ${ours.join("; ")}`).toBe(ours.length === 0);
+        },
+      ),
       { numRuns: 800 },
     );
     expect(wrong).toBeGreaterThan(100);

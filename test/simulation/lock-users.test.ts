@@ -6,7 +6,7 @@ import { MIN_TTL_ELECTION_TIMEOUTS } from "../../src/node/replica/lease-manager.
 import { DEFAULT_TIMINGS } from "../../src/node/types.ts";
 import { NEMESES } from "../support/simulator/nemesis/index.ts";
 import { clockRate } from "../support/simulator/nemesis/processes.ts";
-import { type Plan, swarmPlan } from "../support/simulator/plan.ts";
+import { type RunPlan, swarmPlan } from "../support/simulator/plan.ts";
 import { simulate } from "../support/simulator/simulation.ts";
 
 const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 2);
@@ -15,7 +15,7 @@ const PERIODS = 6;
 const NAMES = NEMESES.filter((nemesis) => nemesis !== clockRate).map(({ name }) => name);
 
 /** The next seeds whose elections are short: the others take minutes. */
-function* quickPlans(): Generator<Plan> {
+function* quickPlans(): Generator<RunPlan> {
   for (let seed = 10; ; seed++) {
     const plan = swarmPlan(seed, 3, NAMES);
     if (plan.timings.heartbeatMs === DEFAULT_TIMINGS.heartbeatMs) yield plan;
@@ -30,10 +30,10 @@ it(
     for (const plan of quickPlans().take(SEEDS)) {
       const { electionMaxMs } = plan.timings;
       const faultsMs = PERIODS * MIN_TTL_ELECTION_TIMEOUTS * electionMaxMs;
-      const quiet = { clients: 1, outstanding: 1, thinkMs: 200, locks: true };
-      const outcome = await simulate({ ...plan, ...quiet, faultsMs });
+      const quiet = { clients: 1, concurrency: 1, thinkTimeMs: 200, locks: true };
+      const outcome = await simulate({ ...plan, ...quiet, faultPhaseMs: faultsMs });
       expect(outcome.violations, `seed ${plan.seed}`).toEqual([]);
-      begun += outcome.begun;
+      begun += outcome.tasksStarted;
     }
     expect(begun).toBeGreaterThan(SEEDS * PERIODS);
   },

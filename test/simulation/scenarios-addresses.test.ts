@@ -4,11 +4,11 @@
 import { describe, expect, it } from "vitest";
 import type { MonotonicMs } from "../../src/base/types.ts";
 import { MESSAGE_TYPE } from "../../src/transport/datagram.ts";
-import { Stage } from "../support/simulator/scenario-fixture.ts";
+import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
 /** Nodes and clients listen on all addresses of their machines. */
-function stageThatMoves(nodes = 3): Stage {
-  const stage = new Stage({ nodes });
+function stageThatMoves(nodes = 3): ScenarioFixture {
+  const stage = new ScenarioFixture({ nodes });
   const { network } = stage.cluster;
   const open = network.openUdpSocket.bind(network);
   network.openUdpSocket = async (...wish) => {
@@ -22,24 +22,24 @@ function stageThatMoves(nodes = 3): Stage {
 }
 
 /** Returns when. */
-function moveAll({ cluster }: Stage): MonotonicMs {
+function moveAll({ cluster }: ScenarioFixture): MonotonicMs {
   const hosts = [...cluster.machines.values(), ...cluster.clients].map(({ host }) => host);
-  for (const [at, host] of hosts.entries()) cluster.network.move(host, `192.168.7.${at + 1}`);
+  for (const [at, host] of hosts.entries()) cluster.network.changeHost(host, `192.168.7.${at + 1}`);
   return cluster.nowMs;
 }
 
 /** Everybody follows whoever leads. */
-function isWhole(stage: Stage): boolean {
-  const leaders = stage.members().map(({ core }) => core.leader);
+function isWhole(stage: ScenarioFixture): boolean {
+  const leaders = stage.replicas().map(({ core }) => core.leader);
   return leaders.length === 3 && leaders[0] !== null && new Set(leaders).size === 1;
 }
 
 it("machines that all get other addresses find each other within a second", async () => {
   const stage = stageThatMoves();
   const { cluster } = stage;
-  await stage.until("it is founded", () => isWhole(stage));
+  await stage.runUntil("it is founded", () => isWhole(stage));
   const movedMs = moveAll(stage);
-  await stage.until("nobody hears anybody", () => !isWhole(stage));
+  await stage.runUntil("nobody hears anybody", () => !isWhole(stage));
   await cluster.run(movedMs + 1_000, () => isWhole(stage));
   expect(isWhole(stage)).toBe(true);
 });
@@ -51,12 +51,12 @@ describe("a client that no multicast reaches, and that was told where nodes may 
     const stage = stageThatMoves(nodes);
     const { cluster } = stage;
     const { network } = cluster;
-    await stage.until("it is founded", () => stage.members().length === nodes);
+    await stage.runUntil("it is founded", () => stage.replicas().length === nodes);
     const peers = [...cluster.machines.values()].flatMap(({ host }) =>
-      [host, ELSEWHERE].map((one) => `${one}:${network.earsOf(host)[0]!.port}`),
+      [host, ELSEWHERE].map((one) => `${one}:${network.listeningAddresses(host)[0]!.port}`),
     );
     const own = cluster.addClient({ timeoutMs: 1_500, peers, multicastPort: 1 });
-    const client = await stage.settled("a client", own.connect());
+    const client = await stage.waitFor("a client", own.connect());
     await stage.send(client, "first");
     await cluster.run(cluster.nowMs + 15_000);
     const leader = stage.leader()!;
@@ -66,13 +66,13 @@ describe("a client that no multicast reaches, and that was told where nodes may 
 
   it("finds a node that has moved within a second, however short each call is", async () => {
     const { stage, cluster, network, own, client, leader } = await connected(1);
-    network.move(leader.host, ELSEWHERE);
+    network.changeHost(leader.host, ELSEWHERE);
     const movedMs = cluster.nowMs;
     for (let isAdded = false; !isAdded; expect(cluster.nowMs - movedMs).toBeLessThan(1_000)) {
       const caller = new AbortController();
       void own.sleep(300).then(() => caller.abort());
       const sent = client.send("short", { signal: caller.signal });
-      isAdded = (await stage.settled("a call", sent).catch(() => null)) !== null;
+      isAdded = (await stage.waitFor("a call", sent).catch(() => null)) !== null;
     }
   });
 
@@ -81,12 +81,12 @@ describe("a client that no multicast reaches, and that was told where nodes may 
     network.cut(own.host, leader.host);
     const sent = client.send("second", { timeoutMs: 10_000 });
     await cluster.run(cluster.nowMs + 2_000);
-    network.move(leader.host, ELSEWHERE);
+    network.changeHost(leader.host, ELSEWHERE);
     let foundMs = Infinity;
     network.recorder = (_from, _to, datagram) => {
       if (datagram[3] === MESSAGE_TYPE.response) foundMs = Math.min(foundMs, cluster.nowMs);
     };
-    await stage.settled("it is added", sent);
+    await stage.waitFor("it is added", sent);
     expect(cluster.nowMs - foundMs).toBeLessThan(20);
   });
 
@@ -95,7 +95,7 @@ describe("a client that no multicast reaches, and that was told where nodes may 
     const [near, ...far] = followers.map(({ host }) => host);
     for (const host of far) network.cut(own.host, host);
     await cluster.run(cluster.nowMs + 70_000);
-    network.mendAll();
+    network.healAll();
     await cluster.run(cluster.nowMs + 30_000);
     leader.kill();
     for (const host of far) network.cut(host, near!);
@@ -110,7 +110,7 @@ describe("a client that no multicast reaches, and that was told where nodes may 
     await expect(third).rejects.toThrow(
       /^the entry was not appended: no leader is reachable from this machine\n.* but nodes . and . are not/,
     );
-    expect((await stage.settled("why", client.diagnoseDelay(null, 5_000)))?.summary).toMatch(
+    expect((await stage.waitFor("why", client.diagnoseDelay(null, 5_000)))?.summary).toMatch(
       /^no leader is reachable from this machine\n.* Node . is reachable/,
     );
   });

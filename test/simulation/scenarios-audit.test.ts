@@ -3,13 +3,13 @@
 
 import { describe, expect, it } from "vitest";
 import type { NodeEvent } from "../../src/node/events.ts";
-import { Stage } from "../support/simulator/scenario-fixture.ts";
+import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
 async function start() {
-  const stage = await Stage.founded();
+  const stage = await ScenarioFixture.bootstrapped();
   // A cluster without a key accepts administrative requests only from the machine of a member.
   const { host } = stage.machine(1);
-  const client = await stage.client(host);
+  const client = await stage.connectClient(host);
   const events: NodeEvent[] = [];
   stage.onEvent = (event) => void events.push(event);
   const eventsOf = (...types: readonly NodeEvent["type"][]) =>
@@ -21,7 +21,7 @@ describe("the leader", () => {
   it("reports its own removal as done, with the address of the client", async () => {
     const { stage, host, client, eventsOf } = await start();
     const { id } = stage.leader()!;
-    await stage.settled("the removal", client.removeMember(id));
+    await stage.waitFor("the removal", client.removeMember(id));
     expect(eventsOf("admin")).toMatchObject([
       {
         action: { change: { type: "remove", id } },
@@ -33,16 +33,16 @@ describe("the leader", () => {
 
   it("reports a rejection once the client has stopped retrying", async () => {
     const { stage, client, eventsOf } = await start();
-    await expect(stage.settled("the failure", client.addMember(9))).rejects.toThrow("node 9");
+    await expect(stage.waitFor("the failure", client.addMember(9))).rejects.toThrow("node 9");
     expect(eventsOf("admin")).toEqual([]);
-    await stage.pass(30);
+    await stage.runFor(30);
     expect(eventsOf("admin")).toMatchObject([{ outcome: { type: "rejected" } }]);
   });
 
   it("reports a leadership transfer from the request to the election", async () => {
     const { stage, client, eventsOf } = await start();
     const { id } = stage.follower();
-    await stage.settled("the transfer", client.transferLeadership(id));
+    await stage.waitFor("the transfer", client.transferLeadership(id));
     expect(eventsOf("admin", "transfer", "leader changed").slice(0, 3)).toMatchObject([
       { type: "admin", action: { type: "transfer", to: id }, outcome: { type: "done" } },
       { type: "transfer", to: id, outcome: "ordered" },
@@ -52,10 +52,10 @@ describe("the leader", () => {
 
   it("reports each trim that the retention policy causes", async () => {
     const { stage, client, eventsOf } = await start();
-    await stage.settled("the policy", client.setRetention({ bytes: 30_000, ageMs: null }));
+    await stage.waitFor("the policy", client.setRetention({ bytes: 30_000, ageMs: null }));
     for (let count = 0; count < 40; count++) await stage.send(client, ".".repeat(2_000));
-    await stage.pass(30);
-    const { firstEntry } = stage.member(stage.leader()!.id).log;
+    await stage.runFor(30);
+    const { firstEntry } = stage.replica(stage.leader()!.id).log;
     expect(eventsOf("trimmed").at(-1)).toEqual({ type: "trimmed", firstIndex: firstEntry });
   });
 });
@@ -70,8 +70,8 @@ describe("a learner", () => {
     const [leader, follower] = [stage.leader()!, stage.follower()];
     const learner = cluster.addMachine(4);
     learner.start();
-    await stage.settled("the addition", client.addMember(4, { learner: true }));
-    await stage.pass(5);
+    await stage.waitFor("the addition", client.addMember(4, { learner: true }));
+    await stage.runFor(5);
     const reported: (readonly number[])[] = [];
     stage.onEvent = (event, machine) => {
       if (

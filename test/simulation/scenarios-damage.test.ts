@@ -3,38 +3,38 @@
 
 import { expect, it } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
-import { FAST_DISK, type Machine } from "../support/simulator/host.ts";
-import { provenRecords } from "../support/simulator/nemesis/disks.ts";
-import { numbered, Stage } from "../support/simulator/scenario-fixture.ts";
+import { FAST_DISK, type FaultyMachine } from "../support/simulator/host.ts";
+import { corruptibleRecords } from "../support/simulator/nemesis/disks.ts";
+import { numberedEntries, ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
-let stage: Stage;
+let stage: ScenarioFixture;
 
 /** Who leads the second term, one that acknowledges with it, and one that is away meanwhile; the
  *  log is the same on all three up to `common`. */
 interface Cast {
-  readonly leader: Machine;
-  readonly other: Machine;
-  readonly away: Machine;
+  readonly leader: FaultyMachine;
+  readonly other: FaultyMachine;
+  readonly away: FaultyMachine;
   readonly common: number;
 }
 
 async function secondTerm(): Promise<Cast> {
   // By this seed what was guessed is truncated before it is healed.
-  stage = await Stage.founded({ seed: 2 });
-  await stage.sendAll(numbered(1, 3));
+  stage = await ScenarioFixture.bootstrapped({ seed: 2 });
+  await stage.sendAll(numberedEntries(1, 3));
   await stage.replaceLeader();
-  await stage.pass(4);
+  await stage.runFor(4);
   const leader = stage.leader()!;
   // Whoever heals asks the lower id first: that one is away.
-  const [away, other] = stage.cluster.others(leader) as [Machine, Machine];
-  for (const machine of [other, away]) stage.heldDown.add(machine);
-  return { leader, other, away, common: stage.member(away.id).log.lastIndex };
+  const [away, other] = stage.cluster.others(leader) as [FaultyMachine, FaultyMachine];
+  for (const machine of [other, away]) stage.keptDown.add(machine);
+  return { leader, other, away, common: stage.replica(away.id).log.lastIndex };
 }
 
 /** Power is cut there, and all that is of the second term rots: its terms are a guess then. */
 function cutAndRot({ other, common }: Cast): void {
   other.cutPower(seededRandom(1), 0);
-  for (const place of provenRecords(other.disk, stage.cluster.plan.limits)) {
+  for (const place of corruptibleRecords(other.disk, stage.cluster.plan.limits)) {
     if (place.to >= common) other.disk.flipBit(place.file, (place.offset + place.bytes - 1) * 8);
   }
 }
@@ -48,39 +48,39 @@ it.each([1, 2, 3, 4, 5, 6, 7, 8])(
     const cast = await secondTerm();
     const { leader, other, away } = cast;
     const { cluster } = stage;
-    cluster.part([away], [leader, other]);
-    const entries = numbered(1, 12).map((entry) => entry.padEnd(900, "."));
+    cluster.partition([away], [leader, other]);
+    const entries = numberedEntries(1, 12).map((entry) => entry.padEnd(900, "."));
     await stage.sendAll(entries);
-    await stage.pass(0.6);
-    const held = stage.member(leader.id).log.lastIndex;
+    await stage.runFor(0.6);
+    const held = stage.replica(leader.id).log.lastIndex;
     cutAndRot(cast);
     // Alone, the leader steps down, and knows what is committed all the same. The third one
     // elects it again and is sent nothing by it.
-    await stage.until("it steps down", () => stage.member(leader.id).core.role !== "leader");
-    cluster.part([away], [leader, other], "mend");
-    await stage.until("it leads", () => stage.member(leader.id).core.role === "leader");
+    await stage.runUntil("it steps down", () => stage.replica(leader.id).core.role !== "leader");
+    cluster.partition([away], [leader, other], "heal");
+    await stage.runUntil("it leads", () => stage.replica(leader.id).core.role === "leader");
     cluster.network.cut(leader.host, away.host);
-    other.diskQuality = { ...FAST_DISK, syncMinMs: 3, syncMaxMs: 4 };
+    other.diskQuality = { ...FAST_DISK, minSyncMs: 3, maxSyncMs: 4 };
     other.start();
-    await stage.until("it knows what is committed", () => {
-      const core = other.process?.replica?.core;
+    await stage.runUntil("it knows what is committed", () => {
+      const core = other.node?.replica?.core;
       return core !== undefined && core.commitIndex >= held - 1;
     });
     // To the end of the turn.
-    await stage.pass(0.001);
-    expect(stage.member(other.id).core.durableIndex).toBeLessThan(held - 1);
+    await stage.runFor(0.001);
+    expect(stage.replica(other.id).core.durableIndex).toBeLessThan(held - 1);
     other.cutPower(seededRandom(seed), 0.5);
     leader.kill();
-    cluster.network.mendAll();
+    cluster.network.healAll();
     other.start();
-    await stage.pass(20);
-    expect(stage.member(other.id).core.status().votingDisabledReason).toMatch(
+    await stage.runFor(20);
+    expect(stage.replica(other.id).core.status().votingDisabledReason).toMatch(
       /must first learn that index \d+/,
     );
     expect(stage.leader()?.running ?? false).toBe(false);
     leader.start();
-    await stage.until("all have all", () =>
-      [leader, other, away].every(({ id }) => stage.member(id).core.commitIndex > held),
+    await stage.runUntil("all have all", () =>
+      [leader, other, away].every(({ id }) => stage.replica(id).core.commitIndex > held),
     );
     expect(stage.entries(other.id).slice(3)).toEqual(entries);
     expect(stage.entries(away.id).slice(3)).toEqual(entries);
@@ -89,28 +89,28 @@ it.each([1, 2, 3, 4, 5, 6, 7, 8])(
 );
 
 it("does not go on leading when an entry has rotted that nobody else ever had", async () => {
-  stage = await Stage.founded();
-  await stage.sendAll(numbered(1, 3));
+  stage = await ScenarioFixture.bootstrapped();
+  await stage.sendAll(numberedEntries(1, 3));
   const leader = stage.leader()!;
-  const [one, two] = stage.cluster.others(leader) as [Machine, Machine];
-  const client = await stage.client();
+  const [one, two] = stage.cluster.others(leader) as [FaultyMachine, FaultyMachine];
+  const client = await stage.connectClient();
   await stage.send(client, "entry 4");
-  const common = stage.member(leader.id).log.lastIndex;
+  const common = stage.replica(leader.id).log.lastIndex;
   for (const machine of [one, two]) machine.kill();
   client.send("never acknowledged").catch(() => {});
-  await stage.pass(25);
+  await stage.runFor(25);
   leader.kill();
   leader.start();
-  await stage.pass(2);
-  expect(stage.member(leader.id).log.lastIndex).toBe(common + 1);
-  for (const place of provenRecords(leader.disk, stage.cluster.plan.limits))
+  await stage.runFor(2);
+  expect(stage.replica(leader.id).log.lastIndex).toBe(common + 1);
+  for (const place of corruptibleRecords(leader.disk, stage.cluster.plan.limits))
     if (place.to > common) leader.disk.flipBit(place.file, (place.offset + place.bytes - 1) * 8);
   one.start();
-  await stage.until("it leads", () => stage.member(leader.id).core.role === "leader");
+  await stage.runUntil("it leads", () => stage.replica(leader.id).core.role === "leader");
   two.start();
-  await stage.until("somebody commits", () => stage.leader() !== null, 1_000);
+  await stage.runUntil("somebody commits", () => stage.leader() !== null, 1_000);
   await stage.sendAll(["entry 5"]);
-  await stage.pass(4);
-  expect(stage.entries(leader.id)).toEqual(numbered(1, 5));
-  expect(stage.member(leader.id).core.status().votingDisabledReason).toBeNull();
+  await stage.runFor(4);
+  expect(stage.entries(leader.id)).toEqual(numberedEntries(1, 5));
+  expect(stage.replica(leader.id).core.status().votingDisabledReason).toBeNull();
 });

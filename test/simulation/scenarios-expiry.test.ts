@@ -3,17 +3,17 @@
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
 import { AgeLimitSearches } from "../../src/node/replica/age-limit-search.ts";
-import { Stage } from "../support/simulator/scenario-fixture.ts";
+import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 import { contentsOf } from "../support/storage/log-fixture.ts";
 
 const AGE_MS = 10_000;
 const RULE = { bytes: null, ageMs: AGE_MS };
 
 async function startCluster() {
-  const stage = await Stage.founded();
-  const client = await stage.client(stage.machine(1).host);
-  const passMs = (ms: number) => stage.pass(ms / stage.cluster.electionMs);
-  const read = () => stage.settled("the log", textsOf(client));
+  const stage = await ScenarioFixture.bootstrapped();
+  const client = await stage.connectClient(stage.machine(1).host);
+  const passMs = (ms: number) => stage.runFor(ms / stage.cluster.electionTimeoutMs);
+  const read = () => stage.waitFor("the log", textsOf(client));
   return { stage, client, passMs, read };
 }
 
@@ -25,7 +25,7 @@ async function textsOf(client: RaftClient): Promise<readonly string[]> {
 describe("retention by age", () => {
   it("deletes each entry when it expires, also after a leader change", async () => {
     const { stage, client, passMs, read } = await startCluster();
-    await stage.settled("a policy", client.setRetention(RULE));
+    await stage.waitFor("a policy", client.setRetention(RULE));
     await stage.send(client, "old");
     await passMs(6_000);
     await stage.send(client, "new");
@@ -40,28 +40,28 @@ describe("retention by age", () => {
 
   it("removes the bytes of expired entries from every disk, and then stops writing", async () => {
     const { stage, client, passMs } = await startCluster();
-    await stage.settled("a policy", client.setRetention(RULE));
+    await stage.waitFor("a policy", client.setRetention(RULE));
     await stage.send(client, "confidential");
     await passMs(2.5 * AGE_MS);
     for (const { disk } of stage.cluster.machines.values())
       for (const name of disk.list())
         expect(contentsOf(disk, name).includes("confidential"), name).toBe(false);
-    const { lastIndex } = stage.member(1).log;
+    const { lastIndex } = stage.replica(1).log;
     await passMs(1.5 * AGE_MS);
-    expect(stage.member(1).log.lastIndex).toBe(lastIndex);
+    expect(stage.replica(1).log.lastIndex).toBe(lastIndex);
   });
 
   it("stops writing after entries that expired at different times are gone", async () => {
     const { stage, client, passMs, read } = await startCluster();
-    await stage.settled("a policy", client.setRetention(RULE));
+    await stage.waitFor("a policy", client.setRetention(RULE));
     await stage.send(client, "older");
     await passMs(4_000);
     await stage.send(client, "newer");
     await passMs(2.5 * AGE_MS);
     expect(await read()).toEqual([]);
-    const { lastIndex } = stage.member(1).log;
+    const { lastIndex } = stage.replica(1).log;
     await passMs(1.2 * AGE_MS);
-    expect(stage.member(1).log.lastIndex).toBe(lastIndex);
+    expect(stage.replica(1).log.lastIndex).toBe(lastIndex);
   });
 
   it("has deleted exactly what it reports by the time it responds", async () => {
@@ -71,18 +71,18 @@ describe("retention by age", () => {
     const last = await stage.send(client, "old");
     await passMs(AGE_MS + 100);
     await stage.send(client, "new");
-    expect(await stage.settled("a trial", client.setRetention(RULE, { dryRun: true }))).toBe(
+    expect(await stage.waitFor("a trial", client.setRetention(RULE, { dryRun: true }))).toBe(
       last + 1,
     );
     expect(await read()).toHaveLength(5);
-    expect(await stage.settled("a policy", client.setRetention(RULE))).toBe(last + 1);
-    expect(stage.member(stage.leader()!.id).log.firstEntry).toBe(last + 1);
+    expect(await stage.waitFor("a policy", client.setRetention(RULE))).toBe(last + 1);
+    expect(stage.replica(stage.leader()!.id).log.firstEntry).toBe(last + 1);
     expect(await read()).toEqual(["new"]);
   });
 
   it("does not trim past a consumer that has processed every entry", async () => {
     const { stage, client, passMs, read } = await startCluster();
-    await stage.settled("a policy", client.setRetention(RULE));
+    await stage.waitFor("a policy", client.setRetention(RULE));
     const position = await stage.send(client, "processed");
     const options = {
       holderId: "1".repeat(32),
@@ -90,10 +90,10 @@ describe("retention by age", () => {
       ttlMs: 60_000,
       offset: position,
     };
-    await stage.settled("a consumer", client.acquire("consumer", "consumer", options));
+    await stage.waitFor("a consumer", client.acquire("consumer", "consumer", options));
     await passMs(2.5 * AGE_MS);
     expect(await read()).toEqual([]);
-    expect(stage.member(1).log.firstEntry).toBe(position + 1);
+    expect(stage.replica(1).log.firstEntry).toBe(position + 1);
   });
 });
 

@@ -7,18 +7,19 @@ import type { RaftClient } from "../../src/client/client.ts";
 import type { ClusterStatus } from "../../src/client/types.ts";
 import { CommandSuggestions } from "../../src/diagnostics/command-suggestions.ts";
 import { parseSegmentName, headerCopyName } from "../../src/storage/log/file-names.ts";
-import { FAST_DISK, type Machine } from "../support/simulator/host.ts";
-import { provenRecords } from "../support/simulator/nemesis/disks.ts";
-import { numbered, Stage } from "../support/simulator/scenario-fixture.ts";
+import { FAST_DISK, type FaultyMachine } from "../support/simulator/host.ts";
+import { corruptibleRecords } from "../support/simulator/nemesis/disks.ts";
+import { numberedEntries, ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
 async function startCluster(nodes = 3) {
-  const stage = await Stage.founded({ nodes });
-  const client = await stage.client(stage.machine(1).host);
+  const stage = await ScenarioFixture.bootstrapped({ nodes });
+  const client = await stage.connectClient(stage.machine(1).host);
   await stage.send(client, "first");
   const leader = stage.leader()!;
-  const [one, two] = stage.cluster.others(leader) as [Machine, Machine];
-  const passSeconds = (seconds: number) => stage.pass((seconds * 1_000) / stage.cluster.electionMs);
-  const status = () => stage.settled("a status", client.status());
+  const [one, two] = stage.cluster.others(leader) as [FaultyMachine, FaultyMachine];
+  const passSeconds = (seconds: number) =>
+    stage.runFor((seconds * 1_000) / stage.cluster.electionTimeoutMs);
+  const status = () => stage.waitFor("a status", client.status());
   return { stage, client, leader, one, two, passSeconds, status };
 }
 
@@ -26,19 +27,24 @@ function textOf(status: ClusterStatus): string {
   return formatStatus(status, new CommandSuggestions("raft"));
 }
 
-function setSyncMs(machine: Machine, syncMs: number): void {
-  machine.diskQuality = { ...FAST_DISK, syncMinMs: syncMs, syncMaxMs: syncMs };
+function setSyncMs(machine: FaultyMachine, syncMs: number): void {
+  machine.diskQuality = { ...FAST_DISK, minSyncMs: syncMs, maxSyncMs: syncMs };
 }
 
 /** Corrupts the last byte of every record after `index` on a machine's disk. */
-function corruptAfter(stage: Stage, machine: Machine, index: number, count = Infinity): void {
-  const records = provenRecords(machine.disk, stage.cluster.plan.limits);
+function corruptAfter(
+  stage: ScenarioFixture,
+  machine: FaultyMachine,
+  index: number,
+  count = Infinity,
+): void {
+  const records = corruptibleRecords(machine.disk, stage.cluster.plan.limits);
   for (const { file, offset, bytes } of records.filter(({ to }) => to > index).slice(0, count))
     machine.disk.flipBit(file, (offset + bytes - 1) * 8);
 }
 
-async function sendLarge(stage: Stage, client: RaftClient, count: number): Promise<void> {
-  for (const entry of numbered(1, count)) await stage.send(client, entry.padEnd(2_000, "."));
+async function sendLarge(stage: ScenarioFixture, client: RaftClient, count: number): Promise<void> {
+  for (const entry of numberedEntries(1, count)) await stage.send(client, entry.padEnd(2_000, "."));
 }
 
 describe("cluster health", () => {
@@ -69,11 +75,11 @@ describe("cluster health", () => {
     stage.cluster.network.cut(cluster[from].host, cluster[to].host);
     await passSeconds(12);
     // This client runs on a machine of its own, so it reaches every node.
-    const observer = await stage.client();
-    const degraded = await stage.settled("a status", observer.status());
+    const observer = await stage.connectClient();
+    const degraded = await stage.waitFor("a status", observer.status());
     expect(degraded).toMatchObject({ healthy: false, failureTolerance: 0 });
     expect(textOf(degraded)).toMatch(advice);
-    stage.cluster.network.mendAll();
+    stage.cluster.network.healAll();
     await passSeconds(3);
     expect(await status()).toMatchObject({ healthy: true, failureTolerance: 1 });
   });
@@ -81,7 +87,7 @@ describe("cluster health", () => {
   it("stays healthy while a follower with a slow disk lags but makes progress", async () => {
     const { stage, client, one, passSeconds, status } = await startCluster();
     setSyncMs(one, 1_500);
-    for (const entry of numbered(1, 30)) {
+    for (const entry of numberedEntries(1, 30)) {
       await stage.send(client, entry);
       expect(await status()).toMatchObject({ healthy: true, failureTolerance: 1 });
       await passSeconds(0.3);
@@ -100,7 +106,7 @@ describe("cluster health", () => {
   it("is degraded while the only copies of a follower's missing entries are corrupt", async () => {
     const { stage, client, leader, one, two, passSeconds, status } = await startCluster();
     two.kill();
-    const common = stage.member(leader.id).log.lastIndex;
+    const common = stage.replica(leader.id).log.lastIndex;
     await sendLarge(stage, client, 60);
     for (const machine of [leader, one]) corruptAfter(stage, machine, common + 2, 1);
     two.start();
@@ -113,7 +119,7 @@ describe("cluster health", () => {
       ([, from]) => from,
     );
     expect(advised).toHaveLength(2);
-    await stage.settled("a trim", client.trim(Math.max(...advised.map(Number))));
+    await stage.waitFor("a trim", client.trim(Math.max(...advised.map(Number))));
     await passSeconds(5);
     expect(await status()).toMatchObject({ healthy: true, failureTolerance: 1 });
   });
@@ -126,11 +132,11 @@ describe("a corrupt header in the leader's first segment", () => {
     const { stage, client, leader, two, passSeconds } = cluster;
     two.kill();
     await sendLarge(stage, client, 40);
-    await stage.settled("a trim", client.trim(stage.member(leader.id).log.lastIndex));
+    await stage.waitFor("a trim", client.trim(stage.replica(leader.id).log.lastIndex));
     await passSeconds(2);
     const file = leader.disk.list().find((name) => name.endsWith(".log"))!;
     const hasCaughtUp = (): boolean =>
-      (two.process?.replica?.core.commitIndex ?? 0) >= stage.member(leader.id).core.commitIndex;
+      (two.node?.replica?.core.commitIndex ?? 0) >= stage.replica(leader.id).core.commitIndex;
     return { ...cluster, file, hasCaughtUp };
   }
 
@@ -138,7 +144,7 @@ describe("a corrupt header in the leader's first segment", () => {
     const { stage, leader, two, file, hasCaughtUp, passSeconds, status } = await trimPastFollower();
     leader.disk.flipBit(file, 800);
     two.start();
-    await stage.until("the follower catches up", hasCaughtUp);
+    await stage.runUntil("the follower catches up", hasCaughtUp);
     // A node notices a condition within a second, and reports it once it has lasted for two.
     await passSeconds(4);
     expect(stage.leader()).toBe(leader);
@@ -152,8 +158,8 @@ describe("a corrupt header in the leader's first segment", () => {
     for (const name of [file, headerCopyName(parseSegmentName(file)!)])
       leader.disk.flipBit(name, 800);
     two.start();
-    await stage.until("the follower catches up", hasCaughtUp);
-    await stage.pass(2);
+    await stage.runUntil("the follower catches up", hasCaughtUp);
+    await stage.runFor(2);
     const degraded = await status();
     expect(degraded).toMatchObject({ healthy: false, failureTolerance: 0 });
     expect(textOf(degraded)).toContain(`raft members replace ${leader.id}`);
@@ -169,7 +175,7 @@ describe("a corrupt identity file", () => {
     one.kill();
     one.start();
     await passSeconds(2);
-    expect(stage.ends).toEqual([]);
+    expect(stage.exits).toEqual([]);
     expect(await status()).toMatchObject({ healthy: true });
   });
 });
@@ -180,15 +186,15 @@ describe("a former leader whose uncommitted entries are corrupt", () => {
     const cluster = await startCluster(nodes);
     const { stage, client, leader } = cluster;
     const followers = stage.cluster.others(leader);
-    await stage.pass(2);
-    const common = stage.member(leader.id).log.lastIndex;
+    await stage.runFor(2);
+    const common = stage.replica(leader.id).log.lastIndex;
     for (const machine of followers) machine.kill();
-    client.send(numbered(1, 200)).catch(() => {});
-    await stage.pass(25);
+    client.send(numberedEntries(1, 200)).catch(() => {});
+    await stage.runFor(25);
     leader.kill();
     corruptAfter(stage, leader, common, 1);
     for (const machine of followers) machine.start();
-    await stage.until("a new leader", () => stage.leader() !== null);
+    await stage.runUntil("a new leader", () => stage.leader() !== null);
     return cluster;
   }
 
@@ -199,7 +205,7 @@ describe("a former leader whose uncommitted entries are corrupt", () => {
     expect(await status()).toMatchObject({ healthy: true, failureTolerance: 1 });
     expect(leader.disk.exists("damaged")).toBe(false);
     stage.leader()!.kill();
-    await stage.until("the other two elect a leader", () => stage.leader() !== null);
+    await stage.runUntil("the other two elect a leader", () => stage.leader() !== null);
     await stage.sendAll(["second"]);
     expect(stage.entries(leader.id)).toEqual(["first", "second"]);
   });
@@ -208,10 +214,10 @@ describe("a former leader whose uncommitted entries are corrupt", () => {
   async function restartInNewTerm(nodes = 3) {
     const cluster = await loseUncommittedEntries(nodes);
     const { stage, leader, passSeconds } = cluster;
-    const { term } = stage.member(stage.leader()!.id).core;
+    const { term } = stage.replica(stage.leader()!.id).core;
     leader.start();
-    await stage.until("the new term", () => leader.process?.replica?.core.term === term);
-    await stage.pass(0.001);
+    await stage.runUntil("the new term", () => leader.node?.replica?.core.term === term);
+    await stage.runFor(0.001);
     leader.kill();
     leader.start();
     await passSeconds(3);
@@ -234,7 +240,7 @@ describe("a former leader whose uncommitted entries are corrupt", () => {
     const degraded = await status();
     expect(degraded).toMatchObject({ healthy: false, failureTolerance: 0 });
     expect(textOf(degraded)).toMatch(/does not vote: .*\n.*\n +raft transfer-leader$/m);
-    await stage.settled("a transfer", client.transferLeadership());
+    await stage.waitFor("a transfer", client.transferLeadership());
     await passSeconds(1);
     expect(await status()).toMatchObject({ healthy: true, failureTolerance: 1 });
   });

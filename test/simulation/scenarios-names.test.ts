@@ -5,17 +5,17 @@ import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
 import type { AcquireResult } from "../../src/client/leases.ts";
 import type { Response } from "../../src/protocol/responses.ts";
-import { Stage } from "../support/simulator/scenario-fixture.ts";
+import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
 const ANA = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
 const BEN = { holderId: "b2".repeat(16), userHost: "ben@lab-08", ttlMs: 5_000 };
 
-let stage: Stage;
+let stage: ScenarioFixture;
 
 /** What a promise becomes; what it has begun leaves at once. */
 async function settled<T>(what: string, promise: Promise<T>): Promise<T> {
   await Promise.resolve();
-  return stage.settled(what, promise);
+  return stage.waitFor(what, promise);
 }
 
 function claim(client: RaftClient, who: typeof ANA): Promise<AcquireResult> {
@@ -32,44 +32,44 @@ function failure(what: string, promise: Promise<unknown>): Promise<unknown> {
 
 describe("a lock", () => {
   it("5: is not granted by a claim that its leader may lose", async () => {
-    stage = await Stage.founded();
+    stage = await ScenarioFixture.bootstrapped();
     const old = stage.leader()!;
-    const ben = await stage.client();
-    stage.cluster.part([old], stage.cluster.others(old));
+    const ben = await stage.connectClient();
+    stage.cluster.partition([old], stage.cluster.others(old));
     const { ttlMs, holderId: process, userHost } = ANA;
     const holder = { process, userHost };
     const rest = { holder, ttlMs, offset: null, afterIndex: 1_000 };
     const told: Response[] = [];
     const answer = (response: Response): void => void told.push(response);
-    const { log } = stage.member(old.id);
+    const { log } = stage.replica(old.id);
     const ask = { type: "acquire", name: "vip", kind: "lock", ...rest } as const;
-    stage.member(old.id).handleLeaseRequest(ask, answer, stage.cluster.nowMs);
+    stage.replica(old.id).handleLeaseRequest(ask, answer, stage.cluster.nowMs);
     expect(log.state.leases.get("vip")?.holder).toEqual(holder);
-    await stage.until("another leads", () => stage.leader() !== old && stage.leader() !== null);
+    await stage.runUntil("another leads", () => stage.leader() !== old && stage.leader() !== null);
     expect((await claim(ben, BEN)).acquired).toBe(true);
-    stage.cluster.network.mendAll();
+    stage.cluster.network.healAll();
     const holderHere = (): string | undefined => log.state.leases.get("vip")?.holder?.userHost;
-    await stage.until("the claim is lost", () => holderHere() === "ben@lab-08");
+    await stage.runUntil("the claim is lost", () => holderHere() === "ben@lab-08");
     expect(told).toMatchObject([{ code: "unknown" }]);
   });
 
   it("19, 20: is known to be mine though the answer to its claim was lost", async () => {
-    stage = await Stage.founded();
+    stage = await ScenarioFixture.bootstrapped();
     const host = "10.0.1.201";
-    const ana = await stage.client(host);
-    const names = stage.member(stage.leader()!.id).log.state.leases;
+    const ana = await stage.connectClient(host);
+    const names = stage.replica(stage.leader()!.id).log.state.leases;
     const claimed = ana.acquire("vip", "lock", { ...ANA, timeoutMs: 300 });
-    await stage.until("it is in the log", () => names.get("vip") !== undefined);
-    stage.cluster.part([{ host }], [...stage.cluster.machines.values()]);
+    await stage.runUntil("it is in the log", () => names.get("vip") !== undefined);
+    stage.cluster.partition([{ host }], [...stage.cluster.machines.values()]);
     expect(await failure("no answer", claimed)).toMatchObject({ code: "OUTCOME_UNKNOWN" });
     const { token } = names.get("vip")!;
-    stage.cluster.network.mendAll();
+    stage.cluster.network.healAll();
     expect(await claim(ana, ANA)).toMatchObject({ acquired: true, lease: { token } });
   });
 
   it("that is lost takes entries along, and says whose it is", async () => {
-    stage = await Stage.founded();
-    const client = await stage.client();
+    stage = await ScenarioFixture.bootstrapped();
+    const client = await stage.connectClient();
     const { token } = (await claim(client, ANA)).lease;
     const lock = { name: "vip", token };
     const both = [client.send("one", { lock }), client.send("two", { lock }), client.send("three")];

@@ -3,7 +3,11 @@
  * demonstrates elections, partitions and packet loss on a single machine.
  */
 
-import { demonstrate, type Demonstration, type Wish } from "../../sim/demonstration.ts";
+import {
+  demonstrate,
+  type DemonstrationResult,
+  type DemonstrationOptions,
+} from "../../sim/demonstration.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { pickFlags, SIMULATE } from "../args/options.ts";
 import { parseFraction } from "../args/values.ts";
@@ -60,18 +64,18 @@ export const simulateCommand: RaftCommand = {
     const traceLines: string[] = [];
     const pendingLines: string[] = [];
     const result = await demonstrate(options, {
-      tell(nowMs, line, detail) {
+      log(nowMs, line, detail) {
         if (!detail || trace) pendingLines.push(`${formatSeconds(nowMs)}  ${line}`);
       },
       // Between batches of simulated events, write the pending output and yield to the event loop.
       // This lets the process handle Ctrl-C and wait for a slow reader of its output.
-      async breathe() {
+      async flush() {
         const lines = pendingLines.splice(0);
         if (json) traceLines.push(...lines);
         else await terminal.writeOutput(lines.map((line) => `${line}\n`).join(""));
         await new Promise<void>((resolve) => context.clock.defer(resolve));
       },
-      isOver: () => signal.aborted,
+      isAborted: () => signal.aborted,
     });
     const seed = args.isSpecified("seed") ? "" : ` --seed ${options.seed}`;
     const text = json
@@ -84,7 +88,7 @@ export const simulateCommand: RaftCommand = {
 };
 
 /** Reads the options of `raft simulate`. The default seed is derived from `wallMs`. */
-export function readSimulateOptions(args: ArgumentReader, wallMs: number): Wish {
+export function readSimulateOptions(args: ArgumentReader, wallMs: number): DemonstrationOptions {
   const readFraction = (name: "loss" | "duplicate" | "reorder"): number =>
     args.read(name, parseFraction, 0);
   const options = {
@@ -113,8 +117,9 @@ function formatSeconds(nowMs: number): string {
 }
 
 /** Formats the summary that is printed at the end of a simulation. */
-function formatSummary(options: Wish, result: Demonstration): string {
-  const { violations, acknowledged, unknown, leaders, lastIndex, faults, events, worldMs } = result;
+function formatSummary(options: DemonstrationOptions, result: DemonstrationResult): string {
+  const { violations, acknowledged, unknown, leaders, lastIndex, faults, events, simulatedMs } =
+    result;
   const counts = Object.entries(FAULT_LABELS).flatMap(([fault, label]) => {
     const count = faults[fault as keyof typeof faults];
     return count === 0 ? [] : [`${label}: ${count}`];
@@ -124,7 +129,7 @@ function formatSummary(options: Wish, result: Demonstration): string {
     ...(unknown === 0 ? [] : [`Entries whose outcome the client never learned: ${unknown}`]),
     `Leaders elected: ${leaders}`,
     ...counts,
-    `Simulated time: ${(worldMs / 1_000).toFixed(1)} s (${events} events)`,
+    `Simulated time: ${(simulatedMs / 1_000).toFixed(1)} s (${events} events)`,
     "",
     ...(result.finished ? [] : ["The run was interrupted."]),
     lastIndex === null
@@ -137,7 +142,7 @@ function formatSummary(options: Wish, result: Demonstration): string {
   ].join("\n");
 }
 
-const FAULT_LABELS: Readonly<Record<keyof Demonstration["faults"], string>> = {
+const FAULT_LABELS: Readonly<Record<keyof DemonstrationResult["faults"], string>> = {
   crashes: "Node crashes",
   partitions: "Partitions",
   blocked: "Datagrams dropped by partitions",
@@ -147,16 +152,16 @@ const FAULT_LABELS: Readonly<Record<keyof Demonstration["faults"], string>> = {
 };
 
 function simulationJson(
-  options: Wish,
-  result: Demonstration,
+  options: DemonstrationOptions,
+  result: DemonstrationResult,
   lines: readonly string[] | null,
 ): object {
-  const { worldMs, ...results } = result;
+  const { simulatedMs, ...results } = result;
   const trace = lines === null ? {} : { trace: lines.map((line) => line.trimStart()) };
   return {
     ...options,
     ...results,
-    simulatedMs: worldMs,
+    simulatedMs,
     safe: result.violations.length === 0,
     ...trace,
   };

@@ -1,13 +1,13 @@
 /** Time that passes only when a test lets it. */
 
 import type { Clock } from "../../../src/os/clock.ts";
-import { Schedule } from "../../../src/sim/schedule.ts";
+import { Scheduler } from "../../../src/sim/schedule.ts";
 
 /** What is left of a delay after rounding would never pass: the same instant would come for
  *  ever. */
 const LEAST_MS = 0.001;
 
-export class VirtualTime extends Schedule {
+export class VirtualTime extends Scheduler {
   readonly clock: Clock = {
     monotonicMs: () => this.nowMs,
     wallMs: () => this.nowMs,
@@ -26,7 +26,7 @@ export class VirtualTime extends Schedule {
   async run(ms: number, done: () => boolean = () => false): Promise<void> {
     const endMs = this.nowMs + ms;
     await settle();
-    while (!done() && this.nextMs() <= endMs) {
+    while (!done() && this.nextEventMs() <= endMs) {
       this.step();
       await settle();
     }

@@ -5,32 +5,32 @@ import { type FinalLog, type Operation, ReadDigest, type SendOperation } from ".
 
 /** Request ids are not looked at: every send is a request of its own. */
 export function isLinearizable(operations: readonly Operation[], finalLog: FinalLog): boolean {
-  return search(operations.filter(takesPart), [], finalLog);
+  return search(operations.filter(isRelevant), [], finalLog);
 }
 
 /** Other refusals, and reads that were not answered, have no effect and no answer to explain. */
-function takesPart(operation: Operation): boolean {
+function isRelevant(operation: Operation): boolean {
   const { kind, outcome } = operation;
   if (kind === "read") return outcome === "ok";
-  return outcome !== "refused" || (operation.ifLast !== null && isTold(operation));
+  return outcome !== "refused" || (operation.ifLast !== null && hasLastUser(operation));
 }
 
-function isTold({ lastUser }: SendOperation): boolean {
+function hasLastUser({ lastUser }: SendOperation): boolean {
   return lastUser !== undefined && lastUser !== null;
 }
 
 function search(
-  waiting: readonly Operation[],
+  remaining: readonly Operation[],
   log: readonly (string | null)[],
   finalLog: FinalLog,
 ): boolean {
   const done = log.length === finalLog.length && log.every((entry, at) => entry === finalLog[at]);
-  if (done && waiting.every(({ outcome }) => outcome === "unknown")) return true;
+  if (done && remaining.every(({ outcome }) => outcome === "unknown")) return true;
   if (log.length > finalLog.length) return false;
   // The cluster may add an entry of its own at any time.
-  if (finalLog[log.length] === null && search(waiting, [...log, null], finalLog)) return true;
-  return waiting.some((operation, at) => {
-    const others = waiting.toSpliced(at, 1);
+  if (finalLog[log.length] === null && search(remaining, [...log, null], finalLog)) return true;
+  return remaining.some((operation, at) => {
+    const others = remaining.toSpliced(at, 1);
     // Whatever returned before it was called comes before it.
     if (others.some((other) => isBefore(other, operation))) return false;
     const after = apply(operation, log);
@@ -38,9 +38,9 @@ function search(
   });
 }
 
-function isBefore(first: Operation, then: Operation): boolean {
+function isBefore(first: Operation, second: Operation): boolean {
   if (first.outcome === "unknown" || first.returnNs === null) return false;
-  return first.returnNs < then.callNs;
+  return first.returnNs < second.callNs;
 }
 
 /** The log behind the operation, or null where it could not have been answered so. */
@@ -58,7 +58,7 @@ function apply(
   }
   const { from, index, count, digest } = operation;
   if (index !== Math.max(log.length, from - 1) || count !== index - from + 1) return null;
-  const saw = new ReadDigest();
-  for (let at = from; at <= log.length; at++) saw.add(at, log[at - 1] ?? null);
-  return digest === saw.toString() ? log : null;
+  const expected = new ReadDigest();
+  for (let at = from; at <= log.length; at++) expected.add(at, log[at - 1] ?? null);
+  return digest === expected.toString() ? log : null;
 }

@@ -32,7 +32,7 @@ import {
 import { parseSegmentName, segmentName } from "../../../src/storage/log/file-names.ts";
 import { decodeSegmentHeader } from "../../../src/storage/log/segment-header.ts";
 import type { MemoryDisk } from "../storage/fake-disk.ts";
-import type { Machine } from "./host.ts";
+import type { FaultyMachine } from "./host.ts";
 
 /** One disk under one incarnation: another disk in the same machine, or a wiped one, is another. */
 export class DurableDisk {
@@ -42,7 +42,7 @@ export class DurableDisk {
   /** What seeds the checksums in it. */
   readonly #logIncarnation: Incarnation | null;
   /** The one that this machine had before. */
-  readonly earlier: DurableDisk | null;
+  readonly previous: DurableDisk | null;
   /** Everybody whom a durable slot ever named, by term. More than one is a broken promise. */
   readonly votes = new Map<Term, Vote[]>();
   /** The newest readable slot. */
@@ -52,25 +52,25 @@ export class DurableDisk {
     disk: MemoryDisk,
     incarnation: Incarnation | null,
     tree: RecordTree,
-    earlier: DurableDisk | null,
+    previous: DurableDisk | null,
   ) {
     this.disk = disk;
     this.incarnation = incarnation;
-    this.earlier = earlier;
+    this.previous = previous;
     this.log = new DurableLog(disk, tree);
-    this.#logIncarnation = incarnationOn(disk, "logIncarnation");
-    this.named();
+    this.#logIncarnation = readIncarnation(disk, "logIncarnation");
+    this.handleDirectorySync();
   }
 
   /** Names became durable, and with them what was in the files. */
-  named(): void {
+  handleDirectorySync(): void {
     this.readHardState();
     if (this.#logIncarnation !== null) this.log.readAll(this.#logIncarnation);
   }
 
-  synced(path: string): void {
+  handleSync(path: string): void {
     if (path.startsWith(HARD_STATE_FILE)) this.readHardState();
-    else if (this.#logIncarnation !== null) this.log.synced(path, this.#logIncarnation);
+    else if (this.#logIncarnation !== null) this.log.handleSync(path, this.#logIncarnation);
   }
 
   readHardState(): void {
@@ -79,7 +79,7 @@ export class DurableDisk {
       const { term, votedFor } = slot.hardState;
       if (votedFor === null) continue;
       const known = this.votes.get(term) ?? [];
-      if (!known.some((vote) => sameVote(vote, votedFor))) {
+      if (!known.some((vote) => isSameVote(vote, votedFor))) {
         this.votes.set(term, [...known, votedFor]);
       }
     }
@@ -88,87 +88,91 @@ export class DurableDisk {
 
 export class DurableDisks {
   readonly tree = new RecordTree();
-  readonly #machines: ReadonlyMap<NodeId, Machine>;
-  readonly #disks = new Map<Machine, DurableDisk>();
+  readonly #machines: ReadonlyMap<NodeId, FaultyMachine>;
+  readonly #disks = new Map<FaultyMachine, DurableDisk>();
 
-  constructor(machines: ReadonlyMap<NodeId, Machine>) {
+  constructor(machines: ReadonlyMap<NodeId, FaultyMachine>) {
     this.#machines = machines;
   }
 
   /** Reads what became durable. */
-  synced(machine: Machine, path: string): void {
+  handleSync(machine: FaultyMachine, path: string): void {
     const known = this.#disks.get(machine);
     const durable = this.of(machine);
     if (known !== durable) return;
     if (path === ".") {
-      const incarnation = incarnationOn(machine.disk);
+      const incarnation = readIncarnation(machine.disk);
       if (incarnation !== null && incarnation !== durable.incarnation)
-        this.#put(machine, incarnation, durable.incarnation === null ? durable.earlier : durable);
-      else durable.named();
-    } else durable.synced(path);
+        this.#register(
+          machine,
+          incarnation,
+          durable.incarnation === null ? durable.previous : durable,
+        );
+      else durable.handleDirectorySync();
+    } else durable.handleSync(path);
   }
 
   /** The one in the machine now. */
-  of(machine: Machine): DurableDisk {
+  of(machine: FaultyMachine): DurableDisk {
     const known = this.#disks.get(machine);
     if (known?.disk === machine.disk) return known;
-    return this.#put(machine, incarnationOn(machine.disk), known ?? null);
+    return this.#register(machine, readIncarnation(machine.disk), known ?? null);
   }
 
   /** The disks that the voter (id, incarnation) has had, newest first. What was lost with a disk
    *  was on it before. */
-  *had(id: NodeId, incarnation: Incarnation): Generator<DurableDisk> {
+  *disksOfVoter(id: NodeId, incarnation: Incarnation): Generator<DurableDisk> {
     const machine = this.#machines.get(id);
     let durable = machine === undefined ? null : this.of(machine);
-    for (; durable !== null; durable = durable.earlier)
+    for (; durable !== null; durable = durable.previous)
       if (durable.incarnation === incarnation) yield durable;
   }
 
   /** Whether that voter's disk holds the record, or held it until the disk was lost. */
-  holds(id: NodeId, incarnation: Incarnation, record: DurableRecord): boolean {
-    for (const { log } of this.had(id, incarnation))
-      if (log.at(record.head.lastIndex) === record) return true;
+  hasRecord(id: NodeId, incarnation: Incarnation, record: DurableRecord): boolean {
+    for (const { log } of this.disksOfVoter(id, incarnation))
+      if (log.at(record.header.lastIndex) === record) return true;
     return false;
   }
 
-  #put(
-    machine: Machine,
+  #register(
+    machine: FaultyMachine,
     incarnation: Incarnation | null,
-    earlier: DurableDisk | null,
+    previous: DurableDisk | null,
   ): DurableDisk {
-    const durable = new DurableDisk(machine.disk, incarnation, this.tree, earlier);
+    const durable = new DurableDisk(machine.disk, incarnation, this.tree, previous);
     this.#disks.set(machine, durable);
     return durable;
   }
 }
 
-function sameVote(a: Vote, b: Vote): boolean {
+function isSameVote(a: Vote, b: Vote): boolean {
   return a.id === b.id && a.incarnation === b.incarnation && a.bootId === b.bootId;
 }
 
-function incarnationOn(
+function readIncarnation(
   disk: MemoryDisk,
   field: "incarnation" | "logIncarnation" = "incarnation",
 ): Incarnation | null {
   const bytes = disk.durableBytes(IDENTITY_FILE);
   if (bytes === null) return null;
-  const named = new RegExp(`"${field}":"([0-9a-f]{32})"`);
-  return named.exec(new TextDecoder().decode(bytes))?.[1] ?? null;
+  const handleDirectorySync = new RegExp(`"${field}":"([0-9a-f]{32})"`);
+  return handleDirectorySync.exec(new TextDecoder().decode(bytes))?.[1] ?? null;
 }
 
 // ---------------------------------------------------------------------------------------------
 // The log on one disk, read a batch at a time: after each sync the new batches of that file.
 
 /** Where the next batch of a segment is expected, and what must be in front of it. */
-interface Place {
-  readonly creation: number;
+interface Cursor {
+  readonly segmentNumber: number;
   readonly seed: number;
   offset: number;
-  number: number;
+  batchNumber: number;
   index: LogIndex;
-  chain: number;
+  checksum: number;
   /** In force before the segment, as its head says. */
-  readonly base: Configuration | null;
+  readonly baseConfiguration: Configuration | null;
 }
 
 class DurableLog {
@@ -176,7 +180,7 @@ class DurableLog {
   readonly #tree: RecordTree;
   /** `[i]`: the record that holds entry i; undefined: not here, or hidden by damage. */
   readonly #entries: (DurableRecord | undefined)[] = [];
-  #place: Place | null = null;
+  #cursor: Cursor | null = null;
 
   constructor(disk: MemoryDisk, tree: RecordTree) {
     this.#disk = disk;
@@ -198,92 +202,108 @@ class DurableLog {
 
   /** Reads all segments, in the order in which they were begun. */
   readAll(incarnation: Incarnation): void {
-    for (const name of this.#disk.durableList()) this.synced(name, incarnation);
+    for (const name of this.#disk.durableList()) this.handleSync(name, incarnation);
   }
 
   /** A file became durable: reads what is new in it. Files that are no segments say nothing. */
-  synced(path: string, incarnation: Incarnation): void {
+  handleSync(path: string, incarnation: Incarnation): void {
     // A segment's file keeps the name under which it was opened while it was prepared.
-    const creation = parseSegmentName(path.replace(".preparing", ".log"));
-    if (creation === null || creation < (this.#place?.creation ?? 0)) return;
-    const bytes = this.#disk.durableBytes(segmentName(creation));
+    const segmentNumber = parseSegmentName(path.replace(".preparing", ".log"));
+    if (segmentNumber === null || segmentNumber < (this.#cursor?.segmentNumber ?? 0)) return;
+    const bytes = this.#disk.durableBytes(segmentName(segmentNumber));
     if (bytes === null) return;
-    if (this.#place?.creation !== creation && !this.#begin(bytes, creation, incarnation)) return;
-    while (this.#place !== null && this.#readBatch(bytes, this.#place));
+    if (
+      this.#cursor?.segmentNumber !== segmentNumber &&
+      !this.#openSegment(bytes, segmentNumber, incarnation)
+    )
+      return;
+    while (this.#cursor !== null && this.#readBatch(bytes, this.#cursor));
   }
 
   /** A segment counts once its head and first batch are there; it then replaces whatever was held
    *  from its first index on. */
-  #begin(bytes: Uint8Array, creation: number, incarnation: Incarnation): boolean {
-    const head = decodeSegmentHeader(bytes);
-    if (typeof head === "string" || head.segmentNumber !== creation) return false;
-    const seed = batchSeed(head.clusterId, incarnation, creation);
-    const first = readBatchHeader(bytes, head.headerBytes, seed);
+  #openSegment(bytes: Uint8Array, segmentNumber: number, incarnation: Incarnation): boolean {
+    const header = decodeSegmentHeader(bytes);
+    if (typeof header === "string" || header.segmentNumber !== segmentNumber) return false;
+    const seed = batchSeed(header.clusterId, incarnation, segmentNumber);
+    const first = readBatchHeader(bytes, header.headerBytes, seed);
     if (first === null || !first.isFirst) return false;
-    const { firstIndex, checksumBefore: chain, firstBatch: number } = head;
-    const kept = head.previousSegment === 0 ? 1 : firstIndex;
+    const { firstIndex, checksumBefore: checksum, firstBatch: batchNumber } = header;
+    const kept = header.previousSegment === 0 ? 1 : firstIndex;
     this.#entries.length = Math.min(this.#entries.length, kept);
     while (this.#entries.length < firstIndex) this.#entries.push(undefined);
-    const base = head.snapshot?.configurations.at(-1) ?? null;
-    this.#place = {
-      creation,
+    const baseConfiguration = header.snapshot?.configurations.at(-1) ?? null;
+    this.#cursor = {
+      segmentNumber,
       seed,
-      offset: head.headerBytes,
-      number,
+      offset: header.headerBytes,
+      batchNumber,
       index: firstIndex,
-      chain,
-      base,
+      checksum,
+      baseConfiguration,
     };
     return true;
   }
 
   /** Takes the next batch; false when none is there that belongs there, whole. */
-  #readBatch(bytes: Uint8Array, place: Place): boolean {
-    if (!isNext(bytes, place) && !this.#passLostSeal(bytes, place)) return false;
-    const batch = readBatchHeader(bytes, place.offset, place.seed);
+  #readBatch(bytes: Uint8Array, cursor: Cursor): boolean {
+    if (!isExpectedBatch(bytes, cursor) && !this.#skipLostSyncMarker(bytes, cursor)) return false;
+    const batch = readBatchHeader(bytes, cursor.offset, cursor.seed);
     if (batch === null) return false;
-    const from = place.offset + BATCH_HEADER_BYTES;
+    const from = cursor.offset + BATCH_HEADER_BYTES;
     const end = from + batch.length;
     const records: DurableRecord[] = [];
-    let before = this.at(place.index - 1);
-    let { chain, index } = place;
+    let previous = this.at(cursor.index - 1);
+    let { checksum, index } = cursor;
     for (let offset = from; offset < end;) {
-      const head = readRecordHeader(bytes, offset);
-      if (typeof head === "string" || head.firstIndex !== index) return false;
-      assert(!startsSuccessorCluster(head), "nothing of a cluster's child comes to its own disks");
-      if (offset + head.bytes > end) return false;
-      if (computeChecksum(bytes, offset, head.bytes, chain) !== head.checksum) return false;
-      before = this.#tree.intern(bytes, offset, head, before, place.base);
-      records.push(before);
-      ({ checksum: chain } = head);
-      index = head.lastIndex + 1;
-      offset += head.bytes;
+      const header = readRecordHeader(bytes, offset);
+      if (typeof header === "string" || header.firstIndex !== index) return false;
+      assert(
+        !startsSuccessorCluster(header),
+        "nothing of a cluster's child comes to its own disks",
+      );
+      if (offset + header.bytes > end) return false;
+      if (computeChecksum(bytes, offset, header.bytes, checksum) !== header.checksum) return false;
+      previous = this.#tree.intern(bytes, offset, header, previous, cursor.baseConfiguration);
+      records.push(previous);
+      ({ checksum } = header);
+      index = header.lastIndex + 1;
+      offset += header.bytes;
     }
     for (const record of records) {
-      for (let count = record.head.count; count > 0; count--) this.#entries.push(record);
+      for (let count = record.header.count; count > 0; count--) this.#entries.push(record);
     }
-    Object.assign(place, { offset: end, number: place.number + 1, index, chain });
+    cursor.offset = end;
+    cursor.batchNumber += 1;
+    cursor.index = index;
+    cursor.checksum = checksum;
     return true;
   }
 
   /** A seal whose own sync failed is in the page cache only, and says the truth there: what it
    *  seals was synced. A process that is started again goes on behind it. */
-  #passLostSeal(bytes: Uint8Array, place: Place): boolean {
-    const { offset, number } = place;
-    Object.assign(place, { offset: offset + BATCH_HEADER_BYTES, number: number + 1 });
-    if (isNext(bytes, place)) return true;
-    Object.assign(place, { offset, number });
-    return false;
+  #skipLostSyncMarker(bytes: Uint8Array, cursor: Cursor): boolean {
+    const next = {
+      offset: cursor.offset + BATCH_HEADER_BYTES,
+      batchNumber: cursor.batchNumber + 1,
+    };
+    if (!isExpectedBatch(bytes, { ...cursor, ...next })) return false;
+    cursor.offset = next.offset;
+    cursor.batchNumber = next.batchNumber;
+    return true;
   }
 }
 
-function isNext(bytes: Uint8Array, { offset, seed, number, index, chain }: Place): boolean {
+function isExpectedBatch(
+  bytes: Uint8Array,
+  { offset, seed, batchNumber, index, checksum }: Cursor,
+): boolean {
   const batch = readBatchHeader(bytes, offset, seed);
   return (
     batch !== null &&
-    batch.number === number &&
+    batch.number === batchNumber &&
     batch.firstIndex === index &&
-    batch.checksumBefore === chain
+    batch.checksumBefore === checksum
   );
 }
 
@@ -293,15 +313,15 @@ function isNext(bytes: Uint8Array, { offset, seed, number, index, chain }: Place
 
 /** One record as disks hold it. Equal records with equal pasts are the same object. */
 export interface DurableRecord {
-  readonly head: RecordHeader;
+  readonly header: RecordHeader;
   /** Null: the log begins here, or damage hid what is before. */
-  readonly before: DurableRecord | null;
+  readonly previous: DurableRecord | null;
   /** In force once this record is in the log; null while damage hides it. */
   readonly configuration: Configuration | null;
   /** Entries below go once it is committed; null: it is no trim. */
   readonly firstEntry: LogIndex | null;
   /** What becomes of a name; null: nothing. */
-  readonly change: LeaseChange | null;
+  readonly leaseChange: LeaseChange | null;
   /** `payloadHash` of each entry of a client; null for an entry of the cluster itself. */
   readonly payloads: readonly (string | null)[];
   /** Over all of the body, so that contents can be compared without trusting the chain. */
@@ -315,50 +335,55 @@ class RecordTree {
   /** Configuration records, in the order in which they first became durable anywhere. */
   readonly configurations: DurableRecord[] = [];
   /** `[i]`: all records that ever held entry i. */
-  readonly #holding: DurableRecord[][] = [];
+  readonly #recordsByIndex: DurableRecord[][] = [];
 
-  /** The record at `offset`, which was verified against its chain; `base`: in force before the
+  /** The record at `offset`, which was verified against its chain; `baseConfiguration`: in force before the
    *  first. */
   intern(
     bytes: Uint8Array,
     offset: number,
-    head: RecordHeader,
-    before: DurableRecord | null,
-    base: Configuration | null,
+    header: RecordHeader,
+    previous: DurableRecord | null,
+    baseConfiguration: Configuration | null,
   ): DurableRecord {
-    for (const known of this.#holding[head.firstIndex] ?? []) {
-      if (isCopy(known.head, head) && (known.before === before || !hasPast(before, head)))
+    for (const known of this.#recordsByIndex[header.firstIndex] ?? []) {
+      if (
+        isSameHeader(known.header, header) &&
+        (known.previous === previous || !isPrefixKnown(previous, header))
+      )
         return known;
     }
-    const record = makeRecord(bytes, offset, head, before, base);
-    for (let index = head.firstIndex; index <= head.lastIndex; index++) this.#note(record, index);
-    if (head.kind === RECORD_KIND.configuration) this.configurations.push(record);
+    const record = createRecord(bytes, offset, header, previous, baseConfiguration);
+    for (let index = header.firstIndex; index <= header.lastIndex; index++)
+      this.#addAtIndex(record, index);
+    if (header.kind === RECORD_KIND.configuration) this.configurations.push(record);
     return record;
   }
 
   /** The record that ends at `lastIndex` with that term and chain, if any disk ever held it. */
-  find(lastIndex: LogIndex, term: Term, chain: number): DurableRecord | null {
-    for (const record of this.#holding[lastIndex] ?? []) {
-      const { head } = record;
-      if (head.lastIndex === lastIndex && head.term === term && head.checksum === chain)
+  find(lastIndex: LogIndex, term: Term, checksum: number): DurableRecord | null {
+    for (const record of this.#recordsByIndex[lastIndex] ?? []) {
+      const { header } = record;
+      if (header.lastIndex === lastIndex && header.term === term && header.checksum === checksum)
         return record;
     }
     return null;
   }
 
-  #note(record: DurableRecord, index: LogIndex): void {
-    const holding = (this.#holding[index] ??= []);
-    for (const known of holding) {
-      if (known.head.term !== record.head.term) continue;
+  #addAtIndex(record: DurableRecord, index: LogIndex): void {
+    const records = (this.#recordsByIndex[index] ??= []);
+    for (const known of records) {
+      if (known.header.term !== record.header.term) continue;
       // The same record, first read where damage hid what was before it.
-      if (isCopy(known.head, record.head) && !hasPast(known.before, known.head)) continue;
+      if (isSameHeader(known.header, record.header) && !isPrefixKnown(known.previous, known.header))
+        continue;
       if (this.conflicts.at(-1)?.[1] !== record) this.conflicts.push([known, record]);
     }
-    holding.push(record);
+    records.push(record);
   }
 }
 
-function isCopy(a: RecordHeader, b: RecordHeader): boolean {
+function isSameHeader(a: RecordHeader, b: RecordHeader): boolean {
   return (
     a.checksum === b.checksum &&
     a.term === b.term &&
@@ -367,30 +392,32 @@ function isCopy(a: RecordHeader, b: RecordHeader): boolean {
   );
 }
 
-function hasPast(before: DurableRecord | null, { firstIndex }: RecordHeader): boolean {
-  return before !== null || firstIndex === 1;
+function isPrefixKnown(previous: DurableRecord | null, { firstIndex }: RecordHeader): boolean {
+  return previous !== null || firstIndex === 1;
 }
 
-function makeRecord(
+function createRecord(
   bytes: Uint8Array,
   offset: number,
-  head: RecordHeader,
-  before: DurableRecord | null,
-  base: Configuration | null,
+  header: RecordHeader,
+  previous: DurableRecord | null,
+  baseConfiguration: Configuration | null,
 ): DurableRecord {
-  const body = bytes.subarray(offset + 8, offset + head.bytes);
+  const body = bytes.subarray(offset + 8, offset + header.bytes);
   const hashes = (payloadsOf(bytes, offset) ?? []).map((payload) => payloadHash(payload));
-  const read = readControlCommand(head.kind, bytes, offset);
-  const decision = typeof read === "string" ? NO_COMMAND : read;
-  const { members, firstEntry = null, change = null } = decision;
+  const read = readControlCommand(header.kind, bytes, offset);
+  const command = typeof read === "string" ? NO_COMMAND : read;
+  const { members, firstEntry = null, change: leaseChange = null } = command;
   return {
-    head,
-    before,
+    header,
+    previous,
     configuration:
-      members === undefined ? (before?.configuration ?? base) : { index: head.firstIndex, members },
+      members === undefined
+        ? (previous?.configuration ?? baseConfiguration)
+        : { index: header.firstIndex, members },
     firstEntry,
-    change,
-    payloads: head.kind === RECORD_KIND.user ? hashes : hashes.map(() => null),
+    leaseChange,
+    payloads: header.kind === RECORD_KIND.user ? hashes : hashes.map(() => null),
     bodyHash: createHash("sha256").update(body).digest("hex").slice(0, 16),
   };
 }
@@ -400,9 +427,9 @@ function makeRecord(
 // hold.
 
 /** A process's commit index rose. */
-export interface Commit {
-  readonly machine: Machine;
-  readonly member: Replica;
+export interface CommitAdvance {
+  readonly machine: FaultyMachine;
+  readonly replica: Replica;
   readonly index: LogIndex;
   readonly term: Term;
   /** The last entry of the record that holds entry `index`. */
@@ -410,13 +437,13 @@ export interface Commit {
   /** Null: no disk ever held it. */
   readonly record: DurableRecord | null;
   /** Committed for the first time by this, oldest first. */
-  readonly fresh: readonly DurableRecord[];
+  readonly newRecords: readonly DurableRecord[];
 }
 
 export class CommittedLog {
   /** The last record; all others are before it. */
   tip: DurableRecord | null = null;
-  readonly #seen = new WeakMap<Core, LogIndex>();
+  readonly #commitIndexes = new WeakMap<Core, LogIndex>();
   readonly #disks: DurableDisks;
 
   constructor(disks: DurableDisks) {
@@ -424,34 +451,43 @@ export class CommittedLog {
   }
 
   get lastIndex(): LogIndex {
-    return this.tip?.head.lastIndex ?? 0;
+    return this.tip?.header.lastIndex ?? 0;
   }
 
   /** Takes note of what a process knows committed now; null: nothing new. */
-  look(machine: Machine, member: Replica): Commit | null {
-    const { core, log } = member;
+  observe(machine: FaultyMachine, replica: Replica): CommitAdvance | null {
+    const { core, log } = replica;
     const { commitIndex } = core;
-    if (commitIndex <= (this.#seen.get(core) ?? log.baseIndex)) return null;
-    this.#seen.set(core, commitIndex);
-    const place = log.checksumAt(commitIndex);
+    if (commitIndex <= (this.#commitIndexes.get(core) ?? log.baseIndex)) return null;
+    this.#commitIndexes.set(core, commitIndex);
+    const cursor = log.checksumAt(commitIndex);
     const term = core.termAt(commitIndex);
     // Damage hides it from the process itself.
-    if (place === undefined || term === undefined) return null;
-    const { checksum: chain, lastIndex: recordEnd } = place;
-    const record = this.#disks.tree.find(recordEnd, term, chain);
-    const isFresh = commitIndex > this.lastIndex && record !== null;
-    const fresh = isFresh ? this.#extend(record) : [];
-    return { machine, member, index: commitIndex, term, recordEnd, record, fresh };
+    if (cursor === undefined || term === undefined) return null;
+    const { checksum, lastIndex: recordEnd } = cursor;
+    const record = this.#disks.tree.find(recordEnd, term, checksum);
+    const isNew = commitIndex > this.lastIndex && record !== null;
+    const newRecords = isNew ? this.#extend(record) : [];
+    return {
+      machine,
+      replica,
+      index: commitIndex,
+      term,
+      recordEnd,
+      record,
+      newRecords,
+    };
   }
 
   /** Adds what leads from the tip to `record`: nothing where that does not lead there. */
   #extend(record: DurableRecord): readonly DurableRecord[] {
-    const fresh: DurableRecord[] = [];
+    const newRecords: DurableRecord[] = [];
     let at: DurableRecord | null = record;
-    for (; at !== null && at.head.firstIndex > this.lastIndex; at = at.before) fresh.push(at);
+    for (; at !== null && at.header.firstIndex > this.lastIndex; at = at.previous)
+      newRecords.push(at);
     if (at !== this.tip) return [];
     this.tip = record;
-    return fresh.reverse();
+    return newRecords.reverse();
   }
 }
 

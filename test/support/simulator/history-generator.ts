@@ -9,7 +9,7 @@ import {
   type SendOperation,
 } from "./history.ts";
 
-export interface Made {
+export interface GeneratedHistory {
   readonly operations: readonly Operation[];
   readonly finalLog: FinalLog;
 }
@@ -60,30 +60,38 @@ export function read(
 
 /** One step of the right log: what happens at one instant. */
 type Step =
-  | { readonly type: "own" }
+  | { readonly type: "internal" }
   | {
       readonly type: "send";
       readonly count: number;
-      readonly fate: Fate;
+      readonly result: SendResult;
       readonly ifLast: boolean;
       /** Refused because of another `ifLast`, and told so. */
-      readonly isTold: boolean;
+      readonly reportsLastUser: boolean;
     }
   | { readonly type: "read"; readonly back: number };
 
 /** told: acknowledged. untold: in the log, but the client never heard. lost, refused: not in it. */
-type Fate = "told" | "untold" | "lost" | "refused";
+type SendResult = "acknowledged" | "unacknowledged" | "lost" | "refused";
 
 const step: fc.Arbitrary<Step> = fc.oneof(
-  { weight: 1, arbitrary: fc.constant({ type: "own" } as const) },
+  { weight: 1, arbitrary: fc.constant({ type: "internal" } as const) },
   {
     weight: 5,
     arbitrary: fc.record({
       type: fc.constant("send" as const),
       count: fc.constantFrom(1, 1, 1, 2, 3),
-      fate: fc.constantFrom<Fate>("told", "told", "told", "untold", "lost", "refused", "refused"),
+      result: fc.constantFrom<SendResult>(
+        "acknowledged",
+        "acknowledged",
+        "acknowledged",
+        "unacknowledged",
+        "lost",
+        "refused",
+        "refused",
+      ),
       ifLast: fc.integer({ min: 0, max: 7 }).map((entropy) => entropy === 0),
-      isTold: fc.boolean(),
+      reportsLastUser: fc.boolean(),
     }),
   },
   {
@@ -96,17 +104,19 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 const margins = fc.tuple(fc.nat({ max: 40 }), fc.nat({ max: 40 }));
 
 /** Histories of a log that takes effect at one instant between call and return, 10 ns apart. */
-export function rightHistories(stepsMax: number): fc.Arbitrary<Made> {
-  return fc.array(fc.tuple(step, margins), { maxLength: stepsMax }).map(make);
+export function validHistories(maxSteps: number): fc.Arbitrary<GeneratedHistory> {
+  return fc.array(fc.tuple(step, margins), { maxLength: maxSteps }).map(buildHistory);
 }
 
-function make(steps: readonly (readonly [Step, readonly [number, number]])[]): Made {
+function buildHistory(
+  steps: readonly (readonly [Step, readonly [number, number]])[],
+): GeneratedHistory {
   const log: (string | null)[] = [];
   const operations: Operation[] = [];
   for (const [at, [step, [before, after]]] of steps.entries()) {
     const instantNs = 100 + 10 * at;
     const times = { callNs: instantNs - before, returnNs: instantNs + after + 1 };
-    if (step.type === "own") log.push(null);
+    if (step.type === "internal") log.push(null);
     else if (step.type === "read") {
       const from = Math.max(1, log.length + 3 - step.back);
       operations.push(read(log, from, Math.max(from - 1, log.length), times));
@@ -115,85 +125,106 @@ function make(steps: readonly (readonly [Step, readonly [number, number]])[]): M
       const lastUser = log.findLastIndex((entry) => entry !== null) + 1;
       const ifLast = step.ifLast ? lastUser : null;
       const index = log.length + 1;
-      if (step.fate === "told") operations.push(send({ ...times, payloads, ifLast, index }));
+      if (step.result === "acknowledged")
+        operations.push(send({ ...times, payloads, ifLast, index }));
       else {
-        const outcome = step.fate === "refused" ? "refused" : "unknown";
+        const outcome = step.result === "refused" ? "refused" : "unknown";
         const unanswered = { index: null, term: null, outcome } as const;
-        const told =
-          step.fate === "refused" && step.isTold
+        const condition =
+          step.result === "refused" && step.reportsLastUser
             ? { ifLast: lastUser + 1 + (at % 2), lastUser }
             : { ifLast };
-        operations.push(send({ ...times, payloads, ...unanswered, ...told }));
+        operations.push(send({ ...times, payloads, ...unanswered, ...condition }));
       }
-      if (step.fate === "told" || step.fate === "untold") log.push(...payloads);
+      if (step.result === "acknowledged" || step.result === "unacknowledged") log.push(...payloads);
     }
   }
   return { operations, finalLog: log };
 }
 
 /** One small change somewhere; it may leave the history right. */
-export interface Spoil {
-  readonly where: number;
-  readonly how: number;
-  readonly by: number;
+export interface HistoryMutation {
+  readonly position: number;
+  readonly kind: number;
+  readonly amount: number;
 }
 
-export const spoils: fc.Arbitrary<Spoil> = fc.record({
-  where: fc.nat(),
-  how: fc.nat({ max: 12 }),
-  by: fc.integer({ min: 1, max: 60 }),
+export const historyMutations: fc.Arbitrary<HistoryMutation> = fc.record({
+  position: fc.nat(),
+  kind: fc.nat({ max: 12 }),
+  amount: fc.integer({ min: 1, max: 60 }),
 });
 
-export function spoil({ operations, finalLog }: Made, { where, how, by }: Spoil): Made {
-  const at = where % Math.max(1, operations.length);
-  const place = where % Math.max(1, finalLog.length);
-  const change = (changed: (operation: Operation) => Operation): Made => ({
+export function mutateHistory(
+  { operations, finalLog }: GeneratedHistory,
+  { position, kind, amount }: HistoryMutation,
+): GeneratedHistory {
+  const at = position % Math.max(1, operations.length);
+  const logPosition = position % Math.max(1, finalLog.length);
+  const change = (changed: (operation: Operation) => Operation): GeneratedHistory => ({
     operations: operations.map((operation, i) => (i === at ? changed(operation) : operation)),
     finalLog,
   });
-  const inLog = (log: FinalLog): Made => ({ operations, finalLog: log });
-  switch (how) {
+  const withLog = (log: FinalLog): GeneratedHistory => ({ operations, finalLog: log });
+  switch (kind) {
     case 0:
-      return change((operation) => later(operation, by * 3));
+      return change((operation) => delayed(operation, amount * 3));
     case 1:
-      return change((operation) => ({ ...operation, returnNs: operation.callNs + (by % 4) }));
+      return change((operation) => ({ ...operation, returnNs: operation.callNs + (amount % 4) }));
     case 2:
-      return change((operation) => ({ ...operation, outcome: "ok", index: 1 + (by % 6), term: 1 }));
+      return change((operation) => ({
+        ...operation,
+        outcome: "ok",
+        index: 1 + (amount % 6),
+        term: 1,
+      }));
     case 3:
       return change((operation) => ({ ...operation, outcome: "refused" }));
     case 4:
       return change((operation) => ({ ...operation, outcome: "unknown" }));
     case 5:
       return change((operation) =>
-        operation.kind === "send" ? { ...operation, ifLast: by % 4 } : { ...operation, count: by },
+        operation.kind === "send"
+          ? { ...operation, ifLast: amount % 4 }
+          : { ...operation, count: amount },
       );
     case 6:
-      return inLog(finalLog.toSpliced(place, 1));
+      return withLog(finalLog.toSpliced(logPosition, 1));
     case 7:
-      return inLog(finalLog.toSpliced(by % (finalLog.length + 1), 0, finalLog[place] ?? null));
+      return withLog(
+        finalLog.toSpliced(amount % (finalLog.length + 1), 0, finalLog[logPosition] ?? null),
+      );
     case 8:
-      return inLog(finalLog.toSpliced(place, 1, null));
+      return withLog(finalLog.toSpliced(logPosition, 1, null));
     case 9:
-      return inLog(finalLog.toSpliced(place, 2, ...finalLog.slice(place, place + 2).toReversed()));
+      return withLog(
+        finalLog.toSpliced(
+          logPosition,
+          2,
+          ...finalLog.slice(logPosition, logPosition + 2).toReversed(),
+        ),
+      );
     case 10:
       return change((operation) =>
         operation.kind === "read"
-          ? read(finalLog, operation.from, operation.from - 1 + (by % 4), {
+          ? read(finalLog, operation.from, operation.from - 1 + (amount % 4), {
               callNs: operation.callNs,
               returnNs: operation.returnNs,
             })
-          : { ...operation, callNs: operation.callNs - by, returnNs: operation.callNs },
+          : { ...operation, callNs: operation.callNs - amount, returnNs: operation.callNs },
       );
     case 11:
       return change((operation) =>
-        operation.kind === "send" ? { ...operation, lastUser: by % 6 } : later(operation, by),
+        operation.kind === "send"
+          ? { ...operation, lastUser: amount % 6 }
+          : delayed(operation, amount),
       );
     default:
-      return inLog(finalLog.toSpliced(place, 0, "never sent"));
+      return withLog(finalLog.toSpliced(logPosition, 0, "never sent"));
   }
 }
 
-function later(operation: Operation, byNs: number): Operation {
+function delayed(operation: Operation, byNs: number): Operation {
   const callNs = operation.callNs + byNs;
   return { ...operation, callNs, returnNs: Math.max(callNs, operation.returnNs ?? 0) };
 }

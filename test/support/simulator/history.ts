@@ -91,7 +91,7 @@ export class ReadDigest {
   }
 
   toString(): string {
-    return renderDigest(this.#sum);
+    return formatDigest(this.#sum);
   }
 }
 
@@ -107,10 +107,10 @@ export function digestPrefixes(log: FinalLog): Float64Array {
 /** The digest of entries from..to. */
 export function digestOfRange(prefixes: Float64Array, from: LogIndex, to: LogIndex): string {
   const difference = (prefixes[to] ?? 0) - (prefixes[from - 1] ?? 0);
-  return renderDigest((difference + DIGEST_MODULUS) % DIGEST_MODULUS);
+  return formatDigest((difference + DIGEST_MODULUS) % DIGEST_MODULUS);
 }
 
-function renderDigest(sum: number): string {
+function formatDigest(sum: number): string {
   return sum.toString(16).padStart(12, "0");
 }
 
@@ -138,7 +138,7 @@ export function parseHistory(text: string): History {
 
 /** One log of what all nodes held in the end; some may be behind. A reason when two differ, or when
  *  an entry is missing. */
-export function joinFinals(
+export function mergeFinalLogs(
   finals: readonly FinalEntry[],
 ): { readonly log: FinalLog } | { readonly reason: string } {
   const entries = new Map<LogIndex, FinalEntry>();
@@ -147,8 +147,8 @@ export function joinFinals(
     const known = entries.get(entry.index);
     if (known === undefined) entries.set(entry.index, entry);
     else if (known.payload !== entry.payload) {
-      const who = `nodes ${known.node ?? "?"} and ${entry.node ?? "?"}`;
-      return { reason: `${who} ended with different entries at ${entry.index}` };
+      const nodes = `nodes ${known.node ?? "?"} and ${entry.node ?? "?"}`;
+      return { reason: `${nodes} ended with different entries at ${entry.index}` };
     }
     last = Math.max(last, entry.index);
   }

@@ -3,113 +3,118 @@
 
 import type { Random } from "../../../src/base/random.ts";
 import type { Disk, DiskSpace } from "../../../src/os/disk.ts";
-import { Machine as CalmMachine, type MachineOptions } from "../../../src/sim/machine.ts";
-import type { Life } from "../../../src/sim/schedule.ts";
+import { SimMachine, type MachineOptions } from "../../../src/sim/machine.ts";
+import type { SimProcess } from "../../../src/sim/schedule.ts";
 import { MemoryDisk, processDisk } from "../storage/fake-disk.ts";
 
 /** How a machine's disk behaves. Times are of the world. */
 export interface DiskQuality {
-  readonly syncMinMs: number;
-  readonly syncMaxMs: number;
-  /** Probability that a sync takes `slowMs`. */
-  readonly slow: number;
-  readonly slowMs: number;
+  readonly minSyncMs: number;
+  readonly maxSyncMs: number;
+  /** Probability that a sync takes `maxSlowSyncMs`. */
+  readonly slowProbability: number;
+  readonly maxSlowSyncMs: number;
 }
 
-export const FAST_DISK: DiskQuality = { syncMinMs: 0.1, syncMaxMs: 0.5, slow: 0, slowMs: 0 };
+export const FAST_DISK: DiskQuality = {
+  minSyncMs: 0.1,
+  maxSyncMs: 0.5,
+  slowProbability: 0,
+  maxSlowSyncMs: 0,
+};
 
 /** What looks on at the disk. */
-interface DiskWatcher {
+interface DiskObserver {
   /** A file, or the directory ("."), became durable. */
   readonly onSync: (path: string) => void;
-  readonly onSlow: () => void;
+  readonly onSlowSync: () => void;
 }
 
-export class Machine extends CalmMachine {
-  disk = this.freshDisk();
+export class FaultyMachine extends SimMachine {
+  disk = this.createDisk();
   diskQuality = FAST_DISK;
   /** Disk operations until the process ends in the middle of its turn; Infinity: it does not. */
-  operationsLeft = Infinity;
+  operationsUntilCrash = Infinity;
   /** What happens when they are used up. */
-  onLastOperation: () => void = () => undefined;
-  readonly #watcher: DiskWatcher;
+  onCrashPoint: () => void = () => undefined;
+  readonly #observer: DiskObserver;
 
-  constructor(options: MachineOptions, watcher: DiskWatcher) {
+  constructor(options: MachineOptions, observer: DiskObserver) {
     super(options);
-    this.#watcher = watcher;
+    this.#observer = observer;
   }
 
   /** An empty disk that takes this machine's time. */
-  freshDisk(): MemoryDisk {
-    return new MemoryDisk({ schedule: (run) => this.#syncLater(run) });
+  createDisk(): MemoryDisk {
+    return new MemoryDisk({ schedule: (run) => this.#scheduleSync(run) });
   }
 
-  #syncLater(run: () => void): void {
-    const { schedule, diskRandom } = this.options;
-    const { life } = this;
-    const delayMs = syncMs(this.diskQuality, diskRandom, this.#watcher.onSlow);
-    life?.at(schedule.nowMs + delayMs, run);
+  #scheduleSync(run: () => void): void {
+    const { scheduler, diskRandom } = this.options;
+    const { process } = this;
+    const delayMs = drawSyncMs(this.diskQuality, diskRandom, this.#observer.onSlowSync);
+    process?.at(scheduler.nowMs + delayMs, run);
   }
 
-  /** `operations`: on its disk, until the process ends in the middle of a turn. */
-  override start(operations = Infinity): void {
-    if (!this.running) this.operationsLeft = operations;
+  /** `operationsUntilCrash`: on its disk, until the process ends in the middle of a turn. */
+  override start(operationsUntilCrash = Infinity): void {
+    if (!this.running) this.operationsUntilCrash = operationsUntilCrash;
     super.start();
   }
 
   /** SIGKILL: the page cache stays. */
   override kill(): void {
-    if (this.life !== null) this.disk.crash();
+    if (this.process !== null) this.disk.crash();
     super.kill();
   }
 
-  /** The power goes: some part of what was not synced is lost. `random` decides; `keep` is the part
+  /** The power goes: some part of what was not synced is lost. `random` decides; `keptFraction` is the part
    *  that stays. */
-  cutPower(random: Random, keep: number): void {
+  cutPower(random: Random, keptFraction: number): void {
     this.kill();
-    this.disk.powerCut(random, keep);
+    this.disk.powerCut(random, keptFraction);
   }
 
   /** The disk is gone with everything on it; an empty one is in its place. */
   wipe(): void {
     this.kill();
-    this.disk = this.freshDisk();
+    this.disk = this.createDisk();
   }
 
   /** Its disk holds what that of `machine` does, its own by default, in other files. */
-  copyDisk(machine: Machine = this): void {
+  copyDisk(machine: FaultyMachine = this): void {
     this.kill();
-    this.disk = machine.disk.copy((run) => this.#syncLater(run));
+    this.disk = machine.disk.copy((run) => this.#scheduleSync(run));
   }
 
-  protected override openDisk(life: Life): Disk {
+  protected override openDisk(process: SimProcess): Disk {
     return processDisk(this.disk, {
-      before: () => this.#goesOn(life),
-      synced: this.#watcher.onSync,
+      before: () => this.#beforeDiskOperation(process),
+      synced: this.#observer.onSync,
     });
   }
 
-  protected override space(): DiskSpace {
+  protected override diskSpace(): DiskSpace {
     return this.disk.space();
   }
 
   /** Each operation can be the last one of its process: the rest of its turn happens nowhere. */
-  #goesOn(life: Life): boolean {
-    if (!life.alive) return false;
-    this.operationsLeft -= 1;
-    if (this.operationsLeft > 0) return true;
-    this.operationsLeft = Infinity;
-    this.onLastOperation();
-    life.alive = false;
+  #beforeDiskOperation(process: SimProcess): boolean {
+    if (!process.alive) return false;
+    this.operationsUntilCrash -= 1;
+    if (this.operationsUntilCrash > 0) return true;
+    this.operationsUntilCrash = Infinity;
+    this.onCrashPoint();
+    process.alive = false;
     return false;
   }
 }
 
 /** When a sync that starts now is done, ms from now. */
-function syncMs(quality: DiskQuality, random: Random, onSlow: () => void): number {
-  if (quality.slow > 0 && random() < quality.slow) {
-    onSlow();
-    return quality.slowMs * random();
+function drawSyncMs(quality: DiskQuality, random: Random, onSlowSync: () => void): number {
+  if (quality.slowProbability > 0 && random() < quality.slowProbability) {
+    onSlowSync();
+    return quality.maxSlowSyncMs * random();
   }
-  return quality.syncMinMs + random() * (quality.syncMaxMs - quality.syncMinMs);
+  return quality.minSyncMs + random() * (quality.maxSyncMs - quality.minSyncMs);
 }

@@ -5,49 +5,49 @@ import type { BuggifySite } from "../../../src/base/buggify.ts";
 import type { Random } from "../../../src/base/random.ts";
 import { DEFAULT_TIMINGS } from "../../../src/node/types.ts";
 import type { RaftTimings } from "../../../src/raft/types.ts";
-import type { Plan as ClusterPlan } from "../../../src/sim/cluster.ts";
-import { CALM, type LinkQuality } from "../../../src/sim/network.ts";
-import { between, pick, stream } from "../../../src/sim/random-streams.ts";
+import type { ClusterPlan } from "../../../src/sim/cluster.ts";
+import { HEALTHY_LINK, type LinkQuality } from "../../../src/sim/network.ts";
+import { between, pick, createRandomStream } from "../../../src/sim/random-streams.ts";
 import type { LogLimits } from "../../../src/storage/types.ts";
 import { type DiskQuality, FAST_DISK } from "./host.ts";
 
 /** What a run is made of: a cluster, its troubles, and its clients. */
-export interface Plan extends ClusterPlan {
+export interface RunPlan extends ClusterPlan {
   readonly disk: DiskQuality;
   /** How long faults strike, ms of the world; healing comes after. */
-  readonly faultsMs: number;
+  readonly faultPhaseMs: number;
   /** Where production code is nasty now and then: base/buggify.ts. */
-  readonly buggified: readonly BuggifySite[];
+  readonly buggifySites: readonly BuggifySite[];
   /** Names of the nemeses that strike in this run. */
   readonly nemeses: readonly string[];
   /** How many times as often as they say of themselves. */
-  readonly strikes: number;
+  readonly intensity: number;
   /** It ends with the worst day (disaster-recovery.ts). */
-  readonly worstDay: boolean;
+  readonly disasterRecovery: boolean;
   /** What part of all datagrams is lost after the faults, while all must go on. */
   readonly healingLoss: number;
   readonly clients: number;
   /** There are programs that use locks. */
   readonly locks: boolean;
   /** Each client's requests at a time. */
-  readonly outstanding: number;
+  readonly concurrency: number;
   /** Mean pause between a client's requests, ms. */
-  readonly thinkMs: number;
+  readonly thinkTimeMs: number;
 }
 
 /** A heartbeat, and election timeouts that are as many of them as in the defaults. */
 export function timingsOf(heartbeatMs: number): RaftTimings {
-  const shipped = DEFAULT_TIMINGS;
+  const defaults = DEFAULT_TIMINGS;
   return {
     heartbeatMs,
-    electionMinMs: (heartbeatMs * shipped.electionMinMs) / shipped.heartbeatMs,
-    electionMaxMs: (heartbeatMs * shipped.electionMaxMs) / shipped.heartbeatMs,
+    electionMinMs: (heartbeatMs * defaults.electionMinMs) / defaults.heartbeatMs,
+    electionMaxMs: (heartbeatMs * defaults.electionMaxMs) / defaults.heartbeatMs,
   };
 }
 
 /** Small segments and pages, so that their borders are crossed often and memory is used again; few
  *  sessions, so that some are forgotten. */
-export const LIMITS: LogLimits = {
+export const SMALL_LOG_LIMITS: LogLimits = {
   minSegmentBytes: 16_384,
   maxSegmentBytes: 65_536,
   maxCacheBytes: 16_384,
@@ -56,9 +56,9 @@ export const LIMITS: LogLimits = {
 };
 
 /** Where half of all logs begin: the entries before are gone. */
-const LATE_START = 101;
+const TRIMMED_FIRST_INDEX = 101;
 
-const BUGGIFY_PLACES: readonly BuggifySite[] = [
+const OPTIONAL_BUGGIFY_SITES: readonly BuggifySite[] = [
   "small batch",
   "early segment",
   "short read",
@@ -76,73 +76,74 @@ export function swarmPlan(
   seed: number,
   nodes: number,
   nemeses: readonly string[],
-  wish: Partial<Plan> = {},
-): Plan {
-  const random = stream(seed, "plan");
+  overrides: Partial<RunPlan> = {},
+): RunPlan {
+  const random = createRandomStream(seed, "plan");
   const timings = timingsOf(pick(random, [50, 50, 200, 1_000]));
   return {
     seed,
     nodes,
-    faultsMs: timings.electionMaxMs * between(random, 50, 200),
+    faultPhaseMs: timings.electionMaxMs * between(random, 50, 200),
     timings,
-    quality: swarmQuality(random, timings.heartbeatMs),
-    disk: maybe(random, 0.5) ? FAST_DISK : slowDisk(random, timings.electionMinMs),
+    linkQuality: drawLinkQuality(random, timings.heartbeatMs),
+    disk: withProbability(random, 0.5) ? FAST_DISK : drawSlowDisk(random, timings.electionMinMs),
     limits: {
-      ...LIMITS,
-      ...(maybe(random, 0.2) && { maxSessions: 4 }),
-      ...(seed % 2 === 0 && { firstIndex: LATE_START }),
+      ...SMALL_LOG_LIMITS,
+      ...(withProbability(random, 0.2) && { maxSessions: 4 }),
+      ...(seed % 2 === 0 && { firstIndex: TRIMMED_FIRST_INDEX }),
     },
-    datagramBytes: pick(random, [1_200, 1_200, 9_000, 60_000]),
-    buggified: maybe(random, 0.5)
-      ? ["free small", ...BUGGIFY_PLACES.filter(() => maybe(random, 0.5))]
+    maxDatagramBytes: pick(random, [1_200, 1_200, 9_000, 60_000]),
+    buggifySites: withProbability(random, 0.5)
+      ? ["free small", ...OPTIONAL_BUGGIFY_SITES.filter(() => withProbability(random, 0.5))]
       : [],
     receiveBufferBytes: pick(random, [1_048_576, 1_048_576, 16_384]),
-    nemeses: someOf(random, nemeses),
-    strikes: 1,
+    nemeses: drawNemeses(random, nemeses),
+    intensity: 1,
     // Where elections are slow it takes as long as all the rest.
-    worstDay: timings.heartbeatMs < 1_000 && maybe(stream(seed, "worst day?"), 0.4),
+    disasterRecovery:
+      timings.heartbeatMs < 1_000 && withProbability(createRandomStream(seed, "worst day?"), 0.4),
     healingLoss: pick(random, [0, 0, 0.1, 0.3]),
     clients: between(random, 1, 4),
     locks: seed % 3 !== 0,
-    outstanding: pick(random, [1, 4, 16]),
-    thinkMs: timings.heartbeatMs * pick(random, [0.5, 4, 20]),
+    concurrency: pick(random, [1, 4, 16]),
+    thinkTimeMs: timings.heartbeatMs * pick(random, [0.5, 4, 20]),
     verbose: false,
-    ...wish,
+    ...overrides,
   };
 }
 
-function swarmQuality(random: Random, heartbeatMs: number): LinkQuality {
-  const some = (most: number): number => (maybe(random, 0.5) ? random() * most : 0);
+function drawLinkQuality(random: Random, heartbeatMs: number): LinkQuality {
+  const zeroOrUpTo = (max: number): number => (withProbability(random, 0.5) ? random() * max : 0);
   return {
-    ...CALM,
-    delayMaxMs: heartbeatMs * pick(random, [0.01, 0.1, 0.5, 2]),
-    loss: some(0.3),
-    duplicate: some(0.2),
-    lateDuplicate: some(0.02),
-    lateMaxMs: heartbeatMs * 60,
-    reorder: some(0.2),
-    damage: some(0.05),
-    truncate: some(0.02),
-    datagramBytesMax: maybe(random, 0.1) ? 30_000 : CALM.datagramBytesMax,
-    bytesPerMs: maybe(random, 0.2) ? between(random, 200, 2_000) : Infinity,
+    ...HEALTHY_LINK,
+    maxDelayMs: heartbeatMs * pick(random, [0.01, 0.1, 0.5, 2]),
+    loss: zeroOrUpTo(0.3),
+    duplicate: zeroOrUpTo(0.2),
+    lateDuplicate: zeroOrUpTo(0.02),
+    maxLateDelayMs: heartbeatMs * 60,
+    reorder: zeroOrUpTo(0.2),
+    corrupt: zeroOrUpTo(0.05),
+    truncate: zeroOrUpTo(0.02),
+    maxDatagramBytes: withProbability(random, 0.1) ? 30_000 : HEALTHY_LINK.maxDatagramBytes,
+    bytesPerMs: withProbability(random, 0.2) ? between(random, 200, 2_000) : Infinity,
   };
 }
 
-function slowDisk(random: Random, electionMinMs: number): DiskQuality {
+function drawSlowDisk(random: Random, electionMinMs: number): DiskQuality {
   return {
-    syncMinMs: 0.2,
-    syncMaxMs: electionMinMs * random() * 0.2,
-    slow: random() * 0.02,
-    slowMs: electionMinMs * 3,
+    minSyncMs: 0.2,
+    maxSyncMs: electionMinMs * random() * 0.2,
+    slowProbability: random() * 0.02,
+    maxSlowSyncMs: electionMinMs * 3,
   };
 }
 
 /** Few kinds of faults, half of them, or most: some bugs need calm between two blows. */
-function someOf(random: Random, nemeses: readonly string[]): readonly string[] {
+function drawNemeses(random: Random, nemeses: readonly string[]): readonly string[] {
   const share = pick(random, [0.1, 0.25, 0.5]);
-  return nemeses.filter(() => maybe(random, share));
+  return nemeses.filter(() => withProbability(random, share));
 }
 
-function maybe(random: Random, probability: number): boolean {
+function withProbability(random: Random, probability: number): boolean {
   return random() < probability;
 }

@@ -5,7 +5,7 @@
  *      --from 100 --seeds 20                       seeds 100 to 119, however long they take
  *      --nodes 5                                   so many in every seed, else 3, 5 or 7 by the seed
  *      --elections 40                              faults strike for so many election timeouts
- *      --strikes 6                                 so many times as often as usual
+ *      --intensity 6                                 so many times as often as usual
  *      --quiet                                     few clients
  *      --first                                     ends with the first seed that breaks
  *      --faults                                    a line for each seed: what struck, the healing
@@ -18,16 +18,16 @@
 import { parseArgs } from "node:util";
 import { grouped } from "../../chaos/measure.ts";
 import { answer, lengthOf, wholeOf } from "../../chaos/command-line.ts";
-import type { RunWatcher } from "./simulation.ts";
-import { runSeed, Tally } from "./swarm.ts";
+import type { RunObserver } from "./simulation.ts";
+import { runSeed, SwarmStats } from "./swarm.ts";
 
 /** The time budget of a run that is given neither a number of seeds nor a time. */
 const DEFAULT_SECONDS = 60;
 
-const TELLING: RunWatcher = {
+const VERBOSE_OBSERVER: RunObserver = {
   onEvent: ({ id }, event, nowMs) =>
     console.log(nowMs.toFixed(2), id, JSON.stringify(event).slice(0, 300)),
-  onFault: (sentence, nowMs) => console.log(nowMs.toFixed(2), sentence),
+  onLog: (message, nowMs) => console.log(nowMs.toFixed(2), message),
 };
 
 await answer(import.meta.url, async () => {
@@ -39,7 +39,7 @@ await answer(import.meta.url, async () => {
       seconds: { type: "string" },
       nodes: { type: "string" },
       elections: { type: "string" },
-      strikes: { type: "string" },
+      intensity: { type: "string" },
       verbose: { type: "boolean", default: false },
       faults: { type: "boolean", default: false },
       json: { type: "boolean", default: false },
@@ -48,7 +48,7 @@ await answer(import.meta.url, async () => {
     },
   });
   const { seed, verbose, json, quiet } = values;
-  const countOf = (name: "seeds" | "nodes" | "elections" | "strikes"): number | undefined =>
+  const countOf = (name: "seeds" | "nodes" | "elections" | "intensity"): number | undefined =>
     values[name] === undefined ? undefined : wholeOf(`--${name}`, values[name], 1);
   const first = seed === undefined ? wholeOf("--from", values.from) : wholeOf("--seed", seed);
   const count = seed === undefined ? (countOf("seeds") ?? Infinity) : 1;
@@ -56,36 +56,43 @@ await answer(import.meta.url, async () => {
   const seconds =
     values.seconds === undefined ? defaultSeconds : lengthOf("--seconds", values.seconds);
   const endMs = performance.now() + seconds * 1_000;
-  const [nodes, elections, strikes] = [countOf("nodes"), countOf("elections"), countOf("strikes")];
-  const wish = { nodes, elections, strikes, verbose, quiet };
+  const [nodes, elections, intensity] = [
+    countOf("nodes"),
+    countOf("elections"),
+    countOf("intensity"),
+  ];
+  const options = { nodes, elections, intensity, verbose, quiet };
   const startedMs = performance.now();
-  const tally = new Tally();
+  const stats = new SwarmStats();
   for (let next = first; next < first + count; next++) {
     // The first one is run to its end.
     if (next > first && performance.now() > endMs) break;
-    const outcome = await runSeed(next, wish, verbose ? TELLING : {});
-    const broken = tally.add(outcome);
+    const outcome = await runSeed(next, options, verbose ? VERBOSE_OBSERVER : {});
+    const failure = stats.add(outcome);
     if (values.faults && !json) {
-      const met = [outcome.strikes, outcome.faults].map((counts) => Object.fromEntries(counts));
-      console.log(next, ...met, outcome.liveness, outcome.fingerprint);
+      const faultCounts = [outcome.majorFaults, outcome.minorFaults].map((counts) =>
+        Object.fromEntries(counts),
+      );
+      console.log(next, ...faultCounts, outcome.liveness, outcome.fingerprint);
     }
-    if (broken !== null && !json) console.log(broken);
-    if (broken !== null && values.first) break;
+    if (failure !== null && !json) console.log(failure);
+    if (failure !== null && values.first) break;
   }
-  const summary = { ...tally.summary(), seconds: (performance.now() - startedMs) / 1_000 };
+  const summary = { ...stats.summary(), seconds: (performance.now() - startedMs) / 1_000 };
   console.log(json ? JSON.stringify(summary) : summary);
-  if (!json) console.log(verdict(tally, first));
-  return tally.failures.length === 0 ? 0 : 1;
+  if (!json) console.log(formatVerdict(stats, first));
+  return stats.failures.length === 0 ? 0 : 1;
 });
 // A run may leave timers of its world behind.
 process.exit();
 
-function verdict(
-  { seeds, worldHours, faults, operations, failures }: Tally,
+function formatVerdict(
+  { seeds, simulatedHours, minorFaults, operations, failures }: SwarmStats,
   first: number,
 ): string {
-  const tried = seeds === 1 ? `seed ${first}` : `${seeds} seeds, ${first} to ${first + seeds - 1}`;
-  const went = `${worldHours.toFixed(worldHours < 0.1 ? 4 : 2)} cluster-hours, ${grouped(faults)} faults, ${grouped(operations)} operations`;
-  if (failures.length === 0) return `ok: every promise held (${tried}: ${went})`;
-  return `BROKEN in ${failures.length} of ${tried} (${went}): ${failures.map(({ seed }) => seed).join(", ")}`;
+  const seedRange =
+    seeds === 1 ? `seed ${first}` : `${seeds} seeds, ${first} to ${first + seeds - 1}`;
+  const totals = `${simulatedHours.toFixed(simulatedHours < 0.1 ? 4 : 2)} cluster-hours, ${grouped(minorFaults)} faults, ${grouped(operations)} operations`;
+  if (failures.length === 0) return `ok: every promise held (${seedRange}: ${totals})`;
+  return `BROKEN in ${failures.length} of ${seedRange} (${totals}): ${failures.map(({ seed }) => seed).join(", ")}`;
 }

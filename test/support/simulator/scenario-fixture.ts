@@ -6,109 +6,112 @@ import type { RaftClient } from "../../../src/client/client.ts";
 import type { NodeEvent } from "../../../src/node/events.ts";
 import type { Replica } from "../../../src/node/replica/replica.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
-import type { ProcessEnd } from "../../../src/sim/machine.ts";
-import { CALM } from "../../../src/sim/network.ts";
+import type { ProcessExit } from "../../../src/sim/machine.ts";
+import { HEALTHY_LINK } from "../../../src/sim/network.ts";
 import { recordsIn, textsIn } from "../storage/log-fixture.ts";
-import { Cluster, leads } from "./cluster.ts";
+import { FaultyCluster, isEstablishedLeader } from "./cluster.ts";
 import { INVARIANTS } from "./invariants/index.ts";
-import { FAST_DISK, type Machine } from "./host.ts";
-import { LIMITS, timingsOf, type Plan } from "./plan.ts";
-import { type Invariant, Watch } from "./invariant-monitor.ts";
+import { FAST_DISK, type FaultyMachine } from "./host.ts";
+import { SMALL_LOG_LIMITS, timingsOf, type RunPlan } from "./plan.ts";
+import { type Invariant, InvariantMonitor } from "./invariant-monitor.ts";
 
 /** "entry 3", "entry 4". */
-export function numbered(from: number, to: number): readonly string[] {
+export function numberedEntries(from: number, to: number): readonly string[] {
   return Array.from({ length: to - from + 1 }, (_, at) => `entry ${from + at}`);
 }
 
-const PLAN: Plan = {
+const DEFAULT_PLAN: RunPlan = {
   // Whatever is scripted must hold in any world.
   seed: Number(process.env["RAFT_SEED"] ?? 1),
   nodes: 3,
-  faultsMs: Infinity,
+  faultPhaseMs: Infinity,
   timings: timingsOf(50),
-  quality: CALM,
+  linkQuality: HEALTHY_LINK,
   disk: FAST_DISK,
-  limits: LIMITS,
-  datagramBytes: 1_200,
-  buggified: [],
+  limits: SMALL_LOG_LIMITS,
+  maxDatagramBytes: 1_200,
+  buggifySites: [],
   receiveBufferBytes: 1_048_576,
   nemeses: [],
-  strikes: 1,
-  worstDay: false,
+  intensity: 1,
+  disasterRecovery: false,
   healingLoss: 0,
   clients: 0,
   locks: false,
-  outstanding: 1,
-  thinkMs: 0,
+  concurrency: 1,
+  thinkTimeMs: 0,
   verbose: false,
 };
 
 /** How long anything may take before a scenario fails, in election timeouts. */
-const PATIENCE_ELECTIONS = 60;
+const DEFAULT_TIMEOUT_ELECTIONS = 60;
 
-export class Stage {
-  readonly cluster: Cluster;
+export class ScenarioFixture {
+  readonly cluster: FaultyCluster;
   readonly violations: string[] = [];
   /** How processes ended by themselves, strangers' too: "2 id in use ...". */
-  readonly ends: string[] = [];
+  readonly exits: string[] = [];
   /** Machines that an end by itself does not bring back. */
-  readonly heldDown = new Set<Machine>();
+  readonly keptDown = new Set<FaultyMachine>();
   /** Called when something of any machine became durable. */
   onSync: (path: string) => void = () => {};
 
   /** Called with what a node of the cluster tells people. */
-  onEvent: (event: NodeEvent, machine: Machine) => void = () => {};
+  onEvent: (event: NodeEvent, machine: FaultyMachine) => void = () => {};
 
   /** `invariants`: none where a stranger may become what a machine of the cluster was to be. */
-  constructor(wish: Partial<Plan> = {}, invariants: readonly Invariant[] = INVARIANTS) {
-    this.cluster = new Cluster(
-      { ...PLAN, ...wish },
+  constructor(overrides: Partial<RunPlan> = {}, invariants: readonly Invariant[] = INVARIANTS) {
+    this.cluster = new FaultyCluster(
+      { ...DEFAULT_PLAN, ...overrides },
       {
         onEvent: (machine, event) => this.onEvent(event, machine),
-        onEnd: (machine, end) => this.#ended(machine, end),
-        onTurn: (machine) => watch.turned(machine),
+        onExit: (machine, exit) => this.#handleExit(machine, exit),
+        onStep: (machine) => monitor.handleStep(machine),
         onSync: (machine, path) => {
           this.onSync(path);
-          watch.synced(machine, path);
+          monitor.handleSync(machine, path);
         },
       },
     );
-    const watch = new Watch(this.cluster, invariants, (name, sentence) => {
-      this.violations.push(`${name}: ${sentence}`);
+    const monitor = new InvariantMonitor(this.cluster, invariants, (name, message) => {
+      this.violations.push(`${name}: ${message}`);
     });
   }
 
   /** All founders started at once, founded, and one leads. */
-  static async founded(wish: Partial<Plan> = {}): Promise<Stage> {
-    const stage = new Stage(wish);
-    for (const machine of stage.cluster.machines.values()) machine.start();
-    await stage.until("a leader", () => stage.leader() !== null);
-    await stage.until("members", () => stage.members().length === stage.cluster.plan.nodes);
-    return stage;
+  static async bootstrapped(overrides: Partial<RunPlan> = {}): Promise<ScenarioFixture> {
+    const fixture = new ScenarioFixture(overrides);
+    for (const machine of fixture.cluster.machines.values()) machine.start();
+    await fixture.runUntil("a leader", () => fixture.leader() !== null);
+    await fixture.runUntil(
+      "members",
+      () => fixture.replicas().length === fixture.cluster.plan.nodes,
+    );
+    return fixture;
   }
 
-  machine(id: NodeId): Machine {
+  machine(id: NodeId): FaultyMachine {
     const machine = this.cluster.machines.get(id);
     if (machine === undefined) throw new Error(`no machine ${id}`);
     return machine;
   }
 
-  member(id: NodeId): Replica {
-    const member = this.machine(id).process?.replica ?? null;
-    if (member === null) throw new Error(`node ${id} is no member`);
-    return member;
+  replica(id: NodeId): Replica {
+    const replica = this.machine(id).node?.replica ?? null;
+    if (replica === null) throw new Error(`node ${id} is no member`);
+    return replica;
   }
 
-  members(): readonly Replica[] {
-    return [...this.cluster.machines.values()].flatMap(({ process }) => process?.replica ?? []);
+  replicas(): readonly Replica[] {
+    return [...this.cluster.machines.values()].flatMap(({ node }) => node?.replica ?? []);
   }
 
   /** The leader of the highest term that has committed in it. */
-  leader(): Machine | null {
-    return this.cluster.leaders().findLast(leads) ?? null;
+  leader(): FaultyMachine | null {
+    return this.cluster.leaders().findLast(isEstablishedLeader) ?? null;
   }
 
-  follower(): Machine {
+  follower(): FaultyMachine {
     const leader = this.leader();
     const other = [...this.cluster.machines.values()].find((at) => at !== leader && at.running);
     if (other === undefined) throw new Error("nobody follows");
@@ -117,61 +120,65 @@ export class Stage {
 
   /** Another one leads then, and the one before is back. */
   async replaceLeader(): Promise<void> {
-    const before = this.leader();
-    before?.kill();
-    await this.until("another leads", () => this.leader() !== null);
-    before?.start();
+    const oldLeader = this.leader();
+    oldLeader?.kill();
+    await this.runUntil("another leads", () => this.leader() !== null);
+    oldLeader?.start();
   }
 
   /** Runs until it holds; fails when that takes too long. */
-  async until(what: string, done: () => boolean, elections = PATIENCE_ELECTIONS): Promise<void> {
-    const untilMs = this.cluster.nowMs + elections * this.cluster.electionMs;
-    await this.cluster.run(untilMs, () => this.violations.length > 0 || done());
+  async runUntil(
+    description: string,
+    isDone: () => boolean,
+    elections = DEFAULT_TIMEOUT_ELECTIONS,
+  ): Promise<void> {
+    const untilMs = this.cluster.nowMs + elections * this.cluster.electionTimeoutMs;
+    await this.cluster.run(untilMs, () => this.violations.length > 0 || isDone());
     if (this.violations.length > 0) throw new Error(this.violations.join("\n"));
-    if (!done()) {
+    if (!isDone()) {
       throw new Error(
-        `not within ${elections} election timeouts: ${what}. ${this.cluster.describe()}`,
+        `not within ${elections} election timeouts: ${description}. ${this.cluster.describe()}`,
       );
     }
   }
 
-  async pass(elections: number): Promise<void> {
-    const untilMs = this.cluster.nowMs + elections * this.cluster.electionMs;
+  async runFor(elections: number): Promise<void> {
+    const untilMs = this.cluster.nowMs + elections * this.cluster.electionTimeoutMs;
     await this.cluster.run(untilMs, () => this.violations.length > 0);
     if (this.violations.length > 0) throw new Error(this.violations.join("\n"));
   }
 
   /** What a promise becomes, in the world's time. */
-  async settled<T>(what: string, promise: Promise<T>): Promise<T> {
+  async waitFor<T>(description: string, promise: Promise<T>): Promise<T> {
     const state = { over: false };
-    const over = (): void => {
+    const markSettled = (): void => {
       state.over = true;
     };
-    promise.then(over, over);
-    await this.until(what, () => state.over);
+    promise.then(markSettled, markSettled);
+    await this.runUntil(description, () => state.over);
     return promise;
   }
 
   /** A client, on a machine of its own or on that of a node. */
-  client(host?: string): Promise<RaftClient> {
-    const timeoutMs = this.cluster.electionMs * 20;
-    return this.settled("a client", this.cluster.addClient({ timeoutMs }, host).connect());
+  connectClient(host?: string): Promise<RaftClient> {
+    const timeoutMs = this.cluster.electionTimeoutMs * 20;
+    return this.waitFor("a client", this.cluster.addClient({ timeoutMs }, host).connect());
   }
 
   async send(client: RaftClient, entry: string): Promise<LogIndex> {
-    return (await this.settled(`"${entry}" is sent`, client.send(entry))).index;
+    return (await this.waitFor(`"${entry}" is sent`, client.send(entry))).index;
   }
 
   /** The same of each, by a program that has just been started. */
   async sendAll(entries: readonly string[]): Promise<void> {
-    const client = await this.client();
+    const client = await this.connectClient();
     for (const entry of entries) await this.send(client, entry);
     await client.close();
   }
 
   /** The users' entries of a node's log, as text, in order; throws where one cannot be read. */
   entries(id: NodeId): readonly string[] {
-    const { log } = this.member(id);
+    const { log } = this.replica(id);
     const found: string[] = [];
     for (let index = log.baseIndex + 1; index <= log.lastIndex;) {
       const read = log.read(index, 1);
@@ -183,11 +190,13 @@ export class Stage {
     return found;
   }
 
-  #ended(machine: Machine, end: ProcessEnd): void {
-    const text = "text" in end ? end.text : "";
-    this.ends.push(`${machine.id} ${end.type} ${text}`);
-    if (end.type === "bug") this.violations.push(`node ${machine.id} ended by a bug: ${text}`);
-    if (this.heldDown.has(machine)) return;
-    this.cluster.schedule.at(this.cluster.nowMs + this.cluster.electionMs, () => machine.start());
+  #handleExit(machine: FaultyMachine, exit: ProcessExit): void {
+    const text = "text" in exit ? exit.text : "";
+    this.exits.push(`${machine.id} ${exit.type} ${text}`);
+    if (exit.type === "bug") this.violations.push(`node ${machine.id} ended by a bug: ${text}`);
+    if (this.keptDown.has(machine)) return;
+    this.cluster.scheduler.at(this.cluster.nowMs + this.cluster.electionTimeoutMs, () =>
+      machine.start(),
+    );
   }
 }

@@ -3,18 +3,18 @@
 
 import type { NodeEvent } from "../../../src/node/events.ts";
 import { CONTRADICTION_REASON } from "../../../src/storage/log/state-replay.ts";
-import { Cluster } from "./cluster.ts";
-import { Healer, type Liveness } from "./liveness.ts";
+import { FaultyCluster } from "./cluster.ts";
+import { LivenessChecker, type QuorumLiveness } from "./liveness.ts";
 import { INVARIANTS } from "./invariants/index.ts";
-import { LockUsers } from "./lock-workload.ts";
-import type { Machine } from "./host.ts";
-import { budgetOf } from "./nemesis/budget.ts";
-import { unleash } from "./nemesis/index.ts";
-import type { Plan } from "./plan.ts";
-import { judge } from "./final-check.ts";
-import { Watch } from "./invariant-monitor.ts";
+import { LockWorkload } from "./lock-workload.ts";
+import type { FaultyMachine } from "./host.ts";
+import { faultBudgetOf } from "./nemesis/budget.ts";
+import { startNemeses } from "./nemesis/index.ts";
+import type { RunPlan } from "./plan.ts";
+import { checkClientHistory } from "./final-check.ts";
+import { InvariantMonitor } from "./invariant-monitor.ts";
 import { Workload } from "./workload.ts";
-import { worstDay } from "./disaster-recovery.ts";
+import { runDisasterRecovery } from "./disaster-recovery.ts";
 
 export interface RunOutcome {
   readonly seed: number;
@@ -24,77 +24,81 @@ export interface RunOutcome {
   readonly fingerprint: string;
   readonly events: number;
   /** How much time of the world passed, ms. */
-  readonly worldMs: number;
+  readonly simulatedMs: number;
   /** What nemeses did, by kind. */
-  readonly strikes: ReadonlyMap<string, number>;
+  readonly majorFaults: ReadonlyMap<string, number>;
   /** What befell single datagrams, syncs, calls and programs, by kind. */
-  readonly faults: ReadonlyMap<string, number>;
+  readonly minorFaults: ReadonlyMap<string, number>;
   /** Entries acknowledged. */
   readonly acknowledged: number;
   /** Commands under a lock, and jobs. */
-  readonly begun: number;
+  readonly tasksStarted: number;
   /** Sends and reads of all clients. */
   readonly operations: number;
   /** Of a random quorum, healed while the rest was not; null: nothing that was left could go on. */
-  readonly liveness: Liveness | null;
+  readonly liveness: QuorumLiveness | null;
 }
 
-export interface RunWatcher {
-  readonly onEvent?: (machine: Machine, event: NodeEvent, nowMs: number) => void;
-  readonly onFault?: (sentence: string, nowMs: number) => void;
+export interface RunObserver {
+  readonly onEvent?: (machine: FaultyMachine, event: NodeEvent, nowMs: number) => void;
+  readonly onLog?: (message: string, nowMs: number) => void;
 }
 
 /** Runs a plan to its end or to the first violation. */
-export async function simulate(plan: Plan, watcher: RunWatcher = {}): Promise<RunOutcome> {
+export async function simulate(plan: RunPlan, observer: RunObserver = {}): Promise<RunOutcome> {
   const violations: string[] = [];
-  const isBroken = (): boolean => violations.length > 0;
-  const cluster: Cluster = new Cluster(plan, {
-    onEvent: (machine, event) => watcher.onEvent?.(machine, event, cluster.nowMs),
-    onEnd: (machine, end) => {
-      const text = "text" in end ? end.text : "";
-      if (end.type === "bug" || text.includes(CONTRADICTION_REASON))
+  const hasViolation = (): boolean => violations.length > 0;
+  const cluster: FaultyCluster = new FaultyCluster(plan, {
+    onEvent: (machine, event) => observer.onEvent?.(machine, event, cluster.nowMs),
+    onExit: (machine, exit) => {
+      const text = "text" in exit ? exit.text : "";
+      if (exit.type === "bug" || text.includes(CONTRADICTION_REASON))
         violations.push(`node ${machine.id} ended by a bug: ${text}`);
-      cluster.schedule.at(cluster.nowMs + cluster.electionMs, () => {
-        if (!healer.heldDown.has(machine)) machine.start();
+      cluster.scheduler.at(cluster.nowMs + cluster.electionTimeoutMs, () => {
+        if (!livenessChecker.keptDown.has(machine)) machine.start();
       });
     },
-    onTurn: (machine) => watch.turned(machine),
-    onSync: (machine, path) => watch.synced(machine, path),
-    onFault: (sentence) => watcher.onFault?.(sentence, cluster.nowMs),
+    onStep: (machine) => monitor.handleStep(machine),
+    onSync: (machine, path) => monitor.handleSync(machine, path),
+    onLog: (message) => observer.onLog?.(message, cluster.nowMs),
   });
-  const watch = new Watch(cluster, INVARIANTS, (name, sentence) => {
-    violations.push(`${name} at ${cluster.nowMs.toFixed(3)} ms: ${sentence}`);
+  const monitor = new InvariantMonitor(cluster, INVARIANTS, (name, message) => {
+    violations.push(`${name} at ${cluster.nowMs.toFixed(3)} ms: ${message}`);
   });
-  const workload = new Workload(cluster, plan.faultsMs);
-  const lockUsers = new LockUsers(cluster, plan.faultsMs, workload.operations);
-  lockUsers.start();
-  const healer = new Healer(watch.evidence, workload, isBroken);
+  const workload = new Workload(cluster, plan.faultPhaseMs);
+  const lockWorkload = new LockWorkload(cluster, plan.faultPhaseMs, workload.operations);
+  lockWorkload.start();
+  const livenessChecker = new LivenessChecker(monitor.observations, workload, hasViolation);
   for (const machine of cluster.machines.values()) machine.start();
   workload.start();
-  unleash(cluster, plan.faultsMs);
-  await cluster.run(plan.faultsMs, isBroken);
-  const healed = isBroken() ? null : await healer.heal();
-  violations.push(...(healed?.problems ?? []));
-  if (!isBroken()) watch.ended();
-  if (!isBroken()) {
-    violations.push(...judge(workload, watch.evidence), ...lockUsers.judge(watch.evidence));
+  startNemeses(cluster, plan.faultPhaseMs);
+  await cluster.run(plan.faultPhaseMs, hasViolation);
+  const livenessReport = hasViolation() ? null : await livenessChecker.healAndCheck();
+  violations.push(...(livenessReport?.violations ?? []));
+  if (!hasViolation()) monitor.handleRunEnd();
+  if (!hasViolation()) {
+    violations.push(
+      ...checkClientHistory(workload, monitor.observations),
+      ...lockWorkload.check(monitor.observations),
+    );
   }
   // Whoever is not back yet is still being let in, by people who would take the new cluster for the
   // old one.
-  const areAllBack = budgetOf(cluster).spoiled.size === 0;
-  if (!isBroken() && plan.worstDay && areAllBack) await worstDay(cluster, violations);
-  cluster.end();
+  const areAllRestored = faultBudgetOf(cluster).impaired.size === 0;
+  if (!hasViolation() && plan.disasterRecovery && areAllRestored)
+    await runDisasterRecovery(cluster, violations);
+  cluster.shutDown();
   return {
     seed: plan.seed,
     violations,
-    fingerprint: cluster.fingerprint.text(),
-    events: cluster.schedule.ran,
-    worldMs: cluster.nowMs,
-    strikes: cluster.strikes,
-    faults: cluster.faults,
+    fingerprint: cluster.fingerprint.toHex(),
+    events: cluster.scheduler.eventCount,
+    simulatedMs: cluster.nowMs,
+    majorFaults: cluster.majorFaults,
+    minorFaults: cluster.minorFaults,
     acknowledged: workload.acknowledged,
-    begun: lockUsers.begun,
+    tasksStarted: lockWorkload.tasksStarted,
     operations: workload.operations.length + workload.staleReads.length,
-    liveness: healed?.liveness ?? null,
+    liveness: livenessReport?.liveness ?? null,
   };
 }

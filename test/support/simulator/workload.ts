@@ -7,7 +7,7 @@ import type { RaftClient } from "../../../src/client/client.ts";
 import { RaftError, type RaftErrorCode } from "../../../src/client/errors.ts";
 import type { LogEntry, AppendResult } from "../../../src/client/types.ts";
 import { between, pick } from "../../../src/sim/random-streams.ts";
-import type { Cluster, SimClient } from "./cluster.ts";
+import type { FaultyCluster, SimClient } from "./cluster.ts";
 import { payloadHash } from "./durable-state.ts";
 import {
   type Operation,
@@ -19,35 +19,35 @@ import {
 import { ln } from "./ln.ts";
 
 /** How often one request is sent again after an unknown outcome. */
-const REPEATS_MAX = 3;
+const MAX_RETRIES = 3;
 /** Names of a user's own are remembered among so many sessions; where fewer are remembered nobody
  *  uses them, and a name is not used again once this many sessions may have begun. A call that uses
  *  one again is short, for others begin meanwhile. */
-const NAMED_SESSIONS_MIN = 64;
-const NAMED_SESSIONS_USED = 24;
-const NAMED_AGAIN_ELECTIONS = 2;
+const MIN_SESSIONS_FOR_REQUEST_IDS = 64;
+const MAX_SESSIONS_BEFORE_RETRY = 24;
+const REQUEST_ID_RETRY_ELECTIONS = 2;
 
 /** From one look whether two nodes lead to the next, election timeouts. */
-const DOUBT_ELECTIONS = 0.1;
+const LEADER_POLL_ELECTIONS = 0.1;
 /** Of the looks that find no two of them: how many end in a question to the one that leads. */
-const QUESTIONS_SHARE = 0.03;
+const IDLE_READ_PROBABILITY = 0.03;
 
 /** The client's own session, or another one of it. */
 type Writer = Pick<RaftClient, "send">;
 
 /** What a send asks for. */
-interface Wish {
+interface PlannedAppend {
   readonly entries: readonly Uint8Array[];
   readonly payloads: readonly string[];
   readonly ifLast: LogIndex | null;
   /** The same for all its copies. */
-  readonly key: string;
+  readonly historyId: string;
   /** A user's own text. */
-  readonly name: string | null;
+  readonly customRequestId: string | null;
 }
 
 /** Where and how a client reads. */
-interface ReadWish {
+interface PlannedRead {
   /** null: wherever the client likes. */
   readonly node: NodeId | null;
   readonly stale: boolean;
@@ -62,166 +62,184 @@ export class Workload {
   /** Reads with `--stale`: prefixes of the log, of any age. */
   readonly staleReads: ReadOperation[] = [];
   /** What clients said that they must never say. */
-  readonly contradictions: string[] = [];
+  readonly violations: string[] = [];
   /** Entries acknowledged. */
   acknowledged = 0;
-  readonly #cluster: Cluster;
+  readonly #cluster: FaultyCluster;
   readonly #random: Random;
   readonly #untilMs: number;
   /** Whoever starts programs again. */
-  readonly #somebody: SimClient;
+  readonly #timer: SimClient;
   /** No more sessions than this have begun. */
-  #sessions = 0;
-  #entries = 0;
-  #wishes = 0;
+  #sessionCount = 0;
+  #entryCount = 0;
+  #appendCount = 0;
   /** The last entry that anybody was told of. */
-  #lastKnown: LogIndex = 0;
+  #lastKnownIndex: LogIndex = 0;
 
-  constructor(cluster: Cluster, untilMs: number) {
+  constructor(cluster: FaultyCluster, untilMs: number) {
     this.#cluster = cluster;
-    this.#random = cluster.stream("workload");
+    this.#random = cluster.randomStream("workload");
     this.#untilMs = untilMs;
-    this.#somebody = cluster.addClient();
+    this.#timer = cluster.addClient();
   }
 
   start(): void {
-    this.#mind(this.#doubt());
-    for (let at = 0; at < this.#cluster.plan.clients; at++) this.#mind(this.#live());
+    this.#spawn(this.#probeStaleLeaders());
+    for (let at = 0; at < this.#cluster.plan.clients; at++) this.#spawn(this.#runClientLoop());
   }
 
   /** One entry by a program that has just been started; true when it was acknowledged. */
   async probe(timeoutMs: number): Promise<boolean> {
     const simClient = this.#cluster.addClient();
     const client = await simClient.connect();
-    const wish = this.#newWish(1, 16, null, null);
-    const { outcome } = await this.#send(simClient, client, wish, null, timeoutMs);
+    const append = this.#newAppend(1, 16, null, null);
+    const { outcome } = await this.#send(simClient, client, append, null, timeoutMs);
     return outcome === "ok";
   }
 
   /** A program, and after each of its crashes another one. */
-  async #live(): Promise<void> {
+  async #runClientLoop(): Promise<void> {
     const { plan } = this.#cluster;
     while (this.#cluster.nowMs < this.#untilMs) {
       const simClient = this.#cluster.addClient();
       const client = await simClient.connect();
-      for (let loop = 0; loop < plan.outstanding; loop++) {
+      for (let loop = 0; loop < plan.concurrency; loop++) {
         const writer = loop % 2 === 0 ? client : client.session();
-        this.#mind(this.#serve(simClient, client, writer));
+        this.#spawn(this.#runRequestLoop(simClient, client, writer));
       }
-      const lifeMs = this.#cluster.electionMs * between(this.#random, 10, 80);
-      await simClient.sleep(lifeMs);
+      const lifetimeMs = this.#cluster.electionTimeoutMs * between(this.#random, 10, 80);
+      await simClient.sleep(lifetimeMs);
       if (this.#cluster.nowMs >= this.#untilMs) return;
-      this.#cluster.count("client crashed");
-      const downMs = this.#cluster.electionMs * this.#random() * 4;
-      simClient.end();
-      await this.#somebody.sleep(downMs);
+      this.#cluster.recordFault("client crashed");
+      const downMs = this.#cluster.electionTimeoutMs * this.#random() * 4;
+      simClient.kill();
+      await this.#timer.sleep(downMs);
     }
   }
 
   /** A client throws nothing but its own errors. */
-  #mind(work: Promise<void>): void {
+  #spawn(work: Promise<void>): void {
     work.catch((error: unknown) => {
-      this.contradictions.push(error instanceof Error ? (error.stack ?? error.message) : "thrown");
+      this.violations.push(error instanceof Error ? (error.stack ?? error.message) : "thrown");
     });
   }
 
   /** One thing after the other; the writers of one client share its wire and nothing else. */
-  async #serve(simClient: SimClient, client: RaftClient, writer: Writer): Promise<void> {
-    const { thinkMs } = this.#cluster.plan;
+  async #runRequestLoop(simClient: SimClient, client: RaftClient, writer: Writer): Promise<void> {
+    const { thinkTimeMs } = this.#cluster.plan;
     for (;;) {
-      await simClient.sleep(-ln(1 - this.#random() * 0.999) * thinkMs);
+      await simClient.sleep(-ln(1 - this.#random() * 0.999) * thinkTimeMs);
       if (this.#cluster.nowMs >= this.#untilMs) return;
-      const timeoutMs = this.#cluster.electionMs * pick(this.#random, [0.3, 2, 2, 8]);
+      const timeoutMs = this.#cluster.electionTimeoutMs * pick(this.#random, [0.3, 2, 2, 8]);
       const roll = this.#random();
       const node = this.#random() < 0.5 ? null : between(this.#random, 1, this.#cluster.plan.nodes);
-      const how = { stale: roll < 0.06, follows: roll < 0.02 };
-      if (roll < 0.18) await this.#read(simClient, client, { node, ...how, timeoutMs });
-      else await this.#sendUntilKnown(simClient, writer, this.#chooseWish(roll), timeoutMs);
+      const mode = { stale: roll < 0.06, follows: roll < 0.02 };
+      if (roll < 0.18) await this.#read(simClient, client, { node, ...mode, timeoutMs });
+      else await this.#sendWithRetries(simClient, writer, this.#drawAppend(roll), timeoutMs);
     }
   }
 
   // ------------------------------------------------------------------------------------------
   // Sends.
 
-  #chooseWish(roll: number): Wish {
+  #drawAppend(roll: number): PlannedAppend {
     const random = this.#random;
     const count = random() < 0.2 ? between(random, 2, 8) : 1;
-    const large = random();
+    const sizeRoll = random();
     const bytes =
-      large < 0.0005
+      sizeRoll < 0.0005
         ? 1_048_576
-        : large < 0.02
+        : sizeRoll < 0.02
           ? between(random, 1_000, 65_536)
           : between(random, 1, 200);
-    const canName = this.#cluster.plan.limits.maxSessions >= NAMED_SESSIONS_MIN;
-    if (roll < 0.25 && canName)
-      return this.#newWish(count, bytes, null, `order ${this.#wishes + 1}`);
+    const canUseRequestIds = this.#cluster.plan.limits.maxSessions >= MIN_SESSIONS_FOR_REQUEST_IDS;
+    if (roll < 0.25 && canUseRequestIds)
+      return this.#newAppend(count, bytes, null, `order ${this.#appendCount + 1}`);
     const back = pick(random, [0, 0, 0, 1, 5]);
-    if (roll < 0.32) return this.#newWish(count, bytes, Math.max(0, this.#lastKnown - back), null);
-    return this.#newWish(count, bytes, null, null);
+    if (roll < 0.32)
+      return this.#newAppend(count, bytes, Math.max(0, this.#lastKnownIndex - back), null);
+    return this.#newAppend(count, bytes, null, null);
   }
 
-  #newWish(count: number, bytes: number, ifLast: LogIndex | null, name: string | null): Wish {
+  #newAppend(
+    count: number,
+    bytes: number,
+    ifLast: LogIndex | null,
+    customRequestId: string | null,
+  ): PlannedAppend {
     const entries: Uint8Array[] = [];
     for (let left = count; left > 0; left--) {
-      const text = new TextEncoder().encode(`${++this.#entries} `);
+      const text = new TextEncoder().encode(`${++this.#entryCount} `);
       const entry = new Uint8Array(Math.max(text.length, count === 1 ? bytes : bytes / 8));
       entry.fill(46);
       entry.set(text);
       entries.push(entry);
     }
     const payloads = entries.map((entry) => payloadHash(entry));
-    return { entries, payloads, ifLast, key: `request ${++this.#wishes}`, name };
+    return {
+      entries,
+      payloads,
+      ifLast,
+      historyId: `request ${++this.#appendCount}`,
+      customRequestId,
+    };
   }
 
   /** Sends, and after an unknown outcome now and then again under the same name. */
-  async #sendUntilKnown(
+  async #sendWithRetries(
     simClient: SimClient,
     writer: Writer,
-    wish: Wish,
+    append: PlannedAppend,
     timeoutMs: number,
   ): Promise<void> {
-    const sessionsBefore = this.#sessions;
-    const againMs = this.#cluster.electionMs * NAMED_AGAIN_ELECTIONS;
-    let name = wish.name;
-    for (let copy = 0; copy <= REPEATS_MAX; copy++) {
-      const isAgain = copy > 0 && wish.name !== null;
-      const waitMs = isAgain ? Math.min(timeoutMs, againMs) : timeoutMs;
-      const told = await this.#send(simClient, writer, wish, name, waitMs);
-      if (told.outcome !== "unknown") return;
-      name ??= told.requestId;
+    const sessionsBefore = this.#sessionCount;
+    const retryTimeoutMs = this.#cluster.electionTimeoutMs * REQUEST_ID_RETRY_ELECTIONS;
+    let customRequestId = append.customRequestId;
+    for (let attempt = 0; attempt <= MAX_RETRIES; attempt++) {
+      const isCustomIdRetry = attempt > 0 && append.customRequestId !== null;
+      const waitMs = isCustomIdRetry ? Math.min(timeoutMs, retryTimeoutMs) : timeoutMs;
+      const result = await this.#send(simClient, writer, append, customRequestId, waitMs);
+      if (result.outcome !== "unknown") return;
+      customRequestId ??= result.requestId;
       const isRemembered =
-        wish.name === null || this.#sessions - sessionsBefore < NAMED_SESSIONS_USED;
-      if (name === null || !isRemembered || this.#random() < 0.3) return;
-      await simClient.sleep(this.#cluster.electionMs * this.#random());
+        append.customRequestId === null ||
+        this.#sessionCount - sessionsBefore < MAX_SESSIONS_BEFORE_RETRY;
+      if (customRequestId === null || !isRemembered || this.#random() < 0.3) return;
+      await simClient.sleep(this.#cluster.electionTimeoutMs * this.#random());
     }
   }
 
-  /** `name`: under which the client sends it; null: it makes one. */
+  /** `customRequestId`: under which the client sends it; null: it makes one. */
   async #send(
     { host }: SimClient,
     writer: Writer,
-    wish: Wish,
-    name: string | null,
+    append: PlannedAppend,
+    customRequestId: string | null,
     timeoutMs: number,
   ): Promise<{ readonly outcome: Outcome; readonly requestId: string | null }> {
-    const { entries, payloads, ifLast, key: requestId } = wish;
-    this.#sessions += 1;
-    const ask = { client: host, requestId, ifLast, payloads };
-    const error = await noted(this.#cluster, this.operations, ask, async () => {
-      const receipt = await writer.send(entries, {
+    const { entries, payloads, ifLast, historyId: requestId } = append;
+    this.#sessionCount += 1;
+    const request = { client: host, requestId, ifLast, payloads };
+    const error = await recordSend(this.#cluster, this.operations, request, async () => {
+      const appended = await writer.send(entries, {
         timeoutMs,
         ...(ifLast !== null && { ifLast }),
-        ...(name !== null && { requestId: name }),
+        ...(customRequestId !== null && { requestId: customRequestId }),
       });
       this.acknowledged += payloads.length;
-      this.#lastKnown = Math.max(this.#lastKnown, receipt.index + payloads.length - 1);
-      return receipt;
+      this.#lastKnownIndex = Math.max(this.#lastKnownIndex, appended.index + payloads.length - 1);
+      return appended;
     });
     if (error === null) return { outcome: "ok", requestId: null };
     // An earlier call with the same request ID may have succeeded, so a retry must use that ID.
-    if (name !== null && error.code !== "CLOSED" && error.isRetryable && error.requestId !== name)
-      this.contradictions.push(`of a call under an id: ${error.message}`);
+    if (
+      customRequestId !== null &&
+      error.code !== "CLOSED" &&
+      error.isRetryable &&
+      error.requestId !== customRequestId
+    )
+      this.violations.push(`of a call under an id: ${error.message}`);
     return { outcome: outcomeOf(error), requestId: error.requestId };
   }
 
@@ -230,17 +248,17 @@ export class Workload {
 
   /** One who distrusts leaders: as soon as two nodes hold themselves for the leader, asks the later
    *  one how far the log goes, and then the earlier one, which must not know less. */
-  async #doubt(): Promise<void> {
+  async #probeStaleLeaders(): Promise<void> {
     const simClient = this.#cluster.addClient();
     const client = await simClient.connect();
-    const { electionMs } = this.#cluster;
+    const { electionTimeoutMs } = this.#cluster;
     while (this.#cluster.nowMs < this.#untilMs) {
-      await simClient.sleep(electionMs * DOUBT_ELECTIONS);
+      await simClient.sleep(electionTimeoutMs * LEADER_POLL_ELECTIONS);
       const [first, ...others] = this.#cluster.leaders().map(({ id }) => id);
       const last = others.at(-1);
-      const timeoutMs = electionMs * pick(this.#random, [0.3, 2, 8]);
+      const timeoutMs = electionTimeoutMs * pick(this.#random, [0.3, 2, 8]);
       // Without a doubt a question now and then, so that each leader knows who asks.
-      if (last !== undefined || this.#random() < QUESTIONS_SHARE)
+      if (last !== undefined || this.#random() < IDLE_READ_PROBABILITY)
         await this.#read(simClient, client, {
           node: last ?? first ?? null,
           stale: false,
@@ -251,21 +269,22 @@ export class Workload {
     }
   }
 
-  async #read(simClient: SimClient, client: RaftClient, where: ReadWish): Promise<void> {
+  async #read(simClient: SimClient, client: RaftClient, plannedRead: PlannedRead): Promise<void> {
     const random = this.#random;
     const { host } = simClient;
-    const { node, stale, follows = false, timeoutMs } = where;
+    const { node, stale, follows = false, timeoutMs } = plannedRead;
     const back = pick(random, [0, 1, 10, 100]);
     const { firstIndex = 1 } = this.#cluster.plan.limits;
-    const from = Math.max(firstIndex, this.#lastKnown - back);
+    const from = Math.max(firstIndex, this.#lastKnownIndex - back);
     // It never falls on a disk.
-    const asked = this.#cluster.machines.get(node ?? 0);
-    const disk = asked?.disk;
-    const isGone = (asked?.process?.replica?.log.firstEntry ?? 1) > from;
+    const target = this.#cluster.machines.get(node ?? 0);
+    const disk = target?.disk;
+    const isTrimmed = (target?.node?.replica?.log.firstEntry ?? 1) > from;
     const callNs = this.#nowNs();
-    const enough = new AbortController();
-    if (follows) void simClient.sleep(this.#cluster.electionMs * 8).then(() => enough.abort());
-    const { signal } = enough;
+    const abortController = new AbortController();
+    if (follows)
+      void simClient.sleep(this.#cluster.electionTimeoutMs * 8).then(() => abortController.abort());
+    const { signal } = abortController;
     const options = { all: true, stale, timeoutMs, from, signal, ...(node !== null && { node }) };
     const digest = new ReadDigest();
     let last: LogEntry | null = null;
@@ -278,11 +297,11 @@ export class Workload {
       }
     } catch (error) {
       if (!(error instanceof RaftError)) throw error;
-      if (error.code === "CORRUPT_RESPONSE") this.contradictions.push(error.message);
+      if (error.code === "CORRUPT_RESPONSE") this.violations.push(error.message);
       return;
     }
-    if (isGone && count > 0 && asked?.disk === disk)
-      this.contradictions.push(`${host} read entry ${from} at node ${node}, where it was gone`);
+    if (isTrimmed && count > 0 && target?.disk === disk)
+      this.violations.push(`${host} read entry ${from} at node ${node}, where it was gone`);
     const read: ReadOperation = {
       kind: "read",
       client: host,
@@ -297,7 +316,7 @@ export class Workload {
       digest: digest.toString(),
     };
     (stale ? this.staleReads : this.operations).push(read);
-    this.#lastKnown = Math.max(this.#lastKnown, last?.index ?? 0);
+    this.#lastKnownIndex = Math.max(this.#lastKnownIndex, last?.index ?? 0);
   }
 
   #nowNs(): number {
@@ -306,26 +325,26 @@ export class Workload {
 }
 
 /** Sends by `call`, and notes that: as unknown until there is an answer. Null: it was added. */
-export async function noted(
-  cluster: Cluster,
+export async function recordSend(
+  cluster: FaultyCluster,
   operations: Operation[],
-  ask: Pick<SendOperation, "client" | "requestId" | "ifLast" | "payloads">,
+  request: Pick<SendOperation, "client" | "requestId" | "ifLast" | "payloads">,
   call: () => Promise<Pick<AppendResult, "index" | "term">>,
 ): Promise<RaftError | null> {
   const nowNs = (): number => Math.round(cluster.nowMs * 1_000_000);
   const unknown = { node: null, callNs: nowNs(), index: null, term: null };
-  const asked = { kind: "send", ...ask, ...unknown, count: ask.payloads.length } as const;
+  const target = { kind: "send", ...request, ...unknown, count: request.payloads.length } as const;
   const at = operations.length;
-  operations.push({ ...asked, returnNs: null, outcome: "unknown" });
+  operations.push({ ...target, returnNs: null, outcome: "unknown" });
   try {
     const { index, term } = await call();
-    operations[at] = { ...asked, index, term, returnNs: nowNs(), outcome: "ok" };
+    operations[at] = { ...target, index, term, returnNs: nowNs(), outcome: "ok" };
     return null;
   } catch (error) {
     if (!(error instanceof RaftError)) throw error;
     const lastUser = error.code === "LAST_INDEX_MISMATCH" ? error.details.lastIndex : null;
-    const told = { outcome: outcomeOf(error), lastUser };
-    operations[at] = { ...asked, ...told, returnNs: nowNs() };
+    const result = { outcome: outcomeOf(error), lastUser };
+    operations[at] = { ...target, ...result, returnNs: nowNs() };
     return error;
   }
 }

@@ -12,7 +12,7 @@ const TO = { host: "10.0.0.2", port: 7402 };
 function send(contents: DatagramContents, ...frames: WireFrame[]): readonly string[] {
   const datagram = new Uint8Array(64);
   contents.record(FROM, TO, datagram, pack([0, null, ...frames.map(encodeFrame)]));
-  return contents.of(datagram);
+  return contents.describe(datagram);
 }
 
 /** Returns fragment `part` of a frame that is cut every 1,000 bytes. */
@@ -54,8 +54,8 @@ describe("DatagramContents", () => {
     const contents = new DatagramContents();
     const datagram = new Uint8Array(64);
     contents.record(FROM, TO, datagram, pack([0, null]));
-    expect(contents.of(datagram)).toEqual(["keep-alive (not a Raft message)"]);
+    expect(contents.describe(datagram)).toEqual(["keep-alive (not a Raft message)"]);
     contents.record(FROM, TO, datagram);
-    expect(contents.of(datagram)).toEqual(["connection handshake (not a Raft message)"]);
+    expect(contents.describe(datagram)).toEqual(["connection handshake (not a Raft message)"]);
   });
 });

@@ -10,7 +10,7 @@ import { expect, it, onTestFinished, vi } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
 import type { Disk, DiskError, DiskFile } from "../../../src/os/disk.ts";
 import { openRealDisk } from "../../../src/os/real-disk.ts";
-import { SimulatedDisk } from "../../../src/sim/machine.ts";
+import { SimDisk } from "../../../src/sim/machine.ts";
 import { MemoryDisk } from "../../support/storage/fake-disk.ts";
 import { settled } from "../../support/storage/log-fixture.ts";
 
@@ -200,7 +200,7 @@ it.each(["linux", "darwin"])("all disks tell the same, synced as on %s", async (
     const directory = mkdtempSync(join(FAST, "raft-disk-"));
     onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
     const real = await lifeOf(openRealDisk(directory, false), seed, closed);
-    for (const disk of [new MemoryDisk(), new SimulatedDisk(queueMicrotask)])
+    for (const disk of [new MemoryDisk(), new SimDisk(queueMicrotask)])
       expect(await lifeOf(disk, seed, settled), `seed ${seed}`).toEqual(real);
   }
 });

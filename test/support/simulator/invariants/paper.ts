@@ -6,21 +6,21 @@ import { RECORD_KIND } from "../../../../src/protocol/record.ts";
 import { majorityOf, votersOf } from "../../../../src/raft/membership.ts";
 import type { Member } from "../../../../src/raft/types.ts";
 import type { Core } from "../../../../src/raft/core.ts";
-import { Properties } from "../../../../src/sim/properties.ts";
+import { SafetyChecker } from "../../../../src/sim/properties.ts";
 import type { DurableDisk, DurableRecord } from "../durable-state.ts";
-import { type Evidence, hiddenText, type Invariant } from "../invariant-monitor.ts";
+import { type Observations, checkUnreadableEntry, type Invariant } from "../invariant-monitor.ts";
 
 /** The properties of Figure 3, as `raft simulate` watches them in what cores and logs say. TLA+:
  *  ElectionSafety, AppendOnlyProp, LogMatching, LeaderCompleteness, StateMachineSafety. */
 export const figure3: Invariant = {
   name: "Figure 3",
-  watch() {
-    const broken: string[] = [];
-    const properties = new Properties((sentence) => broken.push(sentence));
+  createCheck() {
+    const violations: string[] = [];
+    const checker = new SafetyChecker((message) => violations.push(message));
     return {
-      turned({ id }, member) {
-        properties.look(id, member);
-        return broken.shift() ?? null;
+      onStateChange({ id }, replica) {
+        checker.check(id, replica);
+        return violations.shift() ?? null;
       },
     };
   },
@@ -31,17 +31,17 @@ export const figure3: Invariant = {
  *  LeaderVotesQuorum. */
 export const durableVotes: Invariant = {
   name: "Votes are durable",
-  watch({ disks }) {
+  createCheck({ disks }) {
     const seen = new WeakMap<Core, number>();
     return {
-      turned(machine, { core }) {
+      onStateChange(machine, { core }) {
         const { term } = core;
         if (core.role !== "leader" || seen.get(core) === term) return null;
         seen.set(core, term);
         const { incarnation } = disks.of(machine);
         const voters = votersOf(core.configuration);
         const granted = voters.filter((voter) =>
-          [...disks.had(voter.id, voter.incarnation)].some((durable) =>
+          [...disks.disksOfVoter(voter.id, voter.incarnation)].some((durable) =>
             durable.votes
               .get(term)
               ?.some((vote) => vote.id === machine.id && vote.incarnation === incarnation),
@@ -59,19 +59,22 @@ export const durableVotes: Invariant = {
 
 /** A disk names one candidate in a term, for ever: no vote is changed or forgotten within a term.
  *  Both slots are looked at. §5.2, Figure 2; TLA+: VotesGrantedInv. */
-export const hardState: Invariant = {
+export const oneVotePerTerm: Invariant = {
   name: "One vote a term",
-  watch({ disks }) {
+  createCheck({ disks }) {
     return {
-      synced(machine) {
+      onSync(machine) {
         const { hardState: newest, votes } = disks.of(machine);
         if (newest === null) return null;
         const { term, votedFor } = newest.hardState;
-        const named = votes.get(term) ?? [];
-        const who = named.map(({ id, bootId }) => `${id} (${bootId.slice(0, 8)})`).join(" and ");
-        if (named.length > 1) return `the disk of node ${machine.id} named ${who} in term ${term}`;
-        if (named.length === 1 && votedFor === null)
-          return `the disk of node ${machine.id} named ${who} in term ${term} and forgot it`;
+        const candidates = votes.get(term) ?? [];
+        const names = candidates
+          .map(({ id, bootId }) => `${id} (${bootId.slice(0, 8)})`)
+          .join(" and ");
+        if (candidates.length > 1)
+          return `the disk of node ${machine.id} named ${names} in term ${term}`;
+        if (candidates.length === 1 && votedFor === null)
+          return `the disk of node ${machine.id} named ${names} in term ${term} and forgot it`;
         return null;
       },
     };
@@ -82,25 +85,27 @@ export const hardState: Invariant = {
  *  TLA+: MonotonicTermProp and MonotonicCommitIndexProp. */
 export const monotonic: Invariant = {
   name: "Monotonic term and commitIndex",
-  watch({ disks }) {
+  createCheck({ disks }) {
     const seen = new WeakMap<Core, { readonly term: Term; readonly commitIndex: LogIndex }>();
     const onDisk = new WeakMap<DurableDisk, Term>();
     return {
-      turned({ id }, { core }) {
+      onStateChange({ id }, { core }) {
         const { term, commitIndex } = core;
-        const before = seen.get(core) ?? { term: 0, commitIndex: 0 };
+        const previous = seen.get(core) ?? { term: 0, commitIndex: 0 };
         seen.set(core, { term, commitIndex });
-        if (commitIndex < before.commitIndex)
-          return `node ${id} lowered its commit index from ${before.commitIndex} to ${commitIndex}`;
-        return term < before.term ? `node ${id} fell from term ${before.term} to ${term}` : null;
+        if (commitIndex < previous.commitIndex)
+          return `node ${id} lowered its commit index from ${previous.commitIndex} to ${commitIndex}`;
+        return term < previous.term
+          ? `node ${id} fell from term ${previous.term} to ${term}`
+          : null;
       },
-      synced(machine) {
+      onSync(machine) {
         const durable = disks.of(machine);
-        const before = onDisk.get(durable) ?? 0;
+        const previous = onDisk.get(durable) ?? 0;
         const term = durable.hardState?.hardState.term ?? 0;
-        onDisk.set(durable, Math.max(term, before));
-        if (term >= before) return null;
-        return `the disk of node ${machine.id} fell from term ${before} to ${term}`;
+        onDisk.set(durable, Math.max(term, previous));
+        if (term >= previous) return null;
+        return `the disk of node ${machine.id} fell from term ${previous} to ${term}`;
       },
     };
   },
@@ -112,25 +117,29 @@ export const monotonic: Invariant = {
  *  is a function of the log, so it is the same, too. §5.3; TLA+: LogMatching. */
 export const logMatching: Invariant = {
   name: "Log Matching",
-  watch({ disks: { tree } }) {
-    let looked = 0;
+  createCheck({ disks: { tree } }) {
+    let checkedCount = 0;
     return {
-      synced() {
-        const pair = tree.conflicts[looked];
+      onSync() {
+        const pair = tree.conflicts[checkedCount];
         if (pair === undefined) return null;
-        looked += 1;
-        return conflictText(...pair);
+        checkedCount += 1;
+        return formatConflict(...pair);
       },
     };
   },
 };
 
-function conflictText(a: DurableRecord, b: DurableRecord): string {
-  const { term } = a.head;
-  const index = Math.max(a.head.firstIndex, b.head.firstIndex);
+function formatConflict(a: DurableRecord, b: DurableRecord): string {
+  const { term } = a.header;
+  const index = Math.max(a.header.firstIndex, b.header.firstIndex);
   const isSame = a.bodyHash === b.bodyHash;
-  const what = !isSame ? "its contents" : a.before === b.before ? "its chain" : "what is before it";
-  return `two disks hold entry ${index} of term ${term} and differ in ${what}`;
+  const difference = !isSame
+    ? "its contents"
+    : a.previous === b.previous
+      ? "its chain"
+      : "what is before it";
+  return `two disks hold entry ${index} of term ${term} and differ in ${difference}`;
 }
 
 /** Whatever becomes committed is at that moment on the disks of a majority of the voters in force,
@@ -138,24 +147,26 @@ function conflictText(a: DurableRecord, b: DurableRecord): string {
  *  thesis §3.8; TLA+: QuorumLogInv. */
 export const committedIsDurable: Invariant = {
   name: "Committed is durable",
-  watch({ disks }) {
+  createCheck({ disks }) {
     const seen = new WeakMap<Core, LogIndex>();
     return {
-      turned(machine, { core, log }) {
+      onStateChange(machine, { core, log }) {
         const { commitIndex: index } = core;
         if (index <= (seen.get(core) ?? 0)) return null;
         seen.set(core, index);
-        return log.checksumAt(index) === undefined ? hiddenText(machine, log, index) : null;
+        return log.checksumAt(index) === undefined
+          ? checkUnreadableEntry(machine, log, index)
+          : null;
       },
-      committed({ machine, member, index, term, recordEnd, record, fresh }) {
+      onCommit({ machine, replica, index, term, recordEnd, record, newRecords }) {
         if (recordEnd !== index)
           return `node ${machine.id} committed entry ${index} without the rest of its record, which ends at ${recordEnd}`;
         if (record === null)
           return `node ${machine.id} committed entry ${index} of term ${term}, which is on no disk`;
-        if (fresh.length === 0) return null;
-        const voters = votersOf(member.core.configuration);
+        if (newRecords.length === 0) return null;
+        const voters = votersOf(replica.core.configuration);
         const holders = voters.filter(({ id, incarnation }) =>
-          disks.holds(id, incarnation, record),
+          disks.hasRecord(id, incarnation, record),
         );
         if (holders.length >= majorityOf(voters.length)) return null;
         return (
@@ -170,26 +181,26 @@ export const committedIsDurable: Invariant = {
 /** What a core counts as durable on its own disk is there, byte for byte. thesis §3.8. */
 export const durableIndex: Invariant = {
   name: "Durable index",
-  watch({ disks }) {
+  createCheck({ disks }) {
     const seen = new WeakMap<Core, LogIndex>();
     return {
-      turned(machine, { core, log }) {
+      onStateChange(machine, { core, log }) {
         const { durableIndex: index } = core;
         if (seen.get(core) === index) return null;
         seen.set(core, index);
         if (index <= log.baseIndex) return null;
-        const own = log.checksumAt(index);
-        if (own === undefined) return hiddenText(machine, log, index);
-        const held = disks.of(machine).log.at(index);
-        if (held?.head.checksum === own.checksum) return null;
-        const has = held === null ? "holds nothing there" : "holds another entry there";
-        return `node ${machine.id} counts entry ${index} as durable; its disk ${has}`;
+        const local = log.checksumAt(index);
+        if (local === undefined) return checkUnreadableEntry(machine, log, index);
+        const onDisk = disks.of(machine).log.at(index);
+        if (onDisk?.header.checksum === local.checksum) return null;
+        const problem = onDisk === null ? "holds nothing there" : "holds another entry there";
+        return `node ${machine.id} counts entry ${index} as durable; its disk ${problem}`;
       },
     };
   },
 };
 
-interface Matched {
+interface MatchState {
   readonly incarnation: Incarnation;
   readonly term: Term;
   readonly index: LogIndex;
@@ -200,10 +211,10 @@ interface Matched {
  *  MonotonicMatchIndexProp. */
 export const matchIndex: Invariant = {
   name: "matchIndex",
-  watch(evidence) {
-    const seen = new WeakMap<Core, Map<NodeId, Matched>>();
+  createCheck(observations) {
+    const seen = new WeakMap<Core, Map<NodeId, MatchState>>();
     return {
-      turned(machine, { core, log }) {
+      onStateChange(machine, { core, log }) {
         const { id: leader } = machine;
         if (core.role !== "leader") return null;
         const { term } = core;
@@ -214,17 +225,20 @@ export const matchIndex: Invariant = {
         for (const { id, incarnation } of core.configuration.members) {
           const index = core.matchIndexOf(id);
           if (index === null) continue;
-          const before = known.get(id);
-          const goesOn = before?.term === term && before.incarnation === incarnation;
-          if (goesOn && before.index === index) continue;
+          const previous = known.get(id);
+          const isSameLeadership = previous?.term === term && previous.incarnation === incarnation;
+          if (isSameLeadership && previous.index === index) continue;
           known.set(id, { incarnation, term, index });
-          if (goesOn && index < before.index)
-            return `leader ${leader} lowered the matchIndex of node ${id} from ${before.index} to ${index}`;
+          if (isSameLeadership && index < previous.index)
+            return `leader ${leader} lowered the matchIndex of node ${id} from ${previous.index} to ${index}`;
           if (index <= log.baseIndex) continue;
-          const own = log.checksumAt(index);
-          const hidden = own === undefined ? hiddenText(machine, log, index) : null;
-          if (hidden !== null) return hidden;
-          if (own === undefined || hasIt(evidence, id, incarnation, index, own.checksum, term))
+          const local = log.checksumAt(index);
+          const violation = local === undefined ? checkUnreadableEntry(machine, log, index) : null;
+          if (violation !== null) return violation;
+          if (
+            local === undefined ||
+            isMatchPlausible(observations, id, incarnation, index, local.checksum, term)
+          )
             continue;
           return `leader ${leader} of term ${term} counts entry ${index} for node ${id}, whose disk does not hold it`;
         }
@@ -234,18 +248,18 @@ export const matchIndex: Invariant = {
   },
 };
 
-function hasIt(
-  { cluster, disks }: Evidence,
+function isMatchPlausible(
+  { cluster, disks }: Observations,
   id: NodeId,
   incarnation: Incarnation,
   index: LogIndex,
-  chain: number,
+  checksum: number,
   term: Term,
 ): boolean {
   const machine = cluster.machines.get(id);
-  if ((machine?.process?.replica?.core.term ?? 0) > term) return true;
-  for (const { log, hardState } of disks.had(id, incarnation)) {
-    if (log.at(index)?.head.checksum === chain) return true;
+  if ((machine?.node?.replica?.core.term ?? 0) > term) return true;
+  for (const { log, hardState } of disks.disksOfVoter(id, incarnation)) {
+    if (log.at(index)?.header.checksum === checksum) return true;
     if ((hardState?.hardState.term ?? 0) > term) return true;
   }
   return false;
@@ -256,14 +270,14 @@ function hasIt(
  *  forgotten: then `maxSessions` other clients have appended since. §8, thesis §6.3. */
 export const sessions: Invariant = {
   name: "Session uniqueness",
-  watch({ cluster }) {
+  createCheck({ cluster }) {
     /** The last sequence of each client that is remembered, the longest silent first. */
     const last = new Map<string, number>();
     return {
-      committed({ fresh }) {
-        for (const { head } of fresh) {
-          if (head.kind !== RECORD_KIND.user) continue;
-          const { clientId, firstSequence, count, firstIndex } = head;
+      onCommit({ newRecords }) {
+        for (const { header } of newRecords) {
+          if (header.kind !== RECORD_KIND.user) continue;
+          const { clientId, firstSequence, count, firstIndex } = header;
           const expected = (last.get(clientId) ?? 0) + 1;
           if (firstSequence !== expected) {
             const problem = firstSequence < expected ? "again" : "too early";
@@ -284,24 +298,26 @@ export const sessions: Invariant = {
 
 /** A configuration entry changes the set of voting (id, incarnation) pairs by at most one; it comes
  *  only when the one before it is committed, and an entry of its own term. §6, thesis §4.1. */
-export const oneVoter: Invariant = {
+export const singleVoterChange: Invariant = {
   name: "One voter at a time",
-  watch({ disks: { tree }, committed }) {
-    let looked = 0;
+  createCheck({ disks: { tree }, committed }) {
+    let checkedCount = 0;
     return {
-      synced() {
-        while (looked < tree.configurations.length) {
-          const record = tree.configurations[looked++];
-          const before = record?.before?.configuration;
-          if (record === undefined || before === null || before === undefined) continue;
-          const { firstIndex, term } = record.head;
-          const now = votingPairs(record.configuration?.members ?? []);
-          const old = votingPairs(before.members);
-          const changed = [...now, ...old].filter((pair) => now.has(pair) !== old.has(pair)).length;
+      onSync() {
+        while (checkedCount < tree.configurations.length) {
+          const record = tree.configurations[checkedCount++];
+          const previous = record?.previous?.configuration;
+          if (record === undefined || previous === null || previous === undefined) continue;
+          const { firstIndex, term } = record.header;
+          const newVoters = votingPairs(record.configuration?.members ?? []);
+          const oldVoters = votingPairs(previous.members);
+          const changed = [...newVoters, ...oldVoters].filter(
+            (pair) => newVoters.has(pair) !== oldVoters.has(pair),
+          ).length;
           if (changed > 1) return `configuration ${firstIndex} changes ${changed} voters at once`;
-          if (before.index > committed.lastIndex)
-            return `configuration ${firstIndex} follows ${before.index}, which is not committed`;
-          if ((committed.tip?.head.term ?? 0) < term)
+          if (previous.index > committed.lastIndex)
+            return `configuration ${firstIndex} follows ${previous.index}, which is not committed`;
+          if ((committed.tip?.header.term ?? 0) < term)
             return `configuration ${firstIndex} of term ${term} came before an entry of that term was committed`;
         }
         return null;

@@ -10,166 +10,177 @@ import { randomId } from "../../../../src/os/entropy.ts";
 import { between, entropyOf, pick } from "../../../../src/sim/random-streams.ts";
 import { HEADER_BYTES, MESSAGE_TYPE } from "../../../../src/transport/datagram.ts";
 import type { Said } from "../../transport/transport-fixture.ts";
-import type { Cluster } from "../cluster.ts";
-import type { Machine } from "../host.ts";
-import { later, type Nemesis } from "./nemesis.ts";
+import type { FaultyCluster } from "../cluster.ts";
+import type { FaultyMachine } from "../host.ts";
+import { scheduleInFaultPhase, type Nemesis } from "./nemesis.ts";
 
 /** In one strike. */
-const ACTS = 100;
+const ACTIONS_PER_ATTACK = 100;
 /** Copies that are said at once, now and then. */
-const FLOOD = 100;
+const FLOOD_COPIES = 100;
 /** Of each kind of datagram. */
-const KEPT_MAX = 32;
+const MAX_CAPTURED_PER_TYPE = 32;
 /** Handshakes and heartbeats are smaller, most entries larger. */
-const SMALL_BYTES = 500;
+const SMALL_DATAGRAM_BYTES = 500;
 
 /** What he makes of something that has arrived. `other`: another node's address. */
-const TRICKS: readonly ((said: Said, other: Address, random: Random) => Said)[] = [
-  (said) => said,
-  (said, other) => ({ ...said, to: other }),
+const REPLAY_VARIANTS: readonly ((packet: Said, other: Address, random: Random) => Said)[] = [
+  (packet) => packet,
+  (packet, other) => ({ ...packet, to: other }),
   ({ from, to, datagram }) => ({ from: to, to: from, datagram }),
-  (said, _, random) => ({ ...said, datagram: changed(said.datagram, random) }),
+  (packet, _, random) => ({ ...packet, datagram: flipRandomBit(packet.datagram, random) }),
 ];
 
 export const attacker: Nemesis = {
   name: "attacker",
-  everyElections: 15,
-  strike(cluster, random) {
+  meanIntervalElections: 15,
+  inject(cluster, random) {
     if (cluster.network.recorder !== null) return;
-    new Attack(cluster, random).begin();
-    cluster.count("attacker", "somebody without a key is on the network");
+    new Attack(cluster, random).start();
+    cluster.recordFault("attacker", "somebody without a key is on the network");
   },
-  relent(cluster) {
+  heal(cluster) {
     cluster.network.recorder = null;
   },
 };
 
 class Attack {
-  readonly #cluster: Cluster;
+  readonly #cluster: FaultyCluster;
   readonly #random: Random;
   /** What has arrived, by kind. */
-  readonly #kept = new Map<number, Said[]>();
+  readonly #captured = new Map<number, Said[]>();
   /** From where and to whom he hands on what is said to an address of his. */
-  readonly #ways = new Map<string, Omit<Said, "datagram"> & { readonly bytesMax: number }>();
+  readonly #relays = new Map<string, Omit<Said, "datagram"> & { readonly maxBytes: number }>();
   /** What may still be sent to an address in whose name he spoke, bytes. */
-  readonly #owed = new Map<string, number>();
+  readonly #spoofedBytes = new Map<string, number>();
   readonly #host: string;
   #port = 0;
 
-  constructor(cluster: Cluster, random: Random) {
+  constructor(cluster: FaultyCluster, random: Random) {
     this.#cluster = cluster;
     this.#random = random;
     this.#host = `10.6.${between(random, 0, 255)}.${between(random, 1, 254)}`;
   }
 
-  begin(): void {
-    const { network, electionMs } = this.#cluster;
+  start(): void {
+    const { network, electionTimeoutMs } = this.#cluster;
     const recorder: typeof network.recorder = (from, to, datagram) =>
-      this.#hear({ from, to, datagram });
+      this.#handleSend({ from, to, datagram });
     network.recorder = recorder;
-    const everyMs = (electionMs * pick(this.#random, [1, 5, 25])) / ACTS;
-    let left = ACTS;
+    const intervalMs = (electionTimeoutMs * pick(this.#random, [1, 5, 25])) / ACTIONS_PER_ATTACK;
+    let remaining = ACTIONS_PER_ATTACK;
     const act = (): void => {
       if (network.recorder !== recorder) return;
       this.#act();
-      if (--left === 0) network.recorder = null;
-      else later(this.#cluster, 2 * everyMs * this.#random(), act);
+      if (--remaining === 0) network.recorder = null;
+      else scheduleInFaultPhase(this.#cluster, 2 * intervalMs * this.#random(), act);
     };
     act();
   }
 
   /** Whatever is sent, to whomever. */
-  #hear(said: Said): void {
-    const { to, datagram } = said;
+  #handleSend(packet: Said): void {
+    const { to, datagram } = packet;
     if (isDiscoveryDatagram(datagram)) return;
     const at = formatAddress(to);
-    const owed = this.#owed.get(at);
-    const way = this.#ways.get(at);
-    if (owed !== undefined) {
-      if (owed < datagram.length) this.#achieve(`${at} was sent more than was said in its name`);
-      this.#owed.set(at, owed - datagram.length);
-    } else if (way !== undefined) {
-      const what = datagram[3] === MESSAGE_TYPE.data ? "data" : "handshake";
-      this.#cluster.count(`${what} by way of a stranger`);
-      if (datagram.length <= way.bytesMax) this.#cluster.network.inject(way.from, way.to, datagram);
-    } else this.#keep(said);
+    const allowedBytes = this.#spoofedBytes.get(at);
+    const relay = this.#relays.get(at);
+    if (allowedBytes !== undefined) {
+      if (allowedBytes < datagram.length)
+        this.#reportBreach(`${at} was sent more than was said in its name`);
+      this.#spoofedBytes.set(at, allowedBytes - datagram.length);
+    } else if (relay !== undefined) {
+      const label = datagram[3] === MESSAGE_TYPE.data ? "data" : "handshake";
+      this.#cluster.recordFault(`${label} by way of a stranger`);
+      if (datagram.length <= relay.maxBytes)
+        this.#cluster.network.inject(relay.from, relay.to, datagram);
+    } else this.#maybeCapture(packet);
   }
 
   /** He is faster than the network, and at times says it in another's name first. From then on it
    *  has arrived, and no copy of it is news. */
-  #keep({ from, to, datagram }: Said): void {
+  #maybeCapture({ from, to, datagram }: Said): void {
     const { network } = this.#cluster;
     const kind = datagram[3] ?? 0;
-    const alike = this.#kept.get(kind) ?? [];
-    const isFull = alike.length === KEPT_MAX;
+    const sameType = this.#captured.get(kind) ?? [];
+    const isFull = sameType.length === MAX_CAPTURED_PER_TYPE;
     if (isFull && this.#random() < 0.98) return;
     // Nobody may be there, or stand still.
     const machine = this.#machineAt(to);
-    const isThere = network.earsOf(to.host).some((ear) => isSameAddress(ear, to));
-    if (!isThere || machine?.process === null || machine?.life?.paused === true) return;
-    if (this.#random() < 0.5) network.inject(this.#victim(datagram.length), to, datagram);
+    const isListening = network
+      .listeningAddresses(to.host)
+      .some((address) => isSameAddress(address, to));
+    if (!isListening || machine?.node === null || machine?.process?.paused === true) return;
+    if (this.#random() < 0.5)
+      network.inject(this.#newSpoofedAddress(datagram.length), to, datagram);
     network.inject(from, to, datagram);
-    const place = isFull ? between(this.#random, 0, KEPT_MAX - 1) : alike.length;
-    alike[place] = { from, to, datagram: datagram.slice() };
-    this.#kept.set(kind, alike);
+    const slot = isFull ? between(this.#random, 0, MAX_CAPTURED_PER_TYPE - 1) : sameType.length;
+    sameType[slot] = { from, to, datagram: datagram.slice() };
+    this.#captured.set(kind, sameType);
   }
 
   #act(): void {
     const random = this.#random;
-    const running = [...this.#cluster.machines.values()].flatMap(({ process }) => process ?? []);
+    const running = [...this.#cluster.machines.values()].flatMap(({ node }) => node ?? []);
     if (running.length === 0) return;
-    const [one, other] = [pick(random, running), pick(random, running)];
-    const chance = random();
-    if (chance < 0.05) return this.#comeBetween(one, other);
-    if (chance < 0.1) {
+    const [target, other] = [pick(random, running), pick(random, running)];
+    const roll = random();
+    if (roll < 0.05) return this.#interpose(target, other);
+    if (roll < 0.1) {
       const victim = this.#freshAddress();
-      this.#owed.set(formatAddress(victim), this.#lure(one, other, victim));
+      this.#spoofedBytes.set(formatAddress(victim), this.#sendForgedBeacon(target, other, victim));
       return;
     }
-    const kept = [...this.#kept.values()];
-    if (kept.length === 0) return;
-    const again = pick(random, TRICKS)(pick(random, pick(random, kept)), other.address, random);
-    const times = random() < 0.05 ? FLOOD : 1;
-    const isNamed = random() < 0.3;
-    const from = isNamed ? this.#victim(times * again.datagram.length) : again.from;
-    this.#say({ ...again, from }, times);
+    const captured = [...this.#captured.values()];
+    if (captured.length === 0) return;
+    const replay = pick(random, REPLAY_VARIANTS)(
+      pick(random, pick(random, captured)),
+      other.address,
+      random,
+    );
+    const times = random() < 0.05 ? FLOOD_COPIES : 1;
+    const isSpoofed = random() < 0.3;
+    const from = isSpoofed ? this.#newSpoofedAddress(times * replay.datagram.length) : replay.from;
+    this.#replay({ ...replay, from }, times);
   }
 
   /** Looks whether whoever hears it knows anything more of others by it. */
-  #say({ from, to, datagram }: Said, times: number): void {
-    const { network, schedule, nowMs } = this.#cluster;
-    const process = this.#machineAt(to)?.process ?? null;
-    const before = knownTo(process);
+  #replay({ from, to, datagram }: Said, times: number): void {
+    const { network, scheduler, nowMs } = this.#cluster;
+    const node = this.#machineAt(to)?.node ?? null;
+    const before = peerStateOf(node);
     for (let time = 0; time < times; time++) network.inject(from, to, datagram);
-    schedule.at(nowMs, () => {
-      if (knownTo(process) === before) return;
-      this.#achieve(`${formatAddress(to)} believed a stranger's datagram of kind ${datagram[3]}`);
+    scheduler.at(nowMs, () => {
+      if (peerStateOf(node) === before) return;
+      this.#reportBreach(
+        `${formatAddress(to)} believed a stranger's datagram of kind ${datagram[3]}`,
+      );
     });
   }
 
   /** To each of the two he looks like the other one. */
-  #comeBetween(one: RaftNode, other: RaftNode): void {
+  #interpose(target: RaftNode, other: RaftNode): void {
     const [near, far] = [this.#freshAddress(), this.#freshAddress()];
-    const bytesMax = pick(this.#random, [SMALL_BYTES, Infinity]);
-    this.#ways.set(formatAddress(near), { from: far, to: other.address, bytesMax });
-    this.#ways.set(formatAddress(far), { from: near, to: one.address, bytesMax });
-    this.#lure(one, other, near);
+    const maxBytes = pick(this.#random, [SMALL_DATAGRAM_BYTES, Infinity]);
+    this.#relays.set(formatAddress(near), { from: far, to: other.address, maxBytes });
+    this.#relays.set(formatAddress(far), { from: near, to: target.address, maxBytes });
+    this.#sendForgedBeacon(target, other, near);
   }
 
-  /** Anybody can make a beacon: `whom` hears that a process like `other` is there. Gives back its
+  /** Anybody can make a beacon: `target` hears that a process like `other` is there. Gives back its
    *  length. */
-  #lure(whom: RaftNode, other: RaftNode, there: Address): number {
+  #sendForgedBeacon(target: RaftNode, other: RaftNode, source: Address): number {
     const entropy = entropyOf(this.#random);
-    const mine = { bootId: randomId(entropy), port: there.port, isShuttingDown: false };
-    const beacon = encodeBeacon({ ...other.beacon(), ...mine }, entropy);
-    this.#cluster.network.inject(there, whom.address, beacon);
+    const forged = { bootId: randomId(entropy), port: source.port, isShuttingDown: false };
+    const beacon = encodeBeacon({ ...other.beacon(), ...forged }, entropy);
+    this.#cluster.network.inject(source, target.address, beacon);
     return beacon.length;
   }
 
   /** Somebody who hears nothing of all this, and in whose name so many bytes are said. */
-  #victim(bytes: number): Address {
+  #newSpoofedAddress(bytes: number): Address {
     const address = this.#freshAddress();
-    this.#owed.set(formatAddress(address), bytes);
+    this.#spoofedBytes.set(formatAddress(address), bytes);
     return address;
   }
 
@@ -177,23 +188,23 @@ class Attack {
     return { host: this.#host, port: ++this.#port };
   }
 
-  #machineAt({ host }: Address): Machine | undefined {
+  #machineAt({ host }: Address): FaultyMachine | undefined {
     return [...this.#cluster.machines.values()].find((machine) => machine.host === host);
   }
 
-  #achieve(sentence: string): void {
-    this.#cluster.breach ??= sentence;
+  #reportBreach(message: string): void {
+    this.#cluster.securityBreach ??= message;
   }
 }
 
 /** Everything that a datagram which is believed changes: who is there, where, and heard when. */
-function knownTo(process: RaftNode | null): string {
-  const connections = process?.replica?.sizes.connections;
-  return JSON.stringify([process?.report().peers, connections]);
+function peerStateOf(node: RaftNode | null): string {
+  const connections = node?.replica?.sizes.connections;
+  return JSON.stringify([node?.report().peers, connections]);
 }
 
 /** In one bit, half the time of its header. */
-function changed(datagram: Uint8Array, random: Random): Uint8Array {
+function flipRandomBit(datagram: Uint8Array, random: Random): Uint8Array {
   const bytes = datagram.slice();
   const at = between(random, 0, pick(random, [HEADER_BYTES, bytes.length]) - 1);
   bytes[at] = (bytes[at] ?? 0) ^ (1 << between(random, 0, 7));

@@ -2,42 +2,42 @@
  *  nemeses that strike. One place, because what the promises cover is a sum over all of them. */
 
 import type { NodeId } from "../../../../src/base/types.ts";
-import type { Cluster } from "../cluster.ts";
+import type { FaultyCluster } from "../cluster.ts";
 
-export class Budget {
-  readonly #most: number;
-  readonly #spoiled = new Map<NodeId, string>();
+export class FaultBudget {
+  readonly #limit: number;
+  readonly #impaired = new Map<NodeId, string>();
 
-  constructor(most: number) {
-    this.#most = most;
+  constructor(limit: number) {
+    this.#limit = limit;
   }
 
   /** Machines whose disk may not hold what it once synced, or whose place among the voters is being
    *  changed: the others are a majority of good copies. */
-  get spoiled(): ReadonlyMap<NodeId, string> {
-    return this.#spoiled;
+  get impaired(): ReadonlyMap<NodeId, string> {
+    return this.#impaired;
   }
 
   /** True when this machine may be spoiled now; it then counts until `release`. */
-  take(id: NodeId, why: string): boolean {
-    if (this.#spoiled.has(id) || this.#spoiled.size >= this.#most) return false;
-    this.#spoiled.set(id, why);
+  tryAcquire(id: NodeId, reason: string): boolean {
+    if (this.#impaired.has(id) || this.#impaired.size >= this.#limit) return false;
+    this.#impaired.set(id, reason);
     return true;
   }
 
   /** It is a good copy again. */
   release(id: NodeId): void {
-    this.#spoiled.delete(id);
+    this.#impaired.delete(id);
   }
 }
 
-const budgets = new WeakMap<Cluster, Budget>();
+const budgets = new WeakMap<FaultyCluster, FaultBudget>();
 
 /** The one budget of a cluster. */
-export function budgetOf(cluster: Cluster): Budget {
+export function faultBudgetOf(cluster: FaultyCluster): FaultBudget {
   const known = budgets.get(cluster);
   if (known !== undefined) return known;
-  const budget = new Budget(Math.floor((cluster.plan.nodes - 1) / 2));
+  const budget = new FaultBudget(Math.floor((cluster.plan.nodes - 1) / 2));
   budgets.set(cluster, budget);
   return budget;
 }

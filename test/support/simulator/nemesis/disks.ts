@@ -16,43 +16,49 @@ import { findLog } from "../../../../src/storage/log/find-segments.ts";
 import { segmentHeaderBytes } from "../../../../src/storage/log/segment-header.ts";
 import type { LogLimits } from "../../../../src/storage/types.ts";
 import type { MemoryDisk } from "../../storage/fake-disk.ts";
-import type { Cluster } from "../cluster.ts";
-import type { Machine } from "../host.ts";
-import { budgetOf } from "./budget.ts";
-import { atOneMachine, later, type Nemesis } from "./nemesis.ts";
-import { bringBack, command, isFounded } from "./operator.ts";
+import type { FaultyCluster } from "../cluster.ts";
+import type { FaultyMachine } from "../host.ts";
+import { faultBudgetOf } from "./budget.ts";
+import { onRandomMachine, scheduleInFaultPhase, type Nemesis } from "./nemesis.ts";
+import { restoreVoter, runAdminCommand, isBootstrapped } from "./operator.ts";
 
 /** A read, a write or a sync that is refused once. What a failed sync was to make durable is gone:
  *  the page cache shows it, and the next sync "succeeds". */
 export const diskError: Nemesis = {
   name: "disk error",
-  everyElections: 15,
-  strike: atOneMachine((cluster, random, machine) => {
+  meanIntervalElections: 15,
+  inject: onRandomMachine((cluster, random, machine) => {
     const operation = pick(random, ["read", "write", "sync", "sync", "syncDirectory"] as const);
     const path = operation === "syncDirectory" ? "" : pick(random, ["", ".log", "hardstate"]);
     machine.disk.faults.push({ operation, path, code: "EIO", after: between(random, 0, 20) });
-    cluster.count(`disk error: ${operation}`, `a ${operation} of node ${machine.id} will fail`);
+    cluster.recordFault(
+      `disk error: ${operation}`,
+      `a ${operation} of node ${machine.id} will fail`,
+    );
   }),
-  relent(cluster) {
+  heal(cluster) {
     for (const { disk } of cluster.machines.values()) disk.faults.length = 0;
   },
 };
 
 /** A kill, and the power goes soon after: what the next process read was in the page cache only. */
-export const killThenPower: Nemesis = {
+export const killThenPowerCut: Nemesis = {
   name: "kill, then power",
-  everyElections: 20,
-  strike: atOneMachine((cluster, random, machine) => {
+  meanIntervalElections: 20,
+  inject: onRandomMachine((cluster, random, machine) => {
     if (!machine.running) return;
     if (random() < 0.5) {
       machine.disk.faults.push({ operation: "sync", path: "", code: "EIO", after: 0 });
     }
     machine.kill();
     machine.start();
-    cluster.count("kill, then power", `node ${machine.id} is killed, and its power goes soon`);
-    const keep = pick(random, [0, 0, 0.5]);
-    later(cluster, cluster.electionMs * random() * 0.5, () => {
-      machine.cutPower(random, keep);
+    cluster.recordFault(
+      "kill, then power",
+      `node ${machine.id} is killed, and its power goes soon`,
+    );
+    const keptFraction = pick(random, [0, 0, 0.5]);
+    scheduleInFaultPhase(cluster, cluster.electionTimeoutMs * random() * 0.5, () => {
+      machine.cutPower(random, keptFraction);
       machine.start();
     });
   }),
@@ -61,15 +67,15 @@ export const killThenPower: Nemesis = {
 /** No space for a while. */
 export const fullDisk: Nemesis = {
   name: "full disk",
-  everyElections: 25,
-  strike: atOneMachine((cluster, random, { id, disk }) => {
+  meanIntervalElections: 25,
+  inject: onRandomMachine((cluster, random, { id, disk }) => {
     disk.capacityBytes = disk.usedBytes() + between(random, 0, 40_000);
-    cluster.count("full disk", `node ${id}'s disk is nearly full`);
-    later(cluster, cluster.electionMs * (1 + random() * 15), () => {
+    cluster.recordFault("full disk", `node ${id}'s disk is nearly full`);
+    scheduleInFaultPhase(cluster, cluster.electionTimeoutMs * (1 + random() * 15), () => {
       disk.capacityBytes = Number.MAX_SAFE_INTEGER;
     });
   }),
-  relent(cluster) {
+  heal(cluster) {
     for (const { disk } of cluster.machines.values()) disk.capacityBytes = Number.MAX_SAFE_INTEGER;
   },
 };
@@ -77,19 +83,19 @@ export const fullDisk: Nemesis = {
 /** Every sync takes long, or hangs for many election timeouts. */
 export const slowDisk: Nemesis = {
   name: "slow disk",
-  everyElections: 20,
-  strike: atOneMachine((cluster, random, machine) => {
-    const { electionMs } = cluster;
+  meanIntervalElections: 20,
+  inject: onRandomMachine((cluster, random, machine) => {
+    const { electionTimeoutMs } = cluster;
     const hangs = random() < 0.3;
-    const syncMaxMs = hangs ? electionMs * 30 : electionMs * (0.1 + random() * 1.5);
-    machine.diskQuality = { ...cluster.plan.disk, syncMinMs: syncMaxMs / 3, syncMaxMs };
-    const what = hangs ? "hung disk" : "slow disk";
-    cluster.count(what, `node ${machine.id} has a ${what}`);
-    later(cluster, electionMs * (1 + random() * 10), () => {
+    const maxSyncMs = hangs ? electionTimeoutMs * 30 : electionTimeoutMs * (0.1 + random() * 1.5);
+    machine.diskQuality = { ...cluster.plan.disk, minSyncMs: maxSyncMs / 3, maxSyncMs };
+    const kind = hangs ? "hung disk" : "slow disk";
+    cluster.recordFault(kind, `node ${machine.id} has a ${kind}`);
+    scheduleInFaultPhase(cluster, electionTimeoutMs * (1 + random() * 10), () => {
       machine.diskQuality = cluster.plan.disk;
     });
   }),
-  relent(cluster) {
+  heal(cluster) {
     for (const machine of cluster.machines.values()) machine.diskQuality = cluster.plan.disk;
   },
 };
@@ -100,14 +106,14 @@ export const slowDisk: Nemesis = {
 
 /** An operator reads the whole log of a node that rotted so often, in election timeouts: it must
  *  notice and be healed. */
-const READ_ELECTIONS = 10;
+const FULL_READ_INTERVAL_ELECTIONS = 10;
 /** Why such a machine has a place in the budget. */
-export const ROT = "rot";
+export const BIT_ROT_REASON = "rot";
 const SLOT_BYTES = 60;
-const SLOTS_AT = [0, 4_096] as const;
+const SLOT_OFFSETS = [0, 4_096] as const;
 
 /** Bytes of the log of which a change is damage, not a torn end. */
-interface LogPlace {
+interface RecordLocation {
   readonly file: string;
   readonly offset: number;
   readonly bytes: number;
@@ -117,12 +123,12 @@ interface LogPlace {
 
 /** Every record that something valid was written behind, oldest first, as the next start of a
  *  member will find them. */
-export function provenRecords(disk: MemoryDisk, limits: LogLimits): readonly LogPlace[] {
+export function corruptibleRecords(disk: MemoryDisk, limits: LogLimits): readonly RecordLocation[] {
   const read = disk.spare(() => readIdentity(disk));
   if (read?.ok !== true || read.identity.bootstrapRecord === null || !read.identity.member)
     return [];
-  const { bootstrapRecord: founding, logIncarnation: incarnation } = read.identity;
-  const clusterId = clusterIdOf(founding);
+  const { bootstrapRecord, logIncarnation: incarnation } = read.identity;
+  const clusterId = clusterIdOf(bootstrapRecord);
   // A copy: looking at a directory may make it durable.
   const { segments, scan } = findLog({ disk: disk.copy(), clusterId, incarnation, limits });
   return segments.flatMap((segment) => {
@@ -130,8 +136,8 @@ export function provenRecords(disk: MemoryDisk, limits: LogLimits): readonly Log
     const end = isLast ? (scan.lastBatch?.offset ?? 0) : Infinity;
     return (isLast ? scan : segment.scan()).records
       .filter(({ offset }) => offset < end)
-      .map(({ offset, header: head }) => {
-        const { bytes, firstIndex: from, lastIndex: to } = head;
+      .map(({ offset, header }) => {
+        const { bytes, firstIndex: from, lastIndex: to } = header;
         return { file: segment.name, offset, bytes, from, to };
       });
   });
@@ -139,10 +145,10 @@ export function provenRecords(disk: MemoryDisk, limits: LogLimits): readonly Log
 
 /** True when both slots hold the same: then either alone may rot. A disk that is about to fail
  *  would fail this look as well. */
-function isHardStateAtRest(disk: MemoryDisk): boolean {
+function areSlotsEqual(disk: MemoryDisk): boolean {
   if (disk.faults.length > 0 || !disk.exists(HARD_STATE_FILE)) return false;
   const file = disk.open(HARD_STATE_FILE, false);
-  const [first, second] = SLOTS_AT.map((at) => file.readSync(at, SLOT_BYTES));
+  const [first, second] = SLOT_OFFSETS.map((at) => file.readSync(at, SLOT_BYTES));
   return first !== undefined && second !== undefined && Buffer.compare(first, second) === 0;
 }
 
@@ -150,32 +156,33 @@ function isHardStateAtRest(disk: MemoryDisk): boolean {
  *  moment. What that lost of the rest is what a power cut loses. */
 export const bitRot: Nemesis = {
   name: "bit rot",
-  everyElections: 25,
-  strike: atOneMachine((cluster, random, machine) => {
-    if (!machine.running || !isFounded(cluster)) return;
-    if (!budgetOf(cluster).take(machine.id, ROT)) return;
+  meanIntervalElections: 25,
+  inject: onRandomMachine((cluster, random, machine) => {
+    if (!machine.running || !isBootstrapped(cluster)) return;
+    if (!faultBudgetOf(cluster).tryAcquire(machine.id, BIT_ROT_REASON)) return;
     if (random() < 0.5) machine.cutPower(random, pick(random, [0, 0.5, 1]));
-    const places = provenOrNone(machine.disk, cluster.plan.limits);
-    const place = random() < 0.3 ? places.at(-1) : places[between(random, 0, places.length - 1)];
-    if (place === undefined) budgetOf(cluster).release(machine.id);
-    else spoil(cluster, random, machine, place);
-    later(cluster, cluster.electionMs * random() * 3, () => machine.start());
+    const locations = corruptibleRecordsOrNone(machine.disk, cluster.plan.limits);
+    const location =
+      random() < 0.3 ? locations.at(-1) : locations[between(random, 0, locations.length - 1)];
+    if (location === undefined) faultBudgetOf(cluster).release(machine.id);
+    else corruptRecord(cluster, random, machine, location);
+    scheduleInFaultPhase(cluster, cluster.electionTimeoutMs * random() * 3, () => machine.start());
   }),
 };
 
 /** One of the two slots of term and vote, and the segment headers that have an intact copy. */
-export const slotRot: Nemesis = {
+export const slotCorruption: Nemesis = {
   name: "slot rot",
-  everyElections: 25,
-  strike: atOneMachine((cluster, random, machine) => {
+  meanIntervalElections: 25,
+  inject: onRandomMachine((cluster, random, machine) => {
     if (!machine.running) return;
     machine.cutPower(random, pick(random, [0, 0.5, 1]));
-    if (isHardStateAtRest(machine.disk)) {
-      const bit = pick(random, SLOTS_AT) * 8 + between(random, 0, SLOT_BYTES * 8 - 1);
+    if (areSlotsEqual(machine.disk)) {
+      const bit = pick(random, SLOT_OFFSETS) * 8 + between(random, 0, SLOT_BYTES * 8 - 1);
       machine.disk.flipBit(HARD_STATE_FILE, bit);
       for (const name of machine.disk.spare(() => segmentsWithHeaderCopy(machine.disk)))
         machine.disk.flipBit(name, bit % (SLOT_BYTES * 8));
-      cluster.count("slot rot", `a slot of node ${machine.id}'s hard state rots`);
+      cluster.recordFault("slot rot", `a slot of node ${machine.id}'s hard state rots`);
     }
     // Before anything else may fail: both slots are rewritten at the start.
     machine.start();
@@ -195,13 +202,13 @@ function segmentsWithHeaderCopy(disk: MemoryDisk): readonly string[] {
 }
 
 /** A head of a segment, or the identity: the node cannot start, and is let in again empty. */
-export const headRot: Nemesis = {
+export const headerCorruption: Nemesis = {
   name: "head rot",
-  everyElections: 60,
-  strike: atOneMachine((cluster, random, machine) => {
+  meanIntervalElections: 60,
+  inject: onRandomMachine((cluster, random, machine) => {
     const { id } = machine;
-    if (id > cluster.plan.nodes || !isFounded(cluster)) return;
-    if (!budgetOf(cluster).take(id, "head rot")) return;
+    if (id > cluster.plan.nodes || !isBootstrapped(cluster)) return;
+    if (!faultBudgetOf(cluster).tryAcquire(id, "head rot")) return;
     machine.cutPower(random, 1);
     const [segment] = machine.disk.list().filter((name) => name.endsWith(".log"));
     const file = segment === undefined || random() < 0.3 ? "identity" : segment;
@@ -209,77 +216,88 @@ export const headRot: Nemesis = {
     // An intact copy would repair the header.
     const copy = headerCopyName(parseSegmentName(file) ?? 0);
     for (const name of [file, copy]) if (machine.disk.exists(name)) machine.disk.flipBit(name, bit);
-    cluster.count("head rot", `${file} of node ${id} rots`);
+    cluster.recordFault("head rot", `${file} of node ${id} rots`);
     machine.start();
     // When the faults end, at the latest: what starts then is the healer's to say.
-    const atMs = cluster.nowMs + cluster.electionMs * (1 + random() * 4);
-    cluster.schedule.at(Math.min(atMs, cluster.plan.faultsMs), () => {
+    const atMs = cluster.nowMs + cluster.electionTimeoutMs * (1 + random() * 4);
+    cluster.scheduler.at(Math.min(atMs, cluster.plan.faultPhaseMs), () => {
       machine.wipe();
-      cluster.tell(`node ${id} is wiped by hand`);
+      cluster.log(`node ${id} is wiped by hand`);
       machine.start();
-      bringBack(cluster, random, id);
+      restoreVoter(cluster, random, id);
     });
   }),
 };
 
-function spoil(cluster: Cluster, random: Random, machine: Machine, place: LogPlace): void {
+function corruptRecord(
+  cluster: FaultyCluster,
+  random: Random,
+  machine: FaultyMachine,
+  location: RecordLocation,
+): void {
   const { disk } = machine;
-  const { file } = place;
+  const { file } = location;
   const misdirected = random() < 0.3;
-  const bytes = misdirected ? Math.min(512, place.bytes) : 1;
-  const at = between(random, 0, place.bytes - bytes);
+  const bytes = misdirected ? Math.min(512, location.bytes) : 1;
+  const at = between(random, 0, location.bytes - bytes);
   // A read that is to fail is the node's, not this one.
-  const wrong = disk.spare(() => disk.open(file, false).readSync(place.offset + at, bytes)).slice();
-  if (misdirected) for (let to = 0; to < bytes; to++) wrong[to] = between(random, 0, 255);
-  else wrong[0] = (wrong[0] ?? 0) ^ (1 << between(random, 0, 7));
-  disk.overwrite(file, place.offset + at, wrong);
-  const what = misdirected ? "misdirected write" : "bit rot";
-  const where = `${file} at ${place.offset + at} (entries ${place.from} to ${place.to})`;
-  cluster.count(what, `${what} on node ${machine.id}: ${where}`);
+  const corrupted = disk
+    .spare(() => disk.open(file, false).readSync(location.offset + at, bytes))
+    .slice();
+  if (misdirected) for (let to = 0; to < bytes; to++) corrupted[to] = between(random, 0, 255);
+  else corrupted[0] = (corrupted[0] ?? 0) ^ (1 << between(random, 0, 7));
+  disk.overwrite(file, location.offset + at, corrupted);
+  const kind = misdirected ? "misdirected write" : "bit rot";
+  const where = `${file} at ${location.offset + at} (entries ${location.from} to ${location.to})`;
+  cluster.recordFault(kind, `${kind} on node ${machine.id}: ${where}`);
   // Truncated, or nobody can ask for it any more.
-  const isOver = (log = machine.process?.replica?.log): boolean =>
-    log !== undefined && (log.lastIndex < place.from || log.firstEntry > place.to);
+  const isOutsideLog = (log = machine.node?.replica?.log): boolean =>
+    log !== undefined && (log.lastIndex < location.from || log.firstEntry > location.to);
   // Healed, or replaced by another leader's.
-  const isGone = (): boolean =>
+  const isResolved = (): boolean =>
     machine.disk !== disk ||
-    isOver() ||
-    provenOrNone(disk, cluster.plan.limits).some(
-      ({ from, to }) => from <= place.from && place.from <= to,
+    isOutsideLog() ||
+    corruptibleRecordsOrNone(disk, cluster.plan.limits).some(
+      ({ from, to }) => from <= location.from && location.from <= to,
     );
-  let readAtMs = cluster.nowMs + cluster.electionMs * READ_ELECTIONS;
-  const look = (): void => {
-    const gone = isGone();
-    if (gone && isWhole(machine)) return budgetOf(cluster).release(machine.id);
-    if (!gone && cluster.nowMs >= readAtMs) {
-      readAtMs = cluster.nowMs + cluster.electionMs * READ_ELECTIONS;
-      void readWhole(cluster, random, machine);
+  let readAtMs = cluster.nowMs + cluster.electionTimeoutMs * FULL_READ_INTERVAL_ELECTIONS;
+  const poll = (): void => {
+    const resolved = isResolved();
+    if (resolved && isIntact(machine)) return faultBudgetOf(cluster).release(machine.id);
+    if (!resolved && cluster.nowMs >= readAtMs) {
+      readAtMs = cluster.nowMs + cluster.electionTimeoutMs * FULL_READ_INTERVAL_ELECTIONS;
+      void readEntireLog(cluster, random, machine);
     }
-    cluster.schedule.at(cluster.nowMs + cluster.electionMs * 2, look);
+    cluster.scheduler.at(cluster.nowMs + cluster.electionTimeoutMs * 2, poll);
   };
-  cluster.schedule.at(cluster.nowMs + cluster.electionMs * 2, look);
+  cluster.scheduler.at(cluster.nowMs + cluster.electionTimeoutMs * 2, poll);
 }
 
-function readWhole(cluster: Cluster, random: Random, { id, process }: Machine): Promise<void> {
-  const from = process?.replica?.log.firstEntry ?? 1;
-  return command(cluster, random, id, async (client, timeoutMs) => {
+function readEntireLog(
+  cluster: FaultyCluster,
+  random: Random,
+  { id, node }: FaultyMachine,
+): Promise<void> {
+  const from = node?.replica?.log.firstEntry ?? 1;
+  return runAdminCommand(cluster, random, id, async (client, timeoutMs) => {
     const entries = client.log({ node: id, from, all: true, timeoutMs });
     while ((await entries.next()).done !== true);
   });
 }
 
 /** It runs as a member, has read nothing that is damaged, and may vote. */
-function isWhole({ process }: Machine): boolean {
-  const member = process?.replica ?? null;
+function isIntact({ node }: FaultyMachine): boolean {
+  const replica = node?.replica ?? null;
   return (
-    member !== null &&
-    member.log.repair.corruptRanges.length === 0 &&
-    member.core.status().votingDisabledReason === null
+    replica !== null &&
+    replica.log.repair.corruptRanges.length === 0 &&
+    replica.core.status().votingDisabledReason === null
   );
 }
 
-function provenOrNone(disk: MemoryDisk, limits: LogLimits): readonly LogPlace[] {
+function corruptibleRecordsOrNone(disk: MemoryDisk, limits: LogLimits): readonly RecordLocation[] {
   try {
-    return provenRecords(disk, limits);
+    return corruptibleRecords(disk, limits);
   } catch {
     // What was damaged before is enough.
     return [];
@@ -292,20 +310,20 @@ function provenOrNone(disk: MemoryDisk, limits: LogLimits): readonly LogPlace[] 
 
 export const wipe: Nemesis = {
   name: "wiped disk",
-  everyElections: 40,
-  strike: atOneMachine((cluster, random, machine) => {
+  meanIntervalElections: 40,
+  inject: onRandomMachine((cluster, random, machine) => {
     const { id } = machine;
-    if (id > cluster.plan.nodes || !isFounded(cluster)) return;
-    if (!budgetOf(cluster).take(id, "wiped")) return;
-    const { electionMs, schedule, nowMs, strikes } = cluster;
-    const isMoved = (strikes.get("moved disk") ?? 0) < (strikes.get("wiped disk") ?? 0);
+    if (id > cluster.plan.nodes || !isBootstrapped(cluster)) return;
+    if (!faultBudgetOf(cluster).tryAcquire(id, "wiped")) return;
+    const { electionTimeoutMs, scheduler, nowMs, majorFaults } = cluster;
+    const isMoved = (majorFaults.get("moved disk") ?? 0) < (majorFaults.get("wiped disk") ?? 0);
     if (isMoved) machine.copyDisk();
     else machine.wipe();
-    if (isMoved) cluster.count("moved disk", `the files of node ${id} are on another disk`);
-    else cluster.count("wiped disk", `node ${id} loses its disk`);
-    const downMs = electionMs * random() * 6;
-    later(cluster, downMs, () => machine.start());
-    const toldMs = nowMs + downMs + electionMs * random() * 10;
-    schedule.at(toldMs, () => bringBack(cluster, random, id));
+    if (isMoved) cluster.recordFault("moved disk", `the files of node ${id} are on another disk`);
+    else cluster.recordFault("wiped disk", `node ${id} loses its disk`);
+    const downMs = electionTimeoutMs * random() * 6;
+    scheduleInFaultPhase(cluster, downMs, () => machine.start());
+    const rejoinAtMs = nowMs + downMs + electionTimeoutMs * random() * 10;
+    scheduler.at(rejoinAtMs, () => restoreVoter(cluster, random, id));
   }),
 };

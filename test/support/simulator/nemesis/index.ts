@@ -1,49 +1,49 @@
 /** All nemeses, and how they are set to work. */
 
 import { setBuggify, type BuggifySite } from "../../../../src/base/buggify.ts";
-import type { Cluster } from "../cluster.ts";
+import type { FaultyCluster } from "../cluster.ts";
 import { ln } from "../ln.ts";
 import { attacker } from "./attacker.ts";
 import * as disks from "./disks.ts";
 import * as processes from "./processes.ts";
-import { badLinks, flapping, leaderAside, partition } from "./network.ts";
+import { badLinks, flapping, isolatedLeader, partition } from "./network.ts";
 import { learner, operatorStop, removal, transfer, trim } from "./orders.ts";
-import { doubledId, foreignCluster, garbage } from "./strangers.ts";
+import { duplicateId, foreignCluster, garbage } from "./strangers.ts";
 import type { Nemesis } from "./nemesis.ts";
 
 export const NEMESES: readonly Nemesis[] = [
   processes.crash,
   processes.powerCut,
-  processes.crashInTurn,
+  processes.crashAtDiskOperation,
   partition,
   flapping,
   badLinks,
   disks.diskError,
-  disks.killThenPower,
+  disks.killThenPowerCut,
   disks.fullDisk,
   disks.slowDisk,
   processes.pause,
-  processes.orderlyStop,
+  processes.gracefulShutdown,
   processes.clockRate,
-  processes.wallJump,
+  processes.wallClockJump,
   disks.bitRot,
-  disks.slotRot,
-  disks.headRot,
+  disks.slotCorruption,
+  disks.headerCorruption,
   disks.wipe,
   learner,
   removal,
   transfer,
   operatorStop,
   foreignCluster,
-  doubledId,
+  duplicateId,
   attacker,
   garbage,
-  leaderAside,
+  isolatedLeader,
   trim,
 ];
 
 /** How often production code is nasty at a place, per chance that it has. */
-const BUGGIFY_SHARE: Readonly<Record<BuggifySite, number>> = {
+const BUGGIFY_PROBABILITY: Readonly<Record<BuggifySite, number>> = {
   "small batch": 0.2,
   "early segment": 0.01,
   "short read": 0.3,
@@ -58,39 +58,40 @@ const BUGGIFY_SHARE: Readonly<Record<BuggifySite, number>> = {
 };
 
 /** Sets those of the plan to work until `untilMs`; they relent then. */
-export function unleash(cluster: Cluster, untilMs: number): void {
-  buggifyLike(cluster);
-  cluster.schedule.at(untilMs, () => setBuggify(null));
+export function startNemeses(cluster: FaultyCluster, untilMs: number): void {
+  enableBuggify(cluster);
+  cluster.scheduler.at(untilMs, () => setBuggify(null));
   for (const nemesis of NEMESES) {
     if (!cluster.plan.nemeses.includes(nemesis.name)) continue;
-    const random = cluster.stream(nemesis.name);
-    const again = (): void => {
-      const everyMs = (nemesis.everyElections * cluster.electionMs) / cluster.plan.strikes;
-      const pauseMs = -ln(1 - random()) * everyMs;
+    const random = cluster.randomStream(nemesis.name);
+    const scheduleNext = (): void => {
+      const meanIntervalMs =
+        (nemesis.meanIntervalElections * cluster.electionTimeoutMs) / cluster.plan.intensity;
+      const pauseMs = -ln(1 - random()) * meanIntervalMs;
       const atMs = cluster.nowMs + pauseMs;
       if (atMs >= untilMs) return;
-      cluster.schedule.at(atMs, () => {
-        nemesis.strike(cluster, random);
-        again();
+      cluster.scheduler.at(atMs, () => {
+        nemesis.inject(cluster, random);
+        scheduleNext();
       });
     };
-    again();
-    cluster.schedule.at(untilMs, () => nemesis.relent?.(cluster));
+    scheduleNext();
+    cluster.scheduler.at(untilMs, () => nemesis.heal?.(cluster));
   }
 }
 
-function buggifyLike(cluster: Cluster): void {
-  const { buggified } = cluster.plan;
-  if (buggified.length === 0) return setBuggify(null);
-  const random = cluster.stream("nasty");
-  const places = new Set(buggified);
-  setBuggify((place) => {
-    if (!places.has(place) || cluster.isWatched) return false;
-    const share = BUGGIFY_SHARE[place];
+function enableBuggify(cluster: FaultyCluster): void {
+  const { buggifySites } = cluster.plan;
+  if (buggifySites.length === 0) return setBuggify(null);
+  const random = cluster.randomStream("nasty");
+  const sites = new Set(buggifySites);
+  setBuggify((site) => {
+    if (!sites.has(site) || cluster.isCheckingInvariants) return false;
+    const probability = BUGGIFY_PROBABILITY[site];
     // What always is so is no fault of its own.
-    if (share === 1) return true;
-    if (random() >= share) return false;
-    cluster.count(`nasty: ${place}`);
+    if (probability === 1) return true;
+    if (random() >= probability) return false;
+    cluster.recordFault(`nasty: ${site}`);
     return true;
   });
 }

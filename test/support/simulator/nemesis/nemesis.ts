@@ -3,32 +3,36 @@
 
 import type { Random } from "../../../../src/base/random.ts";
 import { pick } from "../../../../src/sim/random-streams.ts";
-import type { Cluster } from "../cluster.ts";
-import type { Machine } from "../host.ts";
+import type { FaultyCluster } from "../cluster.ts";
+import type { FaultyMachine } from "../host.ts";
 
 export interface Nemesis {
   /** "partition", "power cut": also the name of its stream of chance. */
   readonly name: string;
   /** Mean time between two strikes, in election timeouts. */
-  readonly everyElections: number;
+  readonly meanIntervalElections: number;
   /** Strikes once, now or over a time, within what the promises cover; counts what it did by
    *  `cluster.count`. It undoes by itself whatever must not last. */
-  readonly strike: (cluster: Cluster, random: Random) => void;
+  readonly inject: (cluster: FaultyCluster, random: Random) => void;
   /** The faults are over: whatever it still holds up is let go. */
-  readonly relent?: (cluster: Cluster) => void;
+  readonly heal?: (cluster: FaultyCluster) => void;
 }
 
-/** Runs in so many ms, but not once the faults are over: from then on `relent` and the healer say
+/** Runs in so many ms, but not once the faults are over: from then on `heal` and the healer say
  *  what is mended, started or let go, and nothing else may. */
-export function later(cluster: Cluster, delayMs: number, run: () => void): void {
-  cluster.schedule.at(cluster.nowMs + delayMs, () => {
-    if (cluster.nowMs < cluster.plan.faultsMs) run();
+export function scheduleInFaultPhase(
+  cluster: FaultyCluster,
+  delayMs: number,
+  run: () => void,
+): void {
+  cluster.scheduler.at(cluster.nowMs + delayMs, () => {
+    if (cluster.nowMs < cluster.plan.faultPhaseMs) run();
   });
 }
 
 /** A strike at one machine, which is drawn before anything else is. */
-export function atOneMachine(
-  strike: (cluster: Cluster, random: Random, machine: Machine) => void,
-): Nemesis["strike"] {
-  return (cluster, random) => strike(cluster, random, pick(random, [...cluster.machines.values()]));
+export function onRandomMachine(
+  inject: (cluster: FaultyCluster, random: Random, machine: FaultyMachine) => void,
+): Nemesis["inject"] {
+  return (cluster, random) => inject(cluster, random, pick(random, [...cluster.machines.values()]));
 }

@@ -6,24 +6,24 @@ import type { Replica } from "../../../../src/node/replica/replica.ts";
 import { encodeTrim } from "../../../../src/protocol/control-command.ts";
 import { RECORD_KIND } from "../../../../src/protocol/record.ts";
 import { between, pick } from "../../../../src/sim/random-streams.ts";
-import { budgetOf } from "./budget.ts";
+import { faultBudgetOf } from "./budget.ts";
 import type { Nemesis } from "./nemesis.ts";
-import { bringBack, command, isFounded } from "./operator.ts";
+import { restoreVoter, runAdminCommand, isBootstrapped } from "./operator.ts";
 
 /** One machine more: let in as a learner, promoted, removed again, as chance has it. */
 export const learner: Nemesis = {
   name: "learner",
-  everyElections: 30,
-  strike(cluster, random) {
+  meanIntervalElections: 30,
+  inject(cluster, random) {
     const id = cluster.plan.nodes + 1;
     const machine = cluster.machines.get(id) ?? cluster.addMachine(id);
     machine.start();
-    const what = pick(random, ["add", "add as learner", "promote", "remove"] as const);
-    cluster.count(`operator: ${what}`, `an operator types: ${what} ${id}`);
-    void command(cluster, random, id, (client, timeoutMs) => {
-      if (what === "promote") return client.promoteMember(id, { timeoutMs });
-      if (what === "remove") return client.removeMember(id, { timeoutMs });
-      return client.addMember(id, { learner: what === "add as learner", timeoutMs });
+    const action = pick(random, ["add", "add as learner", "promote", "remove"] as const);
+    cluster.recordFault(`operator: ${action}`, `an operator types: ${action} ${id}`);
+    void runAdminCommand(cluster, random, id, (client, timeoutMs) => {
+      if (action === "promote") return client.promoteMember(id, { timeoutMs });
+      if (action === "remove") return client.removeMember(id, { timeoutMs });
+      return client.addMember(id, { learner: action === "add as learner", timeoutMs });
     });
   },
 };
@@ -31,29 +31,29 @@ export const learner: Nemesis = {
 /** A founder is removed, and let in again later, with the data that it has. */
 export const removal: Nemesis = {
   name: "removal",
-  everyElections: 40,
-  strike(cluster, random) {
+  meanIntervalElections: 40,
+  inject(cluster, random) {
     const { id } = pick(random, [...cluster.machines.values()]);
-    if (id > cluster.plan.nodes || !isFounded(cluster)) return;
-    if (!budgetOf(cluster).take(id, "removed")) return;
-    cluster.count("operator: remove a founder", `an operator types: remove ${id}`);
-    const { electionMs } = cluster;
-    void command(cluster, random, id, (client, timeoutMs) =>
+    if (id > cluster.plan.nodes || !isBootstrapped(cluster)) return;
+    if (!faultBudgetOf(cluster).tryAcquire(id, "removed")) return;
+    cluster.recordFault("operator: remove a founder", `an operator types: remove ${id}`);
+    const { electionTimeoutMs } = cluster;
+    void runAdminCommand(cluster, random, id, (client, timeoutMs) =>
       client.removeMember(id, { timeoutMs }),
     ).then(() => {
-      const atMs = cluster.nowMs + electionMs * random() * 10;
-      cluster.schedule.at(atMs, () => bringBack(cluster, random, id));
+      const atMs = cluster.nowMs + electionTimeoutMs * random() * 10;
+      cluster.scheduler.at(atMs, () => restoreVoter(cluster, random, id));
     });
   },
 };
 
 export const transfer: Nemesis = {
   name: "transfer",
-  everyElections: 15,
-  strike(cluster, random) {
+  meanIntervalElections: 15,
+  inject(cluster, random) {
     const to = random() < 0.3 ? null : pick(random, [...cluster.machines.keys()]);
-    cluster.count("operator: transfer", `an operator types: transfer ${to ?? ""}`);
-    void command(cluster, random, 0, (client, timeoutMs) =>
+    cluster.recordFault("operator: transfer", `an operator types: transfer ${to ?? ""}`);
+    void runAdminCommand(cluster, random, 0, (client, timeoutMs) =>
       client.transferLeadership(to, { timeoutMs }),
     );
   },
@@ -62,12 +62,12 @@ export const transfer: Nemesis = {
 /** `raft stop`, and with --kill. */
 export const operatorStop: Nemesis = {
   name: "operator's stop",
-  everyElections: 25,
-  strike(cluster, random) {
+  meanIntervalElections: 25,
+  inject(cluster, random) {
     const id = pick(random, [...cluster.machines.keys()]);
     const kill = random() < 0.5;
-    cluster.count("operator: stop", `an operator types: stop ${id}${kill ? " --kill" : ""}`);
-    void command(cluster, random, 0, (client, timeoutMs) =>
+    cluster.recordFault("operator: stop", `an operator types: stop ${id}${kill ? " --kill" : ""}`);
+    void runAdminCommand(cluster, random, 0, (client, timeoutMs) =>
       random() < 0.3
         ? client.stopLeader({ kill, timeoutMs })
         : client.stopNode(id, { kill, timeoutMs }),
@@ -80,21 +80,21 @@ export const operatorStop: Nemesis = {
 
 export const trim: Nemesis = {
   name: "trim",
-  everyElections: 5,
-  strike(cluster, random) {
-    const leader = cluster.leaders().find(({ life }) => life?.paused === false);
-    const member = leader?.process?.replica ?? null;
-    if (leader === undefined || member === null) return;
-    const { commitIndex } = member.core;
-    const { firstEntry } = member.log;
+  meanIntervalElections: 5,
+  inject(cluster, random) {
+    const leader = cluster.leaders().find(({ process }) => process?.paused === false);
+    const replica = leader?.node?.replica ?? null;
+    if (leader === undefined || replica === null) return;
+    const { commitIndex } = replica.core;
+    const { firstEntry } = replica.log;
     if (commitIndex <= firstEntry) return;
     const to = random() < 0.2 ? commitIndex : between(random, firstEntry, commitIndex);
-    if (letGo(member, to))
-      cluster.count("trim", `leader ${leader.id} lets all entries before ${to} go`);
+    if (appendTrim(replica, to))
+      cluster.recordFault("trim", `leader ${leader.id} lets all entries before ${to} go`);
   },
 };
 
 /** False: this member does not lead, or takes nothing now. */
-export function letGo(member: Replica, firstEntry: LogIndex): boolean {
-  return member.proposeInternalEntry(RECORD_KIND.trim, encodeTrim(firstEntry)) !== null;
+export function appendTrim(replica: Replica, firstEntry: LogIndex): boolean {
+  return replica.proposeInternalEntry(RECORD_KIND.trim, encodeTrim(firstEntry)) !== null;
 }

@@ -1,55 +1,55 @@
 /** Processes that end at any instant, and machines that lose their power. */
 
 import { between, pick } from "../../../../src/sim/random-streams.ts";
-import { atOneMachine, later, type Nemesis } from "./nemesis.ts";
+import { onRandomMachine, scheduleInFaultPhase, type Nemesis } from "./nemesis.ts";
 
 /** A kill between two events of the loop: the page cache stays. */
 export const crash: Nemesis = {
   name: "crash",
-  everyElections: 12,
-  strike: atOneMachine((cluster, random, machine) => {
+  meanIntervalElections: 12,
+  inject: onRandomMachine((cluster, random, machine) => {
     if (!machine.running) return;
     machine.kill();
-    cluster.count("kill", `node ${machine.id} is killed`);
-    const downMs = cluster.electionMs * random() * 4;
-    later(cluster, downMs, () => machine.start());
+    cluster.recordFault("kill", `node ${machine.id} is killed`);
+    const downMs = cluster.electionTimeoutMs * random() * 4;
+    scheduleInFaultPhase(cluster, downMs, () => machine.start());
   }),
 };
 
 /** The same, with the power: some part of what was not synced is gone. */
 export const powerCut: Nemesis = {
   name: "power cut",
-  everyElections: 15,
-  strike(cluster, random) {
+  meanIntervalElections: 15,
+  inject(cluster, random) {
     const machines = [...cluster.machines.values()];
-    const struck = random() < 0.2 ? machines : [pick(random, machines)];
-    for (const machine of struck) {
+    const targets = random() < 0.2 ? machines : [pick(random, machines)];
+    for (const machine of targets) {
       if (!machine.running) continue;
       machine.cutPower(random, pick(random, [0, 0.5, 0.9, 1]));
-      cluster.count("power cut", `node ${machine.id} loses its power`);
-      const downMs = cluster.electionMs * random() * 4;
-      later(cluster, downMs, () => machine.start());
+      cluster.recordFault("power cut", `node ${machine.id} loses its power`);
+      const downMs = cluster.electionTimeoutMs * random() * 4;
+      scheduleInFaultPhase(cluster, downMs, () => machine.start());
     }
   },
 };
 
 /** An end in the middle of a turn, just before one of its operations on the disk; at times of a
  *  process that has hardly begun. */
-export const crashInTurn: Nemesis = {
+export const crashAtDiskOperation: Nemesis = {
   name: "crash in turn",
-  everyElections: 15,
-  strike: atOneMachine((cluster, random, machine) => {
+  meanIntervalElections: 15,
+  inject: onRandomMachine((cluster, random, machine) => {
     if (!machine.running) return;
-    const power = random() < 0.5;
-    const keep = pick(random, [0, 0.5, 1]);
-    machine.onLastOperation = () => {
-      if (power) machine.cutPower(random, keep);
+    const losesPower = random() < 0.5;
+    const keptFraction = pick(random, [0, 0.5, 1]);
+    machine.onCrashPoint = () => {
+      if (losesPower) machine.cutPower(random, keptFraction);
       else machine.kill();
-      cluster.count("end within a turn", `node ${machine.id} ends within a turn`);
-      const downMs = cluster.electionMs * random() * 4;
-      later(cluster, downMs, () => machine.start());
+      cluster.recordFault("end within a turn", `node ${machine.id} ends within a turn`);
+      const downMs = cluster.electionTimeoutMs * random() * 4;
+      scheduleInFaultPhase(cluster, downMs, () => machine.start());
     };
-    if (random() < 0.5) machine.operationsLeft = between(random, 1, 20);
+    if (random() < 0.5) machine.operationsUntilCrash = between(random, 1, 20);
     else {
       machine.kill();
       machine.start(between(random, 1, 40));
@@ -63,64 +63,67 @@ export const crashInTurn: Nemesis = {
 /** SIGSTOP and SIGCONT: for 2 to 20 election timeouts mostly, at times for a blink. */
 export const pause: Nemesis = {
   name: "pause",
-  everyElections: 15,
-  strike(cluster, random) {
+  meanIntervalElections: 15,
+  inject(cluster, random) {
     const [leader] = cluster.leaders();
     const isLeader = random() < 0.5 && leader !== undefined;
     const machine = isLeader ? leader : pick(random, [...cluster.machines.values()]);
-    const { life } = machine;
-    if (life === null || life.paused) return;
-    life.pause();
-    cluster.count("pause", `node ${machine.id} stands still`);
+    const { process } = machine;
+    if (process === null || process.paused) return;
+    process.pause();
+    cluster.recordFault("pause", `node ${machine.id} stands still`);
     const elections = random() < 0.3 ? random() : 2 + random() * 18;
-    const order = random() < 0.5 ? "as it came" : "sockets first";
-    later(cluster, elections * cluster.electionMs, () => life.resume(order));
+    const order = random() < 0.5 ? "arrival order" : "sockets first";
+    scheduleInFaultPhase(cluster, elections * cluster.electionTimeoutMs, () => process.resume(order));
   },
-  relent(cluster) {
-    for (const { life } of cluster.machines.values()) life?.resume();
+  heal(cluster) {
+    for (const { process } of cluster.machines.values()) process?.resume();
   },
 };
 
 /** SIGTERM: a leader hands over first; another process follows. */
-export const orderlyStop: Nemesis = {
+export const gracefulShutdown: Nemesis = {
   name: "orderly stop",
-  everyElections: 20,
-  strike: atOneMachine((cluster, random, machine) => {
+  meanIntervalElections: 20,
+  inject: onRandomMachine((cluster, random, machine) => {
     if (!machine.running) return;
     machine.stop();
-    cluster.count("stop", `node ${machine.id} is told to stop`);
-    later(cluster, cluster.electionMs * random() * 6, () => machine.start());
+    cluster.recordFault("stop", `node ${machine.id} is told to stop`);
+    scheduleInFaultPhase(cluster, cluster.electionTimeoutMs * random() * 6, () => machine.start());
   }),
 };
 
 /** A clock that runs at half to double speed, for this process and those after it. */
 export const clockRate: Nemesis = {
   name: "clock rate",
-  everyElections: 20,
-  strike: atOneMachine((cluster, random, machine) => {
+  meanIntervalElections: 20,
+  inject: onRandomMachine((cluster, random, machine) => {
     machine.clockRate = pick(random, [0.5, 0.5 + random() * 1.5, 1, 2]);
-    machine.life?.setRate(machine.clockRate);
-    cluster.count(
+    machine.process?.setClockRate(machine.clockRate);
+    cluster.recordFault(
       "clock rate",
       `node ${machine.id}'s clock runs at ${machine.clockRate.toFixed(2)}`,
     );
   }),
-  relent(cluster) {
+  heal(cluster) {
     for (const machine of cluster.machines.values()) {
       machine.clockRate = 1;
-      machine.life?.setRate(1);
+      machine.process?.setClockRate(1);
     }
   },
 };
 
 /** A wall clock that is set, by up to a day either way. */
-export const wallJump: Nemesis = {
+export const wallClockJump: Nemesis = {
   name: "wall jump",
-  everyElections: 20,
-  strike: atOneMachine((cluster, random, machine) => {
+  meanIntervalElections: 20,
+  inject: onRandomMachine((cluster, random, machine) => {
     const byMs = (random() * 2 - 1) * pick(random, [1_000, 86_400_000]);
-    machine.wallAheadMs += byMs;
-    machine.life?.jumpWall(byMs);
-    cluster.count("wall jump", `node ${machine.id}'s wall clock is set by ${byMs.toFixed(0)} ms`);
+    machine.wallClockOffsetMs += byMs;
+    machine.process?.jumpWallClock(byMs);
+    cluster.recordFault(
+      "wall jump",
+      `node ${machine.id}'s wall clock is set by ${byMs.toFixed(0)} ms`,
+    );
   }),
 };

@@ -6,90 +6,107 @@ import type { Random } from "../../../../src/base/random.ts";
 import { between, entropyOf, pick } from "../../../../src/sim/random-streams.ts";
 import { WIRE_VERSION } from "../../../../src/transport/datagram.ts";
 import { generateKey, unauthenticatedKey } from "../../../../src/transport/key.ts";
-import type { Cluster } from "../cluster.ts";
-import type { Machine } from "../host.ts";
-import { budgetOf } from "./budget.ts";
+import type { FaultyCluster } from "../cluster.ts";
+import type { FaultyMachine } from "../host.ts";
+import { faultBudgetOf } from "./budget.ts";
 import type { Nemesis } from "./nemesis.ts";
-import { isFounded } from "./operator.ts";
+import { isBootstrapped } from "./operator.ts";
 
 /** A whole cluster of three that shares the wire and the group for a while. */
 export const foreignCluster: Nemesis = {
   name: "foreign cluster",
-  everyElections: 60,
-  strike(cluster, random) {
-    if (cluster.strangers.some(({ running }) => running)) return;
-    const secret = random() < 0.5;
-    const key = secret
+  meanIntervalElections: 60,
+  inject(cluster, random) {
+    if (cluster.outsiders.some(({ running }) => running)) return;
+    const hasSameName = random() < 0.5;
+    const key = hasSameName
       ? generateKey(cluster.key.cluster, entropyOf(random))
       : unauthenticatedKey("other");
-    const net = `10.1.${cluster.strangers.length}`;
-    const strangers = [1, 2, 3].map((id) => cluster.addStranger(id, `${net}.${id}`, key));
-    cluster.count(secret ? "same name, other key" : "foreign cluster", "others share the network");
-    for (const stranger of strangers) stranger.start();
-    leaveLater(cluster, random, strangers);
+    const subnet = `10.1.${cluster.outsiders.length}`;
+    const outsiders = [1, 2, 3].map((id) => cluster.addOutsider(id, `${subnet}.${id}`, key));
+    cluster.recordFault(
+      hasSameName ? "same name, other key" : "foreign cluster",
+      "others share the network",
+    );
+    for (const outsider of outsiders) outsider.start();
+    killLater(cluster, random, outsiders);
   },
-  relent: sendAway,
+  heal: killOutsiders,
 };
 
 /** A second machine claims an id: with an empty directory, or with a copy of the first one's. */
-export const doubledId: Nemesis = {
+export const duplicateId: Nemesis = {
   name: "doubled id",
-  everyElections: 50,
-  strike(cluster, random) {
-    if (cluster.strangers.some(({ running }) => running)) return;
+  meanIntervalElections: 50,
+  inject(cluster, random) {
+    if (cluster.outsiders.some(({ running }) => running)) return;
     const machine = pick(random, [...cluster.machines.values()]);
     const { id } = machine;
     // Nobody may be let in under this id meanwhile: it could be the other one.
-    if (id > cluster.plan.nodes || !isFounded(cluster) || !budgetOf(cluster).take(id, "doubled"))
+    if (
+      id > cluster.plan.nodes ||
+      !isBootstrapped(cluster) ||
+      !faultBudgetOf(cluster).tryAcquire(id, "doubled")
+    )
       return;
-    const double = cluster.addStranger(id, `10.2.0.${cluster.strangers.length + 1}`, cluster.key);
+    const duplicate = cluster.addOutsider(
+      id,
+      `10.2.0.${cluster.outsiders.length + 1}`,
+      cluster.key,
+    );
     const copied = random() < 0.5;
-    if (copied) double.copyDisk(machine);
-    cluster.count(copied ? "copied directory" : "doubled id", `a second machine claims id ${id}`);
-    double.start();
-    leaveLater(cluster, random, [double], () => budgetOf(cluster).release(id));
+    if (copied) duplicate.copyDisk(machine);
+    cluster.recordFault(
+      copied ? "copied directory" : "doubled id",
+      `a second machine claims id ${id}`,
+    );
+    duplicate.start();
+    killLater(cluster, random, [duplicate], () => faultBudgetOf(cluster).release(id));
   },
-  relent: sendAway,
+  heal: killOutsiders,
 };
 
 /** Bytes that nobody made, or that somebody spoiled, at data and discovery ports. */
 export const garbage: Nemesis = {
   name: "garbage",
-  everyElections: 10,
-  strike(cluster, random) {
+  meanIntervalElections: 10,
+  inject(cluster, random) {
     const { network } = cluster;
     const hosts = [...cluster.machines.values()].map(({ host }) => host);
     const from = { host: pick(random, hosts), port: DISCOVERY_PORT + between(random, 0, 10) };
     const host = pick(random, hosts);
-    const ears: Address[] = [...network.earsOf(host), { host, port: DISCOVERY_PORT }];
+    const targets: Address[] = [
+      ...network.listeningAddresses(host),
+      { host, port: DISCOVERY_PORT },
+    ];
     for (let count = between(random, 1, 20); count > 0; count--) {
       const bytes = entropyOf(random)(between(random, 0, pick(random, [40, 1_200])));
       // The magic of either kind of datagram, so that some of it gets further.
-      if (random() < 0.5 && bytes.length > 2) bytes.set(pick(random, MAGICS));
-      network.inject(from, pick(random, ears), bytes);
+      if (random() < 0.5 && bytes.length > 2) bytes.set(pick(random, MAGIC_PREFIXES));
+      network.inject(from, pick(random, targets), bytes);
     }
-    cluster.count("garbage", `garbage for ${host}`);
+    cluster.recordFault("garbage", `garbage for ${host}`);
   },
 };
 
 /** How datagrams begin: transport/datagram.ts, discovery/beacon.ts. */
-const MAGICS = [
+const MAGIC_PREFIXES = [
   [0x72, 0x46, WIRE_VERSION],
   [0x72, 0x42, 2],
 ] as const;
 
-function leaveLater(
-  cluster: Cluster,
+function killLater(
+  cluster: FaultyCluster,
   random: Random,
-  strangers: readonly Machine[],
-  left: () => void = () => {},
+  outsiders: readonly FaultyMachine[],
+  onKilled: () => void = () => {},
 ): void {
-  cluster.schedule.at(cluster.nowMs + cluster.electionMs * (2 + random() * 30), () => {
-    for (const stranger of strangers) stranger.kill();
-    left();
+  cluster.scheduler.at(cluster.nowMs + cluster.electionTimeoutMs * (2 + random() * 30), () => {
+    for (const outsider of outsiders) outsider.kill();
+    onKilled();
   });
 }
 
-function sendAway(cluster: Cluster): void {
-  for (const stranger of cluster.strangers) stranger.kill();
+function killOutsiders(cluster: FaultyCluster): void {
+  for (const outsider of cluster.outsiders) outsider.kill();
 }
