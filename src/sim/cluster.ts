@@ -4,16 +4,16 @@
 import { DISCOVERY_PORT } from "../base/hosts.ts";
 import type { Random } from "../base/random.ts";
 import type { MonotonicMs, NodeId } from "../base/types.ts";
-import { RaftClient } from "../client/client.ts";
-import { createEnvironment } from "../client/network.ts";
 import type { ClientOptions } from "../client/options.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import type { LogLimits } from "../storage/types.ts";
 import { unauthenticatedKey, type ClusterKey } from "../transport/key.ts";
+import { SimClient } from "./client.ts";
+import { Fingerprint } from "./fingerprint.ts";
 import { SimMachine, type MachineOptions, type MachineObserver } from "./machine.ts";
 import { type LinkQuality, SimNetwork, type NetworkFault } from "./network.ts";
-import { entropyOf, Fingerprint, createRandomStream } from "./random-streams.ts";
-import { SimProcess, Scheduler } from "./schedule.ts";
+import { createRandomStream } from "./random-streams.ts";
+import { Scheduler } from "./scheduler.ts";
 
 const CLUSTER_NAME = "sim";
 
@@ -180,53 +180,5 @@ export class SimCluster {
   async #flushMicrotasks(): Promise<void> {
     this.#hasPendingMicrotasks = false;
     for (let round = 0; round < 16; round++) await Promise.resolve();
-  }
-}
-
-interface SimClientOptions {
-  readonly scheduler: Scheduler;
-  readonly network: SimNetwork;
-  readonly random: Random;
-  readonly host: string;
-  readonly client: ClientOptions;
-  /** After each of its events: promises must be let run. */
-  readonly requestMicrotaskFlush: () => void;
-}
-
-/** A program that uses the cluster: a process with the production client in it, on a simulated
- *  wire. */
-export class SimClient {
-  readonly process: SimProcess;
-  readonly host: string;
-  readonly #options: SimClientOptions;
-
-  constructor(options: SimClientOptions) {
-    this.#options = options;
-    this.host = options.host;
-    this.process = new SimProcess(options.scheduler, 1, 0, options.requestMicrotaskFlush);
-  }
-
-  connect(): Promise<RaftClient> {
-    const { network, random, host, client, requestMicrotaskFlush } = this.#options;
-    requestMicrotaskFlush();
-    return RaftClient.connect(
-      client,
-      createEnvironment(() => ({
-        ...network.environmentFor(this.process, host, entropyOf(random)),
-        clock: this.process.clock,
-        maxDatagramBytes: () => 1_200,
-      })),
-    );
-  }
-
-  /** Waits in the world's time. */
-  sleep(ms: number): Promise<void> {
-    return new Promise((resolve) => this.process.clock.after(ms, resolve));
-  }
-
-  /** Its process ends, whatever it was about. */
-  kill(): void {
-    this.process.alive = false;
-    this.#options.network.closeSocketsOf(this.process);
   }
 }

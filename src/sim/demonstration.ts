@@ -11,8 +11,8 @@ import { SimCluster, type ClusterPlan } from "./cluster.ts";
 import { DatagramContents } from "./datagram-contents.ts";
 import type { SimMachine } from "./machine.ts";
 import { HEALTHY_LINK, type NetworkFault } from "./network.ts";
-import { SafetyChecker } from "./properties.ts";
 import { pick } from "./random-streams.ts";
+import { SafetyChecker } from "./safety-checker.ts";
 
 export interface DemonstrationOptions {
   readonly seed: number;

@@ -7,17 +7,13 @@ import type { NodeEnd, NodeEvent } from "../node/events.ts";
 import type { RaftNode } from "../node/node.ts";
 import { startNodeIn } from "../node/start.ts";
 import type { NodeOptions } from "../node/types.ts";
-import {
-  type Disk,
-  type DiskError,
-  DiskFailure,
-  type DiskFile,
-  type DiskSpace,
-} from "../os/disk.ts";
+import type { Disk, DiskSpace } from "../os/disk.ts";
 import type { LogLimits } from "../storage/types.ts";
+import { SimDisk } from "./disk.ts";
 import type { SimNetwork } from "./network.ts";
+import { SimProcess } from "./process.ts";
 import { entropyOf } from "./random-streams.ts";
-import { SimProcess, type Scheduler } from "./schedule.ts";
+import type { Scheduler } from "./scheduler.ts";
 
 /** How a process ended by itself. */
 export type ProcessExit = NodeEnd | { readonly type: "refused"; readonly text: string };
@@ -47,6 +43,7 @@ export interface MachineOptions {
 }
 
 const MIN_SYNC_MS = 0.1;
+
 const MAX_SYNC_MS = 0.5;
 
 export class SimMachine {
@@ -170,156 +167,4 @@ export class SimMachine {
       },
     };
   }
-}
-
-// ---------------------------------------------------------------------------------------------
-// Its disk: what one process writes is there for the next one, and a sync takes its time. It never
-// fails and forgets nothing, for `raft simulate` kills processes and cuts no power; the disk of the
-// tests does both (test/support/storage/fake-disk.ts).
-
-/** A file apart from its name. */
-interface Inode {
-  readonly number: number;
-  bytes: Uint8Array;
-}
-
-/** Runs it once the disk has done something, if the process still lives. */
-type ScheduleCompletion = (run: () => void) => void;
-type CompletionCallback = (error: DiskError | null) => void;
-
-export class SimDisk implements Disk {
-  readonly #files = new Map<string, Inode>();
-  readonly #scheduleCompletion: ScheduleCompletion;
-  #inodeCount = 0;
-
-  constructor(scheduleCompletion: ScheduleCompletion) {
-    this.#scheduleCompletion = scheduleCompletion;
-  }
-
-  open(path: string, create: boolean): DiskFile {
-    if (create && !this.exists(path))
-      this.#files.set(path, { number: ++this.#inodeCount, bytes: new Uint8Array(0) });
-    return new SimFile(path, this.#find(path), this.#scheduleCompletion);
-  }
-
-  list(): readonly string[] {
-    return [...this.#files.keys()].sort();
-  }
-
-  exists(path: string): boolean {
-    return this.#files.has(path);
-  }
-
-  remove(path: string): void {
-    this.#find(path);
-    this.#files.delete(path);
-  }
-
-  rename(from: string, to: string): void {
-    const inode = this.#find(from);
-    this.#files.delete(from);
-    this.#files.set(to, inode);
-  }
-
-  syncDirectory(): void {}
-
-  syncDirectoryAsync(done: CompletionCallback): void {
-    this.#scheduleCompletion(() => done(null));
-  }
-
-  fileId(path: string, birth: boolean): string | null {
-    const inode = this.#files.get(path);
-    return inode === undefined ? null : `${inode.number}${birth ? ":1" : ""}`;
-  }
-
-  modifiedMs(): null {
-    return null;
-  }
-
-  #find(path: string): Inode {
-    const inode = this.#files.get(path);
-    if (inode === undefined) throw new DiskFailure("ENOENT", path, "no such file");
-    return inode;
-  }
-}
-
-class SimFile implements DiskFile {
-  readonly path: string;
-  readonly #inode: Inode;
-  readonly #soon: ScheduleCompletion;
-  #isClosed = false;
-
-  constructor(path: string, inode: Inode, scheduleCompletion: ScheduleCompletion) {
-    this.path = path;
-    this.#inode = inode;
-    this.#soon = scheduleCompletion;
-  }
-
-  size(): number {
-    return this.#requireOpen().bytes.length;
-  }
-
-  readSync(position: number, length: number, into?: Uint8Array): Uint8Array {
-    const found = this.#requireOpen().bytes.subarray(position, position + length);
-    if (into === undefined) return found.slice();
-    into.set(found);
-    return into.subarray(0, found.length);
-  }
-
-  writeSync(position: number, bytes: Uint8Array): void {
-    writeAt(this.#requireOpen(), position, bytes);
-  }
-
-  fsyncAsync(done: CompletionCallback): void {
-    this.#applyAsync(() => {}, done);
-  }
-
-  writeDurablyAsync(position: number, bytes: Uint8Array, done: CompletionCallback): void {
-    this.#applyAsync((inode) => writeAt(inode, position, bytes), done);
-  }
-
-  allocate(size: number): boolean {
-    writeAt(this.#requireOpen(), this.size(), new Uint8Array(Math.max(0, size - this.size())));
-    return true;
-  }
-
-  fsyncSync(): void {
-    this.#requireOpen();
-  }
-
-  truncateAsync(size: number): void {
-    this.#applyAsync(
-      (inode) => (inode.bytes = inode.bytes.slice(0, size)),
-      () => {},
-    );
-  }
-
-  close(): void {
-    this.#isClosed = true;
-  }
-
-  /** What is under way when a file is closed still happens, and nobody is told. */
-  #applyAsync(change: (inode: Inode) => unknown, done: CompletionCallback): void {
-    const content = this.#requireOpen();
-    this.#soon(() => {
-      change(content);
-      if (!this.#isClosed) done(null);
-    });
-  }
-
-  #requireOpen(): Inode {
-    if (this.#isClosed) throw new DiskFailure("EBADF", this.path, "it is closed");
-    return this.#inode;
-  }
-}
-
-function writeAt(inode: Inode, position: number, bytes: Uint8Array): void {
-  if (bytes.length === 0) return;
-  const exit = position + bytes.length;
-  if (exit > inode.bytes.length) {
-    const grown = new Uint8Array(exit);
-    grown.set(inode.bytes);
-    inode.bytes = grown;
-  }
-  inode.bytes.set(bytes, position);
 }

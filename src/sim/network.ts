@@ -9,7 +9,8 @@ import type { Lan, LanOptions } from "../discovery/multicast-socket.ts";
 import type { Entropy } from "../os/entropy.ts";
 import type { UdpSocket } from "../transport/types.ts";
 import type { OpenUdpResult, UdpSocketOptions } from "../transport/udp-socket.ts";
-import type { SimProcess, Scheduler } from "./schedule.ts";
+import type { SimProcess } from "./process.ts";
+import type { Scheduler } from "./scheduler.ts";
 
 /** How a link treats its datagrams; probabilities are 0 to 1, each on its own. */
 export interface LinkQuality {
@@ -114,9 +115,6 @@ export class SimNetwork {
     this.#observer = observer;
   }
 
-  // ------------------------------------------------------------------------------------------
-  // Links.
-
   cut(from: string, to: string): void {
     this.#cutLinks.add(`${from}>${to}`);
   }
@@ -138,9 +136,6 @@ export class SimNetwork {
     this.#qualities.clear();
   }
 
-  // ------------------------------------------------------------------------------------------
-  // Sockets, as production code opens them.
-
   /** What a process on that host has of it. */
   environmentFor(process: SimProcess, host: string, entropy: Entropy) {
     return {
@@ -153,7 +148,11 @@ export class SimNetwork {
     };
   }
 
-  openUdpSocket(process: SimProcess, host: string, options: UdpSocketOptions): Promise<OpenUdpResult> {
+  openUdpSocket(
+    process: SimProcess,
+    host: string,
+    options: UdpSocketOptions,
+  ): Promise<OpenUdpResult> {
     this.#observer.requestMicrotaskFlush();
     const address = { host, port: options.port === 0 ? this.#nextPort++ : options.port };
     if (this.#receivers.get(formatAddress(address))?.process.alive === true) {
@@ -164,7 +163,8 @@ export class SimNetwork {
     const socket: UdpSocket = {
       address,
       receiveBufferBytes: this.receiveBufferBytes,
-      send: (datagram, to, plaintext) => this.send(process, receiver.address, to, datagram, plaintext),
+      send: (datagram, to, plaintext) =>
+        this.send(process, receiver.address, to, datagram, plaintext),
       close: () => this.#close(receiver),
     };
     return Promise.resolve({ ok: true, socket });
@@ -205,7 +205,13 @@ export class SimNetwork {
   }
 
   #listen(process: SimProcess, address: Address, onDatagram: Receiver["onDatagram"]): Receiver {
-    const receiver = { process, address, key: formatAddress(address), onDatagram, bufferedBytes: 0 };
+    const receiver = {
+      process,
+      address,
+      key: formatAddress(address),
+      onDatagram,
+      bufferedBytes: 0,
+    };
     this.#receivers.set(receiver.key, receiver);
     return receiver;
   }
@@ -270,9 +276,6 @@ export class SimNetwork {
       if (candidate.address.host === to.host && port === to.port) return candidate;
     return undefined;
   }
-
-  // ------------------------------------------------------------------------------------------
-  // The way across.
 
   #transmit(process: SimProcess, from: Address, to: Receiver, sent: Uint8Array): void {
     if (!process.alive) return;

@@ -2,7 +2,6 @@
 import { writeFileSync } from "node:fs";
 import { isRaftError } from "../../src/client/errors.ts";
 import { type LogEntry, type RaftClient, RaftError, type SendOptions } from "../../src/index.ts";
-import { payloadHash } from "../support/simulator/durable-state.ts";
 import {
   encodeLine,
   type FinalEntry,
@@ -11,6 +10,7 @@ import {
   type ReadOperation,
   type SendOperation,
 } from "../support/simulator/history.ts";
+import { payloadHash } from "../support/simulator/record-tree.ts";
 
 export interface ReadFrom {
   readonly from: number;

@@ -2,8 +2,8 @@
  *  what it costs on a real machine. */
 
 import { describe, expect, it, vi } from "vitest";
-import type { FaultyMachine } from "../support/simulator/host.ts";
 import { MemberWatch } from "../../src/node/member-watch.ts";
+import type { FaultyMachine } from "../support/simulator/faulty-machine.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
 const PERIOD_MS = 20_000;

@@ -2,14 +2,9 @@
 
 import { expect, test } from "vitest";
 import type { Vote } from "../../src/raft/types.ts";
-import {
-  configurationOf,
-  FakeReplica,
-  InvariantFixture,
-  incarnationOf,
-  recordOf,
-} from "../support/simulator/fake-observations.ts";
-import * as ours from "../support/simulator/invariants/ours.ts";
+import { configurationOf, FakeReplica, incarnationOf } from "../support/simulator/fake-replica.ts";
+import { InvariantFixture, recordOf } from "../support/simulator/invariant-fixture.ts";
+import * as ours from "../support/simulator/invariants/implementation.ts";
 import * as paper from "../support/simulator/invariants/paper.ts";
 
 function voteFor(id: number): Vote {

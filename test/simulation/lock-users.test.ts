@@ -4,8 +4,8 @@
 import { expect, it } from "vitest";
 import { MIN_TTL_ELECTION_TIMEOUTS } from "../../src/node/replica/lease-manager.ts";
 import { DEFAULT_TIMINGS } from "../../src/node/types.ts";
+import { clockRate } from "../support/simulator/nemesis/clocks.ts";
 import { NEMESES } from "../support/simulator/nemesis/index.ts";
-import { clockRate } from "../support/simulator/nemesis/processes.ts";
 import { type RunPlan, swarmPlan } from "../support/simulator/plan.ts";
 import { simulate } from "../support/simulator/simulation.ts";
 

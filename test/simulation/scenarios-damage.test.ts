@@ -3,8 +3,8 @@
 
 import { expect, it } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
-import { FAST_DISK, type FaultyMachine } from "../support/simulator/host.ts";
-import { corruptibleRecords } from "../support/simulator/nemesis/disks.ts";
+import { FAST_DISK, type FaultyMachine } from "../support/simulator/faulty-machine.ts";
+import { corruptibleRecords } from "../support/simulator/nemesis/corruption.ts";
 import { numberedEntries, ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
 let stage: ScenarioFixture;

@@ -1,7 +1,7 @@
 /** What others know of a node that was stopped in order. */
 
 import { expect, it } from "vitest";
-import type { FaultyMachine } from "../support/simulator/host.ts";
+import type { FaultyMachine } from "../support/simulator/faulty-machine.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
 let stage: ScenarioFixture;

@@ -7,8 +7,8 @@ import type { RaftClient } from "../../src/client/client.ts";
 import type { ClusterStatus } from "../../src/client/types.ts";
 import { CommandSuggestions } from "../../src/diagnostics/command-suggestions.ts";
 import { parseSegmentName, headerCopyName } from "../../src/storage/log/file-names.ts";
-import { FAST_DISK, type FaultyMachine } from "../support/simulator/host.ts";
-import { corruptibleRecords } from "../support/simulator/nemesis/disks.ts";
+import { FAST_DISK, type FaultyMachine } from "../support/simulator/faulty-machine.ts";
+import { corruptibleRecords } from "../support/simulator/nemesis/corruption.ts";
 import { numberedEntries, ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
 async function startCluster(nodes = 3) {

@@ -1,7 +1,7 @@
 /** A cluster that was told how much to keep of its log, over the years of a simulation. */
 
 import { expect, it } from "vitest";
-import type { FaultyMachine } from "../support/simulator/host.ts";
+import type { FaultyMachine } from "../support/simulator/faulty-machine.ts";
 import { SMALL_LOG_LIMITS } from "../support/simulator/plan.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 

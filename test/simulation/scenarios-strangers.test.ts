@@ -4,7 +4,7 @@
 import { expect, it } from "vitest";
 import type { NodeEvent } from "../../src/node/events.ts";
 import { Replica } from "../../src/node/replica/replica.ts";
-import type { FaultyMachine } from "../support/simulator/host.ts";
+import type { FaultyMachine } from "../support/simulator/faulty-machine.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
 let stage: ScenarioFixture;

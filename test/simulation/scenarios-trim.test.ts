@@ -2,7 +2,7 @@
 
 import { expect, it } from "vitest";
 import type { NodeEvent } from "../../src/node/events.ts";
-import { appendTrim } from "../support/simulator/nemesis/orders.ts";
+import { appendTrim } from "../support/simulator/nemesis/admin.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
 it("a node whose entries nobody acknowledged has not diverged from those who let others go there", async () => {

@@ -1,7 +1,7 @@
 /** Time that passes only when a test lets it. */
 
 import type { Clock } from "../../../src/os/clock.ts";
-import { Scheduler } from "../../../src/sim/schedule.ts";
+import { Scheduler } from "../../../src/sim/scheduler.ts";
 
 /** What is left of a delay after rounding would never pass: the same instant would come for
  *  ever. */

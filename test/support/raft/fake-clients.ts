@@ -1,12 +1,12 @@
 /** Simulates the clients of a `ClusterFixture`, and checks that their history is linearizable. */
 
 import type { LogIndex, NodeId } from "../../../src/base/types.ts";
-import { payloadHash } from "../simulator/durable-state.ts";
 import { type Operation, ReadDigest } from "../simulator/history.ts";
 import { checkHistory } from "../simulator/linearizability.ts";
+import { payloadHash } from "../simulator/record-tree.ts";
 import type { ClusterFixture } from "./cluster-fixture.ts";
-import { recordAt } from "./safety-checker.ts";
 import type { Envelope, LogRecord } from "./node-fixture.ts";
+import { recordAt } from "./safety-checker.ts";
 
 /** The maximum number of entries that one read covers. `SafetyChecker` compares earlier entries. */
 const MAX_READ_ENTRIES = 8;

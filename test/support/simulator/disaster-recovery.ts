@@ -7,15 +7,16 @@ import type { Random } from "../../../src/base/random.ts";
 import type { NodeId } from "../../../src/base/types.ts";
 import type { Replica } from "../../../src/node/replica/replica.ts";
 import { randomId } from "../../../src/os/entropy.ts";
+import type { SimClient } from "../../../src/sim/client.ts";
 import { HEALTHY_LINK } from "../../../src/sim/network.ts";
-import { SafetyChecker } from "../../../src/sim/properties.ts";
 import { between, entropyOf, pick } from "../../../src/sim/random-streams.ts";
+import { SafetyChecker } from "../../../src/sim/safety-checker.ts";
 import { tryReadIdentity } from "../../../src/storage/directory/identity.ts";
 import { recover } from "../../../src/storage/offline/restore.ts";
-import type { FaultyCluster, SimClient } from "./cluster.ts";
-import type { FaultyMachine } from "./host.ts";
+import type { FaultyCluster } from "./faulty-cluster.ts";
+import type { FaultyMachine } from "./faulty-machine.ts";
+import { appendTrim } from "./nemesis/admin.ts";
 import { runAdminCommandOn } from "./nemesis/operator.ts";
-import { appendTrim } from "./nemesis/orders.ts";
 
 /** What becomes of all but one: they have no power, nobody hears anybody, or they go on without
  *  that one. */

@@ -1,9 +1,9 @@
 /** What clients were told, held against the log as disks hold it in the end. */
 
 import { digestOfRange, digestPrefixes, type FinalLog } from "./history.ts";
-import type { Observations } from "./invariant-monitor.ts";
+import type { Observations } from "./invariants/invariant.ts";
 import { checkHistory } from "./linearizability.ts";
-import type { DurableRecord } from "./durable-state.ts";
+import type { DurableRecord } from "./record-tree.ts";
 import type { Workload } from "./workload.ts";
 
 /** Every broken promise as a sentence. */

@@ -8,12 +8,12 @@ import { majorityOf, votersOf } from "../../../src/raft/membership.ts";
 import type { Configuration, Member } from "../../../src/raft/types.ts";
 import { HEALTHY_LINK } from "../../../src/sim/network.ts";
 import { pick, shuffled } from "../../../src/sim/random-streams.ts";
-import { type FaultyCluster, isEstablishedLeader } from "./cluster.ts";
-import type { DurableRecord } from "./durable-state.ts";
-import { FAST_DISK, type FaultyMachine } from "./host.ts";
-import { faultBudgetOf } from "./nemesis/budget.ts";
-import { BIT_ROT_REASON } from "./nemesis/disks.ts";
-import type { Observations } from "./invariant-monitor.ts";
+import { type FaultyCluster, isEstablishedLeader } from "./faulty-cluster.ts";
+import { FAST_DISK, type FaultyMachine } from "./faulty-machine.ts";
+import type { Observations } from "./invariants/invariant.ts";
+import { BIT_ROT_REASON } from "./nemesis/corruption.ts";
+import { faultBudgetOf } from "./nemesis/fault-budget.ts";
+import type { DurableRecord } from "./record-tree.ts";
 import type { Workload } from "./workload.ts";
 
 /** In election timeouts, from the healing on. */
@@ -61,9 +61,6 @@ export class LivenessChecker {
     if (violations.length === 0 && !this.#shouldStop()) await this.#healAll(violations);
     return { liveness, violations };
   }
-
-  // ------------------------------------------------------------------------------------------
-  // A quorum.
 
   /** Voters whose disks are whole, and that are a majority of every configuration that may be in
    *  force; as few as that takes, by chance. */
@@ -177,9 +174,6 @@ export class LivenessChecker {
       if (mode !== "deaf") network.cut(machine.host, host);
     }
   }
-
-  // ------------------------------------------------------------------------------------------
-  // Everything.
 
   /** Every machine that must be there is a member, one leads, entries are taken, logs are equal. */
   async #healAll(violations: string[]): Promise<void> {
@@ -299,8 +293,6 @@ export class LivenessChecker {
       return machine.node?.replica === null || machine.node === null ? [] : [machine];
     });
   }
-
-  // ------------------------------------------------------------------------------------------
 
   #healNetwork(): void {
     const { network } = this.#cluster;

@@ -12,13 +12,14 @@ import { RaftError } from "../../../src/client/errors.ts";
 import type { AcquireResult, AcquireOptions } from "../../../src/client/leases.ts";
 import { MIN_TTL_ELECTION_TIMEOUTS } from "../../../src/node/replica/lease-manager.ts";
 import { type HeldLock, DEFAULT_TTL_MS } from "../../../src/protocol/leases.ts";
+import type { SimClient } from "../../../src/sim/client.ts";
 import { between, pick } from "../../../src/sim/random-streams.ts";
 import { LeaseTable, NO_LEASES } from "../../../src/state/lease-table.ts";
-import type { FaultyCluster, SimClient } from "./cluster.ts";
-import { type DurableRecord, payloadHash } from "./durable-state.ts";
+import type { FaultyCluster } from "./faulty-cluster.ts";
 import type { Operation } from "./history.ts";
-import type { Observations } from "./invariant-monitor.ts";
-import { clockRate } from "./nemesis/processes.ts";
+import type { Observations } from "./invariants/invariant.ts";
+import { clockRate } from "./nemesis/clocks.ts";
+import { type DurableRecord, payloadHash } from "./record-tree.ts";
 import { recordSend } from "./workload.ts";
 
 /** Two different locks, although their names differ only in case. */

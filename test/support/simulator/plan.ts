@@ -9,7 +9,7 @@ import type { ClusterPlan } from "../../../src/sim/cluster.ts";
 import { HEALTHY_LINK, type LinkQuality } from "../../../src/sim/network.ts";
 import { between, pick, createRandomStream } from "../../../src/sim/random-streams.ts";
 import type { LogLimits } from "../../../src/storage/types.ts";
-import { type DiskQuality, FAST_DISK } from "./host.ts";
+import { type DiskQuality, FAST_DISK } from "./faulty-machine.ts";
 
 /** What a run is made of: a cluster, its troubles, and its clients. */
 export interface RunPlan extends ClusterPlan {

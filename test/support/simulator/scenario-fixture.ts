@@ -9,11 +9,12 @@ import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import type { ProcessExit } from "../../../src/sim/machine.ts";
 import { HEALTHY_LINK } from "../../../src/sim/network.ts";
 import { recordsIn, textsIn } from "../storage/log-fixture.ts";
-import { FaultyCluster, isEstablishedLeader } from "./cluster.ts";
+import { FaultyCluster, isEstablishedLeader } from "./faulty-cluster.ts";
+import { FAST_DISK, type FaultyMachine } from "./faulty-machine.ts";
+import { InvariantMonitor } from "./invariant-monitor.ts";
 import { INVARIANTS } from "./invariants/index.ts";
-import { FAST_DISK, type FaultyMachine } from "./host.ts";
+import type { Invariant } from "./invariants/invariant.ts";
 import { SMALL_LOG_LIMITS, timingsOf, type RunPlan } from "./plan.ts";
-import { type Invariant, InvariantMonitor } from "./invariant-monitor.ts";
 
 /** "entry 3", "entry 4". */
 export function numberedEntries(from: number, to: number): readonly string[] {

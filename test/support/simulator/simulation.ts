@@ -3,18 +3,18 @@
 
 import type { NodeEvent } from "../../../src/node/events.ts";
 import { CONTRADICTION_REASON } from "../../../src/storage/log/state-replay.ts";
-import { FaultyCluster } from "./cluster.ts";
-import { LivenessChecker, type QuorumLiveness } from "./liveness.ts";
-import { INVARIANTS } from "./invariants/index.ts";
-import { LockWorkload } from "./lock-workload.ts";
-import type { FaultyMachine } from "./host.ts";
-import { faultBudgetOf } from "./nemesis/budget.ts";
-import { startNemeses } from "./nemesis/index.ts";
-import type { RunPlan } from "./plan.ts";
+import { runDisasterRecovery } from "./disaster-recovery.ts";
+import { FaultyCluster } from "./faulty-cluster.ts";
+import type { FaultyMachine } from "./faulty-machine.ts";
 import { checkClientHistory } from "./final-check.ts";
 import { InvariantMonitor } from "./invariant-monitor.ts";
+import { INVARIANTS } from "./invariants/index.ts";
+import { LivenessChecker, type QuorumLiveness } from "./liveness.ts";
+import { LockWorkload } from "./lock-workload.ts";
+import { faultBudgetOf } from "./nemesis/fault-budget.ts";
+import { startNemeses } from "./nemesis/index.ts";
+import type { RunPlan } from "./plan.ts";
 import { Workload } from "./workload.ts";
-import { runDisasterRecovery } from "./disaster-recovery.ts";
 
 export interface RunOutcome {
   readonly seed: number;

@@ -6,9 +6,9 @@ import type { LogIndex, NodeId } from "../../../src/base/types.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
 import { RaftError, type RaftErrorCode } from "../../../src/client/errors.ts";
 import type { LogEntry, AppendResult } from "../../../src/client/types.ts";
+import type { SimClient } from "../../../src/sim/client.ts";
 import { between, pick } from "../../../src/sim/random-streams.ts";
-import type { FaultyCluster, SimClient } from "./cluster.ts";
-import { payloadHash } from "./durable-state.ts";
+import type { FaultyCluster } from "./faulty-cluster.ts";
 import {
   type Operation,
   type Outcome,
@@ -17,6 +17,7 @@ import {
   type SendOperation,
 } from "./history.ts";
 import { ln } from "./ln.ts";
+import { payloadHash } from "./record-tree.ts";
 
 /** How often one request is sent again after an unknown outcome. */
 const MAX_RETRIES = 3;
@@ -140,9 +141,6 @@ export class Workload {
     }
   }
 
-  // ------------------------------------------------------------------------------------------
-  // Sends.
-
   #drawAppend(roll: number): PlannedAppend {
     const random = this.#random;
     const count = random() < 0.2 ? between(random, 2, 8) : 1;
@@ -242,9 +240,6 @@ export class Workload {
       this.violations.push(`of a call under an id: ${error.message}`);
     return { outcome: outcomeOf(error), requestId: error.requestId };
   }
-
-  // ------------------------------------------------------------------------------------------
-  // Reads.
 
   /** One who distrusts leaders: as soon as two nodes hold themselves for the leader, asks the later
    *  one how far the log goes, and then the earlier one, which must not know less. */

@@ -1,8 +1,8 @@
 /** What `raft simulate` watches: each of the paper's properties is seen broken. */
 
 import { expect, it } from "vitest";
-import { SafetyChecker } from "../../../src/sim/properties.ts";
-import { FakeReplica } from "../../support/simulator/fake-observations.ts";
+import { SafetyChecker } from "../../../src/sim/safety-checker.ts";
+import { FakeReplica } from "../../support/simulator/fake-replica.ts";
 
 const leads = { role: "leader" } as const;
 
@@ -27,9 +27,9 @@ it.each<[broken: string, node1: Partial<FakeReplica>, node2: Partial<FakeReplica
   const found: string[] = [];
   const properties = new SafetyChecker((sentence) => found.push(sentence));
   expect(found).toEqual([]);
-  properties.check(1, new FakeReplica(node1).asMember);
+  properties.check(1, new FakeReplica(node1).asReplica);
   expect(found).toEqual([]);
-  properties.check(2, new FakeReplica(node2).asMember);
+  properties.check(2, new FakeReplica(node2).asReplica);
   expect(found).toEqual([broken]);
 });
 
@@ -37,9 +37,9 @@ it("Leader Completeness: leader 2 misses what its cluster was founded on", () =>
   const found: string[] = [];
   const parent = { clusterId: "", index: 2, term: 1, checksum: 12, earlierIndexes: [] };
   const properties = new SafetyChecker((sentence) => found.push(sentence), parent);
-  properties.check(1, new FakeReplica({ ...leads, term: 2, checksums: [11, 12, 13] }).asMember);
+  properties.check(1, new FakeReplica({ ...leads, term: 2, checksums: [11, 12, 13] }).asReplica);
   expect(found).toEqual([]);
-  properties.check(2, new FakeReplica({ ...leads, term: 3, checksums: [11, 22] }).asMember);
+  properties.check(2, new FakeReplica({ ...leads, term: 3, checksums: [11, 22] }).asReplica);
   expect(found).toEqual(["Leader Completeness: leader 2 lacks the committed entry at index 2"]);
 });
 
@@ -47,11 +47,11 @@ it("Leader Append-Only: leader 1 changed its entry 2; to append is what it may",
   const found: string[] = [];
   const properties = new SafetyChecker((sentence) => found.push(sentence));
   const member = new FakeReplica({ ...leads, checksums: [11] });
-  properties.check(1, member.asMember);
+  properties.check(1, member.asReplica);
   member.checksums = [11, 12];
-  properties.check(1, member.asMember);
+  properties.check(1, member.asReplica);
   expect(found).toEqual([]);
   member.checksums = [11, 13, 14];
-  properties.check(1, member.asMember);
+  properties.check(1, member.asReplica);
   expect(found).toEqual(["Leader Append-Only: leader 1 overwrote or deleted its entry at index 2"]);
 });

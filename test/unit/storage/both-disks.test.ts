@@ -10,7 +10,7 @@ import { expect, it, onTestFinished, vi } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
 import type { Disk, DiskError, DiskFile } from "../../../src/os/disk.ts";
 import { openRealDisk } from "../../../src/os/real-disk.ts";
-import { SimDisk } from "../../../src/sim/machine.ts";
+import { SimDisk } from "../../../src/sim/disk.ts";
 import { MemoryDisk } from "../../support/storage/fake-disk.ts";
 import { settled } from "../../support/storage/log-fixture.ts";
 

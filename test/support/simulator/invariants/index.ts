@@ -1,7 +1,10 @@
 /** All invariants: those of the Raft paper, and those about this code. */
 
-import type { Invariant } from "../invariant-monitor.ts";
-import * as ours from "./ours.ts";
+import type { Invariant } from "./invariant.ts";
+import * as implementation from "./implementation.ts";
 import * as paper from "./paper.ts";
 
-export const INVARIANTS: readonly Invariant[] = [...Object.values(paper), ...Object.values(ours)];
+export const INVARIANTS: readonly Invariant[] = [
+  ...Object.values(paper),
+  ...Object.values(implementation),
+];

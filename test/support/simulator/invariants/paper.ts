@@ -3,12 +3,13 @@
 
 import type { Incarnation, LogIndex, NodeId, Term } from "../../../../src/base/types.ts";
 import { RECORD_KIND } from "../../../../src/protocol/record.ts";
+import type { Core } from "../../../../src/raft/core.ts";
 import { majorityOf, votersOf } from "../../../../src/raft/membership.ts";
 import type { Member } from "../../../../src/raft/types.ts";
-import type { Core } from "../../../../src/raft/core.ts";
-import { SafetyChecker } from "../../../../src/sim/properties.ts";
-import type { DurableDisk, DurableRecord } from "../durable-state.ts";
-import { type Observations, checkUnreadableEntry, type Invariant } from "../invariant-monitor.ts";
+import { SafetyChecker } from "../../../../src/sim/safety-checker.ts";
+import type { DurableDisk } from "../durable-disks.ts";
+import type { DurableRecord } from "../record-tree.ts";
+import { type Observations, checkUnreadableEntry, type Invariant } from "./invariant.ts";
 
 /** The properties of Figure 3, as `raft simulate` watches them in what cores and logs say. TLA+:
  *  ElectionSafety, AppendOnlyProp, LogMatching, LeaderCompleteness, StateMachineSafety. */

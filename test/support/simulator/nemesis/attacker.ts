@@ -10,8 +10,8 @@ import { randomId } from "../../../../src/os/entropy.ts";
 import { between, entropyOf, pick } from "../../../../src/sim/random-streams.ts";
 import { HEADER_BYTES, MESSAGE_TYPE } from "../../../../src/transport/datagram.ts";
 import type { Said } from "../../transport/transport-fixture.ts";
-import type { FaultyCluster } from "../cluster.ts";
-import type { FaultyMachine } from "../host.ts";
+import type { FaultyCluster } from "../faulty-cluster.ts";
+import type { FaultyMachine } from "../faulty-machine.ts";
 import { scheduleInFaultPhase, type Nemesis } from "./nemesis.ts";
 
 /** In one strike. */

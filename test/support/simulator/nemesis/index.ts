@@ -1,14 +1,17 @@
 /** All nemeses, and how they are set to work. */
 
 import { setBuggify, type BuggifySite } from "../../../../src/base/buggify.ts";
-import type { FaultyCluster } from "../cluster.ts";
+import type { FaultyCluster } from "../faulty-cluster.ts";
 import { ln } from "../ln.ts";
 import { attacker } from "./attacker.ts";
+import * as clocks from "./clocks.ts";
+import * as corruption from "./corruption.ts";
 import * as disks from "./disks.ts";
 import * as processes from "./processes.ts";
-import { badLinks, flapping, isolatedLeader, partition } from "./network.ts";
-import { learner, operatorStop, removal, transfer, trim } from "./orders.ts";
-import { duplicateId, foreignCluster, garbage } from "./strangers.ts";
+import { flapping, isolatedLeader, partition } from "./network.ts";
+import { badLinks } from "./bad-links.ts";
+import { learner, operatorStop, removal, transfer, trim } from "./admin.ts";
+import { duplicateId, foreignCluster, garbage } from "./outsiders.ts";
 import type { Nemesis } from "./nemesis.ts";
 
 export const NEMESES: readonly Nemesis[] = [
@@ -24,11 +27,11 @@ export const NEMESES: readonly Nemesis[] = [
   disks.slowDisk,
   processes.pause,
   processes.gracefulShutdown,
-  processes.clockRate,
-  processes.wallClockJump,
-  disks.bitRot,
-  disks.slotCorruption,
-  disks.headerCorruption,
+  clocks.clockRate,
+  clocks.wallClockJump,
+  corruption.bitRot,
+  corruption.slotCorruption,
+  corruption.headerCorruption,
   disks.wipe,
   learner,
   removal,

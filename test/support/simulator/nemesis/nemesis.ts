@@ -3,8 +3,8 @@
 
 import type { Random } from "../../../../src/base/random.ts";
 import { pick } from "../../../../src/sim/random-streams.ts";
-import type { FaultyCluster } from "../cluster.ts";
-import type { FaultyMachine } from "../host.ts";
+import type { FaultyCluster } from "../faulty-cluster.ts";
+import type { FaultyMachine } from "../faulty-machine.ts";
 
 export interface Nemesis {
   /** "partition", "power cut": also the name of its stream of chance. */

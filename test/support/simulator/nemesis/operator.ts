@@ -8,8 +8,8 @@ import { RaftError } from "../../../../src/client/errors.ts";
 import type { Configuration } from "../../../../src/raft/types.ts";
 import { pick } from "../../../../src/sim/random-streams.ts";
 import { readIdentity } from "../../../../src/storage/directory/identity.ts";
-import type { FaultyCluster } from "../cluster.ts";
-import { faultBudgetOf } from "./budget.ts";
+import type { FaultyCluster } from "../faulty-cluster.ts";
+import { faultBudgetOf } from "./fault-budget.ts";
 
 /** One command of an operator, on a machine that runs just now. `excludedId` is not asked. */
 export async function runAdminCommand(

@@ -57,9 +57,6 @@ export const crashAtDiskOperation: Nemesis = {
   }),
 };
 
-// ---------------------------------------------------------------------------------------------
-// Processes that stand still, stop in order, and live by clocks that are wrong.
-
 /** SIGSTOP and SIGCONT: for 2 to 20 election timeouts mostly, at times for a blink. */
 export const pause: Nemesis = {
   name: "pause",
@@ -74,7 +71,9 @@ export const pause: Nemesis = {
     cluster.recordFault("pause", `node ${machine.id} stands still`);
     const elections = random() < 0.3 ? random() : 2 + random() * 18;
     const order = random() < 0.5 ? "arrival order" : "sockets first";
-    scheduleInFaultPhase(cluster, elections * cluster.electionTimeoutMs, () => process.resume(order));
+    scheduleInFaultPhase(cluster, elections * cluster.electionTimeoutMs, () =>
+      process.resume(order),
+    );
   },
   heal(cluster) {
     for (const { process } of cluster.machines.values()) process?.resume();
@@ -90,40 +89,5 @@ export const gracefulShutdown: Nemesis = {
     machine.stop();
     cluster.recordFault("stop", `node ${machine.id} is told to stop`);
     scheduleInFaultPhase(cluster, cluster.electionTimeoutMs * random() * 6, () => machine.start());
-  }),
-};
-
-/** A clock that runs at half to double speed, for this process and those after it. */
-export const clockRate: Nemesis = {
-  name: "clock rate",
-  meanIntervalElections: 20,
-  inject: onRandomMachine((cluster, random, machine) => {
-    machine.clockRate = pick(random, [0.5, 0.5 + random() * 1.5, 1, 2]);
-    machine.process?.setClockRate(machine.clockRate);
-    cluster.recordFault(
-      "clock rate",
-      `node ${machine.id}'s clock runs at ${machine.clockRate.toFixed(2)}`,
-    );
-  }),
-  heal(cluster) {
-    for (const machine of cluster.machines.values()) {
-      machine.clockRate = 1;
-      machine.process?.setClockRate(1);
-    }
-  },
-};
-
-/** A wall clock that is set, by up to a day either way. */
-export const wallClockJump: Nemesis = {
-  name: "wall jump",
-  meanIntervalElections: 20,
-  inject: onRandomMachine((cluster, random, machine) => {
-    const byMs = (random() * 2 - 1) * pick(random, [1_000, 86_400_000]);
-    machine.wallClockOffsetMs += byMs;
-    machine.process?.jumpWallClock(byMs);
-    cluster.recordFault(
-      "wall jump",
-      `node ${machine.id}'s wall clock is set by ${byMs.toFixed(0)} ms`,
-    );
   }),
 };

@@ -6,15 +6,15 @@ import { MAX_PENDING_RECORDS } from "../../../../src/node/replica/append-queue.t
 import { MAX_HELD_REQUESTS } from "../../../../src/node/replica/held-requests.ts";
 import type { Replica } from "../../../../src/node/replica/replica.ts";
 import { DEFAULT_LIMITS } from "../../../../src/node/types.ts";
-import type { Role } from "../../../../src/raft/types.ts";
 import type { Core } from "../../../../src/raft/core.ts";
+import type { Role } from "../../../../src/raft/types.ts";
 import {
   MAX_CLIENT_CONNECTIONS,
   MAX_NODE_CONNECTIONS,
 } from "../../../../src/transport/connection-table.ts";
-import type { DurableDisk } from "../durable-state.ts";
-import type { FaultyMachine } from "../host.ts";
-import type { Invariant } from "../invariant-monitor.ts";
+import type { DurableDisk } from "../durable-disks.ts";
+import type { FaultyMachine } from "../faulty-machine.ts";
+import type { Invariant } from "./invariant.ts";
 
 /** The terms that a core remembers are those of the records on its disk. A start takes most of them
  *  from the heads of segments, and nobody looks at the records again. */

@@ -2,7 +2,7 @@
  *  nemeses that strike. One place, because what the promises cover is a sum over all of them. */
 
 import type { NodeId } from "../../../../src/base/types.ts";
-import type { FaultyCluster } from "../cluster.ts";
+import type { FaultyCluster } from "../faulty-cluster.ts";
 
 export class FaultBudget {
   readonly #limit: number;

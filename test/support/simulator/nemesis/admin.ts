@@ -6,7 +6,7 @@ import type { Replica } from "../../../../src/node/replica/replica.ts";
 import { encodeTrim } from "../../../../src/protocol/control-command.ts";
 import { RECORD_KIND } from "../../../../src/protocol/record.ts";
 import { between, pick } from "../../../../src/sim/random-streams.ts";
-import { faultBudgetOf } from "./budget.ts";
+import { faultBudgetOf } from "./fault-budget.ts";
 import type { Nemesis } from "./nemesis.ts";
 import { restoreVoter, runAdminCommand, isBootstrapped } from "./operator.ts";
 
@@ -74,9 +74,6 @@ export const operatorStop: Nemesis = {
     );
   },
 };
-
-// ---------------------------------------------------------------------------------------------
-// A leader that lets old entries go, as operators and rules of keeping ask it to.
 
 export const trim: Nemesis = {
   name: "trim",

@@ -4,7 +4,7 @@
 import type { Random } from "../../../src/base/random.ts";
 import type { Disk, DiskSpace } from "../../../src/os/disk.ts";
 import { SimMachine, type MachineOptions } from "../../../src/sim/machine.ts";
-import type { SimProcess } from "../../../src/sim/schedule.ts";
+import type { SimProcess } from "../../../src/sim/process.ts";
 import { MemoryDisk, processDisk } from "../storage/fake-disk.ts";
 
 /** How a machine's disk behaves. Times are of the world. */

@@ -6,9 +6,9 @@ import type { Random } from "../../../../src/base/random.ts";
 import { between, entropyOf, pick } from "../../../../src/sim/random-streams.ts";
 import { WIRE_VERSION } from "../../../../src/transport/datagram.ts";
 import { generateKey, unauthenticatedKey } from "../../../../src/transport/key.ts";
-import type { FaultyCluster } from "../cluster.ts";
-import type { FaultyMachine } from "../host.ts";
-import { faultBudgetOf } from "./budget.ts";
+import type { FaultyCluster } from "../faulty-cluster.ts";
+import type { FaultyMachine } from "../faulty-machine.ts";
+import { faultBudgetOf } from "./fault-budget.ts";
 import type { Nemesis } from "./nemesis.ts";
 import { isBootstrapped } from "./operator.ts";
 

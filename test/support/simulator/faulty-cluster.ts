@@ -6,10 +6,8 @@ import type { NodeEvent } from "../../../src/node/events.ts";
 import { SimCluster, type ClusterObserver } from "../../../src/sim/cluster.ts";
 import type { MachineOptions, ProcessExit } from "../../../src/sim/machine.ts";
 import type { ClusterKey } from "../../../src/transport/key.ts";
-import { FaultyMachine } from "./host.ts";
+import { FaultyMachine } from "./faulty-machine.ts";
 import type { RunPlan } from "./plan.ts";
-
-export type { SimClient } from "../../../src/sim/cluster.ts";
 
 type Host = Pick<FaultyMachine, "host">;
 

@@ -1,0 +1,93 @@
+/** TODO */
+
+import type { LogIndex, NodeId, Term } from "../../../src/base/types.ts";
+import type { Replica, ReplicaSizes } from "../../../src/node/replica/replica.ts";
+import type { Core } from "../../../src/raft/core.ts";
+import type { Configuration, Member, Role } from "../../../src/raft/types.ts";
+import type { LogStore } from "../../../src/storage/log/store.ts";
+import { stub } from "../stub.ts";
+
+/** The members of the Raft core that the invariants read. */
+type ObservedCore = Pick<
+  Core,
+  | "role"
+  | "term"
+  | "commitIndex"
+  | "durableIndex"
+  | "lastIndex"
+  | "configuration"
+  | "areTermsKnown"
+  | "matchIndexOf"
+  | "termAt"
+>;
+
+/** The members of the log that the invariants read. */
+type ObservedLog = Pick<
+  LogStore,
+  | "baseIndex"
+  | "firstEntry"
+  | "lastIndex"
+  | "lastChecksum"
+  | "checksumAt"
+  | "repair"
+  | "isStateKnown"
+>;
+
+/** A member, its core and its log in one: what it looks like can be changed while an invariant
+ *  watches. */
+export class FakeReplica implements ObservedCore, ObservedLog {
+  role: Role = "follower";
+  term: Term = 1;
+  commitIndex: LogIndex = 0;
+  durableIndex: LogIndex = 0;
+  firstEntry: LogIndex = 1;
+  /** Of the log from entry 1 on. */
+  checksums: readonly number[] = [];
+  areTermsKnown = true;
+  sizes: Partial<ReplicaSizes> = {};
+  readonly matchIndexes = new Map<NodeId, LogIndex>();
+  readonly core: ObservedCore = this;
+  readonly log: ObservedLog = this;
+  readonly baseIndex = 0;
+  readonly repair = stub<LogStore["repair"]>({ corruptRanges: [] });
+  readonly isStateKnown = true;
+  readonly configuration = configurationOf(0, 1, 2, 3);
+
+  constructor(overrides: Partial<FakeReplica> = {}) {
+    Object.assign(this, overrides);
+  }
+
+  get asReplica(): Replica {
+    return stub<Replica>(this);
+  }
+
+  get lastIndex(): LogIndex {
+    return this.checksums.length;
+  }
+
+  get lastChecksum(): number {
+    return this.checksums.at(-1) ?? 0;
+  }
+
+  checksumAt(index: LogIndex): ReturnType<LogStore["checksumAt"]> {
+    const checksum = this.checksums[index - 1];
+    return checksum === undefined ? undefined : { checksum, lastIndex: index };
+  }
+
+  matchIndexOf(id: NodeId): LogIndex | null {
+    return this.matchIndexes.get(id) ?? null;
+  }
+
+  termAt(): Term {
+    return 1;
+  }
+}
+
+export function incarnationOf(id: NodeId): string {
+  return String(id).padStart(32, "0");
+}
+
+export function configurationOf(index: LogIndex, ...ids: readonly NodeId[]): Configuration {
+  const members = ids.map((id): Member => ({ id, incarnation: incarnationOf(id), role: "voter" }));
+  return { index, members };
+}

@@ -1,0 +1,134 @@
+/** Members, disks and commits as an invariant sees them, doctored to show what must never be. */
+
+import type { LogIndex, NodeId, Term } from "../../../src/base/types.ts";
+import { RECORD_KIND } from "../../../src/protocol/record.ts";
+import type { Vote } from "../../../src/raft/types.ts";
+import { stub } from "../stub.ts";
+import type { CommitAdvance, CommittedLog } from "./committed-log.ts";
+import type { DurableDisk, DurableDisks } from "./durable-disks.ts";
+import { incarnationOf, configurationOf, FakeReplica } from "./fake-replica.ts";
+import type { FaultyCluster } from "./faulty-cluster.ts";
+import type { FaultyMachine } from "./faulty-machine.ts";
+import type { InvariantCheck, Invariant } from "./invariants/invariant.ts";
+import type { DurableRecord } from "./record-tree.ts";
+
+/** A record of one entry; `checksum` stands for its contents. */
+export function recordOf(
+  index: LogIndex,
+  term: Term,
+  checksum: number,
+  overrides: Partial<DurableRecord> & { readonly sequence?: number } = {},
+): DurableRecord {
+  const { sequence = index, ...rest } = overrides;
+  const clientId = "c".repeat(32);
+  const position = { firstIndex: index, lastIndex: index, count: 1, firstSequence: sequence };
+  const header = {
+    ...position,
+    term,
+    checksum,
+    clientId,
+    kind: RECORD_KIND.user,
+    timeMs: 0,
+    bytes: 80,
+  };
+  const configuration = configurationOf(0, 1, 2, 3);
+  const defaults = { previous: null, firstEntry: null, leaseChange: null, payloads: [] };
+  return { header, configuration, bodyHash: `${checksum}`, ...defaults, ...rest };
+}
+
+/** Disks by node, and the cluster around them, under the eyes of one invariant. */
+export class InvariantFixture {
+  readonly logs = new Map<NodeId, readonly DurableRecord[]>();
+  readonly votes = new Map<NodeId, ReadonlyMap<Term, readonly Vote[]>>();
+  hardState: { readonly term: Term; readonly votedFor: Vote | null } | null = null;
+  readonly conflicts: (readonly [DurableRecord, DurableRecord])[] = [];
+  readonly configurations: DurableRecord[] = [];
+  /** The last record that is committed. */
+  tip: DurableRecord | null = null;
+  nowMs = 0;
+  securityBreach: string | null = null;
+  readonly electionTimeoutMs = 600;
+  readonly machines = new Map<NodeId, FaultyMachine>();
+  readonly plan = {
+    clients: 1,
+    concurrency: 1,
+    timings: { heartbeatMs: 50 },
+    limits: { maxSessions: 64, maxCacheBytes: 65_536 },
+  };
+  readonly #check: InvariantCheck;
+  readonly #disks = new Map<NodeId, DurableDisk>();
+
+  constructor(invariant: Invariant) {
+    const disks = stub<DurableDisks>({
+      tree: this,
+      of: ({ id }) => this.#diskOf(id),
+      disksOfVoter: (id) => this.#disksOfVoter(id),
+      hasRecord: (id, _incarnation, record) => this.logs.get(id)?.includes(record) === true,
+    });
+    const cluster = stub<FaultyCluster>(this);
+    this.#check = invariant.createCheck({ cluster, disks, committed: stub<CommittedLog>(this) });
+  }
+
+  get lastIndex(): LogIndex {
+    return this.tip?.header.lastIndex ?? 0;
+  }
+
+  /** What is said of a member after an event of its, by default on node 1. */
+  onStateChange(replica: FakeReplica, id = 1): string | null | undefined {
+    return this.#check.onStateChange?.(machineOf(id), replica.asReplica);
+  }
+
+  onSample(replica: FakeReplica): string | null | undefined {
+    return this.#check.onSample?.(machineOf(1), replica.asReplica);
+  }
+
+  onSync(): string | null | undefined {
+    return this.#check.onSync?.(machineOf(1), "");
+  }
+
+  onRunEnd(): string | null | undefined {
+    return this.#check.onRunEnd?.();
+  }
+
+  onCommit(commit: Partial<CommitAdvance>): string | null | undefined {
+    const replica = new FakeReplica().asReplica;
+    const defaults = { index: 1, term: 1, recordEnd: 1, record: null, newRecords: [] };
+    return this.#check.onCommit?.({
+      machine: machineOf(1),
+      replica,
+      ...defaults,
+      ...commit,
+    });
+  }
+
+  *#disksOfVoter(id: NodeId): Generator<DurableDisk> {
+    yield this.#diskOf(id);
+  }
+
+  #diskOf(id: NodeId): DurableDisk {
+    const known = this.#disks.get(id);
+    if (known !== undefined) return known;
+    const { logs, votes } = this;
+    const hardState = () => this.hardState;
+    const disk = stub<DurableDisk>({
+      incarnation: incarnationOf(id),
+      log: {
+        at: (index: LogIndex) =>
+          logs.get(id)?.find(({ header }) => header.lastIndex === index) ?? null,
+      },
+      get votes() {
+        return new Map([...(votes.get(id) ?? [])].map(([term, cast]) => [term, [...cast]]));
+      },
+      get hardState() {
+        const stored = hardState();
+        return stored === null ? null : { counter: 1, hardState: stored };
+      },
+    });
+    this.#disks.set(id, disk);
+    return disk;
+  }
+}
+
+function machineOf(id: NodeId): FaultyMachine {
+  return stub<FaultyMachine>({ id, node: null });
+}

@@ -1,0 +1,39 @@
+/** TODO */
+
+import { pick } from "../../../../src/sim/random-streams.ts";
+import { onRandomMachine, type Nemesis } from "./nemesis.ts";
+
+/** A clock that runs at half to double speed, for this process and those after it. */
+export const clockRate: Nemesis = {
+  name: "clock rate",
+  meanIntervalElections: 20,
+  inject: onRandomMachine((cluster, random, machine) => {
+    machine.clockRate = pick(random, [0.5, 0.5 + random() * 1.5, 1, 2]);
+    machine.process?.setClockRate(machine.clockRate);
+    cluster.recordFault(
+      "clock rate",
+      `node ${machine.id}'s clock runs at ${machine.clockRate.toFixed(2)}`,
+    );
+  }),
+  heal(cluster) {
+    for (const machine of cluster.machines.values()) {
+      machine.clockRate = 1;
+      machine.process?.setClockRate(1);
+    }
+  },
+};
+
+/** A wall clock that is set, by up to a day either way. */
+export const wallClockJump: Nemesis = {
+  name: "wall jump",
+  meanIntervalElections: 20,
+  inject: onRandomMachine((cluster, random, machine) => {
+    const byMs = (random() * 2 - 1) * pick(random, [1_000, 86_400_000]);
+    machine.wallClockOffsetMs += byMs;
+    machine.process?.jumpWallClock(byMs);
+    cluster.recordFault(
+      "wall jump",
+      `node ${machine.id}'s wall clock is set by ${byMs.toFixed(0)} ms`,
+    );
+  }),
+};

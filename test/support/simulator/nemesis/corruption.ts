@@ -1,0 +1,225 @@
+/** TODO */
+
+import type { Random } from "../../../../src/base/random.ts";
+import type { LogIndex } from "../../../../src/base/types.ts";
+import { between, pick } from "../../../../src/sim/random-streams.ts";
+import { clusterIdOf } from "../../../../src/storage/directory/cluster-id.ts";
+import { HARD_STATE_FILE } from "../../../../src/storage/directory/hard-state.ts";
+import { readIdentity } from "../../../../src/storage/directory/identity.ts";
+import {
+  listSegmentNames,
+  parseSegmentName,
+  headerCopyName,
+} from "../../../../src/storage/log/file-names.ts";
+import { findLog } from "../../../../src/storage/log/find-segments.ts";
+import { segmentHeaderBytes } from "../../../../src/storage/log/segment-header.ts";
+import type { LogLimits } from "../../../../src/storage/types.ts";
+import type { MemoryDisk } from "../../storage/fake-disk.ts";
+import type { FaultyCluster } from "../faulty-cluster.ts";
+import type { FaultyMachine } from "../faulty-machine.ts";
+import { faultBudgetOf } from "./fault-budget.ts";
+import { onRandomMachine, scheduleInFaultPhase, type Nemesis } from "./nemesis.ts";
+import { restoreVoter, runAdminCommand, isBootstrapped } from "./operator.ts";
+
+/** An operator reads the whole log of a node that rotted so often, in election timeouts: it must
+ *  notice and be healed. */
+const FULL_READ_INTERVAL_ELECTIONS = 10;
+
+/** Why such a machine has a place in the budget. */
+export const BIT_ROT_REASON = "rot";
+
+const SLOT_BYTES = 60;
+
+const SLOT_OFFSETS = [0, 4_096] as const;
+
+/** A record rots: under a node that runs and writes, or on a machine that was without power for a
+ *  moment. What that lost of the rest is what a power cut loses. */
+export const bitRot: Nemesis = {
+  name: "bit rot",
+  meanIntervalElections: 25,
+  inject: onRandomMachine((cluster, random, machine) => {
+    if (!machine.running || !isBootstrapped(cluster)) return;
+    if (!faultBudgetOf(cluster).tryAcquire(machine.id, BIT_ROT_REASON)) return;
+    if (random() < 0.5) machine.cutPower(random, pick(random, [0, 0.5, 1]));
+    const locations = corruptibleRecordsOrNone(machine.disk, cluster.plan.limits);
+    const location =
+      random() < 0.3 ? locations.at(-1) : locations[between(random, 0, locations.length - 1)];
+    if (location === undefined) faultBudgetOf(cluster).release(machine.id);
+    else corruptRecord(cluster, random, machine, location);
+    scheduleInFaultPhase(cluster, cluster.electionTimeoutMs * random() * 3, () => machine.start());
+  }),
+};
+
+/** One of the two slots of term and vote, and the segment headers that have an intact copy. */
+export const slotCorruption: Nemesis = {
+  name: "slot rot",
+  meanIntervalElections: 25,
+  inject: onRandomMachine((cluster, random, machine) => {
+    if (!machine.running) return;
+    machine.cutPower(random, pick(random, [0, 0.5, 1]));
+    if (areSlotsEqual(machine.disk)) {
+      const bit = pick(random, SLOT_OFFSETS) * 8 + between(random, 0, SLOT_BYTES * 8 - 1);
+      machine.disk.flipBit(HARD_STATE_FILE, bit);
+      for (const name of machine.disk.spare(() => segmentsWithHeaderCopy(machine.disk)))
+        machine.disk.flipBit(name, bit % (SLOT_BYTES * 8));
+      cluster.recordFault("slot rot", `a slot of node ${machine.id}'s hard state rots`);
+    }
+    // Before anything else may fail: both slots are rewritten at the start.
+    machine.start();
+  }),
+};
+
+/** A head of a segment, or the identity: the node cannot start, and is let in again empty. */
+export const headerCorruption: Nemesis = {
+  name: "head rot",
+  meanIntervalElections: 60,
+  inject: onRandomMachine((cluster, random, machine) => {
+    const { id } = machine;
+    if (id > cluster.plan.nodes || !isBootstrapped(cluster)) return;
+    if (!faultBudgetOf(cluster).tryAcquire(id, "head rot")) return;
+    machine.cutPower(random, 1);
+    const [segment] = machine.disk.list().filter((name) => name.endsWith(".log"));
+    const file = segment === undefined || random() < 0.3 ? "identity" : segment;
+    const bit = between(random, 0, 60) * 8 + between(random, 0, 7);
+    // An intact copy would repair the header.
+    const copy = headerCopyName(parseSegmentName(file) ?? 0);
+    for (const name of [file, copy]) if (machine.disk.exists(name)) machine.disk.flipBit(name, bit);
+    cluster.recordFault("head rot", `${file} of node ${id} rots`);
+    machine.start();
+    // When the faults end, at the latest: what starts then is the healer's to say.
+    const atMs = cluster.nowMs + cluster.electionTimeoutMs * (1 + random() * 4);
+    cluster.scheduler.at(Math.min(atMs, cluster.plan.faultPhaseMs), () => {
+      machine.wipe();
+      cluster.log(`node ${id} is wiped by hand`);
+      machine.start();
+      restoreVoter(cluster, random, id);
+    });
+  }),
+};
+
+/** Bytes of the log of which a change is damage, not a torn end. */
+interface RecordLocation {
+  readonly file: string;
+  readonly offset: number;
+  readonly bytes: number;
+  readonly from: LogIndex;
+  readonly to: LogIndex;
+}
+
+/** Every record that something valid was written behind, oldest first, as the next start of a
+ *  member will find them. */
+export function corruptibleRecords(disk: MemoryDisk, limits: LogLimits): readonly RecordLocation[] {
+  const read = disk.spare(() => readIdentity(disk));
+  if (read?.ok !== true || read.identity.bootstrapRecord === null || !read.identity.member)
+    return [];
+  const { bootstrapRecord, logIncarnation: incarnation } = read.identity;
+  const clusterId = clusterIdOf(bootstrapRecord);
+  // A copy: looking at a directory may make it durable.
+  const { segments, scan } = findLog({ disk: disk.copy(), clusterId, incarnation, limits });
+  return segments.flatMap((segment) => {
+    const isLast = segment === segments.at(-1);
+    const end = isLast ? (scan.lastBatch?.offset ?? 0) : Infinity;
+    return (isLast ? scan : segment.scan()).records
+      .filter(({ offset }) => offset < end)
+      .map(({ offset, header }) => {
+        const { bytes, firstIndex: from, lastIndex: to } = header;
+        return { file: segment.name, offset, bytes, from, to };
+      });
+  });
+}
+
+function corruptibleRecordsOrNone(disk: MemoryDisk, limits: LogLimits): readonly RecordLocation[] {
+  try {
+    return corruptibleRecords(disk, limits);
+  } catch {
+    // What was damaged before is enough.
+    return [];
+  }
+}
+
+/** True when both slots hold the same: then either alone may rot. A disk that is about to fail
+ *  would fail this look as well. */
+function areSlotsEqual(disk: MemoryDisk): boolean {
+  if (disk.faults.length > 0 || !disk.exists(HARD_STATE_FILE)) return false;
+  const file = disk.open(HARD_STATE_FILE, false);
+  const [first, second] = SLOT_OFFSETS.map((at) => file.readSync(at, SLOT_BYTES));
+  return first !== undefined && second !== undefined && Buffer.compare(first, second) === 0;
+}
+
+function segmentsWithHeaderCopy(disk: MemoryDisk): readonly string[] {
+  return listSegmentNames(disk).filter((name) => {
+    const copy = disk.durableBytes(headerCopyName(parseSegmentName(name) ?? 0));
+    const segment = disk.durableBytes(name);
+    if (copy === null || segment === null) return false;
+    const size = segmentHeaderBytes(segment);
+    const isSame = Buffer.compare(copy.subarray(0, size), segment.subarray(0, size)) === 0;
+    const checksum = copy.subarray(size);
+    return size > 0 && isSame && checksum.length === 4 && checksum.every((byte) => byte !== 0);
+  });
+}
+
+function corruptRecord(
+  cluster: FaultyCluster,
+  random: Random,
+  machine: FaultyMachine,
+  location: RecordLocation,
+): void {
+  const { disk } = machine;
+  const { file } = location;
+  const misdirected = random() < 0.3;
+  const bytes = misdirected ? Math.min(512, location.bytes) : 1;
+  const at = between(random, 0, location.bytes - bytes);
+  // A read that is to fail is the node's, not this one.
+  const corrupted = disk
+    .spare(() => disk.open(file, false).readSync(location.offset + at, bytes))
+    .slice();
+  if (misdirected) for (let to = 0; to < bytes; to++) corrupted[to] = between(random, 0, 255);
+  else corrupted[0] = (corrupted[0] ?? 0) ^ (1 << between(random, 0, 7));
+  disk.overwrite(file, location.offset + at, corrupted);
+  const kind = misdirected ? "misdirected write" : "bit rot";
+  const where = `${file} at ${location.offset + at} (entries ${location.from} to ${location.to})`;
+  cluster.recordFault(kind, `${kind} on node ${machine.id}: ${where}`);
+  // Truncated, or nobody can ask for it any more.
+  const isOutsideLog = (log = machine.node?.replica?.log): boolean =>
+    log !== undefined && (log.lastIndex < location.from || log.firstEntry > location.to);
+  // Healed, or replaced by another leader's.
+  const isResolved = (): boolean =>
+    machine.disk !== disk ||
+    isOutsideLog() ||
+    corruptibleRecordsOrNone(disk, cluster.plan.limits).some(
+      ({ from, to }) => from <= location.from && location.from <= to,
+    );
+  let readAtMs = cluster.nowMs + cluster.electionTimeoutMs * FULL_READ_INTERVAL_ELECTIONS;
+  const poll = (): void => {
+    const resolved = isResolved();
+    if (resolved && isIntact(machine)) return faultBudgetOf(cluster).release(machine.id);
+    if (!resolved && cluster.nowMs >= readAtMs) {
+      readAtMs = cluster.nowMs + cluster.electionTimeoutMs * FULL_READ_INTERVAL_ELECTIONS;
+      void readEntireLog(cluster, random, machine);
+    }
+    cluster.scheduler.at(cluster.nowMs + cluster.electionTimeoutMs * 2, poll);
+  };
+  cluster.scheduler.at(cluster.nowMs + cluster.electionTimeoutMs * 2, poll);
+}
+
+function readEntireLog(
+  cluster: FaultyCluster,
+  random: Random,
+  { id, node }: FaultyMachine,
+): Promise<void> {
+  const from = node?.replica?.log.firstEntry ?? 1;
+  return runAdminCommand(cluster, random, id, async (client, timeoutMs) => {
+    const entries = client.log({ node: id, from, all: true, timeoutMs });
+    while ((await entries.next()).done !== true);
+  });
+}
+
+/** It runs as a member, has read nothing that is damaged, and may vote. */
+function isIntact({ node }: FaultyMachine): boolean {
+  const replica = node?.replica ?? null;
+  return (
+    replica !== null &&
+    replica.log.repair.corruptRanges.length === 0 &&
+    replica.core.status().votingDisabledReason === null
+  );
+}
