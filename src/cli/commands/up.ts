@@ -201,8 +201,13 @@ async function runNode(
   const isDetached = context.machine.environment[DETACHED_VARIABLE] !== undefined;
   const service = serviceNameOf(options.dataDir);
   const stopService = service === null ? undefined : `sudo systemctl stop ${service}`;
-  const stopHint = isDetached ? suggestions.command(`stop ${options.id}`) : stopService;
-  const formatEvent = createEventFormatter(options.id, options.key.cluster, suggestions, stopHint);
+  const stopMethod = isDetached ? suggestions.command(`stop ${options.id}`) : stopService;
+  const formatEvent = createEventFormatter(
+    options.id,
+    options.key.cluster,
+    suggestions,
+    stopMethod,
+  );
   let isReported = !isDetached;
   const logEvent: NodeEventListener = (event, wallMs) => {
     const records = formatEvent(event, wallMs);

@@ -61,19 +61,19 @@ type EventOf<Type extends NodeEvent["type"]> = Extract<NodeEvent, { readonly typ
 /**
  * Creates the function that converts the events of node `self` to log records.
  *
- * @param stopHint - How the user stops the node: "Ctrl-C", or a command if the node has no
+ * @param stopMethod - How the user stops the node: "Ctrl-C", or a command if the node has no
  *   terminal.
  */
 export function createEventFormatter(
   self: NodeId,
   cluster: string,
   suggestions: CommandSuggestions,
-  stopHint = "Ctrl-C",
+  stopMethod = "Ctrl-C",
 ): EventFormatter {
   const context: MessageContext = {
     ...commandMessageContext(cluster, suggestions),
     self,
-    stopMethod: stopHint,
+    stopMethod,
   };
   const recentMs = new Map<string, WallMs>();
   const isNew = ({ message }: LogRecord, wallMs: WallMs): boolean => {
@@ -439,15 +439,15 @@ function describeBootstrap(
  * Formats the message that the node accepts requests. The message must start with "ready:", because
  * scripts wait for that text.
  */
-function formatReady({ suggestions, stopMethod: stopHint }: MessageContext): string {
+function formatReady({ suggestions, stopMethod }: MessageContext): string {
   const commands = [`${suggestions.command("send")} "hello"`, suggestions.command("status")];
   const subject = suggestions.localSize === null ? "this node" : "the cluster";
   const heading = `ready: ${subject} accepts requests`;
-  if (stopHint === "Ctrl-C")
+  if (stopMethod === "Ctrl-C")
     return advice(`${heading} (press Ctrl-C to stop it)\nTry it in another terminal:`, ...commands);
   const usage = advice(`${heading}\nTo append an entry and check the cluster:`, ...commands);
-  if (suggestions.localSize !== null || stopHint === null) return usage;
-  return `${usage}\n${advice("To stop this node:", stopHint)}`;
+  if (suggestions.localSize !== null || stopMethod === null) return usage;
+  return `${usage}\n${advice("To stop this node:", stopMethod)}`;
 }
 
 function describeShutdown({ leader, transferMs }: EventOf<"stopping">): LogRecord {
