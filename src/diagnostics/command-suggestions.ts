@@ -137,13 +137,13 @@ export class CommandSuggestions {
   /** Where data is not in the usual place a command without this would mean another node, an empty
    *  one. `useParentDirectory`: the nodes of `--local` have theirs side by side. */
   #dataFlag(node: NodeReference, useParentDirectory = false): string {
-    const { usesCustomDirectories: areElsewhere } = this.#settings;
+    const { usesCustomDirectories } = this.#settings;
     const peer: Partial<PeerName> = typeof node === "number" ? {} : node;
     const { userHost = "" } = peer;
     const directory = this.#directoryOf(node);
     if (directory !== null)
       return ` --data-dir ${shellQuote(useParentDirectory ? directory.replace(/.\d+$/, "") : directory)}`;
-    return areElsewhere && userHost === null ? ` --data-dir ${DIRECTORY_PLACEHOLDER}` : "";
+    return usesCustomDirectories && userHost === null ? ` --data-dir ${DIRECTORY_PLACEHOLDER}` : "";
   }
 }
 

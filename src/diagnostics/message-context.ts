@@ -47,10 +47,6 @@ export function commandMessageContext(
 }
 
 /** Returns the location of the node that prints the message. */
-export function localNodeLocation({
-  self,
-  machine,
-  stopMethod: ending,
-}: MessageContext): NodeLocation {
-  return { node: self, machine, stopMethod: ending };
+export function localNodeLocation({ self, machine, stopMethod }: MessageContext): NodeLocation {
+  return { node: self, machine, stopMethod: stopMethod };
 }

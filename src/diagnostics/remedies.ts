@@ -71,13 +71,13 @@ export function locationOf(peer: PeerName): NodeLocation {
 }
 
 /** Returns a clause that tells the user to stop the node. */
-export function formatStopClause({ node, stopMethod: ending }: NodeLocation): string {
-  return `stop node ${idOf(node)}${ending === CTRL_C ? " with Ctrl-C" : ""}`;
+export function formatStopClause({ node, stopMethod }: NodeLocation): string {
+  return `stop node ${idOf(node)}${stopMethod === CTRL_C ? " with Ctrl-C" : ""}`;
 }
 
 /** Returns the command that stops the node, if one is needed and known. */
-export function stopCommands({ stopMethod: ending }: NodeLocation): readonly string[] {
-  return ending === null || ending === CTRL_C ? [] : [ending];
+export function stopCommands({ stopMethod }: NodeLocation): readonly string[] {
+  return stopMethod === null || stopMethod === CTRL_C ? [] : [stopMethod];
 }
 
 /** Explains how to restart a node without its data. `purpose` starts the sentence. */

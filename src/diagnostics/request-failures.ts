@@ -35,21 +35,15 @@ export interface DiskFullDiagnostic {
 
 /** Says which nodes have a full disk, and how much space they need. */
 export function formatDiskFull(diagnostic: DiskFullDiagnostic): string {
-  const {
-    peers,
-    freeBytes: leftBytes,
-    logBytes,
-    diskBytes,
-    suggestedLimitBytes: keepBytes,
-  } = diagnostic;
+  const { peers, freeBytes, logBytes, diskBytes, suggestedLimitBytes } = diagnostic;
   const nodes = formatNodes(peers.map(({ id }) => id));
   const [has, resumes] =
     peers.length === 1 ? ["has", "The node then resumes"] : ["have", "The nodes then resume"];
   const share = `${formatSize(logBytes)} of the ${formatSize(diskBytes)} disk`;
   const usage =
-    keepBytes === null
+    suggestedLimitBytes === null
       ? `The log uses only ${share}, so trimming it would not free enough space.`
-      : `The log uses ${share}, and at most ${formatSize(leftBytes)} is free.`;
+      : `The log uses ${share}, and at most ${formatSize(freeBytes)} is free.`;
   return lines(
     `${nodes} ${has} too little free disk space to store new entries`,
     diskBytes > 0 && lines(formatSpaceNeeded(diskBytes), usage),

@@ -116,15 +116,15 @@ export interface NodeWarningDiagnostic {
 /** The function that formats the message of each availability diagnostic. */
 export const AVAILABILITY_MESSAGES: MessageTable<AvailabilityDiagnostic> = {
   // No advice, because each unreachable node is reported as a fact of its own.
-  "no quorum": ({ ids, quorum: needed, voters }) => {
-    const quorum = `${needed} of ${voters} voters ${needed === 1 ? "is" : "are"} needed`;
+  "no quorum": ({ ids, quorum, voters }) => {
+    const requirement = `${quorum} of ${voters} voters ${quorum === 1 ? "is" : "are"} needed`;
     const missing = `${formatNodes(ids)} ${ids.length === 1 ? "is" : "are"} unreachable`;
-    if (voters - ids.length < needed)
+    if (voters - ids.length < quorum)
       return lines(
-        `this node has no leader and cannot reach a quorum (${quorum}; ${missing})`,
-        ids.length >= needed && PARTITION_CAVEAT,
+        `this node has no leader and cannot reach a quorum (${requirement}; ${missing})`,
+        ids.length >= quorum && PARTITION_CAVEAT,
       );
-    return `there is no leader at the moment (${quorum} to elect one${ids.length === 0 ? "" : `; ${missing}`})\nEnough voters are reachable, but they have not elected a leader yet.`;
+    return `there is no leader at the moment (${requirement} to elect one${ids.length === 0 ? "" : `; ${missing}`})\nEnough voters are reachable, but they have not elected a leader yet.`;
   },
 
   unreachable: (diagnostic, { suggestions }) =>
@@ -170,17 +170,17 @@ export const AVAILABILITY_MESSAGES: MessageTable<AvailabilityDiagnostic> = {
     );
   },
 
-  "quorum data lost": ({ ids, needed, longestLog: best }, { suggestions }) => {
+  "quorum data lost": ({ ids, needed, longestLog }, { suggestions }) => {
     const isOne = ids.length === 1;
     const all = `${formatNodes(ids)} ${isOne ? "is restarted with its" : "are restarted with their"}`;
     const some = `${spellNumber(needed)} of these nodes ${needed === 1 ? "is restarted with its" : "are restarted with their"}`;
     return lines(
       `quorum is lost because ${formatNodes(ids)} ${isOne ? "is running without its" : "are running without their"} original data`,
       `The cluster can continue only if ${needed === ids.length ? all : some} original data directory.`,
-      best !== null &&
-        (best.knowsCommitted
-          ? recoverAdvice(best.id, `the machine of node ${best.id}`, suggestions)
-          : `Do not wipe node ${best.id}. It has the longest remaining log (${formatEntryCount(best.entries)}).`),
+      longestLog !== null &&
+        (longestLog.knowsCommitted
+          ? recoverAdvice(longestLog.id, `the machine of node ${longestLog.id}`, suggestions)
+          : `Do not wipe node ${longestLog.id}. It has the longest remaining log (${formatEntryCount(longestLog.entries)}).`),
     );
   },
 
@@ -191,11 +191,11 @@ export const AVAILABILITY_MESSAGES: MessageTable<AvailabilityDiagnostic> = {
 export function formatUnreachableSince({
   peer: { id },
   sinceMs,
-  unresponsiveMs: silentMs,
+  unresponsiveMs,
   stopped,
 }: Pick<UnreachableDiagnostic, "peer" | "sinceMs" | "unresponsiveMs" | "stopped">): string {
   if (sinceMs === null) return `node ${id} has not responded yet`;
-  const moment = formatPastTime(sinceMs, sinceMs + silentMs);
+  const moment = formatPastTime(sinceMs, sinceMs + unresponsiveMs);
   return `node ${id} ${stopped ? "was shut down at" : "has not responded since"} ${moment}`;
 }
 

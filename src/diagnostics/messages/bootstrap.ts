@@ -116,23 +116,23 @@ export const BOOTSTRAP_MESSAGES: MessageTable<BootstrapDiagnostic> = {
     );
   },
 
-  "initial members mismatch": ({ groups: said }) =>
+  "initial members mismatch": ({ groups }) =>
     lines(
       "cannot bootstrap the cluster because the nodes disagree on its initial members",
-      ...said.map(
-        ({ initialVoters: founders, nodeIds: by }) =>
-          `${capitalize(formatNodes(by))} ${by.length === 1 ? "uses" : "use"} ${initialVotersFlag(founders)}.`,
+      ...groups.map(
+        ({ initialVoters, nodeIds }) =>
+          `${capitalize(formatNodes(nodeIds))} ${nodeIds.length === 1 ? "uses" : "use"} ${initialVotersFlag(initialVoters)}.`,
       ),
       "Restart the nodes that have the wrong setting, so that all use the same one.",
     ),
 
-  "not initial member": ({ id, initialVoters: founders }, { cluster, suggestions }) => {
+  "not initial member": ({ id, initialVoters }, { cluster, suggestions }) => {
     // The count is odd, because one more voter would not let the cluster tolerate more failures.
-    const count = Math.max(3, founders.length - ((founders.length + 1) % 2));
+    const count = Math.max(3, initialVoters.length - ((initialVoters.length + 1) % 2));
     const first = Math.max(1, id - count + 1);
     const mine = Array.from({ length: count }, (_, at) => first + at);
     return lines(
-      `node ${id} is not an initial member of cluster "${cluster}" (initial members: ${founders.join(", ")})`,
+      `node ${id} is not an initial member of cluster "${cluster}" (initial members: ${initialVoters.join(", ")})`,
       advice(
         `When the cluster has been bootstrapped, add node ${id} to it:`,
         suggestions.command(`members add ${id}`),

@@ -116,25 +116,25 @@ export interface DataCopiedDiagnostic {
 
 /** The function that formats the message of each membership diagnostic. */
 export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
-  joining: ({ id, entries, totalEntries: of, waitingFor: missing }) => {
-    const percent = Math.floor((100 * entries) / Math.max(1, of));
+  joining: ({ id, entries, totalEntries, waitingFor }) => {
+    const percent = Math.floor((100 * entries) / Math.max(1, totalEntries));
     const heading = `node ${id} is joining the cluster and has copied ${percent}% of the log`;
-    if (missing.length === 0)
+    if (waitingFor.length === 0)
       return lines(heading, "It will become a voter automatically when it has caught up.");
-    if (missing.includes(id))
+    if (waitingFor.includes(id))
       return lines(
         heading,
         "It is not responding. It will become a voter when it responds and has caught up.",
       );
     return lines(
       heading,
-      `It will not become a voter until ${formatNodes(missing)} ${missing.length === 1 ? "responds or is" : "respond or are"} removed, because another voter would increase the quorum size.`,
+      `It will not become a voter until ${formatNodes(waitingFor)} ${waitingFor.length === 1 ? "responds or is" : "respond or are"} removed, because another voter would increase the quorum size.`,
     );
   },
 
-  "too few voters": ({ voters, intendedVoters: meant }, { suggestions }) =>
+  "too few voters": ({ voters, intendedVoters }, { suggestions }) =>
     lines(
-      `this cluster has only ${formatCount(voters, "voter")}, but it was recovered or restored from a cluster that had ${meant}`,
+      `this cluster has only ${formatCount(voters, "voter")}, but it was recovered or restored from a cluster that had ${intendedVoters}`,
       advice(
         "It cannot tolerate the failure of any voter. Start more nodes, then add each one by its node ID:",
         suggestions.command("members add ID"),
@@ -147,7 +147,7 @@ export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
       "Each node needs its own ID. Stop the second node if it is still running, or start it with a different --id.",
     ),
 
-  "id in use": ({ peer, sinceMs, freeId, isBootstrapped: founded }, { cluster, suggestions }) =>
+  "id in use": ({ peer, sinceMs, freeId, isBootstrapped }, { cluster, suggestions }) =>
     lines(
       `node ${peer.id} of cluster "${cluster}" is already running`,
       `${capitalize(formatPeer(peer, true))} was started at ${formatHourAndMinute(sinceMs)}, and each node needs its own ID.`,
@@ -155,7 +155,7 @@ export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
         `To join cluster "${cluster}", start this node with an unused ID:`,
         suggestions.up(freeId),
       ),
-      founded &&
+      isBootstrapped &&
         advice("Then add it to the cluster:", suggestions.command(`members add ${freeId}`)),
       advice(
         "To run a separate cluster, choose another name and use it on all of your machines:",
@@ -163,11 +163,8 @@ export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
       ),
     ),
 
-  "non-member": (
-    { id, members, wasRemoved },
-    { self, cluster, suggestions, stopMethod: ending },
-  ) => {
-    const stop = (id === self ? ending : null) ?? suggestions.command(`stop ${id}`);
+  "non-member": ({ id, members, wasRemoved }, { self, cluster, suggestions, stopMethod }) => {
+    const stop = (id === self ? stopMethod : null) ?? suggestions.command(`stop ${id}`);
     if (wasRemoved === true)
       return lines(
         `node ${id} was removed from cluster "${cluster}", but it is still running`,

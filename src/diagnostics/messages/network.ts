@@ -129,10 +129,10 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
     );
   },
 
-  "key mismatch": ({ host, cause: keyed }, { self, cluster, suggestions, machine }) => {
+  "key mismatch": ({ host, cause }, { self, cluster, suggestions, machine }) => {
     const node = `the node at ${host}`;
     const clientKey = suggestions.command("key client");
-    switch (keyed) {
+    switch (cause) {
       case "different keys":
         return lines(
           `${node} uses a different key for cluster "${cluster}"`,
@@ -165,44 +165,44 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
     }
   },
 
-  "multicast blocked": ({ interface: own, suggestedHost: tryHost }, { machine }) =>
+  "multicast blocked": ({ interface: own, suggestedHost }, { machine }) =>
     lines(
       `${machine} does not receive its own multicast packets on ${own}`,
       "Its firewall is probably dropping them, which prevents the automatic discovery of nodes.",
-      `Allow ${PORTS} in the firewall, or add --peers ${tryHost ?? "HOST"} to the command to contact another machine directly.`,
+      `Allow ${PORTS} in the firewall, or add --peers ${suggestedHost ?? "HOST"} to the command to contact another machine directly.`,
     ),
 
   "discovery failed": ({ text }) => text,
 
-  "peer blocked": ({ reachableFrom: hears, blockedId: unheard }, { self }) =>
+  "peer blocked": ({ reachableFrom, blockedId }, { self }) =>
     lines(
-      `node ${self} cannot reach node ${unheard}, although node ${hears} can`,
-      `A firewall is probably blocking the traffic. Allow ${PORTS} on both machines, or restart node ${self} with --peers HOST, where HOST is the address of node ${unheard}.`,
+      `node ${self} cannot reach node ${blockedId}, although node ${reachableFrom} can`,
+      `A firewall is probably blocking the traffic. Allow ${PORTS} on both machines, or restart node ${self} with --peers HOST, where HOST is the address of node ${blockedId}.`,
     ),
 
-  "timing mismatch": ({ peer, peerFlags: theirs, localFlags: ours }, { self }) =>
+  "timing mismatch": ({ peer, peerFlags, localFlags }, { self }) =>
     lines(
       `${formatPeer(peer)} and node ${self} have different timing settings`,
-      `Node ${peer.id} uses ${theirs}.`,
-      `Node ${self} uses ${ours}.`,
+      `Node ${peer.id} uses ${peerFlags}.`,
+      `Node ${self} uses ${localFlags}.`,
       "These settings must be the same on every node. Restart the node that has the wrong ones.",
     ),
 
-  "cluster name mismatch": ({ discovered: heard }, { cluster, suggestions, self, machine }) =>
+  "cluster name mismatch": ({ discovered }, { cluster, suggestions, self, machine }) =>
     lines(
       `node ${self} and a node that it is waiting for may have been started with different cluster names`,
       `Node ${self} uses the name "${cluster}". All nodes of a cluster must use the same --cluster name.`,
-      ...heard
+      ...discovered
         .slice(0, MAX_LISTED_CLUSTERS)
         .map((other) => formatOtherCluster(other, { self, suggestions, machine })),
-      heard.length > MAX_LISTED_CLUSTERS &&
+      discovered.length > MAX_LISTED_CLUSTERS &&
         advice(
-          `To list all ${heard.length} discovered clusters:`,
+          `To list all ${discovered.length} discovered clusters:`,
           `${suggestions.executable} clusters`,
         ),
     ),
 
-  undiscovered: ({ ids, localHost: ownHost }, { suggestions, self }, seconds) => {
+  undiscovered: ({ ids, localHost }, { suggestions, self }, seconds) => {
     const heading = `no response from ${formatNodes(ids)} for ${formatDuration(seconds * 1_000)}`;
     const firewall = `If ${ids.length === 1 ? "it is" : "they are"} running, a firewall is probably blocking the traffic. Allow ${PORTS}`;
     if (suggestions.localSize !== null)
@@ -217,17 +217,17 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
       ),
       advice(
         `Then restart ${formatNodes(ids)} with:`,
-        ...ids.map((id) => suggestions.up(id, ` --peers ${ownHost}`)),
+        ...ids.map((id) => suggestions.up(id, ` --peers ${localHost}`)),
       ),
     );
   },
 
   // The node is running, so no command helps.
-  "leader link down": ({ id, leader, reachableFrom: heardBy }) =>
+  "leader link down": ({ id, leader, reachableFrom }) =>
     lines(
       `node ${id} is running but cannot communicate with the leader, node ${leader}`,
-      heardBy.length > 0 &&
-        `${capitalize(formatNodes(heardBy))} still ${heardBy.length === 1 ? "receives" : "receive"} messages from node ${id}.`,
+      reachableFrom.length > 0 &&
+        `${capitalize(formatNodes(reachableFrom))} still ${reachableFrom.length === 1 ? "receives" : "receive"} messages from node ${id}.`,
       `Check the network between nodes ${id} and ${leader}, and allow ${PORTS} in both directions.`,
     ),
 

@@ -132,7 +132,7 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
     );
   },
 
-  "corrupt entries": ({ repaired, remaining, intactFrom: keepFrom }, { suggestions, machine }) => {
+  "corrupt entries": ({ repaired, remaining, intactFrom }, { suggestions, machine }) => {
     if (remaining === 0)
       return lines(
         `repaired ${formatCount(repaired, "corrupt entry", "corrupt entries")} with intact copies from other members`,
@@ -141,13 +141,16 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
     return lines(
       `${formatEntryCount(remaining)} on the disk of ${machine} ${remaining === 1 ? "is" : "are"} corrupt and cannot be read`,
       "The node repairs its log as soon as it can reach a member that has an intact copy.",
-      keepFrom !== null &&
-        `If no member has an intact copy, ${trimCorruptionAdvice(keepFrom, suggestions)}`,
+      intactFrom !== null &&
+        `If no member has an intact copy, ${trimCorruptionAdvice(intactFrom, suggestions)}`,
     );
   },
 
-  trimmed: ({ requestedIndex: from, firstIndex: first }, { suggestions }) =>
-    lines(formatTrimmedRead(from, first), trimmedReadAdvice(first, suggestions)),
+  trimmed: ({ requestedIndex, firstIndex }, { suggestions }) =>
+    lines(
+      formatTrimmedRead(requestedIndex, firstIndex),
+      trimmedReadAdvice(firstIndex, suggestions),
+    ),
 
   "disk full": (diagnostic, { suggestions }) =>
     lines(
@@ -156,14 +159,11 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
         retentionAdvice(diagnostic.suggestedLimitBytes, suggestions),
     ),
 
-  "disk filling": (
-    { peer, logBytes, fullInMs: leftMs, suggestedLimitBytes: keepBytes },
-    { suggestions },
-  ) =>
+  "disk filling": ({ peer, logBytes, fullInMs, suggestedLimitBytes }, { suggestions }) =>
     lines(
-      `the disk of node ${peer.id} will be full in about ${formatDuration(leftMs)} if the log keeps growing at its current rate`,
+      `the disk of node ${peer.id} will be full in about ${formatDuration(fullInMs)} if the log keeps growing at its current rate`,
       `The log uses ${formatSize(logBytes)}. Free some disk space ${onHost(peer)}.`,
-      keepBytes !== null && retentionAdvice(keepBytes, suggestions),
+      suggestedLimitBytes !== null && retentionAdvice(suggestedLimitBytes, suggestions),
     ),
 
   "corrupt log": ({ id, intactFrom, hasLeader }, { suggestions }) => {

@@ -79,41 +79,38 @@ export interface TwoClustersDiagnostic {
 
 /** The function that formats the message of each successor diagnostic. */
 export const SUCCESSOR_MESSAGES: MessageTable<SuccessorDiagnostic> = {
-  superseded: (
-    { id, clusterId: own, successor: child, entries, firstUniqueIndex: from, dataDir },
-    context,
-  ) => {
+  superseded: ({ id, clusterId, successor, entries, firstUniqueIndex, dataDir }, context) => {
     const { suggestions } = context;
-    const [old, successor] = [shortId(own), shortId(child)];
-    const unique =
+    const [oldId, newId] = [shortId(clusterId), shortId(successor)];
+    const comparison =
       entries === null
-        ? `Its last entries may be missing from cluster ${successor}.`
+        ? `Its last entries may be missing from cluster ${newId}.`
         : entries === 0
-          ? `It has no newer entries than cluster ${successor}, but it may have the only intact copy of older entries.`
-          : `It has ${formatEntryCount(entries)} that cluster ${successor} does not have.`;
-    const log = `${suggestions.executable} log --offline ${shellQuote(dataDir)}`;
+          ? `It has no newer entries than cluster ${newId}, but it may have the only intact copy of older entries.`
+          : `It has ${formatEntryCount(entries)} that cluster ${newId} does not have.`;
+    const logCommand = `${suggestions.executable} log --offline ${shellQuote(dataDir)}`;
     const site = { ...localNodeLocation(context), node: id };
     return lines(
-      `node ${id} belongs to cluster ${old}, which was replaced by the recovered or restored cluster ${successor}`,
-      `The node will keep running, but it does not vote. ${unique}`,
+      `node ${id} belongs to cluster ${oldId}, which was replaced by the recovered or restored cluster ${newId}`,
+      `The node will keep running, but it does not vote. ${comparison}`,
       advice(
-        `If cluster ${successor} has been deleted, do not wipe node ${id}. Put cluster ${old} back into service:`,
+        `If cluster ${newId} has been deleted, do not wipe node ${id}. Put cluster ${oldId} back into service:`,
         suggestions.command("resume"),
       ),
       // Only the ends of the logs are compared. The successor may have lost or trimmed any entry.
       advice(
         `Otherwise, ${formatStopClause(site)} and save its log. Run the following on ${site.machine}:`,
         ...stopCommands(site),
-        `${log} --json > ${old}-${id}.jsonl`,
+        `${logCommand} --json > ${oldId}-${id}.jsonl`,
       ),
       entries !== 0 &&
         advice(
-          `To read the entries that cluster ${successor} ${entries === null ? "may lack" : "lacks"}:`,
-          entries === null ? `${log} -n 100` : `${log} --from ${from}`,
+          `To read the entries that cluster ${newId} ${entries === null ? "may lack" : "lacks"}:`,
+          entries === null ? `${logCommand} -n 100` : `${logCommand} --from ${firstUniqueIndex}`,
         ),
       // Only a node without data can learn whether the successor has a member with this ID.
       advice(
-        `To move node ${id} to cluster ${successor}, delete its data, including its log, and start it again. The node then prints the command that adds it as a member:`,
+        `To move node ${id} to cluster ${newId}, delete its data, including its log, and start it again. The node then prints the command that adds it as a member:`,
         suggestions.wipe(id),
         suggestions.up(id),
       ),
