@@ -7,8 +7,8 @@ import { MAX_PAYLOADS_BYTES } from "../base/limits.ts";
 import { splitLines } from "../base/lines.ts";
 import { decodeUtf8 } from "../client/json.ts";
 import { validateEntries } from "../client/send-queue.ts";
-import { type Exchange, SMALL_BODY_BYTES, type TransferBudget } from "./limits.ts";
 import { Problem } from "./problem.ts";
+import { type Exchange, SMALL_BODY_BYTES, type TransferBudget } from "./transfer-budget.ts";
 
 /** The media types whose bodies hold one entry per line. */
 const LINE_TYPES: ReadonlySet<string> = new Set([

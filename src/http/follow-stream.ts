@@ -1,9 +1,10 @@
 /** The response body of `GET /log?follow=1`. */
 
 import type { Clock } from "../os/clock.ts";
-import { type Exchange, IDLE_TIMEOUT_S, type TransferBudget } from "./limits.ts";
-import { FOLLOWED, type Following, type Part } from "./log-pages.ts";
+import type { Following } from "./log-feed.ts";
+import { FOLLOWED, type Part } from "./log-pages.ts";
 import { Problem, problemOf } from "./problem.ts";
+import { type Exchange, IDLE_TIMEOUT_S, type TransferBudget } from "./transfer-budget.ts";
 
 /** Below the default idle timeouts of HAProxy on Debian (50 s) and of nginx (60 s). */
 const KEEPALIVE_INTERVAL_MS = 10_000;

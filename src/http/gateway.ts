@@ -6,9 +6,11 @@ import { type Address, isLoopback } from "../base/hosts.ts";
 import type { RaftClient } from "../client/client.ts";
 import { sleep } from "../os/clock.ts";
 import { type AccessPolicy, checkAccess } from "./access.ts";
-import { coalesce, type Exchange, IDLE_TIMEOUT_S, TransferBudget } from "./limits.ts";
+import { coalesce } from "./concurrency.ts";
 import { Problem, problemOf } from "./problem.ts";
-import { type Answering, createRoutes, pathOf } from "./routes.ts";
+import type { Answering } from "./route-context.ts";
+import { createRoutes, pathOf } from "./routes.ts";
+import { type Exchange, IDLE_TIMEOUT_S, TransferBudget } from "./transfer-budget.ts";
 
 const CLUSTER_ID_HEADER = "raft-cluster-id";
 

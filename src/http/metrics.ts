@@ -6,7 +6,7 @@ import { lagOf } from "../client/status-rows.ts";
 import type { NodeMetrics } from "../node/types.ts";
 import type { RejectionCode } from "../protocol/responses.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
-import type { NodeSnapshot } from "./own-node.ts";
+import type { NodeSnapshot } from "./parent-node.ts";
 
 /** The media type of the text that {@link formatMetrics} returns. */
 export const METRICS_CONTENT_TYPE = Registry.PROMETHEUS_CONTENT_TYPE;

@@ -85,7 +85,7 @@ describe("the guides", () => {
     const sources = readdirSync(join(root, "src"), { recursive: true, encoding: "utf8" })
       .filter((name) => name.endsWith(".ts"))
       .map((name) => `src/${name}`);
-    const messages = [...sources, "test/unit/diagnostics/sentences.txt"]
+    const messages = [...sources, "test/unit/diagnostics/messages.txt"]
       .map(readDocument)
       .join("\n");
     const { quotations } = partsOf(readDocument("src/docs/troubleshooting.md"));

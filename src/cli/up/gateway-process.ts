@@ -14,7 +14,7 @@ import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { DecodeError, toJsonValue } from "../../base/schema.ts";
 import type { ClusterId, NodeId } from "../../base/types.ts";
-import type { NodeSnapshot, SnapshotKind } from "../../http/own-node.ts";
+import type { NodeSnapshot, SnapshotKind } from "../../http/parent-node.ts";
 import type { RunningNode } from "../../node/types.ts";
 import { sleep } from "../../os/clock.ts";
 import { dieWithParent } from "../../os/posix/process-tree.ts";

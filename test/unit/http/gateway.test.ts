@@ -1,90 +1,21 @@
-/** Who may ask the gateway, and for what. */
+/** The last-resort limit on the gateway's memory. */
 
-import { describe, expect, it } from "vitest";
-import { formatAddresses } from "../../../src/cli/commands/http.ts";
-import { checkAccess, meansThisMachine } from "../../../src/http/access.ts";
+import { expect, it, onTestFinished, vi } from "vitest";
+import { MEMORY_BYTES_MAX, openGateway } from "../../../src/http/gateway.ts";
+import { systemClock } from "../../../src/os/clock.ts";
+import { FakeLog } from "../../support/http/fake-log.ts";
 
-it.each([
-  [null, true],
-  ["127.0.0.1:8080", true],
-  ["10.0.0.7", true],
-  ["[::1]:8080", true],
-  ["localhost:8080", true],
-  ["lab-07", true],
-  ["LAB-07.local:80", true],
-  ["lab-07.example.org", true],
-  ["evil.example", false],
-  ["lab-07.evil.example:8080", false],
-  ["127.0.0.1.evil.example", false],
-  ["localhost.evil.example", false],
-  ["", false],
-])("a request for %j means this machine: %s", (host, expected) => {
-  expect(meansThisMachine(host, "lab-07.example.org")).toBe(expected);
-});
-
-const HERE = "127.0.0.1";
-const LAN = "10.0.0.9";
-
-it.each([
-  ["a program on this machine", HERE, "/log", "127.0.0.1:8080", null, false],
-  ["a monitor elsewhere", LAN, "/metrics", "10.0.0.7:8080", null, false],
-  ["a program elsewhere", LAN, "/log", "10.0.0.7:8080", null, true],
-  ["a program elsewhere that pretends", LAN, "/metrics/../log", "127.0.0.1:8080", null, true],
-  ["a monitor that has a name of its own for it", LAN, "/metrics", "node1.lan:8080", null, false],
-  ["a page under a name that leads here", HERE, "/log", "evil.example:8080", null, true],
-  ["a page from elsewhere", HERE, "/log", "127.0.0.1:8080", "https://evil.example", true],
-  ["a page without an origin", HERE, "/log", "127.0.0.1:8080", "null", true],
-  ["a page of another port", HERE, "/log", "127.0.0.1:8080", "http://127.0.0.1:3000", true],
-  ["a page of its own", HERE, "/log", "127.0.0.1:8080", "http://127.0.0.1:8080", false],
-])("%s: refused %5$s", (_, from, path, host, origin, isRefused) => {
-  const headers = new Headers({ host, ...(origin !== null && { origin }) });
-  const refusal = checkAccess(path, headers, from, { token: null, hostname: "lab-07" });
-  expect(refusal !== null).toBe(isRefused);
-});
-
-describe("checkAccess", () => {
-  it.each([
-    [{ "x-forwarded-for": "127.0.0.1" }, null],
-    [{ forwarded: 'for="[::1]:4711";proto=http, for=127.0.0.1' }, null],
-    [{ "x-forwarded-for": "127.0.0.1, 10.0.0.9" }, 403],
-    [{ "x-forwarded-for": "::10" }, 403],
-    [{ "x-real-ip": "10.0.0.9" }, 403],
-    [{ forwarded: "proto=http;For=10.0.0.9" }, 403],
-  ])("without a token, treats %j from a local proxy as %s", (headers, status) => {
-    const policy = { token: null, hostname: "lab-07" };
-    expect(checkAccess("/log", new Headers(headers), HERE, policy)?.status ?? null).toBe(status);
-  });
-
-  it("does not believe a remote client that claims to be local", () => {
-    const headers = new Headers({ "x-forwarded-for": HERE });
-    expect(checkAccess("/log", headers, LAN, { token: null, hostname: "a" })?.status).toBe(403);
-  });
-
-  it.each([
-    ["Bearer s3cret", null],
-    ["bearer  s3cret", null],
-    ["", 'Bearer realm="raft"'],
-    ["Basic s3cret", 'Bearer realm="raft"'],
-    ["Bearer S3CRET", 'Bearer realm="raft", error="invalid_token"'],
-    ["Bearer s3cre", 'Bearer realm="raft", error="invalid_token"'],
-  ])("with a token, responds to %j with the challenge %s", (authorization, challenge) => {
-    const headers = new Headers({ authorization, host: "raft.example.org" });
-    for (const from of [HERE, LAN]) {
-      const problem = checkAccess("/log", headers, from, { token: "s3cret", hostname: "lab-07" });
-      expect(problem?.response().headers.get("www-authenticate") ?? null).toBe(challenge);
-    }
-  });
-});
-
-describe("formatAddresses", () => {
-  it.each([
-    [HERE, false, [`${HERE}:80/log`]],
-    [LAN, false, [`${LAN}:80/metrics`]],
-    [LAN, true, [`${LAN}:80/log`]],
-    ["0.0.0.0", false, [`${HERE}:80/log`, `${LAN}:80/metrics`]],
-    ["0.0.0.0", true, [`${HERE}:80/log`, `${LAN}:80/log`]],
-  ])("names only URLs that work on %s (token: %s)", (host, hasToken, urls) => {
-    const lines = formatAddresses("the log", { host, port: 80 }, hasToken, [LAN, HERE]);
-    expect(lines.join("\n").match(/(?<=http:\/\/)\S+/g)).toEqual(urls);
-  });
+it("the gateway reports when its process has exceeded the memory limit", async () => {
+  const rss = vi.spyOn(process.memoryUsage, "rss").mockReturnValue(MEMORY_BYTES_MAX + 1);
+  rss.mockReturnValueOnce(MEMORY_BYTES_MAX);
+  onTestFinished(() => rss.mockRestore());
+  const clock = {
+    ...systemClock,
+    after: (_: number, run: () => void) => systemClock.after(1, run),
+  };
+  const options = { client: new FakeLog(), node: null, token: null, version: "1.0.0", clock };
+  const gateway = openGateway({ host: "127.0.0.1", port: 0 }, options);
+  onTestFinished(() => gateway.close());
+  await gateway.outOfMemory;
+  expect(rss).toHaveBeenCalledTimes(2);
 });

@@ -4,8 +4,8 @@ import { describe, expect, it } from "vitest";
 import { RaftError } from "../../../src/client/errors.ts";
 import { outcomeUnknownError } from "../../../src/client/failures.ts";
 import { createHandler } from "../../../src/http/gateway.ts";
-import { TransferBudget } from "../../../src/http/limits.ts";
 import { problemOf } from "../../../src/http/problem.ts";
+import { TransferBudget } from "../../../src/http/transfer-budget.ts";
 import { systemClock } from "../../../src/os/clock.ts";
 import { FakeLog } from "../../support/http/fake-log.ts";
 

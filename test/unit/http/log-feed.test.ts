@@ -3,8 +3,8 @@
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
 import { RaftError } from "../../../src/client/errors.ts";
-import { Semaphore } from "../../../src/http/limits.ts";
-import { Following } from "../../../src/http/log-pages.ts";
+import { Semaphore } from "../../../src/http/concurrency.ts";
+import { Following } from "../../../src/http/log-feed.ts";
 import { FakeLog } from "../../support/http/fake-log.ts";
 
 /** Resolves when the loop has gone round so often. */

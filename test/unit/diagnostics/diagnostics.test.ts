@@ -57,7 +57,7 @@ function clusters(
   });
 }
 
-/** In the order of the table, each as it may be: sentences.txt says how they read. */
+/** In the order of the table, each as it may be: messages.txt says how they read. */
 const EXAMPLES: readonly Diagnostic[] = [
   { type: "version mismatch", host, version: "older" },
   { type: "version mismatch", host, version: "newer" },
@@ -200,12 +200,12 @@ function said(
   );
 }
 
-it("each fact is told as sentences.txt has it; -u writes it anew", async () => {
+it("each fact is told as messages.txt has it; -u writes it anew", async () => {
   const told = [...Map.groupBy(EXAMPLES, ({ type }) => type)].map(([type, facts]) => {
     const sentences = facts.map((fact) => said(fact).replaceAll(/^/gm, "    "));
     return `${type}\n${sentences.join("\n\n")}\n`;
   });
-  await expect(told.join("\n")).toMatchFileSnapshot("sentences.txt");
+  await expect(told.join("\n")).toMatchFileSnapshot("messages.txt");
   expect(new Set(EXAMPLES.map(({ type }) => type))).toEqual(new Set(Object.keys(MESSAGES)));
 });
 

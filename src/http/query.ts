@@ -1,0 +1,58 @@
+/** Parses query parameters, which have the same names as the flags of the equivalent commands. */
+
+import type { HonoRequest } from "hono";
+import { formatList } from "../base/lists.ts";
+import { type Parsed, parseInteger, parseFailure } from "../base/parse.ts";
+import type { LogIndex } from "../base/types.ts";
+import { isLeaseName } from "../protocol/leases.ts";
+import { Problem } from "./problem.ts";
+
+export const INDEX_MAX = Number.MAX_SAFE_INTEGER;
+
+type Parse<T> = (text: string) => Parsed<T>;
+
+/** The values of these parameters. Everything that is wrong is told at once, and a name that nobody
+ *  knows is wrong, too. */
+export function readQuery<T extends Record<string, unknown>>(
+  { url }: HonoRequest,
+  known: { readonly [Name in keyof T]: Parse<T[Name]> },
+): Partial<T> {
+  const names = Object.keys(known);
+  const values: Partial<Record<string, unknown>> = {};
+  const problems: string[] = [];
+  for (const [name, text] of new URLSearchParams(/\?.*/.exec(url)?.[0])) {
+    if (Object.hasOwn(values, name))
+      problems.push(`The query parameter '${name}' was given more than once.`);
+    if (!names.includes(name)) {
+      const supported = formatList(names.map((one) => `'${one}'`));
+      problems.push(
+        `Unknown query parameter '${name}'. The supported parameters are ${supported}.`,
+      );
+      continue;
+    }
+    const parsed = known[name]!(text);
+    if (parsed.ok) values[name] = parsed.value;
+    else
+      problems.push(`Invalid value "${text}" for the query parameter '${name}': ${parsed.rule}.`);
+  }
+  if (problems.length > 0) throw new Problem(400, problems.join(" "));
+  return values as Partial<T>;
+}
+
+export function indexFrom(least: 0 | 1): Parse<LogIndex> {
+  return (text) => parseInteger(text, "an index", least, INDEX_MAX);
+}
+
+export function parseToken(text: string): Parsed<LogIndex> {
+  return parseInteger(text, "a fencing token", 1, INDEX_MAX);
+}
+
+export function parseName(text: string): Parsed<string> {
+  return isLeaseName(text)
+    ? { ok: true, value: text }
+    : parseFailure("a lock name must be 1 to 64 bytes long and contain no control characters");
+}
+
+export function parseFlag(text: string): Parsed<boolean> {
+  return text === "1" ? { ok: true, value: true } : parseFailure("the only valid value is 1");
+}

@@ -1,0 +1,17 @@
+/** Builds successful HTTP responses. Error responses are in problem.ts. */
+
+import { printableJson } from "../base/text.ts";
+
+export function json(value: Record<string, unknown>): Response {
+  return bytesResponse(Buffer.from(`${printableJson(value)}\n`), "application/json");
+}
+
+/** Sets Content-Length explicitly, because a response to HEAD has no body to derive it from. */
+export function bytesResponse(
+  body: Uint8Array,
+  type: string,
+  more?: Record<string, string>,
+): Response {
+  const headers = { "content-type": type, "content-length": String(body.length), ...more };
+  return new Response(body, { headers });
+}
