@@ -16,9 +16,9 @@ import { median } from "../support/quantile.ts";
  * The number of relay attempts. The test takes the median, because a busy machine may spoil one.
  */
 const ROUNDS = 3;
-const ATTACK_MS = 3_000;
+const ATTACK_DURATION_MS = 3_000;
 /** The number of forged leader beacons with which the attacker responds to each discovery query. */
-const LIES = 300;
+const FORGED_BEACONS_PER_QUERY = 300;
 
 afterEach(AttackerSocket.closeAll);
 
@@ -26,24 +26,24 @@ afterEach(AttackerSocket.closeAll);
  * Starts three nodes with an election timeout so long that a busy machine alone causes no election.
  * Returns the fixture, a client, and the nodes' ports with the leader's first.
  */
-async function victims(): Promise<{
+async function startVictimCluster(): Promise<{
   made: ProcessFixture;
   client: RaftClient;
   ports: readonly [leader: number, follower: number, ...others: number[]];
 }> {
-  const made = await startCluster(3, "--election-timeout", "2s");
-  const client = await made.client();
+  const fixture = await startCluster(3, "--election-timeout", "2s");
+  const client = await fixture.client();
   const { nodes, leader } = await client.status();
-  const inOrder = nodes.toSorted((a, b) => Number(b.id === leader) - Number(a.id === leader));
-  const [first = 0, second = 0, ...others] = inOrder.map(({ address }) => address?.port ?? 0);
-  return { made, client, ports: [first, second, ...others] };
+  const leaderFirst = nodes.toSorted((a, b) => Number(b.id === leader) - Number(a.id === leader));
+  const [first = 0, second = 0, ...others] = leaderFirst.map(({ address }) => address?.port ?? 0);
+  return { made: fixture, client, ports: [first, second, ...others] };
 }
 
 describe("an attacker on the network", () => {
   it("can relay the handshake between two nodes, but does not receive their data", async () => {
-    const { made, client, ports } = await victims();
-    const before = await made.leader();
-    const data: number[] = [];
+    const { made: fixture, client, ports } = await startVictimCluster();
+    const before = await fixture.leader();
+    const relayedDataCounts: number[] = [];
     for (let round = 0; round < ROUNDS; round++) {
       const relay = await Relay.between(ports[1], ports[0]);
       await until(
@@ -51,32 +51,32 @@ describe("an attacker on the network", () => {
         () => relay.capturedOfType(MESSAGE_TYPE.response).length > 0,
       );
       for (let entry = 0; entry < 50; entry++) await client.send(`entry ${entry}`);
-      data.push(relay.capturedOfType(MESSAGE_TYPE.data).length);
+      relayedDataCounts.push(relay.capturedOfType(MESSAGE_TYPE.data).length);
     }
-    expect(median(data), data.join(" ")).toBe(0);
-    expect(await made.leader()).toEqual(before);
+    expect(median(relayedDataCounts), relayedDataCounts.join(" ")).toBe(0);
+    expect(await fixture.leader()).toEqual(before);
   });
 
   it("cannot amplify traffic by replaying captured datagrams or forging beacons", async () => {
-    const { ports } = await victims();
+    const { ports } = await startVictimCluster();
     const relay = await Relay.between(ports[1], ports[0]);
     await until(
       "the nodes connect through the relay",
       () => relay.capturedOfType(MESSAGE_TYPE.response).length > 0,
     );
     const beacon = await queryBeacon(ports[0]);
-    const framed: AttackerSocket[] = [];
+    const sockets: AttackerSocket[] = [];
     for (const port of ports) {
       for (const datagram of [null, ...relay.captured]) {
-        const ear = await AttackerSocket.open();
-        if (datagram === null) ear.sendForgedBeacon(beacon, port);
-        else ear.send(datagram, port);
-        framed.push(ear);
+        const socket = await AttackerSocket.open();
+        if (datagram === null) socket.sendForgedBeacon(beacon, port);
+        else socket.send(datagram, port);
+        sockets.push(socket);
       }
     }
     // Wait long enough to receive any retransmissions from the nodes.
-    await sleep(ATTACK_MS);
-    const counts = framed.map(({ sentBytes, receivedBytes }) => ({ sentBytes, receivedBytes }));
+    await sleep(ATTACK_DURATION_MS);
+    const counts = sockets.map(({ sentBytes, receivedBytes }) => ({ sentBytes, receivedBytes }));
     expect(counts.filter((count) => count.receivedBytes > 0).length).toBeGreaterThanOrEqual(
       ports.length,
     );
@@ -84,39 +84,44 @@ describe("an attacker on the network", () => {
   });
 
   it("cannot cause an election or stop appends by flooding the leader with datagrams", async () => {
-    const { made, client, ports } = await victims();
-    const before = await made.leader();
-    const flow = new BackgroundWriter(client);
-    const flooded = await flood(ports[0], ports[1], ATTACK_MS);
-    await flow.stop();
-    expect(await made.leader(), `${flooded} datagrams\n${made.formatNodeOutput()}`).toEqual(before);
-    const sent = [...flow.acknowledged.keys()];
+    const { made: fixture, client, ports } = await startVictimCluster();
+    const before = await fixture.leader();
+    const writer = new BackgroundWriter(client);
+    const datagramCount = await flood(ports[0], ports[1], ATTACK_DURATION_MS);
+    await writer.stop();
+    expect(
+      await fixture.leader(),
+      `${datagramCount} datagrams\n${fixture.formatNodeOutput()}`,
+    ).toEqual(before);
+    const sent = [...writer.acknowledged.keys()];
     expect(sent).not.toEqual([]);
-    expect(await made.mustRun(["log", "--raw"])).toBe(sent.map((entry) => `${entry}\n`).join(""));
+    expect(await fixture.mustRun(["log", "--raw"])).toBe(
+      sent.map((entry) => `${entry}\n`).join(""),
+    );
   });
 
   it("cannot keep a client from the leader by forging responses to discovery queries", async () => {
-    const { made, ports } = await victims();
-    const before = await made.leader();
+    const { made: fixture, ports } = await startVictimCluster();
+    const before = await fixture.leader();
     const beacons = await Promise.all(ports.map(queryBeacon));
-    const liar = await AttackerSocket.joinMulticast(made.multicastPort);
-    let questions = 0;
-    liar.onDatagram = (datagram, port) => {
+    const attacker = await AttackerSocket.joinMulticast(fixture.multicastPort);
+    let queryCount = 0;
+    attacker.onDatagram = (datagram, port) => {
       const decoded = decodeDiscovery(datagram);
       if (typeof decoded === "string" || decoded.type !== "query") return;
-      questions++;
+      queryCount++;
       for (const beacon of beacons)
-        liar.send(encodeBeacon({ ...beacon, isShuttingDown: true }), port);
-      for (let at = 0; at < LIES; at++) {
+        attacker.send(encodeBeacon({ ...beacon, isShuttingDown: true }), port);
+      for (let i = 0; i < FORGED_BEACONS_PER_QUERY; i++) {
         const state = { type: "leader", term: 2 ** 40 } as const;
-        const lie = { bootId: randomId(systemEntropy), port: 1_024 + at, state };
-        liar.send(encodeBeacon({ ...beacons[at % 3]!, ...lie }), port);
+        const forgedFields = { bootId: randomId(systemEntropy), port: 1_024 + i, state };
+        attacker.send(encodeBeacon({ ...beacons[i % 3]!, ...forgedFields }), port);
       }
     };
-    const client = await made.client();
+    const client = await fixture.client();
     await client.send("entry");
-    expect(questions).toBeGreaterThan(0);
+    expect(queryCount).toBeGreaterThan(0);
     expect(await client.leader()).toMatchObject(before);
-    expect(await made.mustRun(["log", "--raw"])).toBe("entry\n");
+    expect(await fixture.mustRun(["log", "--raw"])).toBe("entry\n");
   });
 });

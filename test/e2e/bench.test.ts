@@ -10,14 +10,14 @@ import { RunningProcess, until } from "../support/e2e/cluster-fixture.ts";
 import { executable } from "../support/e2e/process-fixture.ts";
 
 const script = fileURLToPath(new URL("../bench/bench.ts", import.meta.url));
-const reason = noProcReason();
-if (reason !== null) console.warn(`skipped: npm run bench (${reason})`);
+const skipReason = noProcReason();
+if (skipReason !== null) console.warn(`skipped: npm run bench (${skipReason})`);
 
 /**
  * Starts one run of a benchmark scenario with its data in a temporary directory. The run is stopped
  * when the current test ends.
  */
-function start(...flags: string[]): { running: RunningProcess; directory: string } {
+function startBenchmark(...flags: string[]): { running: RunningProcess; directory: string } {
   const directory = temporaryFolder("bench");
   const command = [script, "closed-64", "--runs", "1", "--dir", directory, ...flags];
   const running = new RunningProcess(spawn(process.execPath, command, { stdio: "pipe" }));
@@ -26,7 +26,7 @@ function start(...flags: string[]): { running: RunningProcess; directory: string
 }
 
 /** Returns the command lines of all processes whose arguments mention `directory`. */
-function processesOf(directory: string): readonly string[] {
+function processesUsing(directory: string): readonly string[] {
   const lines = readdirSync("/proc").map((pid) => {
     try {
       return readFileSync(`/proc/${pid}/cmdline`, "utf8").replaceAll("\0", " ");
@@ -37,16 +37,17 @@ function processesOf(directory: string): readonly string[] {
   return lines.filter((line) => line.includes(directory));
 }
 
-describe.skipIf(reason !== null)("npm run bench", () => {
+describe.skipIf(skipReason !== null)("npm run bench", () => {
   it("measures a cluster and verifies the entries that were written", async () => {
-    const { running, directory } = start("--seconds", "0.3", "--json");
+    const { running, directory } = startBenchmark("--seconds", "0.3", "--json");
     expect((await running.exited).code, running.lines.join("\n")).toBe(0);
     const { setting, runs } = JSON.parse(running.stdoutLines.join("\n")) as Report;
     expect(setting.executable).toMatch(/^[0-9a-f]{12}$/);
     const [run] = runs;
     expect(run).toMatchObject({ scenario: "closed-64", round: 0 });
     expect(run?.verified).toBeGreaterThan(0);
-    const value = (name: string) => run?.figures.find((one) => one.name === name)?.value ?? NaN;
+    const value = (name: string) =>
+      run?.figures.find((figure) => figure.name === name)?.value ?? NaN;
     expect(value("entries")).toBeGreaterThan(0);
     expect(value("p99")).toBeGreaterThanOrEqual(value("p50"));
     expect(value("max")).toBeGreaterThanOrEqual(value("p99.9"));
@@ -54,22 +55,22 @@ describe.skipIf(reason !== null)("npm run bench", () => {
   });
 
   it("prints the ratio to a second executable given with --before", async () => {
-    const { running } = start("--seconds", "0.3", "--before", executable);
+    const { running } = startBenchmark("--seconds", "0.3", "--before", executable);
     expect((await running.exited).code, running.lines.join("\n")).toBe(0);
     const row = running.stdoutLines.find((line) => line.startsWith("closed-64")) ?? "";
-    const [now = 0, before = 0, ratio] = row
+    const [current = 0, before = 0, ratio] = row
       .replaceAll(",", "")
       .match(/(?<= )[\d.]+/g)!
       .map(Number);
-    expect(ratio).toBeCloseTo(now / before, 1);
+    expect(ratio).toBeCloseTo(current / before, 1);
   });
 
   it("removes all of its processes and directories after Ctrl-C", async () => {
-    const { running, directory } = start("--seconds", "600");
-    const nodes = () => processesOf(directory).filter((line) => line.includes(" up ")).length;
+    const { running, directory } = startBenchmark("--seconds", "600");
+    const nodes = () => processesUsing(directory).filter((line) => line.includes(" up ")).length;
     await until("three nodes run", () => nodes() === 3, 60_000);
     expect(await running.stop("SIGINT", 30_000)).toBe(130);
-    expect(processesOf(directory)).toEqual([]);
+    expect(processesUsing(directory)).toEqual([]);
     expect(readdirSync(directory)).toEqual([]);
     expect(running.stdoutLines.join("\n")).toContain("nothing was finished");
   });

@@ -15,51 +15,51 @@ const timeoutMs = 30_000;
 
 describe("boundary cases on a real cluster", () => {
   it("replicates appends that are exactly at each size limit, and rejects larger ones", async () => {
-    const made = await startCluster(2);
-    const client = await made.client({ timeoutMs });
+    const fixture = await startCluster(2);
+    const client = await fixture.client({ timeoutMs });
     const largest = new Uint8Array(MAX_ENTRY_BYTES).fill(7);
     const empty = new Uint8Array(0);
     // The second entry has a three-byte header and fills the request.
     const restBytes = MAX_PAYLOADS_BYTES - encodePayloads([largest]).length - 3;
-    const fullest = [largest, new Uint8Array(restBytes)];
-    expect(encodePayloads(fullest)).toHaveLength(MAX_PAYLOADS_BYTES);
-    const most = Array.from({ length: MAX_ENTRIES_PER_RECORD }, () => empty);
+    const largestBatch = [largest, new Uint8Array(restBytes)];
+    expect(encodePayloads(largestBatch)).toHaveLength(MAX_PAYLOADS_BYTES);
+    const longestBatch = Array.from({ length: MAX_ENTRIES_PER_RECORD }, () => empty);
 
     const tooLarge = [
       [new Uint8Array(MAX_ENTRY_BYTES + 1)],
       [largest, new Uint8Array(restBytes + 1)],
-      [...most, empty],
+      [...longestBatch, empty],
     ];
     for (const entries of tooLarge)
       await expect(client.send(entries)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
-    const accepted = [[largest], fullest, most];
+    const accepted = [[largest], largestBatch, longestBatch];
     for (const entries of accepted) await client.send(entries);
-    for (const node of made.ids) {
+    for (const node of fixture.ids) {
       const lengths = await Array.fromAsync(client.log({ node }), ({ bytes }) => bytes.length);
       expect(lengths).toEqual(accepted.flat().map(({ length }) => length));
     }
   });
 
   it("distinguishes similar lock names and request IDs, also after a restart", async () => {
-    const made = await startCluster(1);
-    const client = await made.client({ timeoutMs });
-    const claimant = { userHost: "ana@lab-07", ttlMs: 600_000 };
-    for (const [at, name] of SIMILAR_NAMES.entries()) {
-      const process = at.toString(16).padStart(32, "a");
-      expect(await client.acquire(name, "lock", { ...claimant, holderId: process })).toMatchObject({
+    const fixture = await startCluster(1);
+    const client = await fixture.client({ timeoutMs });
+    const leaseOptions = { userHost: "ana@lab-07", ttlMs: 600_000 };
+    for (const [i, name] of SIMILAR_NAMES.entries()) {
+      const holderId = i.toString(16).padStart(32, "a");
+      expect(await client.acquire(name, "lock", { ...leaseOptions, holderId })).toMatchObject({
         acquired: true,
         lease: { name },
       });
       expect(await client.send("same", { requestId: name })).toMatchObject({ duplicate: false });
     }
     const tooLong = client.acquire(`${SIMILAR_NAMES.at(-1)}x`, "lock", {
-      ...claimant,
+      ...leaseOptions,
       holderId: "b".repeat(32),
     });
     await expect(tooLong).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
 
-    await made.node(1).kill();
-    await made.restart(1).ready();
+    await fixture.node(1).kill();
+    await fixture.restart(1).ready();
     const names = (await client.leases("lock")).map(({ name }) => name);
     expect(names.toSorted()).toEqual(SIMILAR_NAMES.toSorted());
     for (const requestId of SIMILAR_NAMES)
@@ -67,8 +67,8 @@ describe("boundary cases on a real cluster", () => {
   });
 
   it("fails reads that start before the oldest entry of a trimmed log", async () => {
-    const made = await startCluster(1);
-    const client = await made.client({ timeoutMs });
+    const fixture = await startCluster(1);
+    const client = await fixture.client({ timeoutMs });
     await client.send("trimmed");
     const { index } = await client.send("kept");
     await client.trim(index);
@@ -79,10 +79,10 @@ describe("boundary cases on a real cluster", () => {
       details: { firstIndex: index },
     });
     expect((await client.follow({ from: "oldest" }).next()).value).toMatchObject({ index });
-    expect(await made.mustRun(["log", "--raw"])).toBe("kept\n");
-    await expectFailure(made, ["log", "--follow", "--from", "1"], 8, `--from ${index}`);
+    expect(await fixture.mustRun(["log", "--raw"])).toBe("kept\n");
+    await expectFailure(fixture, ["log", "--follow", "--from", "1"], 8, `--from ${index}`);
     await expectFailure(
-      made,
+      fixture,
       ["consume", "index", "--from", "1", "--", "cat"],
       8,
       `--from ${index}`,
@@ -91,7 +91,7 @@ describe("boundary cases on a real cluster", () => {
 
     // A consumer that is past the trimmed entries can be restarted with its original command line.
     for (const from of [index, 1]) {
-      const consumer = made.start(["consume", "index", "--from", String(from), "--", "cat"]);
+      const consumer = fixture.start(["consume", "index", "--from", String(from), "--", "cat"]);
       await consumer.waitForLine(/^Acquired the lock of consumer "index"/);
       await consumer.stop();
     }

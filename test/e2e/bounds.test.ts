@@ -23,27 +23,27 @@ describe.skipIf(!hasProc)("resource usage of nodes under load", () => {
    * The data to write before measuring, so that each node has allocated its buffers and compiled
    * its code.
    */
-  const FIRST_MEGABYTES = 30;
+  const WARM_UP_MEGABYTES = 30;
   const WRITTEN_MEGABYTES = 150;
   /**
    * The allowed growth of a node's peak memory while `WRITTEN_MEGABYTES` are written. Measured
    * values were 22 to 77 MB. A node that kept all entries in memory would exceed the limit.
    */
-  const NODE_GROWTH_MEGABYTES_MAX = 120;
+  const MAX_NODE_GROWTH_MEGABYTES = 120;
   /** The allowed growth of the peak memory of `raft log -f`. The measured growth was zero. */
-  const READER_GROWTH_MEGABYTES_MAX = 40;
+  const MAX_READER_GROWTH_MEGABYTES = 40;
 
   async function write(client: RaftClient, megabytes: number): Promise<void> {
     const entry = Buffer.alloc(8_192, "m");
-    let left = Math.ceil((megabytes * 1e6) / entry.length);
-    const work = async (): Promise<void> => {
-      while (left-- > 0) await client.send(entry, { timeoutMs: 60_000 });
+    let remaining = Math.ceil((megabytes * 1e6) / entry.length);
+    const worker = async (): Promise<void> => {
+      while (remaining-- > 0) await client.send(entry, { timeoutMs: 60_000 });
     };
-    await Promise.all(Array.from({ length: 64 }, work));
+    await Promise.all(Array.from({ length: 64 }, worker));
   }
 
   /** Waits until the CPU time of a process stops increasing. */
-  async function quiet(pid: number): Promise<void> {
+  async function waitUntilIdle(pid: number): Promise<void> {
     for (let before = -1, now = 0; now !== before; now = processUse(pid).cpuSeconds) {
       before = now;
       await sleep(300);
@@ -51,52 +51,54 @@ describe.skipIf(!hasProc)("resource usage of nodes under load", () => {
   }
 
   it("keeps memory bounded while a follower is down and a reader does not read its output", async () => {
-    const made = await startCluster(3);
-    const client = await made.client();
-    await write(client, FIRST_MEGABYTES);
-    const before = await made.leader();
-    const [leader, dead = 0, follower = 0] = await made.roles();
-    await made.node(dead).kill();
+    const fixture = await startCluster(3);
+    const client = await fixture.client();
+    await write(client, WARM_UP_MEGABYTES);
+    const before = await fixture.leader();
+    const [leader, dead = 0, follower = 0] = await fixture.roles();
+    await fixture.node(dead).kill();
     // The test never reads the output of this process, so the pipe and stream buffers fill up.
-    const reader = spawn(executable, ["log", "-f", "--raw"], { env: made.env, stdio: "pipe" });
+    const reader = spawn(executable, ["log", "-f", "--raw"], { env: fixture.env, stdio: "pipe" });
     onTestFinished(() => void reader.kill("SIGKILL"));
     await new Promise((resolve) => reader.stdout.once("readable", resolve));
     const { pid = 0 } = reader;
-    await quiet(pid);
-    const pids = [pid, made.node(leader).pid, made.node(follower).pid];
+    await waitUntilIdle(pid);
+    const pids = [pid, fixture.node(leader).pid, fixture.node(follower).pid];
     const peaks = pids.map(peakMegabytes);
     await write(client, WRITTEN_MEGABYTES);
-    await quiet(pid);
-    const [grown = Infinity, ...ofNodes] = pids.map((each, at) => peakMegabytes(each) - peaks[at]!);
-    expect(grown).toBeLessThan(READER_GROWTH_MEGABYTES_MAX);
-    expect(Math.max(...ofNodes), ofNodes.join(" ")).toBeLessThan(NODE_GROWTH_MEGABYTES_MAX);
+    await waitUntilIdle(pid);
+    const [readerGrowth = Infinity, ...nodeGrowths] = pids.map(
+      (processId, i) => peakMegabytes(processId) - peaks[i]!,
+    );
+    expect(readerGrowth).toBeLessThan(MAX_READER_GROWTH_MEGABYTES);
+    expect(Math.max(...nodeGrowths), nodeGrowths.join(" ")).toBeLessThan(MAX_NODE_GROWTH_MEGABYTES);
     // Datagrams to the dead follower are rejected by its host, which must not cause an election.
-    expect(await made.leader()).toEqual(before);
+    expect(await fixture.leader()).toEqual(before);
   });
 
   it("keeps the leader and commits small entries while 15 clients flood it with 1 MiB entries", async () => {
     // Each client has four requests in flight at a time, and queues its other appends.
-    const [clients, outstanding] = [15, 90];
-    const made = await startCluster(3);
-    const small = new LibraryLoad([await made.client()], 100);
+    const [clients, inFlight] = [15, 90];
+    const fixture = await startCluster(3);
+    const small = new LibraryLoad([await fixture.client()], 100);
     const [first, ...others] = await Promise.all(
-      Array.from({ length: clients }, () => made.client()),
+      Array.from({ length: clients }, () => fixture.client()),
     );
     const large = new LibraryLoad([first!, ...others], 1_048_576);
-    const terms = [(await made.leader()).term];
+    const terms = [(await fixture.leader()).term];
     const smallP50Ms: number[] = [];
     // Run three floods and tolerate an election in one, because the machine may be busy.
     for (let flood = 0; flood < 3; flood++) {
       const stop = small.start(1);
-      await large.run(outstanding, 2, 0);
+      await large.run(inFlight, 2, 0);
       smallP50Ms.push((await stop()).p50Us / 1_000);
-      terms.push((await made.leader()).term);
+      terms.push((await fixture.leader()).term);
     }
-    const quiet = terms.filter((one, at) => at > 0 && one === terms[at - 1]);
-    expect(quiet.length, `terms ${terms.join(" ")}`).toBeGreaterThanOrEqual(2);
+    const stableTerms = terms.filter((term, i) => i > 0 && term === terms[i - 1]);
+    expect(stableTerms.length, `terms ${terms.join(" ")}`).toBeGreaterThanOrEqual(2);
     // Measured medians were 15 to 40 ms, with peak memory of 190 to 300 MB.
     noteIfSlow("the median latency of small entries in a flood (ms)", median(smallP50Ms), 250);
-    const peaks = made.nodes.map(({ pid }) => peakMegabytes(pid));
+    const peaks = fixture.nodes.map(({ pid }) => peakMegabytes(pid));
     expect(Math.max(...peaks), peaks.join(" ")).toBeLessThan(400);
     await large.verify();
     await small.verify();
@@ -108,17 +110,17 @@ describe.skipIf(!hasProc)("resource usage of nodes under load", () => {
    * append in flight the disk dominates; test/simulation/costs.test.ts covers that case.
    */
   it("stores every entry with 1,000 appends in flight, and notes a high CPU time per entry", async () => {
-    const made = await startCluster(3);
-    const load = new LibraryLoad([await made.client()], 100);
+    const fixture = await startCluster(3);
+    const load = new LibraryLoad([await fixture.client()], 100);
     const cpuUs = () =>
-      made.nodes.reduce((sum, { pid }) => sum + processUse(pid).cpuSeconds * 1e6, 0);
+      fixture.nodes.reduce((sum, { pid }) => sum + processUse(pid).cpuSeconds * 1e6, 0);
     await load.run(1_000, 1);
     const ratios: number[] = [];
     for (let attempt = 0; attempt < 5; attempt++) {
-      const sealUs = measureSeal();
+      const encryptionUs = measureSeal();
       const [beforeUs, before] = [cpuUs(), load.count];
       await load.run(1_000, 0.7);
-      ratios.push((cpuUs() - beforeUs) / (load.count - before) / sealUs);
+      ratios.push((cpuUs() - beforeUs) / (load.count - before) / encryptionUs);
     }
     // Measured medians were 1.4 to 1.8 while other tests were running.
     noteIfSlow("the CPU time per entry (in encrypted datagrams)", median(ratios), 5);

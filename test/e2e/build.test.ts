@@ -10,16 +10,16 @@ import { signMacExecutable } from "../../build/mac-signature.ts";
 import { wrapComments } from "../../build/wrap-comments.ts";
 import { temporaryFolder } from "../support/temporary-directory.ts";
 
-const build = fileURLToPath(new URL("../../build/build.ts", import.meta.url));
+const buildScript = fileURLToPath(new URL("../../build/build.ts", import.meta.url));
 const hasStrace = Bun.which("strace") !== null;
 if (!hasStrace)
   console.warn("skipped: tracing the files that the executable opens (there is no strace)");
 
 /** Returns a function that builds a single-file program in a temporary directory. */
-function builder() {
+function createBuilder() {
   const directory = temporaryFolder("build");
   const [entry, out] = [join(directory, "main.ts"), join(directory, "raft")];
-  const command = [process.execPath, build, "--entry", entry, "--out", out];
+  const command = [process.execPath, buildScript, "--entry", entry, "--out", out];
   return (program: string) => {
     writeFileSync(entry, program);
     const run = Bun.spawnSync(command, { timeout: 60_000, stderr: "pipe" });
@@ -34,31 +34,31 @@ function builder() {
 /**
  * Files that an attacker could plant in the working directory, and that a program must not load.
  */
-const baits = [".env", "bunfig.toml", "node_modules/msgpackr-extract", "prebuilds"];
+const UNTRUSTED_FILES = [".env", "bunfig.toml", "node_modules/msgpackr-extract", "prebuilds"];
 
 describe("the build script", () => {
   it("embeds the commit ID, and skips the build if the sources have not changed", () => {
-    const make = builder();
+    const buildProgram = createBuilder();
     const program = "console.log('raft', RAFT_COMMIT);";
-    const first = make(program);
+    const first = buildProgram(program);
     expect(first.output).toMatch(/Built raft \w+/);
     expect(first).toMatchObject({ code: 0, hasExecutable: true });
-    expect(make(program).output).toMatch(/is up to date/);
-    expect(make("console.log('another');").output).toMatch(/Built another/);
+    expect(buildProgram(program).output).toMatch(/is up to date/);
+    expect(buildProgram("console.log('another');").output).toMatch(/Built another/);
   });
 
   it.each([
     ["exits with an error", "console.log('raft'); process.exit(3);", /does not run.*exit 3/],
     ["cannot be bundled", "import { x } from './not-there.ts'; console.log(x);", /not-there/],
-    ...(hasStrace ? baits : []).map((name) => [
+    ...(hasStrace ? UNTRUSTED_FILES : []).map((name) => [
       `accesses ${name} in its working directory`,
       `import { existsSync } from "node:fs"; console.log(existsSync("${name}") ? "yes" : "no");`,
       new RegExp(`must not trust.*${name}`),
     ]),
-  ] as [string, string, RegExp][])("rejects a program that %s", (_, program, why) => {
-    const made = builder()(program);
-    expect(made).toMatchObject({ code: 1, hasExecutable: false });
-    expect(made.output).toMatch(why);
+  ] as [string, string, RegExp][])("rejects a program that %s", (_, program, message) => {
+    const result = createBuilder()(program);
+    expect(result).toMatchObject({ code: 1, hasExecutable: false });
+    expect(result.output).toMatch(message);
   });
 });
 
@@ -77,19 +77,19 @@ describe("wrapComments", () => {
 
 /** Returns a Mach-O file of three and a half pages, with an invalid 10-byte signature. */
 function macExecutable(): Uint8Array {
-  const [signedBytes, linkEditAt] = [14_336, 12_288];
+  const [signedBytes, linkEditOffset] = [14_336, 12_288];
   const view = new DataView(new ArrayBuffer(signedBytes + 10));
   const file = new Uint8Array(view.buffer).fill(7, 1_024);
-  const segment = (at: number, name: string, from: number, bytes: number): void => {
-    view.setUint32(at, 0x19, true);
-    view.setUint32(at + 4, 72, true);
-    file.set(Buffer.from(name), at + 8);
-    view.setBigUint64(at + 40, BigInt(from), true);
-    view.setBigUint64(at + 48, BigInt(bytes), true);
+  const segment = (position: number, name: string, from: number, bytes: number): void => {
+    view.setUint32(position, 0x19, true);
+    view.setUint32(position + 4, 72, true);
+    file.set(Buffer.from(name), position + 8);
+    view.setBigUint64(position + 40, BigInt(from), true);
+    view.setBigUint64(position + 48, BigInt(bytes), true);
   };
   view.setUint32(16, 3, true);
-  segment(32, "__TEXT", 0, linkEditAt);
-  segment(104, "__LINKEDIT", linkEditAt, file.length - linkEditAt);
+  segment(32, "__TEXT", 0, linkEditOffset);
+  segment(104, "__LINKEDIT", linkEditOffset, file.length - linkEditOffset);
   for (const [at, value] of [0x1d, 16, signedBytes, 10].entries())
     view.setUint32(176 + 4 * at, value, true);
   return file;
@@ -103,11 +103,11 @@ describe("signMacExecutable", () => {
     expect(signature + view.getUint32(176 + 12, true)).toBe(signed.length);
     expect(12_288 + Number(view.getBigUint64(104 + 48, true))).toBe(signed.length);
     const directory = signature + view.getUint32(signature + 16);
-    const hashesAt = directory + view.getUint32(directory + 16);
+    const hashesOffset = directory + view.getUint32(directory + 16);
     expect(view.getUint32(directory + 28)).toBe(4);
     for (let page = 0; page < 4; page += 1) {
       const bytes = signed.subarray(page * 4_096, Math.min(signature, (page + 1) * 4_096));
-      const hash = signed.subarray(hashesAt + 32 * page, hashesAt + 32 * (page + 1));
+      const hash = signed.subarray(hashesOffset + 32 * page, hashesOffset + 32 * (page + 1));
       expect(Buffer.from(hash)).toEqual(createHash("sha256").update(bytes).digest());
     }
     // Signing an already signed file must not change it.

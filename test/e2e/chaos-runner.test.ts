@@ -14,12 +14,15 @@ import { RunningProcess } from "../support/e2e/running-process.ts";
 import { temporaryFolder } from "../support/temporary-directory.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
-const PROVE = "test/chaos/run.ts";
-const RUN = "test/support/simulator/run.ts";
-const CHECK = "test/chaos/check-history.ts";
-const PLANTED = "test/mutation/run.ts";
+const CHAOS_SCRIPT = "test/chaos/run.ts";
+const SIMULATOR_SCRIPT = "test/support/simulator/run.ts";
+const CHECK_HISTORY_SCRIPT = "test/chaos/check-history.ts";
+const MUTATION_SCRIPT = "test/mutation/run.ts";
 
-function start(args: readonly string[], environment: Record<string, string> = {}): RunningProcess {
+function startScript(
+  args: readonly string[],
+  environment: Record<string, string> = {},
+): RunningProcess {
   const env = { ...process.env, ...environment };
   const running = new RunningProcess(
     spawn(process.execPath, args, { cwd: root, env, stdio: "pipe" }),
@@ -28,60 +31,60 @@ function start(args: readonly string[], environment: Record<string, string> = {}
   return running;
 }
 
-async function typed(...args: string[]) {
-  const running = start(args);
+async function runScript(...args: string[]) {
+  const running = startScript(args);
   const { code } = await running.exited;
   return { code, out: running.stdoutLines.join("\n"), errors: running.stderrLines };
 }
 
 describe("the command lines of the chaos, simulator and mutation scripts", () => {
   it.each([
-    [[PROVE, "--seconds", "x"], "--seconds x: expected a number above 0"],
-    [[PROVE, "--bogus"], "Unknown option '--bogus'"],
-    [[PROVE, "--only", "kil"], "--only kil: unknown name; did you mean kill?"],
-    [[RUN, "--seed", "abc"], "--seed abc: expected an integer of at least 0"],
+    [[CHAOS_SCRIPT, "--seconds", "x"], "--seconds x: expected a number above 0"],
+    [[CHAOS_SCRIPT, "--bogus"], "Unknown option '--bogus'"],
+    [[CHAOS_SCRIPT, "--only", "kil"], "--only kil: unknown name; did you mean kill?"],
+    [[SIMULATOR_SCRIPT, "--seed", "abc"], "--seed abc: expected an integer of at least 0"],
     [
-      [PLANTED, "--only", "comit-older-term"],
+      [MUTATION_SCRIPT, "--only", "comit-older-term"],
       "--only comit-older-term: unknown name; did you mean commit-older-term?",
     ],
-    [[CHECK, "no/such"], "no/such: no such file"],
-  ])("exits with code 2 and a clear message for %j", async (args, sentence) => {
-    const errors = [sentence, "Use --help to list the options."];
-    expect(await typed(...args)).toEqual({ code: 2, out: "", errors });
+    [[CHECK_HISTORY_SCRIPT, "no/such"], "no/such: no such file"],
+  ])("exits with code 2 and a clear message for %j", async (args, message) => {
+    const errors = [message, "Use --help to list the options."];
+    expect(await runScript(...args)).toEqual({ code: 2, out: "", errors });
   });
 });
 
 describe("the chaos runner", () => {
   it("lists every campaign and every option in --help", async () => {
-    const { code, out } = await typed(PROVE, "--help");
+    const { code, out } = await runScript(CHAOS_SCRIPT, "--help");
     expect(code).toBe(0);
-    const words = out.replace(/ +/g, " ");
-    for (const { name, title } of MEASURES) expect(words).toContain(`\n ${name} ${title}`);
+    const help = out.replace(/ +/g, " ");
+    for (const { name, title } of MEASURES) expect(help).toContain(`\n ${name} ${title}`);
     for (const flag of ["only", "seconds", "seed", "minutes", "ci", "json"])
       expect(out).toContain(`--${flag}`);
   });
 
   it("uses a fixed seed and no time limit with --ci", async () => {
-    const running = start([PROVE, "--ci", "--only", "bootstrap"]);
+    const running = startScript([CHAOS_SCRIPT, "--ci", "--only", "bootstrap"]);
     const [firstLine] = await running.waitForLine(/^campaigns: .*/);
     await running.stop("SIGINT", 30_000);
     expect(firstLine).toBe("campaigns: 1; no time limit; seed: 1");
   });
 
   it("reports its progress and removes its temporary files after Ctrl-C", async () => {
-    const place = temporaryFolder("chaos-runner");
-    const asked = ["--only", "bootstrap,kill", "--seconds", "120"];
-    const running = start([PROVE, ...asked], { TMPDIR: place, CI: "" });
+    const directory = temporaryFolder("chaos-runner");
+    const flags = ["--only", "bootstrap,kill", "--seconds", "120"];
+    const running = startScript([CHAOS_SCRIPT, ...flags], { TMPDIR: directory, CI: "" });
     await running.waitForLine(/^ {2}kill: /, 60_000);
     expect(await running.stop("SIGINT", 30_000)).toBe(130);
-    const said = running.stdoutLines.join("\n");
-    expect(said).toMatch(
+    const output = running.stdoutLines.join("\n");
+    expect(output).toMatch(
       /^stopped {7}Durability after kill -9: \d+ of 5,000 kills, 0 failed checks$/m,
     );
-    expect(said).toMatch(
+    expect(output).toMatch(
       /^interrupted by SIGINT after \d+ s: 0 campaigns completed, 1 stopped, 1 not started; the scoreboard was not written$/m,
     );
-    expect(readdirSync(place)).toEqual([]);
+    expect(readdirSync(directory)).toEqual([]);
   });
 
   it("divides 60 minutes among the campaigns of each parallel group", () => {
@@ -113,16 +116,16 @@ describe("the chaos runner", () => {
 });
 
 describe("the scoreboard", () => {
-  const lineOf = (at: number, failures: readonly string[]): Line => {
-    const figure = { done: 100, bad: failures.length, text: `Result ${at}.`, failures };
-    return { measure: MEASURES[at]!, target: 100, seconds: 5, tookSeconds: 5, seed: 1, figure };
+  const lineOf = (index: number, failures: readonly string[]): Line => {
+    const figure = { done: 100, bad: failures.length, text: `Result ${index}.`, failures };
+    return { measure: MEASURES[index]!, target: 100, seconds: 5, tookSeconds: 5, seed: 1, figure };
   };
 
-  it.each([0, 1])("replaces only the row and section of campaign %i when it is rerun", (at) => {
+  it.each([0, 1])("replaces only the row and section of campaign %i when it is rerun", (index) => {
     const page = (lines: readonly Line[]) => renderScoreboard({ commit: "a", minutes: 1, lines });
-    const failed = page([0, 1].map((each) => lineOf(each, each === at ? ["lost entry 7"] : [])));
+    const failed = page([0, 1].map((row) => lineOf(row, row === index ? ["lost entry 7"] : [])));
     expect(failed).toContain("lost entry 7");
-    const updated = withLinesAgain(failed, [lineOf(at, [])], "b");
+    const updated = withLinesAgain(failed, [lineOf(index, [])], "b");
     const note = "- **Commit:** b (this campaign was rerun separately).\n";
     expect(updated).toContain(note);
     expect(updated.replace(note, "")).toBe(page([lineOf(0, []), lineOf(1, [])]));
@@ -137,7 +140,14 @@ describe("the scoreboard", () => {
 
 describe("the simulator script", () => {
   it("prints a summary and exits with code 0 if no invariant is violated", async () => {
-    const { code, out } = await typed(RUN, "--seed", "3", "--elections", "4", "--quiet");
+    const { code, out } = await runScript(
+      SIMULATOR_SCRIPT,
+      "--seed",
+      "3",
+      "--elections",
+      "4",
+      "--quiet",
+    );
     expect(out).toMatch(
       /^ok: every promise held \(seed 3: [\d.]+ cluster-hours, [\d,]+ faults, [\d,]+ operations\)$/m,
     );
@@ -147,14 +157,14 @@ describe("the simulator script", () => {
 
 describe("check-history", () => {
   /** The lines of the example history in test/README.md. */
-  const shown = readFileSync(join(root, "test/README.md"), "utf8").match(
+  const exampleHistory = readFileSync(join(root, "test/README.md"), "utf8").match(
     /(?<=^ {4}){"kind":.*$/gm,
   )!;
 
   it.each([
     [
       "accepts the example history in test/README.md",
-      shown,
+      exampleHistory,
       0,
       "the history is linearizable, and no entry is lost or duplicated",
     ],
@@ -168,15 +178,15 @@ describe("check-history", () => {
     ],
     [
       "rejects an operation that lacks a required field",
-      shown.map((line) => line.replace('"count":3,', "")),
+      exampleHistory.map((line) => line.replace('"count":3,', "")),
       2,
       "line 2 (read) lacks the field count",
     ],
-  ])("%s", async (_, lines, code, sentence) => {
+  ])("%s", async (_, lines, code, message) => {
     const file = join(temporaryFolder("chaos-runner"), "history.jsonl");
     writeFileSync(file, lines.map((line) => `${line}\n`).join(""));
-    const judged = await typed(CHECK, file);
-    const said = [judged.out, ...judged.errors].find((line) => line !== "");
-    expect([judged.code, said]).toEqual([code, code === 0 ? sentence : `${file}: ${sentence}`]);
+    const result = await runScript(CHECK_HISTORY_SCRIPT, file);
+    const output = [result.out, ...result.errors].find((line) => line !== "");
+    expect([result.code, output]).toEqual([code, code === 0 ? message : `${file}: ${message}`]);
   });
 });

@@ -24,10 +24,10 @@ import { MEASURES } from "../chaos/campaigns.ts";
 import { hold, partialLan } from "../chaos/partial.ts";
 
 /** Runs a campaign for `target` trials or for `seconds`, and asserts that it finds no violation. */
-async function expectKept(name: string, target: number, seconds = Infinity): Promise<void> {
-  const measure = MEASURES.find((each) => each.name === name)!;
-  const why = measure.unavailable?.() ?? null;
-  if (why !== null) return console.warn(`skipped: ${measure.title} (${why})`);
+async function expectNoViolation(name: string, target: number, seconds = Infinity): Promise<void> {
+  const measure = MEASURES.find((item) => item.name === name)!;
+  const skipReason = measure.unavailable?.() ?? null;
+  if (skipReason !== null) return console.warn(`skipped: ${measure.title} (${skipReason})`);
   const figure = await measure.run({ target, seconds, seed: 1, progress: () => {} });
   expect(figure.bad, figure.failures.join("\n")).toBe(0);
   expect(figure.done).toBeGreaterThan(0);
@@ -41,7 +41,7 @@ describe.concurrent("short runs of the chaos campaigns", () => {
     ["pause", 1],
     ["power-cuts", 3],
     ["disk-faults", 3],
-  ])("finds no violation in the %s campaign", (name, target) => expectKept(name, target));
+  ])("finds no violation in the %s campaign", (name, target) => expectNoViolation(name, target));
 
   it.each(["wiped disk", "wiped during bootstrap"])(
     'recovers from the identity fault "%s"',
@@ -51,22 +51,22 @@ describe.concurrent("short runs of the chaos campaigns", () => {
 
 // These campaigns measure time, so they must not run concurrently.
 describe("short runs of the timing-sensitive chaos campaigns", () => {
-  it("finds no violation in the failover campaign", () => expectKept("failover", 2));
+  it("finds no violation in the failover campaign", () => expectNoViolation("failover", 2));
 
-  it("finds no violation in the packet loss campaign", () => expectKept("loss", 1, 0.2));
+  it("finds no violation in the packet loss campaign", () => expectNoViolation("loss", 1, 0.2));
 
   it.skipIf(noLanReason !== null)(
     "finds no violation in one topology of the partial connectivity campaign",
     async () => {
-      const own = await partialLan(3);
-      onTestFinished(() => own.end());
-      expect(await hold(own.machines, 5, 3_000)).toBeNull();
+      const lan = await partialLan(3);
+      onTestFinished(() => lan.end());
+      expect(await hold(lan.machines, 5, 3_000)).toBeNull();
     },
   );
 });
 
 const SECTOR_BYTES = 512;
-const SECTORS = 2_000;
+const SECTOR_COUNT = 2_000;
 const noLoopDisk = loopDisksUnavailable(tmpdir());
 if (noLoopDisk !== null) console.warn(`skipped: simulated power cuts (${noLoopDisk})`);
 
@@ -77,30 +77,33 @@ describe("LoopDisk", () => {
       const disk = LoopDisk.create(temporaryFolder("loop"), 16);
       onTestFinished(() => disk.removeNow());
       const path = join(disk.path, "file");
-      const size = SECTORS * SECTOR_BYTES;
+      const size = SECTOR_COUNT * SECTOR_BYTES;
       const fill = (file: number, value: number) =>
         writeSync(file, new Uint8Array(size).fill(value), 0, size, 0);
-      const sectorsOf = (value: number) => {
+      const countSectorsWith = (value: number) => {
         const bytes = readFileSync(path);
         expect(bytes).toHaveLength(size);
-        const firsts = Array.from({ length: SECTORS }, (_, at) => bytes[at * SECTOR_BYTES]);
-        return firsts.filter((each) => each === value).length;
+        const firstBytes = Array.from(
+          { length: SECTOR_COUNT },
+          (_, sector) => bytes[sector * SECTOR_BYTES],
+        );
+        return firstBytes.filter((item) => item === value).length;
       };
       let file = openSync(path, "w");
       fill(file, 1);
       fdatasyncSync(file);
       fill(file, 2);
-      expect(sectorsOf(2)).toBe(SECTORS);
+      expect(countSectorsWith(2)).toBe(SECTOR_COUNT);
       const unsynced = recentFiles(disk.path);
       disk.cut();
       expect(() => fill(file, 3)).toThrow(/EIO/);
       closeSync(file);
       await disk.restart();
-      expect(sectorsOf(1)).toBe(SECTORS);
+      expect(countSectorsWith(1)).toBe(SECTOR_COUNT);
       const { lost, kept } = keepSomeSectors(unsynced, seededRandom(1));
-      expect(lost + kept).toBe(SECTORS);
+      expect(lost + kept).toBe(SECTOR_COUNT);
       expect(Math.min(lost, kept)).toBeGreaterThan(0);
-      expect([sectorsOf(1), sectorsOf(2)]).toEqual([lost, kept]);
+      expect([countSectorsWith(1), countSectorsWith(2)]).toEqual([lost, kept]);
       // Cut the power again, this time after syncing all writes.
       file = openSync(path, "r+");
       fill(file, 3);
@@ -108,26 +111,26 @@ describe("LoopDisk", () => {
       disk.cut();
       closeSync(file);
       await disk.restart();
-      expect(sectorsOf(3)).toBe(SECTORS);
+      expect(countSectorsWith(3)).toBe(SECTOR_COUNT);
     },
   );
 });
 
 describe("RunningProcess", () => {
   it("reports an exit as unexpected unless stop or kill caused it", async () => {
-    const made = await startCluster(3);
-    await made.node(1).kill();
-    expect(await made.node(2).stop()).toBe(0);
+    const fixture = await startCluster(3);
+    await fixture.node(1).kill();
+    expect(await fixture.node(2).stop()).toBe(0);
     // Simulate an external SIGKILL, such as the kernel sends when memory runs out.
-    made.node(3).signal("SIGKILL");
-    await until("node 3 has exited", () => !made.node(3).isRunning);
-    expect(made.nodes.map(({ unexpectedExit }) => unexpectedExit)).toEqual([
+    fixture.node(3).signal("SIGKILL");
+    await until("node 3 has exited", () => !fixture.node(3).isRunning);
+    expect(fixture.nodes.map(({ unexpectedExit }) => unexpectedExit)).toEqual([
       ...[null, null, expect.stringMatching(/^ended with SIGKILL: /)],
     ]);
-    const again = made.restart(2);
-    await again.waitForLine(/./);
-    again.signal("SIGTERM");
-    await again.exited;
-    expect(again.unexpectedExit).toMatch(/^ended with (0|SIGTERM): /);
+    const restarted = fixture.restart(2);
+    await restarted.waitForLine(/./);
+    restarted.signal("SIGTERM");
+    await restarted.exited;
+    expect(restarted.unexpectedExit).toMatch(/^ended with (0|SIGTERM): /);
   });
 });

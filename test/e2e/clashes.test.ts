@@ -11,16 +11,16 @@ import { normalizeOutput } from "../support/e2e/normalize-output.ts";
 
 describe("raft up with a conflicting node ID or data directory", () => {
   it("rejects a second node with the ID of a running member, and leaves the member in place", async () => {
-    const made = await startCluster(3);
-    const [leader, id = 0] = await made.roles();
-    const elsewhere = ["--data-dir", join(made.directory, "elsewhere")];
-    const said = await expectFailure(
-      made,
+    const fixture = await startCluster(3);
+    const [leader, id = 0] = await fixture.roles();
+    const elsewhere = ["--data-dir", join(fixture.directory, "elsewhere")];
+    const stderr = await expectFailure(
+      fixture,
       ["up", "--id", String(id), ...elsewhere],
       8,
       /already running/,
     );
-    expect(normalizeOutput(said, made).replaceAll(/^ /gm, "")).toContain(
+    expect(normalizeOutput(stderr, fixture).replaceAll(/^ /gm, "")).toContain(
       [
         `node ${id} of cluster "raft" is already running`,
         `Node ${id} (ana@HOST, A.B.C.D) was started at HH:MM, and each node needs its own ID.`,
@@ -32,69 +32,74 @@ describe("raft up with a conflicting node ID or data directory", () => {
         `./raft up --id ${id} --cluster NAME`,
       ].join("\n"),
     );
-    await made.node(id).waitForLine(/a second node with ID \d was started on /);
-    const status = await made.mustRun(["status"]);
+    await fixture.node(id).waitForLine(/a second node with ID \d was started on /);
+    const status = await fixture.mustRun(["status"]);
     expect(status).toMatch(/healthy: .* 3 of 3 voters/);
-    expect(status + (await made.mustRun(["members"]))).not.toMatch(/non-member|replace/);
-    await expectFailure(made, ["members", "replace", String(id)], 4, /nothing to replace/);
+    expect(status + (await fixture.mustRun(["members"]))).not.toMatch(/non-member|replace/);
+    await expectFailure(fixture, ["members", "replace", String(id)], 4, /nothing to replace/);
     // When the real member stops, the leader must suggest its data directory, not the duplicate's.
-    await made.mustRun(["stop", String(id)]);
-    const missed = await waitForText(
-      made.node(leader),
+    await fixture.mustRun(["stop", String(id)]);
+    const message = await waitForText(
+      fixture.node(leader),
       /node \d was shut down at [^]*? up --id .*/,
     );
-    expect(missed).toMatch(new RegExp(`^node ${id} [^]* up --id ${id}`));
-    expect(missed).not.toMatch(/elsewhere/);
+    expect(message).toMatch(new RegExp(`^node ${id} [^]* up --id ${id}`));
+    expect(message).not.toMatch(/elsewhere/);
   });
 
   it("names the process or cluster that owns a data directory, and protects its data", async () => {
-    const made = await startCluster(1);
-    const says = async (...words: string[]) =>
-      normalizeOutput(await expectFailure(made, words, 8, String(made.node(1).pid)), made);
-    const runs = "running on this machine (PID N, since HH:MM)";
-    expect(await says("up", "--id", "1")).toBe(
-      `error: node 1 of cluster "raft" is already ${runs}\n To see its status:\n ./raft status\n To stop it:\n ./raft stop 1`,
+    const fixture = await startCluster(1);
+    const failureOf = async (...args: string[]) =>
+      normalizeOutput(await expectFailure(fixture, args, 8, String(fixture.node(1).pid)), fixture);
+    const isRunningText = "running on this machine (PID N, since HH:MM)";
+    expect(await failureOf("up", "--id", "1")).toBe(
+      `error: node 1 of cluster "raft" is already ${isRunningText}\n To see its status:\n ./raft status\n To stop it:\n ./raft stop 1`,
     );
-    expect(await says("wipe", "1", "--yes")).toContain(runs);
-    await made.node(1).pause();
-    expect(await says("up", "--id", "1")).toBe(
+    expect(await failureOf("wipe", "1", "--yes")).toContain(isRunningText);
+    await fixture.node(1).pause();
+    expect(await failureOf("up", "--id", "1")).toBe(
       'error: node 1 of cluster "raft" is suspended (Ctrl-Z, PID N)\n To resume it, run "fg" in its terminal. To kill it:\n kill -9 N',
     );
-    made.node(1).resume();
-    await made.mustRun(["send", "precious"]);
-    await made.node(1).stop();
-    const foreign = ["up", "--id", "1", "--cluster", "g4", "--data-dir", made.dataDirOf(1)];
-    const owner = `belongs to .*\n +To start the node .*:\n.* up --id 1 --cluster ${made.cluster}`;
-    await expectFailure(made, foreign, 8, new RegExp(owner));
-    await made.restart(1).ready();
-    expect(await made.mustRun(["log", "--raw"])).toBe("precious\n");
+    fixture.node(1).resume();
+    await fixture.mustRun(["send", "precious"]);
+    await fixture.node(1).stop();
+    const foreign = ["up", "--id", "1", "--cluster", "g4", "--data-dir", fixture.dataDirOf(1)];
+    const owner = `belongs to .*\n +To start the node .*:\n.* up --id 1 --cluster ${fixture.cluster}`;
+    await expectFailure(fixture, foreign, 8, new RegExp(owner));
+    await fixture.restart(1).ready();
+    expect(await fixture.mustRun(["log", "--raw"])).toBe("precious\n");
   });
 
   it.each([
     ["/proc/raft", /\/proc\/raft/],
     ["taken", /^error: cannot use .*\/taken.* is a file, not a directory\n.* --data-dir DIR\.\n$/],
     ["taken/1", /^error: cannot use .*\/taken.* is a file, not a directory\n.* --data-dir DIR/],
-  ])("reports that the data directory %s cannot be created", async (directory, sentence) => {
-    const made = createFixture();
-    const file = join(made.directory, "work", "taken");
+  ])("reports that the data directory %s cannot be created", async (directory, message) => {
+    const fixture = createFixture();
+    const file = join(fixture.directory, "work", "taken");
     writeFileSync(file, "precious");
-    for (const more of [[], ["-d"]])
-      await expectFailure(made, ["up", "--id", "1", "--data-dir", directory, ...more], 8, sentence);
+    for (const flags of [[], ["-d"]])
+      await expectFailure(
+        fixture,
+        ["up", "--id", "1", "--data-dir", directory, ...flags],
+        8,
+        message,
+      );
     expect(readFileSync(file, "utf8")).toBe("precious");
   });
 
   it("lets only one of four simultaneously started nodes use a data directory", async () => {
-    const made = createFixture();
-    const started = Array.from({ length: 4 }, () => made.up(1, "--size", "1"));
-    const ended = () => started.filter((running) => !running.isRunning);
-    await until("three of the four nodes have exited", () => ended().length === 3);
-    for (const running of ended()) {
+    const fixture = createFixture();
+    const started = Array.from({ length: 4 }, () => fixture.up(1, "--size", "1"));
+    const exitedNodes = () => started.filter((running) => !running.isRunning);
+    await until("three of the four nodes have exited", () => exitedNodes().length === 3);
+    for (const running of exitedNodes()) {
       expect((await running.exited).code).toBe(8);
       expect(running.lines.join("\n")).toMatch(
         /already running on this machine|in use by another process/,
       );
     }
     await started.find((running) => running.isRunning)?.ready();
-    await made.mustRun(["send", "mine"]);
+    await fixture.mustRun(["send", "mine"]);
   });
 });

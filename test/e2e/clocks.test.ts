@@ -9,7 +9,7 @@ import { parseLog } from "../support/e2e/assertions.ts";
 import { sleep, type ProcessFixture, createFixture } from "../support/e2e/cluster-fixture.ts";
 
 const HOUR_MS = 3_600_000;
-const HOURS_A_YEAR = 8_766;
+const HOURS_PER_YEAR = 8_766;
 const IDS = [1, 2, 3];
 const library = findLibrary();
 if (library === null) console.warn("skipped: clocks that jump (needs libfaketime: faketime)");
@@ -17,11 +17,11 @@ if (library === null) console.warn("skipped: clocks that jump (needs libfaketime
 /** Returns the path of libfaketime, or null if it is not installed. */
 function findLibrary(): string | null {
   const folders = ["/usr/lib", "/usr/lib64", "/usr/local/lib"].filter((path) => existsSync(path));
-  const places = folders.flatMap((folder) => [
+  const candidates = folders.flatMap((folder) => [
     folder,
     ...readdirSync(folder).map((name) => join(folder, name)),
   ]);
-  const files = places.map((place) => join(place, "faketime", "libfaketimeMT.so.1"));
+  const files = candidates.map((candidate) => join(candidate, "faketime", "libfaketimeMT.so.1"));
   return files.find((file) => existsSync(file)) ?? null;
 }
 
@@ -29,18 +29,18 @@ function findLibrary(): string | null {
  * Returns the environment variables that give a node a fake wall clock, which `setClock` can change
  * while the node runs. The node's monotonic clock is not affected.
  */
-function wallClock(made: ProcessFixture, id: number, hours: number): Record<string, string> {
-  setClock(made, id, hours);
+function fakeClockEnv(fixture: ProcessFixture, id: number, hours: number): Record<string, string> {
+  setClock(fixture, id, hours);
   return {
-    FAKETIME_TIMESTAMP_FILE: join(made.directory, `clock-${id}`),
+    FAKETIME_TIMESTAMP_FILE: join(fixture.directory, `clock-${id}`),
     FAKETIME_NO_CACHE: "1",
     DONT_FAKE_MONOTONIC: "1",
   };
 }
 
 /** Sets the wall clock of a node to `hours` ahead of the real time. */
-function setClock(made: ProcessFixture, id: number, hours: number): void {
-  const file = join(made.directory, `clock-${id}`);
+function setClock(fixture: ProcessFixture, id: number, hours: number): void {
+  const file = join(fixture.directory, `clock-${id}`);
   writeFileSync(`${file}.new`, `${hours < 0 ? "-" : "+"}${Math.abs(hours)}h\n`);
   renameSync(`${file}.new`, file);
 }
@@ -50,39 +50,39 @@ describe("a cluster with wrong wall clocks", () => {
     "bootstraps, appends, changes leaders and restarts while the clocks differ and jump",
     async () => {
       // Simulate a machine without a clock battery, a correct clock, and a mistyped year.
-      const hours = [-56, 0, 99].map((years) => years * HOURS_A_YEAR);
-      const made = createFixture();
+      const hours = [-56, 0, 99].map((years) => years * HOURS_PER_YEAR);
+      const fixture = createFixture();
       for (const id of IDS) {
-        const clock = wallClock(made, id, hours[id - 1]!);
+        const clock = fakeClockEnv(fixture, id, hours[id - 1]!);
         const env = { LD_PRELOAD: library ?? "", NO_FAKE_STAT: "1", ...clock };
-        made.start(["up", "--id", String(id)], { env });
+        fixture.start(["up", "--id", String(id)], { env });
       }
-      await made.ready();
-      expect(made.node(1).lines[0]).toMatch(/^1970-/);
-      expect(made.node(3).lines[0]).toMatch(/^212\d-/);
+      await fixture.ready();
+      expect(fixture.node(1).lines[0]).toMatch(/^1970-/);
+      expect(fixture.node(3).lines[0]).toMatch(/^212\d-/);
       for (const id of IDS) {
-        await made.mustRun(["transfer-leader", String(id)]);
-        const leader = await made.leader();
-        for (const ahead of [7, hours[id - 1]!]) {
-          setClock(made, id, ahead);
+        await fixture.mustRun(["transfer-leader", String(id)]);
+        const leader = await fixture.leader();
+        for (const offsetHours of [7, hours[id - 1]!]) {
+          setClock(fixture, id, offsetHours);
           await sleep(700);
         }
-        await made.mustRun(["send", `while ${id} leads`, "--timeout", "20s"]);
-        expect(await made.leader()).toEqual(leader);
-        await made.node(id).stop();
-        await made.restart(id).ready();
+        await fixture.mustRun(["send", `while ${id} leads`, "--timeout", "20s"]);
+        expect(await fixture.leader()).toEqual(leader);
+        await fixture.node(id).stop();
+        await fixture.restart(id).ready();
       }
       for (const id of IDS)
-        expect(await made.mustRun(["log", "--raw", "--node", String(id)])).toBe(
+        expect(await fixture.mustRun(["log", "--raw", "--node", String(id)])).toBe(
           "while 1 leads\nwhile 2 leads\nwhile 3 leads\n",
         );
-      await made.waitUntilHealthy();
+      await fixture.waitUntilHealthy();
       // No entry may have a timestamp in a later year, because age-based retention would keep it and
       // all later entries until then. Allow seven hours: that offset was the median clock at times,
       // and nodes compare their clocks only once a second.
-      const log = parseLog(await made.mustRun(["log", "--all", "--json"]));
+      const log = parseLog(await fixture.mustRun(["log", "--all", "--json"]));
       expect(Math.max(...log.map(({ timeMs }) => timeMs))).toBeLessThan(Date.now() + 8 * HOUR_MS);
-      expect(made.formatNodeOutput()).not.toMatch(/a bug in raft|corrupt|NaN|Invalid/);
+      expect(fixture.formatNodeOutput()).not.toMatch(/a bug in raft|corrupt|NaN|Invalid/);
     },
   );
 });

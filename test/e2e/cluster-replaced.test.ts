@@ -11,27 +11,27 @@ const REPLACED = /has been replaced by a new cluster with the same name/;
 
 describe("replacing a cluster by a restore or a recovery", () => {
   it("ends every long-running command with an error after a restore", async () => {
-    const made = await startCluster(1);
-    const backup = join(made.directory, "backup");
-    await made.mustRun(["send", "kept"]);
-    await made.mustRun(["backup", backup]);
-    const follower = made.start(["log", "--follow", "--raw"]);
-    const sender = made.start(["send", "-"]);
-    const consumer = made.start(["consume", "mailer", "--from", "1", "--", "cat"]);
-    const holder = made.start(["lock", "vip", "--ttl", "60s", "--", "sleep", "600"]);
+    const fixture = await startCluster(1);
+    const backup = join(fixture.directory, "backup");
+    await fixture.mustRun(["send", "kept"]);
+    await fixture.mustRun(["backup", backup]);
+    const follower = fixture.start(["log", "--follow", "--raw"]);
+    const sender = fixture.start(["send", "-"]);
+    const consumer = fixture.start(["consume", "mailer", "--from", "1", "--", "cat"]);
+    const holder = fixture.start(["lock", "vip", "--ttl", "60s", "--", "sleep", "600"]);
     await holder.waitForLine(/^Acquired lock "vip"/);
-    const waiter = made.start(["lock", "vip", "--", "true"]);
+    const waiter = fixture.start(["lock", "vip", "--", "true"]);
     await waiter.waitForLine(/^Waiting for lock "vip"/);
     await consumer.waitForLine(/^Acquired the lock of consumer "mailer"/);
     sender.write("lost\n");
     await follower.waitForLine(/^lost$/);
 
     // The restored node takes over the address and the ID, as it would on the same machine.
-    await made.node(1).stop();
-    const restored = join(made.directory, "restored");
-    await made.mustRun(["restore", backup, "--id", "1", "--data-dir", restored]);
-    await made.up(1, "--data-dir", restored).ready();
-    await made.mustRun(["send", "new"]);
+    await fixture.node(1).stop();
+    const restored = join(fixture.directory, "restored");
+    await fixture.mustRun(["restore", backup, "--id", "1", "--data-dir", restored]);
+    await fixture.up(1, "--data-dir", restored).ready();
+    await fixture.mustRun(["send", "new"]);
     sender.write("stray\n");
 
     const commands = [follower, sender, consumer, holder, waiter];
@@ -40,23 +40,23 @@ describe("replacing a cluster by a restore or a recovery", () => {
     // The outcome of "stray" is unknown (code 5) if the sender still sent it to the old node.
     expect(codes).toEqual([8, expect.toBeOneOf([5, 8]), 8, 125, 125]);
     expect(follower.stdoutLines).toEqual(["kept", "lost"]);
-    expect(await made.mustRun(["log", "--raw"])).toBe("kept\nnew\n");
+    expect(await fixture.mustRun(["log", "--raw"])).toBe("kept\nnew\n");
     expect(sender.lines.join("\n")).toContain("may lack any line, even an acknowledged one");
   });
 
   it("warns against blindly retrying an append that was pending in the old cluster", async () => {
-    const made = await startCluster(2, "--election-timeout", "3s");
-    const backup = join(made.directory, "backup");
-    await made.mustRun(["backup", backup]);
-    const [leader, follower = 0] = await made.roles();
-    await made.node(follower).kill();
-    const sender = made.start(["send", "pending", "--json", "--timeout", "60s"]);
-    const segment = join(made.dataDirOf(leader), "0000000001.log");
+    const fixture = await startCluster(2, "--election-timeout", "3s");
+    const backup = join(fixture.directory, "backup");
+    await fixture.mustRun(["backup", backup]);
+    const [leader, follower = 0] = await fixture.roles();
+    await fixture.node(follower).kill();
+    const sender = fixture.start(["send", "pending", "--json", "--timeout", "60s"]);
+    const segment = join(fixture.dataDirOf(leader), "0000000001.log");
     await until("the leader has the entry", () => readFileSync(segment).includes("pending"));
-    await made.node(leader).kill();
-    await made.mustRun(["wipe", "all", "--yes"]);
-    await made.mustRun(["restore", backup, "--id", "1"]);
-    await made.up(1).ready();
+    await fixture.node(leader).kill();
+    await fixture.mustRun(["wipe", "all", "--yes"]);
+    await fixture.mustRun(["restore", backup, "--id", "1"]);
+    await fixture.up(1).ready();
 
     expect((await sender.exited).code).toBe(5);
     expect(JSON.parse(sender.stdoutLines.join(""))).toMatchObject({ clusterReplaced: true });
@@ -66,82 +66,82 @@ describe("replacing a cluster by a restore or a recovery", () => {
   });
 
   it("keeps a command that runs under raft lock or raft once from writing to the new cluster", async () => {
-    const made = await startCluster(1);
-    const backup = join(made.directory, "backup");
+    const fixture = await startCluster(1);
+    const backup = join(fixture.directory, "backup");
     // The command ignores SIGTERM, so it outlives the loss of the lock, as a paused process would.
     const script = 'trap "" TERM; echo started; read -r line; "$0" send "$line"; echo "exit $?"';
     const command = ["--", "sh", "-c", script, executable];
     const jobs = [
-      made.start(["lock", "vip", "--ttl", "600s", ...command]),
-      made.start(["once", "job", ...command]),
+      fixture.start(["lock", "vip", "--ttl", "600s", ...command]),
+      fixture.start(["once", "job", ...command]),
     ];
     for (const job of jobs) await job.waitForLine(/^started$/);
     // The restored cluster knows the lock and would accept its token.
-    await made.mustRun(["backup", backup]);
-    await made.node(1).stop();
-    await made.mustRun(["restore", backup, "--id", "2"]);
-    await made.up(2).ready();
+    await fixture.mustRun(["backup", backup]);
+    await fixture.node(1).stop();
+    await fixture.mustRun(["restore", backup, "--id", "2"]);
+    await fixture.up(2).ready();
     for (const job of jobs) job.write("stray\n");
     for (const job of jobs) expect((await job.waitForLine(/^exit (\d+)$/))[1]).toBe("8");
-    expect(await made.mustRun(["log", "--raw"])).toBe("");
+    expect(await fixture.mustRun(["log", "--raw"])).toBe("");
   });
 
   it("does not apply the cluster ID of a lock to commands for a cluster with another name", async () => {
-    const made = await startCluster(1);
-    const other = createFixture({ sameNetworkAs: made });
+    const fixture = await startCluster(1);
+    const other = createFixture({ sameNetworkAs: fixture });
     await other.bootstrap(1);
     const script = `
     "$0" send --cluster "$1" flag
     RAFT_CLUSTER="$1" "$0" send variable
     "$0" once job --cluster "$1" -- "$0" send nested`;
-    await made.mustRun(["lock", "vip", "--", "sh", "-ec", script, executable, other.cluster]);
+    await fixture.mustRun(["lock", "vip", "--", "sh", "-ec", script, executable, other.cluster]);
     expect(await other.mustRun(["log", "--raw"])).toBe("flag\nvariable\nnested\n");
   });
 
   it("fails the calls of a client that connected before the old cluster was bootstrapped", async () => {
-    const made = createFixture();
-    made.up(1, "--size", "2");
-    const client = await made.client({ timeoutMs: 20_000 });
+    const fixture = createFixture();
+    fixture.up(1, "--size", "2");
+    const client = await fixture.client({ timeoutMs: 20_000 });
     expect((await client.status()).bootstrapped).toBe(false);
     expect(client.clusterId).toBeNull();
-    made.up(2, "--size", "2");
+    fixture.up(2, "--size", "2");
     await client.send("before");
     const { clusterId } = client;
     expect((await client.status()).reports.map((report) => report.clusterId)).toContain(clusterId);
     expect(client.bootstrapRecord?.initialMembers).toHaveLength(2);
 
-    await made.node(2).kill();
-    await made.mustRun(["wipe", "2", "--yes"]);
-    await made.runUntil(["status", "--check"], 4);
-    await made.mustRun(["recover", "--yes"]);
-    await made.node(1).exited;
-    await made.restart(1).ready();
+    await fixture.node(2).kill();
+    await fixture.mustRun(["wipe", "2", "--yes"]);
+    await fixture.runUntil(["status", "--check"], 4);
+    await fixture.mustRun(["recover", "--yes"]);
+    await fixture.node(1).exited;
+    await fixture.restart(1).ready();
     const stray = client.send("stray", { timeoutMs: 3_000 });
     await expect(stray).rejects.toMatchObject({ code: "CLUSTER_REPLACED" });
     await expect(client.log().next()).rejects.toMatchObject({ code: "CLUSTER_REPLACED" });
     expect(client.clusterId).toBe(clusterId);
-    expect(await made.mustRun(["log", "--raw"])).toBe("before\n");
+    expect(await fixture.mustRun(["log", "--raw"])).toBe("before\n");
   });
 
   it("skips the index gap of a restored cluster when counting and reading entries", async () => {
-    const made = await startCluster(1);
-    const backup = join(made.directory, "backup");
-    await made.mustRun(["send", "one", "two"]);
-    const client = await made.client({ timeoutMs: 20_000 });
-    const claimant = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
-    const { lease } = await client.acquire("mailer", "consumer", { ...claimant, offset: 2 });
+    const fixture = await startCluster(1);
+    const backup = join(fixture.directory, "backup");
+    await fixture.mustRun(["send", "one", "two"]);
+    const client = await fixture.client({ timeoutMs: 20_000 });
+    const leaseOptions = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
+    const { lease } = await client.acquire("mailer", "consumer", { ...leaseOptions, offset: 2 });
     await client.release("mailer", lease.token);
-    await made.mustRun(["backup", backup]);
-    await made.node(1).stop();
-    await made.mustRun(["restore", backup, "--id", "2"]);
-    await made.up(2).ready();
-    await made.mustRun(["send", "three"]);
+    await fixture.mustRun(["backup", backup]);
+    await fixture.node(1).stop();
+    await fixture.mustRun(["restore", backup, "--id", "2"]);
+    await fixture.up(2).ready();
+    await fixture.mustRun(["send", "three"]);
 
     // Five entries follow the offset: "two", the lease's acquisition and release, the new leader's
     // no-op, and "three".
-    expect(await made.mustRun(["consume"])).toMatch(/^mailer +- +- +2 +5$/m);
-    expect(await made.mustRun(["log", "--raw", "-n", "2"])).toBe("two\nthree\n");
-    const fresh = await made.client({ timeoutMs: 20_000 });
+    expect(await fixture.mustRun(["consume"])).toMatch(/^mailer +- +- +2 +5$/m);
+    expect(await fixture.mustRun(["log", "--raw", "-n", "2"])).toBe("two\nthree\n");
+    const fresh = await fixture.client({ timeoutMs: 20_000 });
     for (const from of [1, 6, 7, 1_000_000_000]) {
       const pages = await Array.fromAsync(fresh.pages({ from }), ({ next }) => next);
       expect(pages.at(-1)).toBe(1_000_000_003);

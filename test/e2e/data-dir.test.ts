@@ -10,123 +10,123 @@ import { type ProcessFixture, createFixture, waitForText } from "../support/e2e/
 import { normalizeOutput, normalizeLines } from "../support/e2e/normalize-output.ts";
 
 /** Bootstraps nodes 1 to 3 with the data directories d1 to d3, and appends one entry. */
-async function founded(made: ProcessFixture, ...flags: string[]): Promise<void> {
-  for (const id of [1, 2, 3]) made.up(id, "--data-dir", `d${id}`, ...flags);
-  await made.ready();
-  await made.mustRun(["send", "kept"]);
+async function bootstrapWithDataDirs(fixture: ProcessFixture, ...flags: string[]): Promise<void> {
+  for (const id of [1, 2, 3]) fixture.up(id, "--data-dir", `d${id}`, ...flags);
+  await fixture.ready();
+  await fixture.mustRun(["send", "kept"]);
 }
 
 /** Returns the arguments of the first `raft up` command that `text` suggests. */
-function commandIn(text: string): string[] {
-  const [, typed = ""] = /\S*raft (up --id .*)$/m.exec(text) ?? [];
-  return typed.trim().split(/ +/);
+function suggestedUpArgs(text: string): string[] {
+  const [, commandLine = ""] = /\S*raft (up --id .*)$/m.exec(text) ?? [];
+  return commandLine.trim().split(/ +/);
 }
 
 describe("a node with a custom --data-dir", () => {
   it("can be restarted with the suggested command after it was stopped or killed", async () => {
-    const made = createFixture();
-    await founded(made, "--election-timeout", "300ms");
+    const fixture = createFixture();
+    await bootstrapWithDataDirs(fixture, "--election-timeout", "300ms");
     const timings = "--heartbeat-interval T --election-timeout T";
-    const [leader, id = 0] = await made.roles();
-    for (const [how, role, since] of [
+    const [leader, id = 0] = await fixture.roles();
+    for (const [method, role, phrase] of [
       ["stop", "stopped", "was shut down at"],
       ["kill", "unreachable", "has not responded since"],
     ] as const) {
-      await made.node(id)[how]();
-      const said = waitForText(
-        made.node(leader),
-        new RegExp(`node ${id} ${since} [^]*? up --id .*`),
+      await fixture.node(id)[method]();
+      const message = waitForText(
+        fixture.node(leader),
+        new RegExp(`node ${id} ${phrase} [^]*? up --id .*`),
       );
-      expect(normalizeOutput(await said, made)).toMatch(
+      expect(normalizeOutput(await message, fixture)).toMatch(
         new RegExp(` on HOST .*:\n \\./raft up --id ${id} --data-dir HERE/d${id} ${timings}$`),
       );
-      const shown = await made.runUntil(["status"], /degraded:/);
-      expect(shown).toMatch(new RegExp(`^ *${id} +${role} `, "m"));
-      expect(normalizeLines(shown.trimEnd().split("\n").slice(-6, -3), made)).toEqual([
-        `Node ${id} ${since} HH:MM:SS.`,
+      const status = await fixture.runUntil(["status"], /degraded:/);
+      expect(status).toMatch(new RegExp(`^ *${id} +${role} `, "m"));
+      expect(normalizeLines(status.trimEnd().split("\n").slice(-6, -3), fixture)).toEqual([
+        `Node ${id} ${phrase} HH:MM:SS.`,
         expect.stringContaining(" on HOST (A.B.C.D):"),
         `./raft up --id ${id} --data-dir HERE/d${id} ${timings}`,
       ]);
-      made.start(commandIn(shown));
-      await made.waitUntilHealthy();
+      fixture.start(suggestedUpArgs(status));
+      await fixture.waitUntilHealthy();
     }
   });
 
   it("is found under the working directory when stopped, or gets a placeholder path in hints", async () => {
-    const made = createFixture();
-    await founded(made);
-    for (const node of made.nodes) await node.stop();
-    const said = normalizeLines(
-      (await expectFailure(made, ["status"], 3, /is not running/)).split("\n"),
-      made,
+    const fixture = createFixture();
+    await bootstrapWithDataDirs(fixture);
+    for (const node of fixture.nodes) await node.stop();
+    const message = normalizeLines(
+      (await expectFailure(fixture, ["status"], 3, /is not running/)).split("\n"),
+      fixture,
     );
     for (const id of [1, 2, 3])
-      expect(said.join("\n")).toMatch(
+      expect(message.join("\n")).toMatch(
         new RegExp(
           `^Node ${id} of cluster "raft" is on this machine, but is not running.\nIts data directory HERE/d${id} has \\d entries and was last used`,
           "m",
         ),
       );
     const starts = [1, 2, 3].map((id) => `./raft up --id ${id} --data-dir HERE/d${id}\n`).join("");
-    expect(said.join("\n")).toContain(
+    expect(message.join("\n")).toContain(
       `To start these nodes, each in its own terminal:\n${starts}If the cluster runs on other machines`,
     );
-    const empty = made.up(2);
+    const empty = fixture.up(2);
     await empty.waitForLine(/node\.started/);
-    expect(normalizeOutput(empty.lines.slice(0, 3).join("\n"), made)).toBe(
+    expect(normalizeOutput(empty.lines.slice(0, 3).join("\n"), fixture)).toBe(
       `starting with an empty data directory, although HERE/d2 contains data of node 2 of cluster "raft"\n` +
         " To use that data, stop this node and run:\n ./raft up --id 2 --data-dir HERE/d2",
     );
     await empty.stop();
     // The new processes have never connected to node 2, so they do not know its data directory.
-    for (const id of [1, 3]) made.up(id, "--data-dir", `d${id}`);
-    const { id } = await made.leader();
+    for (const id of [1, 3]) fixture.up(id, "--data-dir", `d${id}`);
+    const { id } = await fixture.leader();
     await waitForText(
-      made.node(id),
+      fixture.node(id),
       /node 2 has not responded yet[^]*? up --id 2.* --data-dir DIR$/m,
     );
-    const shown = await made.mustRun(["status"]);
-    expect(shown).toMatch(/Node 2 has not responded yet\.\n.*\n.* up --id 2.* --data-dir DIR$/m);
-    expect(await made.mustRun(["log", "--raw"])).toBe("kept\n");
+    const status = await fixture.mustRun(["status"]);
+    expect(status).toMatch(/Node 2 has not responded yet\.\n.*\n.* up --id 2.* --data-dir DIR$/m);
+    expect(await fixture.mustRun(["log", "--raw"])).toBe("kept\n");
   });
 
   it("is named as the owner if a node with another ID is started on its directory", async () => {
-    const made = createFixture({ cluster: "raft" });
-    await founded(made);
+    const fixture = createFixture({ cluster: "raft" });
+    await bootstrapWithDataDirs(fixture);
     const other = ["up", "--id", "7", "--data-dir", "d2"];
-    for (const words of [other, [...other, "-d"]])
-      expect(normalizeOutput(await expectFailure(made, words, 8, /^/), made)).toMatch(
+    for (const args of [other, [...other, "-d"]])
+      expect(normalizeOutput(await expectFailure(fixture, args, 8, /^/), fixture)).toMatch(
         /^error: data directory HERE\/d2 is in use by node 2 of cluster "raft", which is running on this machine \(PID N, since HH:MM\)\n.*\n \.\/raft status\n.*\n \.\/raft stop 2$/,
       );
-    await made.node(2).stop();
-    const stopped = await expectFailure(made, other, 8, /^/);
-    expect(normalizeOutput(stopped, made)).toBe(
+    await fixture.node(2).stop();
+    const stopped = await expectFailure(fixture, other, 8, /^/);
+    expect(normalizeOutput(stopped, fixture)).toBe(
       "error: cannot use the data directory HERE/d2: it belongs to node 2\n To start the node that the directory belongs to:\n ./raft up --id 2 --data-dir HERE/d2\n " +
         'To start node 7 of cluster "raft" instead, choose another directory with --data-dir DIR.',
     );
-    await made.start(commandIn(stopped)).ready();
+    await fixture.start(suggestedUpArgs(stopped)).ready();
   });
 
   it("can be started with --local, verified and wiped in that directory", async () => {
-    const made = createFixture({ env: { RAFT_CLUSTER: "" } });
-    const cwd = join(made.directory, "work", "labs");
+    const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
+    const cwd = join(fixture.directory, "work", "labs");
     mkdirSync(cwd);
     const up = ["up", "--data-dir", "ours", "--local"];
-    const nodes = made.start([...up, "2"], { cwd });
+    const nodes = fixture.start([...up, "2"], { cwd });
     // Clients do not search this data directory, so the suggested command must name the cluster.
     const ready = /node\.ready.* \S+ (send --cluster local) "hello"$/;
     const [, send = ""] = await nodes.waitForLine(ready, 60_000);
-    await made.mustRun([...send.split(" "), "hello"], { cwd });
+    await fixture.mustRun([...send.split(" "), "hello"], { cwd });
     await nodes.stop();
-    const other = await expectFailure(made, [...up, "3"], 8, /^/, { cwd });
+    const other = await expectFailure(fixture, [...up, "3"], 8, /^/, { cwd });
     expect(other).toMatch(
       /To start the existing cluster:\n +\S+ up --local 2 --cluster local --data-dir \S+\/labs\/ours$/m,
     );
     expect(other).toMatch(/wipe 1 --cluster local --data-dir \S+\/labs\/ours\/1\n.* wipe 2 /);
-    expect(await made.mustRun(["verify", "--data-dir", "ours"], { cwd })).toMatch(
+    expect(await fixture.mustRun(["verify", "--data-dir", "ours"], { cwd })).toMatch(
       /^Node 1 of cluster "local"[^]*No corruption found\.\nNode 2 of cluster "local"[^]*No corruption found\.\n$/,
     );
-    await made.mustRun(["wipe", "1", "--cluster", "local", "--data-dir", "ours/1", "--yes"], {
+    await fixture.mustRun(["wipe", "1", "--cluster", "local", "--data-dir", "ours/1", "--yes"], {
       cwd,
     });
   });

@@ -14,7 +14,7 @@ describe("raft up on a failing disk", () => {
   it.skipIf(!canTrace)(
     "exits with a clear error after an I/O error, and the next start loses no entry",
     async () => {
-      const made = createFixture();
+      const fixture = createFixture();
       const up = ["up", "--id", "1", "--size", "1"];
       // Each fault names a system call and which of its calls fails. The first fault hits an empty
       // data directory, and the others hit the directory of a node that was killed.
@@ -27,25 +27,25 @@ describe("raft up on a failing disk", () => {
         "rename 4",
       ];
       for (const failure of failures) {
-        const [calls, at] = failure.split(" ");
-        const output = join(made.directory, "calls");
+        const [calls, occurrence] = failure.split(" ");
+        const output = join(fixture.directory, "calls");
         const filter = ["-o", output, "-e", `trace=${calls}`];
-        const fault = ["-e", `inject=${calls}:error=EIO:when=${at}`];
-        const within = ["strace", "-D", "-f", "-qq", ...filter, ...fault];
-        const { code, stderr, timedOut } = await made.run(up, { wrapper: within });
-        const what = `${failure}: ${stderr}`;
-        expect(timedOut, what).toBe(false);
-        expect(readFileSync(output, "utf8"), what).toContain("(INJECTED)");
-        expect([7, 8], what).toContain(code);
-        expect(stderr, what).toMatch(/ERROR .*EIO: i\/o error.*\n(.* ERROR .*\n)*$/);
-        const node = made.start(up);
+        const fault = ["-e", `inject=${calls}:error=EIO:when=${occurrence}`];
+        const wrapper = ["strace", "-D", "-f", "-qq", ...filter, ...fault];
+        const { code, stderr, timedOut } = await fixture.run(up, { wrapper });
+        const context = `${failure}: ${stderr}`;
+        expect(timedOut, context).toBe(false);
+        expect(readFileSync(output, "utf8"), context).toContain("(INJECTED)");
+        expect([7, 8], context).toContain(code);
+        expect(stderr, context).toMatch(/ERROR .*EIO: i\/o error.*\n(.* ERROR .*\n)*$/);
+        const node = fixture.start(up);
         await node.ready();
-        await made.mustRun(["send", failure, "--timeout", "10s"]);
+        await fixture.mustRun(["send", failure, "--timeout", "10s"]);
         await node.kill();
       }
-      await made.start(up).ready();
-      expect(await made.mustRun(["log", "--raw"])).toBe(
-        failures.map((each) => `${each}\n`).join(""),
+      await fixture.start(up).ready();
+      expect(await fixture.mustRun(["log", "--raw"])).toBe(
+        failures.map((entry) => `${entry}\n`).join(""),
       );
     },
   );

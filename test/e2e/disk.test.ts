@@ -24,18 +24,18 @@ function canMountTmpfs(): boolean {
  * Creates a fixture with a small tmpfs disk. Returns the fixture, the mount point, and the flag
  * that puts a data directory on that disk.
  */
-function onSmallDisk(mebibytes: number, option = "nr_inodes=0") {
-  const made = createFixture();
-  const disk = join(made.directory, "small");
+function createSmallDisk(mebibytes: number, option = "nr_inodes=0") {
+  const fixture = createFixture();
+  const disk = join(fixture.directory, "small");
   mkdirSync(disk);
   const options = ["-t", "tmpfs", "-o", `size=${mebibytes}m,${option}`];
   mustRun("mount", [...options, "raft-test", disk]);
   onTestFinished(() => void spawnSync("umount", ["-l", disk]));
-  return { fixture: made, disk, dataDirFlag: ["--data-dir", join(disk, "1")] };
+  return { fixture, disk, dataDirFlag: ["--data-dir", join(disk, "1")] };
 }
 
 /** Appends to a file on `disk` until the disk is full. */
-function fill(disk: string): void {
+function fillDisk(disk: string): void {
   const zeros = Buffer.alloc(4_096);
   expect(() => {
     for (;;) appendFileSync(join(disk, "filling"), zeros);
@@ -50,61 +50,63 @@ describe.skipIf(!canMount)("raft up on an unusable disk", () => {
       "nr_inodes=2",
       "the disk has no free inodes (ENOSPC)\n  Delete some unrelated files from that disk.",
     ],
-  ])("reports that the disk %s, also with -d", async (_on, option, reason) => {
-    const { fixture: made, disk, dataDirFlag } = onSmallDisk(1, option);
-    if (option === "nr_inodes=0") fill(disk);
+  ])("reports that the disk %s, also with -d", async (_condition, option, reason) => {
+    const { fixture, disk, dataDirFlag } = createSmallDisk(1, option);
+    if (option === "nr_inodes=0") fillDisk(disk);
     else writeFileSync(join(disk, "filling"), "");
-    for (const more of [[], ["-d"]])
+    for (const flags of [[], ["-d"]])
       expect(
-        await expectFailure(made, ["up", "--id", "1", ...dataDirFlag, ...more], 8, reason),
+        await expectFailure(fixture, ["up", "--id", "1", ...dataDirFlag, ...flags], 8, reason),
       ).toBe(`error: cannot use the data directory ${disk}/1: ${reason}\n`);
   });
 
   it("suggests how to remount a read-only disk, whose data can still be verified", async () => {
-    const { fixture: made, disk, dataDirFlag } = onSmallDisk(100);
-    await made.bootstrap(1, ...dataDirFlag);
-    await made.node(1).stop();
+    const { fixture, disk, dataDirFlag } = createSmallDisk(100);
+    await fixture.bootstrap(1, ...dataDirFlag);
+    await fixture.node(1).stop();
     spawnSync("mount", ["-o", "remount,ro", disk]);
-    const said = await expectFailure(
-      made,
+    const stderr = await expectFailure(
+      fixture,
       ["up", "--id", "1", ...dataDirFlag],
       8,
       /read-only \(EROFS\)/,
     );
-    expect(await made.mustRun(["verify", join(disk, "1")])).toMatch(/\nNo corruption found\.\n$/);
-    const [, cure = "false"] = /^ +sudo (mount .*)$/m.exec(said) ?? [];
-    expect(spawnSync("sh", ["-c", cure]).status, said).toBe(0);
-    await made.restart(1).ready();
+    expect(await fixture.mustRun(["verify", join(disk, "1")])).toMatch(
+      /\nNo corruption found\.\n$/,
+    );
+    const [, remountCommand = "false"] = /^ +sudo (mount .*)$/m.exec(stderr) ?? [];
+    expect(spawnSync("sh", ["-c", remountCommand]).status, stderr).toBe(0);
+    await fixture.restart(1).ready();
   });
 });
 
 describe.skipIf(!canMount)("a full disk", () => {
   it("prevents a node from starting, but its log can still be read offline and wiped", async () => {
-    const { fixture: made, disk, dataDirFlag } = onSmallDisk(100);
-    await made.bootstrap(1, ...dataDirFlag);
-    await made.mustRun(["send", "kept"]);
-    await made.node(1).stop();
-    fill(disk);
-    const said = await expectFailure(
-      made,
+    const { fixture, disk, dataDirFlag } = createSmallDisk(100);
+    await fixture.bootstrap(1, ...dataDirFlag);
+    await fixture.mustRun(["send", "kept"]);
+    await fixture.node(1).stop();
+    fillDisk(disk);
+    const stderr = await expectFailure(
+      fixture,
       ["up", "--id", "1", ...dataDirFlag],
       8,
       /Do not delete any files/,
     );
-    const [, read = ""] = / (log --offline .*)/.exec(said) ?? [];
-    expect(await made.mustRun(read.split(" "))).toMatch(/ kept\n$/);
-    await made.mustRun(["wipe", "--yes", ...dataDirFlag]);
+    const [, readCommand = ""] = / (log --offline .*)/.exec(stderr) ?? [];
+    expect(await fixture.mustRun(readCommand.split(" "))).toMatch(/ kept\n$/);
+    await fixture.mustRun(["wipe", "--yes", ...dataDirFlag]);
   });
 
   it("makes raft restore exit with code 4, which means that it is safe to retry", async () => {
-    const { fixture: made, dataDirFlag } = onSmallDisk(1);
-    await made.bootstrap(1);
-    await made.mustRun(["send", "-q", "-"], { stdin: `${"x".repeat(1_000_000)}\n`.repeat(2) });
-    const backup = join(made.directory, "backup");
-    await made.mustRun(["backup", backup]);
-    await made.node(1).stop();
+    const { fixture, dataDirFlag } = createSmallDisk(1);
+    await fixture.bootstrap(1);
+    await fixture.mustRun(["send", "-q", "-"], { stdin: `${"x".repeat(1_000_000)}\n`.repeat(2) });
+    const backup = join(fixture.directory, "backup");
+    await fixture.mustRun(["backup", backup]);
+    await fixture.node(1).stop();
     await expectFailure(
-      made,
+      fixture,
       ["restore", backup, "--id", "1", ...dataDirFlag],
       4,
       /the disk is full/,
@@ -112,62 +114,63 @@ describe.skipIf(!canMount)("a full disk", () => {
   });
 
   it("does not cause a crashed process to be reported as the holder of a directory lock", () => {
-    const { disk } = onSmallDisk(1);
+    const { disk } = createSmallDisk(1);
     const node = join(disk, "1");
-    const who = { user: "ana", host: "lab-07", address: "", machineBootId: null, sinceMs: 0 };
-    const crashed = acquireLock(node, { ...who, pid: 1 });
+    const holder = { user: "ana", host: "lab-07", address: "", machineBootId: null, sinceMs: 0 };
+    const crashed = acquireLock(node, { ...holder, pid: 1 });
     const text = readFileSync(join(node, "lock.holder"));
     if (crashed.ok) crashed.lock.release();
     writeFileSync(join(node, "lock.holder"), text);
-    fill(disk);
-    const next = acquireLock(node, { ...who, user: "bob", pid: 2 });
+    fillDisk(disk);
+    const next = acquireLock(node, { ...holder, user: "bob", pid: 2 });
     expect(lockHolder(node)?.holder?.user).not.toBe("ana");
     if (next.ok) next.lock.release();
   });
 
   it("makes a node reject appends but serve reads until the suggested retention policy is set", async () => {
-    const { fixture: made, dataDirFlag } = onSmallDisk(40);
-    await made.bootstrap(1, ...dataDirFlag);
+    const { fixture, dataDirFlag } = createSmallDisk(40);
+    await fixture.bootstrap(1, ...dataDirFlag);
     const entry = "x".repeat(1_000_000);
-    const send = () => made.run(["send", "-q", "--timeout", "2s", "-"], { stdin: entry });
+    const send = () => fixture.run(["send", "-q", "--timeout", "2s", "-"], { stdin: entry });
     let acknowledged = 0;
     let sent = await send();
     for (; sent.code === 0; sent = await send()) acknowledged += 1;
     expect(sent.code).toBe(4);
-    const told =
+    const advice =
       /not appended: .*\n +Node 1 has too little free disk space[^]*permanently deletes the oldest entries.*\n +\S+ retention (\S+) --cluster [\w-]+$/m;
-    expect(sent.stderr).toMatch(told);
-    const checked = await made.run(["status", "--check"]);
+    expect(sent.stderr).toMatch(advice);
+    const checked = await fixture.run(["status", "--check"]);
     expect(checked.code).toBe(6);
     expect(checked.stdout).toMatch(
       /cannot accept writes\n.*\n\nNode 1 has too little free disk space/,
     );
-    const held = async () => (await made.mustRun(["log", "--raw"])).length / (entry.length + 1);
-    expect(await held()).toBe(acknowledged);
-    await made.mustRun(["retention", told.exec(sent.stderr)?.[1] ?? "", "--yes"]);
+    const countEntries = async () =>
+      (await fixture.mustRun(["log", "--raw"])).length / (entry.length + 1);
+    expect(await countEntries()).toBe(acknowledged);
+    await fixture.mustRun(["retention", advice.exec(sent.stderr)?.[1] ?? "", "--yes"]);
     await until("the node accepts appends again", async () => (await send()).code === 0);
-    expect(await held()).toBeLessThan(acknowledged);
-    expect(await made.node(1).stop()).toBe(0);
+    expect(await countEntries()).toBeLessThan(acknowledged);
+    expect(await fixture.node(1).stop()).toBe(0);
   });
 
   it("is reported by raft status and by the node if unrelated files filled it", async () => {
-    const { fixture: made, disk, dataDirFlag } = onSmallDisk(40);
-    made.up(1, ...dataDirFlag);
-    for (const id of [2, 3]) made.up(id);
-    await made.ready();
-    await made.waitUntilHealthy();
+    const { fixture, disk, dataDirFlag } = createSmallDisk(40);
+    fixture.up(1, ...dataDirFlag);
+    for (const id of [2, 3]) fixture.up(id);
+    await fixture.ready();
+    await fixture.waitUntilHealthy();
     const full = /The log uses only .* disk, so trimming it would not free enough space/;
-    fill(disk);
-    await made.node(1).waitForLine(full);
-    const checked = await made.run(["status", "--check"]);
+    fillDisk(disk);
+    await fixture.node(1).waitForLine(full);
+    const checked = await fixture.run(["status", "--check"]);
     expect(checked.code).toBe(6);
     expect(checked.stdout).toMatch(
       /cannot tolerate a failure\n.*\n\nNode 1 has too little free disk space/,
     );
     expect(checked.stdout).toMatch(full);
-    await made.mustRun(["send", "small"]);
+    await fixture.mustRun(["send", "small"]);
     rmSync(join(disk, "filling"));
-    await made.waitUntilHealthy();
-    await made.node(1).waitForLine(/node 1 has enough free disk space again/);
+    await fixture.waitUntilHealthy();
+    await fixture.node(1).waitForLine(/node 1 has enough free disk space again/);
   });
 });

@@ -9,20 +9,20 @@ const COMMAND = ["sh", "-c", 'e=$(cat); echo "$e"; until [ -e "$e" ]; do sleep 0
 
 describe.skipIf(process.platform === "win32")("raft consume --from", () => {
   it("changes the offset of a running consumer before its next entry, with or without a command", async () => {
-    const made = await startCluster(1);
-    const client = await made.client({ timeoutMs: 30_000 });
+    const fixture = await startCluster(1);
+    const client = await fixture.client({ timeoutMs: 30_000 });
     const { index } = await client.send(["a", "b", "c", "d", "e", "f"]);
     const from = (offset: number) => ["consume", "mailer", "--from", String(index + offset)];
-    const finish = (entry: string) => writeFileSync(join(made.directory, "work", entry), "");
-    const consumer = made.start([...from(0), "--ttl", "600s", "--", ...COMMAND]);
+    const finish = (entry: string) => writeFileSync(join(fixture.directory, "work", entry), "");
+    const consumer = fixture.start([...from(0), "--ttl", "600s", "--", ...COMMAND]);
     await consumer.waitForLine(/^a$/);
 
-    await made.mustRun(from(2));
+    await fixture.mustRun(from(2));
     finish("a");
     await consumer.waitForLine(/^[b-f]$/);
     expect(consumer.stdoutLines).toEqual(["a", "c"]);
 
-    made.start([...from(5), "--", ...COMMAND]);
+    fixture.start([...from(5), "--", ...COMMAND]);
     await until(
       "the offset has changed",
       async () => (await client.lease("mailer"))?.offset === index + 4,

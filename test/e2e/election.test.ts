@@ -12,38 +12,38 @@ const SUSPENDED_MS = 2_000;
 
 describe("leader stability", () => {
   it("keeps the leader when followers are stopped with raft stop or raft down --kill", async () => {
-    const made = await startCluster(3, ...ELECTION_FLAGS);
-    const before = await made.leader();
-    const [, first = 0, second = 0] = await made.roles();
+    const fixture = await startCluster(3, ...ELECTION_FLAGS);
+    const before = await fixture.leader();
+    const [, first = 0, second = 0] = await fixture.roles();
     await expectFailure(
-      made,
+      fixture,
       ["stop"],
       2,
       /nodes 1, 2 and 3 of cluster \S+ are running on this machine\n +Choose which/,
     );
-    expect((await made.run(["stop", String(first)])).stderr).toBe(`Stopped node ${first}.\n`);
-    expect((await made.node(first).exited).code).toBe(0);
-    await made.restart(first).ready();
-    const crashed = await made.run(["down", String(second), "--kill"]);
+    expect((await fixture.run(["stop", String(first)])).stderr).toBe(`Stopped node ${first}.\n`);
+    expect((await fixture.node(first).exited).code).toBe(0);
+    await fixture.restart(first).ready();
+    const crashed = await fixture.run(["down", String(second), "--kill"]);
     expect(crashed).toMatchObject({ code: 0, stderr: `Killed node ${second}.\n` });
-    expect((await made.node(second).exited).code).toBe(0);
-    expect(await made.leader()).toEqual(before);
+    expect((await fixture.node(second).exited).code).toBe(0);
+    expect(await fixture.leader()).toEqual(before);
   });
 
   it("starts no pre-vote when a follower resumes after a suspension longer than its timeout", async () => {
-    const made = await startCluster(3, "--verbose", ...ELECTION_FLAGS);
-    const before = await made.leader();
-    const [, id = 0] = await made.roles();
-    const follower = made.node(id);
-    for (let again = 0; again < 3; again++) {
+    const fixture = await startCluster(3, "--verbose", ...ELECTION_FLAGS);
+    const before = await fixture.leader();
+    const [, id = 0] = await fixture.roles();
+    const follower = fixture.node(id);
+    for (let round = 0; round < 3; round++) {
       await follower.pause();
       await sleep(SUSPENDED_MS);
       const from = follower.lines.length;
       follower.resume();
-      await made.mustRun(["send", `entry ${again}`]);
+      await fixture.mustRun(["send", `entry ${round}`]);
       await follower.waitForLine(/-> \d {2}AppendEntries {2}/, undefined, from);
       expect(follower.lines.slice(from).join("\n")).not.toContain("starts a PreVote");
     }
-    expect(await made.leader()).toEqual(before);
+    expect(await fixture.leader()).toEqual(before);
   });
 });

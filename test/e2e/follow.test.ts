@@ -8,21 +8,21 @@ const ENTRIES = 1_500;
 
 describe("raft log --follow", () => {
   it("prints every entry once and in order across a leadership transfer and a leader crash", async () => {
-    const made = await startCluster(3);
-    await made.mustRun(["send", "0"]);
-    const followers = [[], ["--node", "2"]].map((where) =>
-      made.start(["log", "--follow", "--raw", ...where]),
+    const fixture = await startCluster(3);
+    await fixture.mustRun(["send", "0"]);
+    const followers = [[], ["--node", "2"]].map((flags) =>
+      fixture.start(["log", "--follow", "--raw", ...flags]),
     );
     for (const follower of followers) await follower.waitForLine(/^0$/);
-    const client = await made.client({ timeoutMs: 20_000 });
+    const client = await fixture.client({ timeoutMs: 20_000 });
     for (let number = 1; number < ENTRIES; number++) {
       await client.send(String(number));
       // A transfer is abandoned after one election timeout, which a busy machine can exceed.
-      if (number === 500) await made.runUntil(["transfer-leader"], 0);
+      if (number === 500) await fixture.runUntil(["transfer-leader"], 0);
       if (number === 1_000) {
-        const { id } = await made.leader();
-        await made.node(id).kill();
-        if (id === 2) made.restart(2);
+        const { id } = await fixture.leader();
+        await fixture.node(id).kill();
+        if (id === 2) fixture.restart(2);
       }
     }
     const expected = Array.from({ length: ENTRIES }, (_, number) => String(number));
@@ -34,17 +34,18 @@ describe("raft log --follow", () => {
   });
 
   it("starts with the last entries for -n, and skips no entry that commits in the meantime", async () => {
-    const made = await startCluster(1);
-    const client = await made.client({ timeoutMs: 20_000 });
+    const fixture = await startCluster(1);
+    const client = await fixture.client({ timeoutMs: 20_000 });
     // Append more data than fits into one read response.
-    const long = "x".repeat(16_000);
-    for (let half = 0; half < 2; half++) await client.send(Array.from({ length: 60 }, () => long));
-    const follower = made.start(["log", "-f", "-n", "100", "--json"]);
+    const longEntry = "x".repeat(16_000);
+    for (let half = 0; half < 2; half++)
+      await client.send(Array.from({ length: 60 }, () => longEntry));
+    const follower = fixture.start(["log", "-f", "-n", "100", "--json"]);
     let last = 0;
-    while (follower.stdoutLines.length < 300) last = (await client.send(long)).index;
+    while (follower.stdoutLines.length < 300) last = (await client.send(longEntry)).index;
     await follower.waitForLine(new RegExp(`^{"index":${last},`), 2_000);
     const indexes = follower.stdoutLines.map((line) => Number(/"index":(\d+)/.exec(line)?.[1]));
     expect(indexes[0]).toBeGreaterThan(21);
-    expect(indexes).toEqual(indexes.map((_, at) => (indexes[0] ?? 0) + at));
+    expect(indexes).toEqual(indexes.map((_, i) => (indexes[0] ?? 0) + i));
   });
 });

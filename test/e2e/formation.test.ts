@@ -12,42 +12,48 @@ import { normalizeOutput, normalizeLines } from "../support/e2e/normalize-output
 
 describe("cluster bootstrap", () => {
   it("succeeds with --peers if multicast does not work", async () => {
-    const made = createFixture();
+    const fixture = createFixture();
     const ports = await freePorts(4);
     // Give every process a different multicast port, so that multicast discovery finds nothing.
-    const deaf = async () => ({ env: { RAFT_MULTICAST_PORT: String((await freePorts(1))[0]) } });
-    for (const [at, port] of ports.entries()) {
-      const others = ports.flatMap((other, i) => (i === at ? [] : [`${i + 1}=127.0.0.1:${other}`]));
+    const isolatedOptions = async () => ({
+      env: { RAFT_MULTICAST_PORT: String((await freePorts(1))[0]) },
+    });
+    for (const [position, port] of ports.entries()) {
+      const others = ports.flatMap((other, i) =>
+        i === position ? [] : [`${i + 1}=127.0.0.1:${other}`],
+      );
       const flags = ["--size", "4", "--port", String(port), "--peers", others.join()];
-      made.start(["up", "--id", String(at + 1), ...flags], await deaf());
+      fixture.start(["up", "--id", String(position + 1), ...flags], await isolatedOptions());
     }
-    await made.ready();
+    await fixture.ready();
     const peers = ["--peers", `127.0.0.1:${ports[1]}`];
-    await made.mustRun(["send", ...peers, "hello"], await deaf());
-    expect(await made.mustRun(["log", "--raw", ...peers], await deaf())).toBe("hello\n");
-    await made.mustRun(["status", "--check", ...peers], await deaf());
+    await fixture.mustRun(["send", ...peers, "hello"], await isolatedOptions());
+    expect(await fixture.mustRun(["log", "--raw", ...peers], await isolatedOptions())).toBe(
+      "hello\n",
+    );
+    await fixture.mustRun(["status", "--check", ...peers], await isolatedOptions());
   });
 
   it("succeeds in an empty directory with no environment variables", async () => {
-    const made = createFixture();
-    const directory = join(made.directory, "empty");
+    const fixture = createFixture();
+    const directory = join(fixture.directory, "empty");
     mkdirSync(directory);
-    const name = ["--cluster", made.cluster];
+    const name = ["--cluster", fixture.cluster];
     const bare = { cwd: directory, wrapper: ["env", "-i"] };
     for (const id of ["1", "2", "3"])
-      made.start(["up", "--id", id, ...name, "--data-dir", `data-${id}`], bare);
-    await made.ready();
-    await made.mustRun(["send", ...name, "hello"], bare);
-    expect(await made.mustRun(["log", "--raw", ...name], bare)).toBe("hello\n");
+      fixture.start(["up", "--id", id, ...name, "--data-dir", `data-${id}`], bare);
+    await fixture.ready();
+    await fixture.mustRun(["send", ...name, "hello"], bare);
+    expect(await fixture.mustRun(["log", "--raw", ...name], bare)).toBe("hello\n");
     expect(readdirSync(directory).toSorted()).toEqual(["data-1", "data-2", "data-3"]);
   });
 });
 
 describe("raft up --local", () => {
   it("is found by a client without --cluster, which suggests it again once the nodes stop", async () => {
-    const made = createFixture({ env: { RAFT_CLUSTER: "" } });
-    const early = made.start(["leader", "--wait"]);
-    const up = made.start(["up", "--local", "3"]);
+    const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
+    const early = fixture.start(["leader", "--wait"]);
+    const up = fixture.start(["up", "--local", "3"]);
     await up.waitForLine(
       /\[leader\.(elected|following)\] node \d \| node \d is the leader in term \d/,
     );
@@ -55,7 +61,7 @@ describe("raft up --local", () => {
     await early.waitForLine(/^\d {2}term \d/);
     await up.stop("SIGINT");
     await expectFailure(
-      made,
+      fixture,
       ["status"],
       3,
       /Node 3 of cluster "local" .* is not running[^]*To start these nodes:\n +\S+ up --local 3\b/,
@@ -63,16 +69,16 @@ describe("raft up --local", () => {
   });
 
   it("stops its nodes when it is killed, and starts only the nodes that are not running", async () => {
-    const made = createFixture();
-    const up = made.start(["up", "--local", "4"]);
+    const fixture = createFixture();
+    const up = fixture.start(["up", "--local", "4"]);
     await up.ready();
-    await made.mustRun(["send", "before"]);
+    await fixture.mustRun(["send", "before"]);
     await up.kill();
-    await made.runUntil(["status", "--timeout", "500ms"], 3);
-    await made.start(["up", "--local", "4"]).ready();
-    await made.mustRun(["send", "after"]);
-    expect(await made.mustRun(["log", "--raw"])).toBe("before\nafter\n");
-    const third = await made.run(["up", "--local", "4"]);
+    await fixture.runUntil(["status", "--timeout", "500ms"], 3);
+    await fixture.start(["up", "--local", "4"]).ready();
+    await fixture.mustRun(["send", "after"]);
+    expect(await fixture.mustRun(["log", "--raw"])).toBe("before\nafter\n");
+    const third = await fixture.run(["up", "--local", "4"]);
     expect(third).toMatchObject({ code: 0, timedOut: false });
     expect(third.stderr).toMatch(/nodes 1, 2, 3 and 4 .* are already running on this machine/);
   });
@@ -80,16 +86,16 @@ describe("raft up --local", () => {
 
 describe("raft members add and remove", () => {
   it("adds a waiting node as a voter and removes it again, and the node logs each change", async () => {
-    const made = createFixture();
-    const stranger = made.up(17);
+    const fixture = createFixture();
+    const newNode = fixture.up(17);
     for (const id of [1, 2, 3])
-      made.start(["up", "--id", String(id)], id === 3 ? { env: { USER: "bob" } } : {});
-    await made.ready([1, 2, 3]);
-    expect(normalizeLines(made.node(1).lines, made)).toContain(
+      fixture.start(["up", "--id", String(id)], id === 3 ? { env: { USER: "bob" } } : {});
+    await fixture.ready([1, 2, 3]);
+    expect(normalizeLines(fixture.node(1).lines, fixture)).toContain(
       `bootstrapped cluster "raft" (CLUSTERID) with nodes that were started by different users: node 1 (ana@HOST), node 2 (ana@HOST) and node 3 (bob@HOST)`,
     );
-    await stranger.waitForLine(/If it should not join/);
-    expect(normalizeLines(stranger.lines, made).join("\n")).toContain(
+    await newNode.waitForLine(/If it should not join/);
+    expect(normalizeLines(newNode.lines, fixture).join("\n")).toContain(
       [
         'node 17 is not a member of cluster "raft" (member IDs: 1, 2, 3)',
         "It is running and waiting to be added. To add it, run this on the machine of any member:",
@@ -97,39 +103,39 @@ describe("raft members add and remove", () => {
         "If it should not join, stop it with Ctrl-C.",
       ].join("\n"),
     );
-    expect(normalizeOutput(await made.mustRun(["status"]), made)).toMatch(
+    expect(normalizeOutput(await fixture.mustRun(["status"]), fixture)).toMatch(
       /\nNode 17 is not a member of cluster "raft" .*\n.*\n \.\/raft members add 17\n.*\n \.\/raft stop 17$/,
     );
     // The leader must refuse to add a node that does not respond.
-    const client = await made.client();
-    await stranger.pause();
+    const client = await fixture.client();
+    await newNode.pause();
     // Wait, because the leader considers a node reachable for a short time after its last contact.
     await sleep(1_000);
     await expectFailure(
-      made,
+      fixture,
       ["members", "add", "17"],
       4,
       /node 17 is not connected to the leader; start the node first/,
     );
-    stranger.resume();
+    newNode.resume();
     // The node must become a voter even if the command that added it is killed.
-    const asking = made.start(["members", "add", "17"]);
+    const addCommand = fixture.start(["members", "add", "17"]);
     await until("node 17 is a member", async () => {
       const { nodes } = await client.status();
       return nodes.some(({ id, member }) => id === 17 && member !== "none");
     });
-    await asking.kill();
-    await stranger.waitForLine(/this node is now a voter/);
-    expect(await made.mustRun(["members", "add", "17"])).toMatch(/^ *17 +follower/m);
+    await addCommand.kill();
+    await newNode.waitForLine(/this node is now a voter/);
+    expect(await fixture.mustRun(["members", "add", "17"])).toMatch(/^ *17 +follower/m);
     expect(await client.status()).toMatchObject({ voters: 4, failureTolerance: 1 });
     for (const id of [1, 2, 3])
-      expect(made.node(id).lines.join("\n")).not.toMatch(/node 17 has not responded/);
-    const before = stranger.lines.length;
-    const removal = normalizeOutput(await made.mustRun(["members", "remove", "17"]), made);
+      expect(fixture.node(id).lines.join("\n")).not.toMatch(/node 17 has not responded/);
+    const before = newNode.lines.length;
+    const removal = normalizeOutput(await fixture.mustRun(["members", "remove", "17"]), fixture);
     expect(removal).toMatch(/Node 17 was removed .* still running\.\s+To stop it:\s+\S+ stop 17/);
     expect(removal).not.toContain("members add");
-    await stranger.waitForLine(/node 17 is not a member of cluster/, 20_000, before);
-    expect(normalizeOutput(await made.mustRun(["status"]), made)).toMatch(
+    await newNode.waitForLine(/node 17 is not a member of cluster/, 20_000, before);
+    expect(normalizeOutput(await fixture.mustRun(["status"]), fixture)).toMatch(
       /17 +non-member [^]*Node 17 is not a member [^]*\.\/raft stop 17/,
     );
   });

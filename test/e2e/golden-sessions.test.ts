@@ -20,16 +20,20 @@ import { normalizeOutput, normalizeLines } from "../support/e2e/normalize-output
  */
 async function expectLines(
   running: RunningProcess,
-  made: ProcessFixture,
+  fixture: ProcessFixture,
   expected: readonly (string | RegExp)[],
 ): Promise<void> {
   let from = 0;
-  for (const wanted of expected) {
-    const said = () => normalizeLines(running.lines, made);
-    const isIt = (line: string) =>
-      typeof wanted === "string" ? line === wanted : wanted.test(line);
-    const next = () => said().findIndex((line, at) => at >= from && isIt(line)) + 1 || null;
-    from = await until(() => `${String(wanted)}, in this order, in:\n${said().join("\n")}`, next);
+  for (const pattern of expected) {
+    const printedLines = () => normalizeLines(running.lines, fixture);
+    const matches = (line: string) =>
+      typeof pattern === "string" ? line === pattern : pattern.test(line);
+    const next = () =>
+      printedLines().findIndex((line, i) => i >= from && matches(line)) + 1 || null;
+    from = await until(
+      () => `${String(pattern)}, in this order, in:\n${printedLines().join("\n")}`,
+      next,
+    );
   }
 }
 
@@ -39,19 +43,19 @@ const HEADER = "ID ROLE TERM LAST COMMIT LAG CONTACT RTT FSYNC VERSION ADDRESS H
  * Runs `raft status` until its output matches `verdict`, and returns the normalized lines. Asserts
  * that no table row is wider than 110 columns.
  */
-async function statusOf(made: ProcessFixture, verdict: RegExp): Promise<string[]> {
-  const text = await made.runUntil(["status"], verdict);
+async function waitForStatus(fixture: ProcessFixture, verdict: RegExp): Promise<string[]> {
+  const text = await fixture.runUntil(["status"], verdict);
   const lines = text.trimEnd().split("\n");
   for (const line of lines.slice(0, lines.indexOf("")))
     expect(line.length).toBeLessThanOrEqual(110);
-  return lines.map((line) => normalizeOutput(line, made));
+  return lines.map((line) => normalizeOutput(line, fixture));
 }
 
 describe("the output of raft up", () => {
   it("logs the missing nodes, each connection, the bootstrap and the next steps", async () => {
-    const made = createFixture();
-    const one = made.up(1);
-    await expectLines(one, made, [
+    const fixture = createFixture();
+    const firstNode = fixture.up(1);
+    await expectLines(firstNode, fixture, [
       /^starting node 1 of cluster "raft" on A\.B\.C\.D:P \(raft \d+\.\d+\.\d+\)$/,
       "Data directory: ~/state/raft/raft/1 (new)",
       /^No authentication: anyone on this (network|machine) can read, write or falsify the log and stop the cluster\. (To create a cluster key|If your other nodes already have a key, .* create one):$/,
@@ -61,8 +65,8 @@ describe("the output of raft up", () => {
       "./raft up --id 2",
       "./raft up --id 3",
     ]);
-    made.up(2);
-    await expectLines(one, made, [
+    fixture.up(2);
+    await expectLines(firstNode, fixture, [
       "connected to node 2 (ana@HOST, A.B.C.D)",
       "waiting for node 3 to start",
       "no response from node 3 for 10 s",
@@ -70,8 +74,8 @@ describe("the output of raft up", () => {
       "./raft up --id 1 --peers HOST-OF-3",
       "./raft up --id 3 --peers A.B.C.D",
     ]);
-    made.up(3);
-    await expectLines(one, made, [
+    fixture.up(3);
+    await expectLines(firstNode, fixture, [
       "connected to node 3 (ana@HOST, A.B.C.D)",
       `bootstrapped cluster "raft" (CLUSTERID) with nodes 1, 2 and 3; it tolerates the failure of any one node`,
       /^node \d is the leader in term \d+( \(elected by nodes \d and \d\))?$/,
@@ -82,15 +86,19 @@ describe("the output of raft up", () => {
     ]);
     // Check that no message is repeated. Compare only first lines, which start in lowercase, because
     // different messages may share their other lines.
-    const said = normalizeLines(one.lines, made).filter((line) => /^[a-z]/.test(line));
-    expect(new Set(said).size, `a message is repeated:\n${said.join("\n")}`).toBe(said.length);
+    const printedLines = normalizeLines(firstNode.lines, fixture).filter((line) =>
+      /^[a-z]/.test(line),
+    );
+    expect(new Set(printedLines).size, `a message is repeated:\n${printedLines.join("\n")}`).toBe(
+      printedLines.length,
+    );
   });
 
   it("describes the existing data and the unreachable nodes after a restart", async () => {
-    const made = await startCluster(3);
-    await made.mustRun(["send", "-q", "-"], { stdin: "entry\n".repeat(42) });
-    await Promise.all(made.nodes.map((each) => each.kill()));
-    await expectLines(made.up(1), made, [
+    const fixture = await startCluster(3);
+    await fixture.mustRun(["send", "-q", "-"], { stdin: "entry\n".repeat(42) });
+    await Promise.all(fixture.nodes.map((node) => node.kill()));
+    await expectLines(fixture.up(1), fixture, [
       // The count includes internal entries, such as the no-op at the start of each term.
       /^Data directory: ~\/state\/raft\/raft\/1 \(4[2-5] entries, cluster created D Mon HH:MM, last used D Mon HH:MM\)$/,
       "this node has no leader and cannot reach a quorum (2 of 3 voters are needed; nodes 2 and 3 are unreachable)",
@@ -99,41 +107,41 @@ describe("the output of raft up", () => {
       "If node 2 is stopped, start it on A.B.C.D:",
       "./raft up --id 2",
     ]);
-    const { stdout } = await made.run(["status"]);
+    const { stdout } = await fixture.run(["status"]);
     expect(stdout).toMatch(
       /Node 2 has not responded yet\.\n.* on 127\.0\.0\.1:\n[^]*Node 3 has not responded yet\.\n.* on 127/,
     );
   });
 
   it("logs a failed node, its return, a new leader and the loss of the quorum", async () => {
-    const made = await startCluster(3);
-    await made.mustRun(["send", "one"]);
-    const { id: leader, term } = await made.leader();
-    const [, dying = 0] = await made.roles();
-    const away = (id: number) => [
+    const fixture = await startCluster(3);
+    await fixture.mustRun(["send", "one"]);
+    const { id: leader, term } = await fixture.leader();
+    const [, failingId = 0] = await fixture.roles();
+    const unreachableLines = (id: number) => [
       `node ${id} has not responded since HH:MM:SS`,
       "2 of 3 voters are reachable, which is the minimum for a quorum.",
       `If node ${id} is stopped, start it on HOST (A.B.C.D):`,
       `./raft up --id ${id}`,
     ];
-    await made.node(dying).kill();
-    await expectLines(made.node(leader), made, away(dying));
-    await made.mustRun(["send", "-q", "-"], { stdin: "while away\n".repeat(20) });
-    made.restart(dying);
-    await expectLines(made.node(leader), made, [
-      `node ${dying} is reachable again and has caught up (3 of 3 voters are reachable)`,
+    await fixture.node(failingId).kill();
+    await expectLines(fixture.node(leader), fixture, unreachableLines(failingId));
+    await fixture.mustRun(["send", "-q", "-"], { stdin: "while away\n".repeat(20) });
+    fixture.restart(failingId);
+    await expectLines(fixture.node(leader), fixture, [
+      `node ${failingId} is reachable again and has caught up (3 of 3 voters are reachable)`,
     ]);
-    await made.node(leader).kill();
-    const next = await made.leader(term);
-    const taker = made.node(next.id);
-    await expectLines(taker, made, [
+    await fixture.node(leader).kill();
+    const next = await fixture.leader(term);
+    const newLeader = fixture.node(next.id);
+    await expectLines(newLeader, fixture, [
       `the leader, node ${leader}, has not responded for T; trying to elect a new leader`,
       /^node \d is the leader in term \d+ \(elected by nodes \d and \d\)$/,
-      ...away(leader),
+      ...unreachableLines(leader),
     ]);
-    const other = made.ids.find((id) => id !== leader && id !== next.id) ?? 0;
-    await made.node(other).kill();
-    await expectLines(taker, made, [
+    const other = fixture.ids.find((id) => id !== leader && id !== next.id) ?? 0;
+    await fixture.node(other).kill();
+    await expectLines(newLeader, fixture, [
       /^this node is no longer the leader: no response from .* cannot reach a quorum \(1 of 3 voters reachable\)$/,
       "No acknowledged entry is lost.",
       /^this node has no leader and cannot reach a quorum \(2 of 3 voters are needed; nodes \d and \d are unreachable\)$/,
@@ -142,10 +150,10 @@ describe("the output of raft up", () => {
       /^If node \d is stopped, start it on HOST \(A\.B\.C\.D\):$/,
       /^\.\/raft up --id \d$/,
     ]);
-    const nowhere = ["send", "nowhere", "--timeout", "2s"];
+    const sendArgs = ["send", "nowhere", "--timeout", "2s"];
     const notAppended = normalizeOutput(
-      await expectFailure(made, nowhere, 4, /not appended/),
-      made,
+      await expectFailure(fixture, sendArgs, 4, /not appended/),
+      fixture,
     );
     expect(notAppended).toMatch(
       /^error: the entry was not appended: no leader is reachable from this machine\n Electing a leader requires a quorum of 2 out of 3 voters\. Node \d is reachable, but nodes \d and \d are not\. If the network is partitioned, .*\n It is safe to retry\.\n/,
@@ -156,16 +164,21 @@ describe("the output of raft up", () => {
 
 describe("the output of raft status", () => {
   it("describes an unreachable, unbootstrapped, healthy, degraded and leaderless cluster", async () => {
-    const made = createFixture();
-    const nobody = await expectFailure(made, ["status"], 3, /start one:\n {6}\S+ up --id 1/);
-    expect(normalizeOutput(nobody, made)).toMatch(
+    const fixture = createFixture();
+    const unreachable = await expectFailure(
+      fixture,
+      ["status"],
+      3,
+      /start one:\n {6}\S+ up --id 1/,
+    );
+    expect(normalizeOutput(unreachable, fixture)).toMatch(
       /^error: cannot reach cluster "raft": no node responded within T\n It is safe to retry\.\n Searched for nodes by multicast.* from A\.B\.C\.D/,
     );
 
-    for (const id of [1, 2]) made.up(id);
-    const founding = await statusOf(made, /Waiting for node 3/);
+    for (const id of [1, 2]) fixture.up(id);
+    const bootstrapping = await waitForStatus(fixture, /Waiting for node 3/);
     const waiting = /^\d waiting - - - - (-|T) (-|T) (-|T) \d+\.\d+\.\d+ A\.B\.C\.D:P HOST$/;
-    expect(founding).toEqual([
+    expect(bootstrapping).toEqual([
       HEADER,
       expect.stringMatching(waiting),
       expect.stringMatching(waiting),
@@ -179,55 +192,57 @@ describe("the output of raft status", () => {
       "Start the missing node on another machine or in another terminal:",
       "./raft up --id 3",
     ]);
-    const check = async () => (await made.run(["status", "--check"])).code;
+    const check = async () => (await fixture.run(["status", "--check"])).code;
     expect(await check()).toBe(4);
 
-    made.up(3);
-    await made.ready();
-    const healthy = await statusOf(made, /healthy:/);
-    const [leader, dying = 0, staying = 0] = await made.roles();
+    fixture.up(3);
+    await fixture.ready();
+    const healthy = await waitForStatus(fixture, /healthy:/);
+    const [leader, failingId = 0, survivingId = 0] = await fixture.roles();
     expect(healthy[0]).toBe(HEADER);
     expect(healthy[leader]).toMatch(
       /^\d leader \d+ \d+ \d+ - - - T \d+\.\d+\.\d+ A\.B\.C\.D:P HOST$/,
     );
-    for (const id of [dying, staying])
+    for (const id of [failingId, survivingId])
       expect(healthy[id]).toMatch(
         /^\d follower \d+ \d+ \d+ \d+ T (T|-) T \d+\.\d+\.\d+ A\.B\.C\.D:P HOST$/,
       );
-    const leads = expect.stringMatching(
+    const leaderLine = expect.stringMatching(
       `^Leader: node ${leader}, elected (T|\\d+ s) ago. Authentication: none.$`,
     );
     expect(healthy.slice(5)).toEqual([
       'healthy: cluster "raft" has 3 of 3 voters available and can tolerate 1 failure',
-      leads,
+      leaderLine,
     ]);
     expect(await check()).toBe(0);
 
-    const missed = (id: number) => [
+    const unreachableAdvice = (id: number) => [
       "",
       `Node ${id} has not responded since HH:MM:SS.`,
       `If node ${id} is stopped, start it on HOST (A.B.C.D):`,
       `./raft up --id ${id}`,
     ];
-    const guide = (sentence: string) => [
+    const guide = (prefix: string) => [
       "",
-      `${sentence} in the operations guide:`,
+      `${prefix} in the operations guide:`,
       "./raft help operations",
     ];
-    await made.node(dying).kill();
-    const degraded = await statusOf(made, /degraded:/);
-    expect(degraded[dying]).toMatch(/^\d unreachable \d+ \d+ \d+ \d+ T - - - A\.B\.C\.D:P HOST$/);
+    await fixture.node(failingId).kill();
+    const degraded = await waitForStatus(fixture, /degraded:/);
+    expect(degraded[failingId]).toMatch(
+      /^\d unreachable \d+ \d+ \d+ \d+ T - - - A\.B\.C\.D:P HOST$/,
+    );
     expect(degraded.slice(5)).toEqual([
       'degraded: cluster "raft" has 2 of 3 voters available and cannot tolerate a failure',
-      leads,
-      ...missed(dying),
+      leaderLine,
+      ...unreachableAdvice(failingId),
       ...guide(`If a node's machine or disk is permanently lost, see "Replace a machine"`),
     ]);
     expect(await check()).toBe(6);
 
-    await made.node(leader).kill();
-    const leaderless = await statusOf(made, /no leader:.*1 of 3/);
-    expect(leaderless[staying]).toMatch(
+    await fixture.node(leader).kill();
+    const leaderless = await waitForStatus(fixture, /no leader:.*1 of 3/);
+    expect(leaderless[survivingId]).toMatch(
       /^\d (pre-candidate|candidate|follower) \d+ \d+ \d+ - (-|T) (-|T) T \d+\.\d+\.\d+ A\.B\.C\.D:P HOST$/,
     );
     expect(leaderless.slice(5)).toEqual([
@@ -235,7 +250,7 @@ describe("the output of raft status", () => {
         "(1 of 3 voters available, 2 needed)",
       "The reachable nodes cannot accept writes, but no acknowledged entry is lost. Authentication: none.",
       PARTITION_CAVEAT,
-      ...[leader, dying].toSorted((a, b) => a - b).flatMap(missed),
+      ...[leader, failingId].toSorted((a, b) => a - b).flatMap(unreachableAdvice),
       ...guide('If you cannot restart enough nodes for a quorum, see "Loss of quorum"'),
     ]);
     expect(await check()).toBe(4);
@@ -244,23 +259,25 @@ describe("the output of raft status", () => {
 
 describe("the output of raft send", () => {
   it("prints the index of each entry, and reports an entry that was already committed", async () => {
-    const made = await startCluster(3);
-    const send = async (...words: string[]) =>
-      normalizeOutput((await made.mustRun(["send", ...words])).replaceAll("\n", "|"), made);
-    const receipt = "term \\d+, committed in T, stored on nodes \\d(, \\d)? and \\d";
+    const fixture = await startCluster(3);
+    const send = async (...args: string[]) =>
+      normalizeOutput((await fixture.mustRun(["send", ...args])).replaceAll("\n", "|"), fixture);
+    const resultPattern = "term \\d+, committed in T, stored on nodes \\d(, \\d)? and \\d";
     const first = await send("Nova entrada de log");
-    expect(first).toMatch(new RegExp(`^\\d+ ${receipt}\\|$`));
+    expect(first).toMatch(new RegExp(`^\\d+ ${resultPattern}\\|$`));
     const index = Number.parseInt(first, 10);
     expect(await send("Nova", "entrada")).toMatch(
-      new RegExp(`^${index + 1} ${receipt} "Nova"\\|${index + 2} ${receipt} "entrada"\\|$`),
+      new RegExp(
+        `^${index + 1} ${resultPattern} "Nova"\\|${index + 2} ${resultPattern} "entrada"\\|$`,
+      ),
     );
     await send("--request-id", "9f2c81d0", "once");
     expect(await send("--request-id", "9f2c81d0", "once")).toMatch(
       new RegExp(`^${index + 3} term \\d+, already committed by an earlier attempt\\|$`),
     );
-    const many = await made.run(["send", "-q", "-"], { stdin: "x\n".repeat(1000) });
+    const many = await fixture.run(["send", "-q", "-"], { stdin: "x\n".repeat(1000) });
     expect(many).toMatchObject({ code: 0, stdout: "" });
-    expect(normalizeOutput(many.stderr, made)).toBe(
+    expect(normalizeOutput(many.stderr, fixture)).toBe(
       `Appended 1000 entries at indexes ${index + 4} to ${index + 1003} in T.`,
     );
   });

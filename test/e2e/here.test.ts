@@ -18,12 +18,12 @@ import {
 import { boundSocket } from "../support/sockets.ts";
 
 /** Starts a single-node cluster with the given name, and waits until it is ready. */
-async function alone(
-  made: ProcessFixture,
+async function startSingleNode(
+  fixture: ProcessFixture,
   name: string,
   ...flags: string[]
 ): Promise<RunningProcess> {
-  const node = made.up(1, "--size", "1", "--cluster", name, ...flags);
+  const node = fixture.up(1, "--size", "1", "--cluster", name, ...flags);
   await node.ready();
   return node;
 }
@@ -32,8 +32,12 @@ async function alone(
  * Runs `raft up -d`, and returns the background process's ID and the command's stderr. The
  * background process is stopped when the current test ends.
  */
-async function detached(made: ProcessFixture, words: readonly string[], options: RunOptions = {}) {
-  const { stdout, stderr } = await made.run(["up", ...words, "-d"], options);
+async function startInBackground(
+  fixture: ProcessFixture,
+  args: readonly string[],
+  options: RunOptions = {},
+) {
+  const { stdout, stderr } = await fixture.run(["up", ...args, "-d"], options);
   const pid = Number(stdout);
   onTestFinished(() => void process.kill(pid, "SIGTERM"));
   return { pid, stderr };
@@ -41,23 +45,23 @@ async function detached(made: ProcessFixture, words: readonly string[], options:
 
 describe("several clusters on one machine", () => {
   it("lists all running clusters, and requires --cluster only if more than one is running", async () => {
-    const made = createFixture({ env: { RAFT_CLUSTER: "" } });
-    for (const name of ["old-1", "old-2"]) await (await alone(made, name)).stop();
-    await alone(made, "one");
+    const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
+    for (const name of ["old-1", "old-2"]) await (await startSingleNode(fixture, name)).stop();
+    await startSingleNode(fixture, "one");
     // A command that probes the lock of a data directory must not be mistaken for a running node.
     await Promise.all(
-      Array.from({ length: 12 }, () => made.mustRun(["leader", "--wait", "--timeout", "20s"])),
+      Array.from({ length: 12 }, () => fixture.mustRun(["leader", "--wait", "--timeout", "20s"])),
     );
-    await alone(made, "two");
-    expect(await made.mustRun(["clusters"])).toMatch(/^one .*\n.*^two /ms);
+    await startSingleNode(fixture, "two");
+    expect(await fixture.mustRun(["clusters"])).toMatch(/^one .*\n.*^two /ms);
     const address = expect.stringMatching(/^127\.0\.0\.1:\d+$/);
     const nodes = [{ id: 1, address, userHost: expect.stringMatching(/^ana@/) }];
-    expect(JSON.parse(await made.mustRun(["clusters", "--json"]))).toEqual({
+    expect(JSON.parse(await fixture.mustRun(["clusters", "--json"]))).toEqual({
       clusters: ["one", "two"].map((cluster) =>
         expect.objectContaining({ cluster, auth: "none", nodes }),
       ),
     });
-    await expectFailure(made, ["leader"], 2, /Choose one with --cluster one or --cluster two/);
+    await expectFailure(fixture, ["leader"], 2, /Choose one with --cluster one or --cluster two/);
   });
 
   it("prints an empty list and an error for raft clusters --json if no cluster is running", async () => {
@@ -72,128 +76,135 @@ describe("several clusters on one machine", () => {
 
 describe("commands for the nodes on this machine", () => {
   it("stops and wipes all nodes of one cluster, without affecting another cluster", async () => {
-    const made = createFixture();
-    await alone(made, "other");
-    const nodes = made.start(["up", "--local", "3"]);
+    const fixture = createFixture();
+    await startSingleNode(fixture, "other");
+    const nodes = fixture.start(["up", "--local", "3"]);
     await nodes.ready();
     const advice =
       /^error: cannot wipe: nodes 1, 2 and 3 are running on this machine\n +Stop them first:\n +\S+ stop all --cluster \S+\n$/;
-    await expectFailure(made, ["wipe", "all", "--yes"], 8, advice);
-    const stopped = await made.run(["stop", "all"]);
+    await expectFailure(fixture, ["wipe", "all", "--yes"], 8, advice);
+    const stopped = await fixture.run(["stop", "all"]);
     expect(stopped.stderr).toMatch(
       /^Stopped nodes 1, 2 and 3\.\nwarning: the cluster has lost its quorum/,
     );
     // The lock must already be released, so that the node can be started again immediately.
-    expect(lockHolder(made.dataDirOf(2))).toBe(null);
+    expect(lockHolder(fixture.dataDirOf(2))).toBe(null);
     expect((await nodes.exited).code).toBe(0);
-    const wiped = await made.run(["wipe", "all", "--yes"]);
+    const wiped = await fixture.run(["wipe", "all", "--yes"]);
     expect(wiped.stderr.match(/^Wiped node \d of cluster /gm)).toHaveLength(3);
-    await made.mustRun(["send", "x", "--cluster", "other"]);
+    await fixture.mustRun(["send", "x", "--cluster", "other"]);
   });
 
   it.each(["1", "leader"])(
     "infers the cluster of `raft stop %s` from the running node",
     async (target) => {
-      const made = createFixture({ env: { RAFT_CLUSTER: "" } });
-      const node = await alone(made, made.cluster);
-      await made.mustRun(["stop", target]);
+      const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
+      const node = await startSingleNode(fixture, fixture.cluster);
+      await fixture.mustRun(["stop", target]);
       expect((await node.exited).code).toBe(0);
     },
   );
 
   it("stops a node despite a different key or a custom data directory, and reports if none runs", async () => {
-    const made = createFixture();
-    const silent = await alone(made, made.cluster);
-    const keyFile = ["--key-file", join(made.directory, "raft.key")];
-    await made.mustRun(["key", "new", ...keyFile]);
-    const stop = async (...words: string[]) => (await made.run(["stop", ...words])).stderr;
+    const fixture = createFixture();
+    const keylessNode = await startSingleNode(fixture, fixture.cluster);
+    const keyFile = ["--key-file", join(fixture.directory, "raft.key")];
+    await fixture.mustRun(["key", "new", ...keyFile]);
+    const stop = async (...args: string[]) => (await fixture.run(["stop", ...args])).stderr;
     expect(await stop("1", ...keyFile)).toMatch(/^Stopped node 1\.\n/);
-    expect((await silent.exited).code).toBe(0);
-    await alone(made, made.cluster, "--data-dir", join(made.directory, "far", "away"));
+    expect((await keylessNode.exited).code).toBe(0);
+    await startSingleNode(
+      fixture,
+      fixture.cluster,
+      "--data-dir",
+      join(fixture.directory, "far", "away"),
+    );
     expect(await stop("all")).toMatch(/^Stopped node 1\.\n/);
     expect(await stop("all")).toMatch(/^No node of cluster \S+ is running on this machine\.\n$/);
   });
 
   it("reports both the stopped nodes and a suspended node that could not be stopped", async () => {
-    const made = await startCluster(3);
+    const fixture = await startCluster(3);
     // Keep the suspended node from being the leader, because a leaderless cluster has no quorum to
     // lose.
-    await made.mustRun(["transfer-leader", "1"]);
-    await made.node(2).pause();
-    const { code, stderr } = await made.run(["stop", "all"]);
+    await fixture.mustRun(["transfer-leader", "1"]);
+    await fixture.node(2).pause();
+    const { code, stderr } = await fixture.run(["stop", "all"]);
     expect(code).toBe(4);
     expect(stderr).toMatch(
       /^Stopped nodes 1 and 3\.\nwarning: the cluster has lost its quorum\n[^]*\nerror: cannot stop node 2 gracefully because it is suspended[^]*kill -9 \d+/,
     );
-    const again = await made.run(["stop", "all", "--json"]);
+    const secondStop = await fixture.run(["stop", "all", "--json"]);
     const error = expect.stringContaining("node 2 gracefully because it is suspended");
-    expect(JSON.parse(again.stdout)).toMatchObject({ ids: [], error });
-    await made.mustRun(["stop", "2", "--kill"]);
+    expect(JSON.parse(secondStop.stdout)).toMatchObject({ ids: [], error });
+    await fixture.mustRun(["stop", "2", "--kill"]);
   });
 
   it("reports the time of the last log write as the time that a node was last used", async () => {
-    const made = await startCluster(1);
-    await made.node(1).kill();
+    const fixture = await startCluster(1);
+    await fixture.node(1).kill();
     // Simulate a node that last wrote to its log two days after it started.
     const last = new Date(Date.now() + 2 * 86_400_000);
-    utimesSync(join(made.dataDirOf(1), "0000000001.log"), last, last);
+    utimesSync(join(fixture.dataDirOf(1), "0000000001.log"), last, last);
     const day = `[Ll]ast used:? ${last.getDate()} ${last.toLocaleString("en", { month: "short" })} `;
     for (const command of [["status"], ["wipe", "1"]])
-      expect((await made.run(command)).stderr).toMatch(new RegExp(day));
-    await made.restart(1).waitForLine(new RegExp(`${day}\\d\\d:\\d\\d\\)`));
+      expect((await fixture.run(command)).stderr).toMatch(new RegExp(day));
+    await fixture.restart(1).waitForLine(new RegExp(`${day}\\d\\d:\\d\\d\\)`));
   });
 });
 
 describe("raft up -d", () => {
   it("fails if the node is already running, and leaves the log file of that node unchanged", async () => {
-    const made = createFixture();
-    const alone = ["--id", "1", "--size", "1"];
+    const fixture = createFixture();
+    const upFlags = ["--id", "1", "--size", "1"];
     // Suggested commands must use the path by which the program was called, quoted exactly once.
-    const within = ["bash", "-c", 'exec -a "/my lab/raft" "$0" "$@"'];
-    const { pid } = await detached(made, alone, { wrapper: within });
-    await made.mustRun(["leader", "--wait", "--timeout", "10s"]);
-    const log = () => readFileSync(`${made.dataDirOf(1)}.log`, "utf8");
+    const wrapper = ["bash", "-c", 'exec -a "/my lab/raft" "$0" "$@"'];
+    const { pid } = await startInBackground(fixture, upFlags, { wrapper });
+    await fixture.mustRun(["leader", "--wait", "--timeout", "10s"]);
+    const log = () => readFileSync(`${fixture.dataDirOf(1)}.log`, "utf8");
     const before = log();
     expect(before).toContain('    "/my lab/raft" key new');
     expect(before).toMatch(/To stop this node:\n.* stop 1\b/);
     await expectFailure(
-      made,
-      ["up", ...alone, "-d"],
+      fixture,
+      ["up", ...upFlags, "-d"],
       8,
       `already running on this machine (PID ${pid}`,
     );
     // A background node has no terminal, so SIGHUP must not stop it.
     process.kill(pid, "SIGHUP");
-    await made.mustRun(["send", "after"]);
+    await fixture.mustRun(["send", "after"]);
     expect(log()).toBe(before);
   });
 
   it("returns once the node is waiting or ready, and prints the node's output until then", async () => {
-    const made = createFixture();
-    const waiting = await detached(made, ["--id", "2"]);
+    const fixture = createFixture();
+    const waiting = await startInBackground(fixture, ["--id", "2"]);
     expect(waiting.stderr).toMatch(/[Ww]aiting for nodes 1 and 3 to start/);
-    const named = ["--cluster", `${made.cluster}-3`];
-    expect((await detached(made, ["--local", "3", ...named])).stderr).toMatch(/\bready:/);
-    await made.mustRun(["leader", ...named]);
+    const named = ["--cluster", `${fixture.cluster}-3`];
+    expect((await startInBackground(fixture, ["--local", "3", ...named])).stderr).toMatch(
+      /\bready:/,
+    );
+    await fixture.mustRun(["leader", ...named]);
   });
 
   it("reports the exit code and the log file if the node fails during startup", async () => {
-    const made = createFixture();
-    const taken = await boundSocket();
-    onTestFinished(() => void taken.close());
-    const directory = join(made.directory, "data");
+    const fixture = createFixture();
+    const occupiedSocket = await boundSocket();
+    onTestFinished(() => void occupiedSocket.close());
+    const directory = join(fixture.directory, "data");
     mkdirSync(directory);
     // Hold a read lock on the lock file, so that the node waits for the lock and then fails.
-    const looking = new Database(join(directory, "lock"), { create: true });
-    onTestFinished(() => looking.close());
-    looking.run("BEGIN");
-    looking.query("SELECT * FROM sqlite_master").all();
-    const ended =
+    const lockReader = new Database(join(directory, "lock"), { create: true });
+    onTestFinished(() => lockReader.close());
+    lockReader.run("BEGIN");
+    lockReader.query("SELECT * FROM sqlite_master").all();
+    const exitMessage =
       /\nerror: the background process exited with code 8 during startup\n {2}Log file: /;
     for (const flags of [
-      ["--port", String(taken.address().port)],
+      ["--port", String(occupiedSocket.address().port)],
       ["--data-dir", directory],
     ])
-      await expectFailure(made, ["up", "--id", "2", "-d", ...flags], 8, ended);
+      await expectFailure(fixture, ["up", "--id", "2", "-d", ...flags], 8, exitMessage);
   });
 });

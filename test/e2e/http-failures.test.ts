@@ -6,12 +6,12 @@ import { startGateway, startWithGateway } from "../support/e2e/http-fixture.ts";
 
 describe("the HTTP gateway during an outage", () => {
   it("ends follow streams, and explains whether a timed-out append is safe to retry", async () => {
-    const made = await startCluster(1);
-    const { api } = await startGateway(made, "--timeout", "2s");
+    const fixture = await startCluster(1);
+    const { api } = await startGateway(fixture, "--timeout", "2s");
     const { index } = await api.post("before");
     const stream = api.follow(index);
     await stream.waitFor("before");
-    await made.node(1).pause();
+    await fixture.node(1).pause();
     const key = { "idempotency-key": "order-17" };
     const [plain, keyed] = await Promise.all([api.post("plain"), api.post("keyed", key)]);
     expect(plain).toEqual({
@@ -23,17 +23,17 @@ describe("the HTTP gateway during an outage", () => {
     const lastLine = stream.text.trimEnd().split("\n").at(-1)!;
     expect(JSON.parse(lastLine)).toMatchObject({ status: 503, next: index + 1 });
 
-    made.node(1).resume();
+    fixture.node(1).resume();
     await until("the retry succeeds", async () => (await api.post("keyed", key)).status === 200);
-    expect((await made.mustRun(["log", "--raw"])).match(/keyed/g)).toHaveLength(1);
+    expect((await fixture.mustRun(["log", "--raw"])).match(/keyed/g)).toHaveLength(1);
     await api.follow(index + 1).waitFor("keyed");
   });
 
   it("responds to pending appends when it is stopped", async () => {
-    const made = await startCluster(1);
-    const { api, gateway } = await startGateway(made, "--timeout", "60s");
+    const fixture = await startCluster(1);
+    const { api, gateway } = await startGateway(fixture, "--timeout", "60s");
     await api.post("before");
-    await made.node(1).pause();
+    await fixture.node(1).pause();
     // The interim response shows that the gateway has received the request.
     const headers = "Host: localhost\r\nExpect: 100-continue\r\nContent-Length: 1";
     let text = "";
@@ -46,14 +46,14 @@ describe("the HTTP gateway during an outage", () => {
 
 describe("the HTTP gateway after a restore", () => {
   it("rejects requests for the old cluster, and reads across the index gap of the new one", async () => {
-    const made = await startCluster(1);
-    const { api: old } = await startGateway(made);
+    const fixture = await startCluster(1);
+    const { api: old } = await startGateway(fixture);
     const { index } = await old.post("old entry");
     const oldId = (await old.fetch("/log")).headers.get("raft-cluster-id") ?? "";
-    await made.mustRun(["backup", "backup"]);
-    await made.node(1).stop();
-    await made.mustRun(["restore", "backup", "--id", "1", "--data-dir", "restored"]);
-    const { api } = await startWithGateway(made, "--data-dir", "restored");
+    await fixture.mustRun(["backup", "backup"]);
+    await fixture.node(1).stop();
+    await fixture.mustRun(["restore", "backup", "--id", "1", "--data-dir", "restored"]);
+    const { api } = await startWithGateway(fixture, "--data-dir", "restored");
     const added = await api.post("new entry");
     expect(added.index).toBeGreaterThan(1e9);
 
@@ -77,17 +77,17 @@ describe("the HTTP gateway after a restore", () => {
     await until("the old gateway has noticed", async () => (await old.status("/log")) === 409);
     expect(await old.post("misdirected")).toMatchObject({ status: 409, clusterReplaced: true });
     expect(await old.status("/readyz")).toBe(409);
-    expect(await made.mustRun(["log", "--raw"])).toBe("old entry\nnew entry\n");
+    expect(await fixture.mustRun(["log", "--raw"])).toBe("old entry\nnew entry\n");
   });
 });
 
 describe("the HTTP gateway after a trim", () => {
   it("starts GET /log at the oldest entry, and responds with 410 for trimmed entries", async () => {
-    const made = createFixture();
-    const { api } = await startWithGateway(made);
+    const fixture = createFixture();
+    const { api } = await startWithGateway(fixture);
     const first = await api.post("first");
     const second = await api.post("second");
-    await made.mustRun(["trim", "--before", String(second.index), "--yes"]);
+    await fixture.mustRun(["trim", "--before", String(second.index), "--yes"]);
     expect(await (await api.fetch("/log")).text()).toMatch(/^\{.*"second"\}\n$/);
     expect(await api.status(`/log/${first.index}`)).toBe(410);
     expect(await api.status(`/log?from=${first.index}&follow=1`)).toBe(410);

@@ -14,8 +14,8 @@ if (noProc !== null) console.warn(`skipped: the gateway's process (${noProc})`);
 
 describe.skipIf(noProc !== null)("the HTTP gateway process", () => {
   it("keeps a flood of pipelined requests away from the node", async () => {
-    const made = createFixture();
-    const { api, node } = await startWithGateway(made);
+    const fixture = createFixture();
+    const { api, node } = await startWithGateway(fixture);
     const before = processUse(node.pid).cpuSeconds;
     const request = "GET /metrics HTTP/1.1\r\nHost: x\r\n";
     await api.exchange(`${`${request}\r\n`.repeat(10_000)}${request}Connection: close\r\n\r\n`);
@@ -44,11 +44,11 @@ describe.skipIf(noProc !== null)("the HTTP gateway process", () => {
   it.each(["SIGKILL", "SIGTERM"] as const)(
     "neither blocks nor outlives a node that receives %s, even while the gateway is paused",
     async (signal) => {
-      const made = createFixture();
-      const { node } = await startWithGateway(made);
+      const fixture = createFixture();
+      const { node } = await startWithGateway(fixture);
       const pid = gatewayPid(node);
       process.kill(pid, "SIGSTOP");
-      await made.mustRun(["send", "while the gateway is stopped"]);
+      await fixture.mustRun(["send", "while the gateway is stopped"]);
       expect(await node.stop(signal)).toBe(signal === "SIGTERM" ? 0 : null);
       await until("the gateway has exited", () => !isAlive(pid));
     },
@@ -59,14 +59,14 @@ describe.skipIf(noProc !== null)("the HTTP gateway process", () => {
     const pids = [node.pid, ...childPids(node.pid)];
     const memory = (): number => pids.reduce((sum, pid) => sum + processUse(pid).rssBytes, 0);
     const before = memory();
-    const head = "POST /log HTTP/1.1\r\nHost: localhost\r\n";
+    const requestStart = "POST /log HTTP/1.1\r\nHost: localhost\r\n";
     const almostAll = "x".repeat(0xf_ffff);
     for (let count = 0; count < 300; count++) {
       const framing =
         count % 2 === 0
           ? "Content-Length: 1048576\r\n\r\n"
           : "Transfer-Encoding: chunked\r\n\r\n100000\r\n";
-      const socket = api.open(head + framing);
+      const socket = api.open(requestStart + framing);
       await new Promise((resolve) => socket.write(almostAll, resolve));
     }
     expect(await api.post("small")).toMatchObject({ status: 200 });
@@ -94,9 +94,9 @@ describe.skipIf(noProc !== null)("the HTTP gateway process", () => {
   });
 
   it("ends its streams and exits when raft up --local receives Ctrl-C", async () => {
-    const made = createFixture();
+    const fixture = createFixture();
     const api = await GatewayClient.onFreePort();
-    const terminal = runInTerminal(made, ["up", "--local", "1", "--http", String(api.port)]);
+    const terminal = runInTerminal(fixture, ["up", "--local", "1", "--http", String(api.port)]);
     await until(terminal.text, () => terminal.text().includes("ready:"));
     const { index } = await api.post("hello");
     const stream = api.follow(index);
@@ -114,9 +114,9 @@ describe.skipIf(noProc !== null)("the HTTP gateway process", () => {
 describe("graceful shutdown of a node with an HTTP gateway", () => {
   it.each(["a signal", "raft stop"])(
     "responds to every request that was appended, if triggered by %s",
-    async (how) => {
-      const made = createFixture();
-      const { api, node } = await startWithGateway(made);
+    async (trigger) => {
+      const fixture = createFixture();
+      const { api, node } = await startWithGateway(fixture);
       const acknowledged: string[] = [];
       const unknown: string[] = [];
       const senders = Array.from({ length: 16 }, async (_, sender) => {
@@ -131,11 +131,11 @@ describe("graceful shutdown of a node with an HTTP gateway", () => {
         }
       });
       await until("the senders are running", () => acknowledged.length > 200);
-      if (how === "a signal") node.signal("SIGTERM");
-      else await made.mustRun(["stop", "1", "--timeout", "20s"]);
+      if (trigger === "a signal") node.signal("SIGTERM");
+      else await fixture.mustRun(["stop", "1", "--timeout", "20s"]);
       await Promise.all([...senders, node.exited]);
-      await made.restart(1).ready();
-      const logged = (await made.mustRun(["log", "--raw"])).trimEnd().split("\n");
+      await fixture.restart(1).ready();
+      const logged = (await fixture.mustRun(["log", "--raw"])).trimEnd().split("\n");
       const known = logged.filter((body) => !unknown.includes(body));
       expect(known.toSorted()).toEqual(acknowledged.toSorted());
     },

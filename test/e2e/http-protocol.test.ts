@@ -19,13 +19,13 @@ import { lan, noLanReason } from "../support/e2e/lan-fixture.ts";
 
 const NDJSON = { "content-type": "application/x-ndjson" };
 
-let made: ProcessFixture;
+let fixture: ProcessFixture;
 let api: GatewayClient;
 beforeAll(async () => {
-  made = new ProcessFixture();
-  ({ api } = await startWithGateway(made));
+  fixture = new ProcessFixture();
+  ({ api } = await startWithGateway(fixture));
 });
-afterAll(() => made.end());
+afterAll(() => fixture.end());
 
 describe("the HTTP gateway", () => {
   it.each([
@@ -35,28 +35,30 @@ describe("the HTTP gateway", () => {
     "GET /log?from=1 HTTP/1.0",
     "GET /log?from=1 HTTP/1.0\r\nHost: localhost:99999",
     "GET http://localhost/log?from=1 HTTP/1.1\r\nHost: localhost\r\nConnection: close",
-  ])("accepts the request %j", async (head) => {
-    expect(await api.exchange(`${head}\r\n\r\n`)).toMatch(/^HTTP\/1.1 200 /);
+  ])("accepts the request %j", async (requestStart) => {
+    expect(await api.exchange(`${requestStart}\r\n\r\n`)).toMatch(/^HTTP\/1.1 200 /);
   });
 
   it("appends nothing for a compressed or truncated body", async () => {
     const { index } = await api.post("before");
     const headers = { ...NDJSON, "content-encoding": "gzip" };
     expect(await api.post(gzipSync("a\nb\n"), headers)).toMatchObject({ status: 415 });
-    const head = "POST /log HTTP/1.1\r\nHost: localhost\r\n";
-    const coded = `${head}Transfer-Encoding: gzip, chunked\r\n\r\n1\r\na\r\n0\r\n\r\n`;
+    const requestStart = "POST /log HTTP/1.1\r\nHost: localhost\r\n";
+    const coded = `${requestStart}Transfer-Encoding: gzip, chunked\r\n\r\n1\r\na\r\n0\r\n\r\n`;
     expect(await api.exchange(coded)).toMatch(/^HTTP\/1.1 (400|501) /);
     for (const rest of [
       "Content-Length: 5\r\n\r\nab",
       "Transfer-Encoding: chunked\r\n\r\n2\r\nab\r\n",
     ]) {
-      const socket = api.open(head + rest).resume();
+      const socket = api.open(requestStart + rest).resume();
       socket.end();
       await until("the connection is closed", () => socket.closed);
     }
     const chunked = "Transfer-Encoding: chunked\r\n\r\n2\r\naf\r\n3\r\nter\r\n0\r\n\r\n";
-    await api.exchange(`${head}Connection: close\r\n${chunked}`);
-    expect(await made.mustRun(["log", "--raw", "--from", String(index)])).toBe("before\nafter\n");
+    await api.exchange(`${requestStart}Connection: close\r\n${chunked}`);
+    expect(await fixture.mustRun(["log", "--raw", "--from", String(index)])).toBe(
+      "before\nafter\n",
+    );
   });
 
   it.each([
@@ -70,10 +72,10 @@ describe("the HTTP gateway", () => {
   });
 
   it("applies the size limit to a repeated Content-Length", async () => {
-    const head = "POST /log HTTP/1.0\r\n";
+    const requestStart = "POST /log HTTP/1.0\r\n";
     const twice = (length: number): string => `Content-Length: ${length}\r\n`.repeat(2);
-    expect(await api.exchange(`${head}${twice(2)}\r\nab`)).toMatch(/^HTTP\/1.1 200 /);
-    const [response] = await once(api.open(`${head}${twice(1e9)}\r\nab`), "data");
+    expect(await api.exchange(`${requestStart}${twice(2)}\r\nab`)).toMatch(/^HTTP\/1.1 200 /);
+    const [response] = await once(api.open(`${requestStart}${twice(1e9)}\r\nab`), "data");
     expect(String(response)).toMatch(/^HTTP\/1.1 413 /);
   });
 
@@ -90,15 +92,15 @@ if (noNamespace !== null) console.warn(`skipped: HTTP between two machines (${no
 describe("GET /log/INDEX", () => {
   it("returns the right entry to each of many concurrent readers", async () => {
     // The large entries push the first ones out of the node's cache, and exceed one response.
-    const large = Array.from({ length: 16 }, (_, at) => String(at % 10).repeat(1_000_000));
-    const small = Array.from({ length: 40 }, (_, at) => (at === 7 ? "" : `entry ${at}`));
+    const large = Array.from({ length: 16 }, (_, i) => String(i % 10).repeat(1_000_000));
+    const small = Array.from({ length: 40 }, (_, i) => (i === 7 ? "" : `entry ${i}`));
     const { index } = await api.post(small.join("\n"), NDJSON);
     for (const entry of large) await api.post(entry);
     await api.post(small.join("\n"), NDJSON);
     const entries = [...small, ...large, ...small];
-    const client = await made.client({ timeoutMs: 30_000 });
-    const indexes = [1, ...entries.map((_, at) => index + at), index + entries.length];
-    const read = await Promise.all(indexes.map((one) => client.entry(one)));
+    const client = await fixture.client({ timeoutMs: 30_000 });
+    const indexes = [1, ...entries.map((_, i) => index + i), index + entries.length];
+    const read = await Promise.all(indexes.map((entryIndex) => client.entry(entryIndex)));
     const texts = read.map((bytes) => bytes && Buffer.from(bytes).toString());
     const summary = (text: string | null) => text && `${text.slice(0, 10)} ${text.length}`;
     expect(texts.map(summary)).toEqual([null, ...entries, null].map(summary));
@@ -108,10 +110,10 @@ describe("GET /log/INDEX", () => {
   it.skipIf(noNamespace !== null)(
     "transfers only the requested entry, not the other entries of its record",
     async () => {
-      const [machine] = lan(1);
-      const node = machine!.up(1, "--size", "1", "--http", "8080");
+      const [host] = lan(1);
+      const node = host!.up(1, "--size", "1", "--http", "8080");
       await node.ready();
-      const entries = Array.from({ length: 2_000 }, (_, at) => String(at).padStart(100, "0"));
+      const entries = Array.from({ length: 2_000 }, (_, i) => String(i).padStart(100, "0"));
       const lines = ["-H", "Content-Type: application/x-ndjson", "--data-binary", "@-"];
       await curlOn(node, [...lines, "http://127.0.0.1:8080/log"], entries.join("\n"));
       const loopbackBytes = (): number =>
@@ -159,13 +161,13 @@ describe("--http-token-file", () => {
   });
 
   it("is rejected without --http, or if the file is missing or contains no token", async () => {
-    const own = createFixture();
+    const unstarted = createFixture();
     const up = ["up", "--id", "1", "--http-token-file"];
-    await expectFailure(own, [...up, writeToken(own)], 2, /no effect without --http/);
-    await expectFailure(own, [...up, "missing", "--http", "1"], 2, /does not exist/);
+    await expectFailure(unstarted, [...up, writeToken(unstarted)], 2, /no effect without --http/);
+    await expectFailure(unstarted, [...up, "missing", "--http", "1"], 2, /does not exist/);
     await expectFailure(
-      own,
-      ["http", "1", "--http-token-file", writeToken(own, "\n")],
+      unstarted,
+      ["http", "1", "--http-token-file", writeToken(unstarted, "\n")],
       2,
       /one line/,
     );
@@ -197,7 +199,7 @@ describe("--http-token-file", () => {
  */
 const proxies = {
   nginx: {
-    args: (file: string) => ["-p", made.directory, "-e", "stderr", "-c", file],
+    args: (file: string) => ["-p", fixture.directory, "-e", "stderr", "-c", file],
     configuration: (port: number) => `
       daemon off; master_process off; pid nginx.pid; events {}
       http {
@@ -234,7 +236,7 @@ describe("the HTTP gateway with a reverse proxy", () => {
       `serves appends, reads and follow streams through ${name}`,
       async () => {
         const proxy = await GatewayClient.onFreePort();
-        const file = join(made.directory, `${name}.conf`);
+        const file = join(fixture.directory, `${name}.conf`);
         writeFileSync(file, configuration(proxy.port));
         const running = new RunningProcess(spawn(program!, args(file), { stdio: "pipe" }));
         onTestFinished(() => running.kill());

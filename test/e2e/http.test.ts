@@ -21,26 +21,26 @@ import {
 } from "../support/e2e/cluster-fixture.ts";
 import { gatewayPid, startWithGateway } from "../support/e2e/http-fixture.ts";
 
-const GO = 'echo "$0" >a.go && go build -o a a.go && exec ./a';
+const GO_RUN_SCRIPT = 'echo "$0" >a.go && go build -o a a.go && exec ./a';
 const NDJSON = { "content-type": "application/x-ndjson" };
 
-let made: ProcessFixture;
+let fixture: ProcessFixture;
 let port = 0;
-let log = "";
+let logUrl = "";
 beforeAll(async () => {
-  made = new ProcessFixture();
+  fixture = new ProcessFixture();
   [port = 0] = await freePorts(1);
-  log = `http://127.0.0.1:${port}/log`;
-  made.up(1, "--http", String(port));
-  for (const id of [2, 3]) made.up(id);
-  await made.ready();
+  logUrl = `http://127.0.0.1:${port}/log`;
+  fixture.up(1, "--http", String(port));
+  for (const id of [2, 3]) fixture.up(id);
+  await fixture.ready();
 });
-afterAll(() => made.end());
+afterAll(() => fixture.end());
 
 async function post(body: string, headers: Record<string, string> = {}, query = "") {
-  const answer = await fetch(log + query, { method: "POST", body, headers });
-  const told = (await answer.json()) as { index: number; duplicate: boolean; detail: string };
-  return { status: answer.status, ...told };
+  const response = await fetch(logUrl + query, { method: "POST", body, headers });
+  const payload = (await response.json()) as { index: number; duplicate: boolean; detail: string };
+  return { status: response.status, ...payload };
 }
 
 describe("the examples in `raft help http`", () => {
@@ -77,7 +77,7 @@ describe("the examples in `raft help http`", () => {
     // command.
     ["Shell", "curl", (program: string) => ["sh", "-c", program.replace("curl -N", "exec $&")]],
     ["Python", "python3", (program: string) => ["python3", "-u", "-c", program]],
-    ["Go", "go", (program: string) => ["sh", "-c", GO, program]],
+    ["Go", "go", (program: string) => ["sh", "-c", GO_RUN_SCRIPT, program]],
     ["JavaScript", "node", (program: string) => ["node", "--input-type=module", "-e", program]],
   ] as const;
 
@@ -89,7 +89,7 @@ describe("the examples in `raft help http`", () => {
       async () => {
         const [first = "", ...rest] = run(programOf(heading));
         const running = new RunningProcess(
-          spawn(first, rest, { cwd: made.directory, stdio: "pipe" }),
+          spawn(first, rest, { cwd: fixture.directory, stdio: "pipe" }),
         );
         onTestFinished(() => running.kill());
         await running.waitForLine(/entry['"]: ?['"]hello from/, 60_000);
@@ -105,29 +105,29 @@ describe("the HTTP API", () => {
     const key = { "idempotency-key": "invoice 17" };
     const first = await post("paid", key);
     expect(first).toMatchObject({ status: 200, duplicate: false });
-    await made.mustRun(["transfer-leader"]);
+    await fixture.mustRun(["transfer-leader"]);
     expect(await post("paid", key)).toEqual({ ...first, duplicate: true });
     expect(await post("paid twice", key)).toMatchObject({ status: 422 });
     const { index } = first;
     expect(await post("late", {}, "?if-last=1")).toMatchObject({ status: 412, lastIndex: index });
-    expect(await (await fetch(`${log}/${index}`)).text()).toBe("paid");
-    expect(await made.mustRun(["log", "--from", String(index)])).toBe(`${index}  paid\n`);
+    expect(await (await fetch(`${logUrl}/${index}`)).text()).toBe("paid");
+    expect(await fixture.mustRun(["log", "--from", String(index)])).toBe(`${index}  paid\n`);
   });
 
   it("is served by a standalone raft http process", async () => {
     const [other] = await freePorts(1);
-    const gateway = made.start(["http", String(other)]);
+    const gateway = fixture.start(["http", String(other)]);
     await gateway.waitForLine(/serving the log of cluster ".*" at http/);
     const base = `http://127.0.0.1:${other}`;
-    const told = async (path: string) => (await (await fetch(base + path)).json()) as object;
-    const cluster = { voters: 3, healthy: true, cluster: made.cluster };
-    expect(await told("/cluster")).toMatchObject(cluster);
-    expect(await told("/leader")).toMatchObject(await made.leader());
+    const getJson = async (path: string) => (await (await fetch(base + path)).json()) as object;
+    const cluster = { voters: 3, healthy: true, cluster: fixture.cluster };
+    expect(await getJson("/cluster")).toMatchObject(cluster);
+    expect(await getJson("/leader")).toMatchObject(await fixture.leader());
     expect((await fetch(`${base}/readyz`)).status).toBe(200);
     expect((await fetch(`${base}/status`)).status).toBe(404);
-    await expectFailure(made, ["http", String(other)], 8, /the port is already in use/);
+    await expectFailure(fixture, ["http", String(other)], 8, /the port is already in use/);
     expect(await gateway.stop("SIGINT")).toBe(130);
-    const mistyped = made.start(["http", String(other), "--cluster", `${made.cluster}x`]);
+    const mistyped = fixture.start(["http", String(other), "--cluster", `${fixture.cluster}x`]);
     await mistyped.waitForLine(/cannot reach cluster/);
   });
 
@@ -143,13 +143,13 @@ describe("the HTTP API", () => {
   });
 
   it("serves the status, health and metrics endpoints for monitoring", async () => {
-    const at = (path: string) => fetch(`http://127.0.0.1:${port}${path}`);
-    const status = (await (await at("/status")).json()) as Record<string, unknown>;
-    const { term } = await made.leader();
+    const get = (path: string) => fetch(`http://127.0.0.1:${port}${path}`);
+    const status = (await (await get("/status")).json()) as Record<string, unknown>;
+    const { term } = await fixture.leader();
     expect(status).toMatchObject({ id: 1, term, voted_for: expect.anything() });
     expect(status["state"]).toMatch(/^(Leader|Follower|Candidate)$/);
-    for (const path of ["/livez", "/readyz"]) expect((await at(path)).status).toBe(200);
-    const metrics = await (await at("/metrics")).text();
+    for (const path of ["/livez", "/readyz"]) expect((await get(path)).status).toBe(200);
+    const metrics = await (await get("/metrics")).text();
     expect(metrics).toMatch(new RegExp(`^raft_term ${term}$`, "m"));
     expect(metrics).toMatch(/^raft_voters_reachable 3$/m);
     expect(metrics).toMatch(/^raft_fsync_duration_seconds_count [1-9]/m);
@@ -161,13 +161,13 @@ describe("the HTTP API", () => {
   ])("responds with 403 and appends nothing for a request with %s", async (_, headers) => {
     const { index } = await post("before");
     expect(await post("evil", headers)).toMatchObject({ status: 403 });
-    expect(await (await fetch(`${log}?from=${index}`)).text()).toMatch(/^\{.*"before"\}\n$/);
+    expect(await (await fetch(`${logUrl}?from=${index}`)).text()).toMatch(/^\{.*"before"\}\n$/);
   });
 });
 
 /** Opens a connection, sends `text`, and closes the connection when the current test ends. */
-function raw(text: string, to = port): Socket {
-  const socket = connect(to, "127.0.0.1");
+function openRaw(text: string, targetPort = port): Socket {
+  const socket = connect(targetPort, "127.0.0.1");
   socket.on("error", () => undefined);
   socket.write(text);
   onTestFinished(() => void socket.destroy());
@@ -177,7 +177,7 @@ function raw(text: string, to = port): Socket {
 /**
  * Collects a response until the connection closes, an error status arrives, or `enough` matches.
  */
-function answerOf(socket: Socket, enough = /$^/): Promise<string> {
+function readResponse(socket: Socket, enough = /$^/): Promise<string> {
   return new Promise((resolve) => {
     let text = "";
     socket.on("data", (chunk: Buffer) => {
@@ -188,37 +188,39 @@ function answerOf(socket: Socket, enough = /$^/): Promise<string> {
   });
 }
 
-const GET = `HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n`;
+const REQUEST_END = `HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n`;
 
 describe("the HTTP gateway with slow, broken or hostile clients", () => {
   it("rejects oversized headers, an endless body and an oversized entry", async () => {
     const { index } = await post("before");
-    const headers = raw(`GET /log HTTP/1.1\r\nHost: 127.0.0.1\r\nX: ${"x".repeat(2 << 20)}`);
-    expect(await answerOf(headers)).toMatch(/^(HTTP\/1.1 4\d\d |$)/);
-    const body = raw("POST /log HTTP/1.1\r\nHost: 127.0.0.1\r\nTransfer-Encoding: chunked\r\n\r\n");
+    const headers = openRaw(`GET /log HTTP/1.1\r\nHost: 127.0.0.1\r\nX: ${"x".repeat(2 << 20)}`);
+    expect(await readResponse(headers)).toMatch(/^(HTTP\/1.1 4\d\d |$)/);
+    const body = openRaw(
+      "POST /log HTTP/1.1\r\nHost: 127.0.0.1\r\nTransfer-Encoding: chunked\r\n\r\n",
+    );
     const chunk = `10000\r\n${"x".repeat(0x1_0000)}\r\n`;
     const timer = setInterval(() => body.writableLength < 1e6 && body.write(chunk), 1);
-    expect(await answerOf(body)).toMatch(/^(HTTP\/1.1 413 |$)/);
+    expect(await readResponse(body)).toMatch(/^(HTTP\/1.1 413 |$)/);
     clearInterval(timer);
     const detail = expect.stringMatching(/1 MiB/);
     expect(await post("x".repeat(3_000_000))).toEqual({ status: 413, detail });
-    expect(await (await fetch(`${log}?from=${index}`)).text()).toMatch(/^\{.*"before"\}\n$/);
+    expect(await (await fetch(`${logUrl}?from=${index}`)).text()).toMatch(/^\{.*"before"\}\n$/);
   });
 
   it("accepts an append while 2,000 idle connections are open", async () => {
-    const silent = Array.from({ length: 2_000 }, () => raw("GET /log HTT"));
+    const idleSockets = Array.from({ length: 2_000 }, () => openRaw("GET /log HTT"));
     await Promise.all(
-      silent.map((each) => until("the connection is open", () => !each.connecting)),
+      idleSockets.map((socket) => until("the connection is open", () => !socket.connecting)),
     );
     expect(await post("through")).toMatchObject({ status: 200 });
   });
 
   it("streams every entry to 900 readers while 100 other readers are stalled", async () => {
     const { index } = await post("begin");
-    const follow = `GET /log?follow=1&from=${index} ${GET}`;
-    const readers = Array.from({ length: 900 }, () => answerOf(raw(follow), /"the end"/));
-    for (let slow = 0; slow < 100; slow++) raw(follow).pause();
-    for (let at = 0; at < 50; at++) await post(`entry ${at}`);
+    const follow = `GET /log?follow=1&from=${index} ${REQUEST_END}`;
+    const readers = Array.from({ length: 900 }, () => readResponse(openRaw(follow), /"the end"/));
+    for (let slow = 0; slow < 100; slow++) openRaw(follow).pause();
+    for (let i = 0; i < 50; i++) await post(`entry ${i}`);
     await post("the end");
     for (const text of await Promise.all(readers))
       expect(text.match(/"entry":"entry \d+"/g)).toHaveLength(50);
@@ -228,15 +230,17 @@ describe("the HTTP gateway with slow, broken or hostile clients", () => {
   if (!hasProc) console.warn("skipped: the memory of slow readers (there is no /proc)");
   it.skipIf(!hasProc)("does not buffer the log for readers that are stalled", async () => {
     const { index } = await post("begin");
-    for (let at = 0; at < 10; at++) await post(`${"x".repeat(999)}\n`.repeat(1_000), NDJSON);
-    const pid = gatewayPid(made.node(1));
+    for (let i = 0; i < 10; i++) await post(`${"x".repeat(999)}\n`.repeat(1_000), NDJSON);
+    const pid = gatewayPid(fixture.node(1));
     const before = processUse(pid).rssBytes;
-    const slow = Array.from({ length: 50 }, () => raw(`GET /log?follow=1&from=${index} ${GET}`));
-    for (const each of slow) each.pause();
-    const reader = raw(`GET /log?follow=1&from=${index} ${GET}`);
-    await answerOf(reader, /"entry":"x{999}"/);
+    const slow = Array.from({ length: 50 }, () =>
+      openRaw(`GET /log?follow=1&from=${index} ${REQUEST_END}`),
+    );
+    for (const socket of slow) socket.pause();
+    const reader = openRaw(`GET /log?follow=1&from=${index} ${REQUEST_END}`);
+    await readResponse(reader, /"entry":"x{999}"/);
     await post("the end");
-    await answerOf(reader, /"the end"/);
+    await readResponse(reader, /"the end"/);
     // Buffering the log for all 50 stalled readers would take 500 MB.
     expect((processUse(pid).rssBytes - before) / 1e6).toBeLessThan(200);
   });
@@ -247,28 +251,31 @@ if (prlimit === null) console.warn("skipped: the file descriptor limit (there is
 
 describe("a node started with --http", () => {
   it("keeps running if the HTTP port is in use or connections exhaust the file descriptors", async () => {
-    const [taken = 0] = await freePorts(1);
+    const [occupiedPort = 0] = await freePorts(1);
     const other = createServer();
-    await new Promise<void>((resolve) => other.listen(taken, "127.0.0.1", () => resolve()));
-    const own = createFixture();
-    const within = prlimit === null ? [] : [prlimit, "--nofile=1000"];
-    const running = own.start(["up", "--id", "1", "--size", "1", "--http", `${taken}`], {
-      wrapper: within,
+    await new Promise<void>((resolve) => other.listen(occupiedPort, "127.0.0.1", () => resolve()));
+    const limited = createFixture();
+    const wrapper = prlimit === null ? [] : [prlimit, "--nofile=1000"];
+    const running = limited.start(["up", "--id", "1", "--size", "1", "--http", `${occupiedPort}`], {
+      wrapper,
     });
     await running.waitForLine(/cannot start the HTTP gateway .* already in use/);
     await running.ready();
     await new Promise<void>((resolve) => other.close(() => resolve()));
     await running.waitForLine(/serving the log at http/);
-    const answer = await fetch(`http://127.0.0.1:${taken}/log`, { method: "POST", body: "hello" });
-    expect(answer.status).toBe(200);
-    const silent = Array.from({ length: 3_000 }, () => raw("GET /log HTT", taken));
+    const response = await fetch(`http://127.0.0.1:${occupiedPort}/log`, {
+      method: "POST",
+      body: "hello",
+    });
+    expect(response.status).toBe(200);
+    const idleSockets = Array.from({ length: 3_000 }, () => openRaw("GET /log HTT", occupiedPort));
     await until(
       "over 1,000 connections are open",
-      () => silent.filter((each) => !each.connecting).length > 1_000,
+      () => idleSockets.filter((socket) => !socket.connecting).length > 1_000,
     );
-    await own.mustRun(["send", "goes on"]);
-    for (const each of silent) each.destroy();
-    const livez = () => fetch(`http://127.0.0.1:${taken}/livez`).catch(() => null);
+    await limited.mustRun(["send", "goes on"]);
+    for (const each of idleSockets) each.destroy();
+    const livez = () => fetch(`http://127.0.0.1:${occupiedPort}/livez`).catch(() => null);
     await until("the gateway responds again", async () => (await livez())?.ok);
     expect(await running.stop()).toBe(0);
   });
