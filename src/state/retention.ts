@@ -1,8 +1,8 @@
 /**
  * The retention state: the latest trim entry and the latest retention policy in the log.
  *
- * The leader decides when to trim (node/replica/log-trimmer.ts). The log writer deletes the segments
- * once the trim entry is committed and durable (storage/log/writer.ts).
+ * The leader decides when to trim (node/replica/log-trimmer.ts). The log writer deletes the
+ * segments once the trim entry is committed and durable (storage/log/writer.ts).
  */
 
 import type { RetentionPolicy, LogIndex } from "../base/types.ts";
