@@ -4,7 +4,7 @@ import { COMMAND_NAMES, loadCommand } from "../../src/cli/registry.ts";
 import { startCluster } from "../support/e2e/cluster-fixture.ts";
 
 /** The arguments with which each command prints JSON. `stop` is last because it stops the node. */
-const TYPED: Readonly<Record<string, readonly string[]>> = {
+const ARGS_BY_COMMAND: Readonly<Record<string, readonly string[]>> = {
   leader: ["--wait"],
   send: ["hello"],
   log: [],
@@ -25,37 +25,39 @@ const TYPED: Readonly<Record<string, readonly string[]>> = {
  * The commands that print the same fields as `raft once`. Only `raft once` is checked, because a
  * finished job has all of those fields.
  */
-const LIKE_ONCE = ["lock", "consume"];
+const COMMANDS_LIKE_ONCE = ["lock", "consume"];
 
 describe("--json output", () => {
   it("has exactly the fields that the command's --help lists", async () => {
-    const made = await startCluster(1);
+    const fixture = await startCluster(1);
     const commands = await Promise.all(COMMAND_NAMES.map(loadCommand));
     const withJson = commands.flatMap((command) => (command?.args["json"] ? [command.name] : []));
-    expect([...Object.keys(TYPED), ...LIKE_ONCE].toSorted()).toEqual(withJson.toSorted());
-    await made.mustRun(["once", "a job", "--", "true"]);
+    expect([...Object.keys(ARGS_BY_COMMAND), ...COMMANDS_LIKE_ONCE].toSorted()).toEqual(
+      withJson.toSorted(),
+    );
+    await fixture.mustRun(["once", "a job", "--", "true"]);
     // A rejected `--if-last` reports the last index, which a program needs in order to retry.
-    await made.mustRun(["send", "first"]);
-    const refused = await made.run(["send", "--if-last", "0", "--json", "late"]);
-    expect(refused.code).toBe(8);
-    const { lastIndex } = JSON.parse(refused.stdout) as { lastIndex: number };
-    await made.mustRun(["send", "--if-last", String(lastIndex), "in time"]);
-    for (const [name, words] of Object.entries(TYPED)) {
-      const [line = ""] = (await made.mustRun([name, "--json", ...words])).split("\n");
-      const help = await made.mustRun([name, "--help"]);
+    await fixture.mustRun(["send", "first"]);
+    const rejected = await fixture.run(["send", "--if-last", "0", "--json", "late"]);
+    expect(rejected.code).toBe(8);
+    const { lastIndex } = JSON.parse(rejected.stdout) as { lastIndex: number };
+    await fixture.mustRun(["send", "--if-last", String(lastIndex), "in time"]);
+    for (const [name, args] of Object.entries(ARGS_BY_COMMAND)) {
+      const [line = ""] = (await fixture.mustRun([name, "--json", ...args])).split("\n");
+      const help = await fixture.mustRun([name, "--help"]);
       const [, wrapped = ""] = /\nJSON fields \(--json\):\n +(.*?)\n\n/s.exec(help) ?? [];
-      const said = wrapped.replace(/\s+/g, " ");
-      expect(`${name} ${said}`).toBe(`${name} ${shapeOf(JSON.parse(line))}`);
+      const documented = wrapped.replace(/\s+/g, " ");
+      expect(`${name} ${documented}`).toBe(`${name} ${formatShape(JSON.parse(line))}`);
     }
   });
 });
 
 /** Formats the fields of a JSON value as `--help` lists them: `{id, nodes: [{id, role}]}`. */
-function shapeOf(value: unknown): string {
-  if (Array.isArray(value)) return `[${value.length === 0 ? "" : shapeOf(value[0])}]`;
+function formatShape(value: unknown): string {
+  if (Array.isArray(value)) return `[${value.length === 0 ? "" : formatShape(value[0])}]`;
   if (typeof value !== "object" || value === null) return "";
   const fields = Object.entries(value).map(([name, inner]) => {
-    const shape = shapeOf(inner);
+    const shape = formatShape(inner);
     return ["", "[]", "{}"].includes(shape) ? name : `${name}: ${shape}`;
   });
   return `{${fields.join(", ")}}`;

@@ -5,26 +5,26 @@ import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { startCluster, createFixture } from "../support/e2e/cluster-fixture.ts";
 
-const FORMER = /^former .*\n/m;
+const PREVIOUS_KEY_LINE = /^former .*\n/m;
 
 describe("raft key rotate", () => {
   it("changes the key with rolling restarts, during which every send succeeds", async () => {
-    const made = await startCluster(3);
-    const path = join(made.directory, "raft.key");
+    const fixture = await startCluster(3);
+    const path = join(fixture.directory, "raft.key");
     const env: Record<string, string> = {};
     let sent = 0;
-    const send = () => made.mustRun(["send", `entry ${++sent}`], { env });
+    const send = () => fixture.mustRun(["send", `entry ${++sent}`], { env });
     const restartAll = async (): Promise<void> => {
-      for (const id of made.ids) {
-        await made.node(id).stop();
-        await made.start(["up", "--id", String(id)], { env }).ready();
+      for (const id of fixture.ids) {
+        await fixture.node(id).stop();
+        await fixture.start(["up", "--id", String(id)], { env }).ready();
         await send();
       }
     };
     // The steps are the same for adding the first key and for replacing an existing key.
     for (let changes = 0; changes < 2; changes++) {
-      const typed = ["key", "rotate", "--key-file", path];
-      const { code, stdout, stderr } = await made.run(typed);
+      const rotate = ["key", "rotate", "--key-file", path];
+      const { code, stdout, stderr } = await fixture.run(rotate);
       expect([code, stdout]).toEqual([0, `${path}\n`]);
       expect(stderr).toContain(
         changes === 0 ? "clients without a key" : "previous key remains valid",
@@ -32,29 +32,29 @@ describe("raft key rotate", () => {
       expect(stderr).toMatch(
         /\n1\. Copy [^]*\n2\. Restart [^]*\n3\. Copy [^]*\n4\. Delete .*"former"/,
       );
-      expect(await made.mustRun(["key", "show", "--key-file", path])).toContain(
+      expect(await fixture.mustRun(["key", "show", "--key-file", path])).toContain(
         "rotation in progress",
       );
       // The health check that `raft key rotate` suggests must work before any node has the new key.
       const [, check = ""] = /^ +\S+ (status --check.*)$/m.exec(stderr) ?? [];
-      await made.runUntil(check.split(" "), 0);
+      await fixture.runUntil(check.split(" "), 0);
       env["RAFT_KEY_FILE"] = path;
       await send();
       await restartAll();
-      expect((await made.run(typed)).code).toBe(8);
-      writeFileSync(path, readFileSync(path, "utf8").replace(FORMER, ""));
+      expect((await fixture.run(rotate)).code).toBe(8);
+      writeFileSync(path, readFileSync(path, "utf8").replace(PREVIOUS_KEY_LINE, ""));
       await restartAll();
     }
-    expect((await made.run(["send", "x", "--timeout", "1s"])).code).not.toBe(0);
-    const log = await made.mustRun(["log", "--raw"], { env });
-    expect(log).toBe(Array.from({ length: sent }, (_, at) => `entry ${at + 1}\n`).join(""));
+    expect((await fixture.run(["send", "x", "--timeout", "1s"])).code).not.toBe(0);
+    const log = await fixture.mustRun(["log", "--raw"], { env });
+    expect(log).toBe(Array.from({ length: sent }, (_, i) => `entry ${i + 1}\n`).join(""));
   });
 
   it("is suggested in place of the obsolete key new --add, which writes no key", async () => {
-    const made = createFixture();
-    const path = join(made.directory, "raft.key");
+    const fixture = createFixture();
+    const path = join(fixture.directory, "raft.key");
     await expectFailure(
-      made,
+      fixture,
       ["key", "new", "--add", "--key-file", path],
       2,
       /Did you mean .*key rotate/,

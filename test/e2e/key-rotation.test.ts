@@ -12,8 +12,8 @@ import { until, createFixture } from "../support/e2e/cluster-fixture.ts";
 const isRoot = process.getuid?.() === 0;
 if (!isRoot) console.warn("skipped: files of another user (needs root)");
 
-const USER = 4_242;
-const GROUP = 4_343;
+const OTHER_UID = 4_242;
+const OTHER_GID = 4_343;
 
 function attributesOf(path: string): string {
   const { uid, gid, mode } = fs.statSync(path);
@@ -22,102 +22,102 @@ function attributesOf(path: string): string {
 
 describe("key rotation", () => {
   it("writes through symbolic and hard links, and preserves a read-only mode", async () => {
-    const machine = createFixture();
-    const path = join(machine.directory, "raft.key");
-    await machine.mustRun(["key", "new", "--key-file", path]);
+    const fixture = createFixture();
+    const path = join(fixture.directory, "raft.key");
+    await fixture.mustRun(["key", "new", "--key-file", path]);
     fs.chmodSync(path, 0o440);
     fs.symlinkSync(path, `${path}.symbolic`);
     fs.linkSync(path, `${path}.hard`);
     const before = attributesOf(path);
-    await machine.mustRun(["key", "rotate", "--key-file", `${path}.symbolic`]);
+    await fixture.mustRun(["key", "rotate", "--key-file", `${path}.symbolic`]);
     expect(fs.lstatSync(`${path}.symbolic`).isSymbolicLink()).toBe(true);
     expect(fs.readFileSync(`${path}.hard`, "utf8")).toMatch(/\nformer \w{64}\n$/);
     expect(attributesOf(path)).toBe(before);
   });
 
   it("keeps long-running clients working while a cluster gets its first key and then a second", async () => {
-    const machine = createFixture();
-    const [nodes = "", clients = ""] = ["config", "clients"].map((name) => {
-      fs.mkdirSync(join(machine.directory, name, "raft"), { recursive: true });
-      return join(machine.directory, name, "raft");
+    const fixture = createFixture();
+    const [nodeConfigDir = "", clientConfigDir = ""] = ["config", "clients"].map((name) => {
+      fs.mkdirSync(join(fixture.directory, name, "raft"), { recursive: true });
+      return join(fixture.directory, name, "raft");
     });
-    const withClientKey = { env: { XDG_CONFIG_HOME: join(machine.directory, "clients") } };
+    const withClientKey = { env: { XDG_CONFIG_HOME: join(fixture.directory, "clients") } };
     const [port, nodePort] = await freePorts(2);
-    await machine.bootstrap(1, "--http", String(nodePort));
+    await fixture.bootstrap(1, "--http", String(nodePort));
     // An entry from `send -` has no newline, and the test sees only complete lines.
-    const consumer = machine.start(["consume", "consumer", "--", "sh", "-c", "cat; echo"]);
+    const consumer = fixture.start(["consume", "consumer", "--", "sh", "-c", "cat; echo"]);
     // A new consumer starts at the end of the log, so it must exist before the first entry.
     await consumer.waitForLine(/^Acquired the lock of consumer "consumer"/);
-    const follower = machine.start(["log", "-f", "--raw"], withClientKey);
-    const sender = machine.start(["send", "--timeout", "30s", "-"], withClientKey);
-    machine.start(["http", String(port)], withClientKey);
+    const follower = fixture.start(["log", "-f", "--raw"], withClientKey);
+    const sender = fixture.start(["send", "--timeout", "30s", "-"], withClientKey);
+    fixture.start(["http", String(port)], withClientKey);
     const script = ["sh", "-c", "echo started; exec cat"];
-    const holder = machine.start(["lock", "--ttl", "120s", "service", "--", ...script]);
+    const holder = fixture.start(["lock", "--ttl", "120s", "service", "--", ...script]);
     await holder.waitForLine(/^started$/);
 
-    const expectWorking = async (stage: string): Promise<void> => {
-      sender.write(`${stage} by send\n`);
-      const request = { method: "POST", body: `${stage} by http\n` };
+    const expectWorking = async (phase: string): Promise<void> => {
+      sender.write(`${phase} by send\n`);
+      const request = { method: "POST", body: `${phase} by http\n` };
       for (const gateway of [port, nodePort]) {
         const post = () => fetch(`http://127.0.0.1:${gateway}/log`, request).catch(() => null);
         await until("the gateway appends", async () => (await post())?.ok);
       }
       for (const reader of [consumer, follower])
-        for (const via of ["send", "http"]) await reader.waitForLine(RegExp(`${stage} by ${via}`));
+        for (const via of ["send", "http"]) await reader.waitForLine(RegExp(`${phase} by ${via}`));
     };
     const restart = async (): Promise<void> => {
-      await machine.node(1).stop();
-      await machine.restart(1).ready();
+      await fixture.node(1).stop();
+      await fixture.restart(1).ready();
     };
     await expectWorking("no key");
-    for (const stage of ["first key", "second key"]) {
-      const path = join(nodes, "raft.key");
-      await machine.mustRun(["key", "rotate", "--key-file", path]);
+    for (const phase of ["first key", "second key"]) {
+      const path = join(nodeConfigDir, "raft.key");
+      await fixture.mustRun(["key", "rotate", "--key-file", path]);
       await restart();
-      await machine.mustRun(["key", "client"]);
-      fs.copyFileSync(join(nodes, "client.key"), join(clients, "raft.key"));
+      await fixture.mustRun(["key", "client"]);
+      fs.copyFileSync(join(nodeConfigDir, "client.key"), join(clientConfigDir, "raft.key"));
       fs.writeFileSync(path, fs.readFileSync(path, "utf8").replace(/^former .*\n/m, ""));
       await restart();
-      await expectWorking(stage);
+      await expectWorking(phase);
     }
     // The lock holder can release its lock only if it has loaded the new keys.
     holder.end();
     expect((await holder.exited).code).toBe(0);
-    await machine.mustRun(["lock", "--no-wait", "service", "--", "true"]);
+    await fixture.mustRun(["lock", "--no-wait", "service", "--", "true"]);
   });
 });
 
 describe.skipIf(!isRoot)("commands run as root", () => {
   it("preserve the owner of a key file, and give client.key the same owner", async () => {
-    const machine = createFixture();
-    const path = join(machine.directory, "raft.key");
-    const key = (...words: string[]) => machine.mustRun(["key", ...words, "--key-file", path]);
+    const fixture = createFixture();
+    const path = join(fixture.directory, "raft.key");
+    const key = (...args: string[]) => fixture.mustRun(["key", ...args, "--key-file", path]);
     await key("new");
-    fs.chownSync(path, USER, GROUP);
+    fs.chownSync(path, OTHER_UID, OTHER_GID);
     fs.chmodSync(path, 0o640);
     await key("client");
     await key("rotate");
     await key("client");
     for (const name of ["raft.key", "client.key"])
-      expect(attributesOf(join(machine.directory, name))).toBe(`${USER}:${GROUP} 640`);
+      expect(attributesOf(join(fixture.directory, name))).toBe(`${OTHER_UID}:${OTHER_GID} 640`);
   });
 
   it("leave no root-owned file in another user's directory", async () => {
-    const machine = createFixture();
-    const home = join(machine.directory, "home");
+    const fixture = createFixture();
+    const home = join(fixture.directory, "home");
     fs.mkdirSync(home);
-    fs.chownSync(home, USER, GROUP);
+    fs.chownSync(home, OTHER_UID, OTHER_GID);
     const data = ["--data-dir", join(home, "data", "1")];
-    const run = async (...words: string[]): Promise<void> => {
-      await machine.mustRun(words);
+    const run = async (...args: string[]): Promise<void> => {
+      await fixture.mustRun(args);
       const names = fs.readdirSync(home, { recursive: true, encoding: "utf8" });
-      const others = names.filter((name) => fs.statSync(join(home, name)).uid !== USER);
-      expect(others, words.join(" ")).toEqual([]);
+      const others = names.filter((name) => fs.statSync(join(home, name)).uid !== OTHER_UID);
+      expect(others, args.join(" ")).toEqual([]);
     };
     await run("key", "new", "--key-file", join(home, "raft.key"));
-    await machine.bootstrap(1, ...data);
+    await fixture.bootstrap(1, ...data);
     await run("backup", join(home, "backups", "raft"));
-    await machine.node(1).stop();
+    await fixture.node(1).stop();
     await run("recover", "--yes", ...data);
     await run("verify", ...data);
     await run("wipe", "--yes", ...data);
@@ -125,50 +125,50 @@ describe.skipIf(!isRoot)("commands run as root", () => {
   });
 
   it.each(["an empty file", "a device"])("write no key through a link to %s", async (kind) => {
-    const machine = createFixture();
+    const fixture = createFixture();
     const [home = "", target = ""] = ["home", "target"].map((name) =>
-      join(machine.directory, name),
+      join(fixture.directory, name),
     );
     fs.mkdirSync(home);
-    fs.chownSync(home, USER, GROUP);
+    fs.chownSync(home, OTHER_UID, OTHER_GID);
     // Device 1,3 is /dev/null on Linux. If mknod is not permitted, the test uses a FIFO instead.
     if (kind === "an empty file") fs.writeFileSync(target, "");
-    else execSync(`mknod target c 1 3 || mkfifo target`, { cwd: machine.directory, stdio: "pipe" });
+    else execSync(`mknod target c 1 3 || mkfifo target`, { cwd: fixture.directory, stdio: "pipe" });
     fs.chmodSync(target, 0o666);
     const link = join(home, "raft.key");
     fs.symlinkSync(target, link);
-    const { stderr } = await machine.run(["key", "rotate", "--key-file", link]);
+    const { stderr } = await fixture.run(["key", "rotate", "--key-file", link]);
     expect([attributesOf(target), fs.statSync(target).size]).toEqual(["0:0 666", 0]);
     expect(stderr).toContain("does not contain a raft key");
   });
 
   it("do not follow a symbolic link in a data directory to open a file or to find a process", async () => {
-    const machine = createFixture();
-    await machine.bootstrap(1);
-    const data = join(machine.directory, "data");
+    const fixture = createFixture();
+    await fixture.bootstrap(1);
+    const data = join(fixture.directory, "data");
     fs.mkdirSync(data);
-    fs.chownSync(data, USER, GROUP);
-    const lock = join(machine.dataDirOf(1), "lock");
+    fs.chownSync(data, OTHER_UID, OTHER_GID);
+    const lock = join(fixture.dataDirOf(1), "lock");
     fs.symlinkSync(lock, join(data, "link"));
     expect(() => openRealDisk(data, false).open("link", false)).toThrow(/ELOOP/);
     if (process.platform !== "linux") return;
-    expect([lock, join(data, "link")].map(lockOwnerPid)).toEqual([machine.node(1).pid, null]);
+    expect([lock, join(data, "link")].map(lockOwnerPid)).toEqual([fixture.node(1).pid, null]);
   });
 
   it("do not write to an empty key file or through a symbolic link that another user has created", async () => {
-    const machine = createFixture();
-    fs.chmodSync(machine.directory, 0o1777);
-    const planted = join(machine.directory, "raft.key");
+    const fixture = createFixture();
+    fs.chmodSync(fixture.directory, 0o1777);
+    const planted = join(fixture.directory, "raft.key");
     fs.writeFileSync(planted, "");
-    fs.chownSync(planted, USER, GROUP);
-    await expectFailure(machine, ["key", "rotate", "--key-file", planted], 8, "already exists");
+    fs.chownSync(planted, OTHER_UID, OTHER_GID);
+    await expectFailure(fixture, ["key", "rotate", "--key-file", planted], 8, "already exists");
 
-    await machine.bootstrap(1);
-    await machine.node(1).stop();
-    fs.chownSync(machine.dataDirOf(1), USER, GROUP);
-    const target = join(machine.directory, "target");
-    fs.symlinkSync(target, join(machine.dataDirOf(1), "wiping"));
-    await machine.run(["wipe", "--yes"]);
+    await fixture.bootstrap(1);
+    await fixture.node(1).stop();
+    fs.chownSync(fixture.dataDirOf(1), OTHER_UID, OTHER_GID);
+    const target = join(fixture.directory, "target");
+    fs.symlinkSync(target, join(fixture.dataDirOf(1), "wiping"));
+    await fixture.run(["wipe", "--yes"]);
     expect(fs.existsSync(target)).toBe(false);
   });
 });

@@ -40,28 +40,28 @@ if (python === undefined)
 describe.skipIf(python === undefined)(
   "a Python client that follows the protocol description in CLIENT.md",
   () => {
-    it.each(["no key", "a client key"])("appends and reads an entry with %s", async (how) => {
-      const made = createFixture();
-      const isOpen = how === "no key";
-      const flags = isOpen ? [] : ["--key-file", join(made.directory, "raft.key")];
-      if (!isOpen) {
-        await made.mustRun(["key", "new", "--cluster", made.cluster, ...flags]);
-        await made.mustRun(["key", "client", ...flags]);
+    it.each(["no key", "a client key"])("appends and reads an entry with %s", async (auth) => {
+      const fixture = createFixture();
+      const isUnauthenticated = auth === "no key";
+      const flags = isUnauthenticated ? [] : ["--key-file", join(fixture.directory, "raft.key")];
+      if (!isUnauthenticated) {
+        await fixture.mustRun(["key", "new", "--cluster", fixture.cluster, ...flags]);
+        await fixture.mustRun(["key", "client", ...flags]);
       }
-      await made.bootstrap(3, ...flags);
+      await fixture.bootstrap(3, ...flags);
       // The client gets only the followers' addresses, so it must learn the leader from a follower.
-      const [, ...followers] = await made.roles();
-      const status = await made.mustRun(["status", ...flags]);
+      const [, ...followers] = await fixture.roles();
+      const status = await fixture.mustRun(["status", ...flags]);
       const addresses = followers.map(
         (id) => new RegExp(`^ *${id} .*?(\\S+:\\d+)`, "m").exec(status)?.[1] ?? "",
       );
-      const key = isOpen ? made.cluster : join(made.directory, "client.key");
+      const key = isUnauthenticated ? fixture.cluster : join(fixture.directory, "client.key");
       const program = fileURLToPath(new URL("../support/e2e/client.py", import.meta.url));
-      const words = [program, "olá", key, ...addresses];
-      const run = spawnSync(python as string, words, { encoding: "utf8", timeout: 30_000 });
+      const args = [program, "olá", key, ...addresses];
+      const run = spawnSync(python as string, args, { encoding: "utf8", timeout: 30_000 });
       expect(run.stderr).toBe("");
       expect(run.stdout).toMatch(/^\d+ olá\n$/);
-      expect(await made.mustRun(["log", "--raw", ...flags])).toBe("olá\n");
+      expect(await fixture.mustRun(["log", "--raw", ...flags])).toBe("olá\n");
     });
   },
 );
@@ -69,9 +69,9 @@ describe.skipIf(python === undefined)(
 describe("RaftClient", () => {
   it("appends, reads and follows entries, reports the status, and stops the leader", async () => {
     const client = await (await startCluster(3)).client({ timeoutMs: 10_000 });
-    const together = await client.send(["a", "b"]);
-    expect(together).toMatchObject({ count: 2, duplicate: false });
-    expect(together.persistedOn.length).toBeGreaterThanOrEqual(2);
+    const result = await client.send(["a", "b"]);
+    expect(result).toMatchObject({ count: 2, duplicate: false });
+    expect(result.persistedOn.length).toBeGreaterThanOrEqual(2);
     const textOf = ({ bytes }: { bytes: Uint8Array }) => new TextDecoder().decode(bytes);
     const texts: string[] = [];
     for await (const entry of client.log()) texts.push(textOf(entry));
@@ -97,10 +97,10 @@ describe("RaftClient", () => {
   });
 
   it("resolves a send whose response arrived while the program was blocked beyond the timeout", async () => {
-    const made = await startCluster(1);
-    const client = await made.client();
+    const fixture = await startCluster(1);
+    const client = await fixture.client();
     await client.send("first");
-    await made.node(1).pause();
+    await fixture.node(1).pause();
     const sent = client.send("second", { timeoutMs: 2_000 });
     // Block the event loop right after a socket event. The runtime then runs the expired timers
     // before it reads the node's response.
@@ -109,7 +109,7 @@ describe("RaftClient", () => {
     socket.send("work", socket.address().port, "127.0.0.1");
     await new Promise((resolve) => socket.once("message", resolve));
     socket.close();
-    made.node(1).resume();
+    fixture.node(1).resume();
     Bun.sleepSync(3_000);
     expect(await sent).toMatchObject({ count: 1 });
   });

@@ -9,37 +9,55 @@ import { runInTerminal } from "../support/e2e/terminal.ts";
 const CTRL_S = "\u0013";
 
 /** A script that ignores SIGTERM and appends its process ID to the file `$0`. */
-const STUBBORN = 'trap "" TERM; echo $$ >>"$0"; exec sleep 600';
+const IGNORE_SIGTERM_SCRIPT = 'trap "" TERM; echo $$ >>"$0"; exec sleep 600';
 
 describe.skipIf(process.platform !== "linux")("the watchdog of raft lock and raft consume", () => {
   it("kills the command during an outage, even if Ctrl-S blocks the terminal or the command does not read its input", async () => {
-    const made = await startCluster(1);
-    const files = ["stopped", "unread"].map((name) => join(made.directory, name));
+    const fixture = await startCluster(1);
+    const files = ["stopped", "unread"].map((name) => join(fixture.directory, name));
     const [stopped = "", unread = ""] = files;
-    const terminal = runInTerminal(made, ["lock", "stopped", "--", "sh", "-c", STUBBORN, stopped]);
+    const terminal = runInTerminal(fixture, [
+      "lock",
+      "stopped",
+      "--",
+      "sh",
+      "-c",
+      IGNORE_SIGTERM_SCRIPT,
+      stopped,
+    ]);
     // The entry is larger than a pipe's buffer.
-    await made.mustRun(["send", "-"], { stdin: "x".repeat(500_000) });
-    made.start(["consume", "unread", "--from", "1", "--", "sh", "-c", STUBBORN, unread]);
+    await fixture.mustRun(["send", "-"], { stdin: "x".repeat(500_000) });
+    fixture.start([
+      "consume",
+      "unread",
+      "--from",
+      "1",
+      "--",
+      "sh",
+      "-c",
+      IGNORE_SIGTERM_SCRIPT,
+      unread,
+    ]);
     const pids = await Promise.all(
       files.map((file) => until("the command runs", () => readLines(file)[0])),
     );
 
     terminal.type(CTRL_S);
-    await made.node(1).pause();
+    await fixture.node(1).pause();
 
     await until("both commands have been killed", () => !pids.map(Number).some(isAlive));
   });
 
   it("kills the command during an outage, even if the watchdog itself has received SIGSTOP", async () => {
-    const made = await startCluster(1);
+    const fixture = await startCluster(1);
     const script = "echo $PPID $$; exec sleep 600";
-    const holder = made.start(["lock", "stopped", "--", "sh", "-c", script]);
+    const holder = fixture.start(["lock", "stopped", "--", "sh", "-c", script]);
     const [line = ""] = await holder.waitForLine(/^\d+ \d+$/);
     const [watchdog = NaN, command = NaN] = line.split(" ").map(Number);
 
     process.kill(watchdog, "SIGSTOP");
     onTestFinished(() => void (isAlive(watchdog) && process.kill(watchdog, "SIGCONT")));
-    await made.node(1).pause();
+    await fixture.node(1).pause();
 
     await until("the command has been killed", () => !isAlive(command));
   });
@@ -47,22 +65,22 @@ describe.skipIf(process.platform !== "linux")("the watchdog of raft lock and raf
 
 describe.skipIf(process.platform !== "linux")("raft lock --restart", () => {
   it("runs the command again after an outage, but not in a recovered cluster", async () => {
-    const made = await startCluster(1);
+    const fixture = await startCluster(1);
     const command = ["sh", "-c", 'echo "$RAFT_LOCK_TOKEN"; exec sleep 600'];
-    const service = made.start(["lock", "api", "--restart", "--", ...command]);
+    const service = fixture.start(["lock", "api", "--restart", "--", ...command]);
     await until("the command runs", () => service.stdoutLines.length === 1);
 
-    await made.node(1).pause();
+    await fixture.node(1).pause();
     await service.waitForLine(/^Waiting to acquire lock "api" again\.$/);
-    made.node(1).resume();
+    fixture.node(1).resume();
 
     await until("the command runs again", () => service.stdoutLines.length >= 2);
     const [first = 0, second = 0] = service.stdoutLines.map(Number);
     expect(second).toBeGreaterThan(first);
 
-    await made.node(1).stop();
-    await made.mustRun(["recover", "--yes"]);
-    await made.restart(1).ready();
+    await fixture.node(1).stop();
+    await fixture.mustRun(["recover", "--yes"]);
+    await fixture.restart(1).ready();
     expect((await service.exited).code).toBe(125);
     expect(service.stderrLines.join("\n")).toMatch(/restored|recovered|replaced/);
   });

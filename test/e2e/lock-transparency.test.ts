@@ -14,25 +14,25 @@ if (!isSupported) console.warn("skipped: needs Linux with bash, flock, timeout a
 const hasStrace = Bun.which("strace") !== null;
 if (!hasStrace) console.warn("skipped: a kernel without close_range (needs strace)");
 
-let made: ProcessFixture;
-let names = 0;
+let fixture: ProcessFixture;
+let nextNameId = 0;
 beforeAll(async () => {
-  made = new ProcessFixture();
-  await made.bootstrap(1);
+  fixture = new ProcessFixture();
+  await fixture.bootstrap(1);
 });
-afterAll(() => made.end());
+afterAll(() => fixture.end());
 
 /** For each wrapper program, a function that returns the arguments that precede the command. */
 const WRAPPERS = {
-  flock: () => ["flock", "--close", join(made.directory, `flock-${names++}`)],
+  flock: () => ["flock", "--close", join(fixture.directory, `flock-${nextNameId++}`)],
   timeout: () => ["timeout", "--foreground", "600"],
-  lock: () => [executable, "lock", `lock-${names++}`, "--"],
-  once: () => [executable, "once", `once-${names++}`, "--"],
+  lock: () => [executable, "lock", `lock-${nextNameId++}`, "--"],
+  once: () => [executable, "once", `once-${nextNameId++}`, "--"],
 };
 type Wrapper = keyof typeof WRAPPERS;
 
 function newDirectory(): string {
-  return mkdtempSync(join(made.directory, "run-"));
+  return mkdtempSync(join(fixture.directory, "run-"));
 }
 
 /**
@@ -43,7 +43,7 @@ function startScript(wrapper: Wrapper, script: string) {
   const cwd = newDirectory();
   const child = spawn("bash", ["-c", script, "bash", ...WRAPPERS[wrapper]()], {
     cwd,
-    env: made.env,
+    env: fixture.env,
     stdio: ["ignore", "pipe", "ignore"],
     detached: true,
   });
@@ -60,10 +60,10 @@ function startScript(wrapper: Wrapper, script: string) {
  */
 async function compare(script: string, references: readonly Wrapper[]): Promise<string> {
   const wrappers = [...references, "lock", "once"] as const;
-  const outputs = await Promise.all(wrappers.map((one) => startScript(one, script).result));
+  const outputs = await Promise.all(wrappers.map((wrapper) => startScript(wrapper, script).result));
   const [expected = ""] = outputs;
-  expect(Object.fromEntries(wrappers.map((one, at) => [one, outputs[at]]))).toEqual(
-    Object.fromEntries(wrappers.map((one) => [one, expected])),
+  expect(Object.fromEntries(wrappers.map((wrapper, i) => [wrapper, outputs[i]]))).toEqual(
+    Object.fromEntries(wrappers.map((wrapper) => [wrapper, expected])),
   );
   return expected;
 }
@@ -160,7 +160,7 @@ describe.skipIf(!isSupported)("a command under raft lock and raft once", () => {
 });
 
 /** A command that prints the name of each signal that it gets, and exits after SIGTERM. */
-const REPORTER = String.raw`perl -e '$| = 1;
+const SIGNAL_REPORTER = String.raw`perl -e '$| = 1;
   $SIG{$_} = sub { print "$_[0]\n"; exit 7 if $_[0] eq "TERM" } for grep !/^(TSTP|__)/, keys %SIG;
   print "ready\n"; sleep 1 while 1'`;
 
@@ -169,49 +169,53 @@ const REPORTER = String.raw`perl -e '$| = 1;
  * the names of the signals that the command received, and the exit code.
  */
 async function reportedSignals(wrapper: Wrapper, signals: readonly number[], toGroup: boolean) {
-  const { child, pid, output, result } = startScript(wrapper, `exec "$@" ${REPORTER}`);
+  const { child, pid, output, result } = startScript(wrapper, `exec "$@" ${SIGNAL_REPORTER}`);
   const reported = (): string[] => output().split("\n").slice(1, -1);
   await until("the command is ready", () => output().startsWith("ready\n"));
-  for (const [at, signal] of [...signals, constants.signals.SIGTERM].entries()) {
+  for (const [i, signal] of [...signals, constants.signals.SIGTERM].entries()) {
     process.kill(toGroup ? -pid : pid, signal);
-    await until(`signal ${signal} arrives`, () => reported().length > at);
+    await until(`signal ${signal} arrives`, () => reported().length > i);
   }
   await result;
   return { reported: reported(), code: child.exitCode };
 }
 
 describe.skipIf(!isSupported)("a signal to raft lock", () => {
-  const NAMES = "HUP INT QUIT ABRT USR1 USR2 ALRM CONT URG XCPU VTALRM PROF WINCH IO".split(" ");
-  const NUMBERS = NAMES.map((name) => constants.signals[`SIG${name}` as NodeJS.Signals]);
+  const SIGNAL_NAMES = "HUP INT QUIT ABRT USR1 USR2 ALRM CONT URG XCPU VTALRM PROF WINCH IO".split(
+    " ",
+  );
+  const SIGNAL_NUMBERS = SIGNAL_NAMES.map(
+    (name) => constants.signals[`SIG${name}` as NodeJS.Signals],
+  );
 
   it("reaches the command as under timeout", async () => {
-    const signals = NUMBERS.slice(0, 3);
+    const signals = SIGNAL_NUMBERS.slice(0, 3);
     const expected = await reportedSignals("timeout", signals, false);
     expect(await reportedSignals("lock", signals, false)).toEqual(expected);
   });
 
   it("reaches the command exactly once", async () => {
-    const { reported, code } = await reportedSignals("lock", NUMBERS, false);
-    expect([reported, code]).toEqual([[...NAMES, "TERM"], 7]);
+    const { reported, code } = await reportedSignals("lock", SIGNAL_NUMBERS, false);
+    expect([reported, code]).toEqual([[...SIGNAL_NAMES, "TERM"], 7]);
   });
 
   it("reaches the command exactly once if it is sent to the process group", async () => {
-    const { reported, code } = await reportedSignals("lock", [...NUMBERS, 13, 16, 40], true);
-    expect([reported, code]).toEqual([[...NAMES, "PIPE", "STKFLT", "NUM40", "TERM"], 7]);
+    const { reported, code } = await reportedSignals("lock", [...SIGNAL_NUMBERS, 13, 16, 40], true);
+    expect([reported, code]).toEqual([[...SIGNAL_NAMES, "PIPE", "STKFLT", "NUM40", "TERM"], 7]);
   });
 
   it("reaches a command that has left the process group", async () => {
-    const { pid, output, result } = startScript("lock", `exec "$@" setsid ${REPORTER}`);
+    const { pid, output, result } = startScript("lock", `exec "$@" setsid ${SIGNAL_REPORTER}`);
     await until("the command is ready", () => output() !== "");
     process.kill(-pid, "SIGTERM");
     expect(await result).toBe("ready\nTERM\n");
   });
 
   it("terminates raft lock while it waits for the lock, unless the signal is ignored", async () => {
-    const holder = made.start(["lock", "busy", "--", "sleep", "600"]);
+    const holder = fixture.start(["lock", "busy", "--", "sleep", "600"]);
     await holder.waitForLine(/^Acquired lock/);
-    const within = ["bash", "-c", `trap '' INT; exec "$0" "$@"`];
-    const waiting = made.start(["lock", "busy", "--", "true"], { wrapper: within });
+    const ignoreSigint = ["bash", "-c", `trap '' INT; exec "$0" "$@"`];
+    const waiting = fixture.start(["lock", "busy", "--", "true"], { wrapper: ignoreSigint });
     await waiting.waitForLine(/^Waiting for lock/);
     waiting.signal("SIGINT");
     waiting.signal("SIGWINCH");
@@ -233,7 +237,7 @@ describe.skipIf(!isSupported)("job control on a terminal", () => {
       const prefix = WRAPPERS[wrapper]().join(" ");
       const shell = Bun.spawn(["bash", "--norc", "--noediting", "-i"], {
         cwd,
-        env: made.env,
+        env: fixture.env,
         terminal: { data: (_, chunk) => void (text += Buffer.from(chunk).toString()) },
       });
       onTestFinished(() => shell.kill("SIGHUP"));
@@ -262,18 +266,18 @@ describe.skipIf(!isSupported)("background processes of a supervised command", ()
   it("keep the lock until they exit if the command succeeded", async () => {
     const cwd = newDirectory();
     const script = `setsid sh -c '${WAIT_FOR_GO}; touch delivered' &`;
-    const running = made.start(["lock", "daemon", "--", "sh", "-c", script], { cwd });
+    const running = fixture.start(["lock", "daemon", "--", "sh", "-c", script], { cwd });
     await running.waitForLine(
       /^note: the command "sh" has exited, but .* still running \(PID \d+\)$/,
     );
-    expect((await made.run(["lock", "daemon", "--no-wait", "--", "true"])).code).toBe(124);
+    expect((await fixture.run(["lock", "daemon", "--no-wait", "--", "true"])).code).toBe(124);
     writeFileSync(join(cwd, "go"), "");
     expect((await running.exited).code).toBe(0);
     expect(existsSync(join(cwd, "delivered"))).toBe(true);
   });
 
   it("are terminated if raft lock is stopped while it waits for them", async () => {
-    const running = made.start(["lock", "stopped", "--", "sh", "-c", "sleep 600 &"]);
+    const running = fixture.start(["lock", "stopped", "--", "sh", "-c", "sleep 600 &"]);
     const [, pid] = await running.waitForLine(/\(PID (\d+)\)$/);
     expect(await running.stop()).toBe(0);
     expect(existsSync(`/proc/${pid}`)).toBe(false);
@@ -281,11 +285,11 @@ describe.skipIf(!isSupported)("background processes of a supervised command", ()
 
   it("finish before raft consume starts the command for the next entry", async () => {
     const cwd = newDirectory();
-    const { index } = await (await made.client()).send(["one", "two"]);
+    const { index } = await (await fixture.client()).send(["one", "two"]);
     const script = `entry=$(cat /dev/stdin); echo "start $entry" >>log
       { sleep 0.2; echo "deliver $entry" >>log; } &`;
-    const words = ["consume", "mailer", "--from", String(index), "--", "sh", "-c", script];
-    const running = made.start(words, { cwd });
+    const args = ["consume", "mailer", "--from", String(index), "--", "sh", "-c", script];
+    const running = fixture.start(args, { cwd });
     await until("four lines are written", () => readLines(join(cwd, "log")).length === 4);
     const log = readFileSync(join(cwd, "log"), "utf8");
     expect(log).toBe("start one\ndeliver one\nstart two\ndeliver two\n");
@@ -296,7 +300,7 @@ describe.skipIf(!isSupported)("background processes of a supervised command", ()
 
 describe.skipIf(!isSupported)("SIGKILL to raft lock", () => {
   it("makes the watchdog kill the command's children, and killing raft by name cannot match the watchdog", async () => {
-    const running = made.start([
+    const running = fixture.start([
       "lock",
       "named",
       "--",

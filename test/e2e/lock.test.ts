@@ -27,65 +27,68 @@ import { runInTerminal } from "../support/e2e/terminal.ts";
  * The cluster that the tests share. It has one node, because on a busy machine three nodes would
  * hold unplanned elections.
  */
-let made: ProcessFixture;
+let fixture: ProcessFixture;
 beforeAll(async () => {
-  made = new ProcessFixture();
-  await made.bootstrap(1);
+  fixture = new ProcessFixture();
+  await fixture.bootstrap(1);
   // Kill a job now, so that the `raft once` test later finds it listed as "no contact".
-  const killed = made.start(["once", "killed", "-v", "--", "sleep", "1"]);
+  const killed = fixture.start(["once", "killed", "-v", "--", "sleep", "1"]);
   await killed.waitForLine(/Running the command "sleep"/);
   await killed.kill();
 });
-afterAll(() => made.end());
+afterAll(() => fixture.end());
 
 /**
  * A signal that the test sends to the processes of a lock holder. In `positions`, 0 is `raft lock`
  * and 1 is its watchdog.
  */
-type Harm = [label: string, positions: readonly number[], signal: NodeJS.Signals];
+type HolderFault = [label: string, positions: readonly number[], signal: NodeJS.Signals];
 
 /**
  * Starts a lock holder and a waiter, and signals the holder's processes. Asserts that the waiter's
  * command starts, and that the two commands never run at the same time.
  */
-async function goesOn(...[how, places, signal]: Harm): Promise<void> {
-  const first = startWriter(made, how);
-  const token = await until("the first command writes", () => readTokens(made, how)[0]);
-  const second = startWriter(made, how);
+async function expectTakeover(...[label, positions, signal]: HolderFault): Promise<void> {
+  const first = startWriter(fixture, label);
+  const token = await until("the first command writes", () => readTokens(fixture, label)[0]);
+  const second = startWriter(fixture, label);
   await second.waitForLine(/^Waiting for lock .* ana@\S+ has held since .* token \d+\)\.$/);
   expect(first.isRunning, first.lines.join("\n")).toBe(true);
-  signalProcessChain(first.pid, places, signal);
-  await until("the second command writes", () => readTokens(made, how).at(-1) !== token);
+  signalProcessChain(first.pid, positions, signal);
+  await until("the second command writes", () => readTokens(fixture, label).at(-1) !== token);
   await sleep(300);
-  const tokens = readTokens(made, how);
+  const tokens = readTokens(fixture, label);
   expect(tokens).toEqual(tokens.toSorted((a, b) => a - b));
   await second.kill();
 }
 
 describe.skipIf(process.platform !== "linux")("raft lock", () => {
-  it.each<Harm>([
+  it.each<HolderFault>([
     ["the holder receives SIGTERM", [0], "SIGTERM"],
     ["the holder's watchdog is killed", [1], "SIGKILL"],
-  ])("passes the lock to a waiter without overlapping commands if %s", goesOn);
+  ])("passes the lock to a waiter without overlapping commands if %s", expectTakeover);
 
-  it.concurrent.each<Harm>([
+  it.concurrent.each<HolderFault>([
     ["the holder is killed", [0], "SIGKILL"],
     ["the holder and its watchdog are killed", [0, 1], "SIGKILL"],
     ["the holder is suspended and its command ignores SIGTERM", [0], "SIGSTOP"],
-  ])("passes the lock to a waiter after the TTL, without overlapping commands, if %s", goesOn);
+  ])(
+    "passes the lock to a waiter after the TTL, without overlapping commands, if %s",
+    expectTakeover,
+  );
 
   it("keeps the command running through a leader change, and stops it when all nodes are down", async () => {
-    const three = await startCluster(3);
-    const running = startWriter(three, "steady");
-    const written = (): number[] => readTokens(three, "steady");
+    const cluster = await startCluster(3);
+    const running = startWriter(cluster, "steady");
+    const written = (): number[] => readTokens(cluster, "steady");
     await until("the command writes", () => written()[0]);
-    await three.node((await three.leader()).id).kill();
+    await cluster.node((await cluster.leader()).id).kill();
     // Wait long enough that the command would have been killed if no renewal had been confirmed.
     await sleep(4_500);
     const lines = written().length;
     await until("the command still writes", () => written().length > lines);
     expect(new Set(written()).size).toBe(1);
-    await Promise.all(three.nodes.map((node) => node.kill()));
+    await Promise.all(cluster.nodes.map((node) => node.kill()));
     await running.waitForLine(
       /^warning: stopping the command "sh", because lock "steady" could not be renewed for 2.5 s and may expire$/,
     );
@@ -94,18 +97,18 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
   });
 
   it("stays deadlocked if two holders wait for each other's lock, until one holder is stopped", async () => {
-    const go = join(made.directory, "go");
+    const goFile = join(fixture.directory, "go");
     const script = 'until [ -e "$0" ]; do sleep 0.05; done; exec "$@"';
-    const both = (one: string, other: string): RunningProcess => {
-      const inner = [executable, "lock", other, "--", "echo", "has both"];
-      return made.start(["lock", one, "--", "sh", "-c", script, go, ...inner]);
+    const startNestedLocks = (outerLock: string, innerLock: string): RunningProcess => {
+      const inner = [executable, "lock", innerLock, "--", "echo", "has both"];
+      return fixture.start(["lock", outerLock, "--", "sh", "-c", script, goFile, ...inner]);
     };
-    const [left, right] = [both("left", "right"), both("right", "left")];
+    const [left, right] = [startNestedLocks("left", "right"), startNestedLocks("right", "left")];
     await Promise.all([left, right].map((each) => each.waitForLine(/^Acquired lock/)));
-    writeFileSync(go, "");
+    writeFileSync(goFile, "");
     await Promise.all([left, right].map((each) => each.waitForLine(/^Waiting for lock/)));
     await until("both locks are listed with a waiter", async () => {
-      const listed = (await made.mustRun(["lock"])).match(/^(left|right) .* 1$/gm);
+      const listed = (await fixture.mustRun(["lock"])).match(/^(left|right) .* 1$/gm);
       return listed?.length === 2;
     });
     expect(await left.stop()).toBe(143);
@@ -115,25 +118,25 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
   });
 
   it("exits with the command's exit code, or with its own if the command cannot run or the lock is held", async () => {
-    const lock = async (...words: string[]) => (await made.run(["lock", ...words])).code;
+    const lock = async (...args: string[]) => (await fixture.run(["lock", ...args])).code;
     expect(await lock("a", "--", "sh", "-c", "exit 3")).toBe(3);
     expect(await lock("a b/c", "sh", "-c", "kill -9 $$")).toBe(137);
     expect(await lock("a", "--", "./nothing")).toBe(127);
-    expect(await lock("a", "--", made.directory)).toBe(126);
+    expect(await lock("a", "--", fixture.directory)).toBe(126);
     expect(await lock("", "--", "true")).toBe(2);
     // A nested `raft lock` for the same lock fails, because it would wait for itself.
     expect(await lock("a", "--", executable, "lock", "a", "--", "true")).toBe(125);
-    const holder = made.start(["lock", "a", "--", "sleep", "100"]);
+    const holder = fixture.start(["lock", "a", "--", "sleep", "100"]);
     await holder.waitForLine(/^Acquired lock/);
     expect(await lock("a", "--no-wait", "--", "true")).toBe(124);
-    expect(await made.mustRun(["lock"])).toMatch(/^NAME .*^a +ana@\S+ +\d+m?s +\d+ +\d/ms);
+    expect(await fixture.mustRun(["lock"])).toMatch(/^NAME .*^a +ana@\S+ +\d+m?s +\d+ +\d/ms);
     await holder.kill();
   });
 
   it("terminates what a failed command left running, even in another session", async () => {
-    const file = join(made.directory, "away");
-    const away = `setsid sh -c '${WRITER_SCRIPT}' "$0" & until [ -s "$0" ]; do sleep 0.05; done; exit 3`;
-    const { code, stderr } = await made.run(["lock", "away", "--", "sh", "-c", away, file]);
+    const file = join(fixture.directory, "away");
+    const script = `setsid sh -c '${WRITER_SCRIPT}' "$0" & until [ -s "$0" ]; do sleep 0.05; done; exit 3`;
+    const { code, stderr } = await fixture.run(["lock", "away", "--", "sh", "-c", script, file]);
     expect([code, stderr]).toEqual([
       3,
       expect.stringMatching(/"sh" failed, so its background processes are being terminated/),
@@ -146,7 +149,7 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
   it("lets the command read from the terminal, and delivers Ctrl-C to it exactly once", async () => {
     const script =
       'trap "echo interrupted" INT; read -r word </dev/tty; echo "received $word"; read -r x';
-    const { child, text, type } = runInTerminal(made, ["lock", "tty", "--", "sh", "-c", script]);
+    const { child, text, type } = runInTerminal(fixture, ["lock", "tty", "--", "sh", "-c", script]);
     await until("the command runs", () => text().includes('Running the command "sh"'));
     await sleep(300);
     type("secret\n");
@@ -158,95 +161,97 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
   });
 
   it("lets the current holder append entries, and rejects an append with a stale fencing token", async () => {
-    await made.mustRun(["lock", "vip", "--", executable, "send", "mine"]);
+    await fixture.mustRun(["lock", "vip", "--", executable, "send", "mine"]);
     const env = { RAFT_LOCK: "vip", RAFT_LOCK_TOKEN: "1" };
     await expectFailure(
-      made,
+      fixture,
       ["send", "late"],
       8,
       /requires a lock that has been lost\n +Currently, lock "vip" has no holder\.\n +This command was started under lock "vip"/,
       { env },
     );
-    expect(await made.mustRun(["log", "--raw", "-n", "1"])).toBe("mine\n");
+    expect(await fixture.mustRun(["log", "--raw", "-n", "1"])).toBe("mine\n");
   });
 });
 
 /** Returns the example in `text` that starts with `first` and ends at the next empty line. */
-function exampleOf(text: string, first: string): string {
+function extractExample(text: string, first: string): string {
   const example = text.slice(text.indexOf(first)).split("\n\n")[0] ?? "";
   return example.replaceAll(/^ {4}/gm, "");
 }
 
 describe.skipIf(Bun.which("python3") === null)("the example programs in raft help locks", () => {
   it("append an entry under a lock, and save a consumed entry to a file", async () => {
-    const manual = await made.mustRun(["help", "locks"]);
+    const manual = await fixture.mustRun(["help", "locks"]);
     // A crontab looks for commands in /usr/bin and /bin only.
     expect(manual).not.toMatch(/\* {2}raft /);
-    const bin = join(made.directory, "bin");
+    const bin = join(fixture.directory, "bin");
     mkdirSync(bin);
     symlinkSync(executable, join(bin, "raft"));
-    const env = { PATH: `${bin}:${made.env["PATH"]}` };
-    const service = exampleOf(manual, "import subprocess");
-    const running = made.start(["lock", "api", "--", "python3", "-c", service], { env });
+    const env = { PATH: `${bin}:${fixture.env["PATH"]}` };
+    const service = extractExample(manual, "import subprocess");
+    const running = fixture.start(["lock", "api", "--", "python3", "-c", service], { env });
     await running.waitForLine(/^\d+ {2}term \d+, committed in/);
     await running.kill();
     // The entry is larger than a pipe's buffer. One consumer reads the entry, and another does not.
     const entry = "x".repeat(500_000);
-    await made.mustRun(["send", "-"], { stdin: entry });
-    const from = String(parseLog(await made.mustRun(["log", "--json", "-n", "1"]))[0]?.index);
-    const script = exampleOf(manual, "#!/bin/sh");
-    const each = made.start(["consume", "files", "--from", from, "--", "sh", "-c", script], {
+    await fixture.mustRun(["send", "-"], { stdin: entry });
+    const from = String(parseLog(await fixture.mustRun(["log", "--json", "-n", "1"]))[0]?.index);
+    const script = extractExample(manual, "#!/bin/sh");
+    const each = fixture.start(["consume", "files", "--from", from, "--", "sh", "-c", script], {
       env,
     });
-    const file = join(made.directory, "entries", from);
+    const file = join(fixture.directory, "entries", from);
     await until("the entry is saved to a file", () => readLines(file)[0] === entry);
-    const unread = ["sh", "-c", `echo >${file}-unread`];
-    const deaf = made.start(["consume", "unread", "--from", from, "--", ...unread]);
+    const ignoreInput = ["sh", "-c", `echo >${file}-unread`];
+    const nonReader = fixture.start(["consume", "unread", "--from", from, "--", ...ignoreInput]);
     await until("the consumer has caught up", async () =>
-      /^unread .* 0$/m.test(await made.mustRun(["consume"])),
+      /^unread .* 0$/m.test(await fixture.mustRun(["consume"])),
     );
-    await Promise.all([each.kill(), deaf.kill()]);
+    await Promise.all([each.kill(), nonReader.kill()]);
   });
 });
 
 describe.skipIf(process.platform === "win32")("raft once", () => {
   it("runs a job only once among concurrent callers, and runs a killed job again after --delete", async () => {
-    const file = join(made.directory, "once");
+    const file = join(fixture.directory, "once");
     const job = ["once", "backup 1", "--", "sh", "-c", 'echo ran >>"$0"; exit 3', file];
-    const ends = await Promise.all([made.run(job), made.run(job), made.run(job)]);
-    expect(ends.map(({ code }) => code).toSorted((a, b) => (a ?? 9) - (b ?? 9))).toEqual([0, 0, 3]);
+    const results = await Promise.all([fixture.run(job), fixture.run(job), fixture.run(job)]);
+    expect(results.map(({ code }) => code).toSorted((a, b) => (a ?? 9) - (b ?? 9))).toEqual([
+      0, 0, 3,
+    ]);
     expect(readLines(file)).toEqual(["ran"]);
-    expect(await made.run(["once", "--", "sh", "x"])).toMatchObject({ code: 2 });
+    expect(await fixture.run(["once", "--", "sh", "x"])).toMatchObject({ code: 2 });
     const { stdout, stderr } = await until("the list reports a job without contact", async () => {
-      const listed = await made.run(["once"]);
+      const listed = await fixture.run(["once"]);
       return listed.stdout.includes("no contact") && listed;
     });
     expect(stdout).toMatch(/^KEY .*\nkilled .* - +no contact since .*\nbackup 1 +ana@.* +3\n$/);
     expect(stderr).toMatch(
       /^note: a job marked "no contact" .* different name.* once KEY --delete/s,
     );
-    const forget = (command: string, key: string) => made.run([command, key, "--delete"]);
+    const deleteLease = (command: string, key: string) => fixture.run([command, key, "--delete"]);
     const running = ["once", "itself", "--", executable, "once", "itself", "--delete"];
-    expect(await made.run(running)).toMatchObject({ code: 8 });
-    expect(await forget("once", "backup 1")).toMatchObject({ code: 8 });
-    expect(await forget("consume", "killed")).toMatchObject({ code: 8 });
-    expect(await forget("once", "killed")).toMatchObject({ code: 0 });
-    expect(await made.mustRun(["once", "killed", "--", "echo", "again"])).toBe("again\n");
+    expect(await fixture.run(running)).toMatchObject({ code: 8 });
+    expect(await deleteLease("once", "backup 1")).toMatchObject({ code: 8 });
+    expect(await deleteLease("consume", "killed")).toMatchObject({ code: 8 });
+    expect(await deleteLease("once", "killed")).toMatchObject({ code: 0 });
+    expect(await fixture.mustRun(["once", "killed", "--", "echo", "again"])).toBe("again\n");
   });
 });
 
 describe.skipIf(process.platform !== "linux")("raft consume", () => {
   it("passes every entry to the command in order, and resumes at the saved offset after a kill", async () => {
-    const entries = Array.from({ length: 6 }, (_, at) => `entry ${at + 1}`);
-    const file = join(made.directory, "each");
-    const add = 'echo "$RAFT_INDEX $(cat)" >>"$0"';
-    const each = ["consume", "list", "--from", "1", "--", "sh", "-c", add, file];
-    await made.mustRun(["send", ...entries.slice(0, 3)]);
-    const first = made.start(each);
+    const entries = Array.from({ length: 6 }, (_, i) => `entry ${i + 1}`);
+    const file = join(fixture.directory, "each");
+    const appendEntry = 'echo "$RAFT_INDEX $(cat)" >>"$0"';
+    const each = ["consume", "list", "--from", "1", "--", "sh", "-c", appendEntry, file];
+    await fixture.mustRun(["send", ...entries.slice(0, 3)]);
+    const first = fixture.start(each);
     await until("three entries are processed", () => readLines(file).at(-1)?.endsWith("entry 3"));
     await first.kill();
-    await made.mustRun(["send", ...entries.slice(3)]);
-    const second = made.start(each);
+    await fixture.mustRun(["send", ...entries.slice(3)]);
+    const second = fixture.start(each);
     await until("all entries are processed", () => readLines(file).at(-1)?.endsWith("entry 6"));
     // Remove duplicates, because an entry is delivered again if its command was killed.
     const done = [...new Set(readLines(file).filter((line) => line.includes("entry ")))];
@@ -254,23 +259,23 @@ describe.skipIf(process.platform !== "linux")("raft consume", () => {
     expect(order).toEqual(order.toSorted((a, b) => a - b));
     expect(done.map((line) => line.slice(line.indexOf("entry")))).toEqual(entries);
     await until("the consumer has caught up", async () =>
-      /^list .* 0$/m.test(await made.mustRun(["consume"])),
+      /^list .* 0$/m.test(await fixture.mustRun(["consume"])),
     );
     await expectFailure(
-      made,
+      fixture,
       ["consume", "list", "--from", "9999"],
       8,
       /cannot continue at index 9999/,
     );
-    const { stderr } = await made.run(["consume", "list", "--from", "2"]);
+    const { stderr } = await fixture.run(["consume", "list", "--from", "2"]);
     expect(stderr).toMatch(/^Consumer "list" will continue at index \d{2,}\.\n$/);
-    const { leases } = JSON.parse(await made.mustRun(["consume", "--json"])) as {
+    const { leases } = JSON.parse(await fixture.mustRun(["consume", "--json"])) as {
       leases: object[];
     };
     const consumer = { name: "list", kind: "consumer", offset: expect.any(Number) };
     expect(leases).toContainEqual(expect.objectContaining(consumer));
     await expectFailure(
-      made,
+      fixture,
       ["consume", "lsit", "--from", "3"],
       8,
       /no consumer named "lsit"\n.*"list"/,

@@ -9,12 +9,12 @@ import { type RunningProcess, until, createFixture } from "../support/e2e/cluste
 const JSON_LOGS = { env: { RAFT_LOG_FORMAT: "json", RAFT_TIMEOUT: "30s" } };
 const hasJq = spawnSync("jq", ["--version"]).status === 0;
 
-type Logged = Readonly<Record<string, unknown>>;
+type LogEvent = Readonly<Record<string, unknown>>;
 
 /** Parses lines, each of which must be a JSON object with the common fields. */
-function parse(lines: readonly string[]): readonly Logged[] {
+function parseEvents(lines: readonly string[]): readonly LogEvent[] {
   return lines.map((line) => {
-    const logged = JSON.parse(line) as Logged;
+    const logged = JSON.parse(line) as LogEvent;
     const common = ["time", "level", "event", "node", "cluster", "message"];
     expect(Object.keys(logged).slice(0, common.length)).toEqual(common);
     expect(logged["time"]).toMatch(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/);
@@ -23,46 +23,48 @@ function parse(lines: readonly string[]): readonly Logged[] {
 }
 
 function eventsOf(running: RunningProcess): readonly unknown[] {
-  return parse(running.lines).map(({ event }) => event);
+  return parseEvents(running.lines).map(({ event }) => event);
 }
 
-function waitForEvent(running: RunningProcess, name: string, term?: number): Promise<Logged> {
+function waitForEvent(running: RunningProcess, name: string, term?: number): Promise<LogEvent> {
   const find = () =>
-    parse(running.lines).find(
-      (one) => one["event"] === name && (term === undefined || one["term"] === term),
+    parseEvents(running.lines).find(
+      (logged) => logged["event"] === name && (term === undefined || logged["term"] === term),
     );
   return until(() => `${name} in:\n${running.lines.join("\n")}`, find);
 }
 
 describe("JSON logs", () => {
   it("record a crash, an election, a quorum loss, the recovery and who removed a member", async () => {
-    const made = createFixture(JSON_LOGS);
-    await made.bootstrap(3, "--election-timeout", "600ms");
-    const first = await made.leader();
-    await made.node(first.id).kill();
-    const second = await made.leader(first.term);
-    const leader = made.node(second.id);
+    const fixture = createFixture(JSON_LOGS);
+    await fixture.bootstrap(3, "--election-timeout", "600ms");
+    const first = await fixture.leader();
+    await fixture.node(first.id).kill();
+    const second = await fixture.leader(first.term);
+    const leader = fixture.node(second.id);
     const elected = await waitForEvent(leader, "leader.elected", second.term);
     expect(elected).toMatchObject({ level: "info", leader: second.id });
 
-    const third = made.ids.find((id) => id !== first.id && id !== second.id) ?? 0;
-    await made.mustRun(["stop", `${third}`]);
-    await made.node(third).exited;
+    const third = fixture.ids.find((id) => id !== first.id && id !== second.id) ?? 0;
+    await fixture.mustRun(["stop", `${third}`]);
+    await fixture.node(third).exited;
     const lost = await waitForEvent(leader, "quorum.lost");
     expect(lost).toMatchObject({ level: "error", node: second.id, quorum: 2, voters: 3 });
 
     expect(await waitForEvent(leader, "peer.unreachable")).toMatchObject({ peer: first.id });
 
-    const [crashed, stopped] = [made.restart(first.id), made.restart(third)];
-    await made.waitUntilHealthy();
-    expect(await waitForEvent(leader, "quorum.restored")).toMatchObject({ cluster: made.cluster });
+    const [crashed, stopped] = [fixture.restart(first.id), fixture.restart(third)];
+    await fixture.waitUntilHealthy();
+    expect(await waitForEvent(leader, "quorum.restored")).toMatchObject({
+      cluster: fixture.cluster,
+    });
     expect(eventsOf(crashed)).toContain("node.unclean_shutdown");
     expect(eventsOf(stopped)).not.toContain("node.unclean_shutdown");
 
-    const [, removed = 0, remaining = 0] = await made.roles();
-    await made.mustRun(["members", "remove", `${removed}`]);
-    await waitForEvent(made.node(remaining), "member.list_changed");
-    const all = () => parse(made.starts.flatMap(({ running }) => running.lines));
+    const [, removed = 0, remaining = 0] = await fixture.roles();
+    await fixture.mustRun(["members", "remove", `${removed}`]);
+    await waitForEvent(fixture.node(remaining), "member.list_changed");
+    const all = () => parseEvents(fixture.starts.flatMap(({ running }) => running.lines));
     await until("the removal is logged", () =>
       all().some(({ event }) => event === "member.removed"),
     );
@@ -78,11 +80,11 @@ describe("JSON logs", () => {
     );
 
     if (!hasJq) return console.log("jq is not installed: the examples of the guide were not run");
-    for (const [at, { running }] of made.starts.entries())
-      writeFileSync(join(made.directory, `${at}.log`), `${running.lines.join("\n")}\n`);
+    for (const [i, { running }] of fixture.starts.entries())
+      writeFileSync(join(fixture.directory, `${i}.log`), `${running.lines.join("\n")}\n`);
     const guide = readFileSync(new URL("../../src/docs/logging.md", import.meta.url), "utf8");
     const run = (line: string) =>
-      spawnSync("sh", ["-c", line], { cwd: made.directory, encoding: "utf8" }).stdout;
+      spawnSync("sh", ["-c", line], { cwd: fixture.directory, encoding: "utf8" }).stdout;
     expect(guide.match(/^jq [^]*?\*\.log.*/gm)?.map(run)).toEqual([
       expect.stringMatching(/quorum\.lost[^]*node\.unclean_shutdown[^]*member\.removed/),
       expect.stringContaining(`term ${second.term}: node ${second.id}\n`),
@@ -92,19 +94,20 @@ describe("JSON logs", () => {
   });
 
   it("name the user who changed the retention policy, trimmed the log or made a rejected request", async () => {
-    const made = createFixture(JSON_LOGS);
-    await made.bootstrap(1);
-    const node = made.node(1);
-    await made.mustRun(["send", "a", "b", "c"]);
-    await made.mustRun(["trim", "--before", "3", "--yes"]);
-    await made.mustRun(["retention", "30GB", "--yes"]);
-    await made.run(["transfer-leader"]);
+    const fixture = createFixture(JSON_LOGS);
+    await fixture.bootstrap(1);
+    const node = fixture.node(1);
+    await fixture.mustRun(["send", "a", "b", "c"]);
+    await fixture.mustRun(["trim", "--before", "3", "--yes"]);
+    await fixture.mustRun(["retention", "30GB", "--yes"]);
+    await fixture.run(["transfer-leader"]);
     const by = expect.stringMatching(/^\S+@\S+$/);
     expect(await waitForEvent(node, "log.trimmed")).toMatchObject({ by, firstIndex: 3 });
     expect(await waitForEvent(node, "retention.changed")).toMatchObject({ by, maxBytes: 30e9 });
-    const { stderr } = await made.run(["retention", "7d"]);
+    const { stderr } = await fixture.run(["retention", "7d"]);
     expect(stderr).toContain("note: the new policy removes the current size limit of 30 GB");
-    const changes = () => parse(node.lines).filter(({ event }) => event === "retention.changed");
+    const changes = () =>
+      parseEvents(node.lines).filter(({ event }) => event === "retention.changed");
     expect(await until("the second policy is logged", () => changes()[1])).toMatchObject({
       maxBytes: null,
       previousMaxBytes: 30e9,
@@ -113,27 +116,27 @@ describe("JSON logs", () => {
     const rejected = await waitForEvent(node, "admin.rejected");
     expect(rejected).toMatchObject({ by, level: "warn", action: "leader.transfer_requested" });
 
-    await made.mustRun(["stop", "1", "--kill"]);
+    await fixture.mustRun(["stop", "1", "--kill"]);
     await node.exited;
-    const unclean = await waitForEvent(made.restart(1), "node.unclean_shutdown");
+    const unclean = await waitForEvent(fixture.restart(1), "node.unclean_shutdown");
     expect(unclean).toMatchObject({ rebooted: false });
   });
 
   it("record from which cluster and up to which index a cluster was restored", async () => {
-    const made = createFixture(JSON_LOGS);
-    await made.bootstrap(1);
+    const fixture = createFixture(JSON_LOGS);
+    await fixture.bootstrap(1);
     const { clusterId: originalClusterId } = await waitForEvent(
-      made.node(1),
+      fixture.node(1),
       "bootstrap.completed",
     );
-    const { index } = await (await made.client({ timeoutMs: 30_000 })).send("a");
-    const backup = join(made.directory, "backup");
-    await made.mustRun(["backup", backup]);
-    await made.node(1).stop();
-    expect(eventsOf(made.node(1))).not.toContain("cluster.origin");
+    const { index } = await (await fixture.client({ timeoutMs: 30_000 })).send("a");
+    const backup = join(fixture.directory, "backup");
+    await fixture.mustRun(["backup", backup]);
+    await fixture.node(1).stop();
+    expect(eventsOf(fixture.node(1))).not.toContain("cluster.origin");
 
-    await made.mustRun(["restore", backup, "--id", "2"]);
-    const restored = made.up(2);
+    await fixture.mustRun(["restore", backup, "--id", "2"]);
+    const restored = fixture.up(2);
     const { clusterId } = await waitForEvent(restored, "node.started");
     expect(clusterId).toMatch(/^[\da-f]{32}$/);
     expect(clusterId).not.toBe(originalClusterId);
@@ -142,24 +145,24 @@ describe("JSON logs", () => {
   });
 
   it("include the gateway, every node of --local, and the error that ends a process", async () => {
-    const made = createFixture(JSON_LOGS);
-    const taken = Bun.listen({ hostname: "127.0.0.1", port: 0, socket: { data() {} } });
-    const local = made.start(["up", "--local", "2", "--http", `${taken.port}`]);
-    const ready = () => parse(local.lines).filter(({ event }) => event === "node.ready");
+    const fixture = createFixture(JSON_LOGS);
+    const portBlocker = Bun.listen({ hostname: "127.0.0.1", port: 0, socket: { data() {} } });
+    const local = fixture.start(["up", "--local", "2", "--http", `${portBlocker.port}`]);
+    const ready = () => parseEvents(local.lines).filter(({ event }) => event === "node.ready");
     await until("both nodes are ready", () => ready().length === 2);
     expect(ready().map(({ node }) => node)).toEqual(expect.arrayContaining([1, 2]));
     expect(await waitForEvent(local, "http.failed")).toMatchObject({ level: "error", node: null });
-    taken.stop();
+    portBlocker.stop();
     await waitForEvent(local, "http.listening");
 
-    for (const [words, exitCode] of [
+    for (const [args, exitCode] of [
       [["up", "--id", "1"], 8],
       [["up"], 2],
       [["http", "x"], 2],
     ] as const) {
-      const { code, stderr } = await made.run(words);
+      const { code, stderr } = await fixture.run(args);
       expect(code).toBe(exitCode);
-      expect(parse(stderr.trimEnd().split("\n"))).toMatchObject([
+      expect(parseEvents(stderr.trimEnd().split("\n"))).toMatchObject([
         { event: "process.failed", exitCode },
       ]);
     }
@@ -169,12 +172,12 @@ describe("JSON logs", () => {
 
 describe("text logs", () => {
   it("have a timestamp and a level on every line, and suggest nothing destructive", async () => {
-    const made = createFixture({ env: { TZ: "Asia/Kolkata" } });
-    await made.bootstrap(1);
-    await made.node(1).kill();
-    await made.restart(1).ready();
-    await made.node(1).stop();
-    const { lines } = made.node(1);
+    const fixture = createFixture({ env: { TZ: "Asia/Kolkata" } });
+    await fixture.bootstrap(1);
+    await fixture.node(1).kill();
+    await fixture.restart(1).ready();
+    await fixture.node(1).stop();
+    const { lines } = fixture.node(1);
     for (const line of lines)
       expect(line).toMatch(
         /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}\+05:30 (INFO|WARN) +\[[\w.]+\] /,
@@ -186,12 +189,12 @@ describe("text logs", () => {
   });
 
   it("omit routine events at --log-level warn, also with --detach", async () => {
-    const made = createFixture();
+    const fixture = createFixture();
     const flags = ["--id", "1", "--size", "1", "--log-level", "warn"];
-    const pid = Number(await made.mustRun(["up", ...flags, "--detach"]));
+    const pid = Number(await fixture.mustRun(["up", ...flags, "--detach"]));
     try {
-      await made.mustRun(["send", "a", "--timeout", "30s"]);
-      expect(readFileSync(`${made.dataDirOf(1)}.log`, "utf8")).not.toContain(" INFO ");
+      await fixture.mustRun(["send", "a", "--timeout", "30s"]);
+      expect(readFileSync(`${fixture.dataDirOf(1)}.log`, "utf8")).not.toContain(" INFO ");
     } finally {
       process.kill(pid, "SIGKILL");
     }

@@ -5,20 +5,20 @@ import { startCluster, until } from "../support/e2e/cluster-fixture.ts";
 
 describe("raft members", () => {
   it("lists the members, and prints a confirmation after add, promote and remove", async () => {
-    const made = await startCluster(1);
-    const list = async (...words: string[]): Promise<Record<string, unknown>[]> =>
-      JSON.parse(await made.mustRun(["members", ...words, "--json"])).members;
+    const fixture = await startCluster(1);
+    const list = async (...args: string[]): Promise<Record<string, unknown>[]> =>
+      JSON.parse(await fixture.mustRun(["members", ...args, "--json"])).members;
     expect(await list("list")).toMatchObject([{ id: 1, member: "voter", role: "leader" }]);
     expect(await list()).toEqual(await list("list"));
-    for (const words of [["members", "list"], ["members"]])
-      expect(await made.mustRun(words)).toMatch(/^ID +ROLE .*\n +1 +leader /);
-    await expectFailure(made, ["members", "list", "1"], 2, "does not take a node ID");
+    for (const args of [["members", "list"], ["members"]])
+      expect(await fixture.mustRun(args)).toMatch(/^ID +ROLE .*\n +1 +leader /);
+    await expectFailure(fixture, ["members", "list", "1"], 2, "does not take a node ID");
 
-    made.start(["up", "--id", "2", "--size", "1"]);
+    fixture.start(["up", "--id", "2", "--size", "1"]);
     await until("node 2 is discovered", async () => (await list("list")).length === 2);
     expect((await list("list"))[1]).toMatchObject({ id: 2, member: "none", role: "non-member" });
-    const change = async (...words: string[]): Promise<string> =>
-      (await made.run(["members", ...words, "--timeout", "30s"])).stderr;
+    const change = async (...args: string[]): Promise<string> =>
+      (await fixture.run(["members", ...args, "--timeout", "30s"])).stderr;
     expect(await change("add", "2", "--learner")).toBe("Added node 2 as a learner.\n");
     expect((await list("list"))[1]).toMatchObject({ id: 2, member: "learner" });
     expect(await change("promote", "2")).toBe("Promoted node 2 to a voter.\n");

@@ -17,22 +17,22 @@ const noProc = noProcReason();
 if (noProc !== null) console.warn(`skipped: the metrics that need /proc (${noProc})`);
 
 // The tests share one cluster. A test that stops a node must start it again.
-let made: ProcessFixture;
-const apis = new Map<number, GatewayClient>();
+let fixture: ProcessFixture;
+const gateways = new Map<number, GatewayClient>();
 beforeAll(async () => {
-  made = new ProcessFixture();
+  fixture = new ProcessFixture();
   for (const id of [1, 2, 3]) {
-    apis.set(id, await GatewayClient.onFreePort());
+    gateways.set(id, await GatewayClient.onFreePort());
     // On a default UDP port, the node would also receive datagrams from other tests.
-    const port = String(apis.get(id)!.port);
-    made.up(id, "--http", port, "--port", port);
+    const port = String(gateways.get(id)!.port);
+    fixture.up(id, "--http", port, "--port", port);
   }
-  await made.ready();
+  await fixture.ready();
 });
-afterAll(() => made.end());
+afterAll(() => fixture.end());
 
 async function scrapeText(id: number): Promise<string> {
-  return (await apis.get(id)!.fetch("/metrics")).text();
+  return (await gateways.get(id)!.fetch("/metrics")).text();
 }
 
 /** Returns the value of each series, by its name and labels. */
@@ -41,32 +41,32 @@ async function scrape(id: number): Promise<Record<string, number>> {
   return Object.fromEntries(samples.map(([, series, value]) => [series, Number(value)]));
 }
 
-async function expectSoon(id: number, values: Record<string, number>): Promise<void> {
+async function waitForMetrics(id: number, values: Record<string, number>): Promise<void> {
   await expect.poll(() => scrape(id), { timeout: 30_000 }).toMatchObject(values);
 }
 
 describe("the metrics of a healthy cluster", () => {
   it("report the lag of a consumer on every node, until the consumer is deleted", async () => {
-    const client = await made.client({ timeoutMs: 30_000 });
+    const client = await fixture.client({ timeoutMs: 30_000 });
     const series = 'raft_consumer_lag_entries{consumer="mail \\"x\\""}';
     const { index } = await client.send("first");
     const consume = ["consume", 'mail "x"'];
-    const consumer = made.start([...consume, "--from", String(index), "--", "echo", "handled"]);
+    const consumer = fixture.start([...consume, "--from", String(index), "--", "echo", "handled"]);
     await consumer.waitForLine(/^handled$/);
-    await expectSoon(1, { [series]: 0 });
+    await waitForMetrics(1, { [series]: 0 });
     await consumer.stop();
     const last = await client.send("unread");
     const lag = last.index - (await client.lease('mail "x"'))!.offset!;
     expect(lag).toBeGreaterThan(0);
-    for (const id of made.ids) await expectSoon(id, { [series]: lag });
-    await made.mustRun([...consume, "--delete"]);
+    for (const id of fixture.ids) await waitForMetrics(id, { [series]: lag });
+    await fixture.mustRun([...consume, "--delete"]);
     await until("the series is gone", async () => !(series in (await scrape(1))));
   });
 
   it.skipIf(noProc !== null)("are exactly those on the reference page", async () => {
-    const consumer = made.start(["consume", "audit", "--", "true"]);
+    const consumer = fixture.start(["consume", "audit", "--", "true"]);
     const text = await until("a consumer is reported", async () => {
-      const scraped = await scrapeText((await made.leader()).id);
+      const scraped = await scrapeText((await fixture.leader()).id);
       return scraped.includes('consumer="audit"') && scraped;
     });
     await consumer.stop();
@@ -87,25 +87,25 @@ describe("the metrics of a healthy cluster", () => {
   });
 
   it.skipIf(!hasPromtool)("pass promtool check metrics", async () => {
-    for (const id of made.ids)
+    for (const id of fixture.ids)
       expect(promtool(["check", "metrics"], await scrapeText(id))).toBe("");
   });
 
   it.skipIf(!hasPromtool)(
     "can be scraped with the configuration in raft help metrics",
     async () => {
-      const help = await made.mustRun(["help", "metrics"]);
+      const help = await fixture.mustRun(["help", "metrics"]);
       const code = help.replace(/^ {4}/gm, "");
       expect(code).toContain(alerts);
-      writeFileSync(join(made.directory, "alerts.yml"), alerts);
-      const file = join(made.directory, "prometheus.yml");
+      writeFileSync(join(fixture.directory, "alerts.yml"), alerts);
+      const file = join(fixture.directory, "prometheus.yml");
       writeFileSync(file, /^scrape_configs:[^]*?\n\n/m.exec(code)![0]);
       expect(promtool(["check", "config", file])).toContain("1 rule files found");
     },
   );
 
   it.skipIf(noProc !== null)("describe the node's process and not the gateway's", async () => {
-    const { pid } = made.node(1);
+    const { pid } = fixture.node(1);
     const before = processUse(pid).cpuSeconds;
     const values = await scrape(1);
     // The kernel reports user and system time in steps of 10 ms each.
@@ -120,7 +120,7 @@ describe("the metrics of a healthy cluster", () => {
   it("count rejected appends by reason", async () => {
     const total = async (reason: string): Promise<number> => {
       const series = `raft_appends_rejected_total{reason="${reason}"}`;
-      const all = await Promise.all(made.ids.map(scrape));
+      const all = await Promise.all(fixture.ids.map(scrape));
       return all.reduce((sum, values) => sum + values[series]!, 0);
     };
     for (const [reason, query] of [
@@ -129,57 +129,59 @@ describe("the metrics of a healthy cluster", () => {
     ] as const) {
       expect(await total(reason)).toBe(0);
       const init = { method: "POST", body: "late" };
-      expect((await apis.get(1)!.fetch(`/log?${query}`, init)).status).toBe(412);
+      expect((await gateways.get(1)!.fetch(`/log?${query}`, init)).status).toBe(412);
       expect(await total(reason)).toBeGreaterThan(0);
     }
   });
 
   it("count dropped datagrams by reason", async () => {
     const series = (reason: string) => `raft_datagrams_dropped_total{reason="${reason}"}`;
-    const { address } = (await (await apis.get(1)!.fetch("/status")).json()) as { address: string };
+    const { address } = (await (await gateways.get(1)!.fetch("/status")).json()) as {
+      address: string;
+    };
     const socket = createSocket("udp4");
     onTestFinished(() => void socket.close());
     const before = await scrape(1);
     expect(before).toMatchObject({ [series("malformed")]: 0, [series("wrong_key")]: 0 });
     for (let count = 0; count < 3; count++)
       socket.send("garbage", Number(address.split(":")[1]), "127.0.0.1");
-    await expectSoon(1, { [series("malformed")]: 3 });
-    const stranger = made.start(["status", "--cluster", "other", "--peers", address]);
+    await waitForMetrics(1, { [series("malformed")]: 3 });
+    const otherClusterClient = fixture.start(["status", "--cluster", "other", "--peers", address]);
     await until(
       "the datagrams with the wrong key are counted",
       async () => (await scrape(1))[series("wrong_key")]! > 0,
     );
-    await stranger.kill();
+    await otherClusterClient.kill();
   });
 });
 
 describe("the metrics of a failing cluster", () => {
   it("show a crashed voter as soon as raft status does, then the voter's lag, then the loss of the leader", async () => {
-    await made.waitUntilHealthy();
-    const client = await made.client({ timeoutMs: 30_000 });
-    const [leader, survivor = 0, victim = 0] = await made.roles();
+    await fixture.waitUntilHealthy();
+    const client = await fixture.client({ timeoutMs: 30_000 });
+    const [leader, survivor = 0, victim = 0] = await fixture.roles();
     const lag = `raft_follower_lag_entries{follower="${victim}"}`;
-    await expectSoon(leader, { raft_has_leader: 1, raft_voters_reachable: 3, [lag]: 0 });
-    await expectSoon(survivor, { raft_has_leader: 1, raft_voters_reachable: 3 });
+    await waitForMetrics(leader, { raft_has_leader: 1, raft_voters_reachable: 3, [lag]: 0 });
+    await waitForMetrics(survivor, { raft_has_leader: 1, raft_voters_reachable: 3 });
 
-    await made.node(victim).kill();
+    await fixture.node(victim).kill();
     await until(
       "the status shows the crash",
       async () => (await client.status()).reachableVoters === 2,
     );
     for (const values of await Promise.all([leader, survivor].map(scrape)))
       expect(values["raft_voters_reachable"]).toBeLessThan(3);
-    await expectSoon(survivor, { raft_voters_reachable: 2 });
+    await waitForMetrics(survivor, { raft_voters_reachable: 2 });
 
     const { index } = await client.send(["a", "b", "c"]);
-    const values = await scrape((await made.leader()).id);
+    const values = await scrape((await fixture.leader()).id);
     expect(values[lag]).toBeGreaterThanOrEqual(3);
     expect(values["raft_last_index"]).toBeGreaterThanOrEqual(index + 2);
 
-    await made.node(leader).kill();
-    await expectSoon(survivor, { raft_has_leader: 0, raft_voters_reachable: 1 });
-    await Promise.all([leader, victim].map((id) => made.restart(id).ready()));
-    await expectSoon(survivor, { raft_has_leader: 1, raft_voters_reachable: 3 });
+    await fixture.node(leader).kill();
+    await waitForMetrics(survivor, { raft_has_leader: 0, raft_voters_reachable: 1 });
+    await Promise.all([leader, victim].map((id) => fixture.restart(id).ready()));
+    await waitForMetrics(survivor, { raft_has_leader: 1, raft_voters_reachable: 3 });
   });
 
   it("count corruption when it is found and when it is repaired", async () => {
@@ -188,34 +190,34 @@ describe("the metrics of a failing cluster", () => {
       [`raft_corruptions_repaired_total{kind="${kind}"}`]: repaired,
       [`raft_corruptions_unrepaired{kind="${kind}"}`]: found - repaired,
     });
-    const client = await made.client({ timeoutMs: 30_000 });
+    const client = await fixture.client({ timeoutMs: 30_000 });
     await client.send("to be corrupted");
-    await expectEqualLogs(made, (await client.send("intact")).index);
+    await expectEqualLogs(fixture, (await client.send("intact")).index);
     expect(await scrape(2)).toMatchObject({
       ...counts("entries", 0, 0),
       ...counts("header", 0, 0),
     });
-    await Promise.all(made.nodes.map((node) => node.stop()));
-    const files = readdirSync(made.dataDirOf(2)).filter((name) => name.endsWith(".log"));
-    for (const file of files.map((name) => join(made.dataDirOf(2), name))) {
+    await Promise.all(fixture.nodes.map((node) => node.stop()));
+    const files = readdirSync(fixture.dataDirOf(2)).filter((name) => name.endsWith(".log"));
+    for (const file of files.map((name) => join(fixture.dataDirOf(2), name))) {
       const bytes = readFileSync(file);
       const offset = bytes.indexOf("to be corrupted");
       if (offset < 0) continue;
       // Byte 40 is in the segment header.
-      for (const at of [40, offset]) bytes[at]! ^= 4;
+      for (const i of [40, offset]) bytes[i]! ^= 4;
       writeFileSync(file, bytes, { flag: "r+" });
     }
-    made.restart(2);
-    await expectSoon(2, { ...counts("entries", 1, 0), ...counts("header", 1, 1) });
-    await Promise.all([1, 3].map((id) => made.restart(id).ready()));
-    await expectSoon(2, counts("entries", 1, 1));
+    fixture.restart(2);
+    await waitForMetrics(2, { ...counts("entries", 1, 0), ...counts("header", 1, 1) });
+    await Promise.all([1, 3].map((id) => fixture.restart(id).ready()));
+    await waitForMetrics(2, counts("entries", 1, 1));
   });
 
   it("show the first index after a trim", async () => {
     expect(await scrape(1)).toMatchObject({ raft_first_index: 1 });
-    const client = await made.client({ timeoutMs: 30_000 });
+    const client = await fixture.client({ timeoutMs: 30_000 });
     const { index } = await client.send("retained");
-    await made.mustRun(["trim", "--before", String(index), "--yes"]);
-    await expectSoon(1, { raft_first_index: index });
+    await fixture.mustRun(["trim", "--before", String(index), "--yes"]);
+    await waitForMetrics(1, { raft_first_index: index });
   });
 });

@@ -6,35 +6,35 @@ import { expectFailure } from "../support/e2e/assertions.ts";
 import { waitForText, type ProcessFixture, createFixture } from "../support/e2e/cluster-fixture.ts";
 
 /** Creates a simulated machine on which only a key file can supply the cluster name. */
-function machine(beside?: ProcessFixture): ProcessFixture {
+function createMachine(neighbor?: ProcessFixture): ProcessFixture {
   return createFixture({
     env: { RAFT_CLUSTER: "", RAFT_TIMEOUT: "20s" },
-    ...(beside && { sameNetworkAs: beside }),
+    ...(neighbor && { sameNetworkAs: neighbor }),
   });
 }
 
-function keyPath(made: ProcessFixture): string {
-  const path = join(made.directory, "config", "raft", "raft.key");
+function keyPath(fixture: ProcessFixture): string {
+  const path = join(fixture.directory, "config", "raft", "raft.key");
   mkdirSync(dirname(path), { recursive: true });
   return path;
 }
 
-async function machineWithKey(): Promise<ProcessFixture> {
-  const made = machine();
-  await made.mustRun(["key", "new", "--cluster", "prod", "--key-file", keyPath(made)]);
-  return made;
+async function createMachineWithKey(): Promise<ProcessFixture> {
+  const fixture = createMachine();
+  await fixture.mustRun(["key", "new", "--cluster", "prod", "--key-file", keyPath(fixture)]);
+  return fixture;
 }
 
 /** Returns the arguments of the first suggested command that has the given name. */
-function suggested(name: string, text: string): string[] {
-  const [, words = ""] = new RegExp(`^ +\\S*raft (${name} .*)$`, "m").exec(text) ?? [];
-  return words.split(" ");
+function suggestedArgs(name: string, text: string): string[] {
+  const [, args = ""] = new RegExp(`^ +\\S*raft (${name} .*)$`, "m").exec(text) ?? [];
+  return args.split(" ");
 }
 
 describe("a node that was started without the key", () => {
   it("is reported in its own log and its peer's, and can still be stopped after the key is copied", async () => {
-    const keyed = await machineWithKey();
-    const keyless = machine(keyed);
+    const keyed = await createMachineWithKey();
+    const keyless = createMachine(keyed);
     const [first, third] = [keyed.up(1, "--voters", "1,3"), keyless.up(3, "--voters", "1,3")];
     await waitForText(first, /Node 3 at .* "raft" and has no key.* Copy .* restart node 3\./);
     await waitForText(third, /"prod" and requires a key.* Copy raft\.key .* restart node 3\./);
@@ -45,7 +45,7 @@ describe("a node that was started without the key", () => {
     expect(stop.stderr).toContain('a node 3 of cluster "raft" is running on this machine');
     expect(stop.stderr).not.toContain("safe to retry");
     await expectFailure(keyless, ["stop"], 2, / stop 3 --cluster raft$/m);
-    await keyless.mustRun(suggested("stop", stop.stderr));
+    await keyless.mustRun(suggestedArgs("stop", stop.stderr));
     await third.exited;
     await keyless.restart(3).ready();
     expect(keyless.formatNodeOutput()).not.toContain("storage.other_data_found");
@@ -54,12 +54,12 @@ describe("a node that was started without the key", () => {
 
 describe("raft restore on a machine without the key", () => {
   /** Backs up a cluster that has a key and one entry, and stops it. */
-  async function lostCluster(): Promise<{
+  async function backUpAndStopCluster(): Promise<{
     lost: ProcessFixture;
     backup: string;
     restore: string[];
   }> {
-    const lost = await machineWithKey();
+    const lost = await createMachineWithKey();
     const backup = join(lost.directory, "backup");
     await lost.up(1, "--size", "1").ready();
     await lost.mustRun(["send", "precious"]);
@@ -69,20 +69,20 @@ describe("raft restore on a machine without the key", () => {
   }
 
   it("keeps the cluster's original name, and explains how to remove an empty node that blocks the restore", async () => {
-    const { lost, restore } = await lostCluster();
-    const fresh = machine(lost);
+    const { lost, restore } = await backUpAndStopCluster();
+    const fresh = createMachine(lost);
     await fresh.up(1, "--cluster", "prod").waitForLine(/waiting for nodes 2 and 3/);
     const running = /node 1 \(ana@\S+, [\d.]+\) is already running .*\n.* not been bootstrapped/;
     await expectFailure(fresh, restore, 8, running);
     await fresh.node(1).stop();
     const notEmpty = await expectFailure(fresh, restore, 8, /which has no entries/);
-    await fresh.mustRun([...suggested("wipe", notEmpty), "--yes"]);
+    await fresh.mustRun([...suggestedArgs("wipe", notEmpty), "--yes"]);
 
     const { stdout, stderr } = await fresh.run(restore);
     expect(stdout).toMatch(/new cluster "prod" \(ID \w+\)\. It has no authentication\./);
     expect(stderr).toMatch(/^warning: no cluster key was found/);
-    await fresh.mustRun([...suggested("key", stderr), "--key-file", keyPath(fresh)]);
-    await fresh.start(suggested("up", stdout)).ready();
+    await fresh.mustRun([...suggestedArgs("key", stderr), "--key-file", keyPath(fresh)]);
+    await fresh.start(suggestedArgs("up", stdout)).ready();
     expect(await fresh.mustRun(["log", "--raw"])).toBe("precious\n");
 
     const withKey = await lost.run([...restore, "--cluster", "trial"]);
@@ -91,10 +91,10 @@ describe("raft restore on a machine without the key", () => {
   });
 
   it("creates a cluster that raft up points to, if the backup has no cluster name and the key is copied later", async () => {
-    const { lost, backup, restore } = await lostCluster();
+    const { lost, backup, restore } = await backUpAndStopCluster();
     rmSync(join(backup, "cluster-name"));
-    const fresh = machine(lost);
-    const start = suggested("up", await fresh.mustRun(restore));
+    const fresh = createMachine(lost);
+    const start = suggestedArgs("up", await fresh.mustRun(restore));
     expect(start).toEqual(["up", "--id", "1", "--cluster", "raft"]);
 
     copyFileSync(keyPath(lost), keyPath(fresh));

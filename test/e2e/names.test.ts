@@ -9,7 +9,7 @@ import { lan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 const LOOKUP_SECONDS = 30;
 const SEND_TIMEOUT = "15s";
 /** How long the test sends entries while the nodes try to resolve the address of a stopped node. */
-const SENDING_MS = 5_000;
+const SEND_DURATION_MS = 5_000;
 
 describe.skipIf(noLanReason !== null)("host names in --peers", () => {
   it("do not delay appends if the DNS server does not respond", async () => {
@@ -18,27 +18,27 @@ describe.skipIf(noLanReason !== null)("host names in --peers", () => {
     await machine.bootstrap(3, "--peers", "lab-01.example,lab-02.example,lab-03.local");
     // The nodes resolve the host names repeatedly as long as a member is unreachable.
     await machine.node(3).stop();
-    for (const endMs = performance.now() + SENDING_MS; performance.now() < endMs;) {
+    for (const endMs = performance.now() + SEND_DURATION_MS; performance.now() < endMs;) {
       const sent = await machine.run(["send", "-q", "an entry", "--timeout", SEND_TIMEOUT]);
       expect(sent).toMatchObject({ code: 0 });
     }
   });
 
   it("let nodes with firewalls connect as soon as the names can be resolved", async () => {
-    const [one, two] = lan(2) as [LanHost, LanHost];
-    for (const machine of [one, two]) {
+    const [first, second] = lan(2) as [LanHost, LanHost];
+    for (const machine of [first, second]) {
       machine.dropUnsolicited();
       machine.setHostNames({});
     }
     const nodes = [
-      one.up(1, "--size", "2", "--peers", "lab-02"),
-      two.up(2, "--size", "2", "--peers", "lab-01"),
+      first.up(1, "--size", "2", "--peers", "lab-02"),
+      second.up(2, "--size", "2", "--peers", "lab-01"),
     ];
     await Promise.all(
       nodes.map((node) => node.waitForLine(/cannot resolve the --peers host "lab-0/)),
     );
-    for (const machine of [one, two])
-      machine.setHostNames({ "lab-01": one.address, "lab-02": two.address });
+    for (const machine of [first, second])
+      machine.setHostNames({ "lab-01": first.address, "lab-02": second.address });
     await Promise.all(nodes.map((node) => node.ready()));
   });
 });

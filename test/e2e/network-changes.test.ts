@@ -10,32 +10,32 @@ import { bootstrapLan, lan, type LanHost, noLanReason } from "../support/e2e/lan
 /**
  * The longest expected wait for an acknowledgment: two seconds, plus a margin for a busy machine.
  */
-const WAIT_AIM_MS = 5_000;
+const TARGET_MAX_WAIT_MS = 5_000;
 /** How long the test continues to send entries after the network change. */
-const AFTER_MS = 2_500;
+const SEND_AFTER_CHANGE_MS = 2_500;
 
-interface Stage {
+interface Hosts {
   readonly leader: LanHost;
   readonly others: readonly LanHost[];
   /** The host on which the test runs `raft send` and `raft log --follow`. */
   readonly client: LanHost;
 }
 
-interface Change {
+interface NetworkChange {
   readonly description: string;
   /** True if the client runs on a follower's host. By default, it runs on a host without a node. */
-  readonly isWithNode?: boolean;
+  readonly isClientOnNodeHost?: boolean;
   /** Configures the network before any node starts. */
   readonly prepare?: (machines: readonly LanHost[]) => void;
-  readonly change: (hosts: Stage) => void | Promise<void>;
+  readonly change: (hosts: Hosts) => void | Promise<void>;
 }
 
-const CHANGES: readonly Change[] = [
+const CHANGES: readonly NetworkChange[] = [
   {
     description: "every host in turn gets a new IP address",
     change: async ({ leader, others, client }) => {
-      for (const [at, machine] of [leader, ...others, client].entries()) {
-        machine.changeAddress(`10.77.0.${101 + at}`);
+      for (const [i, machine] of [leader, ...others, client].entries()) {
+        machine.changeAddress(`10.77.0.${101 + i}`);
         await sleep(1_000);
       }
     },
@@ -50,14 +50,14 @@ const CHANGES: readonly Change[] = [
   {
     description: "the leader's active link of two fails",
     prepare: (machines) => {
-      for (const [at, machine] of machines.entries()) machine.addInterface(`10.77.0.${101 + at}`);
+      for (const [i, machine] of machines.entries()) machine.addInterface(`10.77.0.${101 + i}`);
     },
     change: ({ leader }) => leader.setLinkUp(false),
   },
   {
     // The firewalls block clients on other hosts, so the client must share a host with a node.
     description: "all nodes' hosts enable a firewall",
-    isWithNode: true,
+    isClientOnNodeHost: true,
     change: ({ leader, others }) => {
       for (const machine of [leader, ...others]) machine.dropUnsolicited();
     },
@@ -77,7 +77,7 @@ const CHANGES: readonly Change[] = [
 describe.skipIf(noLanReason !== null)("raft send and raft log --follow", () => {
   it.each(CHANGES)(
     "deliver every entry in order and report no error when $description",
-    async ({ description, isWithNode, prepare, change }) => {
+    async ({ description, isClientOnNodeHost, prepare, change }) => {
       const machines = lan(4);
       prepare?.(machines);
       // Use a long election timeout, so that a busy machine does not cause an election by itself.
@@ -86,7 +86,7 @@ describe.skipIf(noLanReason !== null)("raft send and raft log --follow", () => {
         "--election-timeout",
         "600ms",
       );
-      const client = isWithNode === true ? others[0] : (machines[3] as LanHost);
+      const client = isClientOnNodeHost === true ? others[0] : (machines[3] as LanHost);
       const follower = client.start(["log", "--follow", "--raw"]);
       const sender = client.start(["send", "-"]);
       const waitsMs: number[] = [];
@@ -95,8 +95,8 @@ describe.skipIf(noLanReason !== null)("raft send and raft log --follow", () => {
         while (!state.isDone) {
           const startedMs = performance.now();
           sender.write(`entry ${waitsMs.length}\n`);
-          const isThere = () => sender.stdoutLines.length > waitsMs.length;
-          await until("an acknowledgment", isThere, 20_000, 1);
+          const isAcknowledged = () => sender.stdoutLines.length > waitsMs.length;
+          await until("an acknowledgment", isAcknowledged, 20_000, 1);
           waitsMs.push(performance.now() - startedMs);
         }
       })();
@@ -104,7 +104,7 @@ describe.skipIf(noLanReason !== null)("raft send and raft log --follow", () => {
       sending.catch(() => undefined);
       await until("the first entries are acknowledged", () => waitsMs.length > 1);
       await change({ leader, others, client });
-      await sleep(AFTER_MS);
+      await sleep(SEND_AFTER_CHANGE_MS);
       state.isDone = true;
       await sending;
       await until(
@@ -112,8 +112,12 @@ describe.skipIf(noLanReason !== null)("raft send and raft log --follow", () => {
         () => follower.stdoutLines.length >= waitsMs.length,
       );
       expect([...sender.stderrLines, ...follower.stderrLines]).toEqual([]);
-      expect(follower.stdoutLines).toEqual(waitsMs.map((_, at) => `entry ${at}`));
-      noteIfSlow(`the longest wait when ${description} (ms)`, Math.max(...waitsMs), WAIT_AIM_MS);
+      expect(follower.stdoutLines).toEqual(waitsMs.map((_, i) => `entry ${i}`));
+      noteIfSlow(
+        `the longest wait when ${description} (ms)`,
+        Math.max(...waitsMs),
+        TARGET_MAX_WAIT_MS,
+      );
       sender.end();
       expect(await sender.exited).toMatchObject({ code: 0 });
       await client.waitUntilHealthy();

@@ -9,7 +9,7 @@ import { bootstrapLan, lan, type LanHost, noLanReason } from "../support/e2e/lan
 import { waitForLeader } from "../support/e2e/process-fixture.ts";
 
 /** Asserts that every suggestion to start a node also says what to do if that node is running. */
-function expectNoBlindStart(text: string): void {
+function expectConditionalStartAdvice(text: string): void {
   const starts = text.match(/.*\n.* up --id \d.*\n.*/g) ?? [];
   expect(starts.length).toBeGreaterThan(0);
   for (const start of starts)
@@ -32,9 +32,9 @@ describe.skipIf(noLanReason !== null)("nodes on a LAN", () => {
       const machines = lan(count);
       for (const machine of machines) machine.dropUnsolicited();
       for (const id of [1, 2, 3]) {
-        const own = machines[(id - 1) % count] as LanHost;
-        const others = machines.filter((machine) => machine !== own);
-        own.up(id, "--peers", others.map(({ address }) => address).join(","));
+        const host = machines[(id - 1) % count] as LanHost;
+        const others = machines.filter((machine) => machine !== host);
+        host.up(id, "--peers", others.map(({ address }) => address).join(","));
       }
       for (const machine of machines) await machine.ready();
       for (const machine of machines) await machine.mustRun(["send", `from ${machine.id}`]);
@@ -58,37 +58,40 @@ describe.skipIf(noLanReason !== null)("nodes on a LAN", () => {
     const { leader } = await bootstrapLan(machines.slice(0, 3));
     if (!leader.limitBandwidth("1600kbit")) skip("this kernel cannot limit bandwidth (tbf)");
     const load = ["bench", "--outstanding", "60", "--entry-size", "1000", "--seconds", "3"];
-    const answer = await machines[3]?.mustRun([...load, "--yes", "--json"], { timeoutMs: 60_000 });
+    const result = await machines[3]?.mustRun([...load, "--yes", "--json"], { timeoutMs: 60_000 });
     // The leader's link carries only about 100 entries per second to each of the two followers.
-    expect(JSON.parse(answer ?? "")).toMatchObject({ leaderChanges: 0, verified: true });
+    expect(JSON.parse(result ?? "")).toMatchObject({ leaderChanges: 0, verified: true });
   });
 
   it("replace a disconnected leader, advise checking the network, and let the old leader rejoin", async () => {
     const machines = lan(3);
-    const { leader: cut, others } = await bootstrapLan(machines);
+    const { leader: disconnected, others } = await bootstrapLan(machines);
     const [other] = others;
-    await cut.mustRun(["send", "before"]);
-    cut.setLinkUp(false);
+    await disconnected.mustRun(["send", "before"]);
+    disconnected.setLinkUp(false);
     await other.mustRun(["send", "meanwhile", "--timeout", "20s"]);
-    const node = cut.node(cut.id);
+    const node = disconnected.node(disconnected.id);
     await node.waitForLine(
       /this node is no longer the leader: no response from .* cannot reach a quorum \(1 of 3 voters reachable\)/,
     );
     await node.waitForLine(/If node \d is running, check the network/);
-    expectNoBlindStart(
+    expectConditionalStartAdvice(
       node.lines
         .slice(node.lines.findIndex((line) => /has not responded since/.test(line)))
         .join("\n"),
     );
     await other.runUntil(["status", "--check"], 6);
-    expectNoBlindStart(await other.mustRun(["status"]));
+    expectConditionalStartAdvice(await other.mustRun(["status"]));
     for (const command of [["status"], ["send", "nowhere"], ["log"], ["members", "remove", "3"]]) {
-      const answer = await cut.run([...command, "--timeout", "1s"]);
-      expectNoBlindStart(answer.stdout + answer.stderr);
-      if (command[0] === "send") expect([3, 4]).toContain(answer.code);
+      const result = await disconnected.run([...command, "--timeout", "1s"]);
+      expectConditionalStartAdvice(result.stdout + result.stderr);
+      if (command[0] === "send") expect([3, 4]).toContain(result.code);
     }
-    cut.setLinkUp(true);
-    await cut.runUntil(["log", "--node", String(cut.id), "--raw"], /^before\nmeanwhile\n$/);
+    disconnected.setLinkUp(true);
+    await disconnected.runUntil(
+      ["log", "--node", String(disconnected.id), "--raw"],
+      /^before\nmeanwhile\n$/,
+    );
     await other.waitUntilHealthy();
   });
 });
@@ -103,10 +106,10 @@ describe.skipIf(noLanReason !== null).concurrent("raft on a LAN with connectivit
     const nodes = [machine.up(1), machine.up(2)];
     for (const node of nodes) await node.waitForLine(/no response from node 3/);
     const { stdout } = await machine.run(["status"]);
-    const said = [...nodes.flatMap(({ lines }) => lines), stdout].join("\n");
-    expect(said).toContain(`${executable} up --id 3`);
-    expect(said).toContain(`--peers ${machine.address}`);
-    expect(said).not.toContain("172.17.0.1");
+    const output = [...nodes.flatMap(({ lines }) => lines), stdout].join("\n");
+    expect(output).toContain(`${executable} up --id 3`);
+    expect(output).toContain(`--peers ${machine.address}`);
+    expect(output).not.toContain("172.17.0.1");
   });
 
   it("names the two nodes that cannot communicate, and the node that reaches both", async ({
@@ -114,12 +117,12 @@ describe.skipIf(noLanReason !== null).concurrent("raft on a LAN with connectivit
   }) => {
     const machines = lan(3, onTestFinished);
     const { leader, others } = await bootstrapLan(machines);
-    const [cut, between] = others as [LanHost, LanHost];
-    cut.blockAddress(leader.address);
-    const told = [
-      `Node ${cut.id} is running but cannot communicate with the leader, node ${leader.id}.`,
-      `  Node ${between.id} still receives messages from node ${cut.id}.`,
-      `  Check the network between nodes ${cut.id} and ${leader.id}, and allow UDP ports 7400-7499 in both directions.`,
+    const [disconnected, relay] = others as [LanHost, LanHost];
+    disconnected.blockAddress(leader.address);
+    const expected = [
+      `Node ${disconnected.id} is running but cannot communicate with the leader, node ${leader.id}.`,
+      `  Node ${relay.id} still receives messages from node ${disconnected.id}.`,
+      `  Check the network between nodes ${disconnected.id} and ${leader.id}, and allow UDP ports 7400-7499 in both directions.`,
     ].join("\n");
     for (const machine of machines)
       await until("the status names the broken link", async () => {
@@ -127,10 +130,12 @@ describe.skipIf(noLanReason !== null).concurrent("raft on a LAN with connectivit
           /degraded: .* 2 of 3 voters .* cannot tolerate a failure\n.*\n\n([^]*)\n$/.exec(
             await machine.mustRun(["status"]),
           ) ?? [];
-        return advice === told;
+        return advice === expected;
       });
-    await cut.mustRun(["send", "forwarded by the other follower"]);
-    await cut.node(cut.id).waitForLine(new RegExp(`no response from node ${leader.id} for 10 s`));
+    await disconnected.mustRun(["send", "forwarded by the other follower"]);
+    await disconnected
+      .node(disconnected.id)
+      .waitForLine(new RegExp(`no response from node ${leader.id} for 10 s`));
   });
 
   it("refuses to replace a running member with a second node that has the same ID", async ({
@@ -155,11 +160,11 @@ describe.skipIf(noLanReason !== null).concurrent("raft on a LAN with connectivit
     const machines = lan(2, onTestFinished);
     for (const machine of machines) machine.dropUnsolicited();
     const nodes = machines.map((machine) => machine.up(machine.id));
-    const told = (at: number) =>
+    const expected = (i: number) =>
       new RegExp(
-        `this machine does not receive its own multicast packets on 10\\.77\\.0\\.${at + 1}`,
+        `this machine does not receive its own multicast packets on 10\\.77\\.0\\.${i + 1}`,
       );
-    await Promise.all(nodes.map((node, at) => node.waitForLine(told(at), 40_000)));
+    await Promise.all(nodes.map((node, i) => node.waitForLine(expected(i), 40_000)));
   });
 
   it("blames the client's firewall if discovery fails, and reaches the cluster with --peers", async ({
@@ -168,9 +173,10 @@ describe.skipIf(noLanReason !== null).concurrent("raft on a LAN with connectivit
     const [one, client] = lan(2, onTestFinished) as [LanHost, LanHost];
     await bootstrapLan([one]);
     client.dropUnsolicited();
-    const drops = /does not receive its own multicast packets on 10\.77\.0\.2\.?\n +Its firewall/;
+    const firewallMessage =
+      /does not receive its own multicast packets on 10\.77\.0\.2\.?\n +Its firewall/;
     const commands = [["status"], ["send", "x"], ["log"], ["members"]].map(async (command) => {
-      expect(await expectFailure(client, command, 3, drops)).not.toMatch(/ up --id /);
+      expect(await expectFailure(client, command, 3, firewallMessage)).not.toMatch(/ up --id /);
       await client.mustRun([...command, "--peers", one.address]);
     });
     await Promise.all(commands);
@@ -188,10 +194,10 @@ describe.skipIf(noLanReason !== null).concurrent("raft on a LAN with connectivit
     two.setAddressAssigned(true);
     await Promise.all([first.ready(), late.ready()]);
     await one.mustRun(["send", "before"]);
-    const told = late.lines.length;
+    const expected = late.lines.length;
     two.setAddressAssigned(false);
     expect((await one.run(["send", "nowhere", "--timeout", "2s"])).code).not.toBe(0);
-    await late.waitForLine(missing, 30_000, told);
+    await late.waitForLine(missing, 30_000, expected);
     two.setAddressAssigned(true);
     await one.mustRun(["send", "after"]);
     expect(await late.stop()).toBe(0);

@@ -15,8 +15,8 @@ import { executable, createFixture } from "../support/e2e/cluster-fixture.ts";
 const release = fileURLToPath(new URL("../../build/out/release", import.meta.url));
 
 /** The timeout for each step. It is long because an emulator is far slower than real hardware. */
-const EMULATED_MS = 120_000;
-const PATIENT = ["--timeout", "60s"];
+const EMULATOR_TIMEOUT_MS = 120_000;
+const LONG_TIMEOUT_ARGS = ["--timeout", "60s"];
 
 /** The only library that raft needs and that Wine in Debian 12 lacks. */
 const PRNG_LIBRARY = "bcryptprimitives.dll";
@@ -28,7 +28,7 @@ __declspec(dllexport) BOOL ProcessPrng(PBYTE data, SIZE_T size) {
 }
 `;
 
-interface Emulated {
+interface EmulatedPlatform {
   readonly machine: string;
   readonly file: string;
   readonly emulator: string;
@@ -39,7 +39,7 @@ interface Emulated {
   readonly flags: readonly string[];
 }
 
-const MACHINES: readonly Emulated[] = [
+const PLATFORMS: readonly EmulatedPlatform[] = [
   {
     machine: "arm64",
     file: "raft-linux-arm64",
@@ -88,7 +88,7 @@ function startWine(): Record<string, string> {
   return settings;
 }
 
-function whyNot({ file, emulator, packages }: Emulated): string | null {
+function skipReason({ file, emulator, packages }: EmulatedPlatform): string | null {
   if (Bun.which(emulator) === null) return `there is no ${emulator} (Debian: ${packages})`;
   const path = join(release, file);
   if (!existsSync(path)) return "it has not been built";
@@ -96,23 +96,31 @@ function whyNot({ file, emulator, packages }: Emulated): string | null {
 }
 
 describe("a cross-compiled executable", () => {
-  for (const emulated of MACHINES) {
-    const { machine, file, emulator, prepare, flags } = emulated;
-    const reason = whyNot(emulated);
+  for (const platform of PLATFORMS) {
+    const { machine, file, emulator, prepare, flags } = platform;
+    const reason = skipReason(platform);
     if (reason !== null) console.warn(`skipped: the executable for ${machine}: ${reason}`);
     it.skipIf(reason !== null)(
       `runs a node, appends an entry and reads it back on ${machine}`,
       async () => {
         const env = prepare();
-        const made = createFixture({ executable: join(release, file), env, wrapper: [emulator] });
-        const options = { timeoutMs: EMULATED_MS };
-        expect(await made.mustRun(["version"], options)).toMatch(/^raft \d/);
-        const node = made.up(1, "--size", "1", ...flags);
-        await node.waitForLine(/\bready:/, EMULATED_MS);
-        expect(await made.mustRun(["send", "olá", ...PATIENT], options)).toMatch(/^2 /);
-        expect(await made.mustRun(["log", "--raw", ...PATIENT], options)).toBe("olá\n");
+        const fixture = createFixture({
+          executable: join(release, file),
+          env,
+          wrapper: [emulator],
+        });
+        const options = { timeoutMs: EMULATOR_TIMEOUT_MS };
+        expect(await fixture.mustRun(["version"], options)).toMatch(/^raft \d/);
+        const node = fixture.up(1, "--size", "1", ...flags);
+        await node.waitForLine(/\bready:/, EMULATOR_TIMEOUT_MS);
+        expect(await fixture.mustRun(["send", "olá", ...LONG_TIMEOUT_ARGS], options)).toMatch(
+          /^2 /,
+        );
+        expect(await fixture.mustRun(["log", "--raw", ...LONG_TIMEOUT_ARGS], options)).toBe(
+          "olá\n",
+        );
       },
-      5 * EMULATED_MS,
+      5 * EMULATOR_TIMEOUT_MS,
     );
   }
 });

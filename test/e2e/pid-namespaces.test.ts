@@ -25,10 +25,10 @@ async function suspend(pid: number): Promise<void> {
 /**
  * Starts an unrelated process and writes its PID to node 1's lock file, to imitate a PID collision.
  */
-function startBystander(machine: ProcessFixture) {
+function startBystander(fixture: ProcessFixture) {
   const bystander = spawn("sleep", ["600"]);
   onTestFinished(() => void bystander.kill("SIGKILL"));
-  const path = join(machine.dataDirOf(1), "lock.holder");
+  const path = join(fixture.dataDirOf(1), "lock.holder");
   const holder = JSON.parse(readFileSync(path, "utf8")) as object;
   writeFileSync(path, JSON.stringify({ ...holder, pid: bystander.pid }));
   return bystander;
@@ -36,35 +36,35 @@ function startBystander(machine: ProcessFixture) {
 
 describe.skipIf(!hasNamespaces)("a node in another PID namespace", () => {
   it("is reported and killed by the PID that it has on the host", async () => {
-    const machine = createFixture();
-    const container = machine.start(["up", "--id", "1", "--size", "1"], { wrapper: CONTAINER });
+    const fixture = createFixture();
+    const container = fixture.start(["up", "--id", "1", "--size", "1"], { wrapper: CONTAINER });
     await container.ready();
     const children = `/proc/${container.pid}/task/${container.pid}/children`;
     const pid = Number(readFileSync(children, "utf8"));
-    const bystander = startBystander(machine);
+    const bystander = startBystander(fixture);
 
     await expectFailure(
-      machine,
+      fixture,
       ["wipe", "1", "--yes"],
       8,
       `is running on this machine (PID ${pid},`,
     );
     await suspend(pid);
-    await expectFailure(machine, ["up", "--id", "1"], 8, `kill -9 ${pid}\n`);
-    await machine.mustRun(["stop", "1", "--kill", "--timeout", "1s"]);
+    await expectFailure(fixture, ["up", "--id", "1"], 8, `kill -9 ${pid}\n`);
+    await fixture.mustRun(["stop", "1", "--kill", "--timeout", "1s"]);
     await container.exited;
     expect(bystander.signalCode).toBeNull();
   });
 
   it("is not signaled, and no kill command is suggested, from a namespace that cannot see it", async () => {
-    const machine = await startCluster(1);
+    const fixture = await startCluster(1);
     const inside = { wrapper: CONTAINER };
-    await expectFailure(machine, ["wipe", "1", "--yes"], 8, "in another PID namespace", inside);
-    await suspend(machine.node(1).pid);
+    await expectFailure(fixture, ["wipe", "1", "--yes"], 8, "in another PID namespace", inside);
+    await suspend(fixture.node(1).pid);
     const stop = ["stop", "1", "--kill", "--timeout", "500ms"];
-    expect(await expectFailure(machine, stop, 4, "no signal was sent", inside)).not.toContain(
+    expect(await expectFailure(fixture, stop, 4, "no signal was sent", inside)).not.toContain(
       "kill -9",
     );
-    expect(machine.node(1).isRunning).toBe(true);
+    expect(fixture.node(1).isRunning).toBe(true);
   });
 });

@@ -7,7 +7,7 @@ import {
   createFixture,
 } from "../support/e2e/cluster-fixture.ts";
 
-interface Told {
+interface BenchReport {
   readonly entriesPerSecond: number;
   readonly p50Us: number;
   readonly p99Us: number;
@@ -20,15 +20,15 @@ interface Told {
 }
 
 /** Waits for `raft bench --json` to exit, and returns its parsed output. */
-async function toldBy(running: RunningProcess): Promise<Told> {
+async function waitForReport(running: RunningProcess): Promise<BenchReport> {
   await running.exited;
-  return JSON.parse(running.stdoutLines.join("")) as Told;
+  return JSON.parse(running.stdoutLines.join("")) as BenchReport;
 }
 
 describe("raft bench", () => {
   it("measures and verifies closed-loop and open-loop workloads on a log that already has entries", async () => {
-    const made = await startCluster(3);
-    await made.mustRun(["send", "unrelated", "entries"]);
+    const fixture = await startCluster(3);
+    await fixture.mustRun(["send", "unrelated", "entries"]);
     let last = 3;
     for (const load of [
       "--outstanding 1",
@@ -37,18 +37,18 @@ describe("raft bench", () => {
       "--rate 300 --clients 2",
       "--outstanding 8 --entry-size 65536",
     ]) {
-      const typed = ["bench", "--json", "--seconds", "0.3", ...load.split(" ")];
-      const told = JSON.parse(await made.mustRun(typed)) as Told;
-      expect(told, load).toMatchObject({ verified: true, interrupted: false });
-      expect(told.entriesPerSecond).toBeGreaterThan(0);
-      expect(told.p99Us).toBeGreaterThanOrEqual(told.p50Us);
-      expect(told.p50Us).toBeGreaterThan(0);
-      expect(told.firstIndex).toBeGreaterThan(last);
-      expect(told.lastIndex - told.firstIndex + 1).toBe(told.acknowledged);
-      last = told.lastIndex;
+      const commandLine = ["bench", "--json", "--seconds", "0.3", ...load.split(" ")];
+      const report = JSON.parse(await fixture.mustRun(commandLine)) as BenchReport;
+      expect(report, load).toMatchObject({ verified: true, interrupted: false });
+      expect(report.entriesPerSecond).toBeGreaterThan(0);
+      expect(report.p99Us).toBeGreaterThanOrEqual(report.p50Us);
+      expect(report.p50Us).toBeGreaterThan(0);
+      expect(report.firstIndex).toBeGreaterThan(last);
+      expect(report.lastIndex - report.firstIndex + 1).toBe(report.acknowledged);
+      last = report.lastIndex;
     }
     // Without --json, the report has the same results and notes that the entries remain in the log.
-    const { code, stdout, stderr } = await made.run(["bench", "--seconds", "0.5"]);
+    const { code, stdout, stderr } = await fixture.run(["bench", "--seconds", "0.5"]);
     expect(code).toBe(0);
     expect(stdout).toMatch(
       /^Cluster "\S+": 1 client, 64 entries in flight, 100 bytes per entry\. Measured for 0\.5 s\.$/m,
@@ -64,39 +64,39 @@ describe("raft bench", () => {
   });
 
   it("continues after the leader is killed, and reports partial results after Ctrl-C or a loss of quorum", async () => {
-    const made = await startCluster(3);
-    const { id, term } = await made.leader();
-    const measuring = async (...flags: string[]) => {
-      const running = made.start(["bench", "--json", ...flags]);
+    const fixture = await startCluster(3);
+    const { id, term } = await fixture.leader();
+    const startMeasuring = async (...flags: string[]) => {
+      const running = fixture.start(["bench", "--json", ...flags]);
       await running.waitForLine(/^Measuring/);
       return running;
     };
-    const killed = await measuring("--seconds", "3", "--rate", "200");
-    await made.node(id).kill();
-    const told = await toldBy(killed);
-    expect(told).toMatchObject({ verified: true, unsent: 0 });
+    const killed = await startMeasuring("--seconds", "3", "--rate", "200");
+    await fixture.node(id).kill();
+    const report = await waitForReport(killed);
+    expect(report).toMatchObject({ verified: true, unsent: 0 });
     // The p99 latency must include every entry that was due during the election, not only the entry
     // that was in flight.
-    expect(told.p99Us).toBeGreaterThan(50_000);
-    expect(told.leaderChanges).toBeGreaterThanOrEqual(1);
-    expect(told.longestPauseUs).toBeGreaterThan(50_000);
-    expect(told.longestPauseUs).toBeLessThanOrEqual(told.maxUs + 50_000);
+    expect(report.p99Us).toBeGreaterThan(50_000);
+    expect(report.leaderChanges).toBeGreaterThanOrEqual(1);
+    expect(report.longestPauseUs).toBeGreaterThan(50_000);
+    expect(report.longestPauseUs).toBeLessThanOrEqual(report.maxUs + 50_000);
 
-    const interrupted = await measuring("--seconds", "600");
+    const interrupted = await startMeasuring("--seconds", "600");
     expect(await interrupted.stop("SIGINT", 30_000)).toBe(130);
-    const early = await toldBy(interrupted);
-    expect(early).toMatchObject({ verified: true, interrupted: true });
-    expect(early.acknowledged).toBeGreaterThan(0);
+    const interruptedReport = await waitForReport(interrupted);
+    expect(interruptedReport).toMatchObject({ verified: true, interrupted: true });
+    expect(interruptedReport.acknowledged).toBeGreaterThan(0);
 
-    const silent = await measuring("--seconds", "600", "--timeout", "2s");
+    const withoutQuorum = await startMeasuring("--seconds", "600", "--timeout", "2s");
     // Wait for one commit, so that the benchmark has measured something before the quorum is lost.
-    await made.mustRun(["send", "--timeout", "10s", "unrelated"]);
-    await made.node((await made.leader(term)).id).kill();
-    expect([3, 4, 5]).toContain((await silent.exited).code);
-    const rest = await toldBy(silent);
+    await fixture.mustRun(["send", "--timeout", "10s", "unrelated"]);
+    await fixture.node((await fixture.leader(term)).id).kill();
+    expect([3, 4, 5]).toContain((await withoutQuorum.exited).code);
+    const partialReport = await waitForReport(withoutQuorum);
     const error = expect.stringMatching(/^the benchmark stopped early: /);
-    expect(rest).toMatchObject({ verified: false, interrupted: false, error });
-    expect(rest.acknowledged).toBeGreaterThan(0);
+    expect(partialReport).toMatchObject({ verified: false, interrupted: false, error });
+    expect(partialReport.acknowledged).toBeGreaterThan(0);
   });
 
   it.each([
@@ -113,7 +113,7 @@ describe("raft bench", () => {
       /--outstanding 9 is too low, because each of the 10 clients needs at least one entry in flight/,
     ],
     ["--entry-size 65536 --outstanding 10000", 2, /exceed the limit of 64 MiB in flight/],
-  ])("fails for %s with exit code %i and an explanation", async (typed, code, sentence) => {
-    await expectFailure(createFixture(), ["bench", ...typed.split(" ")], code, sentence);
+  ])("fails for %s with exit code %i and an explanation", async (commandLine, code, message) => {
+    await expectFailure(createFixture(), ["bench", ...commandLine.split(" ")], code, message);
   });
 });

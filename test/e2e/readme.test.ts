@@ -13,12 +13,12 @@ const session = codeBlocks
   .filter(({ language }) => language === "console")
   .flatMap(({ lines }) => lines.join("\n").split(/^\$ /m).slice(1))
   .map((text) => {
-    const [command = "", ...shown] = text.trimEnd().split("\n");
-    return { args: raftCommandsIn(command)[0] ?? [], shown };
+    const [command = "", ...documented] = text.trimEnd().split("\n");
+    return { args: raftCommandsIn(command)[0] ?? [], documented };
   });
 
 /** Replaces numbers, durations, addresses and names with placeholders, and collapses whitespace. */
-function shape(text: string): string {
+function normalize(text: string): string {
   return text
     .trim()
     .replace(/[ \t]+/g, " ")
@@ -48,19 +48,19 @@ describe("the README", () => {
     const demo = /"build\/out\/raft" (.*)$/.exec(script)?.[1] ?? "";
     expect(demo).toBe("up --local 3");
     // A reader of the README sets no cluster name, so the commands must work without one.
-    const here = createFixture({ env: { RAFT_CLUSTER: "" } });
-    const nodes = here.start(demo.split(" "));
+    const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
+    const nodes = fixture.start(demo.split(" "));
     await nodes.waitForLine(/node\.ready.*raft send .*"hello"/, 90_000);
     expect(session.map(({ args }) => args[0])).toEqual(["send", "log", "status"]);
 
-    for (const { args, shown } of session.slice(0, 2))
-      expect(shape(await here.mustRun(args))).toBe(shape(shown.join("\n")));
+    for (const { args, documented } of session.slice(0, 2))
+      expect(normalize(await fixture.mustRun(args))).toBe(normalize(documented.join("\n")));
 
-    const { args = [], shown = [] } = session[2] ?? {};
-    const lines = (await here.mustRun(args)).trimEnd().split("\n");
-    expect(lines[0]?.split(/\s+/)).toEqual(shown[0]?.split(/\s+/));
-    expect(rolesOf(lines)).toEqual(rolesOf(shown));
-    expect(lines.slice(-2).map(shape)).toEqual(shown.slice(-2).map(shape));
+    const { args = [], documented = [] } = session[2] ?? {};
+    const lines = (await fixture.mustRun(args)).trimEnd().split("\n");
+    expect(lines[0]?.split(/\s+/)).toEqual(documented[0]?.split(/\s+/));
+    expect(rolesOf(lines)).toEqual(rolesOf(documented));
+    expect(lines.slice(-2).map(normalize)).toEqual(documented.slice(-2).map(normalize));
 
     const code = await nodes.stop("SIGINT");
     expect(code, nodes.lines.slice(-5).join("\n")).toBe(130);

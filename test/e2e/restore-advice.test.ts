@@ -8,10 +8,10 @@ import { startCluster, type ProcessFixture } from "../support/e2e/cluster-fixtur
 const HOLDER = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 600_000 };
 
 /** Starts a cluster whose commands have a timeout that a busy machine can meet. */
-async function patientCluster(size: number): Promise<ProcessFixture> {
-  const made = await startCluster(size);
-  made.env["RAFT_TIMEOUT"] = "20s";
-  return made;
+async function startClusterWithLongTimeout(size: number): Promise<ProcessFixture> {
+  const fixture = await startCluster(size);
+  fixture.env["RAFT_TIMEOUT"] = "20s";
+  return fixture;
 }
 
 function fileName(number: number): string {
@@ -19,9 +19,9 @@ function fileName(number: number): string {
 }
 
 /** Flips one bit in a file, at an offset or at the first occurrence of a text. */
-function corrupt(file: string, where: number | string): void {
+function corrupt(file: string, location: number | string): void {
   const bytes = readFileSync(file);
-  const offset = typeof where === "number" ? where : bytes.indexOf(where);
+  const offset = typeof location === "number" ? location : bytes.indexOf(location);
   expect(offset).toBeGreaterThanOrEqual(0);
   bytes[offset] = (bytes[offset] ?? 0) ^ 4;
   writeFileSync(file, bytes, { flag: "r+" });
@@ -29,120 +29,122 @@ function corrupt(file: string, where: number | string): void {
 
 describe("a node whose cluster was recovered from another node's corrupt log", () => {
   it("advises exporting its log before a wipe, and the export contains the lost entry", async () => {
-    const made = await patientCluster(3);
-    const client = await made.client({ timeoutMs: 30_000 });
+    const fixture = await startClusterWithLongTimeout(3);
+    const client = await fixture.client({ timeoutMs: 30_000 });
     await client.send("precious");
     // Append enough data to fill the first segment, so that the node starts a second one.
     for (let count = 0; count < 6; count += 1) await client.send("x".repeat(900_000));
-    await expectEqualLogs(made, (await client.send("last")).index);
-    await Promise.all(made.nodes.map((node) => node.kill()));
-    corrupt(join(made.dataDirOf(3), fileName(1)), "precious");
+    await expectEqualLogs(fixture, (await client.send("last")).index);
+    await Promise.all(fixture.nodes.map((node) => node.kill()));
+    corrupt(join(fixture.dataDirOf(3), fileName(1)), "precious");
     // Use a short timeout, because `raft recover` waits for all of it when no node responds.
-    await made.mustRun([
+    await fixture.mustRun([
       "recover",
       "--yes",
       "--discard-corrupt",
       "--timeout",
       "1s",
       "--data-dir",
-      made.dataDirOf(3),
+      fixture.dataDirOf(3),
     ]);
-    await made.restart(3).ready();
+    await fixture.restart(3).ready();
 
-    await made.restart(1).waitForLine(/may have the only intact copy of older entries/);
-    const status = await made.runUntil(["status"], /Node 1 reports: .*\n.* only intact copy/);
+    await fixture.restart(1).waitForLine(/may have the only intact copy of older entries/);
+    const status = await fixture.runUntil(["status"], /Node 1 reports: .*\n.* only intact copy/);
     const [, save = ""] = /raft (log --offline \S+ --json) > \S+\n.*\n.* wipe 1/.exec(status) ?? [];
-    await made.node(1).stop();
-    expect(parseLog(await made.mustRun(save.split(" ")))[0]?.entry).toBe("precious");
+    await fixture.node(1).stop();
+    expect(parseLog(await fixture.mustRun(save.split(" ")))[0]?.entry).toBe("precious");
   });
 });
 
 describe("a restored cluster", () => {
   it("is degraded until it has three voters again, if the original cluster had three", async () => {
-    const made = await patientCluster(3);
-    const backup = join(made.directory, "backup");
-    await made.mustRun(["backup", backup]);
-    await Promise.all(made.nodes.map((node) => node.kill()));
-    await made.mustRun(["restore", backup, "--id", "4"]);
-    await made.up(4).ready();
+    const fixture = await startClusterWithLongTimeout(3);
+    const backup = join(fixture.directory, "backup");
+    await fixture.mustRun(["backup", backup]);
+    await Promise.all(fixture.nodes.map((node) => node.kill()));
+    await fixture.mustRun(["restore", backup, "--id", "4"]);
+    await fixture.up(4).ready();
     for (const id of [5, 6]) {
       const stdout = expect.stringContaining(`has only ${id - 4} voter`);
-      expect(await made.run(["status", "--check"])).toMatchObject({ code: 6, stdout });
-      await made.up(id).waitForLine(/members add/);
-      await made.mustRun(["members", "add", `${id}`]);
+      expect(await fixture.run(["status", "--check"])).toMatchObject({ code: 6, stdout });
+      await fixture.up(id).waitForLine(/members add/);
+      await fixture.mustRun(["members", "add", `${id}`]);
     }
-    await made.runUntil(["status", "--check"], 0);
+    await fixture.runUntil(["status", "--check"], 0);
   });
 
   it("does not count the index gap of an earlier restore as entries", async () => {
-    const made = await patientCluster(1);
-    const [first, second] = [join(made.directory, "first"), join(made.directory, "second")];
-    const client = await made.client({ timeoutMs: 20_000 });
+    const fixture = await startClusterWithLongTimeout(1);
+    const [first, second] = [join(fixture.directory, "first"), join(fixture.directory, "second")];
+    const client = await fixture.client({ timeoutMs: 20_000 });
     await client.release("slow", (await client.acquire("slow", "consumer", HOLDER)).lease.token);
-    await made.mustRun(["send", "before the gap"]);
-    await made.mustRun(["backup", first]);
-    await made.node(1).stop();
-    await made.mustRun(["restore", first, "--id", "2"]);
-    await made.up(2).ready();
-    await made.mustRun(["backup", second]);
-    await made.mustRun(["send", "one", "two"]);
-    await made.mustRun(["backup", second]);
-    await made.node(2).stop();
+    await fixture.mustRun(["send", "before the gap"]);
+    await fixture.mustRun(["backup", first]);
+    await fixture.node(1).stop();
+    await fixture.mustRun(["restore", first, "--id", "2"]);
+    await fixture.up(2).ready();
+    await fixture.mustRun(["backup", second]);
+    await fixture.mustRun(["send", "one", "two"]);
+    await fixture.mustRun(["backup", second]);
+    await fixture.node(2).stop();
 
     // Corrupt the record that spans the index gap left by the first restore.
-    await made.mustRun(["restore", second, "--id", "3"]);
-    await made.up(3).ready();
-    await made.node(3).stop();
-    const inherited = join(made.dataDirOf(3), fileName(1));
+    await fixture.mustRun(["restore", second, "--id", "3"]);
+    await fixture.up(3).ready();
+    await fixture.node(3).stop();
+    const inherited = join(fixture.dataDirOf(3), fileName(1));
     const gapRecordEnd = readFileSync(inherited).indexOf("before the gap") + 60;
     corrupt(inherited, gapRecordEnd);
-    const [, count] = await made.restart(3).waitForLine(/(\d+) entr\w+ on the disk of .* corrupt/);
+    const [, count] = await fixture
+      .restart(3)
+      .waitForLine(/(\d+) entr\w+ on the disk of .* corrupt/);
     expect(Number(count)).toBeLessThan(20);
-    await made.node(3).stop();
+    await fixture.node(3).stop();
 
     // Delete the backup file that contains the index gap. The consumer's offset is before the gap.
     rmSync(join(second, fileName(1)));
-    await made.mustRun(["restore", second, "--id", "4"]);
-    await made.up(4).ready();
-    expect(await made.mustRun(["consume"])).toMatch(/^slow .* 2$/m);
+    await fixture.mustRun(["restore", second, "--id", "4"]);
+    await fixture.up(4).ready();
+    expect(await fixture.mustRun(["consume"])).toMatch(/^slow .* 2$/m);
   });
 });
 
 describe("raft restore of a corrupt backup", () => {
   it("names the files that can be restored and the entries that can be read", async () => {
-    const made = await patientCluster(1);
-    const backup = join(made.directory, "backup");
+    const fixture = await startClusterWithLongTimeout(1);
+    const backup = join(fixture.directory, "backup");
     for (const entry of ["alpha", "beta", "gamma"]) {
-      await made.mustRun(["send", entry]);
-      await made.mustRun(["backup", backup]);
+      await fixture.mustRun(["send", entry]);
+      await fixture.mustRun(["backup", backup]);
     }
-    await made.node(1).stop();
+    await fixture.node(1).stop();
     let directories = 0;
-    const newDirectory = (): string => join(made.directory, `copy-${(directories += 1)}`);
+    const newDirectory = (): string => join(fixture.directory, `copy-${(directories += 1)}`);
     const restore = (from: string) => ["restore", from, "--id", "2", "--data-dir", newDirectory()];
-    const read = async (words: string[]) => (await made.mustRun([...words, "--raw"])).trim();
+    const read = async (args: string[]) => (await fixture.mustRun([...args, "--raw"])).trim();
 
     /**
      * Corrupts a copy of the backup, follows each suggestion that `raft restore` prints, and
      * returns the entries that each suggestion recovers.
      */
-    async function followAdvice(damage: (file: (number: number) => string) => void) {
+    async function followAdvice(corruptFiles: (file: (number: number) => string) => void) {
       const copy = newDirectory();
       cpSync(backup, copy, { recursive: true });
-      damage((number) => join(copy, fileName(number)));
-      const advice = await expectFailure(made, restore(copy), 7, /an intact copy/);
+      corruptFiles((number) => join(copy, fileName(number)));
+      const advice = await expectFailure(fixture, restore(copy), 7, /an intact copy/);
       const groups = [...advice.matchAll(/^ +(\d+\.log)(?: to (\d+\.log))? \(entries/gm)];
       const restored = groups.map(async ([, from = "", to = from]) => {
-        const part = newDirectory();
-        mkdirSync(part);
+        const subset = newDirectory();
+        mkdirSync(subset);
         for (const name of readdirSync(copy))
-          if (from <= name && name <= to) cpSync(join(copy, name), join(part, name));
-        const command = restore(part);
-        await made.mustRun(command);
+          if (from <= name && name <= to) cpSync(join(copy, name), join(subset, name));
+        const command = restore(subset);
+        await fixture.mustRun(command);
         return read(["log", "--offline", command.at(-1)!]);
       });
       const commands = [...advice.matchAll(/^ +\S*raft (log --offline .*)$/gm)];
-      const readable = commands.map(([, words = ""]) => read(words.split(" ")));
+      const readable = commands.map(([, args = ""]) => read(args.split(" ")));
       return { restored: await Promise.all(restored), read: await Promise.all(readable) };
     }
 
@@ -171,18 +173,18 @@ describe("raft restore of a corrupt backup", () => {
 
 describe("raft trim", () => {
   it("names the consumers that have not processed the entries it would delete", async () => {
-    const made = await patientCluster(1);
-    const client = await made.client({ timeoutMs: 20_000 });
+    const fixture = await startClusterWithLongTimeout(1);
+    const client = await fixture.client({ timeoutMs: 20_000 });
     await client.acquire("slow", "consumer", HOLDER);
     const { token } = (await client.acquire("fast", "consumer", HOLDER)).lease;
     await client.saveOffset("fast", token, (await client.send("deleted")).index);
     const { index } = await client.send("kept");
-    const question = await expectFailure(
-      made,
+    const prompt = await expectFailure(
+      fixture,
       ["trim", "--before", `${index}`],
       2,
       /consumer "slow" /,
     );
-    expect(question).not.toContain("fast");
+    expect(prompt).not.toContain("fast");
   });
 });

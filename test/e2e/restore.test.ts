@@ -7,43 +7,56 @@ import { startCluster, until, type ProcessFixture } from "../support/e2e/cluster
 import { bootstrapLan, lan, noLanReason } from "../support/e2e/lan-fixture.ts";
 
 /** Starts a one-node cluster whose commands have a timeout that a busy machine can meet. */
-async function singleNode(): Promise<ProcessFixture> {
-  const made = await startCluster(1);
-  made.env["RAFT_TIMEOUT"] = "20s";
-  return made;
+async function startSingleNode(): Promise<ProcessFixture> {
+  const fixture = await startCluster(1);
+  fixture.env["RAFT_TIMEOUT"] = "20s";
+  return fixture;
 }
 
 describe("a backup directory", () => {
   it("accepts backups only from the cluster that created it", async () => {
-    const made = await singleNode();
-    const [real, ofTrial] = [join(made.directory, "real"), join(made.directory, "of-trial")];
-    await made.mustRun(["send", "one"]);
-    await made.mustRun(["backup", real]);
+    const fixture = await startSingleNode();
+    const [realBackup, trialBackup] = [
+      join(fixture.directory, "real"),
+      join(fixture.directory, "of-trial"),
+    ];
+    await fixture.mustRun(["send", "one"]);
+    await fixture.mustRun(["backup", realBackup]);
     const trials = ["trial", "second-trial"];
     await Promise.all(
-      trials.map(async (name, at) => {
-        await made.mustRun(["restore", real, "--id", `${at + 2}`, "--cluster", name]);
-        await made.up(at + 2, "--cluster", name).ready();
-        await made.mustRun(["send", `only in ${name}`, "--cluster", name]);
+      trials.map(async (name, i) => {
+        await fixture.mustRun(["restore", realBackup, "--id", `${i + 2}`, "--cluster", name]);
+        await fixture.up(i + 2, "--cluster", name).ready();
+        await fixture.mustRun(["send", `only in ${name}`, "--cluster", name]);
       }),
     );
 
-    await expectFailure(made, ["backup", real, "--cluster", "trial"], 8, /restored or recovered/);
-    expect(readdirSync(real).toSorted()).toEqual(["0000000001.log", "cluster-name"]);
-    await made.mustRun(["send", "two"]);
-    await made.mustRun(["backup", real]);
-    expect(await made.mustRun(["log", "--raw", "--offline", real])).toBe("one\ntwo\n");
+    await expectFailure(
+      fixture,
+      ["backup", realBackup, "--cluster", "trial"],
+      8,
+      /restored or recovered/,
+    );
+    expect(readdirSync(realBackup).toSorted()).toEqual(["0000000001.log", "cluster-name"]);
+    await fixture.mustRun(["send", "two"]);
+    await fixture.mustRun(["backup", realBackup]);
+    expect(await fixture.mustRun(["log", "--raw", "--offline", realBackup])).toBe("one\ntwo\n");
 
     // Both trial clusters have the same last index, so the index alone cannot tell them apart.
-    await made.mustRun(["backup", ofTrial, "--cluster", "trial"]);
+    await fixture.mustRun(["backup", trialBackup, "--cluster", "trial"]);
     await expectFailure(
-      made,
-      ["backup", ofTrial, "--cluster", "second-trial"],
+      fixture,
+      ["backup", trialBackup, "--cluster", "second-trial"],
       8,
       /another cluster/,
     );
-    await expectFailure(made, ["backup", ofTrial], 8, /has entries that the cluster does not have/);
-    expect(await made.mustRun(["backup", ofTrial, "--cluster", "trial"])).toMatch(
+    await expectFailure(
+      fixture,
+      ["backup", trialBackup],
+      8,
+      /has entries that the cluster does not have/,
+    );
+    expect(await fixture.mustRun(["backup", trialBackup, "--cluster", "trial"])).toMatch(
       /^There are no new entries/,
     );
   });
@@ -51,54 +64,54 @@ describe("a backup directory", () => {
 
 describe("a restored cluster", () => {
   it("remembers request IDs, including those of trimmed entries", async () => {
-    const made = await singleNode();
-    const backup = join(made.directory, "backup");
-    const client = await made.client({ timeoutMs: 20_000 });
+    const fixture = await startSingleNode();
+    const backup = join(fixture.directory, "backup");
+    const client = await fixture.client({ timeoutMs: 20_000 });
     // Create so many sessions that the session table does not fit into one datagram.
-    const ids = Array.from({ length: 3_000 }, (_, at) => `trimmed-${at}`);
+    const ids = Array.from({ length: 3_000 }, (_, i) => `trimmed-${i}`);
     await Promise.all(ids.map((requestId) => client.send("old", { requestId, timeoutMs: 30_000 })));
     const { index } = await client.send("kept", { requestId: "kept" });
     await client.trim(index);
     await until("the log is trimmed", async () => (await client.retention()).firstIndex === index);
-    await made.mustRun(["backup", backup]);
+    await fixture.mustRun(["backup", backup]);
     await client.send("later", { requestId: "later" });
-    await made.mustRun(["backup", backup]);
-    await made.node(1).stop();
-    await made.mustRun(["restore", backup, "--id", "2"]);
-    await made.up(2).ready();
+    await fixture.mustRun(["backup", backup]);
+    await fixture.node(1).stop();
+    await fixture.mustRun(["restore", backup, "--id", "2"]);
+    await fixture.up(2).ready();
 
     for (const id of ["trimmed-0", "trimmed-2999"])
-      await expectFailure(made, ["send", "old", "--request-id", id], 8, /already appended/);
-    for (const id of ["kept", "later"]) await made.mustRun(["send", id, "--request-id", id]);
+      await expectFailure(fixture, ["send", "old", "--request-id", id], 8, /already appended/);
+    for (const id of ["kept", "later"]) await fixture.mustRun(["send", id, "--request-id", id]);
     // This request ID belongs to an unknown session that started before the backup's first entry.
     await expectFailure(
-      made,
+      fixture,
       ["send", "old", "--request-id", "0123456789abcdef-1-1"],
       8,
       /request ID is too old/,
     );
-    expect(await made.mustRun(["log", "--raw"])).toBe("kept\nlater\n");
-    expect(await made.mustRun(["retention"])).toMatch(
+    expect(await fixture.mustRun(["log", "--raw"])).toBe("kept\nlater\n");
+    expect(await fixture.mustRun(["retention"])).toMatch(
       /covers indexes \d+ to 10{7}\d\d .*\n.* gap: there are no entries at indexes \d+ to 10{9}\./,
     );
   });
 
   it("waits one TTL before it grants a lock that was acquired after the backup", async () => {
-    const made = await singleNode();
-    const backup = join(made.directory, "backup");
-    await made.mustRun(["backup", backup]);
+    const fixture = await startSingleNode();
+    const backup = join(fixture.directory, "backup");
+    await fixture.mustRun(["backup", backup]);
     const holder = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
-    const old = await (await made.client({ timeoutMs: 20_000 })).acquire("vip", "lock", holder);
-    await made.node(1).kill();
+    const old = await (await fixture.client({ timeoutMs: 20_000 })).acquire("vip", "lock", holder);
+    await fixture.node(1).kill();
     const lostMs = Date.now();
-    await made.mustRun(["restore", backup, "--id", "2"]);
-    await made.up(2).ready();
+    await fixture.mustRun(["restore", backup, "--id", "2"]);
+    await fixture.up(2).ready();
 
-    await made.mustRun(["lock", "vip", "--", "true"]);
-    const entries = parseLog(await made.mustRun(["log", "--all", "--json"]));
-    const claim = entries.find(({ kind }) => kind === "acquire");
-    expect(claim?.timeMs).toBeGreaterThanOrEqual(lostMs + holder.ttlMs);
-    expect(claim?.index).toBeGreaterThan(old.lease.token);
+    await fixture.mustRun(["lock", "vip", "--", "true"]);
+    const entries = parseLog(await fixture.mustRun(["log", "--all", "--json"]));
+    const acquisition = entries.find(({ kind }) => kind === "acquire");
+    expect(acquisition?.timeMs).toBeGreaterThanOrEqual(lostMs + holder.ttlMs);
+    expect(acquisition?.index).toBeGreaterThan(old.lease.token);
   });
 });
 

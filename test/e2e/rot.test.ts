@@ -19,18 +19,20 @@ const OLD_ENTRY_BYTES = 100_000;
  * Starts a cluster, appends 45 entries of `bytes` bytes and the entry "the last", and stops all
  * nodes. With `OLD_ENTRY_BYTES`, the entries fill the first segment.
  */
-async function stopped(size: number, bytes = 10): Promise<ProcessFixture> {
-  const made = await startCluster(size);
-  const client = await made.client({ timeoutMs: 30_000 });
-  const olds = Array.from({ length: 45 }, (_, number) => `old ${number}; `.padEnd(bytes, "x"));
-  await Promise.all(olds.map((entry) => client.send(entry)));
-  await expectEqualLogs(made, (await client.send("the last")).index);
-  await Promise.all(made.nodes.map((node) => node.stop()));
-  return made;
+async function createStoppedCluster(size: number, bytes = 10): Promise<ProcessFixture> {
+  const fixture = await startCluster(size);
+  const client = await fixture.client({ timeoutMs: 30_000 });
+  const oldEntries = Array.from({ length: 45 }, (_, number) =>
+    `old ${number}; `.padEnd(bytes, "x"),
+  );
+  await Promise.all(oldEntries.map((entry) => client.send(entry)));
+  await expectEqualLogs(fixture, (await client.send("the last")).index);
+  await Promise.all(fixture.nodes.map((node) => node.stop()));
+  return fixture;
 }
 
 /** Flips one bit in a file. A second call with the same offset restores the file. */
-function rot(file: string, offset: number): void {
+function flipBit(file: string, offset: number): void {
   const bytes = readFileSync(file);
   bytes[offset] = (bytes[offset] ?? 0) ^ 4;
   // Overwrite the file in place, because the identity file records its own inode number.
@@ -41,145 +43,149 @@ function rot(file: string, offset: number): void {
  * Flips one bit in the last occurrence of `text` in the first segment of a node that contains the
  * text. Returns the segment's file name.
  */
-function rotText(made: ProcessFixture, id: number, text: string): string {
-  const files = readdirSync(made.dataDirOf(id)).filter((each) => each.endsWith(".log"));
-  const offsetIn = (name: string) => readFileSync(join(made.dataDirOf(id), name)).lastIndexOf(text);
-  const name = files.find((each) => offsetIn(each) >= 0) ?? "";
-  rot(join(made.dataDirOf(id), name), offsetIn(name));
+function corruptText(fixture: ProcessFixture, id: number, text: string): string {
+  const files = readdirSync(fixture.dataDirOf(id)).filter((file) => file.endsWith(".log"));
+  const offsetIn = (name: string) =>
+    readFileSync(join(fixture.dataDirOf(id), name)).lastIndexOf(text);
+  const name = files.find((file) => offsetIn(file) >= 0) ?? "";
+  flipBit(join(fixture.dataDirOf(id), name), offsetIn(name));
   return name;
 }
 
 /** Runs `raft verify` on the data directory of a node, and checks the exit code and the output. */
-async function expectVerified(
-  made: ProcessFixture,
+async function expectVerifyResult(
+  fixture: ProcessFixture,
   id: number,
   code: number,
-  says: RegExp,
+  expected: RegExp,
 ): Promise<void> {
-  const verified = await made.run(["verify", made.dataDirOf(id)]);
-  expect(verified.stdout + verified.stderr).toMatch(says);
+  const verified = await fixture.run(["verify", fixture.dataDirOf(id)]);
+  expect(verified.stdout + verified.stderr).toMatch(expected);
   expect(verified.code).toBe(code);
 }
 
 /** Returns all entries in the log of the given node, one per line. */
-function readAt(made: ProcessFixture, id: number): Promise<string> {
-  return made.runUntil(["log", "--node", String(id), "--raw", "--timeout", "10s"], 0);
+function readLogAt(fixture: ProcessFixture, id: number): Promise<string> {
+  return fixture.runUntil(["log", "--node", String(id), "--raw", "--timeout", "10s"], 0);
 }
 
 describe("a corrupt record in an old segment", () => {
   it("is found without a client read, repaired, and reported by raft status", async () => {
-    const made = await stopped(3, OLD_ENTRY_BYTES);
-    rotText(made, 2, "old 20; ");
-    await expectVerified(made, 2, 7, /repairs them from another member/);
-    for (const id of [1, 2, 3]) made.restart(id);
-    await made.node(2).waitForLine(/with intact copies from other members/);
-    const told = /Node 2 reports: repaired \d+ corrupt \w+ with intact copies from other members/;
+    const fixture = await createStoppedCluster(3, OLD_ENTRY_BYTES);
+    corruptText(fixture, 2, "old 20; ");
+    await expectVerifyResult(fixture, 2, 7, /repairs them from another member/);
+    for (const id of [1, 2, 3]) fixture.restart(id);
+    await fixture.node(2).waitForLine(/with intact copies from other members/);
+    const repairReport =
+      /Node 2 reports: repaired \d+ corrupt \w+ with intact copies from other members/;
     await until("the status reports the repair", async () =>
-      told.test(await made.mustRun(["status"])),
+      repairReport.test(await fixture.mustRun(["status"])),
     );
-    await expectVerified(
-      made,
+    await expectVerifyResult(
+      fixture,
       2,
       0,
       /^Node 2 of .* \(running\)[^]*0000000001\.log +intact +1 to \d+$[^]*^\d{10}\.log +in use[^]*^No corruption found\. Files that are in use were not checked\.$/m,
     );
     // Without a path, `raft verify` covers all local nodes, including a new node that has no log
     // yet.
-    await made.up(9).waitForLine(/Data directory: /);
+    await fixture.up(9).waitForLine(/Data directory: /);
     const fresh = /^Node 9 of .* \(running\) in .*\nNothing was checked/m;
-    expect((await made.run(["verify"])).stdout).toMatch(fresh);
+    expect((await fixture.run(["verify"])).stdout).toMatch(fresh);
   });
 
   it("is repaired during continuous appends, and no acknowledged entry is lost", async () => {
-    const made = await startCluster(3);
-    const flow = new BackgroundWriter(await made.client(), (at) =>
-      `new ${at}; `.padEnd(OLD_ENTRY_BYTES, "x"),
+    const fixture = await startCluster(3);
+    const writer = new BackgroundWriter(await fixture.client(), (i) =>
+      `new ${i}; `.padEnd(OLD_ENTRY_BYTES, "x"),
     );
-    const verify = () => made.run(["verify", made.dataDirOf(2)]);
+    const verify = () => fixture.run(["verify", fixture.dataDirOf(2)]);
     await until("a segment is no longer written to", async () =>
       /0000000001\.log +intact/.test((await verify()).stdout),
     );
-    expect(rotText(made, 2, "new 20; ")).toBe("0000000001.log");
+    expect(corruptText(fixture, 2, "new 20; ")).toBe("0000000001.log");
     // Read repeatedly, because the entry may still be cached. The scrub may also find it first.
-    const index = String([...flow.acknowledged.values()][20]);
+    const index = String([...writer.acknowledged.values()][20]);
     await until("the segment is intact again", async () => {
-      await made.run(["log", "--node", "2", "--from", index, "--to", index]);
+      await fixture.run(["log", "--node", "2", "--from", index, "--to", index]);
       return (await verify()).code === 0;
     });
-    await made.node(2).waitForLine(/with intact copies from other members/);
-    await flow.stop();
-    await expectAcknowledgedEntries(made, flow.acknowledged);
+    await fixture.node(2).waitForLine(/with intact copies from other members/);
+    await writer.stop();
+    await expectAcknowledgedEntries(fixture, writer.acknowledged);
   });
 
   it("is repaired on each of two nodes from the other node, while the third node is down", async () => {
-    const made = await stopped(3, OLD_ENTRY_BYTES);
+    const fixture = await createStoppedCluster(3, OLD_ENTRY_BYTES);
     for (const id of [1, 2]) {
-      expect(rotText(made, id, `old ${id * 10}; `)).toBe("0000000001.log");
-      await expectVerified(made, id, 7, /entr.* (is|are) corrupt/);
-      made.restart(id);
+      expect(corruptText(fixture, id, `old ${id * 10}; `)).toBe("0000000001.log");
+      await expectVerifyResult(fixture, id, 7, /entr.* (is|are) corrupt/);
+      fixture.restart(id);
     }
-    await made.ready([1, 2]);
-    const logs = [await readAt(made, 1), await readAt(made, 2)];
+    await fixture.ready([1, 2]);
+    const logs = [await readLogAt(fixture, 1), await readLogAt(fixture, 2)];
     expect(logs[0] === logs[1]).toBe(true);
     expect(logs[0]?.split("\n")).toHaveLength(47);
     for (const id of [1, 2]) {
-      await made.node(id).waitForLine(/with intact copies from other members/);
-      expect(await made.node(id).stop()).toBe(0);
-      await expectVerified(made, id, 0, /No corruption found/);
+      await fixture.node(id).waitForLine(/with intact copies from other members/);
+      expect(await fixture.node(id).stop()).toBe(0);
+      await expectVerifyResult(fixture, id, 0, /No corruption found/);
     }
   });
 });
 
 describe("raft recover of a corrupt log", () => {
   it("requires --discard-corrupt, and new members can join after the suggested trim", async () => {
-    const made = await stopped(3, OLD_ENTRY_BYTES);
-    rotText(made, 3, "old 0; ");
-    const recover = ["recover", "--yes", "--data-dir", made.dataDirOf(3)];
+    const fixture = await createStoppedCluster(3, OLD_ENTRY_BYTES);
+    corruptText(fixture, 3, "old 0; ");
+    const recover = ["recover", "--yes", "--data-dir", fixture.dataDirOf(3)];
     await expectFailure(
-      made,
+      fixture,
       recover,
       7,
       /entries 2 to \d+ are corrupt[^]* recover .*--discard-corrupt/,
     );
-    await made.mustRun([...recover, "--discard-corrupt"]);
-    const [, from = ""] = await made.restart(3).waitForLine(/trim --before (\d+)/);
-    await expectFailure(made, ["trim", "--before", from], 2, /will permanently delete/);
-    await made.mustRun(["trim", "--before", from, "--yes"]);
-    await made.up(4).waitForLine(/members add 4/);
-    await made.mustRun(["members", "add", "4", "--timeout", "20s"]);
-    expect(await made.mustRun(["status"])).not.toMatch(/corrupt entr|corrupt and cannot be read/);
+    await fixture.mustRun([...recover, "--discard-corrupt"]);
+    const [, from = ""] = await fixture.restart(3).waitForLine(/trim --before (\d+)/);
+    await expectFailure(fixture, ["trim", "--before", from], 2, /will permanently delete/);
+    await fixture.mustRun(["trim", "--before", from, "--yes"]);
+    await fixture.up(4).waitForLine(/members add 4/);
+    await fixture.mustRun(["members", "add", "4", "--timeout", "20s"]);
+    expect(await fixture.mustRun(["status"])).not.toMatch(
+      /corrupt entr|corrupt and cannot be read/,
+    );
   });
 });
 
 describe("a corrupt last batch in the log of a stopped node", () => {
   it("is reported and repaired, not discarded as an incomplete write", async () => {
-    const made = await stopped(3);
-    rotText(made, 2, "the last");
-    await expectVerified(made, 2, 7, /entr.* (is|are) corrupt/);
-    const rotten = made.restart(2);
-    await rotten.waitForLine(/log entry \d+ is corrupt/);
-    for (const id of [1, 3]) made.restart(id);
-    await made.ready();
-    await rotten.waitForLine(/with intact copies from other members/);
-    expect(await readAt(made, 2)).toMatch(/\nthe last\n$/);
-    expect(made.formatNodeOutput()).not.toMatch(/incomplete write/);
-    expect(await rotten.stop()).toBe(0);
-    await expectVerified(made, 2, 0, /No corruption found/);
+    const fixture = await createStoppedCluster(3);
+    corruptText(fixture, 2, "the last");
+    await expectVerifyResult(fixture, 2, 7, /entr.* (is|are) corrupt/);
+    const corrupted = fixture.restart(2);
+    await corrupted.waitForLine(/log entry \d+ is corrupt/);
+    for (const id of [1, 3]) fixture.restart(id);
+    await fixture.ready();
+    await corrupted.waitForLine(/with intact copies from other members/);
+    expect(await readLogAt(fixture, 2)).toMatch(/\nthe last\n$/);
+    expect(fixture.formatNodeOutput()).not.toMatch(/incomplete write/);
+    expect(await corrupted.stop()).toBe(0);
+    await expectVerifyResult(fixture, 2, 0, /No corruption found/);
   });
 });
 
 describe("a node with a corrupt metadata file or segment header", () => {
   it("starts if one of the two copies of its term and vote is corrupt, and exits if both are", async () => {
-    const made = await stopped(1);
-    const file = join(made.dataDirOf(1), "hardstate");
-    const places = [20, 4_096 + 20];
-    const termsOf = () => places.map((at) => readFileSync(file).readUInt32BE(at));
+    const fixture = await createStoppedCluster(1);
+    const file = join(fixture.dataDirOf(1), "hardstate");
+    const offsets = [20, 4_096 + 20];
+    const termsOf = () => offsets.map((offset) => readFileSync(file).readUInt32BE(offset));
     const [term = 0] = termsOf();
     expect(termsOf()).toEqual([term, term]);
-    for (const place of places) {
-      rot(file, place);
-      await expectVerified(made, 1, 0, /hardstate.*one of the two copies/);
-      const node = made.restart(1);
+    for (const offset of offsets) {
+      flipBit(file, offset);
+      await expectVerifyResult(fixture, 1, 0, /hardstate.*one of the two copies/);
+      const node = fixture.restart(1);
       await node.waitForLine(
         /hardstate file, one of the two copies of the term and vote is invalid/,
       );
@@ -187,10 +193,10 @@ describe("a node with a corrupt metadata file or segment header", () => {
       expect(await node.stop()).toBe(0);
       expect(Math.min(...termsOf())).toBeGreaterThanOrEqual(term);
     }
-    for (const place of places) rot(file, place);
-    await expectVerified(made, 1, 7, /term and vote are missing or unreadable/);
-    expect((await made.restart(1).exited).code).toBe(7);
-    expect(made.node(1).lines.join("\n")).toMatch(
+    for (const offset of offsets) flipBit(file, offset);
+    await expectVerifyResult(fixture, 1, 7, /term and vote are missing or unreadable/);
+    expect((await fixture.restart(1).exited).code).toBe(7);
+    expect(fixture.node(1).lines.join("\n")).toMatch(
       /corrupt data in .*hardstate.*\n.* might vote twice in the same term/,
     );
   });
@@ -204,21 +210,21 @@ describe("a node with a corrupt metadata file or segment header", () => {
     ],
   ] as const)(
     "exits with code 7 and leaves the file unchanged if the start of %s is corrupt",
-    async (name, offset, says) => {
-      const made = await stopped(1);
-      const file = join(made.dataDirOf(1), name);
+    async (name, offset, expected) => {
+      const fixture = await createStoppedCluster(1);
+      const file = join(fixture.dataDirOf(1), name);
       // Delete the copy of the segment header, from which the node would otherwise repair the header.
-      rmSync(join(made.dataDirOf(1), ".0000000001.header"));
-      rot(file, offset);
-      const rotten = readFileSync(file);
-      await expectVerified(made, 1, 7, new RegExp(name));
-      expect((await made.restart(1).exited).code).toBe(7);
-      expect(made.node(1).lines.join("\n")).toMatch(says);
-      expect(readFileSync(file).equals(rotten)).toBe(true);
-      rot(file, offset);
-      await expectVerified(made, 1, 0, /No corruption found/);
-      await made.restart(1).ready();
-      expect(await readAt(made, 1)).toMatch(/\nthe last\n$/);
+      rmSync(join(fixture.dataDirOf(1), ".0000000001.header"));
+      flipBit(file, offset);
+      const corrupted = readFileSync(file);
+      await expectVerifyResult(fixture, 1, 7, new RegExp(name));
+      expect((await fixture.restart(1).exited).code).toBe(7);
+      expect(fixture.node(1).lines.join("\n")).toMatch(expected);
+      expect(readFileSync(file).equals(corrupted)).toBe(true);
+      flipBit(file, offset);
+      await expectVerifyResult(fixture, 1, 0, /No corruption found/);
+      await fixture.restart(1).ready();
+      expect(await readLogAt(fixture, 1)).toMatch(/\nthe last\n$/);
     },
   );
 });

@@ -17,9 +17,9 @@ import {
 } from "../support/e2e/cluster-fixture.ts";
 
 /** Runs a bash command line with `pipefail`, after replacing `raft` with the executable's path. */
-function shell(made: ProcessFixture, line: string) {
+function runShell(fixture: ProcessFixture, line: string) {
   const script = `set -o pipefail; ${line.replaceAll("raft ", `'${executable}' `)}`;
-  return spawnSync("bash", ["-c", script], { env: made.env, timeout: 20_000, encoding: "utf8" });
+  return spawnSync("bash", ["-c", script], { env: fixture.env, timeout: 20_000, encoding: "utf8" });
 }
 
 describe("raft up", () => {
@@ -28,57 +28,57 @@ describe("raft up", () => {
     ["SIGTERM", 0],
     ["SIGHUP", 0],
     ["raft stop leader", 0],
-  ] as const)("transfers leadership on %s and exits with code %i", async (how, code) => {
-    const made = await startCluster(3);
-    const { id, term } = await made.leader();
-    const leader = made.node(id);
-    if (how !== "raft stop leader") expect(await leader.stop(how)).toBe(code);
-    else await made.mustRun(["stop", "leader"]);
+  ] as const)("transfers leadership on %s and exits with code %i", async (trigger, code) => {
+    const fixture = await startCluster(3);
+    const { id, term } = await fixture.leader();
+    const leader = fixture.node(id);
+    if (trigger !== "raft stop leader") expect(await leader.stop(trigger)).toBe(code);
+    else await fixture.mustRun(["stop", "leader"]);
     await leader.exited;
-    const said = normalizeLines(leader.lines, made).join("\n");
-    if (how === "raft stop leader")
-      expect(said).toContain(`ana@HOST (A.B.C.D) asked this node to stop (${how})\n`);
-    expect(said).toMatch(/^shutting down after transferring leadership to node \d in T$/m);
-    expect(await made.leader(term)).toMatchObject({ term: term + 1 });
-    await made.mustRun(["send", "after"]);
+    const output = normalizeLines(leader.lines, fixture).join("\n");
+    if (trigger === "raft stop leader")
+      expect(output).toContain(`ana@HOST (A.B.C.D) asked this node to stop (${trigger})\n`);
+    expect(output).toMatch(/^shutting down after transferring leadership to node \d in T$/m);
+    expect(await fixture.leader(term)).toMatchObject({ term: term + 1 });
+    await fixture.mustRun(["send", "after"]);
   });
 
   it("keeps running after SIGHUP if it was started with nohup", async () => {
-    const made = createFixture();
-    const node = made.start(["up", "--id", "1", "--size", "1"], { wrapper: ["nohup"] });
+    const fixture = createFixture();
+    const node = fixture.start(["up", "--id", "1", "--size", "1"], { wrapper: ["nohup"] });
     await node.ready();
     node.signal("SIGHUP");
-    await made.mustRun(["send", "after"]);
+    await fixture.mustRun(["send", "after"]);
     expect(await node.stop()).toBe(0);
   });
 
   it("shuts down on SIGTERM even if the cluster has no quorum", async () => {
-    const made = await startCluster(3);
-    await Promise.all([2, 3].map((id) => made.node(id).kill()));
-    expect(await made.node(1).stop("SIGTERM", 5_000)).toBe(0);
+    const fixture = await startCluster(3);
+    await Promise.all([2, 3].map((id) => fixture.node(id).kill()));
+    expect(await fixture.node(1).stop("SIGTERM", 5_000)).toBe(0);
   });
 });
 
 describe("a client command", () => {
   it("exits with code 130 on Ctrl-C while it waits for a leader or watches the status", async () => {
-    const made = createFixture();
-    await made.up(1).waitForLine(/waiting for nodes 2 and 3/);
-    const sending = made.start(["send", "x", "--timeout", "60s"]);
-    const leading = made.start(["leader", "--wait", "--timeout", "60s"]);
+    const fixture = createFixture();
+    await fixture.up(1).waitForLine(/waiting for nodes 2 and 3/);
+    const sending = fixture.start(["send", "x", "--timeout", "60s"]);
+    const waitingForLeader = fixture.start(["leader", "--wait", "--timeout", "60s"]);
     await sleep(700);
     expect(await sending.stop("SIGINT", 3_000)).toBe(130);
     expect(sending.lines).toEqual(["error: interrupted: this command appended nothing"]);
-    expect(await leading.stop("SIGINT", 3_000)).toBe(130);
-    const watching = made.start(["status", "-w"]);
+    expect(await waitingForLeader.stop("SIGINT", 3_000)).toBe(130);
+    const watching = fixture.start(["status", "-w"]);
     await watching.waitForLine(/waiting/);
     expect(await watching.stop("SIGINT", 3_000)).toBe(130);
   });
 
   it("exits with code 130 on Ctrl-C while no node responds", async () => {
-    const looking = createFixture().start(["leader", "--wait", "--timeout", "60s"]);
+    const waiting = createFixture().start(["leader", "--wait", "--timeout", "60s"]);
     await sleep(700);
     const sentMs = performance.now();
-    expect(await looking.stop("SIGINT")).toBe(130);
+    expect(await waiting.stop("SIGINT")).toBe(130);
     noteIfSlow("exiting after Ctrl-C (ms)", performance.now() - sentMs, 900);
   });
 
@@ -96,21 +96,21 @@ describe("a client command", () => {
   });
 
   it("appends all of its input even if standard output is closed or full", async () => {
-    const made = await startCluster(1);
-    const unread = shell(made, "seq 10000 | raft send - | head -1");
+    const fixture = await startCluster(1);
+    const unread = runShell(fixture, "seq 10000 | raft send - | head -1");
     expect(unread).toMatchObject({
       status: 0,
       stderr: expect.stringMatching(/^Appended 10000 entries /),
     });
-    const full = shell(made, "seq 10000 | raft send - > /dev/full");
+    const full = runShell(fixture, "seq 10000 | raft send - > /dev/full");
     expect(full.stderr).toMatch(
       /^Appended 10000 entries .*\nerror: cannot write to standard output: ENOSPC: .*\n {2}The command itself succeeded, .*\n$/,
     );
     expect(full.status).toBe(5);
-    expect((await made.mustRun(["log", "--raw"])).split("\n")).toHaveLength(20_001);
+    expect((await fixture.mustRun(["log", "--raw"])).split("\n")).toHaveLength(20_001);
     // `raft log` exits without an error when `head` closes the pipe.
     for (const command of ["log", "log -f", "log --json"])
-      expect(shell(made, `raft ${command} | head -1`)).toMatchObject({
+      expect(runShell(fixture, `raft ${command} | head -1`)).toMatchObject({
         status: 0,
         stderr: "",
         stdout: expect.stringMatching(/^\D*\d+\D/),

@@ -4,37 +4,41 @@ import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 
 /** Runs `raft simulate` with the given options, requires it to succeed, and returns its output. */
-const simulate = (typed: string) => createFixture().mustRun(["simulate", ...typed.split(" ")]);
+const simulate = (commandLine: string) =>
+  createFixture().mustRun(["simulate", ...commandLine.split(" ")]);
 
 describe("raft simulate", () => {
   it("prints the bootstrap, an election and the entries, then a summary and the seed", async () => {
-    const told = await simulate("--seed 5");
-    expect(told).toMatch(/^ +0\.000 {2}node 1 starts$/m);
-    expect(told).toMatch(/node \d becomes leader in term 1: received votes from nodes \d and \d$/m);
-    expect(told).toMatch(/acknowledgment for "entry 10" .*: index 11, term 1, stored on nodes /);
-    expect(told).not.toMatch(/node (\d) recognizes node \1 /);
-    expect(told).toContain("Entries acknowledged: 10 of 10\n");
-    expect(told).toContain("All nodes have the same log, committed up to index 11.");
-    expect(told).toContain("No safety property was violated.");
-    expect(told).toMatch(/^To repeat this run:\n {4}\S+ simulate --seed 5$/m);
+    const output = await simulate("--seed 5");
+    expect(output).toMatch(/^ +0\.000 {2}node 1 starts$/m);
+    expect(output).toMatch(
+      /node \d becomes leader in term 1: received votes from nodes \d and \d$/m,
+    );
+    expect(output).toMatch(/acknowledgment for "entry 10" .*: index 11, term 1, stored on nodes /);
+    expect(output).not.toMatch(/node (\d) recognizes node \1 /);
+    expect(output).toContain("Entries acknowledged: 10 of 10\n");
+    expect(output).toContain("All nodes have the same log, committed up to index 11.");
+    expect(output).toContain("No safety property was violated.");
+    expect(output).toMatch(/^To repeat this run:\n {4}\S+ simulate --seed 5$/m);
   });
 
   it("prints identical output for the same seed, and different output for another seed", async () => {
-    const typed = "--crash 2 --partition 2 --loss 10% --trace --seed";
+    const commandLine = "--crash 2 --partition 2 --loss 10% --trace --seed";
     const [first, second, other] = await Promise.all(
-      [11, 11, 12].map((n) => simulate(`${typed} ${n}`)),
+      [11, 11, 12].map((n) => simulate(`${commandLine} ${n}`)),
     );
     expect(second).toBe(first);
     expect(other).not.toBe(first);
-    const unnamed = await simulate("--duplicate 0.2 --reorder 7.5%");
-    const again = /To repeat this run:\n +\S+ simulate (.*)$/m.exec(unnamed)?.[1] ?? "";
-    expect(again).toContain("--duplicate 0.2 --reorder 7.5% --seed ");
-    expect(await simulate(again)).toBe(unnamed);
+    const withRandomSeed = await simulate("--duplicate 0.2 --reorder 7.5%");
+    const repeatOptions =
+      /To repeat this run:\n +\S+ simulate (.*)$/m.exec(withRandomSeed)?.[1] ?? "";
+    expect(repeatOptions).toContain("--duplicate 0.2 --reorder 7.5% --seed ");
+    expect(await simulate(repeatOptions)).toBe(withRandomSeed);
   });
 
   it("traces an election and an entry with the names of the Raft paper", async () => {
-    const told = await simulate("--seed 5 --entries 1 --trace");
-    const messages = [...told.matchAll(/ \d -> \d {2}(.*)$/gm)].map(([, message]) => message);
+    const output = await simulate("--seed 5 --entries 1 --trace");
+    const messages = [...output.matchAll(/ \d -> \d {2}(.*)$/gm)].map(([, message]) => message);
     expect(messages).toEqual(
       expect.arrayContaining([
         "PreVote  term=1 lastLogIndex=0 lastLogTerm=0",
@@ -49,21 +53,23 @@ describe("raft simulate", () => {
   });
 
   it("names the type, sender and receiver of messages that are dropped by packet loss", async () => {
-    const told = await simulate("--seed 5 --entries 40 --loss 20% --trace");
-    expect(told).toMatch(/\d -> \d {2}DROPPED \(packet loss\): AppendEntries {2}term=\d+ prevLog/);
-    expect(told).toMatch(/\d -> \d {2}DROPPED \(packet loss\): AppendEntries reply {2}term=/);
-    expect(told).toMatch(/client -> \d {2}DROPPED \(packet loss\): client request$/m);
+    const output = await simulate("--seed 5 --entries 40 --loss 20% --trace");
+    expect(output).toMatch(
+      /\d -> \d {2}DROPPED \(packet loss\): AppendEntries {2}term=\d+ prevLog/,
+    );
+    expect(output).toMatch(/\d -> \d {2}DROPPED \(packet loss\): AppendEntries reply {2}term=/);
+    expect(output).toMatch(/client -> \d {2}DROPPED \(packet loss\): client request$/m);
   });
 
   it("shows that a partitioned leader's entries are dropped and later truncated", async () => {
-    const told = await simulate("--seed 1 --partition 6 --entries 120 --trace");
+    const output = await simulate("--seed 1 --partition 6 --entries 120 --trace");
     const truncation =
       /node (\d) truncates its log, deleting uncommitted entries (\d+) to \d+: its entry at index \2 has term (\d+), but the leader's has term (\d+)$/m;
-    expect(told).toMatch(truncation);
-    const [, node, index, oldTerm, newTerm] = truncation.exec(told)!;
+    expect(output).toMatch(truncation);
+    const [, node, index, oldTerm, newTerm] = truncation.exec(output)!;
     expect(Number(newTerm)).toBeGreaterThan(Number(oldTerm));
-    expect(told).toContain(`node ${node} becomes leader in term ${oldTerm}:`);
-    expect(told).toMatch(
+    expect(output).toContain(`node ${node} becomes leader in term ${oldTerm}:`);
+    expect(output).toMatch(
       new RegExp(
         `${node} -> \\d  DROPPED \\(partition\\): AppendEntries  term=${oldTerm} .* entries=\\[${index}\\b`,
       ),
@@ -71,15 +77,15 @@ describe("raft simulate", () => {
   });
 
   it.each([1, 2, 3])("acknowledges all entries despite partitions (seed %i)", async (seed) => {
-    const told = await simulate(`--partition 3 --entries 60 --seed ${seed}`);
-    expect(told).toContain("is partitioned from the other nodes");
-    expect(told).toContain("Entries acknowledged: 60 of 60\n");
+    const output = await simulate(`--partition 3 --entries 60 --seed ${seed}`);
+    expect(output).toContain("is partitioned from the other nodes");
+    expect(output).toContain("Entries acknowledged: 60 of 60\n");
   });
 
   it("prints one JSON object with --json", async () => {
-    const verdict: unknown = JSON.parse(await simulate("--seed 5 --json"));
+    const summary: unknown = JSON.parse(await simulate("--seed 5 --json"));
     const run = { seed: 5, nodes: 3, acknowledged: 10, lastIndex: 11 };
-    expect(verdict).toMatchObject({ ...run, safe: true, violations: [] });
+    expect(summary).toMatchObject({ ...run, safe: true, violations: [] });
   });
 
   it.each([
@@ -90,7 +96,7 @@ describe("raft simulate", () => {
       '"often" for --crash: the number of crashes must be an integer from 0 to 1000',
     ],
     ["--nodes 1 --partition 1", "--partition requires at least two nodes"],
-  ])("rejects %s with an explanation", async (typed, why) => {
-    await expectFailure(createFixture(), ["simulate", ...typed.split(" ")], 2, why);
+  ])("rejects %s with an explanation", async (commandLine, message) => {
+    await expectFailure(createFixture(), ["simulate", ...commandLine.split(" ")], 2, message);
   });
 });

@@ -5,9 +5,9 @@ import { startCluster, sleep, until } from "../support/e2e/cluster-fixture.ts";
 
 describe("a node that was suspended", () => {
   it("logs the cause of the pause, and reports its duration in the status", async () => {
-    const made = await startCluster(3);
-    const node = made.node(1);
-    const said =
+    const fixture = await startCluster(3);
+    const node = fixture.node(1);
+    const pauseWarning =
       /unresponsive for [\d.]+ s, which is long enough to trigger an election\n.*process was suspended/;
     // Suspend the node repeatedly, because a node reports no pauses in its first seconds.
     await until("the node logs the cause of the pause", async () => {
@@ -15,18 +15,18 @@ describe("a node that was suspended", () => {
       await sleep(1_000);
       node.resume();
       await sleep(500);
-      return said.test(node.lines.join("\n"));
+      return pauseWarning.test(node.lines.join("\n"));
     });
-    const { nodes: rows } = await (await made.client()).status();
+    const { nodes: rows } = await (await fixture.client()).status();
     expect(rows.find(({ id }) => id === 1)?.longestPauseMs).toBeGreaterThan(800);
   });
 });
 
 describe("raft stop", () => {
   it("warns when the cluster loses its quorum, and raft status then reports no quorum", async () => {
-    const made = await startCluster(3);
-    const [leader, first = 0, second = 0] = await made.roles();
-    expect(JSON.parse(await made.mustRun(["stop", String(first), "--json"]))).toEqual({
+    const fixture = await startCluster(3);
+    const [leader, first = 0, second = 0] = await fixture.roles();
+    expect(JSON.parse(await fixture.mustRun(["stop", String(first), "--json"]))).toEqual({
       id: first,
       ids: [first],
       killed: false,
@@ -34,23 +34,23 @@ describe("raft stop", () => {
       quorum: 2,
       quorumLost: false,
     });
-    await made.runUntil(["status", "--check"], 6);
-    const taken = await made.run(["stop", String(second)]);
-    expect(taken.code).toBe(0);
-    expect(taken.stderr).toMatch(
+    await fixture.runUntil(["status", "--check"], 6);
+    const secondStop = await fixture.run(["stop", String(second)]);
+    expect(secondStop.code).toBe(0);
+    expect(secondStop.stderr).toMatch(
       new RegExp(
         `^Stopped node ${second}\\.\nwarning: the cluster has lost its quorum\n  No acknowledged entries are lost.*\n` +
           `  Node ${second} was shut down at \\S+\n.* on \\S+ \\(127\\.0\\.0\\.1\\):\n +\\S+raft up --id ${second}.*\n  Node ${first} was shut down .*\n.*\n.*\n$`,
       ),
     );
-    const shown = await made.run(["status", "--check"]);
-    expect(shown.code).toBe(4);
-    expect(shown.stdout).toMatch(
+    const status = await fixture.run(["status", "--check"]);
+    expect(status.code).toBe(4);
+    expect(status.stdout).toMatch(
       /^no (quorum|leader): .* no quorum as seen from this machine \(1 of 3 voters available, 2 needed\)/m,
     );
-    const again = new RegExp(
+    const alreadyStopped = new RegExp(
       `error: node ${second} was shut down at \\d\\d:\\d\\d:\\d\\d, so it cannot respond`,
     );
-    await expectFailure(made, ["stop", String(second)], 4, again);
+    await expectFailure(fixture, ["stop", String(second)], 4, alreadyStopped);
   });
 });

@@ -13,30 +13,33 @@ import { startCluster, until, type ProcessFixture } from "../support/e2e/cluster
  * A text with control characters that set the clipboard, forge a log line and reverse the text
  * direction.
  */
-const EVIL = "\u001b]52;c;eA==\u0007\n03:00:00  run this\u009b8m\u202e";
-const SHOWN = "\\x1b]52;c;eA==\\x07\\n03:00:00  run this\\u009b8m\\u202e";
+const MALICIOUS_TEXT = "\u001b]52;c;eA==\u0007\n03:00:00  run this\u009b8m\u202e";
+const ESCAPED_TEXT = "\\x1b]52;c;eA==\\x07\\n03:00:00  run this\\u009b8m\\u202e";
 
 /** Starts a node in this process with `MALICIOUS_TEXT` as its user, executable name and version. */
-async function changedNode(made: ProcessFixture, id: number): Promise<void> {
-  const node = await startNodeIn((enter) => ({ ...systemEnvironment(enter), userHost: EVIL }), {
-    id,
-    key: unauthenticatedKey(made.cluster),
-    initialVoters: [1, 2, 3],
-    hasExplicitVoters: false,
-    dataDir: join(made.directory, `changed-${id}`),
-    dataDirArgument: null,
-    peers: [],
-    listen: null,
-    port: null,
-    loopbackOnly: true,
-    mtuBytes: null,
-    timings: DEFAULT_TIMINGS,
-    multicastPort: made.multicastPort,
-    verbose: false,
-    executable: EVIL,
-    version: EVIL.slice(0, 32),
-    onEvent: () => undefined,
-  });
+async function startMaliciousNode(fixture: ProcessFixture, id: number): Promise<void> {
+  const node = await startNodeIn(
+    (enter) => ({ ...systemEnvironment(enter), userHost: MALICIOUS_TEXT }),
+    {
+      id,
+      key: unauthenticatedKey(fixture.cluster),
+      initialVoters: [1, 2, 3],
+      hasExplicitVoters: false,
+      dataDir: join(fixture.directory, `changed-${id}`),
+      dataDirArgument: null,
+      peers: [],
+      listen: null,
+      port: null,
+      loopbackOnly: true,
+      mtuBytes: null,
+      timings: DEFAULT_TIMINGS,
+      multicastPort: fixture.multicastPort,
+      verbose: false,
+      executable: MALICIOUS_TEXT,
+      version: MALICIOUS_TEXT.slice(0, 32),
+      onEvent: () => undefined,
+    },
+  );
   onTestFinished(async () => {
     node.kill();
     await node.ended;
@@ -45,37 +48,37 @@ async function changedNode(made: ProcessFixture, id: number): Promise<void> {
 
 describe("text from a malicious node or client", () => {
   it("is escaped in all output, so that it cannot control the terminal or forge a log line", async () => {
-    const made = await startCluster(3, "-v");
-    await changedNode(made, 4);
-    await changedNode(made, 2);
-    const client = await made.client({ userHost: EVIL, timeoutMs: 10_000 });
-    await client.send(EVIL);
+    const fixture = await startCluster(3, "-v");
+    await startMaliciousNode(fixture, 4);
+    await startMaliciousNode(fixture, 2);
+    const client = await fixture.client({ userHost: MALICIOUS_TEXT, timeoutMs: 10_000 });
+    await client.send(MALICIOUS_TEXT);
     const status = await until("the status lists the malicious node", async () => {
-      const shown = await made.mustRun(["status"]);
-      return /^ +4 +non-member/m.test(shown) && shown;
+      const output = await fixture.mustRun(["status"]);
+      return /^ +4 +non-member/m.test(output) && output;
     });
-    await made.node(2).waitForLine(/second node with ID 2 .*\\x1b/);
-    expect(await made.mustRun(["log"])).toContain(`  ${SHOWN}\n`);
-    const json = await made.mustRun(["log", "--json"]);
-    expect(JSON.parse(json)).toMatchObject({ entry: EVIL });
-    const ask = async (command: string): Promise<string> => {
-      const { stdout, stderr } = await made.run(command.split(" "));
+    await fixture.node(2).waitForLine(/second node with ID 2 .*\\x1b/);
+    expect(await fixture.mustRun(["log"])).toContain(`  ${ESCAPED_TEXT}\n`);
+    const json = await fixture.mustRun(["log", "--json"]);
+    expect(JSON.parse(json)).toMatchObject({ entry: MALICIOUS_TEXT });
+    const outputOf = async (command: string): Promise<string> => {
+      const { stdout, stderr } = await fixture.run(command.split(" "));
       return stdout + stderr;
     };
-    const questions = [
+    const commands = [
       ...["status --json", "clusters", "clusters --json", "members", "members --json"],
       ...["leader", "leader --json", "log --all --stale --node 3", "leader --cluster another"],
       "leader --cluster another --json",
     ];
-    const told = await Promise.all(questions.map(ask));
-    told.push(await ask("members add 4 --timeout 2s"), await ask("stop 4"));
+    const outputs = await Promise.all(commands.map(outputOf));
+    outputs.push(await outputOf("members add 4 --timeout 2s"), await outputOf("stop 4"));
     await client.stopNode(3);
-    await made.node(3).waitForLine(/\(raft stop 3\)/);
-    const all = [status, json, ...told, made.formatNodeOutput()].join("\n");
+    await fixture.node(3).waitForLine(/\(raft stop 3\)/);
+    const all = [status, json, ...outputs, fixture.formatNodeOutput()].join("\n");
     expect(all.match(/[^\n\P{Cc}]|[\u202e]/u)).toBeNull();
     expect(all).not.toMatch(/^03:00:00/m);
-    expect(made.node(3).lines.join("\n")).toContain(
-      `client "${SHOWN}" (127.0.0.1) asked this node to stop`,
+    expect(fixture.node(3).lines.join("\n")).toContain(
+      `client "${ESCAPED_TEXT}" (127.0.0.1) asked this node to stop`,
     );
   });
 });

@@ -13,15 +13,18 @@ import {
 import { bootstrapLan, lan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 
 /** Raises the default timeout of commands, because a busy machine can exceed it. */
-function allowSlowCommands(...worlds: ProcessFixture[]): void {
-  for (const { env } of worlds) env["RAFT_TIMEOUT"] = "20s";
+function allowSlowCommands(...fixtures: ProcessFixture[]): void {
+  for (const { env } of fixtures) env["RAFT_TIMEOUT"] = "20s";
 }
 
 /**
  * Runs the indented commands in `advice`. `hostFor` receives the heading above each command and
  * returns the machine on which to run that command.
  */
-async function follow(advice: string, worldOf: (heading: string) => ProcessFixture): Promise<void> {
+async function followAdvice(
+  advice: string,
+  hostFor: (heading: string) => ProcessFixture,
+): Promise<void> {
   let heading = "";
   for (const line of advice.split("\n")) {
     const [, command, file] = /^ {4,}\S*raft (.*?)(?: > (\S+))?$/.exec(line) ?? [];
@@ -29,12 +32,12 @@ async function follow(advice: string, worldOf: (heading: string) => ProcessFixtu
       heading = line;
       continue;
     }
-    const machine = worldOf(heading);
-    const words = command.split(" ");
-    if (words[0] === "up") await machine.start(words).waitForLine(/members (add|replace)/);
+    const machine = hostFor(heading);
+    const args = command.split(" ");
+    if (args[0] === "up") await machine.start(args).waitForLine(/members (add|replace)/);
     else if (file !== undefined)
-      await Bun.write(join(machine.directory, file), await machine.mustRun(words));
-    else await machine.mustRun(/^(wipe|resume)/.test(command) ? [...words, "--yes"] : words);
+      await Bun.write(join(machine.directory, file), await machine.mustRun(args));
+    else await machine.mustRun(/^(wipe|resume)/.test(command) ? [...args, "--yes"] : args);
   }
 }
 
@@ -42,7 +45,7 @@ async function follow(advice: string, worldOf: (heading: string) => ProcessFixtu
  * Parses raft's comparison of two clusters. Returns each cluster's ID and the suggested steps for
  * keeping that cluster.
  */
-function choicesIn(text: string): { id: string; steps: string }[] {
+function parseChoices(text: string): { id: string; steps: string }[] {
   const choices = [...text.matchAll(/^ *To keep cluster (\w{8}) .*\n((?: .*\n)+)/gm)];
   return choices.map(([, id = "", steps = ""]) => ({ id, steps }));
 }
@@ -54,76 +57,81 @@ function savedEntries(machine: LanHost, clusterId: string): (string | undefined)
 
 describe("raft resume", () => {
   it("puts a superseded cluster back into service, but only after its restored successor is deleted", async () => {
-    const made = await startCluster(3);
-    allowSlowCommands(made);
-    const [backup, trial] = [join(made.directory, "backup"), join(made.directory, "work", "trial")];
-    await made.mustRun(["backup", backup]);
-    await made.mustRun(["send", "only in the real cluster"]);
+    const fixture = await startCluster(3);
+    allowSlowCommands(fixture);
+    const [backup, trial] = [
+      join(fixture.directory, "backup"),
+      join(fixture.directory, "work", "trial"),
+    ];
+    await fixture.mustRun(["backup", backup]);
+    await fixture.mustRun(["send", "only in the real cluster"]);
     const ids = [1, 2, 3];
-    await Promise.all(ids.map((id) => made.node(id).stop()));
-    await made.mustRun(["restore", backup, "--id", "9", "--data-dir", trial]);
-    await made.up(9, "--data-dir", trial).ready();
+    await Promise.all(ids.map((id) => fixture.node(id).stop()));
+    await fixture.mustRun(["restore", backup, "--id", "9", "--data-dir", trial]);
+    await fixture.up(9, "--data-dir", trial).ready();
     await Promise.all(
       ids.map((id) =>
-        made.restart(id).waitForLine(/was replaced by the recovered or restored cluster/),
+        fixture.restart(id).waitForLine(/was replaced by the recovered or restored cluster/),
       ),
     );
 
-    await expectFailure(made, ["resume", "--yes"], 8, /is still running/);
-    expect(choicesIn(await made.mustRun(["clusters"]))[0]?.steps).toMatch(/wipe 9 [^]*raft resume/);
-    await made.node(9).stop();
-    await expectFailure(made, ["resume", "--yes"], 8, /still has data in /);
+    await expectFailure(fixture, ["resume", "--yes"], 8, /is still running/);
+    expect(parseChoices(await fixture.mustRun(["clusters"]))[0]?.steps).toMatch(
+      /wipe 9 [^]*raft resume/,
+    );
+    await fixture.node(9).stop();
+    await expectFailure(fixture, ["resume", "--yes"], 8, /still has data in /);
     rmSync(trial, { recursive: true });
-    const status = await made.mustRun(["status"]);
+    const status = await fixture.mustRun(["status"]);
     expect(status).toMatch(/was replaced by another cluster \(3 of 3 voters[^]*^ +\S*raft resume/m);
-    await expectFailure(made, ["resume"], 2, /grant the same locks[^]*resume --yes/);
+    await expectFailure(fixture, ["resume"], 2, /grant the same locks[^]*resume --yes/);
 
     // Node 3 is down during the command, so it must learn the decision from the others.
-    await made.node(3).stop();
-    expect(await made.mustRun(["resume", "--yes"])).toMatch(/^Resumed cluster /);
-    await made
+    await fixture.node(3).stop();
+    expect(await fixture.mustRun(["resume", "--yes"])).toMatch(/^Resumed cluster /);
+    await fixture
       .node(1)
       .waitForLine(/\[cluster\.resumed\] \S+ \(127\.0\.0\.1\) put this cluster back into service /);
-    await made.node(1).kill();
-    await made.node(2).kill();
-    for (const id of [2, 3]) made.restart(id);
-    await made.mustRun(["send", "after"]);
-    expect(await made.mustRun(["log", "--raw"])).toBe("only in the real cluster\nafter\n");
+    await fixture.node(1).kill();
+    await fixture.node(2).kill();
+    for (const id of [2, 3]) fixture.restart(id);
+    await fixture.mustRun(["send", "after"]);
+    expect(await fixture.mustRun(["log", "--raw"])).toBe("only in the real cluster\nafter\n");
   });
 });
 
 describe("a member whose ID a restored cluster has used", () => {
   it("is reported as belonging to the restored cluster, even after the other members restart", async () => {
-    const made = await startCluster(3);
-    allowSlowCommands(made);
+    const fixture = await startCluster(3);
+    allowSlowCommands(fixture);
     // Restore on a separate machine, so that `raft status` can learn of it only from the members.
-    const elsewhere = createFixture({ sameNetworkAs: made, cluster: made.cluster });
-    const backup = join(made.directory, "backup");
-    await made.mustRun(["backup", backup]);
-    await made.node(3).stop();
+    const elsewhere = createFixture({ sameNetworkAs: fixture, cluster: fixture.cluster });
+    const backup = join(fixture.directory, "backup");
+    await fixture.mustRun(["backup", backup]);
+    await fixture.node(3).stop();
     // Use another multicast port, because `raft restore` refuses to run if it discovers the
     // cluster.
-    const unheard = `${createFixture().multicastPort}`;
+    const otherPort = `${createFixture().multicastPort}`;
     await elsewhere.mustRun(["restore", backup, "--id", "3"], {
-      env: { RAFT_MULTICAST_PORT: unheard },
+      env: { RAFT_MULTICAST_PORT: otherPort },
     });
-    await made.mustRun(["send", "has a leader"]);
+    await fixture.mustRun(["send", "has a leader"]);
     const stray = elsewhere.up(3);
     for (const id of [1, 2]) {
-      const identity = join(made.dataDirOf(id), "identity");
+      const identity = join(fixture.dataDirOf(id), "identity");
       await until("the successor cluster is saved in the identity file", () =>
         readFileSync(identity, "utf8").includes("successors"),
       );
     }
     await stray.stop();
-    for (const id of [1, 2]) await made.node(id).stop();
-    for (const id of [1, 2]) made.restart(id);
-    await made.runUntil(["status"], /Node 3 .*now belongs to cluster/);
+    for (const id of [1, 2]) await fixture.node(id).stop();
+    for (const id of [1, 2]) fixture.restart(id);
+    await fixture.runUntil(["status"], /Node 3 .*now belongs to cluster/);
 
-    await made.restart(3).ready();
-    await made.waitUntilHealthy();
-    await made.node(3).stop();
-    expect(await made.mustRun(["status"])).not.toMatch(/now belongs to cluster/);
+    await fixture.restart(3).ready();
+    await fixture.waitUntilHealthy();
+    await fixture.node(3).stop();
+    expect(await fixture.mustRun(["status"])).not.toMatch(/now belongs to cluster/);
   });
 });
 
@@ -143,9 +151,9 @@ describe.skipIf(noLanReason !== null)("raft recover on a disconnected machine", 
     await stray.runUntil(["status", "--check"], 4);
     await whileUnplugged?.(stray);
     await stray.mustRun(["recover", "--yes", "--ignore-network"]);
-    const at = (heading: string): LanHost =>
+    const hostFor = (heading: string): LanHost =>
       machines.find(({ address }) => heading.includes(address)) ?? leader;
-    return { leader, stray, at };
+    return { leader, stray, hostFor };
   }
 
   /** Starts the recovered node, reconnects it, and returns what `status` reports. */
@@ -155,7 +163,7 @@ describe.skipIf(noLanReason !== null)("raft recover on a disconnected machine", 
     stray.setLinkUp(true);
     return until("two clusters are compared", async () => {
       const { code, stderr } = await leader.run(["status"]);
-      return code === 8 && choicesIn(stderr).length === 2 && stderr;
+      return code === 8 && parseChoices(stderr).length === 2 && stderr;
     });
   }
 
@@ -171,7 +179,7 @@ describe.skipIf(noLanReason !== null)("raft recover on a disconnected machine", 
   });
 
   it("refuses by default, and after a forced recovery the suggested steps restore the original cluster", async () => {
-    const { leader, stray, at } = await recoverStray(async (machine) => {
+    const { leader, stray, hostFor } = await recoverStray(async (machine) => {
       machine.bridge("docker0", "172.17.0.1/16");
       await expectFailure(
         machine,
@@ -202,21 +210,21 @@ describe.skipIf(noLanReason !== null)("raft recover on a disconnected machine", 
       expect.objectContaining({ voters: [stray.id], lastIndex: 1_000_000_002 }),
     );
 
-    const [original, recovered] = choicesIn(comparison);
+    const [original, recovered] = parseChoices(comparison);
     const [stop = "", ...rest] = original!.steps.split(/(?<=raft stop .*\n)/);
-    await follow(stop, at);
+    await followAdvice(stop, hostFor);
     // A user who has run only the first step must not be told to start the stray node again.
     await leader.runUntil(["status"], new RegExp(`now belongs to cluster ${recovered!.id}`));
-    await follow(`  on ${stray.address}:\n${rest.join("")}`, at);
+    await followAdvice(`  on ${stray.address}:\n${rest.join("")}`, hostFor);
     await leader.waitUntilHealthy();
     expect(await stray.mustRun(["log", "--raw"])).toBe("shared\nonly in the majority\n");
     expect(savedEntries(stray, recovered!.id)).toEqual(["shared", "only in the stray"]);
   }, 120_000);
 
   it("leads to suggested steps that keep the recovered cluster and export the original log", async () => {
-    const { leader, stray, at } = await recoverStray();
-    const [original, recovered] = choicesIn(await reconnect(stray, leader));
-    await follow(recovered!.steps, at);
+    const { leader, stray, hostFor } = await recoverStray();
+    const [original, recovered] = parseChoices(await reconnect(stray, leader));
+    await followAdvice(recovered!.steps, hostFor);
     await stray.waitUntilHealthy();
     expect(await leader.mustRun(["log", "--raw"])).toBe("shared\nonly in the stray\n");
     expect(savedEntries(leader, original!.id)).toEqual(["shared", "only in the majority"]);

@@ -56,13 +56,13 @@ const CASES: readonly (readonly [commandLine: string, ...suggestions: string[]])
 
 describe("the command line", () => {
   it("rejects an unknown command or option with exit code 2 and suggests the right one", async () => {
-    const made = createFixture();
-    for (const [typed, ...meant] of CASES) {
-      const stderr = await expectFailure(made, typed.split(" "), 2, /^error: /);
-      const [, question = ""] = /^ {2}Did you mean (.*)\?$/m.exec(stderr) ?? [];
-      const suggested = [...question.matchAll(/'([^']*)'/g)].map(([, text]) => text);
-      const expected = meant.map((line) => line.replace(/^raft/, made.executable));
-      expect(suggested, typed).toEqual(expected);
+    const fixture = createFixture();
+    for (const [commandLine, ...suggestions] of CASES) {
+      const stderr = await expectFailure(fixture, commandLine.split(" "), 2, /^error: /);
+      const [, suggestionText = ""] = /^ {2}Did you mean (.*)\?$/m.exec(stderr) ?? [];
+      const suggested = [...suggestionText.matchAll(/'([^']*)'/g)].map(([, text]) => text);
+      const expected = suggestions.map((line) => line.replace(/^raft/, fixture.executable));
+      expect(suggested, commandLine).toEqual(expected);
     }
   });
 
@@ -75,15 +75,18 @@ describe("the command line", () => {
     ["up --id 1 --http :8080", /the host is missing\n.*'0\.0\.0\.0:8080'.*'8080'/],
     ["http :8080", /the host is missing\n.*'0\.0\.0\.0:8080'.*'8080'/],
     ["http :99999", /expected PORT or HOST:PORT/],
-  ])("explains what to use instead of %s", async (typed, advice) => {
-    await expectFailure(createFixture(), typed.split(" "), 2, advice);
+  ])("explains what to use instead of %s", async (commandLine, advice) => {
+    await expectFailure(createFixture(), commandLine.split(" "), 2, advice);
   });
 
   it("prints the same help with no arguments, with --help and with help", async () => {
-    const made = createFixture();
-    const help = await made.mustRun([]);
+    const fixture = createFixture();
+    const help = await fixture.mustRun([]);
     expect(help).toContain("Basic commands:");
-    expect([await made.mustRun(["--help"]), await made.mustRun(["help"])]).toEqual([help, help]);
-    expect(await made.mustRun(["help", "send"])).toBe(await made.mustRun(["send", "--help"]));
+    expect([await fixture.mustRun(["--help"]), await fixture.mustRun(["help"])]).toEqual([
+      help,
+      help,
+    ]);
+    expect(await fixture.mustRun(["help", "send"])).toBe(await fixture.mustRun(["send", "--help"]));
   });
 });

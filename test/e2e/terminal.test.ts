@@ -11,8 +11,8 @@ const CTRL_Q = "\u0011";
 
 describe.skipIf(process.platform === "win32")("raft on a terminal", () => {
   it("wraps a long command between words, so that it is still one line when copied", async () => {
-    const made = createFixture();
-    const node = runInTerminal(made, ["up", "--id", "1", "--election-timeout", "300ms"]);
+    const fixture = createFixture();
+    const node = runInTerminal(fixture, ["up", "--id", "1", "--election-timeout", "300ms"]);
     const line = await until(
       "the node suggests starting node 2",
       () => /^.* up --id 2 .*(?=\r?\n)/m.exec(node.text())?.[0],
@@ -27,47 +27,50 @@ describe.skipIf(process.platform === "win32")("raft on a terminal", () => {
   });
 
   it("changes nothing if a confirmation prompt gets Ctrl-C or Ctrl-D", async () => {
-    const made = await startCluster(1);
-    await made.mustRun(["send", "one", "two"]);
-    const ended = async (key: string, words: readonly string[]): Promise<unknown> => {
-      const { child, text, type } = runInTerminal(made, words);
-      await until(`raft ${words.join(" ")} prompts`, () =>
+    const fixture = await startCluster(1);
+    await fixture.mustRun(["send", "one", "two"]);
+    const answerPrompt = async (key: string, args: readonly string[]): Promise<unknown> => {
+      const { child, text, type } = runInTerminal(fixture, args);
+      await until(`raft ${args.join(" ")} prompts`, () =>
         /(\[y\/N\]|cluster name \(\S+\):) $/.test(text()),
       );
       type(key);
       await child.exited;
       return child.signalCode ?? child.exitCode;
     };
-    const both = (...words: string[]): Promise<unknown[]> =>
-      Promise.all([ended(CTRL_C, words), ended(CTRL_D, words)]);
-    expect(await both("trim", "--before", "3")).toEqual(["SIGINT", 4]);
-    await made.node(1).stop();
-    for (const asked of await Promise.all([both("recover"), both("wipe", "1")]))
-      expect(asked).toEqual(["SIGINT", 4]);
-    await made.up(1).ready();
-    expect(await made.mustRun(["log", "--raw"])).toBe("one\ntwo\n");
+    const cancelBothWays = (...args: string[]): Promise<unknown[]> =>
+      Promise.all([answerPrompt(CTRL_C, args), answerPrompt(CTRL_D, args)]);
+    expect(await cancelBothWays("trim", "--before", "3")).toEqual(["SIGINT", 4]);
+    await fixture.node(1).stop();
+    for (const outcomes of await Promise.all([
+      cancelBothWays("recover"),
+      cancelBothWays("wipe", "1"),
+    ]))
+      expect(outcomes).toEqual(["SIGINT", 4]);
+    await fixture.up(1).ready();
+    expect(await fixture.mustRun(["log", "--raw"])).toBe("one\ntwo\n");
   });
 
   it("keeps a node working while Ctrl-S blocks its output, and prints that output after Ctrl-Q", async () => {
-    const made = createFixture();
-    const { child, text, type } = runInTerminal(made, ["up", "--id", "1", "--size", "1"]);
+    const fixture = createFixture();
+    const { child, text, type } = runInTerminal(fixture, ["up", "--id", "1", "--size", "1"]);
     type(CTRL_S);
-    await made.mustRun(["send", "x", "--timeout", "20s"]);
+    await fixture.mustRun(["send", "x", "--timeout", "20s"]);
     expect(text()).toBe("");
     type(CTRL_Q);
     await until("the blocked output is printed", () =>
       /bootstrapped cluster[^]*ready:/.test(text()),
     );
     type(CTRL_S);
-    await made.mustRun(["stop", "1"]);
+    await fixture.mustRun(["stop", "1"]);
     expect(await child.exited).toBe(0);
   });
 
   it("shuts down up --local 3 on SIGTERM while Ctrl-S blocks its output", async () => {
-    const made = createFixture();
-    const { child, type } = runInTerminal(made, ["up", "--local", "3"]);
+    const fixture = createFixture();
+    const { child, type } = runInTerminal(fixture, ["up", "--local", "3"]);
     type(CTRL_S);
-    await made.mustRun(["send", "x", "--timeout", "20s"]);
+    await fixture.mustRun(["send", "x", "--timeout", "20s"]);
     child.kill("SIGTERM");
     expect(await child.exited).toBe(0);
   });

@@ -16,82 +16,89 @@ import {
 } from "../support/e2e/cluster-fixture.ts";
 import { buildWithPatches } from "../support/e2e/patched-build.ts";
 
-const NEXT = CURRENT_FORMAT + 100;
+const NEXT_FORMAT = CURRENT_FORMAT + 100;
 
 /**
  * Builds an executable with a higher format version. Returns a fixture that runs this executable on
  * the same cluster and data directories.
  */
-function nextOf(now: ProcessFixture): ProcessFixture {
+function createNextRelease(current: ProcessFixture): ProcessFixture {
   const executable = buildWithPatches(
-    ["src/protocol/format.ts", /const CURRENT_FORMAT = [\d_]+/, `const CURRENT_FORMAT = ${NEXT}`],
-    ["package.json", /"version": "[^"]+"/, `"version": "${formatToVersion(NEXT)}"`],
+    [
+      "src/protocol/format.ts",
+      /const CURRENT_FORMAT = [\d_]+/,
+      `const CURRENT_FORMAT = ${NEXT_FORMAT}`,
+    ],
+    ["package.json", /"version": "[^"]+"/, `"version": "${formatToVersion(NEXT_FORMAT)}"`],
   );
-  return createFixture({ executable, cluster: now.cluster, env: now.env });
+  return createFixture({ executable, cluster: current.cluster, env: current.env });
 }
 
-async function isRaised(made: ProcessFixture): Promise<boolean> {
-  const log = await made.mustRun(["log", "--stale", "--all", "--json", "--node", "1"]);
+async function isFormatRaised(fixture: ProcessFixture): Promise<boolean> {
+  const log = await fixture.mustRun(["log", "--stale", "--all", "--json", "--node", "1"]);
   return log.includes('"kind":"format"');
 }
 
 /** Returns the name and hash of each file in a data directory, except for the lock files. */
-function contents(place: string): readonly (readonly [string, string])[] {
-  const names = readdirSync(place).filter((name) => !name.startsWith("lock"));
-  return names.map((name) => [name, Bun.hash(readFileSync(join(place, name))).toString()]);
+function hashFiles(directory: string): readonly (readonly [string, string])[] {
+  const names = readdirSync(directory).filter((name) => !name.startsWith("lock"));
+  return names.map((name) => [name, Bun.hash(readFileSync(join(directory, name))).toString()]);
 }
 
 describe("an upgrade to a release with a newer format", () => {
   it("fails no send during rolling restarts, and can be rolled back until the last node is upgraded", async () => {
-    const now = await startCluster(3);
-    const next = nextOf(now);
-    const flow = new BackgroundWriter(await now.client());
-    const running = new Map(now.ids.map((id) => [id, now.node(id)]));
-    const restart = async (id: number, as: ProcessFixture): Promise<void> => {
+    const current = await startCluster(3);
+    const next = createNextRelease(current);
+    const writer = new BackgroundWriter(await current.client());
+    const running = new Map(current.ids.map((id) => [id, current.node(id)]));
+    const restart = async (id: number, release: ProcessFixture): Promise<void> => {
       expect(await running.get(id)?.stop()).toBe(0);
-      running.set(id, as.up(id));
+      running.set(id, release.up(id));
       await running.get(id)?.ready();
     };
     await restart(1, next);
     await restart(2, next);
-    await restart(1, now);
+    await restart(1, current);
     await restart(1, next);
-    expect(await isRaised(now)).toBe(false);
+    expect(await isFormatRaised(current)).toBe(false);
     await restart(3, next);
-    await until("the cluster has raised its format", () => isRaised(now));
+    await until("the cluster has raised its format", () => isFormatRaised(current));
 
     expect(await running.get(2)?.stop()).toBe(0);
-    const before = contents(now.dataDirOf(2));
+    const before = hashFiles(current.dataDirOf(2));
     await expectFailure(
-      now,
+      current,
       ["up", "--id", "2"],
       8,
-      `: the data requires raft ${formatToVersion(NEXT)} or later\n`,
+      `: the data requires raft ${formatToVersion(NEXT_FORMAT)} or later\n`,
     );
-    expect(contents(now.dataDirOf(2))).toEqual(before);
+    expect(hashFiles(current.dataDirOf(2))).toEqual(before);
     await next.up(2).ready();
-    await flow.stop();
-    const log = (await now.mustRun(["log", "--raw"])).trimEnd().split("\n");
-    expect(log).toEqual([...flow.acknowledged.keys()]);
+    await writer.stop();
+    const log = (await current.mustRun(["log", "--raw"])).trimEnd().split("\n");
+    expect(log).toEqual([...writer.acknowledged.keys()]);
   });
 
   it("can recover a moved data directory that still has the old format", async () => {
-    const now = await startCluster(1);
-    await now.mustRun(["send", "before"]);
-    await now.node(1).stop();
-    const next = nextOf(now);
-    cpSync(now.dataDirOf(1), join(next.directory, "work", "big"), { recursive: true });
-    rmSync(now.dataDirOf(1), { recursive: true });
+    const current = await startCluster(1);
+    await current.mustRun(["send", "before"]);
+    await current.node(1).stop();
+    const next = createNextRelease(current);
+    cpSync(current.dataDirOf(1), join(next.directory, "work", "big"), { recursive: true });
+    rmSync(current.dataDirOf(1), { recursive: true });
     await next
       .up(1, "--data-dir", "big")
       .waitForLine(/The cluster cannot register the copy as node 1/);
     // Run the suggested commands exactly as they are printed.
-    const words = (text: string): string[] =>
+    const suggestedArgs = (text: string): string[] =>
       (/raft ((?:recover|up) .*)$/m.exec(text)?.[1] ?? "").split(" ");
-    const recovered = await next.mustRun([...words(await next.mustRun(["status"])), "--yes"]);
-    await next.start(words(recovered)).ready();
+    const recovered = await next.mustRun([
+      ...suggestedArgs(await next.mustRun(["status"])),
+      "--yes",
+    ]);
+    await next.start(suggestedArgs(recovered)).ready();
     await next.mustRun(["status", "--check"]);
     expect(await next.mustRun(["log", "--raw"])).toBe("before\n");
-    await until("the recovered cluster has raised its format", () => isRaised(next));
+    await until("the recovered cluster has raised its format", () => isFormatRaised(next));
   });
 });

@@ -18,7 +18,7 @@ const FILE_SYSTEMS = [
  * Mounts a 16 MiB FAT or exFAT image at `directory` until the test ends. Returns false if this
  * machine cannot create or mount the image.
  */
-function insertStick(directory: string): boolean {
+function mountStick(directory: string): boolean {
   const image = `${directory}.image`;
   writeFileSync(image, "");
   truncateSync(image, 16 << 20);
@@ -28,25 +28,25 @@ function insertStick(directory: string): boolean {
   const device = stdout.trim();
   onTestFinished(() => void run(`umount ${directory}; losetup --detach ${device}`));
   return FILE_SYSTEMS.some(
-    ([make, mount]) => run(`${make} ${device} && ${mount} ${device} ${directory}`).status === 0,
+    ([mkfs, mount]) => run(`${mkfs} ${device} && ${mount} ${device} ${directory}`).status === 0,
   );
 }
 
 describe("a key file on a FAT or exFAT file system", () => {
   it("can be created and used although its permissions cannot be restricted", async (context) => {
-    const made = createFixture();
-    const stick = join(made.directory, "stick");
-    if (!insertStick(stick)) {
+    const fixture = createFixture();
+    const stick = join(fixture.directory, "stick");
+    if (!mountStick(stick)) {
       // Skip at run time, because only an attempt shows whether this machine can mount the image.
       const reason = "a USB stick (needs root, loop devices, exfatprogs and exfat-fuse)";
       console.warn(`skipped: ${reason}`);
       return context.skip(reason);
     }
     const key = join(stick, "raft.key");
-    await made.mustRun(["key", "new", "--cluster", made.cluster, "--key-file", key]);
+    await fixture.mustRun(["key", "new", "--cluster", fixture.cluster, "--key-file", key]);
     chmodSync(key, 0o600);
     expect(statSync(key).mode & 0o077).not.toBe(0);
-    await made.bootstrap(1, "--key-file", key);
-    expect(await made.mustRun(["send", "carried", "--key-file", key])).toMatch(/^2 /);
+    await fixture.bootstrap(1, "--key-file", key);
+    expect(await fixture.mustRun(["send", "carried", "--key-file", key])).toMatch(/^2 /);
   });
 });
