@@ -1,4 +1,4 @@
-/** TODO */
+/** Runs the production client library in a simulated process. */
 
 import type { Random } from "../base/random.ts";
 import { RaftClient } from "../client/client.ts";
@@ -15,12 +15,11 @@ interface SimClientOptions {
   readonly random: Random;
   readonly host: string;
   readonly client: ClientOptions;
-  /** After each of its events: promises must be let run. */
+  /** Asks the cluster to run pending promise callbacks before the next simulated event. */
   readonly requestMicrotaskFlush: () => void;
 }
 
-/** A program that uses the cluster: a process with the production client in it, on a simulated
- *  wire. */
+/** A simulated client process that runs a real `RaftClient` on the simulated network and clock. */
 export class SimClient {
   readonly process: SimProcess;
   readonly host: string;
@@ -32,6 +31,7 @@ export class SimClient {
     this.process = new SimProcess(options.scheduler, 1, 0, options.requestMicrotaskFlush);
   }
 
+  /** Creates a `RaftClient` inside this simulated process. */
   connect(): Promise<RaftClient> {
     const { network, random, host, client, requestMicrotaskFlush } = this.#options;
     requestMicrotaskFlush();
@@ -45,12 +45,12 @@ export class SimClient {
     );
   }
 
-  /** Waits in the world's time. */
+  /** Resolves after `ms` milliseconds on the simulated clock, or never if the process is killed. */
   sleep(ms: number): Promise<void> {
     return new Promise((resolve) => this.process.clock.after(ms, resolve));
   }
 
-  /** Its process ends, whatever it was about. */
+  /** Kills the client process immediately. Its pending calls never resolve. */
   kill(): void {
     this.process.alive = false;
     this.#options.network.closeSocketsOf(this.process);

@@ -1,5 +1,4 @@
-/** A simulated cluster: machines, the network between them, and everything that chance decides,
- *  each concern from a stream of its own. */
+/** Assembles a simulated cluster from machines, clients and a network, and runs its events. */
 
 import { DISCOVERY_PORT } from "../base/hosts.ts";
 import type { Random } from "../base/random.ts";
@@ -17,42 +16,52 @@ import { Scheduler } from "./scheduler.ts";
 
 const CLUSTER_NAME = "sim";
 
-/** What a cluster is made of: everything that is chosen before it starts. */
+/** The settings of a simulated cluster. Two runs with the same plan behave identically. */
 export interface ClusterPlan {
   readonly seed: number;
-  /** Founders: ids 1 to this. */
+  /** The number of initial members. Their IDs are 1 to `nodes`. */
   readonly nodes: number;
   readonly timings: RaftTimings;
+  /** The default delay and fault rates of every network link. */
   readonly linkQuality: LinkQuality;
   readonly limits: LogLimits;
-  /** The largest datagram of nodes, bytes. */
+  /** The size of the largest datagram that a node sends, in bytes. */
   readonly maxDatagramBytes: number;
-  /** The receive buffer of every socket, bytes: windows follow from it. */
+  /**
+   * The receive buffer size of every socket, in bytes. Flow control windows depend on this size.
+   */
   readonly receiveBufferBytes: number;
-  /** Nodes tell what they do, for a transcript. */
+  /** Whether the nodes emit trace events that describe their actions and Raft messages. */
   readonly verbose: boolean;
 }
 
-/** What looks on while a cluster runs. */
+/** Optional callbacks that report what happens in a simulated cluster. */
 export interface ClusterObserver extends MachineObserver {
-  /** One fault of the many, as a sentence. Datagrams' faults are only counted. */
+  /**
+   * Receives a readable description of a major fault, such as a crash, or of a recovery from one.
+   */
   onLog?(message: string): void;
-  /** A fault of one datagram on a directed link, "from>to" by host. */
+  /**
+   * Receives each fault that affects a single datagram. `link` has the form "FROM_HOST>TO_HOST".
+   */
   onDatagramFault?(fault: NetworkFault, link: string, datagram: Uint8Array): void;
 }
 
+/** A cluster of real nodes that run on a simulated clock, network and disks. */
 export class SimCluster {
   readonly plan: ClusterPlan;
   readonly scheduler = new Scheduler();
   readonly network: SimNetwork;
   readonly key: ClusterKey = unauthenticatedKey(CLUSTER_NAME);
-  /** By id. Founders from the start; others when `addMachine` makes them. */
+  /**
+   * The machines by node ID. The initial members exist from the start, and `addMachine` adds more.
+   */
   readonly machines = new Map<NodeId, SimMachine>();
   readonly clients: SimClient[] = [];
   readonly fingerprint = new Fingerprint();
-  /** How often each kind of trouble befell machines or links on purpose. */
+  /** The number of faults that affected a whole machine or link, such as crashes, by kind. */
   readonly majorFaults = new Map<string, number>();
-  /** How often each kind of fault befell one datagram, one sync, one call, one program. */
+  /** The number of faults that affected a single datagram, sync, call or client, by kind. */
   readonly minorFaults = new Map<string, number>();
   readonly #observer: ClusterObserver;
   #hasPendingMicrotasks = true;
@@ -77,25 +86,29 @@ export class SimCluster {
     for (let id = 1; id <= plan.nodes; id++) this.addMachine(id);
   }
 
+  /** The current simulated time. */
   get nowMs(): MonotonicMs {
     return this.scheduler.nowMs;
   }
 
-  /** Chance for one concern. */
+  /** Creates the random number stream that belongs to the seed of this run and to `name`. */
   randomStream(name: string): Random {
     return createRandomStream(this.plan.seed, name);
   }
 
+  /** Adds a machine for node `id` at the address 10.0.0.ID. The machine is not started. */
   addMachine(id: NodeId): SimMachine {
     const machine = this.createMachine(this.machineOptions(id, `10.0.0.${id}`, this.key));
     this.machines.set(id, machine);
     return machine;
   }
 
+  /** Creates a machine. The tests override this method to use machines with faulty disks. */
   protected createMachine(options: MachineOptions): SimMachine {
     return new SimMachine(options);
   }
 
+  /** Returns the settings of a machine that runs node `id` at the address `host`. */
   protected machineOptions(id: NodeId, host: string, key: ClusterKey): MachineOptions {
     const { plan, scheduler, network } = this;
     return {
@@ -128,7 +141,12 @@ export class SimCluster {
     };
   }
 
-  /** A program with a client; `host` gives it a machine of its own, or that of a node. */
+  /**
+   * Adds a client process.
+   *
+   * @param host - The address of the client. Pass the address of a node to run the client on that
+   *   node's machine. By default, the client gets a machine of its own.
+   */
   addClient(options: Partial<ClientOptions> = {}, host?: string): SimClient {
     const number = this.clients.length + 1;
     const simClient = new SimClient({
@@ -143,19 +161,25 @@ export class SimCluster {
     return simClient;
   }
 
-  /** Notes a fault; with a `message`, which says what happened for people, it is a strike. */
+  /**
+   * Counts an injected fault. A fault with a `message` counts as major, and the message is logged.
+   * A fault without a message counts as minor.
+   */
   recordFault(fault: string, message?: string): void {
     const counts = message === undefined ? this.minorFaults : this.majorFaults;
     counts.set(fault, (counts.get(fault) ?? 0) + 1);
     if (message !== undefined) this.log(message);
   }
 
-  /** What happened and is no fault, as a sentence. */
+  /** Passes a readable description of an event to the observer's `onLog` callback. */
   log(message: string): void {
     this.#observer.onLog?.(message);
   }
 
-  /** Runs until `isDone`, which is asked after each event, or until the moment `untilMs`. */
+  /**
+   * Runs events until `isDone` returns true or the simulated time reaches `untilMs`. Calls `isDone`
+   * after every event.
+   */
   async run(untilMs: MonotonicMs, isDone: () => boolean = () => false): Promise<void> {
     for (;;) {
       if (this.#hasPendingMicrotasks) await this.#flushMicrotasks();
@@ -165,7 +189,7 @@ export class SimCluster {
     }
   }
 
-  /** Ends everything: no event has an effect any more. */
+  /** Kills all nodes and clients, so that their remaining events have no effect. */
   shutDown(): void {
     for (const machine of this.machines.values()) machine.kill();
     for (const simClient of this.clients) simClient.kill();
@@ -175,8 +199,12 @@ export class SimCluster {
     this.#hasPendingMicrotasks = true;
   }
 
-  /** Lets promises go on that an event has settled. So many turns of the queue suffice for every
-   *  chain there is; what would need more goes on after the next event, in every run alike. */
+  /**
+   * Runs the callbacks of the promises that the last simulated event resolved.
+   *
+   * Sixteen microtask rounds are enough for every promise chain in the code. A longer chain would
+   * continue after a later event, and would do so identically in every run.
+   */
   async #flushMicrotasks(): Promise<void> {
     this.#hasPendingMicrotasks = false;
     for (let round = 0; round < 16; round++) await Promise.resolve();

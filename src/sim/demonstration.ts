@@ -1,5 +1,7 @@
-/** A run for people: one client sends entries to a cluster on virtual time, as much is lost,
- *  crashed and cut off as was asked for, and everything is told. */
+/**
+ * Implements the run behind `raft simulate`. One client appends entries to a simulated cluster
+ * while the requested faults are injected, and each step is reported as a line of text.
+ */
 
 import { formatNodes } from "../base/lists.ts";
 import type { Random } from "../base/random.ts";
@@ -14,63 +16,81 @@ import { HEALTHY_LINK, type NetworkFault } from "./network.ts";
 import { pick } from "./random-streams.ts";
 import { SafetyChecker } from "./safety-checker.ts";
 
+/**
+ * The size of a `raft simulate` run and the faults to inject. The keys appear in `--json` output.
+ */
 export interface DemonstrationOptions {
   readonly seed: number;
   readonly nodes: number;
-  /** Parts of all datagrams between machines, 0 to 1. */
+  /** The probability that a datagram between two machines is lost, from 0 to 1. */
   readonly loss: number;
+  /** The probability that a datagram between two machines is duplicated, from 0 to 1. */
   readonly duplicate: number;
+  /** The probability that a datagram between two machines is delayed, from 0 to 1. */
   readonly reorder: number;
-  /** How many times a node is killed, and started again. */
+  /** The number of times that a node is killed and restarted. */
   readonly crashes: number;
-  /** How many times a node is cut off from the others, the leader more often than not. */
+  /** The number of times that a node, usually the leader, is partitioned from the other nodes. */
   readonly partitions: number;
+  /** The number of entries that the client appends. */
   readonly entries: number;
 }
 
+/** The callbacks through which `demonstrate` prints its output and learns of an interruption. */
 interface DemonstrationOutput {
-  /** What happens, at a moment of the world, ms. `detail`: for those who want every message. */
-  readonly log: (nowMs: number, line: string, detail: boolean) => void;
-  /** Awaited every few events: the time to show what was told. Changes nothing in the run. */
+  /**
+   * Receives one line of output and its simulated time. `isDetail` is true for lines that only
+   * `--trace` shows.
+   */
+  readonly log: (nowMs: number, line: string, isDetail: boolean) => void;
+  /**
+   * Gives the caller a chance to print buffered lines. Waiting here does not affect the simulation.
+   */
   readonly flush: () => Promise<void>;
-  /** True: enough. Asked after each event. */
+  /** Returns true if the run should stop early. The simulation calls this after every event. */
   readonly isAborted: () => boolean;
 }
 
-/** What came of a run. */
+/** The result of a `raft simulate` run. The keys appear in `--json` output. */
 export interface DemonstrationResult {
-  /** Broken promises, as sentences. */
+  /** A description of each safety violation that was found. */
   readonly violations: readonly string[];
+  /** The number of entries whose append was acknowledged to the client. */
   readonly acknowledged: number;
-  /** Sent, but their fate was never known. */
+  /** The number of appends whose outcome the client never learned. */
   readonly unknown: number;
-  /** Terms in which somebody led. */
+  /** The number of terms that had a leader. */
   readonly leaders: number;
-  /** Every node holds the same entries; the last index, or null where they do not. */
+  /** The last log index if all nodes ended with the same committed log, or null otherwise. */
   readonly lastIndex: number | null;
   /** The number of crashes and partitions, and the number of datagrams with each kind of fault. */
   readonly faults: Readonly<
     Record<"crashes" | "partitions" | "lost" | "duplicated" | "delayed" | "blocked", number>
   >;
+  /** A hash of the run. Identical runs have the same hash. */
   readonly fingerprint: string;
+  /** The number of simulated events that ran. */
   readonly events: number;
   readonly simulatedMs: number;
-  /** False: it was interrupted. */
+  /** False if the run was interrupted. */
   readonly finished: boolean;
 }
 
-/** Founding and the first election are over by then. */
+/** The time of the first append. The bootstrap and the first election are complete by then. */
 const FIRST_ENTRY_MS = 1_500;
 const ENTRY_INTERVAL_MS = 100;
 const MAX_FAULT_DURATION_MS = 2_000;
 const CLIENT_TIMEOUT_MS = 10_000;
-/** After the last fault: a cluster that has not agreed by then never will. */
+/** How long after the last fault the logs may take to converge before the run gives up. */
 const CONVERGENCE_TIMEOUT_MS = 60_000;
 const FLUSH_INTERVAL_MS = 20;
-/** A trouble that finds nobody to befall waits so long. */
+/** The delay before a crash or partition is tried again if no node was available as its target. */
 const FAULT_RETRY_DELAY_MS = 250;
 
-/** Runs to the end, or until it is over for the audience. */
+/**
+ * Runs a simulated cluster with the requested faults, and checks its safety after every event. The
+ * run ends when all logs have converged, a violation is found, or the caller aborts.
+ */
 export async function demonstrate(
   options: DemonstrationOptions,
   output: DemonstrationOutput,
@@ -81,9 +101,9 @@ export async function demonstrate(
   const contents = new DatagramContents();
   const cluster: SimCluster = new SimCluster(planOf(options), {
     onEvent: ({ id }, event) => printEvent(id, event, (line, isDetail) => print(line, isDetail)),
-    onExit: ({ id }, end) => {
-      if (end.type === "bug")
-        violations.push(`node ${id} stopped because of an internal error: ${end.text}`);
+    onExit: ({ id }, exit) => {
+      if (exit.type === "bug")
+        violations.push(`node ${id} stopped because of an internal error: ${exit.text}`);
     },
     onStep: ({ id, node }) => {
       if (node?.replica) checker.check(id, node.replica);
@@ -97,26 +117,27 @@ export async function demonstrate(
   });
   cluster.network.recorder = (from, to, datagram, plaintext) =>
     contents.record(from, to, datagram, plaintext);
-  const print = (line: string, detail: boolean): void => output.log(cluster.nowMs, line, detail);
+  const print = (line: string, isDetail: boolean): void =>
+    output.log(cluster.nowMs, line, isDetail);
 
   for (const machine of cluster.machines.values()) startMachine(machine, print);
   const client = sendEntries(cluster, options.entries, print);
   const faultPhaseEndMs = FIRST_ENTRY_MS + options.entries * ENTRY_INTERVAL_MS;
   const random = cluster.randomStream("trouble");
   const injector = new FaultInjector(cluster, random, print);
-  injector.scheduler(options.crashes, faultPhaseEndMs, () => injector.crash());
-  injector.scheduler(options.partitions, faultPhaseEndMs, () => injector.partition());
+  injector.schedule(options.crashes, faultPhaseEndMs, () => injector.crash());
+  injector.schedule(options.partitions, faultPhaseEndMs, () => injector.partition());
   const shouldStop = (): boolean => isAborted() || violations.length > 0;
-  const settled = (): boolean =>
+  const isSettled = (): boolean =>
     injector.pendingCount === 0 && client.isComplete() && convergedIndex(cluster) !== null;
-  const isDone = (): boolean => shouldStop() || settled();
+  const isDone = (): boolean => shouldStop() || isSettled();
   let lastFaultMs = 0;
   while (!isDone() && cluster.nowMs < lastFaultMs + CONVERGENCE_TIMEOUT_MS) {
     await cluster.run(cluster.nowMs + FLUSH_INTERVAL_MS, isDone);
     if (injector.pendingCount > 0 || cluster.nowMs < faultPhaseEndMs) lastFaultMs = cluster.nowMs;
     await output.flush();
   }
-  if (settled()) violations.push(...findLostEntries(cluster, client.acknowledged));
+  if (isSettled()) violations.push(...findLostEntries(cluster, client.acknowledged));
   const result: DemonstrationResult = {
     violations,
     acknowledged: client.acknowledged.size,
@@ -165,7 +186,7 @@ function planOf(options: DemonstrationOptions): ClusterPlan {
   };
 }
 
-type Print = (line: string, detail: boolean) => void;
+type Print = (line: string, isDetail: boolean) => void;
 
 function printEvent(id: number, event: NodeEvent, print: Print): void {
   if (event.type === "bootstrapped")
@@ -182,13 +203,17 @@ function startMachine(machine: SimMachine, print: Print): void {
 }
 
 interface SendProgress {
-  /** By index. */
+  /** The text of each acknowledged entry, by log index. */
   readonly acknowledged: ReadonlyMap<number, string>;
+  /** The number of appends whose outcome the client never learned. */
   unknown: number;
   readonly isComplete: () => boolean;
 }
 
-/** Sends "entry 1", "entry 2", ..., each at its moment, whether or not the last is acknowledged. */
+/**
+ * Appends "entry 1", "entry 2" and so on at fixed intervals, without waiting for earlier appends to
+ * be acknowledged.
+ */
 function sendEntries(cluster: SimCluster, entries: number, print: Print): SendProgress {
   const simClient = cluster.addClient({ timeoutMs: CLIENT_TIMEOUT_MS });
   let settled = 0;
@@ -226,12 +251,15 @@ function sendEntries(cluster: SimCluster, entries: number, print: Print): SendPr
   return progress;
 }
 
-/** "nodes 1 and 3". A new leader may not have heard yet who holds an older entry. */
+/**
+ * Formats the nodes that have persisted an entry, for example "nodes 1 and 3". The list can be
+ * empty, because a new leader may not know yet which followers have an older entry.
+ */
 function formatDisks(persistedOn: readonly number[]): string {
   return persistedOn.length === 0 ? "a majority of the nodes" : formatNodes(persistedOn);
 }
 
-/** Machines are 10.0.0.ID. */
+/** Matches the address of a node's machine, 10.0.0.ID, and captures the node ID. */
 const NODE_HOST = /^10\.0\.0\.(\d+)$/;
 
 /** The label in the trace for each fault that `raft simulate` can inject. */
@@ -242,9 +270,9 @@ const DATAGRAM_FAULTS: Readonly<Partial<Record<NetworkFault, string>>> = {
   partitioned: "DROPPED (partition)",
 };
 
-/** Crashes and partitions: each struck as soon as a node is there that it can befall. */
+/** Injects node crashes and network partitions, and undoes each fault after a random delay. */
 class FaultInjector {
-  /** Not over yet. */
+  /** The number of scheduled faults that have not yet been injected and undone. */
   pendingCount = 0;
   readonly #cluster: SimCluster;
   readonly #random: Random;
@@ -257,9 +285,12 @@ class FaultInjector {
     this.#print = print;
   }
 
-  /** So many, each at a moment between the first entry and `untilMs`, or as soon after it as
-   *  `inject` does anything: it says so. */
-  scheduler(count: number, untilMs: number, inject: () => boolean): void {
+  /**
+   * Schedules `count` faults at random times between the first append and `untilMs`.
+   *
+   * @param inject - Injects one fault. If it returns false, the fault is tried again later.
+   */
+  schedule(count: number, untilMs: number, inject: () => boolean): void {
     const { scheduler } = this.#cluster;
     this.pendingCount += count;
     const attempt = (): void => {
@@ -269,6 +300,7 @@ class FaultInjector {
       scheduler.at(FIRST_ENTRY_MS + this.#random() * (untilMs - FIRST_ENTRY_MS), attempt);
   }
 
+  /** Kills a node and restarts it later. Returns false if no node is running. */
   crash(): boolean {
     const machine = this.#pickTarget((candidate) => candidate.running);
     if (machine === null) return false;
@@ -280,6 +312,7 @@ class FaultInjector {
     return true;
   }
 
+  /** Isolates a node from the other nodes for a while. Returns false if all nodes are isolated. */
   partition(): boolean {
     const { network, machines } = this.#cluster;
     const isolated = this.#pickTarget((candidate) => !this.#isolated.has(candidate));
@@ -318,7 +351,10 @@ class FaultInjector {
     return `node ${machine.id}${isLeader(machine) ? " (the leader)" : ""}`;
   }
 
-  /** The leader more often than not: it is the one worth watching. Null: nobody fits. */
+  /**
+   * Picks the machine for the next fault, or returns null if no machine is eligible. Prefers the
+   * leader, because a leader's failure is the most interesting to watch.
+   */
   #pickTarget(isEligible: (machine: SimMachine) => boolean): SimMachine | null {
     const machines = [...this.#cluster.machines.values()].filter(isEligible);
     if (machines.length === 0) return null;
@@ -331,7 +367,10 @@ function isLeader({ node }: SimMachine): boolean {
   return node?.replica?.core.role === "leader";
 }
 
-/** What was acknowledged and is not in the logs, which agree, at its index. */
+/**
+ * Describes each acknowledged entry that is not at its index in the log. Reads only the first
+ * node's log, so all logs must have converged.
+ */
 function findLostEntries(
   cluster: SimCluster,
   acknowledged: ReadonlyMap<number, string>,
@@ -347,7 +386,10 @@ function findLostEntries(
   });
 }
 
-/** The last index, where all nodes run and hold the same log, all of it committed; else null. */
+/**
+ * Returns the last log index if all nodes are running and have the same, fully committed log.
+ * Returns null otherwise.
+ */
 function convergedIndex(cluster: SimCluster): number | null {
   const replicas = [...cluster.machines.values()].map(({ node }) => node?.replica ?? null);
   const [first] = replicas;

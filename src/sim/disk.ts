@@ -1,18 +1,23 @@
-/** TODO */
+/**
+ * Provides the in-memory disk of `raft simulate`. This disk never fails or loses data, because
+ * `raft simulate` kills processes but does not cut power. The tests use a disk that does both
+ * (test/support/storage/fake-disk.ts).
+ */
 
 import { type Disk, type DiskError, DiskFailure, type DiskFile } from "../os/disk.ts";
 
-/** A file apart from its name. */
+/** The contents and the inode number of a file. Both stay the same if the file is renamed. */
 interface Inode {
   readonly number: number;
   bytes: Uint8Array;
 }
 
-/** Runs it once the disk has done something, if the process still lives. */
+/** Runs a callback after the simulated disk latency, unless the process has died by then. */
 type ScheduleCompletion = (run: () => void) => void;
 
 type CompletionCallback = (error: DiskError | null) => void;
 
+/** An in-memory directory whose files survive process restarts and whose syncs take time. */
 export class SimDisk implements Disk {
   readonly #files = new Map<string, Inode>();
   readonly #scheduleCompletion: ScheduleCompletion;
@@ -72,13 +77,13 @@ export class SimDisk implements Disk {
 class SimFile implements DiskFile {
   readonly path: string;
   readonly #inode: Inode;
-  readonly #soon: ScheduleCompletion;
+  readonly #scheduleCompletion: ScheduleCompletion;
   #isClosed = false;
 
   constructor(path: string, inode: Inode, scheduleCompletion: ScheduleCompletion) {
     this.path = path;
     this.#inode = inode;
-    this.#soon = scheduleCompletion;
+    this.#scheduleCompletion = scheduleCompletion;
   }
 
   size(): number {
@@ -124,11 +129,14 @@ class SimFile implements DiskFile {
     this.#isClosed = true;
   }
 
-  /** What is under way when a file is closed still happens, and nobody is told. */
+  /**
+   * Applies `change` to the file after the simulated disk latency. If the file is closed in the
+   * meantime, the change still happens, but `done` is not called.
+   */
   #applyAsync(change: (inode: Inode) => unknown, done: CompletionCallback): void {
-    const content = this.#requireOpen();
-    this.#soon(() => {
-      change(content);
+    const inode = this.#requireOpen();
+    this.#scheduleCompletion(() => {
+      change(inode);
       if (!this.#isClosed) done(null);
     });
   }
@@ -141,9 +149,9 @@ class SimFile implements DiskFile {
 
 function writeAt(inode: Inode, position: number, bytes: Uint8Array): void {
   if (bytes.length === 0) return;
-  const exit = position + bytes.length;
-  if (exit > inode.bytes.length) {
-    const grown = new Uint8Array(exit);
+  const end = position + bytes.length;
+  if (end > inode.bytes.length) {
+    const grown = new Uint8Array(end);
     grown.set(inode.bytes);
     inode.bytes = grown;
   }

@@ -1,11 +1,11 @@
-/** TODO */
+/** Hashes the events of a simulated run, so that two runs can be compared. */
 
-/** A hash of everything that happened, in order: equal for equal runs. */
+/** A 64-bit hash of a sequence of values. Identical runs produce the same fingerprint. */
 export class Fingerprint {
   #a = 0x9e3779b9 | 0;
   #b = 0x85ebca6b | 0;
 
-  /** Any number; 2^-20 of its unit counts. */
+  /** Adds a number to the hash, with a precision of 2^-20. */
   add(value: number): void {
     const high = Math.floor(value / 4096);
     const low = Math.floor((value - high * 4096) * 1048576);
@@ -13,7 +13,10 @@ export class Fingerprint {
     this.#b = Math.imul(this.#b ^ high, 0xc2b2ae35) ^ (this.#a >>> 13);
   }
 
-  /** The last eight bytes: of a sealed datagram they are a function of all the others. */
+  /**
+   * Adds the length and the last eight bytes of a datagram to the hash. In an encrypted datagram,
+   * those bytes belong to the authentication tag, so they depend on all other bytes.
+   */
   addDatagram(bytes: Uint8Array): void {
     let value = bytes.length;
     for (let at = Math.max(0, bytes.length - 8); at < bytes.length; at++) {
@@ -22,6 +25,7 @@ export class Fingerprint {
     this.add(value | 0);
   }
 
+  /** Returns the hash as 16 hexadecimal digits. */
   toHex(): string {
     const hex = (value: number): string => (value >>> 0).toString(16).padStart(8, "0");
     return hex(this.#a) + hex(this.#b);

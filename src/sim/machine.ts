@@ -1,4 +1,4 @@
-/** A machine that runs one node: its disk outlives its processes. */
+/** Simulates a machine that runs one node. The disk of the machine survives process restarts. */
 
 import type { Random } from "../base/random.ts";
 import type { CallbackRunner, NodeId } from "../base/types.ts";
@@ -15,48 +15,64 @@ import { SimProcess } from "./process.ts";
 import { entropyOf } from "./random-streams.ts";
 import type { Scheduler } from "./scheduler.ts";
 
-/** How a process ended by itself. */
+/**
+ * The reason why a node's process exited by itself. The type "refused" means that it did not start.
+ */
 export type ProcessExit = NodeEnd | { readonly type: "refused"; readonly text: string };
 
-/** What looks on at a machine. */
+/** Optional callbacks that report what happens on a simulated machine. */
 export interface MachineObserver {
+  /** Receives each event that the node on `machine` reports. */
   onEvent?(machine: SimMachine, event: NodeEvent): void;
-  /** Its process ended by itself, or did not start. */
+  /**
+   * Called when the process on `machine` exits by itself or fails to start, but not when it is
+   * killed.
+   */
   onExit?(machine: SimMachine, exit: ProcessExit): void;
-  /** After each event of its process: the moment to look at it. */
+  /**
+   * Called after every simulated event of the process on `machine`, so that its state can be
+   * checked.
+   */
   onStep?(machine: SimMachine): void;
 }
 
+/** The settings and dependencies of a `SimMachine`. */
 export interface MachineOptions {
   readonly scheduler: Scheduler;
   readonly network: SimNetwork;
-  /** Latencies of the disk. */
+  /** The random stream for disk latencies. */
   readonly diskRandom: Random;
-  /** The node's own entropy. */
+  /** The random stream that replaces the operating system's entropy for the node. */
   readonly entropyStream: Random;
   readonly host: string;
   readonly node: Omit<NodeOptions, "onEvent">;
   readonly limits: LogLimits;
   readonly observer: MachineObserver;
-  /** Something went on that only promises know: they must be let run. */
+  /** Asks the cluster to run pending promise callbacks before the next simulated event. */
   readonly requestMicrotaskFlush: () => void;
 }
 
 const MIN_SYNC_MS = 0.1;
-
 const MAX_SYNC_MS = 0.5;
 
+/** A simulated machine with a disk, a clock and at most one running node process. */
 export class SimMachine {
   readonly id: NodeId;
   readonly host: string;
-  /** The clock of the next process: its rate, and how far the wall clock is ahead. */
+  /**
+   * The clock rate of the next process that starts. A rate of 2 runs twice as fast as simulated
+   * time.
+   */
   clockRate = 1;
+  /** The wall-clock time at simulated time 0, for the next process that starts. */
   wallClockOffsetMs = 1_700_000_000_000;
-  /** The running process; null: none. */
+  /** The running process, or null if the machine has none. */
   process: SimProcess | null = null;
-  /** Null while it starts. */
+  /** The node inside the running process. Null if no process runs or the node is still starting. */
   node: RaftNode | null = null;
-  /** Why the last process ended by itself, or did not start. */
+  /**
+   * The reason why the last process exited by itself or failed to start. `start` resets it to null.
+   */
   lastExit: ProcessExit | null = null;
   protected readonly options: MachineOptions;
   readonly #disk = new SimDisk((run) => {
@@ -64,7 +80,10 @@ export class SimMachine {
     const syncMs = MIN_SYNC_MS + diskRandom() * (MAX_SYNC_MS - MIN_SYNC_MS);
     this.process?.at(scheduler.nowMs + syncMs, run);
   });
-  /** The process that was asked to stop: what it does now goes on by promises. */
+  /**
+   * The process that was asked to shut down. A shutdown advances through promises, so pending
+   * promise callbacks must run after each event of this process.
+   */
   #stopping: SimProcess | null = null;
 
   constructor(options: MachineOptions) {
@@ -73,11 +92,14 @@ export class SimMachine {
     this.host = options.host;
   }
 
+  /** Whether the machine has a live process, even if that process is paused. */
   get running(): boolean {
     return this.process?.alive === true;
   }
 
-  /** Starts a process; whether it stays shows later. */
+  /**
+   * Starts a node process unless one is running. A failed start is reported later through `onExit`.
+   */
   start(): void {
     if (this.running) return;
     const { scheduler, observer, requestMicrotaskFlush } = this.options;
@@ -97,8 +119,8 @@ export class SimMachine {
       },
     };
     requestMicrotaskFlush();
-    const createEnvironment = (enter: CallbackRunner): NodeEnvironment => {
-      process.callbackRunner = enter;
+    const createEnvironment = (callbackRunner: CallbackRunner): NodeEnvironment => {
+      process.callbackRunner = callbackRunner;
       return this.#environment(process);
     };
     startNodeIn(createEnvironment, options).then(
@@ -114,14 +136,14 @@ export class SimMachine {
     );
   }
 
-  /** Asks the process to stop, as SIGTERM does. */
+  /** Asks the node to shut down gracefully, as SIGTERM does. */
   stop(): void {
     this.options.requestMicrotaskFlush();
     this.#stopping = this.process;
     void this.node?.stop();
   }
 
-  /** SIGKILL: what was written stays. */
+  /** Kills the process immediately, as SIGKILL does. Data that it has written stays on the disk. */
   kill(): void {
     if (this.process === null) return;
     this.process.alive = false;
@@ -130,12 +152,14 @@ export class SimMachine {
     this.node = null;
   }
 
-  /** As the process that starts now sees it. */
+  /**
+   * Returns the disk for a process that is starting. The tests override this to inject disk faults.
+   */
   protected openDisk(_process: SimProcess): Disk {
     return this.#disk;
   }
 
-  /** Null: nobody looks. */
+  /** Returns the size and free space of the disk, or null if disk space is not simulated. */
   protected diskSpace(): DiskSpace | null {
     return null;
   }

@@ -1,6 +1,8 @@
-/** A LAN of directed links between hosts: every datagram crosses one, and may be lost, doubled,
- *  late, damaged, cut short or too much for the link. Datagrams are the sealed bytes that the
- *  production code made. */
+/**
+ * Simulates a LAN as directed links between hosts. A link can drop, duplicate, delay, corrupt or
+ * truncate datagrams, and can have limited bandwidth. The datagrams are the encrypted bytes that
+ * the production code sends.
+ */
 
 import { type Address, formatAddress } from "../base/hosts.ts";
 import type { Random } from "../base/random.ts";
@@ -12,28 +14,33 @@ import type { OpenUdpResult, UdpSocketOptions } from "../transport/udp-socket.ts
 import type { SimProcess } from "./process.ts";
 import type { Scheduler } from "./scheduler.ts";
 
-/** How a link treats its datagrams; probabilities are 0 to 1, each on its own. */
+/**
+ * The delay, fault rates and capacity of a network link. Probabilities range from 0 to 1, and each
+ * fault is drawn independently for every datagram.
+ */
 export interface LinkQuality {
   readonly minDelayMs: number;
   readonly maxDelayMs: number;
+  /** The probability that a datagram is dropped. */
   readonly loss: number;
-  /** A copy arrives as well, on its own delay. */
+  /** The probability that a datagram arrives twice, each time after a normal link delay. */
   readonly duplicate: number;
-  /** A copy arrives as well, up to this much later. */
+  /** The probability that a second copy of a datagram arrives up to `maxLateDelayMs` later. */
   readonly lateDuplicate: number;
   readonly maxLateDelayMs: number;
-  /** It is held back long enough for others to overtake it. */
+  /** The probability that a datagram is delayed long enough to arrive after later datagrams. */
   readonly reorder: number;
-  /** A byte is changed. */
+  /** The probability that one byte of a datagram is changed. */
   readonly corrupt: number;
-  /** The end is cut off. */
+  /** The probability that the end of a datagram is cut off. */
   readonly truncate: number;
-  /** Larger ones are lost. */
+  /** The size limit of the link. Larger datagrams are dropped. */
   readonly maxDatagramBytes: number;
-  /** What does not fit into a queue of 50 ms at this rate is lost. */
+  /** The bandwidth of the link. A datagram is dropped if it would be queued for more than 50 ms. */
   readonly bytesPerMs: number;
 }
 
+/** A link with a typical LAN delay, unlimited bandwidth and no faults. */
 export const HEALTHY_LINK: LinkQuality = {
   minDelayMs: 0.05,
   maxDelayMs: 0.3,
@@ -48,7 +55,7 @@ export const HEALTHY_LINK: LinkQuality = {
   bytesPerMs: Infinity,
 };
 
-/** What the network did to datagrams, by kind. */
+/** The kinds of fault that the simulated network can inflict on a datagram. */
 export type NetworkFault =
   | "lost"
   | "duplicated"
@@ -61,11 +68,11 @@ export type NetworkFault =
   | "partitioned";
 
 interface NetworkObserver {
-  /** A socket is opened or closed: whoever waits for that goes on. */
+  /** Called when a socket is opened or closed, so that code that awaits the result can continue. */
   readonly requestMicrotaskFlush: () => void;
-  /** `link`: the hosts of a directed link, "from>to". */
+  /** Called for each fault of a datagram. `link` has the form "FROM_HOST>TO_HOST". */
   readonly onFault: (fault: NetworkFault, link: string, datagram: Uint8Array) => void;
-  /** A datagram is about to be taken in at `to`. */
+  /** Called just before a datagram is delivered to the socket at `to`. */
   readonly onArrival: (from: Address, to: Address, datagram: Uint8Array) => void;
 }
 
@@ -73,28 +80,37 @@ const MAX_QUEUE_DELAY_MS = 50;
 const MAX_REORDER_DELAY_MS = 20;
 const FIRST_EPHEMERAL_PORT = 40_000;
 
+/** The receiving side of an open socket. */
 interface Receiver {
   readonly process: SimProcess;
-  /** Another one after its machine has moved. */
+  /** The address of the socket. `changeHost` replaces it if the machine gets a new IP address. */
   address: Address;
+  /** The socket's address as text, which is its key in `#receivers`. */
   key: string;
   readonly onDatagram: (datagram: Uint8Array, from: Address) => void;
-  /** Bytes that wait for a paused process. */
+  /** The number of bytes that wait in the receive buffer while the process is paused. */
   bufferedBytes: number;
 }
 
-/** A socket for discovery; others on its host may share the port. */
+/** A socket for multicast discovery. Several processes on one host can share the discovery port. */
 interface DiscoverySocket {
   readonly port: number;
   readonly receiver: Receiver;
 }
 
+/** A simulated network that provides UDP and discovery sockets to simulated processes. */
 export class SimNetwork {
-  /** What holds for a link without a quality of its own. */
+  /** The quality of every link that has not been given its own with `setQuality`. */
   quality: LinkQuality = HEALTHY_LINK;
-  /** The receive buffer of every socket; larger bursts while a process is paused are lost. */
+  /**
+   * The receive buffer size of every socket. While a process is paused, datagrams that do not fit
+   * into its buffer are dropped.
+   */
   receiveBufferBytes = 1_048_576;
-  /** Sees every unicast that is sent; the bytes are its sender's and must be copied to be kept. */
+  /**
+   * A callback that sees every unicast datagram when it is sent. The callback must copy the bytes
+   * to keep them, because the sender reuses its buffer.
+   */
   recorder:
     | ((from: Address, to: Address, datagram: Uint8Array, plaintext?: Uint8Array) => void)
     | null = null;
@@ -103,9 +119,10 @@ export class SimNetwork {
   readonly #observer: NetworkObserver;
   readonly #receivers = new Map<string, Receiver>();
   readonly #discoverySockets = new Set<DiscoverySocket>();
-  /** Directed links, "from>to" by host. */
+  /** The links that have their own quality. Each key has the form "FROM_HOST>TO_HOST". */
   readonly #qualities = new Map<string, LinkQuality>();
   readonly #cutLinks = new Set<string>();
+  /** The time at which each link with limited bandwidth will have sent all its queued datagrams. */
   readonly #busyUntilMs = new Map<string, MonotonicMs>();
   #nextPort = FIRST_EPHEMERAL_PORT;
 
@@ -115,28 +132,35 @@ export class SimNetwork {
     this.#observer = observer;
   }
 
+  /** Drops all datagrams from host `from` to host `to`. The opposite direction is not affected. */
   cut(from: string, to: string): void {
     this.#cutLinks.add(`${from}>${to}`);
   }
 
+  /** Restores the link from host `from` to host `to` after `cut`. */
   heal(from: string, to: string): void {
     this.#cutLinks.delete(`${from}>${to}`);
   }
 
+  /** Restores all links that have been cut. */
   healAll(): void {
     this.#cutLinks.clear();
   }
 
+  /**
+   * Sets the quality of the link from host `from` to host `to`. Null restores the default quality.
+   */
   setQuality(from: string, to: string, quality: LinkQuality | null): void {
     if (quality === null) this.#qualities.delete(`${from}>${to}`);
     else this.#qualities.set(`${from}>${to}`, quality);
   }
 
+  /** Restores the default quality on all links. */
   resetQualities(): void {
     this.#qualities.clear();
   }
 
-  /** What a process on that host has of it. */
+  /** Returns the socket factories that a node or client needs to run in `process` on `host`. */
   environmentFor(process: SimProcess, host: string, entropy: Entropy) {
     return {
       openUdpSocket: (options: UdpSocketOptions) => this.openUdpSocket(process, host, options),
@@ -148,6 +172,9 @@ export class SimNetwork {
     };
   }
 
+  /**
+   * Opens a UDP socket for `process`. Fails with EADDRINUSE if a live process has the same address.
+   */
   openUdpSocket(
     process: SimProcess,
     host: string,
@@ -222,7 +249,7 @@ export class SimNetwork {
     return Promise.resolve();
   }
 
-  /** The machine gets another address while its processes run, as from DHCP. */
+  /** Changes the IP address of a machine while its processes keep running, as DHCP can. */
   changeHost(from: string, to: string): void {
     for (const [key, receiver] of this.#receivers) {
       if (receiver.address.host !== from) continue;
@@ -233,7 +260,7 @@ export class SimNetwork {
     }
   }
 
-  /** The sockets of a process that ended without closing them. */
+  /** Closes all sockets of a process, as the operating system does when the process dies. */
   closeSocketsOf(process: SimProcess): void {
     for (const [key, receiver] of this.#receivers) {
       if (receiver.process === process) this.#receivers.delete(key);
@@ -242,7 +269,7 @@ export class SimNetwork {
       if (socket.receiver.process === process) this.#discoverySockets.delete(socket);
   }
 
-  /** From a socket to wherever it is addressed: to nobody, when nobody listens there. */
+  /** Sends a datagram over the simulated link. Drops the datagram if no socket is open at `to`. */
   send(
     process: SimProcess,
     from: Address,
@@ -255,13 +282,16 @@ export class SimNetwork {
     if (receiver !== undefined) this.#transmit(process, from, receiver, datagram);
   }
 
-  /** A datagram out of nowhere, said to be from `from`: whoever listens at `to` gets it. */
+  /**
+   * Delivers a forged datagram to the socket at `to`, with `from` as its source address. Partitions
+   * and link faults do not apply.
+   */
   inject(from: Address, to: Address, datagram: Uint8Array): void {
     const receiver = this.#receiverAt(to);
     if (receiver !== undefined) this.#deliverAfter(0, from, receiver, datagram.slice());
   }
 
-  /** Where somebody listens on a host, data ports and discovery's. */
+  /** Returns the addresses of all open data and discovery sockets on `host`. */
   listeningAddresses(host: string): readonly Address[] {
     return [...this.#receivers.values()]
       .map(({ address }) => address)
@@ -271,7 +301,7 @@ export class SimNetwork {
   #receiverAt(to: Address): Receiver | undefined {
     const receiver = this.#receivers.get(formatAddress(to));
     if (receiver !== undefined) return receiver;
-    // The discovery port of a host: one of those who share it hears a unicast.
+    // A unicast to a shared discovery port reaches only one of the sockets that share the port.
     for (const { port, receiver: candidate } of this.#discoverySockets)
       if (candidate.address.host === to.host && port === to.port) return candidate;
     return undefined;
@@ -305,7 +335,8 @@ export class SimNetwork {
   }
 
   #maybeCorrupt(sent: Uint8Array, quality: LinkQuality, link: string): Uint8Array {
-    // A copy always: the sender may use its buffer again, and two receivers may not share one.
+    // Always copy the datagram, because the sender may reuse its buffer, and because two receivers
+    // must not share a buffer.
     let datagram = sent.slice();
     if (this.#drawFault(quality.corrupt, "corrupted", link, sent) && datagram.length > 0) {
       const at = Math.floor(this.#random() * datagram.length);
@@ -319,8 +350,8 @@ export class SimNetwork {
 
   #deliverAfter(delayMs: number, from: Address, to: Receiver, datagram: Uint8Array): void {
     this.#scheduler.at(this.#scheduler.nowMs + delayMs, () => {
-      // Whoever listens there by now: a process that was started again hears what was meant for the
-      // one before it.
+      // Look up the socket at the time of delivery, because a restarted process receives the
+      // datagrams that were sent to the previous process at the same address.
       const receiver = this.#receivers.get(to.key);
       if (receiver === undefined) return;
       if (receiver.process.paused) {
@@ -338,6 +369,10 @@ export class SimNetwork {
     });
   }
 
+  /**
+   * Returns the time that a link needs to send its queue and `bytes` more bytes, in milliseconds.
+   * Adds the bytes to the queue only if that time is within the limit.
+   */
   #enqueue(link: string, bytes: number, bytesPerMs: number): number {
     const { nowMs } = this.#scheduler;
     const startMs = Math.max(nowMs, this.#busyUntilMs.get(link) ?? 0);
@@ -350,6 +385,9 @@ export class SimNetwork {
     return minDelayMs + this.#random() * (maxDelayMs - minDelayMs);
   }
 
+  /**
+   * Returns true with the given probability, and in that case reports the fault to the observer.
+   */
   #drawFault(probability: number, fault: NetworkFault, link: string, sent: Uint8Array): boolean {
     if (probability === 0 || this.#random() >= probability) return false;
     this.#observer.onFault(fault, link, sent);

@@ -1,39 +1,57 @@
-/** TODO */
+/**
+ * Simulates one operating system process, with its own clock and timers. The process can be paused,
+ * resumed and killed.
+ */
 
 import type { CallbackRunner, MonotonicMs, WallMs } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import type { Scheduler } from "./scheduler.ts";
 
-/** How long a turn of the loop takes: whatever arrives within it shares the next one. */
+/**
+ * The simulated duration of one event loop iteration. Datagrams that arrive within this time are
+ * handled together in the next iteration.
+ */
 const LOOP_ITERATION_MS = 0.05;
 
-/** The shortest timer: a deadline that is nearer than numbers can tell must still be reached. */
+/**
+ * The shortest timer delay. Without a minimum, a tiny delay could be lost in floating-point
+ * rounding, and the clock would never reach the timer's deadline.
+ */
 const MIN_TIMER_MS = 0.01;
 
-/** What a paused process is to do when it goes on. */
+/** An event that became due while the process was paused, and that runs when it resumes. */
 interface DeferredEvent {
   readonly run: () => void;
-  /** It came from outside: no timer of its own, no disk. */
+  /** True for an incoming datagram, and false for a timer or a disk completion. */
   readonly isExternal: boolean;
 }
 
+/** One simulated process, from its start to its exit. A restart creates a new `SimProcess`. */
 export class SimProcess {
   readonly clock: Clock;
-  /** False: nothing that it does has an effect any more. */
+  /** False once the process has exited or been killed. Its remaining events are then discarded. */
   alive = true;
-  /** The way into what runs in it. */
+  /**
+   * The wrapper through which every event of this process runs. A node installs its own wrapper.
+   */
   callbackRunner: CallbackRunner = (run) => run();
   readonly #scheduler: Scheduler;
-  /** Run after every event of this life. */
+  /** A callback that runs after every event of this process. */
   readonly #afterEvent: () => void;
+  /** The events that wait for the process to resume, or null if the process is not paused. */
   #deferred: DeferredEvent[] | null = null;
   #rate: number;
   #rateChangedAtMs: MonotonicMs;
   #clockAtRateChangeMs = 0;
   #wallClockOffsetMs: number;
 
-  /** `rate`: its milliseconds in one of the world's. `wallClockOffsetMs`: its wall clock at the start of
-   *  time. */
+  /**
+   * Creates a running process.
+   *
+   * @param rate - The number of milliseconds that pass on the process's monotonic clock in one
+   *   millisecond of simulated time.
+   * @param wallClockOffsetMs - The wall-clock time of the process at simulated time 0.
+   */
   constructor(
     scheduler: Scheduler,
     rate: number,
@@ -58,12 +76,17 @@ export class SimProcess {
     };
   }
 
+  /** Whether the process has been paused with `pause` and not yet resumed. */
   get paused(): boolean {
     return this.#deferred !== null;
   }
 
-  /** Runs in this process at the world's moment `atMs`: never after its end, and not before the end
-   *  of a pause. `run` null cancels it, during a pause too. */
+  /**
+   * Schedules `run` in this process at the simulated time `atMs`. The callback waits while the
+   * process is paused, and never runs if the process has died.
+   *
+   * @returns A handle. Set its `run` to null to cancel the callback, even during a pause.
+   */
   at(atMs: MonotonicMs, run: () => void): { run: (() => void) | null } {
     const task: { run: (() => void) | null } = { run };
     this.#scheduler.at(atMs, () => {
@@ -72,19 +95,23 @@ export class SimProcess {
     return task;
   }
 
-  /** Runs what arrived from outside: now, or when the pause ends. */
+  /** Runs the handler for an incoming datagram now, or after the pause if the process is paused. */
   deliver(run: () => void): void {
     this.#dispatch(run, true);
   }
 
-  /** SIGSTOP. */
+  /** Pauses the process, as SIGSTOP does. */
   pause(): void {
     this.#deferred ??= [];
   }
 
-  /** SIGCONT: everything that came meanwhile is there at once, each an event of its own, as it
-   *  came. A loop may as well look at its sockets before its timers: then a process takes in what
-   *  isExternal while it does not know yet how long it stood still. */
+  /**
+   * Resumes the process, as SIGCONT does, and schedules all events that became due during the
+   * pause.
+   *
+   * @param order - With "sockets first", datagrams are handled before timers, as a real event loop
+   *   may do. The process then handles datagrams before it notices how long it was paused.
+   */
   resume(order: "arrival order" | "sockets first" = "arrival order"): void {
     const deferred = this.#deferred ?? [];
     this.#deferred = null;
@@ -94,13 +121,16 @@ export class SimProcess {
       this.#scheduler.at(this.#scheduler.nowMs, () => this.#dispatch(run, isExternal));
   }
 
-  /** From now on its clock runs at another rate. */
+  /**
+   * Changes the rate of the process's monotonic clock from now on, without making the clock jump.
+   */
   setClockRate(rate: number): void {
     this.#clockAtRateChangeMs = this.#monotonicMs();
     this.#rateChangedAtMs = this.#scheduler.nowMs;
     this.#rate = rate;
   }
 
+  /** Moves the wall clock of the process forward by `byMs`, or backward if `byMs` is negative. */
   jumpWallClock(byMs: number): void {
     this.#wallClockOffsetMs += byMs;
   }

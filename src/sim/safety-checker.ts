@@ -1,21 +1,24 @@
-/** The properties that the Raft paper promises at all times (Figure 3), held against what the
- *  nodes' cores and logs say after each event. The chain of an entry stands for the whole log up to
- *  there, so one comparison compares two logs. The tests look at the disks as well, and for more
- *  (test/support/simulator/invariants/). Each cluster is held against them by itself. */
+/**
+ * Checks the five safety properties in Figure 3 of the Raft paper after every simulated event.
+ *
+ * The checks read each node's Raft core and log. The checksum of an entry covers the whole log up
+ * to that entry, so comparing two checksums compares two log prefixes. The tests check further
+ * invariants against the disks (test/support/simulator/invariants/).
+ */
 
 import type { BootstrapRecord, LogIndex, NodeId, Term } from "../base/types.ts";
 import type { Replica } from "../node/replica/replica.ts";
 import type { Core } from "../raft/core.ts";
 
-/** An entry, and with it all that is before it. */
+/** A log index and the chained checksum at that index, which together identify a log prefix. */
 interface LogPosition {
   readonly index: LogIndex;
   readonly checksum: number;
 }
 
-/** What of a process was there after its last event. */
+/** The state of a node after its previous event. */
 interface NodeState {
-  /** The term in which it leads; 0: it does not. */
+  /** The term in which the node is the leader, or 0 if it is not the leader. */
   readonly leaderTerm: Term;
   readonly last: LogPosition;
   readonly commitIndex: LogIndex;
@@ -23,19 +26,28 @@ interface NodeState {
 
 const EMPTY_LOG: LogPosition = { index: 0, checksum: 0 };
 
+/**
+ * Detects violations of Election Safety, Leader Append-Only, Log Matching, Leader Completeness and
+ * State Machine Safety. Each cluster needs its own checker.
+ */
 export class SafetyChecker {
-  /** Who leads in each term. */
+  /** The leader of each term that has had a leader. */
   readonly leaders = new Map<Term, NodeId>();
   readonly #onViolation: (message: string) => void;
   readonly #lastStates = new WeakMap<Core, NodeState>();
-  /** How logs have ended, by the index and term of their last entry. */
+  /** The checksum of every entry that has been the last entry of some log, by index and term. */
   readonly #lastEntryChecksums = new Map<string, number>();
-  /** Chains of the committed entries with which a record ends. */
+  /** The checksum of each committed record, by the index of the record's last entry. */
   readonly #committedChecksums = new Map<LogIndex, number>();
-  /** The last entry that was committed by the end of a term; terms rise. */
+  /** The last entry that was committed by the end of each term, in ascending order of terms. */
   readonly #lastCommitByTerm: (LogPosition & { readonly term: Term })[] = [];
 
-  /** `predecessor`: the log on which that cluster was founded: all of it is committed from the start. */
+  /**
+   * Creates a checker that calls `onViolation` with a description of each violation.
+   *
+   * @param predecessor - For a recovered cluster, the end of the log that it inherited. That whole
+   *   log counts as committed from the start.
+   */
   constructor(
     onViolation: (message: string) => void,
     predecessor: BootstrapRecord["predecessor"] = null,
@@ -46,7 +58,7 @@ export class SafetyChecker {
     this.#lastCommitByTerm.push(predecessor);
   }
 
-  /** After each event of a node. */
+  /** Checks the current state of node `id`. Call this method after every event of the node. */
   check(id: NodeId, { core, log }: Replica): void {
     const { term, commitIndex } = core;
     const last = { index: log.lastIndex, checksum: log.lastChecksum };
@@ -65,7 +77,7 @@ export class SafetyChecker {
       this.#onViolation(
         `Leader Append-Only: leader ${id} overwrote or deleted its entry at index ${previous.last.index}`,
       );
-    // A term that damage hides is a guess.
+    // Skip Log Matching while log corruption hides terms, because the core then only guesses them.
     if (core.areTermsKnown) this.#checkLogMatching(core.termAt(last.index), last);
     if (commitIndex > previous.commitIndex) this.#checkCommit(id, term, commitIndex, log);
   }
@@ -116,7 +128,10 @@ export class SafetyChecker {
   }
 }
 
-/** True also while the entry would have to be looked for on the disk. */
+/**
+ * Returns whether `log` contains the given entry. Also returns true if the checksum at that index
+ * is not available without searching the disk.
+ */
 function containsEntry(log: Replica["log"], { index, checksum }: LogPosition): boolean {
   if (index > log.lastIndex) return false;
   const local = index === 0 ? undefined : log.checksumAt(index);

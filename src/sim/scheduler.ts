@@ -1,30 +1,38 @@
-/** Virtual time: events in the order of their moments, and of their making where two share one.
- *  Time passes only between events. */
+/** Provides simulated time and the event queue. Time advances only between events. */
 
 import type { MonotonicMs } from "../base/types.ts";
 
 interface ScheduledEvent {
   readonly atMs: MonotonicMs;
+  /**
+   * The order in which the event was scheduled. It breaks ties between events with the same time.
+   */
   readonly sequence: number;
-  /** Null once it was cancelled. */
+  /** The callback of the event, or null if the event was canceled. */
   run: (() => void) | null;
 }
 
+/**
+ * Runs events in order of their simulated time. Events with the same time run in the order in which
+ * they were scheduled.
+ */
 export class Scheduler {
+  /** The current simulated time, which starts at 0. */
   nowMs: MonotonicMs = 0;
-  /** How many events were run. */
+  /** The number of events that have run. */
   eventCount = 0;
+  /** The pending events, as a binary min-heap. */
   readonly #heap: ScheduledEvent[] = [];
   #nextSequence = 0;
 
-  /** Runs at `atMs`, or now if that has passed. */
+  /** Schedules `run` at the simulated time `atMs`, or at the current time if `atMs` has passed. */
   at(atMs: MonotonicMs, run: () => void): ScheduledEvent {
     const event = { atMs: Math.max(atMs, this.nowMs), sequence: this.#nextSequence++, run };
     this.#push(event);
     return event;
   }
 
-  /** The moment of the next event; Infinity when there is none. */
+  /** Returns the time of the next event, or Infinity if no event is pending. */
   nextEventMs(): MonotonicMs {
     for (let top = this.#heap[0]; top !== undefined; top = this.#heap[0]) {
       if (top.run !== null) return top.atMs;
@@ -33,7 +41,7 @@ export class Scheduler {
     return Infinity;
   }
 
-  /** Runs the next event; false when there is none. */
+  /** Advances the time to the next event and runs that event. Returns false if none is pending. */
   step(): boolean {
     if (this.nextEventMs() === Infinity) return false;
     const { atMs, run } = this.#pop();
@@ -43,7 +51,7 @@ export class Scheduler {
     return true;
   }
 
-  /** Lets time pass in which nothing happens. */
+  /** Advances the time to `atMs` without running events, but never past the next pending event. */
   advanceTo(atMs: MonotonicMs): void {
     this.nowMs = Math.max(this.nowMs, Math.min(atMs, this.nextEventMs()));
   }
