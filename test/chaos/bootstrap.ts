@@ -8,7 +8,7 @@
  *  - the word of a member is not enough: an acknowledged entry is out of reach;
  *  - a founder never takes a record, or forgets who has signed: not everybody becomes a member. */
 
-import { type SearchResult, search } from "../support/node/bootstrap-search.ts";
+import { type SearchResult, searchBootstrapStates } from "../support/node/bootstrap-search.ts";
 import { type Budget, type Figure, grouped, counted, type Measure, replay } from "./measure.ts";
 
 /** What may happen beside every order of datagrams, late ones and lost ones included. The promised
@@ -45,10 +45,10 @@ function run(budget: Budget): Figure {
       budget.progress(() => `${grouped(before + states)} states, ${counted(wipes, "wipe")}`);
       return performance.now() >= endMs || before + states >= budget.target;
     };
-    const found = search({ wipes, crashes, enough });
+    const found = searchBootstrapStates({ wipes, crashes, shouldStop: enough });
     done += found.states;
     if (found.failure !== null) failed = found;
-    const extent = found.whole ? "all" : "the first";
+    const extent = found.isComplete ? "all" : "the first";
     stages.push(
       `${extent} ${grouped(found.states)} states with ${counted(wipes, "wipe")} and ${counted(crashes, "restart")}`,
     );

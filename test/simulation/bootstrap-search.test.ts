@@ -3,7 +3,7 @@
  *  in test/chaos/bootstrap.ts; here are its smaller stages. */
 
 import { describe, expect, it } from "vitest";
-import { search } from "../support/node/bootstrap-search.ts";
+import { searchBootstrapStates } from "../support/node/bootstrap-search.ts";
 
 describe("a founding, searched exhaustively", () => {
   it.each([
@@ -12,16 +12,16 @@ describe("a founding, searched exhaustively", () => {
   ])(
     "keeps three founders together, $wipes wiped and $crashes restarted",
     (stage) => {
-      const found = search(stage);
+      const found = searchBootstrapStates(stage);
       expect(found.path).toEqual([]);
-      expect(found).toMatchObject({ failure: null, whole: true, states: stage.states });
+      expect(found).toMatchObject({ failure: null, isComplete: true, states: stage.states });
     },
     30_000,
   );
 
   it("keeps three founders together in the first worlds of two wipes and a restart", () => {
     const enough = (states: number): boolean => states >= 150_000;
-    const found = search({ wipes: 2, crashes: 1, enough });
+    const found = searchBootstrapStates({ wipes: 2, crashes: 1, shouldStop: enough });
     expect(found.path).toEqual([]);
     expect(found.failure).toBeNull();
     expect(found.states).toBeGreaterThanOrEqual(150_000);
