@@ -25,7 +25,7 @@ const mainPaths = [
   "test/e2e/readme.test.ts",
   "test/e2e/{golden-sessions,election,status}.test.ts",
   "test/e2e/{send-stdin,follow,library,http,lock}.test.ts",
-  "test/e2e/{backup,keep,key-change}.test.ts",
+  "test/e2e/{backup,retention,key-change}.test.ts",
 ];
 
 /** End-to-end tests that keep both cores busy, and therefore run one file at a time. */
