@@ -23,13 +23,15 @@ const endToEnd = ["test/e2e/*.test.ts"];
 /** The end-to-end tests of the main paths. */
 const mainPaths = [
   "test/e2e/readme.test.ts",
-  "test/e2e/{golden-sessions,election,status}.test.ts",
+  "test/e2e/{cli-output,election,status}.test.ts",
   "test/e2e/{send-stdin,follow,library,http,lock}.test.ts",
   "test/e2e/{backup,retention,key-change}.test.ts",
 ];
 
 /** End-to-end tests that keep both cores busy, and therefore run one file at a time. */
-const exclusive = ["test/e2e/{attacker,bench,bounds,build,chaos-*,raft-bench,simulate}.test.ts"];
+const exclusive = [
+  "test/e2e/{attacker,bench,build,chaos-*,raft-bench,resource-usage,simulate}.test.ts",
+];
 
 // The timeouts only end a test that hangs. They leave room for a slow or busy machine.
 const common = {

@@ -1,10 +1,7 @@
-/**
- * Tests how real nodes handle corrupt segment headers and entries, and how they delete old entries.
- */
+/** Tests how real nodes handle corrupt segment headers and entries. */
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { expectEqualLogs, parseLog, expectFailure } from "../support/e2e/assertions.ts";
 import { startCluster, until, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";
 
 /** Flips a bit in the header of a node's oldest segment. */
@@ -16,13 +13,6 @@ function corruptFirstHeader(fixture: ProcessFixture, id: number): void {
   const bytes = readFileSync(path);
   bytes[100] = (bytes[100] ?? 0) ^ 1;
   writeFileSync(path, bytes, { flag: "r+" });
-}
-
-async function readEntries(
-  fixture: ProcessFixture,
-  ...flags: string[]
-): Promise<readonly (string | undefined)[]> {
-  return parseLog(await fixture.mustRun(["log", "--json", ...flags])).map(({ entry }) => entry);
 }
 
 describe("a corrupt segment header", () => {
@@ -71,46 +61,5 @@ describe("a single voter with a corrupt entry in its newest segment", () => {
     const command = advised.split(" ").map((arg) => (arg === "DIR" ? fixture.dataDirOf(1) : arg));
     expect((await fixture.run(command)).stdout).toContain("first");
     expect(await fixture.mustRun([...command, "--from", "4"])).toContain("third");
-  });
-});
-
-describe("raft trim and raft retention", () => {
-  it("removes the deleted entries from online reads, offline reads and backups of an idle log", async () => {
-    const fixture = await startCluster(1);
-    const client = await fixture.client();
-    const { index } = await client.send(["first", "second", "third"]);
-    await expectEqualLogs(fixture, index + 2);
-    const backup = (name: string) => fixture.mustRun(["backup", join(fixture.directory, name)]);
-    const offline = (name: string) =>
-      readEntries(fixture, "--offline", join(fixture.directory, name));
-
-    await fixture.mustRun(["trim", "--before", String(index + 1), "--yes"]);
-    expect(await readEntries(fixture)).toEqual(["second", "third"]);
-    expect(await backup("trimmed")).toContain(`entries ${index + 1} to `);
-    expect(await offline("trimmed")).toEqual(["second", "third"]);
-
-    const policy = { bytes: null, ageMs: 3_600 };
-    const hasExpired = async () =>
-      (await client.setRetention(policy, { dryRun: true })) > index + 2;
-    await until("the entries expire", hasExpired);
-    await fixture.node(1).stop();
-    await fixture.restart(1).ready();
-    await expectFailure(
-      fixture,
-      ["retention", "0.001h"],
-      2,
-      `delete all log entries before index ${index + 4} (`,
-    );
-    const { first } = JSON.parse(
-      await fixture.mustRun(["retention", "0.001h", "--yes", "--json"]),
-    ) as {
-      first: number;
-    };
-    expect(first).toBeGreaterThan(index + 2);
-    expect(await readEntries(fixture)).toEqual([]);
-    await backup("expired");
-    expect(await offline("expired")).toEqual([]);
-    await fixture.node(1).stop();
-    expect(await readEntries(fixture, "--offline", fixture.dataDirOf(1))).toEqual([]);
   });
 });
