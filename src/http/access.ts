@@ -10,7 +10,7 @@ import { Problem } from "./problem.ts";
 /** The paths that need no authorization. Load balancers check `/` by default. */
 const PUBLIC_PATHS: readonly string[] = ["/livez", "/readyz", "/metrics", "/status", "/"];
 
-const USE_TOKEN =
+const TOKEN_ADVICE =
   "start the HTTP gateway with --http-token-file and send the bearer token (see 'raft help http')";
 
 /** What the decision depends on, apart from the request. */
@@ -21,11 +21,11 @@ export interface AccessPolicy {
   readonly hostname: string;
 }
 
-/** Returns the reason to reject a request from the IP address `from`, or null to accept it. */
+/** Returns the reason to reject a request from the IP address `remoteHost`, or null to accept it. */
 export function checkAccess(
   path: string,
   headers: Headers,
-  from: string,
+  remoteHost: string,
   { token, hostname }: AccessPolicy,
 ): Problem | null {
   if (PUBLIC_PATHS.includes(path)) return null;
@@ -33,16 +33,16 @@ export function checkAccess(
   if (token !== null) return checkToken(headers.get("authorization"), token);
   const host = headers.get("host");
   const origin = headers.get("origin");
-  if (!isLoopback(from) || isForwardedFromElsewhere(headers)) {
+  if (!isLoopback(remoteHost) || isForwardedForRemoteClient(headers)) {
     return new Problem(
       403,
-      `Access is denied, because this HTTP gateway has no token and therefore accepts only clients on its own machine. To connect from another machine, ${USE_TOKEN}.`,
+      `Access is denied, because this HTTP gateway has no token and therefore accepts only clients on its own machine. To connect from another machine, ${TOKEN_ADVICE}.`,
     );
   }
-  if (!meansThisMachine(host, hostname)) {
+  if (!namesThisMachine(host, hostname)) {
     return new Problem(
       403,
-      `Access is denied, because the Host header does not name the gateway's machine. This check prevents DNS rebinding attacks by web pages. Use 127.0.0.1 or localhost in the URL, or ${USE_TOKEN}.`,
+      `Access is denied, because the Host header does not name the gateway's machine. This check prevents DNS rebinding attacks by web pages. Use 127.0.0.1 or localhost in the URL, or ${TOKEN_ADVICE}.`,
     );
   }
   if (origin !== null && origin !== `http://${host}`) {
@@ -55,10 +55,10 @@ export function checkAccess(
 }
 
 function checkToken(authorization: string | null, token: string): Problem | null {
-  const given = /^bearer +(\S+)$/i.exec(authorization ?? "")?.[1];
-  if (given !== undefined && timingSafeEqual(digestOf(given), digestOf(token))) return null;
+  const presented = /^bearer +(\S+)$/i.exec(authorization ?? "")?.[1];
+  if (presented !== undefined && timingSafeEqual(digestOf(presented), digestOf(token))) return null;
   const [detail, error] =
-    given === undefined
+    presented === undefined
       ? [
           "Authentication is required. Send the header 'Authorization: Bearer TOKEN', where TOKEN is the content of the file given to --http-token-file.",
           "",
@@ -79,25 +79,25 @@ function digestOf(text: string): Uint8Array {
  * Reports whether a reverse proxy on this machine says that its client is on another one. These
  * headers can be forged, so they are used only to reject requests.
  */
-function isForwardedFromElsewhere(headers: Headers): boolean {
+function isForwardedForRemoteClient(headers: Headers): boolean {
   const forwarded = headers.get("forwarded")?.match(/(?<=\bfor=)[^;,]+/gi) ?? [];
-  const others = ["x-forwarded-for", "x-real-ip"].flatMap(
+  const proxied = ["x-forwarded-for", "x-real-ip"].flatMap(
     (name) => headers.get(name)?.split(",") ?? [],
   );
   const loopback = /^\s*"?\[?((::ffff:)?127\.|::1(\]|"|\s*$))/i;
-  return [...forwarded, ...others].some((client) => !loopback.test(client));
+  return [...forwarded, ...proxied].some((client) => !loopback.test(client));
 }
 
 /** A foreign page can let its own name lead here, and a browser then gives it the answer (DNS
  *  rebinding). It cannot do that with an address, nor with a name that is not looked up at its
  *  name server. `host`: the header, which programs may leave out. */
-export function meansThisMachine(host: string | null, ownName: string): boolean {
+export function namesThisMachine(host: string | null, hostname: string): boolean {
   const name = (host ?? "localhost").replace(/:\d*$/, "").toLowerCase();
-  const own = ownName.toLowerCase();
-  const short = own.split(".")[0] ?? own;
+  const fullName = hostname.toLowerCase();
+  const shortName = fullName.split(".")[0] ?? fullName;
   return (
     isIpv4(name) ||
     name.startsWith("[") ||
-    ["localhost", own, short, `${short}.local`].includes(name)
+    ["localhost", fullName, shortName, `${shortName}.local`].includes(name)
   );
 }

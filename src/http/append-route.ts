@@ -2,15 +2,15 @@
 
 import { readEntries } from "./body.ts";
 import { isGeneratedId, Problem } from "./problem.ts";
-import { readQuery, indexFrom, parseToken, parseName } from "./query.ts";
-import { json } from "./responses.ts";
-import type { Answering, RouteContext } from "./route-context.ts";
+import { parseQuery, indexParser, parseFencingToken, parseLockName } from "./query.ts";
+import { jsonResponse } from "./responses.ts";
+import type { RouteDependencies, RouteContext } from "./route-context.ts";
 import { IDLE_TIMEOUT_S, type TransferBudget } from "./transfer-budget.ts";
 
 /** The body is an entry, or with `application/x-ndjson` one a line, all of them or none. Of these
  *  the answer names the first, and how many there are; the others follow it. */
-export async function append(
-  { client, clock }: Answering,
+export async function handleAppend(
+  { client, clock }: RouteDependencies,
   budget: TransferBudget,
   { req, env }: RouteContext,
 ): Promise<Response> {
@@ -18,7 +18,7 @@ export async function append(
     "if-last": ifLast,
     lock: name,
     token,
-  } = readQuery(req, { "if-last": indexFrom(0), lock: parseName, token: parseToken });
+  } = parseQuery(req, { "if-last": indexParser(0), lock: parseLockName, token: parseFencingToken });
   if ((name === undefined) !== (token === undefined))
     throw new Problem(
       400,
@@ -46,9 +46,9 @@ export async function append(
   // The client's timeout applies from here on, and it may be longer than the idle timeout.
   env.setIdleTimeout(0);
   try {
-    const receipt = await client.send(entries, { ifLast, lock, requestId });
-    const { index, count, term, timeMs, duplicate } = receipt;
-    return json({ index, count, term, timeMs, duplicate });
+    const result = await client.send(entries, { ifLast, lock, requestId });
+    const { index, count, term, timeMs, duplicate } = result;
+    return jsonResponse({ index, count, term, timeMs, duplicate });
   } finally {
     env.setIdleTimeout(IDLE_TIMEOUT_S);
   }

@@ -8,10 +8,10 @@ import { splitLines } from "../base/lines.ts";
 import { decodeUtf8 } from "../client/json.ts";
 import { validateEntries } from "../client/send-queue.ts";
 import { Problem } from "./problem.ts";
-import { type Exchange, SMALL_BODY_BYTES, type TransferBudget } from "./transfer-budget.ts";
+import { type HttpExchange, SMALL_BODY_BYTES, type TransferBudget } from "./transfer-budget.ts";
 
 /** The media types whose bodies hold one entry per line. */
-const LINE_TYPES: ReadonlySet<string> = new Set([
+const LINE_MEDIA_TYPES: ReadonlySet<string> = new Set([
   "application/x-ndjson",
   "application/ndjson",
   "application/jsonl",
@@ -25,7 +25,7 @@ const LINE_TYPES: ReadonlySet<string> = new Set([
  */
 export async function readEntries(
   request: Request,
-  exchange: Exchange,
+  exchange: HttpExchange,
   budget: TransferBudget,
 ): Promise<readonly Uint8Array[]> {
   const { headers } = request;
@@ -46,11 +46,11 @@ export async function readEntries(
       "Nothing was appended, because the request body is empty. Send the entry as the request body.",
     );
   checkCharset(contentType, body);
-  const entries = LINE_TYPES.has(mediaType) ? linesOf(body) : [body];
+  const entries = LINE_MEDIA_TYPES.has(mediaType) ? splitEntries(body) : [body];
   try {
     validateEntries(entries);
   } catch {
-    throw tooLarge();
+    throw tooLargeProblem();
   }
   return entries;
 }
@@ -107,7 +107,7 @@ function decodeAs(charset: string, bytes: Uint8Array): string | undefined {
 /** Rejects if the connection closes before the body is complete. */
 async function readBody(
   request: Request,
-  exchange: Exchange,
+  exchange: HttpExchange,
   budget: TransferBudget,
 ): Promise<Uint8Array> {
   const declared = request.headers.get("content-length");
@@ -115,7 +115,7 @@ async function readBody(
     if (declared === null) return await readChunkedBody(request, exchange, budget);
     // A repeated header arrives as "5, 5". The server has checked that the values are equal.
     const length = Number.parseInt(declared, 10);
-    if (!(length <= MAX_PAYLOADS_BYTES)) throw tooLarge();
+    if (!(length <= MAX_PAYLOADS_BYTES)) throw tooLargeProblem();
     budget.reserve(exchange, length);
     // This is several times as fast as reading the stream.
     return await request.bytes();
@@ -127,7 +127,7 @@ async function readBody(
 
 async function readChunkedBody(
   request: Request,
-  exchange: Exchange,
+  exchange: HttpExchange,
   budget: TransferBudget,
 ): Promise<Uint8Array> {
   // One buffer, because a million chunks of one byte would occupy far more than their size.
@@ -135,7 +135,7 @@ async function readChunkedBody(
   let length = 0;
   for await (const chunk of request.body ?? []) {
     const end = length + chunk.length;
-    if (end > MAX_PAYLOADS_BYTES) throw tooLarge();
+    if (end > MAX_PAYLOADS_BYTES) throw tooLargeProblem();
     if (end > buffer.length) {
       const limit = end > SMALL_BODY_BYTES ? MAX_PAYLOADS_BYTES : SMALL_BODY_BYTES;
       const capacity = Math.min(2 * end, limit);
@@ -151,7 +151,7 @@ async function readChunkedBody(
   return buffer.subarray(0, length);
 }
 
-function tooLarge(): Problem {
+function tooLargeProblem(): Problem {
   return new Problem(
     413,
     "Nothing was appended, because the request is too large. One entry can be at most 1 MiB, and one request can contain at most 16,384 entries of about 1 MiB in total. Split the data into several requests.",
@@ -159,7 +159,7 @@ function tooLarge(): Problem {
 }
 
 /** Empty lines are entries, as they are for `raft send -`. */
-function linesOf(body: Uint8Array): readonly Uint8Array[] {
+function splitEntries(body: Uint8Array): readonly Uint8Array[] {
   const { lines, rest } = splitLines(body);
   return rest.length > 0 ? [...lines, rest] : lines;
 }

@@ -7,10 +7,10 @@ import type { RaftClient } from "../client/client.ts";
 import { sleep } from "../os/clock.ts";
 import { type AccessPolicy, checkAccess } from "./access.ts";
 import { coalesce } from "./concurrency.ts";
-import { Problem, problemOf } from "./problem.ts";
-import type { Answering } from "./route-context.ts";
-import { createRoutes, pathOf } from "./routes.ts";
-import { type Exchange, IDLE_TIMEOUT_S, TransferBudget } from "./transfer-budget.ts";
+import { Problem, toProblem } from "./problem.ts";
+import type { RouteDependencies } from "./route-context.ts";
+import { createRouter, pathOf } from "./routes.ts";
+import { type HttpExchange, IDLE_TIMEOUT_S, TransferBudget } from "./transfer-budget.ts";
 
 const CLUSTER_ID_HEADER = "raft-cluster-id";
 
@@ -21,18 +21,18 @@ const FLUSH_TIMEOUT_MS = 250;
 
 /** The limit on the resident memory of this process. `Bun.serve` cannot limit the number of
  *  connections, so this is the only bound on what tens of thousands of them occupy. */
-export const MEMORY_BYTES_MAX = 1 << 30;
+export const MAX_MEMORY_BYTES = 1 << 30;
 const MEMORY_CHECK_INTERVAL_MS = 500;
 
 /** The dependencies and settings of a gateway. */
-export interface GatewayOptions extends Answering {
-  readonly client: Answering["client"] & Pick<RaftClient, "clusterId" | "close">;
+export interface GatewayOptions extends RouteDependencies {
+  readonly client: RouteDependencies["client"] & Pick<RaftClient, "clusterId" | "close">;
   /** The bearer token that requests for the log need; null serves local programs without one. */
   readonly token: string | null;
 }
 
 export interface Gateway {
-  /** Resolves if this process exceeds `MEMORY_BYTES_MAX`. The caller should close and exit. */
+  /** Resolves if this process exceeds `MAX_MEMORY_BYTES`. The caller should close and exit. */
   readonly outOfMemory: Promise<void>;
   /** Stops listening, responds to the pending requests and closes the client, within 1.25 s. */
   close(): Promise<void>;
@@ -55,19 +55,19 @@ export function openGateway({ host, port }: Address, options: GatewayOptions): G
     maxRequestBodySize: Number.MAX_SAFE_INTEGER,
     fetch(request, server) {
       // Nobody else comes to an address of loopback.
-      const from = isLoopback(host) ? host : (server.requestIP(request)?.address ?? "");
-      return handle(request, from, {
+      const remoteHost = isLoopback(host) ? host : (server.requestIP(request)?.address ?? "");
+      return handle(request, remoteHost, {
         isActive: () => server.requestIP(request) !== null,
         setIdleTimeout: (seconds) => server.timeout(request, seconds),
       });
     },
     // Without this handler, Bun prints a stack trace.
-    error: (error) => problemOf(error).response(),
+    error: (error) => toProblem(error).response(),
   });
   const outOfMemory = Promise.withResolvers<void>();
   const checkMemory = (): void => {
     budget.reclaim();
-    if (process.memoryUsage.rss() > MEMORY_BYTES_MAX) outOfMemory.resolve();
+    if (process.memoryUsage.rss() > MAX_MEMORY_BYTES) outOfMemory.resolve();
     cancelCheck = clock.after(MEMORY_CHECK_INTERVAL_MS, checkMemory);
   };
   let cancelCheck = clock.after(MEMORY_CHECK_INTERVAL_MS, checkMemory);
@@ -87,17 +87,21 @@ export function openGateway({ host, port }: Address, options: GatewayOptions): G
   };
 }
 
-/** Responds to one request from the IP address `from`. Never rejects. */
-type Handler = (request: Request, from: string, exchange: Exchange) => Promise<Response>;
+/** Responds to one request from the IP address `remoteHost`. Never rejects. */
+type RequestHandler = (
+  request: Request,
+  remoteHost: string,
+  exchange: HttpExchange,
+) => Promise<Response>;
 
 /** Creates the request handler. When `stopping` is aborted, waiting readers get an error. */
 export function createHandler(
   options: GatewayOptions,
   budget: TransferBudget,
   stopping: AbortSignal,
-): Handler {
+): RequestHandler {
   const { client, token, clock } = options;
-  const routes = createRoutes(options, budget, stopping);
+  const router = createRouter(options, budget, stopping);
   const policy: AccessPolicy = { token, hostname: hostname() };
   const contactCluster = coalesce(clock, () => client.leader());
   const checkClusterId = async (expected: string): Promise<void> => {
@@ -110,16 +114,16 @@ export function createHandler(
       { clusterId },
     );
   };
-  return async (request, from, exchange) => {
+  return async (request, remoteHost, exchange) => {
     let response: Response;
     try {
-      const rejection = checkAccess(pathOf(request), request.headers, from, policy);
+      const rejection = checkAccess(pathOf(request), request.headers, remoteHost, policy);
       if (rejection !== null) throw rejection;
       const expected = request.headers.get(CLUSTER_ID_HEADER);
       if (expected !== null) await checkClusterId(expected);
-      response = await routes.fetch(request, exchange);
+      response = await router.fetch(request, exchange);
     } catch (error) {
-      response = problemOf(error).response();
+      response = toProblem(error).response();
     }
     if (client.clusterId !== null) response.headers.set(CLUSTER_ID_HEADER, client.clusterId);
     response.headers.set("cache-control", "no-store");

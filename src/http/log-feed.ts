@@ -4,41 +4,41 @@ import type { LogIndex } from "../base/types.ts";
 import { RaftError, isRaftError } from "../client/errors.ts";
 import type { Semaphore } from "./concurrency.ts";
 import {
-  type Batch,
-  FOLLOWED,
-  type Part,
-  partOf,
+  type EntryBatch,
+  STREAM_PAGE_LIMITS,
+  type EncodedPage,
+  encodePage,
   readBatch,
-  type Size,
-  type Source,
+  type PageLimits,
+  type PageSource,
 } from "./log-pages.ts";
 
 /** All parts in memory. Those that were read longest ago go first. */
-const PARTS_BYTES_MAX = 16 << 20;
+const MAX_CACHE_BYTES = 16 << 20;
 /** The estimated memory of a stored part, apart from its lines. */
-const PART_OVERHEAD_BYTES = 256;
+const PAGE_OVERHEAD_BYTES = 256;
 /** Older ones are read of so many entries at a time, or of so many bytes. */
-const OLDER: Size = { ...FOLLOWED, bytes: 1 << 20 };
+const CATCH_UP_LIMITS: PageLimits = { ...STREAM_PAGE_LIMITS, bytes: 1 << 20 };
 
 /** What everybody who follows the log is given, read as long as anybody does. */
-export class Following {
-  readonly #client: Source;
+export class LogFeed {
+  readonly #client: PageSource;
   readonly #reads: Semaphore;
   /** By the index at which each begins; it ends where another one begins. */
-  readonly #parts = new Map<LogIndex, Part>();
-  #bytes = 0;
+  readonly #cache = new Map<LogIndex, EncodedPage>();
+  #cacheBytes = 0;
   /** Where the next new one will begin; 0: not known yet. */
-  #next: LogIndex = 0;
-  followers = 0;
+  #nextIndex: LogIndex = 0;
+  subscriberCount = 0;
   /** Stops the shared reader of new entries; null while none is running. */
   #reader: AbortController | null = null;
   /** The followers that wait for new entries. Each is woken with an error, or with null. */
-  readonly #waiting = new Set<(error: unknown) => void>();
+  readonly #waiters = new Set<(error: unknown) => void>();
   /** The error that every follower gets after `close`. */
-  #closedBy: Error | null = null;
+  #closeError: Error | null = null;
 
   /** @param reads - Limits the concurrent reads of entries that are no longer in memory. */
-  constructor(client: Source, reads: Semaphore) {
+  constructor(client: PageSource, reads: Semaphore) {
     this.#client = client;
     this.#reads = reads;
   }
@@ -49,42 +49,42 @@ export class Following {
    * @throws {RaftError} If the next entries have been trimmed, or the cluster is unavailable for
    *   longer than the client's timeout.
    */
-  async *follow(from: LogIndex, signal: AbortSignal): AsyncGenerator<Part, void> {
-    this.followers += 1;
+  async *subscribe(from: LogIndex, signal: AbortSignal): AsyncGenerator<EncodedPage, void> {
+    this.subscriberCount += 1;
     try {
       for (let next = from; !signal.aborted;) {
-        if (this.#closedBy !== null) throw this.#closedBy;
-        const part = this.#parts.get(next);
-        if (part !== undefined) {
-          yield part;
-          ({ next } = part);
-        } else if (next >= this.#next) await this.#more(signal);
-        else await this.#reads.run(() => this.#readOlder(next));
+        if (this.#closeError !== null) throw this.#closeError;
+        const encoded = this.#cache.get(next);
+        if (encoded !== undefined) {
+          yield encoded;
+          ({ next } = encoded);
+        } else if (next >= this.#nextIndex) await this.#waitForNewPages(signal);
+        else await this.#reads.run(() => this.#readOlderEntries(next));
       }
     } finally {
-      if (--this.followers === 0) this.#reset(null);
+      if (--this.subscriberCount === 0) this.#reset(null);
     }
   }
 
   /** Fails all current and future followers with `error`. */
   close(error: Error): void {
-    this.#closedBy = error;
+    this.#closeError = error;
     this.#reset(error);
   }
 
   /** Resolves when there are new parts or `signal` is aborted; rejects if the reader fails. */
-  #more(signal: AbortSignal): Promise<void> {
+  #waitForNewPages(signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       const abort = (): void => wake(null);
       const wake = (error: unknown): void => {
-        this.#waiting.delete(wake);
+        this.#waiters.delete(wake);
         signal.removeEventListener("abort", abort);
         if (error === null) resolve();
         else reject(error);
       };
-      this.#waiting.add(wake);
+      this.#waiters.add(wake);
       signal.addEventListener("abort", abort);
-      if (this.#reader === null) void this.#readNew();
+      if (this.#reader === null) void this.#readNewEntries();
     });
   }
 
@@ -93,13 +93,13 @@ export class Following {
   #reset(error: unknown): void {
     this.#reader?.abort();
     this.#reader = null;
-    this.#parts.clear();
-    this.#bytes = 0;
-    this.#next = 0;
-    this.#wake(error);
+    this.#cache.clear();
+    this.#cacheBytes = 0;
+    this.#nextIndex = 0;
+    this.#wakeAll(error);
   }
 
-  async #readNew(): Promise<void> {
+  async #readNewEntries(): Promise<void> {
     this.#reader = new AbortController();
     const { signal } = this.#reader;
     const onUnavailable = (reason: RaftError | null): void => {
@@ -110,11 +110,14 @@ export class Following {
       const options = { last: 1, all: true, signal, onUnavailable };
       for await (const page of this.#client.pages({ ...options, follow: true })) {
         if (signal.aborted) return;
-        const all = page.entries();
-        const entries = all.filter(({ kind }) => kind === "entry");
-        this.#keep({ entries, next: page.next }, this.#next || (all[0]?.index ?? page.next));
-        this.#next = page.next;
-        this.#wake(null);
+        const allEntries = page.entries();
+        const entries = allEntries.filter(({ kind }) => kind === "entry");
+        this.#cacheBatch(
+          { entries, next: page.next },
+          this.#nextIndex || (allEntries[0]?.index ?? page.next),
+        );
+        this.#nextIndex = page.next;
+        this.#wakeAll(null);
       }
     } catch (error) {
       // If a trim overtook this reader, each follower's own read shows whether it is affected.
@@ -125,36 +128,36 @@ export class Following {
 
   /** Somebody has come to an index of which nothing is in memory any more. Throws when it is not
    *  kept any more. */
-  async #readOlder(from: LogIndex): Promise<void> {
+  async #readOlderEntries(from: LogIndex): Promise<void> {
     // Another one who is there has asked before.
-    if (this.#parts.has(from)) return;
-    const to = Math.min(from + OLDER.entries, this.#next) - 1;
-    this.#keep(await readBatch(this.#client, { from, to }, OLDER), from);
+    if (this.#cache.has(from)) return;
+    const to = Math.min(from + CATCH_UP_LIMITS.entries, this.#nextIndex) - 1;
+    this.#cacheBatch(await readBatch(this.#client, { from, to }, CATCH_UP_LIMITS), from);
   }
 
   /** Cuts a batch that starts at `from` into consecutive parts, and stores them. */
-  #keep(batch: Batch, from: LogIndex): void {
+  #cacheBatch(batch: EntryBatch, from: LogIndex): void {
     let { entries } = batch;
-    for (let at = from; at < batch.next;) {
-      const part = partOf({ entries, next: batch.next }, FOLLOWED);
-      entries = entries.filter(({ index }) => index >= part.next);
-      this.#bytes += sizeOf(part) - sizeOf(this.#parts.get(at));
-      this.#parts.set(at, part);
-      at = part.next;
+    for (let firstIndex = from; firstIndex < batch.next;) {
+      const encoded = encodePage({ entries, next: batch.next }, STREAM_PAGE_LIMITS);
+      entries = entries.filter(({ index }) => index >= encoded.next);
+      this.#cacheBytes += estimateMemory(encoded) - estimateMemory(this.#cache.get(firstIndex));
+      this.#cache.set(firstIndex, encoded);
+      firstIndex = encoded.next;
     }
-    for (const [at, part] of this.#parts) {
-      if (this.#bytes <= PARTS_BYTES_MAX) break;
-      this.#parts.delete(at);
-      this.#bytes -= sizeOf(part);
+    for (const [firstIndex, encoded] of this.#cache) {
+      if (this.#cacheBytes <= MAX_CACHE_BYTES) break;
+      this.#cache.delete(firstIndex);
+      this.#cacheBytes -= estimateMemory(encoded);
     }
   }
 
-  #wake(error: unknown): void {
-    for (const wake of [...this.#waiting]) wake(error);
+  #wakeAll(error: unknown): void {
+    for (const wake of [...this.#waiters]) wake(error);
   }
 }
 
 /** Estimates the memory that a stored part occupies, which is not zero for an empty one. */
-function sizeOf(part: Part | undefined): number {
-  return part === undefined ? 0 : part.lines.length + PART_OVERHEAD_BYTES;
+function estimateMemory(encoded: EncodedPage | undefined): number {
+  return encoded === undefined ? 0 : encoded.lines.length + PAGE_OVERHEAD_BYTES;
 }

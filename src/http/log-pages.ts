@@ -8,40 +8,40 @@ import type { LogOptions } from "../client/options.ts";
 import type { LogEntry } from "../client/types.ts";
 
 /** How large a part is; one that holds a single entry may be larger. */
-export interface Size {
+export interface PageLimits {
   readonly entries: number;
   readonly bytes: number;
 }
 /** A whole answer. */
-const ANSWER: Size = { entries: 1_000, bytes: 1 << 20 };
+const RESPONSE_PAGE_LIMITS: PageLimits = { entries: 1_000, bytes: 1 << 20 };
 /** For those who follow, of whom there may be thousands. So few entries are asked for that nothing
  *  is fetched in vain. */
-export const FOLLOWED: Size = { entries: 250, bytes: 64 << 10 };
+export const STREAM_PAGE_LIMITS: PageLimits = { entries: 250, bytes: 64 << 10 };
 
-export interface Part {
+export interface EncodedPage {
   /** The users' entries in it, one JSON object a line. */
   readonly lines: Uint8Array;
   /** Where to go on: also behind entries of the cluster itself. */
   readonly next: LogIndex;
 }
 
-export type Source = Pick<RaftClient, "pages">;
+export type PageSource = Pick<RaftClient, "pages">;
 
 const UTF8 = new TextEncoder();
 
 /** Consecutive entries, and the reader's position after them. */
-export interface Batch {
+export interface EntryBatch {
   readonly entries: readonly LogEntry[];
   readonly next: LogIndex;
 }
 
 /** Formats as many entries from the start of the batch as fit into one part. */
-export function partOf({ entries, next }: Batch, size: Size): Part {
+export function encodePage({ entries, next }: EntryBatch, limits: PageLimits): EncodedPage {
   let lines = "";
   let count = 0;
   for (const entry of entries) {
     const line = `${printableJson(entryJson(entry, false))}\n`;
-    const isFull = count === size.entries || lines.length + line.length > size.bytes;
+    const isFull = count === limits.entries || lines.length + line.length > limits.bytes;
     if (count > 0 && isFull) return { lines: UTF8.encode(lines), next: entry.index };
     lines += line;
     count += 1;
@@ -51,22 +51,22 @@ export function partOf({ entries, next }: Batch, size: Size): Part {
 
 /** The entries from `from` on that are committed as of the call, or as many of them as go into a
  *  part; without `from` the first ones that are kept. */
-export async function readPart(
-  client: Source,
+export async function readPage(
+  client: PageSource,
   from: LogIndex | undefined,
   signal: AbortSignal,
-  size = ANSWER,
-): Promise<Part> {
-  const to = from === undefined ? Infinity : from + size.entries - 1;
-  return partOf(await readBatch(client, { from, to, signal }, size), size);
+  limits = RESPONSE_PAGE_LIMITS,
+): Promise<EncodedPage> {
+  const to = from === undefined ? Infinity : from + limits.entries - 1;
+  return encodePage(await readBatch(client, { from, to, signal }, limits), limits);
 }
 
-/** Reads pages until they reach `size` or the end of the range. */
+/** Reads pages until they reach `limits` or the end of the range. */
 export async function readBatch(
-  client: Source,
+  client: PageSource,
   range: LogOptions & { readonly from: LogIndex | undefined },
-  size: Size,
-): Promise<Batch> {
+  limits: PageLimits,
+): Promise<EntryBatch> {
   const entries: LogEntry[] = [];
   let next = range.from ?? 1;
   let bytes = 0;
@@ -76,7 +76,7 @@ export async function readBatch(
       bytes += entry.bytes.length;
     }
     ({ next } = page);
-    if (entries.length >= size.entries || bytes >= size.bytes) break;
+    if (entries.length >= limits.entries || bytes >= limits.bytes) break;
   }
   return { entries, next };
 }

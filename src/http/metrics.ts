@@ -86,44 +86,47 @@ export const UNCOUNTED_DROPS: readonly string[] = [
 
 /** Formats all metrics of a node. If the gateway has no node, there is only `raft_build_info`. */
 export async function formatMetrics(node: NodeSnapshot | null, version: string): Promise<string> {
-  const out = new MetricsBuilder();
-  out.gauge("build_info", "Always 1. The version label is the version of the executable.", {
+  const builder = new MetricsBuilder();
+  builder.gauge("build_info", "Always 1. The version label is the version of the executable.", {
     version: [[node?.report.version ?? version, 1]],
   });
-  if (node === null) return out.registry.metrics();
-  addClusterMetrics(out, node);
-  addLogMetrics(out, node);
+  if (node === null) return builder.registry.metrics();
+  addClusterMetrics(builder, node);
+  addLogMetrics(builder, node);
   if (node.metrics !== undefined) {
-    addConsumerMetrics(out, node.report, node.metrics);
-    addErrorMetrics(out, node.metrics);
+    addConsumerMetrics(builder, node.report, node.metrics);
+    addErrorMetrics(builder, node.metrics);
   }
-  return [await out.registry.metrics(), node.processMetrics ?? []].flat().join("\n");
+  return [await builder.registry.metrics(), node.processMetrics ?? []].flat().join("\n");
 }
 
-function addClusterMetrics(out: MetricsBuilder, { report, measures, metrics }: NodeSnapshot): void {
+function addClusterMetrics(
+  builder: MetricsBuilder,
+  { report, measures, metrics }: NodeSnapshot,
+): void {
   const isLeader = report.role === "leader";
   const voters = report.configuration?.members.filter(({ role }) => role === "voter") ?? [];
-  out.gauge(
+  builder.gauge(
     "has_leader",
     "1 if this node is the leader or follows one, otherwise 0.",
     Number(report.leader !== null),
   );
-  out.gauge("is_leader", "1 if this node is the leader, otherwise 0.", Number(isLeader));
-  out.gauge("term", "The current Raft term of this node.", report.term);
-  out.counter(
+  builder.gauge("is_leader", "1 if this node is the leader, otherwise 0.", Number(isLeader));
+  builder.gauge("term", "The current Raft term of this node.", report.term);
+  builder.counter(
     "leader_changes_total",
     "The number of times this node has become the leader or started to follow one.",
     measures.leaderChanges,
   );
-  out.gauge("voters", "The number of voters in the cluster.", voters.length);
+  builder.gauge("voters", "The number of voters in the cluster.", voters.length);
   if (metrics !== undefined) {
-    out.gauge(
+    builder.gauge(
       "voters_reachable",
       "The number of voters that respond to this node, including itself if it is a voter.",
       metrics.reachableVoters,
     );
   }
-  out.gauge(
+  builder.gauge(
     "follower_lag_entries",
     "The number of committed entries that a follower or learner has not acknowledged.",
     {
@@ -135,52 +138,56 @@ function addClusterMetrics(out: MetricsBuilder, { report, measures, metrics }: N
   );
 }
 
-function addLogMetrics(out: MetricsBuilder, { report, measures }: NodeSnapshot): void {
-  out.gauge(
+function addLogMetrics(builder: MetricsBuilder, { report, measures }: NodeSnapshot): void {
+  builder.gauge(
     "first_index",
     "The index of the oldest entry that has not been trimmed.",
     report.firstIndex,
   );
-  out.gauge(
+  builder.gauge(
     "last_index",
     "The index of the newest entry in this node's log, committed or not.",
     report.lastIndex,
   );
-  out.gauge(
+  builder.gauge(
     "commit_index",
     "The highest index that this node knows to be committed.",
     report.commitIndex,
   );
-  out.gauge("log_bytes", "The size of the log on this node's disk.", report.disk.logBytes);
-  out.gauge(
+  builder.gauge("log_bytes", "The size of the log on this node's disk.", report.disk.logBytes);
+  builder.gauge(
     "disk_free_bytes",
     "The free space on the disk that holds the data directory.",
     report.disk.freeBytes,
   );
-  out.histogram(
+  builder.histogram(
     "fsync_duration_seconds",
     "The time that this node takes to sync its log to disk.",
     measures.syncs,
   );
-  out.histogram(
+  builder.histogram(
     "append_duration_seconds",
     "The time from appending a request to the log until it is committed, on the leader.",
     measures.appends,
   );
 }
 
-function addConsumerMetrics(out: MetricsBuilder, report: NodeReport, metrics: NodeMetrics): void {
+function addConsumerMetrics(
+  builder: MetricsBuilder,
+  report: NodeReport,
+  metrics: NodeMetrics,
+): void {
   // A consumer saves its offset in the log, so the commit index is always ahead of the offset.
   const log = { ...report, commitIndex: metrics.lastClientIndex };
-  out.gauge(
+  builder.gauge(
     "consumer_lag_entries",
     "The number of entries between a consumer's saved offset and the last entry from a client.",
     { consumer: metrics.consumers.map(({ name, offset }) => [name, lagOf(log, offset)]) },
   );
 }
 
-function addErrorMetrics(out: MetricsBuilder, metrics: NodeMetrics): void {
-  out.counter(
+function addErrorMetrics(builder: MetricsBuilder, metrics: NodeMetrics): void {
+  builder.counter(
     "appends_rejected_total",
     "The number of append requests from clients that this node has rejected.",
     {
@@ -191,7 +198,7 @@ function addErrorMetrics(out: MetricsBuilder, metrics: NodeMetrics): void {
       ),
     },
   );
-  out.counter(
+  builder.counter(
     "datagrams_dropped_total",
     "The number of UDP datagrams that this node has received and discarded.",
     { reason: droppedDatagrams(metrics) },
@@ -199,17 +206,17 @@ function addErrorMetrics(out: MetricsBuilder, metrics: NodeMetrics): void {
   const corruption = (field: "found" | "repaired" | "unrepaired"): Samples => ({
     kind: Object.entries(metrics.corruption).map(([kind, counts]) => [kind, counts[field]]),
   });
-  out.counter(
+  builder.counter(
     "corruptions_found_total",
     "The number of corrupt parts of the log that this node has found on its disk.",
     corruption("found"),
   );
-  out.counter(
+  builder.counter(
     "corruptions_repaired_total",
     "The number of corrupt parts of the log that this node has repaired.",
     corruption("repaired"),
   );
-  out.gauge(
+  builder.gauge(
     "corruptions_unrepaired",
     "The number of parts of this node's log that are known to be corrupt now.",
     corruption("unrepaired"),
@@ -260,12 +267,12 @@ class MetricsBuilder {
 
 /** Exports buckets that the node has already counted, which prom-client has no API for. */
 class RecordedHistogram extends PrometheusHistogram {
-  readonly #about: { readonly name: string; readonly help: string };
+  readonly #description: { readonly name: string; readonly help: string };
   readonly #milliseconds: Histogram;
 
   constructor(name: string, help: string, milliseconds: Histogram) {
     super({ name, help, registers: [] });
-    this.#about = { name, help };
+    this.#description = { name, help };
     this.#milliseconds = milliseconds;
   }
 
@@ -273,17 +280,17 @@ class RecordedHistogram extends PrometheusHistogram {
   getForPromString(): Record<string, unknown> {
     const { bounds, counts, sum } = this.#milliseconds;
     const valueOf = (suffix: string, value: number, labels = {}): Record<string, unknown> => ({
-      metricName: `${this.#about.name}_${suffix}`,
+      metricName: `${this.#description.name}_${suffix}`,
       labels,
       value,
     });
     let count = 0;
-    const buckets = counts.map((inBucket, at) => {
-      const bound = bounds[at];
+    const buckets = counts.map((inBucket, bucket) => {
+      const bound = bounds[bucket];
       count += inBucket;
       return valueOf("bucket", count, { le: bound === undefined ? "+Inf" : bound / 1_000 });
     });
     const values = [...buckets, valueOf("sum", sum / 1_000), valueOf("count", count)];
-    return { ...this.#about, type: "histogram", values };
+    return { ...this.#description, type: "histogram", values };
   }
 }

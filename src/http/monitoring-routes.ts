@@ -3,57 +3,66 @@
 import type { Clock } from "../os/clock.ts";
 import { coalesce } from "./concurrency.ts";
 import { formatMetrics, METRICS_CONTENT_TYPE } from "./metrics.ts";
-import { nodeJson, type NodeSnapshot, type OwnNode, type SnapshotKind } from "./parent-node.ts";
+import {
+  nodeStatusJson,
+  type NodeSnapshot,
+  type ParentNode,
+  type SnapshotKind,
+} from "./parent-node.ts";
 import { Problem } from "./problem.ts";
-import { INDEX_MAX } from "./query.ts";
-import { json, bytesResponse } from "./responses.ts";
-import type { Answering, Routes } from "./route-context.ts";
+import { MAX_INDEX } from "./query.ts";
+import { jsonResponse, bytesResponse } from "./responses.ts";
+import type { RouteDependencies, Router } from "./route-context.ts";
 
 /** Monitors wait for about a second: a cluster that needs longer is not ready, ms. */
-const READY_MS = 1_000;
+const READINESS_TIMEOUT_MS = 1_000;
 /** A node that does not report its state within this time is considered frozen. */
 const SNAPSHOT_TIMEOUT_MS = 2_000;
 
 export function addMonitoringRoutes(
-  app: Routes,
-  { client, node, version, clock }: Answering,
+  app: Router,
+  { client, node, version, clock }: RouteDependencies,
 ): void {
-  const snapshot = coalesce(clock, async () => node && snapshotOf(node, "snapshot", clock));
+  const getSnapshot = coalesce(clock, async () => node && requestSnapshot(node, "snapshot", clock));
   const checkReady = coalesce(clock, async () => {
     // Empty, and a majority confirms that nothing newer is missing.
-    const options = { from: INDEX_MAX, node: node?.id, timeoutMs: READY_MS };
+    const options = { from: MAX_INDEX, node: node?.id, timeoutMs: READINESS_TIMEOUT_MS };
     for await (const _ of client.pages(options)) break;
   });
-  const metrics = coalesce(clock, async () => {
-    const state = node && (await snapshotOf(node, "metrics", clock));
+  const getMetrics = coalesce(clock, async () => {
+    const state = node && (await requestSnapshot(node, "metrics", clock));
     return Buffer.from(await formatMetrics(state, version));
   });
-  const ready = async (): Promise<Response> => {
+  const handleReadiness = async (): Promise<Response> => {
     await checkReady();
-    return json({ ready: true });
+    return jsonResponse({ ready: true });
   };
   // HAProxy checks health with OPTIONS, by default of the path "/".
   const methods = ["GET", "OPTIONS"];
-  app.options("/", ready);
+  app.options("/", handleReadiness);
   app.on(methods, "/status", async () => {
-    const state = await snapshot();
+    const state = await getSnapshot();
     if (state === null)
       throw new Problem(
         404,
         "GET /status describes a single node, so it is available only on a node that was started with 'raft up --id ID --http PORT'. For the status of all nodes, use GET /cluster.",
       );
-    return json(nodeJson(state));
+    return jsonResponse(nodeStatusJson(state));
   });
   app.on(methods, "/livez", async () => {
-    await snapshot();
-    return json({ live: true });
+    await getSnapshot();
+    return jsonResponse({ live: true });
   });
-  app.on(methods, "/readyz", ready);
-  app.on(methods, "/metrics", async () => bytesResponse(await metrics(), METRICS_CONTENT_TYPE));
+  app.on(methods, "/readyz", handleReadiness);
+  app.on(methods, "/metrics", async () => bytesResponse(await getMetrics(), METRICS_CONTENT_TYPE));
 }
 
 /** Rejects with 503 if the node's event loop does not respond in time. */
-function snapshotOf(node: OwnNode, kind: SnapshotKind, clock: Clock): Promise<NodeSnapshot> {
+function requestSnapshot(
+  node: ParentNode,
+  kind: SnapshotKind,
+  clock: Clock,
+): Promise<NodeSnapshot> {
   return new Promise((resolve, reject) => {
     const cancel = clock.after(SNAPSHOT_TIMEOUT_MS, () => {
       const detail = `Node ${node.id} did not respond to its HTTP gateway within ${SNAPSHOT_TIMEOUT_MS / 1_000} s. The node's process may be suspended, overloaded or waiting for its disk.`;

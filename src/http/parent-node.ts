@@ -19,13 +19,13 @@ export interface NodeSnapshot {
 export type SnapshotKind = "snapshot" | "metrics";
 
 /** The gateway's access to its node. */
-export interface OwnNode {
+export interface ParentNode {
   readonly id: NodeId;
   /** Requests the node's state. Stays pending while the node is frozen. */
   readonly snapshot: (kind: SnapshotKind) => Promise<NodeSnapshot>;
 }
 
-const STATE = {
+const STATE_BY_ROLE = {
   leader: "Leader",
   follower: "Follower",
   candidate: "Candidate",
@@ -33,10 +33,10 @@ const STATE = {
 } as const;
 
 /** `id`, `state`, `term` and `voted_for` are named as in the older HTTP version of this program. */
-export function nodeJson({ report, measures }: NodeSnapshot): Record<string, unknown> {
+export function nodeStatusJson({ report, measures }: NodeSnapshot): Record<string, unknown> {
   return {
     id: report.id,
-    state: report.state === "member" ? STATE[report.role] : "Follower",
+    state: report.state === "member" ? STATE_BY_ROLE[report.role] : "Follower",
     term: report.term,
     voted_for: report.votedFor,
     leader: report.leader,

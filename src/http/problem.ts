@@ -84,7 +84,7 @@ export class Problem extends Error {
 }
 
 /** What to answer to whoever asked for what failed so. */
-export function problemOf(error: unknown): Problem {
+export function toProblem(error: unknown): Problem {
   if (error instanceof Problem) return error;
   if (!(error instanceof RaftError))
     return new Problem(
@@ -96,7 +96,7 @@ export function problemOf(error: unknown): Problem {
     ...failureJson(error),
     ...(requestId !== null && !isGeneratedId(requestId) && { requestId }),
   };
-  return new Problem(STATUS_BY_ERROR_CODE[error.code], detailOf(error), fields);
+  return new Problem(STATUS_BY_ERROR_CODE[error.code], formatDetail(error), fields);
 }
 
 /**
@@ -109,10 +109,10 @@ export function isGeneratedId(requestId: string): boolean {
 }
 
 /** Describes the failure with advice for an HTTP client in place of the library's advice. */
-function detailOf(error: RaftError): string {
+function formatDetail(error: RaftError): string {
   if (error.code === "TRIMMED") {
-    const first = error.details.firstIndex;
-    return `The requested entries are no longer available, because entries before index ${first} have been trimmed. To read from the oldest available entry, use 'GET /log?from=${first}'.`;
+    const firstIndex = error.details.firstIndex;
+    return `The requested entries are no longer available, because entries before index ${firstIndex} have been trimmed. To read from the oldest available entry, use 'GET /log?from=${firstIndex}'.`;
   }
   if (error.code === "LAST_INDEX_MISMATCH") {
     const { lastIndex } = error.details;

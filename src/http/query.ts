@@ -7,30 +7,30 @@ import type { LogIndex } from "../base/types.ts";
 import { isLeaseName } from "../protocol/leases.ts";
 import { Problem } from "./problem.ts";
 
-export const INDEX_MAX = Number.MAX_SAFE_INTEGER;
+export const MAX_INDEX = Number.MAX_SAFE_INTEGER;
 
-type Parse<T> = (text: string) => Parsed<T>;
+type ValueParser<T> = (text: string) => Parsed<T>;
 
 /** The values of these parameters. Everything that is wrong is told at once, and a name that nobody
  *  knows is wrong, too. */
-export function readQuery<T extends Record<string, unknown>>(
+export function parseQuery<T extends Record<string, unknown>>(
   { url }: HonoRequest,
-  known: { readonly [Name in keyof T]: Parse<T[Name]> },
+  parsers: { readonly [Name in keyof T]: ValueParser<T[Name]> },
 ): Partial<T> {
-  const names = Object.keys(known);
+  const names = Object.keys(parsers);
   const values: Partial<Record<string, unknown>> = {};
   const problems: string[] = [];
   for (const [name, text] of new URLSearchParams(/\?.*/.exec(url)?.[0])) {
     if (Object.hasOwn(values, name))
       problems.push(`The query parameter '${name}' was given more than once.`);
     if (!names.includes(name)) {
-      const supported = formatList(names.map((one) => `'${one}'`));
+      const supported = formatList(names.map((knownName) => `'${knownName}'`));
       problems.push(
         `Unknown query parameter '${name}'. The supported parameters are ${supported}.`,
       );
       continue;
     }
-    const parsed = known[name]!(text);
+    const parsed = parsers[name]!(text);
     if (parsed.ok) values[name] = parsed.value;
     else
       problems.push(`Invalid value "${text}" for the query parameter '${name}': ${parsed.rule}.`);
@@ -39,15 +39,15 @@ export function readQuery<T extends Record<string, unknown>>(
   return values as Partial<T>;
 }
 
-export function indexFrom(least: 0 | 1): Parse<LogIndex> {
-  return (text) => parseInteger(text, "an index", least, INDEX_MAX);
+export function indexParser(minIndex: 0 | 1): ValueParser<LogIndex> {
+  return (text) => parseInteger(text, "an index", minIndex, MAX_INDEX);
 }
 
-export function parseToken(text: string): Parsed<LogIndex> {
-  return parseInteger(text, "a fencing token", 1, INDEX_MAX);
+export function parseFencingToken(text: string): Parsed<LogIndex> {
+  return parseInteger(text, "a fencing token", 1, MAX_INDEX);
 }
 
-export function parseName(text: string): Parsed<string> {
+export function parseLockName(text: string): Parsed<string> {
   return isLeaseName(text)
     ? { ok: true, value: text }
     : parseFailure("a lock name must be 1 to 64 bytes long and contain no control characters");

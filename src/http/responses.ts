@@ -2,16 +2,20 @@
 
 import { printableJson } from "../base/text.ts";
 
-export function json(value: Record<string, unknown>): Response {
+export function jsonResponse(value: Record<string, unknown>): Response {
   return bytesResponse(Buffer.from(`${printableJson(value)}\n`), "application/json");
 }
 
 /** Sets Content-Length explicitly, because a response to HEAD has no body to derive it from. */
 export function bytesResponse(
   body: Uint8Array,
-  type: string,
-  more?: Record<string, string>,
+  contentType: string,
+  extraHeaders?: Record<string, string>,
 ): Response {
-  const headers = { "content-type": type, "content-length": String(body.length), ...more };
+  const headers = {
+    "content-type": contentType,
+    "content-length": String(body.length),
+    ...extraHeaders,
+  };
   return new Response(body, { headers });
 }

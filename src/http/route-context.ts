@@ -3,16 +3,16 @@
 import type { Context, Hono } from "hono";
 import type { RaftClient } from "../client/client.ts";
 import type { Clock } from "../os/clock.ts";
-import type { OwnNode } from "./parent-node.ts";
-import type { Exchange } from "./transfer-budget.ts";
+import type { ParentNode } from "./parent-node.ts";
+import type { HttpExchange } from "./transfer-budget.ts";
 
-export interface Answering {
+export interface RouteDependencies {
   readonly client: Pick<RaftClient, "send" | "pages" | "entry" | "leader" | "status">;
   /** The node that started this gateway; null for `raft http` and `raft up --local`. */
-  readonly node: OwnNode | null;
+  readonly node: ParentNode | null;
   readonly version: string;
   readonly clock: Clock;
 }
 
-export type Routes = Hono<{ Bindings: Exchange }>;
-export type RouteContext = Context<{ Bindings: Exchange }>;
+export type Router = Hono<{ Bindings: HttpExchange }>;
+export type RouteContext = Context<{ Bindings: HttpExchange }>;

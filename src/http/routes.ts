@@ -3,50 +3,55 @@
 import { Hono } from "hono";
 import { formatList } from "../base/lists.ts";
 import { leaderJson, statusJson } from "../client/json.ts";
-import { append } from "./append-route.ts";
+import { handleAppend } from "./append-route.ts";
 import { Semaphore } from "./concurrency.ts";
-import { Following } from "./log-feed.ts";
+import { LogFeed } from "./log-feed.ts";
 import { addMonitoringRoutes } from "./monitoring-routes.ts";
-import { Problem, problemOf } from "./problem.ts";
-import { readLog, readEntry } from "./read-routes.ts";
-import { json } from "./responses.ts";
-import type { Answering, Routes } from "./route-context.ts";
+import { Problem, toProblem } from "./problem.ts";
+import { handleReadLog, handleReadEntry } from "./read-routes.ts";
+import { jsonResponse } from "./responses.ts";
+import type { RouteDependencies, Router } from "./route-context.ts";
 import type { TransferBudget } from "./transfer-budget.ts";
 
 /** Concurrent reads of a range. More of them take longer together than one after the other. */
-const RANGE_READS_MAX = 4;
+const MAX_RANGE_READS = 4;
 /** Concurrent reads of one entry, of the leader or of the cluster's status. */
-const POINT_READS_MAX = 64;
+const MAX_POINT_READS = 64;
 
 /** Creates the router. When `stopping` is aborted, follow streams and long polls fail with 503. */
-export function createRoutes(
-  answering: Answering,
+export function createRouter(
+  deps: RouteDependencies,
   budget: TransferBudget,
   stopping: AbortSignal,
-): Routes {
-  const { client, clock } = answering;
-  const app: Routes = new Hono({ getPath: pathOf });
-  const rangeReads = new Semaphore(RANGE_READS_MAX);
-  const pointReads = new Semaphore(POINT_READS_MAX);
-  const following = new Following(client, rangeReads);
+): Router {
+  const { client, clock } = deps;
+  const app: Router = new Hono({ getPath: pathOf });
+  const rangeReads = new Semaphore(MAX_RANGE_READS);
+  const pointReads = new Semaphore(MAX_POINT_READS);
+  const feed = new LogFeed(client, rangeReads);
   stopping.addEventListener("abort", () =>
-    following.close(
+    feed.close(
       new Problem(
         503,
         "The HTTP gateway is shutting down. Retry later, or use the gateway of another node.",
       ),
     ),
   );
-  const reading = { client, clock, following, rangeReads, pointReads, budget };
-  app.post("/log", (context) => append(answering, budget, context));
-  app.get("/log", (context) => readLog(reading, context));
-  app.get("/log/:index", (context) => readEntry(reading, context));
-  app.get("/leader", async () => json(leaderJson(await pointReads.run(() => client.leader()))));
-  app.get("/cluster", async () => json(statusJson(await pointReads.run(() => client.status()))));
-  addMonitoringRoutes(app, answering);
+  const readDeps = { client, clock, feed, rangeReads, pointReads, budget };
+  app.post("/log", (context) => handleAppend(deps, budget, context));
+  app.get("/log", (context) => handleReadLog(readDeps, context));
+  app.get("/log/:index", (context) => handleReadEntry(readDeps, context));
+  app.get("/leader", async () =>
+    jsonResponse(leaderJson(await pointReads.run(() => client.leader()))),
+  );
+  app.get("/cluster", async () =>
+    jsonResponse(statusJson(await pointReads.run(() => client.status()))),
+  );
+  addMonitoringRoutes(app, deps);
   app.notFound(({ req: { method, path } }) => {
-    const has = (one: string): boolean => app.router.match(one, path)[0].length > 0;
-    if (!has("GET")) {
+    const hasRoute = (routeMethod: string): boolean =>
+      app.router.match(routeMethod, path)[0].length > 0;
+    if (!hasRoute("GET")) {
       const paths = app.routes.flatMap((route) =>
         route.method === "GET" ? route.path.replace(":index", "INDEX") : [],
       );
@@ -55,7 +60,7 @@ export function createRoutes(
         `The path ${path} does not exist. The available paths are ${formatList(paths)}. Run 'raft help http' for the API reference.`,
       );
     }
-    const allowed = [...(has("POST") ? ["POST"] : []), "GET", "HEAD", "OPTIONS"];
+    const allowed = [...(hasRoute("POST") ? ["POST"] : []), "GET", "HEAD", "OPTIONS"];
     const headers = { allow: allowed.join(", ") };
     if (method === "OPTIONS") return new Response(null, { status: 204, headers });
     throw new Problem(
@@ -65,7 +70,7 @@ export function createRoutes(
       headers,
     );
   });
-  app.onError((error) => problemOf(error).response());
+  app.onError((error) => toProblem(error).response());
   return app;
 }
 

@@ -8,7 +8,7 @@ import { advice, shellQuote } from "../../diagnostics/format.ts";
 import {
   type Gateway,
   type GatewayOptions,
-  MEMORY_BYTES_MAX,
+  MAX_MEMORY_BYTES,
   openGateway,
 } from "../../http/gateway.ts";
 import { localHosts } from "../../os/host.ts";
@@ -90,7 +90,7 @@ export const httpCommand: RaftCommand = {
       await gateway.close();
       if (reason !== "out of memory") return 0;
       throw new CommandError(
-        `the HTTP gateway stopped because it used more than ${MEMORY_BYTES_MAX >> 20} MiB of memory\nThe likely cause is a client that opens a very large number of connections to port ${address.port}.`,
+        `the HTTP gateway stopped because it used more than ${MAX_MEMORY_BYTES >> 20} MiB of memory\nThe likely cause is a client that opens a very large number of connections to port ${address.port}.`,
         8,
       );
     };

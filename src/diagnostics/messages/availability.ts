@@ -171,12 +171,12 @@ export const AVAILABILITY_MESSAGES: MessageTable<AvailabilityDiagnostic> = {
   },
 
   "quorum data lost": ({ ids, needed, longestLog }, { suggestions }) => {
-    const isOne = ids.length === 1;
-    const all = `${formatNodes(ids)} ${isOne ? "is restarted with its" : "are restarted with their"}`;
-    const some = `${spellNumber(needed)} of these nodes ${needed === 1 ? "is restarted with its" : "are restarted with their"}`;
+    const isSingular = ids.length === 1;
+    const allRestarted = `${formatNodes(ids)} ${isSingular ? "is restarted with its" : "are restarted with their"}`;
+    const someRestarted = `${spellNumber(needed)} of these nodes ${needed === 1 ? "is restarted with its" : "are restarted with their"}`;
     return lines(
-      `quorum is lost because ${formatNodes(ids)} ${isOne ? "is running without its" : "are running without their"} original data`,
-      `The cluster can continue only if ${needed === ids.length ? all : some} original data directory.`,
+      `quorum is lost because ${formatNodes(ids)} ${isSingular ? "is running without its" : "are running without their"} original data`,
+      `The cluster can continue only if ${needed === ids.length ? allRestarted : someRestarted} original data directory.`,
       longestLog !== null &&
         (longestLog.knowsCommitted
           ? recoverAdvice(longestLog.id, `the machine of node ${longestLog.id}`, suggestions)
@@ -195,8 +195,8 @@ export function formatUnreachableSince({
   stopped,
 }: Pick<UnreachableDiagnostic, "peer" | "sinceMs" | "unresponsiveMs" | "stopped">): string {
   if (sinceMs === null) return `node ${id} has not responded yet`;
-  const moment = formatPastTime(sinceMs, sinceMs + unresponsiveMs);
-  return `node ${id} ${stopped ? "was shut down at" : "has not responded since"} ${moment}`;
+  const time = formatPastTime(sinceMs, sinceMs + unresponsiveMs);
+  return `node ${id} ${stopped ? "was shut down at" : "has not responded since"} ${time}`;
 }
 
 /** Turns a message into lines that can follow the first line of another message. */

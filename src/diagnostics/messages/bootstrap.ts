@@ -129,8 +129,8 @@ export const BOOTSTRAP_MESSAGES: MessageTable<BootstrapDiagnostic> = {
   "not initial member": ({ id, initialVoters }, { cluster, suggestions }) => {
     // The count is odd, because one more voter would not let the cluster tolerate more failures.
     const count = Math.max(3, initialVoters.length - ((initialVoters.length + 1) % 2));
-    const first = Math.max(1, id - count + 1);
-    const mine = Array.from({ length: count }, (_, at) => first + at);
+    const firstId = Math.max(1, id - count + 1);
+    const exampleVoters = Array.from({ length: count }, (_, offset) => firstId + offset);
     return lines(
       `node ${id} is not an initial member of cluster "${cluster}" (initial members: ${initialVoters.join(", ")})`,
       advice(
@@ -139,7 +139,7 @@ export const BOOTSTRAP_MESSAGES: MessageTable<BootstrapDiagnostic> = {
       ),
       advice(
         "To bootstrap with other initial members instead, start each of them with its own --id and the same --voters, for example:",
-        suggestions.up(id, ` --voters ${mine.join(",")}`),
+        suggestions.up(id, ` --voters ${exampleVoters.join(",")}`),
       ),
     );
   },
@@ -154,34 +154,39 @@ export const BOOTSTRAP_MESSAGES: MessageTable<BootstrapDiagnostic> = {
       ...(createdAtMs === null ? [] : [`created ${formatDay(createdAtMs)}`]),
       ...(entries === null ? [] : [formatEntryCount(entries)]),
     ];
-    const about = details.length === 0 ? "" : ` (${details.join(", ")})`;
-    const holder = selfIsOlder ? localNodeLocation(context) : locationOf(peer);
+    const detailText = details.length === 0 ? "" : ` (${details.join(", ")})`;
+    const olderNode = selfIsOlder ? localNodeLocation(context) : locationOf(peer);
     const emptyId = selfIsOlder ? peer.id : self;
-    const keep = `To keep the older cluster, ${formatRegainQuorumClause([...lost, ...otherMembers])}.`;
+    const keepSentence = `To keep the older cluster, ${formatRegainQuorumClause([...lost, ...otherMembers])}.`;
     return lines(
-      `${older} belongs to an older cluster "${cluster}"${about}, but ${empty} has an empty data directory`,
+      `${older} belongs to an older cluster "${cluster}"${detailText}, but ${empty} has an empty data directory`,
       "The older cluster has no quorum, and its data prevents the bootstrap of a new one.",
       lost.length > 0
-        ? lines(keep, recoverAdvice(holder.node, holder.machine, suggestions))
+        ? lines(keepSentence, recoverAdvice(olderNode.node, olderNode.machine, suggestions))
         : advice(
             `To keep the older cluster, ${formatRegainQuorumClause(otherMembers)}. Then add the empty node ${emptyId} in place of the old node ${emptyId}:`,
             suggestions.command(`members replace ${emptyId}`),
           ),
       // This may be the last copy of the log, so the advice that deletes it comes last.
-      wipeAdvice("To discard the older cluster and its entries instead", holder, suggestions),
+      wipeAdvice("To discard the older cluster and its entries instead", olderNode, suggestions),
     );
   },
 
   "bootstrap conflict": ({ peers, members, selfIsMember }, context) => {
     const others = formatList([...members, ...peers].map((peer) => formatPeer(peer)));
-    const sites = [...(selfIsMember ? [] : [localNodeLocation(context)]), ...peers.map(locationOf)];
+    const locations = [
+      ...(selfIsMember ? [] : [localNodeLocation(context)]),
+      ...peers.map(locationOf),
+    ];
     return lines(
       `there are two conflicting attempts to bootstrap cluster "${context.cluster}"`,
       `${capitalize(others)} accepted a different initial configuration than node ${context.self}. This happens if a node is wiped during the bootstrap, or if two nodes have the same ID.`,
       selfIsMember || members.length > 0
         ? "The nodes named below have not become members and have no entries, so it is safe to wipe them."
         : `Neither attempt has completed. Node ${context.self} has no entries, so it is safe to wipe it. Wipe another node only if its own output also says that it is safe.`,
-      ...sites.map((site) => wipeAdvice("To retry the bootstrap", site, context.suggestions)),
+      ...locations.map((location) =>
+        wipeAdvice("To retry the bootstrap", location, context.suggestions),
+      ),
     );
   },
 };

@@ -165,9 +165,9 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
     }
   },
 
-  "multicast blocked": ({ interface: own, suggestedHost }, { machine }) =>
+  "multicast blocked": ({ interface: interfaceAddress, suggestedHost }, { machine }) =>
     lines(
-      `${machine} does not receive its own multicast packets on ${own}`,
+      `${machine} does not receive its own multicast packets on ${interfaceAddress}`,
       "Its firewall is probably dropping them, which prevents the automatic discovery of nodes.",
       `Allow ${PORTS} in the firewall, or add --peers ${suggestedHost ?? "HOST"} to the command to contact another machine directly.`,
     ),
@@ -202,18 +202,18 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
         ),
     ),
 
-  undiscovered: ({ ids, localHost }, { suggestions, self }, seconds) => {
-    const heading = `no response from ${formatNodes(ids)} for ${formatDuration(seconds * 1_000)}`;
+  undiscovered: ({ ids, localHost }, { suggestions, self }, durationSeconds) => {
+    const heading = `no response from ${formatNodes(ids)} for ${formatDuration(durationSeconds * 1_000)}`;
     const firewall = `If ${ids.length === 1 ? "it is" : "they are"} running, a firewall is probably blocking the traffic. Allow ${PORTS}`;
     if (suggestions.localSize !== null)
       return lines(heading, `${firewall} on the loopback interface.`);
-    const theirs = ids.map((id) => `HOST-OF-${id}`).join(",");
+    const placeholders = ids.map((id) => `HOST-OF-${id}`).join(",");
     return lines(
       heading,
       `${firewall} on every machine.`,
       advice(
         `Alternatively, give the machines each other's addresses with --peers. Restart node ${self} with:`,
-        suggestions.up(self, ` --peers ${theirs}`),
+        suggestions.up(self, ` --peers ${placeholders}`),
       ),
       advice(
         `Then restart ${formatNodes(ids)} with:`,

@@ -89,7 +89,7 @@ export const SUCCESSOR_MESSAGES: MessageTable<SuccessorDiagnostic> = {
           ? `It has no newer entries than cluster ${newId}, but it may have the only intact copy of older entries.`
           : `It has ${formatEntryCount(entries)} that cluster ${newId} does not have.`;
     const logCommand = `${suggestions.executable} log --offline ${shellQuote(dataDir)}`;
-    const site = { ...localNodeLocation(context), node: id };
+    const location = { ...localNodeLocation(context), node: id };
     return lines(
       `node ${id} belongs to cluster ${oldId}, which was replaced by the recovered or restored cluster ${newId}`,
       `The node will keep running, but it does not vote. ${comparison}`,
@@ -99,8 +99,8 @@ export const SUCCESSOR_MESSAGES: MessageTable<SuccessorDiagnostic> = {
       ),
       // Only the ends of the logs are compared. The successor may have lost or trimmed any entry.
       advice(
-        `Otherwise, ${formatStopClause(site)} and save its log. Run the following on ${site.machine}:`,
-        ...stopCommands(site),
+        `Otherwise, ${formatStopClause(location)} and save its log. Run the following on ${location.machine}:`,
+        ...stopCommands(location),
         `${logCommand} --json > ${oldId}-${id}.jsonl`,
       ),
       entries !== 0 &&

@@ -20,7 +20,7 @@ import { commandMessageContext } from "../../../src/diagnostics/message-context.
 import { at, suggestions, lab } from "../../support/cli/cli-fixture.ts";
 
 const host = "10.0.0.9";
-const silent = {
+const unreachable = {
   type: "unreachable",
   peer: lab[2],
   sinceMs: at(14, 12, 30),
@@ -32,14 +32,14 @@ const silent = {
 const MEMBERS_UNKNOWN =
   "it cannot be sure who the members are, because its log has corrupt entries that may include a membership change";
 const SUSPENDED = `suspended (Ctrl-Z, PID 4711)\nTo resume it, run "fg" in its terminal. To kill it:\n    kill -9 4711`;
-const gone = { type: "quorum data lost", needed: 1 } as const;
-const otherThings = {
+const dataLost = { type: "quorum data lost", needed: 1 } as const;
+const diskWithSmallLog = {
   freeBytes: 512e6,
   logBytes: 16e6,
   diskBytes: 250e9,
   suggestedLimitBytes: null,
 };
-const behind = {
+const superseded = {
   type: "superseded",
   id: 2,
   clusterId: "5f3c19ab".padEnd(32, "0"),
@@ -49,7 +49,7 @@ const behind = {
 } as const;
 const older = { type: "older cluster", otherMembers: [3], lost: [] } as const;
 
-function clusters(
+function otherClusters(
   count: number,
 ): Extract<Diagnostic, { type: "cluster name mismatch" }>["discovered"] {
   return Array.from({ length: count }, (_, at) => {
@@ -82,20 +82,23 @@ const EXAMPLES: readonly Diagnostic[] = [
     peerFlags: "--heartbeat-interval 500ms --election-timeout 1500ms",
     localFlags: "--heartbeat-interval 50ms --election-timeout 250ms",
   },
-  { type: "cluster name mismatch", discovered: clusters(1) },
-  { type: "cluster name mismatch", discovered: [{ ...clusters(1)[0]!, missingKey: "local" }] },
-  { type: "cluster name mismatch", discovered: [{ ...clusters(1)[0]!, missingKey: "remote" }] },
+  { type: "cluster name mismatch", discovered: otherClusters(1) },
+  { type: "cluster name mismatch", discovered: [{ ...otherClusters(1)[0]!, missingKey: "local" }] },
+  {
+    type: "cluster name mismatch",
+    discovered: [{ ...otherClusters(1)[0]!, missingKey: "remote" }],
+  },
   // Anybody can invent them.
-  { type: "cluster name mismatch", discovered: clusters(171) },
+  { type: "cluster name mismatch", discovered: otherClusters(171) },
   { type: "undiscovered", ids: [3], localHost: "10.0.0.7" },
   { type: "no quorum", ids: [2, 3], quorum: 2, voters: 3 },
   { type: "no quorum", ids: [3], quorum: 2, voters: 3 },
-  silent,
-  { ...silent, voterCounts: { reachable: 4, total: 5 } },
-  { ...silent, voterCounts: { reachable: 1, total: 3 } },
-  { ...silent, voterCounts: { reachable: 2, total: 3 } },
-  { ...silent, stopped: true },
-  { ...silent, sinceMs: null, suspended: SUSPENDED },
+  unreachable,
+  { ...unreachable, voterCounts: { reachable: 4, total: 5 } },
+  { ...unreachable, voterCounts: { reachable: 1, total: 3 } },
+  { ...unreachable, voterCounts: { reachable: 2, total: 3 } },
+  { ...unreachable, stopped: true },
+  { ...unreachable, sinceMs: null, suspended: SUSPENDED },
   { type: "leader link down", id: 3, leader: 1, reachableFrom: [2] },
   { type: "follower link down", ids: [2, 3] },
   { type: "joining", id: 4, entries: 61, totalEntries: 100, waitingFor: [] },
@@ -107,11 +110,11 @@ const EXAMPLES: readonly Diagnostic[] = [
   { type: "corrupt entries", repaired: 3, remaining: 0, intactFrom: null },
   { type: "corrupt entries", repaired: 3, remaining: 1, intactFrom: 5_000 },
   { type: "trimmed", requestedIndex: 17, firstIndex: 5_000 },
-  { type: "disk full", ...otherThings, peers: [lab[3]] },
-  { type: "disk full", ...otherThings, peers: [lab[1], lab[3]] },
+  { type: "disk full", ...diskWithSmallLog, peers: [lab[3]] },
+  { type: "disk full", ...diskWithSmallLog, peers: [lab[1], lab[3]] },
   {
     type: "disk full",
-    ...otherThings,
+    ...diskWithSmallLog,
     peers: [lab[1], lab[3]],
     logBytes: 41e9,
     suggestedLimitBytes: 30e9,
@@ -153,8 +156,8 @@ const EXAMPLES: readonly Diagnostic[] = [
     reason: "its disk lost entry 5, which it had acknowledged",
     lostData: true,
   },
-  { ...gone, ids: [2, 3], longestLog: { id: 1, entries: 57, knowsCommitted: true } },
-  { ...gone, ids: [2], longestLog: { id: 1, entries: 57, knowsCommitted: false } },
+  { ...dataLost, ids: [2, 3], longestLog: { id: 1, entries: 57, knowsCommitted: true } },
+  { ...dataLost, ids: [2], longestLog: { id: 1, entries: 57, knowsCommitted: false } },
   {
     type: "node warning",
     id: 2,
@@ -178,9 +181,9 @@ const EXAMPLES: readonly Diagnostic[] = [
   { ...older, peer: lab[2], createdAtMs: at(14, 5), entries: 42, selfIsOlder: false },
   { ...older, peer: lab[2], createdAtMs: null, entries: null, selfIsOlder: true },
   { ...older, peer: lab[3], createdAtMs: null, entries: 42, selfIsOlder: false, lost: [1, 2] },
-  { ...behind, entries: 14 },
-  { ...behind, entries: 0 },
-  { ...behind, entries: null },
+  { ...superseded, entries: 14 },
+  { ...superseded, entries: 0 },
+  { ...superseded, entries: null },
   { type: "successor missing", successor: "9c01d2e4".padEnd(32, "0") },
   { type: "moved to successor", peer: lab[2], successor: "9c01d2e4".padEnd(32, "0") },
   { type: "two clusters", peers: [lab[1], lab[2]], newer: 1 },
@@ -188,36 +191,36 @@ const EXAMPLES: readonly Diagnostic[] = [
   { type: "bootstrap conflict", peers: [lab[2]], members: [lab[3]], selfIsMember: true },
 ];
 
-function said(
-  fact: Diagnostic,
-  by: CommandSuggestions = suggestions,
+function format(
+  diagnostic: Diagnostic,
+  commands: CommandSuggestions = suggestions,
   machine = "this machine",
 ): string {
   return formatDiagnostic(
-    fact,
-    { ...commandMessageContext("raft", by), self: 1, stopMethod: "Ctrl-C", machine },
+    diagnostic,
+    { ...commandMessageContext("raft", commands), self: 1, stopMethod: "Ctrl-C", machine },
     10,
   );
 }
 
 it("each fact is told as messages.txt has it; -u writes it anew", async () => {
-  const told = [...Map.groupBy(EXAMPLES, ({ type }) => type)].map(([type, facts]) => {
-    const sentences = facts.map((fact) => said(fact).replaceAll(/^/gm, "    "));
-    return `${type}\n${sentences.join("\n\n")}\n`;
+  const sections = [...Map.groupBy(EXAMPLES, ({ type }) => type)].map(([type, diagnostics]) => {
+    const messages = diagnostics.map((diagnostic) => format(diagnostic).replaceAll(/^/gm, "    "));
+    return `${type}\n${messages.join("\n\n")}\n`;
   });
-  await expect(told.join("\n")).toMatchFileSnapshot("messages.txt");
+  await expect(sections.join("\n")).toMatchFileSnapshot("messages.txt");
   expect(new Set(EXAMPLES.map(({ type }) => type))).toEqual(new Set(Object.keys(MESSAGES)));
 });
 
 it("what a node says that others quote is never about the place where that is read", () => {
   const quoted = EXAMPLES.filter(({ type }) => NODE_LOCAL_TYPES.has(type));
-  for (const fact of quoted)
-    expect(said(fact, suggestions, "lab-07")).not.toMatch(/\bhere\b|this machine/i);
+  for (const diagnostic of quoted)
+    expect(format(diagnostic, suggestions, "lab-07")).not.toMatch(/\bhere\b|this machine/i);
 });
 
 it("puts each command on a line of its own, after a sentence that ends in a colon", () => {
-  for (const fact of EXAMPLES) {
-    const lines = said(fact).split("\n");
+  for (const diagnostic of EXAMPLES) {
+    const lines = format(diagnostic).split("\n");
     expect(lines[0]).not.toMatch(/^[A-Z]|\.$/);
     for (const [at, line] of lines.entries()) {
       if (!line.includes("./raft ")) continue;
@@ -228,42 +231,50 @@ it("puts each command on a line of its own, after a sentence that ends in a colo
 });
 
 it("says what is deleted or lost before each destructive command", () => {
-  const text = EXAMPLES.map((fact) => said(fact)).join("\n");
+  const text = EXAMPLES.map((diagnostic) => format(diagnostic)).join("\n");
   const steps = text.match(/.*\n {4}\.\/raft (wipe|recover|trim|retention)/g) ?? [];
   expect(steps.length).toBeGreaterThan(10);
   for (const step of steps) expect(step).toMatch(/delete|will be lost/);
 });
 
 it("includes the command that stops a node without a terminal before it suggests a wipe", () => {
-  const fact = { ...older, peer: lab[2], createdAtMs: null, entries: null, selfIsOlder: true };
-  const voice = {
+  const diagnostic = {
+    ...older,
+    peer: lab[2],
+    createdAtMs: null,
+    entries: null,
+    selfIsOlder: true,
+  };
+  const context = {
     ...commandMessageContext("raft", suggestions),
     self: 1,
     stopMethod: "./raft stop 1",
   };
-  expect(formatDiagnostic(fact, voice)).toContain(":\n    ./raft stop 1\n    ./raft wipe 1\n");
+  expect(formatDiagnostic(diagnostic, context)).toContain(
+    ":\n    ./raft stop 1\n    ./raft wipe 1\n",
+  );
 });
 
 /** Why a data directory cannot be used. */
-function refusals(): readonly string[] {
-  const refused = { path: "/d", cluster: "raft", id: 1, suggestions };
+function directoryMessages(): readonly string[] {
+  const request = { path: "/d", cluster: "raft", id: 1, suggestions };
   const holder = { user: "ana", host: "lab-07", pid: 1, address: "", sinceMs: 0 };
   const problems = ["unreadable", "other id"] as const;
   return [
     ...[null, "another machine"].map((machineBootId) =>
-      formatDirectoryLocked({ ...holder, machineBootId }, refused, refused),
+      formatDirectoryLocked({ ...holder, machineBootId }, request, request),
     ),
     ...problems.map((problem) =>
-      formatIdentityProblem({ problem, reason: "", found: null }, refused),
+      formatIdentityProblem({ problem, reason: "", found: null }, request),
     ),
-    formatFileRemoved("identity", refused),
+    formatFileRemoved("identity", request),
   ];
 }
 
 describe("what a person is told to type", () => {
   const local = new CommandSuggestions("./raft", "", 3);
-  const text = EXAMPLES.map((fact) => `${said(fact)}\n${said(fact, local)}`)
-    .concat(refusals())
+  const text = EXAMPLES.map((diagnostic) => `${format(diagnostic)}\n${format(diagnostic, local)}`)
+    .concat(directoryMessages())
     .join("\n");
   const commands = new Map(
     [...text.matchAll(/\.\/raft ([a-z-]+)([^.,;)\n]*)/g)].map(([line, name = "", rest = ""]) => {

@@ -9,7 +9,7 @@ import {
 import { lab } from "../../support/cli/cli-fixture.ts";
 
 const DAY_MS = 86_400_000;
-const KEEP_ALL = { bytes: null, ageMs: null };
+const RETAIN_ALL = { bytes: null, ageMs: null };
 
 describe("a full disk", () => {
   it.each([
@@ -19,20 +19,20 @@ describe("a full disk", () => {
     ["a small disk has little to spare", 28e6, 8.3e6, 42e6, 20e6],
     ["one of which nobody can tell", 28e6, 0, 0, null],
   ])("%s", (_, logBytes, freeBytes, diskBytes, suggestedLimitBytes) => {
-    const use = { peer: lab[3], logBytes, freeBytes, diskBytes, fullInMs: null };
-    expect(diagnoseFullDisks([use])).toMatchObject([
+    const usage = { peer: lab[3], logBytes, freeBytes, diskBytes, fullInMs: null };
+    expect(diagnoseFullDisks([usage])).toMatchObject([
       { peers: [lab[3]], logBytes, diskBytes, suggestedLimitBytes },
     ]);
   });
 
   it("is told with others that the same helps, and then of the most that all can keep", () => {
     const full = { freeBytes: 0, diskBytes: 250e9, fullInMs: null };
-    const uses = [
+    const usages = [
       { ...full, peer: lab[1], logBytes: 41e9 },
       { ...full, peer: lab[2], logBytes: 1e6 },
       { ...full, peer: lab[3], logBytes: 12e9 },
     ];
-    expect(diagnoseFullDisks(uses)).toMatchObject([
+    expect(diagnoseFullDisks(usages)).toMatchObject([
       { peers: [lab[1], lab[3]], suggestedLimitBytes: 9e9 },
       { peers: [lab[2]], suggestedLimitBytes: null },
     ]);
@@ -42,38 +42,40 @@ describe("a full disk", () => {
 
 describe("the time until a disk is full", () => {
   /** A gigabyte a day for ten days, a segment each. */
-  const closed = Array.from({ length: 10 }, (_, at) => {
-    const firstIndex = at * 100 + 1;
-    const place = { firstIndex, lastIndex: firstIndex + 99 };
+  const closedSegments = Array.from({ length: 10 }, (_, day) => {
+    const firstIndex = day * 100 + 1;
+    const range = { firstIndex, lastIndex: firstIndex + 99 };
     return {
-      ...place,
+      ...range,
       recordBytes: 1e9,
-      lastClientIndex: place.lastIndex,
-      newestTimeMs: (at + 1) * DAY_MS,
+      lastClientIndex: range.lastIndex,
+      newestTimeMs: (day + 1) * DAY_MS,
     };
   });
   const nowMs = 10 * DAY_MS + 1;
 
   it.each([
-    ["goes by the last week", 12e9, KEEP_ALL, 12],
+    ["goes by the last week", 12e9, RETAIN_ALL, 12],
     ["does not end where the rule ends the log before", 12e9, { bytes: 20e9, ageMs: null }, null],
     ["or the age of its entries", 12e9, { bytes: null, ageMs: 20 * DAY_MS }, null],
     ["ends all the same if the rule is too large", 12e9, { bytes: 30e9, ageMs: null }, 12],
-  ])("%s", (_, roomBytes, rule, days) => {
-    const leftMs = estimateTimeUntilFull(roomBytes, 10e9, rule, closed, nowMs);
-    expect(leftMs === null ? null : Math.round(leftMs / DAY_MS)).toBe(days);
+  ])("%s", (_, availableBytes, policy, days) => {
+    const fullInMs = estimateTimeUntilFull(availableBytes, 10e9, policy, closedSegments, nowMs);
+    expect(fullInMs === null ? null : Math.round(fullInMs / DAY_MS)).toBe(days);
   });
 
   it("is not foreseen in a young log, nor in one that does not grow", () => {
-    expect(estimateTimeUntilFull(1, 0, KEEP_ALL, [], nowMs)).toBe(null);
-    expect(estimateTimeUntilFull(1, 1e9, KEEP_ALL, closed.slice(0, 2), DAY_MS + 60_000)).toBe(null);
-    expect(estimateTimeUntilFull(1, 1e9, KEEP_ALL, closed, 99 * DAY_MS)).toBe(null);
+    expect(estimateTimeUntilFull(1, 0, RETAIN_ALL, [], nowMs)).toBe(null);
+    expect(
+      estimateTimeUntilFull(1, 1e9, RETAIN_ALL, closedSegments.slice(0, 2), DAY_MS + 60_000),
+    ).toBe(null);
+    expect(estimateTimeUntilFull(1, 1e9, RETAIN_ALL, closedSegments, 99 * DAY_MS)).toBe(null);
   });
 
   it("is told of the first disk, if it is soon", () => {
-    const use = { freeBytes: 9e9, diskBytes: 250e9, logBytes: 41e9 };
-    const later = { ...use, peer: lab[1], fullInMs: 20 * DAY_MS };
-    const first = { ...use, peer: lab[3], fullInMs: 12 * DAY_MS };
+    const usage = { freeBytes: 9e9, diskBytes: 250e9, logBytes: 41e9 };
+    const later = { ...usage, peer: lab[1], fullInMs: 20 * DAY_MS };
+    const first = { ...usage, peer: lab[3], fullInMs: 12 * DAY_MS };
     expect(diagnoseFillingDisk([later, first])).toMatchObject([
       { peer: lab[3], suggestedLimitBytes: 30e9 },
     ]);

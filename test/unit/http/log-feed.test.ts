@@ -4,107 +4,107 @@ import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
 import { RaftError } from "../../../src/client/errors.ts";
 import { Semaphore } from "../../../src/http/concurrency.ts";
-import { Following } from "../../../src/http/log-feed.ts";
-import { FakeLog } from "../../support/http/fake-log.ts";
+import { LogFeed } from "../../../src/http/log-feed.ts";
+import { FakeLogClient } from "../../support/http/fake-log-client.ts";
 
 /** Resolves when the loop has gone round so often. */
-async function turns(count: number): Promise<void> {
-  for (let turn = 0; turn < count; turn++)
+async function waitIterations(count: number): Promise<void> {
+  for (let iteration = 0; iteration < count; iteration++)
     await new Promise<void>((resolve) => void setImmediate(resolve));
 }
 
 /** The indexes that a follower is given from `from` on until it has seen entry `last`. */
-async function indexesFrom(following: Following, from: number, last: number, pause: () => number) {
-  const gone = new AbortController();
-  const given: number[] = [];
-  for await (const { lines, next } of following.follow(from, gone.signal)) {
+async function collectIndexes(feed: LogFeed, from: number, last: number, pause: () => number) {
+  const done = new AbortController();
+  const received: number[] = [];
+  for await (const { lines, next } of feed.subscribe(from, done.signal)) {
     for (const line of new TextDecoder().decode(lines).split("\n").slice(0, -1))
-      given.push((JSON.parse(line) as { index: number }).index);
-    if (next > last) gone.abort();
-    await turns(pause());
+      received.push((JSON.parse(line) as { index: number }).index);
+    if (next > last) done.abort();
+    await waitIterations(pause());
   }
-  return given;
+  return received;
 }
 
 it("everybody who follows is given every entry once, in order, from wherever they begin", async () => {
   const random = seededRandom(5);
-  const log = new FakeLog();
-  const following = new Following(log, new Semaphore(4));
-  const addSome = (): void => {
-    const large = random() < 0.3;
-    const texts = Array.from({ length: 1 + Math.floor(random() * (large ? 20 : 300)) }, () =>
-      "x".repeat(large ? 40_000 : 20),
+  const log = new FakeLogClient();
+  const feed = new LogFeed(log, new Semaphore(4));
+  const appendRandomBatch = (): void => {
+    const isLarge = random() < 0.3;
+    const texts = Array.from({ length: 1 + Math.floor(random() * (isLarge ? 20 : 300)) }, () =>
+      "x".repeat(isLarge ? 40_000 : 20),
     );
-    log.add(random() < 0.2 ? "noop" : "entry", ...texts);
+    log.append(random() < 0.2 ? "noop" : "entry", ...texts);
   };
-  for (let round = 0; round < 10; round++) addSome();
+  for (let round = 0; round < 10; round++) appendRandomBatch();
   const last = 6_000;
-  const followers = Array.from({ length: 30 }, async (_, at) => {
-    await turns(Math.floor(random() * 100));
+  const subscribers = Array.from({ length: 30 }, async (_, position) => {
+    await waitIterations(Math.floor(random() * 100));
     // Whoever begins late still has entries before it.
     const end = Math.min(log.entries.length + 5, last - 400);
     const from = 1 + Math.floor(random() * end);
     // Some are so slow that parts are gone from memory before they come to them.
-    const slow = at % 5 === 0 ? 40 : 1;
-    return { from, given: await indexesFrom(following, from, last, () => random() * slow) };
+    const maxPause = position % 5 === 0 ? 40 : 1;
+    return { from, received: await collectIndexes(feed, from, last, () => random() * maxPause) };
   });
   while (log.entries.length < last) {
-    addSome();
-    await turns(1);
+    appendRandomBatch();
+    await waitIterations(1);
   }
-  for (const { from, given } of await Promise.all(followers)) {
-    const wanted = log.entries.filter(({ index, kind }) => index >= from && kind === "entry");
-    const indexes = wanted.map(({ index }) => index);
-    expect(given).toEqual(indexes.slice(0, given.length));
+  for (const { from, received } of await Promise.all(subscribers)) {
+    const expected = log.entries.filter(({ index, kind }) => index >= from && kind === "entry");
+    const indexes = expected.map(({ index }) => index);
+    expect(received).toEqual(indexes.slice(0, received.length));
     // Whoever begins late may find nothing but no-ops.
-    expect(given.length).toBeGreaterThanOrEqual(indexes.filter((index) => index <= last).length);
+    expect(received.length).toBeGreaterThanOrEqual(indexes.filter((index) => index <= last).length);
   }
-  expect(following.followers).toBe(0);
+  expect(feed.subscriberCount).toBe(0);
 });
 
 it("new entries are read once for all who follow", async () => {
-  const log = new FakeLog();
-  log.add("entry", "a");
-  const following = new Following(log, new Semaphore(4));
-  const followers = Array.from({ length: 100 }, () => indexesFrom(following, 2, 50, () => 0));
-  await turns(3);
-  const before = log.reads;
-  for (let at = 2; at <= 50; at++) {
-    log.add("entry", `${at}`);
-    await turns(2);
+  const log = new FakeLogClient();
+  log.append("entry", "a");
+  const feed = new LogFeed(log, new Semaphore(4));
+  const subscribers = Array.from({ length: 100 }, () => collectIndexes(feed, 2, 50, () => 0));
+  await waitIterations(3);
+  const readsBefore = log.readCount;
+  for (let position = 2; position <= 50; position++) {
+    log.append("entry", `${position}`);
+    await waitIterations(2);
   }
-  const wanted = Array.from({ length: 49 }, (_, at) => at + 2);
-  for (const given of await Promise.all(followers)) expect(given).toEqual(wanted);
-  expect([before, log.reads]).toEqual([1, 1]);
+  const expected = Array.from({ length: 49 }, (_, offset) => offset + 2);
+  for (const received of await Promise.all(subscribers)) expect(received).toEqual(expected);
+  expect([readsBefore, log.readCount]).toEqual([1, 1]);
 });
 
 describe("Following, when its shared reader fails while a follower is stalled", () => {
-  async function withStalledFollower() {
-    const log = new FakeLog();
-    log.add("entry", "a");
-    const following = new Following(log, new Semaphore(4));
-    const stalled = following.follow(1, new AbortController().signal);
+  async function createStalledSubscriber() {
+    const log = new FakeLogClient();
+    log.append("entry", "a");
+    const feed = new LogFeed(log, new Semaphore(4));
+    const stalled = feed.subscribe(1, new AbortController().signal);
     await stalled.next();
-    const waiting = indexesFrom(following, 2, 2, () => 0);
-    await turns(3);
-    return { log, following, stalled, waiting };
+    const waiting = collectIndexes(feed, 2, 2, () => 0);
+    await waitIterations(3);
+    return { log, feed, stalled, waiting };
   }
 
   it("reports the error only to the followers that are waiting at that time", async () => {
-    const { log, following, stalled, waiting } = await withStalledFollower();
+    const { log, feed, stalled, waiting } = await createStalledSubscriber();
     log.failWaitingReads(new RaftError("CORRUPT_LOG", "corrupt"));
     await expect(waiting).rejects.toThrow("corrupt");
-    log.add("entry", "b");
-    expect(await indexesFrom(following, 2, 2, () => 0)).toEqual([2]);
+    log.append("entry", "b");
+    expect(await collectIndexes(feed, 2, 2, () => 0)).toEqual([2]);
     expect((await stalled.next()).value).toMatchObject({ next: 3 });
   });
 
   it("does not report a trim to followers whose entries are retained", async () => {
-    const { log, waiting } = await withStalledFollower();
+    const { log, waiting } = await createStalledSubscriber();
     const details = { requestedIndex: 1, firstIndex: 2 };
     log.failWaitingReads(new RaftError("TRIMMED", "trimmed", { details }));
-    await turns(3);
-    log.add("entry", "b");
+    await waitIterations(3);
+    log.append("entry", "b");
     expect(await waiting).toEqual([2]);
   });
 });

@@ -4,43 +4,43 @@ import { describe, expect, it } from "vitest";
 import { RaftError } from "../../../src/client/errors.ts";
 import { outcomeUnknownError } from "../../../src/client/failures.ts";
 import { createHandler } from "../../../src/http/gateway.ts";
-import { problemOf } from "../../../src/http/problem.ts";
+import { toProblem } from "../../../src/http/problem.ts";
 import { TransferBudget } from "../../../src/http/transfer-budget.ts";
 import { systemClock } from "../../../src/os/clock.ts";
-import { FakeLog } from "../../support/http/fake-log.ts";
+import { FakeLogClient } from "../../support/http/fake-log-client.ts";
 
-function gateway(clock = systemClock) {
-  const log = new FakeLog();
+function createFixture(clock = systemClock) {
+  const log = new FakeLogClient();
   const options = { client: log, node: null, token: null, version: "1.0.0", clock };
   const handle = createHandler(options, new TransferBudget(), new AbortController().signal);
   const exchange = { isActive: () => true, setIdleTimeout: () => {} };
-  const ask = (path: string, init?: RequestInit): Promise<Response> =>
+  const request = (path: string, init?: RequestInit): Promise<Response> =>
     handle(new Request(`http://localhost${path}`, init), "127.0.0.1", exchange);
   const post = (
     body: string | Uint8Array<ArrayBuffer>,
     headers: Record<string, string> = {},
     query = "",
-  ) => ask(`/log${query}`, { method: "POST", body, headers });
-  return { log, ask, post };
+  ) => request(`/log${query}`, { method: "POST", body, headers });
+  return { log, ask: request, post };
 }
 
 const NDJSON = { "content-type": "application/x-ndjson" };
 
 describe("POST /log", () => {
   it("adds the body as it is, under the key and the condition that it bears", async () => {
-    const { log, post } = gateway();
+    const { log, post } = createFixture();
     const bytes = Uint8Array.of(0, 10, 255);
-    const answer = await post(
+    const response = await post(
       bytes,
       { "idempotency-key": "order-17" },
       "?if-last=0&lock=vip&token=4711",
     );
     const lock = { name: "vip", token: 4_711 };
-    expect(await answer.text()).toBe(
+    expect(await response.text()).toBe(
       '{"index":1,"count":1,"term":1,"timeMs":5,"duplicate":false}\n',
     );
     expect(log.entries[0]?.bytes).toEqual(bytes);
-    expect(log.options).toEqual([{ ifLast: 0, lock, requestId: "order-17" }]);
+    expect(log.sendOptions).toEqual([{ ifLast: 0, lock, requestId: "order-17" }]);
   });
 
   it.each([
@@ -48,9 +48,9 @@ describe("POST /log", () => {
     ["a\r\n\n{}", ["a", "", "{}"]],
     ["\n", [""]],
   ])("adds %j as lines where it says that it has lines", async (body, entries) => {
-    const { log, post } = gateway();
-    const place = { index: 1, count: entries.length };
-    expect(await (await post(body, NDJSON)).json()).toMatchObject(place);
+    const { log, post } = createFixture();
+    const position = { index: 1, count: entries.length };
+    expect(await (await post(body, NDJSON)).json()).toMatchObject(position);
     expect(log.entries.map(({ bytes }) => new TextDecoder().decode(bytes))).toEqual(entries);
   });
 
@@ -75,11 +75,11 @@ describe("POST /log", () => {
     ["If-None-Match: *", "a", { "if-none-match": "*" }, "", 412],
     ["If-Unmodified-Since", "a", { "if-unmodified-since": new Date(0).toUTCString() }, "", 412],
   ])("refuses %s and adds nothing", async (_, body, headers, query, status) => {
-    const { log, post } = gateway();
-    const answer = await post(body, headers, query);
-    expect(answer.status).toBe(status);
-    expect(answer.headers.get("content-type")).toBe("application/problem+json");
-    expect(await answer.json()).toEqual({ status, detail: expect.any(String) });
+    const { log, post } = createFixture();
+    const response = await post(body, headers, query);
+    expect(response.status).toBe(status);
+    expect(response.headers.get("content-type")).toBe("application/problem+json");
+    expect(await response.json()).toEqual({ status, detail: expect.any(String) });
     expect(log.entries).toEqual([]);
   });
 
@@ -91,27 +91,27 @@ describe("POST /log", () => {
     [{ "content-type": "text/plain; charset=ISO-8859-1" }, 1],
     [{ "content-encoding": "identity", expect: "100-Continue", "if-match": "*" }, 1],
   ])("accepts %j and stores the bytes unchanged, as %i entries", async (headers, count) => {
-    const { log, post } = gateway();
+    const { log, post } = createFixture();
     expect(await (await post("a=%20+\nb", headers)).json()).toMatchObject({ count });
     expect(log.entries.map(({ bytes }) => Buffer.from(bytes)).join("\n")).toBe("a=%20+\nb");
   });
 
   it("does not return a generated request ID, under which a retry might never finish", async () => {
-    const { log, post } = gateway();
-    log.failure = outcomeUnknownError("unknown", { requestId: "0123456789abcdef-2-5" });
+    const { log, post } = createFixture();
+    log.nextError = outcomeUnknownError("unknown", { requestId: "0123456789abcdef-2-5" });
     const detail = expect.stringContaining("no Idempotency-Key");
     expect(await (await post("a")).json()).toEqual({ status: 504, detail });
   });
 
   it("does not skip the check of Raft-Cluster-Id while the cluster ID is unknown", async () => {
-    const { log, post } = gateway();
+    const { log, post } = createFixture();
     log.clusterId = null;
-    log.failure = new RaftError("NO_RESPONSE", "no leader");
+    log.nextError = new RaftError("NO_RESPONSE", "no leader");
     expect((await post("a", { "raft-cluster-id": "c1".repeat(16) })).status).toBe(503);
     expect(log.entries).toEqual([]);
   });
 
-  const first = { details: { requestedIndex: 1, firstIndex: 41_000 } };
+  const trimmed = { details: { requestedIndex: 1, firstIndex: 41_000 } };
   it.each([
     [new RaftError("SOCKET_FAILED", "no socket"), 503, {}],
     [new RaftError("NO_RESPONSE", "no leader", { advice: "Safe to send again." }), 503, {}],
@@ -125,27 +125,27 @@ describe("POST /log", () => {
     [new RaftError("LEASE_LOST", "vip is another's", { requestId: "x" }), 412, { requestId: "x" }],
     [new RaftError("REQUEST_ID_REUSED", "other text", { requestId: "x" }), 422, { requestId: "x" }],
     [
-      new RaftError("TRIMMED", "entries before index 41000 have been trimmed", first),
+      new RaftError("TRIMMED", "entries before index 41000 have been trimmed", trimmed),
       410,
       { first: 41_000 },
     ],
     [new RaftError("REJECTED", "two clusters"), 409, {}],
     [new Error("two and two are five"), 500, {}],
   ])("tells %s as %i", async (failure, status, fields) => {
-    const { log, post } = gateway();
-    log.failure = failure;
-    const answer = await post("a");
-    expect(answer.status).toBe(status);
-    expect(answer.headers.get("retry-after")).toBe(status === 503 ? "1" : null);
+    const { log, post } = createFixture();
+    log.nextError = failure;
+    const response = await post("a");
+    expect(response.status).toBe(status);
+    expect(response.headers.get("retry-after")).toBe(status === 503 ? "1" : null);
     const detail = expect.stringMatching(new RegExp(failure.message.split("\n")[0]!, "i"));
-    expect(await answer.json()).toEqual({ status, detail, ...fields });
+    expect(await response.json()).toEqual({ status, detail, ...fields });
   });
 });
 
 describe("problemOf", () => {
   it("advises a request instead of a command if entries have been trimmed", () => {
     const details = { requestedIndex: 1, firstIndex: 41_000 };
-    const { message } = problemOf(new RaftError("TRIMMED", "trimmed", { details }));
+    const { message } = toProblem(new RaftError("TRIMMED", "trimmed", { details }));
     expect(message).toMatch(/before index 41000 have been trimmed.*'GET \/log\?from=41000'\.$/);
     expect(message).not.toContain("raft log");
   });
@@ -160,7 +160,7 @@ describe("problemOf", () => {
       suggestedLimitBytes: 5e9,
     } as const;
     const error = new RaftError("DISK_FULL", "the disk is full\n  One.", { details: { diskFull } });
-    expect(problemOf(error).message).toBe(
+    expect(toProblem(error).message).toBe(
       "The disk is full. One. Alternatively, limit the log to 5 GB. It is safe to retry.",
     );
   });
@@ -169,39 +169,39 @@ describe("problemOf", () => {
     new RaftError("NO_RESPONSE", "no leader", { requestId: "order-17" }),
     outcomeUnknownError("no leader", { requestId: "order-17" }),
   ])("advises the same Idempotency-Key after $code", (error) => {
-    const { message } = problemOf(error);
+    const { message } = toProblem(error);
     expect(message).toBe("No leader. It is safe to retry with the same Idempotency-Key.");
   });
 });
 
 describe("GET /log", () => {
   it("gives entries as log --json does, and where to go on", async () => {
-    const { log, ask } = gateway();
-    log.add("noop", "");
-    log.add("entry", "olá", Uint8Array.of(255));
-    log.add("noop", "");
-    const answer = await ask("/log");
-    expect(await answer.text()).toBe(
+    const { log, ask: request } = createFixture();
+    log.append("noop", "");
+    log.append("entry", "olá", Uint8Array.of(255));
+    log.append("noop", "");
+    const response = await request("/log");
+    expect(await response.text()).toBe(
       [
         '{"index":2,"term":1,"timeMs":5,"entry":"olá"}\n',
         '{"index":3,"term":1,"timeMs":5,"base64":"/w=="}\n',
       ].join(""),
     );
-    expect(answer.headers.get("raft-next")).toBe("5");
-    const rest = await ask("/log?from=4");
+    expect(response.headers.get("raft-next")).toBe("5");
+    const rest = await request("/log?from=4");
     expect([await rest.text(), rest.headers.get("raft-next")]).toEqual(["", "5"]);
   });
 
   it("gives 1,000 entries or 1 MiB at a time", async () => {
-    const { log, ask } = gateway();
-    log.add("entry", ...Array.from({ length: 2_500 }, (_, at) => `${at}`));
-    log.add("entry", ...Array.from({ length: 5 }, () => "x".repeat(400_000)));
+    const { log, ask: request } = createFixture();
+    log.append("entry", ...Array.from({ length: 2_500 }, (_, index) => `${index}`));
+    log.append("entry", ...Array.from({ length: 5 }, () => "x".repeat(400_000)));
     const sizes: number[] = [];
     let from = "1";
     for (let text = "?"; text !== "";) {
-      const answer = await ask(`/log?from=${from}`);
-      from = answer.headers.get("raft-next") ?? "";
-      text = await answer.text();
+      const response = await request(`/log?from=${from}`);
+      from = response.headers.get("raft-next") ?? "";
+      text = await response.text();
       sizes.push(text.split("\n").length - 1);
     }
     expect(sizes).toEqual([1_000, 1_000, 502, 2, 1, 0]);
@@ -209,23 +209,30 @@ describe("GET /log", () => {
   });
 
   it("waits for an entry, and no longer than it is told", async () => {
-    const { log, ask } = gateway();
-    log.add("entry", "a");
-    const waiting = ask("/log?from=2&wait=20s");
+    const { log, ask: request } = createFixture();
+    log.append("entry", "a");
+    const waiting = request("/log?from=2&wait=20s");
     await new Promise((resolve) => void setTimeout(resolve, 20));
-    log.add("noop", "");
-    log.add("entry", "b");
+    log.append("noop", "");
+    log.append("entry", "b");
     expect(await (await waiting).text()).toMatch(/^\{"index":3,.*"b"\}\n$/);
-    const vain = await ask("/log?from=4&wait=20ms");
-    expect([vain.status, await vain.text(), vain.headers.get("raft-next")]).toEqual([200, "", "4"]);
+    const timedOut = await request("/log?from=4&wait=20ms");
+    expect([timedOut.status, await timedOut.text(), timedOut.headers.get("raft-next")]).toEqual([
+      200,
+      "",
+      "4",
+    ]);
   });
 
   it("keeps an idle follow stream alive with spaces", async () => {
-    const { log, ask } = gateway({ ...systemClock, after: (_, run) => systemClock.after(1, run) });
-    const reader = (await ask("/log?follow=1")).body!.getReader();
+    const { log, ask: request } = createFixture({
+      ...systemClock,
+      after: (_, run) => systemClock.after(1, run),
+    });
+    const reader = (await request("/log?follow=1")).body!.getReader();
     const read = async () => new TextDecoder().decode((await reader.read()).value);
     expect([await read(), await read(), await read()]).toEqual([" ", " ", " "]);
-    log.add("entry", "a");
+    log.append("entry", "a");
     let text = "";
     while (!text.endsWith("\n")) text += await read();
     expect(JSON.parse(text)).toMatchObject({ entry: "a" });
@@ -233,35 +240,39 @@ describe("GET /log", () => {
   });
 
   it.each(["from=0", "wait=30", "follow=yes", "n=3"])("refuses %s", async (query) =>
-    expect((await gateway().ask(`/log?${query}`)).status).toBe(400),
+    expect((await createFixture().ask(`/log?${query}`)).status).toBe(400),
   );
 });
 
 describe("everything else", () => {
   it("gives one entry as its bytes", async () => {
-    const { log, ask } = gateway();
-    log.add("noop", "");
-    log.add("entry", Uint8Array.of(0, 255));
-    expect(new Uint8Array(await (await ask("/log/2")).arrayBuffer())).toEqual(
+    const { log, ask: request } = createFixture();
+    log.append("noop", "");
+    log.append("entry", Uint8Array.of(0, 255));
+    expect(new Uint8Array(await (await request("/log/2")).arrayBuffer())).toEqual(
       Uint8Array.of(0, 255),
     );
-    const statuses = ["/log/1", "/log/3", "/log/x"].map(async (path) => (await ask(path)).status);
+    const statuses = ["/log/1", "/log/3", "/log/x"].map(
+      async (path) => (await request(path)).status,
+    );
     expect(await Promise.all(statuses)).toEqual([404, 404, 400]);
   });
 
   it("answers monitors also where no node runs", async () => {
-    const { log, ask } = gateway();
-    expect(await (await ask("/leader")).json()).toEqual({
+    const { log, ask: request } = createFixture();
+    expect(await (await request("/leader")).json()).toEqual({
       id: 2,
       address: "10.0.0.5:7402",
       term: 7,
     });
-    expect((await ask("/livez")).status).toBe(200);
-    expect((await ask("/readyz")).status).toBe(200);
-    log.failure = new RaftError("NO_RESPONSE", "no leader");
-    expect((await ask("/readyz")).status).toBe(503);
-    expect((await ask("/status")).status).toBe(404);
-    expect(await (await ask("/metrics")).text()).toMatch(/^raft_build_info\{version="1.0.0"\} 1$/m);
+    expect((await request("/livez")).status).toBe(200);
+    expect((await request("/readyz")).status).toBe(200);
+    log.nextError = new RaftError("NO_RESPONSE", "no leader");
+    expect((await request("/readyz")).status).toBe(503);
+    expect((await request("/status")).status).toBe(404);
+    expect(await (await request("/metrics")).text()).toMatch(
+      /^raft_build_info\{version="1.0.0"\} 1$/m,
+    );
   });
 
   it.each([
@@ -269,25 +280,25 @@ describe("everything else", () => {
     ["DELETE", "/log/3", "GET, HEAD, OPTIONS"],
     ["POST", "/livez", "GET, HEAD, OPTIONS"],
   ])("names what %s %s allows", async (method, path, allowed) => {
-    const answer = await gateway().ask(path, { method });
-    expect([answer.status, answer.headers.get("allow")]).toEqual([405, allowed]);
-    expect(await answer.json()).toEqual({ status: 405, detail: expect.stringContaining(method) });
+    const response = await createFixture().ask(path, { method });
+    expect([response.status, response.headers.get("allow")]).toEqual([405, allowed]);
+    expect(await response.json()).toEqual({ status: 405, detail: expect.stringContaining(method) });
   });
 
   it("responds to OPTIONS with the methods, or with the result of a health check", async () => {
-    const { log, ask } = gateway();
-    const { status, headers } = await ask("/log", { method: "OPTIONS" });
+    const { log, ask: request } = createFixture();
+    const { status, headers } = await request("/log", { method: "OPTIONS" });
     expect([status, headers.get("allow")]).toEqual([204, "POST, GET, HEAD, OPTIONS"]);
     for (const path of ["/", "/readyz"]) {
-      log.failure = new RaftError("NO_RESPONSE", "no leader");
-      expect((await ask(path, { method: "OPTIONS" })).status).toBe(503);
+      log.nextError = new RaftError("NO_RESPONSE", "no leader");
+      expect((await request(path, { method: "OPTIONS" })).status).toBe(503);
     }
   });
 
   it("names its paths to whoever asks for another", async () => {
-    const answer = await gateway().ask("/else");
-    expect(answer.status).toBe(404);
-    expect(await answer.text()).toMatch(
+    const response = await createFixture().ask("/else");
+    expect(response.status).toBe(404);
+    expect(await response.text()).toMatch(
       /\/else does not exist.* \/log, \/log\/INDEX, .* and \/metrics/,
     );
   });

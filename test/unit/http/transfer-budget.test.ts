@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { TransferBudget } from "../../../src/http/transfer-budget.ts";
 
-function exchange() {
+function createExchange() {
   const state = {
     active: true,
     timeouts: [] as number[],
@@ -14,29 +14,29 @@ function exchange() {
 }
 
 describe("TransferBudget", () => {
-  function exhausted() {
+  function createExhaustedBudget() {
     const budget = new TransferBudget();
-    const holders = Array.from({ length: 64 }, exchange);
+    const holders = Array.from({ length: 64 }, createExchange);
     for (const holder of holders) budget.reserve(holder, 1 << 20);
     return { budget, holder: holders[0]! };
   }
 
   it("rejects large transfers but not small ones when it is exhausted", () => {
-    const { budget } = exhausted();
-    expect(() => budget.reserve(exchange(), 16_385)).toThrow(/in flight/);
-    expect(() => budget.reserve(exchange(), 16_384)).not.toThrow();
+    const { budget } = createExhaustedBudget();
+    expect(() => budget.reserve(createExchange(), 16_385)).toThrow(/in flight/);
+    expect(() => budget.reserve(createExchange(), 16_384)).not.toThrow();
   });
 
   it("reuses the share of an exchange that has ended", () => {
-    const { budget, holder } = exhausted();
+    const { budget, holder } = createExhaustedBudget();
     holder.active = false;
-    expect(() => budget.reserve(exchange(), 1 << 20)).not.toThrow();
+    expect(() => budget.reserve(createExchange(), 1 << 20)).not.toThrow();
   });
 
   it("shortens the idle timeout once under pressure, and restores it on release", () => {
-    const { budget, holder } = exhausted();
+    const { budget, holder } = createExhaustedBudget();
     expect([budget.reclaim(), holder.timeouts]).toEqual([true, []]);
-    budget.track(exchange(), 1 << 20);
+    budget.track(createExchange(), 1 << 20);
     expect([budget.reclaim(), budget.reclaim()]).toEqual([false, false]);
     budget.release(holder);
     expect(holder.timeouts).toEqual([5, 20]);

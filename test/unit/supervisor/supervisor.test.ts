@@ -24,7 +24,7 @@ import type {
 } from "../../../src/supervisor/types.ts";
 import { at } from "../../support/cli/cli-fixture.ts";
 import { VirtualTime } from "../../support/client/fake-clock.ts";
-import { pageOf } from "../../support/http/fake-log.ts";
+import { pageOf } from "../../support/http/fake-log-client.ts";
 
 const T = 5_000;
 const LOCK = { ttlMs: T, shouldWait: true, shouldRestart: false };
