@@ -58,8 +58,8 @@ describe("raft backup and raft restore", () => {
 
     // Flip one bit. An offline read must print the earlier entries, then the corrupt location.
     const bytes = readFileSync(firstSegment);
-    const at = bytes.indexOf("entry 25;");
-    bytes[at] = (bytes[at] ?? 0) ^ 1;
+    const offset = bytes.indexOf("entry 25;");
+    bytes[offset] = (bytes[offset] ?? 0) ^ 1;
     writeFileSync(firstSegment, bytes);
     const location = /0000000001\.log at byte \d+: entr(?:y|ies \d+ to) (\d+) (?:is|are) corrupt/;
     const verified = await fixture.run(["verify", directory]);

@@ -90,8 +90,8 @@ function macExecutable(): Uint8Array {
   view.setUint32(16, 3, true);
   segment(32, "__TEXT", 0, linkEditOffset);
   segment(104, "__LINKEDIT", linkEditOffset, file.length - linkEditOffset);
-  for (const [at, value] of [0x1d, 16, signedBytes, 10].entries())
-    view.setUint32(176 + 4 * at, value, true);
+  for (const [offset, value] of [0x1d, 16, signedBytes, 10].entries())
+    view.setUint32(176 + 4 * offset, value, true);
   return file;
 }
 

@@ -15,7 +15,7 @@ import {
   createFixture,
 } from "../support/e2e/cluster-fixture.ts";
 import { GatewayClient, startWithGateway } from "../support/e2e/http-fixture.ts";
-import { lan, noLanReason } from "../support/e2e/lan-fixture.ts";
+import { createLan, noLanReason } from "../support/e2e/lan-fixture.ts";
 
 const NDJSON = { "content-type": "application/x-ndjson" };
 
@@ -110,7 +110,7 @@ describe("GET /log/INDEX", () => {
   it.skipIf(noNamespace !== null)(
     "transfers only the requested entry, not the other entries of its record",
     async () => {
-      const [host] = lan(1);
+      const [host] = createLan(1);
       const node = host!.up(1, "--size", "1", "--http", "8080");
       await node.ready();
       const entries = Array.from({ length: 2_000 }, (_, i) => String(i).padStart(100, "0"));
@@ -176,7 +176,7 @@ describe("--http-token-file", () => {
   it.skipIf(noNamespace !== null)(
     "lets other machines use the gateway at the printed addresses",
     async () => {
-      const [server, other] = lan(2);
+      const [server, other] = createLan(2);
       const flags = ["--http", "0.0.0.0:8080", "--http-token-file", writeToken(server!)];
       const node = server!.up(1, "--size", "1", ...flags);
       const tokenless = other!.start(["http", "0.0.0.0:8080"]);

@@ -274,7 +274,7 @@ describe("a node started with --http", () => {
       () => idleSockets.filter((socket) => !socket.connecting).length > 1_000,
     );
     await limited.mustRun(["send", "goes on"]);
-    for (const each of idleSockets) each.destroy();
+    for (const connection of idleSockets) connection.destroy();
     const livez = () => fetch(`http://127.0.0.1:${occupiedPort}/livez`).catch(() => null);
     await until("the gateway responds again", async () => (await livez())?.ok);
     expect(await running.stop()).toBe(0);

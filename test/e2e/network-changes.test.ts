@@ -5,7 +5,7 @@
 import { describe, expect, it } from "vitest";
 import { noteIfSlow } from "../support/speed.ts";
 import { sleep, until } from "../support/e2e/cluster-fixture.ts";
-import { bootstrapLan, lan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
+import { bootstrapLan, createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 
 /**
  * The longest expected wait for an acknowledgment: two seconds, plus a margin for a busy machine.
@@ -78,7 +78,7 @@ describe.skipIf(noLanReason !== null)("raft send and raft log --follow", () => {
   it.each(CHANGES)(
     "deliver every entry in order and report no error when $description",
     async ({ description, isClientOnNodeHost, prepare, change }) => {
-      const machines = lan(4);
+      const machines = createLan(4);
       prepare?.(machines);
       // Use a long election timeout, so that a busy machine does not cause an election by itself.
       const { leader, others } = await bootstrapLan(

@@ -5,7 +5,7 @@
 import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { executable, until } from "../support/e2e/cluster-fixture.ts";
-import { bootstrapLan, lan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
+import { bootstrapLan, createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 import { waitForLeader } from "../support/e2e/process-fixture.ts";
 
 /** Asserts that every suggestion to start a node also says what to do if that node is running. */
@@ -20,7 +20,7 @@ function expectConditionalStartAdvice(text: string): void {
 
 describe.skipIf(noLanReason !== null)("nodes on a LAN", () => {
   it("discover each other by broadcast if multicast is dropped", async () => {
-    const machines = lan(3);
+    const machines = createLan(3);
     for (const machine of machines) machine.dropMulticast();
     const { leader } = await bootstrapLan(machines);
     await leader.mustRun(["send", "hello"]);
@@ -29,7 +29,7 @@ describe.skipIf(noLanReason !== null)("nodes on a LAN", () => {
   it.each([2, 3])(
     "form a cluster with --peers on %i hosts whose firewalls drop unsolicited packets",
     async (count) => {
-      const machines = lan(count);
+      const machines = createLan(count);
       for (const machine of machines) machine.dropUnsolicited();
       for (const id of [1, 2, 3]) {
         const host = machines[(id - 1) % count] as LanHost;
@@ -54,7 +54,7 @@ describe.skipIf(noLanReason !== null)("nodes on a LAN", () => {
   it("keep their leader under load when the leader's link is limited to 1.6 Mbit/s", async ({
     skip,
   }) => {
-    const machines = lan(4);
+    const machines = createLan(4);
     const { leader } = await bootstrapLan(machines.slice(0, 3));
     if (!leader.limitBandwidth("1600kbit")) skip("this kernel cannot limit bandwidth (tbf)");
     const load = ["bench", "--outstanding", "60", "--entry-size", "1000", "--seconds", "3"];
@@ -64,7 +64,7 @@ describe.skipIf(noLanReason !== null)("nodes on a LAN", () => {
   });
 
   it("replace a disconnected leader, advise checking the network, and let the old leader rejoin", async () => {
-    const machines = lan(3);
+    const machines = createLan(3);
     const { leader: disconnected, others } = await bootstrapLan(machines);
     const [other] = others;
     await disconnected.mustRun(["send", "before"]);
@@ -101,7 +101,7 @@ describe.skipIf(noLanReason !== null).concurrent("raft on a LAN with connectivit
   it("suggests the LAN address for --peers, not the address of a Docker bridge", async ({
     onTestFinished,
   }) => {
-    const [machine] = lan(1, onTestFinished) as [LanHost];
+    const [machine] = createLan(1, onTestFinished) as [LanHost];
     machine.bridge("docker0", "172.17.0.1/16");
     const nodes = [machine.up(1), machine.up(2)];
     for (const node of nodes) await node.waitForLine(/no response from node 3/);
@@ -115,7 +115,7 @@ describe.skipIf(noLanReason !== null).concurrent("raft on a LAN with connectivit
   it("names the two nodes that cannot communicate, and the node that reaches both", async ({
     onTestFinished,
   }) => {
-    const machines = lan(3, onTestFinished);
+    const machines = createLan(3, onTestFinished);
     const { leader, others } = await bootstrapLan(machines);
     const [disconnected, relay] = others as [LanHost, LanHost];
     disconnected.blockAddress(leader.address);
@@ -141,7 +141,7 @@ describe.skipIf(noLanReason !== null).concurrent("raft on a LAN with connectivit
   it("refuses to replace a running member with a second node that has the same ID", async ({
     onTestFinished,
   }) => {
-    const machines = lan(4, onTestFinished);
+    const machines = createLan(4, onTestFinished);
     const [one, two, , four] = machines as [LanHost, LanHost, LanHost, LanHost];
     const { leader } = await bootstrapLan(machines.slice(0, 3));
     if (leader === two) await one.mustRun(["transfer-leader", "1"]);
@@ -157,7 +157,7 @@ describe.skipIf(noLanReason !== null).concurrent("raft on a LAN with connectivit
   it("reports that a host does not receive its own multicast if a firewall blocks discovery", async ({
     onTestFinished,
   }) => {
-    const machines = lan(2, onTestFinished);
+    const machines = createLan(2, onTestFinished);
     for (const machine of machines) machine.dropUnsolicited();
     const nodes = machines.map((machine) => machine.up(machine.id));
     const expected = (i: number) =>
@@ -170,7 +170,7 @@ describe.skipIf(noLanReason !== null).concurrent("raft on a LAN with connectivit
   it("blames the client's firewall if discovery fails, and reaches the cluster with --peers", async ({
     onTestFinished,
   }) => {
-    const [one, client] = lan(2, onTestFinished) as [LanHost, LanHost];
+    const [one, client] = createLan(2, onTestFinished) as [LanHost, LanHost];
     await bootstrapLan([one]);
     client.dropUnsolicited();
     const firewallMessage =
@@ -185,7 +185,7 @@ describe.skipIf(noLanReason !== null).concurrent("raft on a LAN with connectivit
   it("waits for a missing --listen address, and resumes whenever the address is assigned", async ({
     onTestFinished,
   }) => {
-    const [one, two] = lan(2, onTestFinished) as [LanHost, LanHost];
+    const [one, two] = createLan(2, onTestFinished) as [LanHost, LanHost];
     two.setAddressAssigned(false);
     const late = two.up(2, "--size", "2", "--listen", two.address);
     const first = one.up(1, "--size", "2");

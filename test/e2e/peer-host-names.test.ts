@@ -3,7 +3,7 @@
  * resolvable only later.
  */
 import { describe, expect, it } from "vitest";
-import { lan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
+import { createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 
 /** How long a lookup blocks. A write that waited for one would exceed `SEND_TIMEOUT`. */
 const LOOKUP_SECONDS = 30;
@@ -13,7 +13,7 @@ const SEND_DURATION_MS = 5_000;
 
 describe.skipIf(noLanReason !== null)("host names in --peers", () => {
   it("do not delay appends if the DNS server does not respond", async () => {
-    const [machine] = lan(1) as [LanHost];
+    const [machine] = createLan(1) as [LanHost];
     machine.setHostNames({}, LOOKUP_SECONDS);
     await machine.bootstrap(3, "--peers", "lab-01.example,lab-02.example,lab-03.local");
     // The nodes resolve the host names repeatedly as long as a member is unreachable.
@@ -25,7 +25,7 @@ describe.skipIf(noLanReason !== null)("host names in --peers", () => {
   });
 
   it("let nodes with firewalls connect as soon as the names can be resolved", async () => {
-    const [first, second] = lan(2) as [LanHost, LanHost];
+    const [first, second] = createLan(2) as [LanHost, LanHost];
     for (const machine of [first, second]) {
       machine.dropUnsolicited();
       machine.setHostNames({});

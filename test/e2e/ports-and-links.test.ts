@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { openRealDisk } from "../../src/os/real-disk.ts";
 import { readIdentity, writeIdentity } from "../../src/storage/directory/identity.ts";
 import type { RunningProcess } from "../support/e2e/cluster-fixture.ts";
-import { lan, noLanReason } from "../support/e2e/lan-fixture.ts";
+import { createLan, noLanReason } from "../support/e2e/lan-fixture.ts";
 
 async function portOf(node: RunningProcess): Promise<number> {
   const [, port] = await node.waitForLine(/ of cluster \S+ on [\d.]+:(\d+) /);
@@ -13,7 +13,7 @@ async function portOf(node: RunningProcess): Promise<number> {
 
 describe.skipIf(noLanReason !== null)("raft up", () => {
   it("chooses a port in 7401-7499 for a second cluster or a large node ID, and reuses it after a restart", async () => {
-    const machine = lan(1)[0]!;
+    const machine = createLan(1)[0]!;
     expect(await portOf(machine.up(1, "--size", "1"))).toBe(7_401);
     const second = await portOf(machine.up(1, "--size", "1", "--cluster", "second"));
     expect(second).toBeGreaterThan(7_409);
@@ -26,7 +26,7 @@ describe.skipIf(noLanReason !== null)("raft up", () => {
   });
 
   it("leaves a node with a large ID on the port that an earlier version gave it", async () => {
-    const machine = lan(1)[0]!;
+    const machine = createLan(1)[0]!;
     await machine.up(150, "--voters", "150").ready();
     await machine.node(150).stop();
     const disk = openRealDisk(machine.dataDirOf(150), false);
@@ -36,7 +36,7 @@ describe.skipIf(noLanReason !== null)("raft up", () => {
   });
 
   it("logs that the link is down, warns about unauthenticated access, and logs when the link is up", async () => {
-    const machine = lan(1)[0]!;
+    const machine = createLan(1)[0]!;
     machine.setLinkUp(false);
     const node = machine.up(1, "--size", "1");
     await node.ready();

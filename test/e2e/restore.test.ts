@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { parseLog, expectFailure } from "../support/e2e/assertions.ts";
 import { startCluster, until, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";
-import { bootstrapLan, lan, noLanReason } from "../support/e2e/lan-fixture.ts";
+import { bootstrapLan, createLan, noLanReason } from "../support/e2e/lan-fixture.ts";
 
 /** Starts a one-node cluster whose commands have a timeout that a busy machine can meet. */
 async function startSingleNode(): Promise<ProcessFixture> {
@@ -119,7 +119,7 @@ describe.skipIf(noLanReason !== null)(
   "raft backup on a machine that reaches only a follower",
   () => {
     it("backs up a trimmed log, including the request IDs of the trimmed entries", async () => {
-      const machines = lan(3);
+      const machines = createLan(3);
       const client = machines[2]!;
       const { leader, others } = await bootstrapLan(machines.slice(0, 2));
       await leader.mustRun(["send", "trimmed", "--request-id", "order-1"]);

@@ -10,7 +10,7 @@ import {
   createFixture,
   type ProcessFixture,
 } from "../support/e2e/cluster-fixture.ts";
-import { bootstrapLan, lan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
+import { bootstrapLan, createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 
 /** Raises the default timeout of commands, because a busy machine can exceed it. */
 function allowSlowCommands(...fixtures: ProcessFixture[]): void {
@@ -138,7 +138,7 @@ describe("a member whose ID a restored cluster has used", () => {
 describe.skipIf(noLanReason !== null)("raft recover on a disconnected machine", () => {
   /** Starts three machines and recovers the node of a disconnected follower. */
   async function recoverStray(whileUnplugged?: (stray: LanHost) => Promise<void>) {
-    const machines = lan(3);
+    const machines = createLan(3);
     allowSlowCommands(...machines);
     const { leader, others } = await bootstrapLan(machines);
     const [stray] = others;
@@ -235,7 +235,7 @@ describe.skipIf(noLanReason !== null)(
   "a superseded node whose ID the restored cluster uses",
   () => {
     it("is stopped by raft stop on its own machine, and the restored node keeps running", async () => {
-      const [old, restored] = lan(2) as [LanHost, LanHost];
+      const [old, restored] = createLan(2) as [LanHost, LanHost];
       allowSlowCommands(old, restored);
       const backup = join(old.directory, "backup");
       await old.bootstrap(2);

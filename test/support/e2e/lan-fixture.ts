@@ -56,17 +56,17 @@ export class LanHost extends ProcessFixture {
   readonly #namespace: string;
   readonly #bridge: string;
 
-  constructor(lan: string, id: number) {
-    const namespace = `${lan}-${id}`;
+  constructor(lanName: string, id: number) {
+    const namespace = `${lanName}-${id}`;
     super({
-      cluster: lan,
+      cluster: lanName,
       env: { RAFT_LOOPBACK: "", RAFT_MULTICAST_PORT: "" },
       wrapper: ["ip", "netns", "exec", namespace],
     });
     this.id = id;
     this.address = `10.77.0.${id}`;
     this.#namespace = namespace;
-    this.#bridge = `${lan}-0`;
+    this.#bridge = `${lanName}-0`;
     addNamespace(namespace);
     ip(namespace, "link set lo up");
     connectToBridge(this.#bridge, namespace, 0, this.address);
@@ -231,7 +231,7 @@ export function buildLan(count: number): LanFixture {
   const bridge = `${name}-0`;
   const machines: LanHost[] = [];
   const end = async (): Promise<void> => {
-    await Promise.all(machines.map((machine) => machine.end()));
+    await Promise.all(machines.map((host) => host.end()));
     removeNamespace(bridge);
   };
   try {
@@ -252,7 +252,7 @@ export function buildLan(count: number): LanFixture {
  *
  * @param whenFinished - A concurrent test must pass the `onTestFinished` of its own context.
  */
-export function lan(count: number, whenFinished = onTestFinished): LanHost[] {
+export function createLan(count: number, whenFinished = onTestFinished): LanHost[] {
   const { machines, end } = buildLan(count);
   whenFinished(end);
   return [...machines];
@@ -267,7 +267,7 @@ export async function bootstrapLan(
   ...flags: string[]
 ): Promise<{ leader: LanHost; others: [LanHost, ...LanHost[]] }> {
   const size = machines.length === 3 ? [] : ["--size", String(machines.length)];
-  for (const machine of machines) machine.up(machine.id, ...size, ...flags);
+  for (const host of machines) host.up(host.id, ...size, ...flags);
   await Promise.all(machines.map((machine) => machine.ready()));
   const { id } = await waitForLeader(machines);
   const [leader, ...others] = machines.toSorted(
