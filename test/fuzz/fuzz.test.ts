@@ -14,7 +14,7 @@ import { WireFuzz } from "../support/fuzz/datagram-fuzzer.ts";
 import { hostileValue, packHostile } from "../support/fuzz/malformed-msgpack.ts";
 import { askLiars } from "../support/fuzz/malformed-responses.ts";
 import { recover } from "../support/fuzz/recovery.ts";
-import { MemoryDisk } from "../support/storage/fake-disk.ts";
+import { FakeDisk } from "../support/storage/fake-disk.ts";
 
 const decoders = {
   decodeBody,
@@ -64,7 +64,7 @@ it("a start recovers, reports or refuses whatever is on the disk, and loses noth
   recover(100));
 
 it("an identity is unreadable that has a checksum and nothing else", () => {
-  const disk = new MemoryDisk();
+  const disk = new FakeDisk();
   const file = disk.open("identity", true);
   file.writeSync(0, new TextEncoder().encode("\n00000000\n"));
   expect(readIdentity(disk)).toMatchObject({ ok: false, problem: "unreadable" });

@@ -6,13 +6,13 @@ import { seededRandom } from "../../src/base/random.ts";
 import { afterEach, expect, it } from "vitest";
 import { setBuggify } from "../../src/base/buggify.ts";
 import { checksumSeed, encodePayloads, encodeRecord } from "../../src/protocol/record.ts";
-import { CLUSTER_ID, contentsOf, open } from "../support/storage/log-fixture.ts";
-import { type Kept, Model } from "../support/storage/log-model.ts";
+import { CLUSTER_ID, contentsOf, openTestStore } from "../support/storage/log-fixture.ts";
+import { type ModelRecord, LogModel } from "../support/storage/log-model.ts";
 
 const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 500);
 const LIVES = 8;
 
-class RottingModel extends Model {
+class RottingModel extends LogModel {
   rots = 0;
   /** What rotted last. */
   private rotten = 1;
@@ -23,26 +23,26 @@ class RottingModel extends Model {
   rot(): void {
     for (let pass = 0; pass < 6; pass += 1) {
       this.flush();
-      this.settle();
+      this.runAllTasks();
       this.nowMs += 200;
       this.log.tick(this.nowMs);
     }
-    this.settle();
+    this.runAllTasks();
     // Of a truncation that nothing followed the disk does not know.
-    if (this.older.length > 0) return;
-    const long = this.kept.filter(({ head }) => head.bytes > 100);
+    if (this.earlierLogs.length > 0) return;
+    const long = this.records.filter(({ header: head }) => head.bytes > 100);
     const at = this.random() < 0.4 ? long.length - 1 : this.pick(long.length);
     for (const record of long.slice(at, at + 1 + this.pick(2))) this.flip(record);
   }
 
-  private flip(record: Kept): void {
+  private flip(record: ModelRecord): void {
     for (const name of this.disk.list().toReversed()) {
       const at = contentsOf(this.disk, name).indexOf(record.hex, "hex");
       if (at < 0) continue;
       this.disk.flipBit(name, (at + 90) * 8);
       this.flipped.add(record.hex);
       this.rots += 1;
-      this.rotten = record.head.firstIndex;
+      this.rotten = record.header.firstIndex;
       return;
     }
   }
@@ -52,15 +52,17 @@ class RottingModel extends Model {
    *  Or it has let them go, and sends the head that its log begins with. */
   heal(): void {
     const from = this.log.repair.corruptRanges[0]?.from ?? 0;
-    const at = this.kept.findIndex(({ head }) => head.firstIndex <= from && from <= head.lastIndex);
-    const right = this.kept[at];
+    const at = this.records.findIndex(
+      ({ header: head }) => head.firstIndex <= from && from <= head.lastIndex,
+    );
+    const right = this.records[at];
     if (right === undefined) return;
-    const gone = this.kept[at + this.pick(8)]?.head;
+    const gone = this.records[at + this.pick(8)]?.header;
     if (this.pick(3) === 0 && gone !== undefined && gone.lastIndex <= this.commitIndex)
-      return this.log.repair.handleData(this.headBehind(gone), () => {});
-    const before = this.kept[at - 1]?.head.checksum ?? checksumSeed(CLUSTER_ID);
-    const other = encodeRecord(right.head, encodePayloads([new Uint8Array(9)]), before);
-    const records = bytesOf(this.kept.slice(at, at + 1 + this.pick(5)));
+      return this.log.repair.handleData(this.snapshotAfter(gone), () => {});
+    const before = this.records[at - 1]?.header.checksum ?? checksumSeed(CLUSTER_ID);
+    const other = encodeRecord(right.header, encodePayloads([new Uint8Array(9)]), before);
+    const records = bytesOf(this.records.slice(at, at + 1 + this.pick(5)));
     this.log.repair.handleData(this.pick(5) === 0 ? other : records, () => {});
   }
 
@@ -85,40 +87,42 @@ class RottingModel extends Model {
     else if (turn < 0.5) {
       this.truncate();
       const next = this.pick(4);
-      if (next === 0) this.install();
+      if (next === 0) this.installSnapshot();
       if (next > 1) return;
       // A new segment ends the one that is looked through.
       this.append();
       this.flush();
-      this.settle();
+      this.runAllTasks();
     } else this.step();
   }
 
   /** After a crash the log ends where one of those that it may be ends: the chain says that it is
    *  that one. */
   override recover(): void {
-    this.store = open(this.disk);
+    this.store = openTestStore(this.disk);
     const { lastIndex, lastChecksum: lastChain } = this.log;
     expect(lastIndex).toBeGreaterThanOrEqual(this.ackedIndex);
-    const origin = [this.kept, ...this.older].find((kept) => {
+    const origin = [this.records, ...this.earlierLogs].find((kept) => {
       const ends = kept.some(
-        ({ head }) => head.lastIndex === lastIndex && head.checksum === lastChain,
+        ({ header: head }) => head.lastIndex === lastIndex && head.checksum === lastChain,
       );
       return ends || lastIndex === 0;
     });
     expect(origin).toBeDefined();
-    this.kept = (origin ?? []).filter(({ head }) => head.lastIndex <= lastIndex);
+    this.records = (origin ?? []).filter(({ header: head }) => head.lastIndex <= lastIndex);
     // No repair makes damage. Of a gap that the log begins in, what rotted may be gone.
     for (const { from, to } of this.log.repair.corruptRanges.filter(
       (gap) => gap.from > this.log.baseIndex + 1,
     )) {
-      const lost = this.kept.filter(({ head }) => head.lastIndex >= from && head.firstIndex <= to);
+      const lost = this.records.filter(
+        ({ header: head }) => head.lastIndex >= from && head.firstIndex <= to,
+      );
       expect(
         lost.some(({ hex }) => this.flipped.has(hex)),
         `${from} to ${to}`,
       ).toBe(true);
     }
-    this.older = [];
+    this.earlierLogs = [];
     this.ackedIndex = lastIndex;
     this.commitIndex = Math.min(this.commitIndex, lastIndex);
     this.log.markCommitted(this.commitIndex);
@@ -136,17 +140,17 @@ class RottingModel extends Model {
         if (tries % 20 === 0) this.append();
         this.flush();
         this.tick();
-        this.settle();
+        this.runAllTasks();
       }
       for (let turn = 0; turn < 20; turn += 1) this.tick();
-      this.settle();
+      this.runAllTasks();
     }
     expect([this.log.repair.corruptRanges, this.log.isStateKnown]).toEqual([[], true]);
     this.check();
   }
 }
 
-function bytesOf(records: readonly Kept[]): Uint8Array {
+function bytesOf(records: readonly ModelRecord[]): Uint8Array {
   return new Uint8Array(Buffer.concat(records.map(({ hex }) => Buffer.from(hex, "hex"))));
 }
 

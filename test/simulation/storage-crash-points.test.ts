@@ -7,11 +7,15 @@ import { expect, it } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
 import type { Disk } from "../../src/os/disk.ts";
 import { naming } from "../support/case-label.ts";
-import { open, SMALL } from "../support/storage/log-fixture.ts";
-import { type MemoryDisk, stoppedDisk } from "../support/storage/fake-disk.ts";
-import { foundBy, Model, type Promised } from "../support/storage/log-model.ts";
+import { openTestStore, SMALL_LIMITS } from "../support/storage/log-fixture.ts";
+import { type FakeDisk, withCrashPoints } from "../support/storage/fake-disk.ts";
+import {
+  expectRecovered,
+  LogModel,
+  type RecoveryExpectation,
+} from "../support/storage/log-model.ts";
 
-const LIMITS = { ...SMALL, minSegmentBytes: 2_048, maxSegmentBytes: 8_192 };
+const LIMITS = { ...SMALL_LIMITS, minSegmentBytes: 2_048, maxSegmentBytes: 8_192 };
 const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 4);
 const LIVES = 4;
 const STEPS = 30;
@@ -20,21 +24,22 @@ const STARTS = Number(process.env["RAFT_STARTS"] ?? 1);
 
 /** What a crash leaves, and what must be in it. */
 interface Left {
-  readonly disk: MemoryDisk;
-  readonly promised: Promised;
+  readonly disk: FakeDisk;
+  readonly promised: RecoveryExpectation;
 }
 
 /** Where some lives of a log could have ended. Now and then there is no room for a while. */
 function endsOf(seed: number): readonly Left[] {
   const lefts: Left[] = [];
-  const onEnd = (disk: MemoryDisk, promised: Promised): void => void lefts.push({ disk, promised });
-  const model = new Model(seededRandom(seed), LIMITS, onEnd);
+  const onEnd = (disk: FakeDisk, promised: RecoveryExpectation): void =>
+    void lefts.push({ disk, promised });
+  const model = new LogModel(seededRandom(seed), LIMITS, onEnd);
   for (let life = 0; life < LIVES; life++) {
     const isFull = model.pick(4) === 0;
     if (isFull) model.disk.capacityBytes = model.disk.usedBytes() + model.pick(4_000);
     for (let step = 0; step < STEPS; step++) model.step();
     if (isFull) model.disk.capacityBytes = Infinity;
-    else if (model.pick(3) === 0) model.settle();
+    else if (model.pick(3) === 0) model.runAllTasks();
     const isPower = model.pick(2) === 0;
     model.crash(isPower);
     // Where the machine lives on, no write is torn.
@@ -55,7 +60,7 @@ function draws(kept: number, rest: boolean): () => number {
 }
 
 interface Cut {
-  readonly disk: MemoryDisk;
+  readonly disk: FakeDisk;
   readonly contents: string;
 }
 
@@ -63,7 +68,7 @@ const chance = seededRandom(1);
 
 /** Keeps nothing of what is not durable, all of it, any sectors and parts of them, only the first
  *  pieces, or all but these. */
-function powerCuts(left: MemoryDisk): readonly Cut[] {
+function powerCuts(left: FakeDisk): readonly Cut[] {
   const cut = (random: () => number): Cut => {
     const disk = left.fork();
     disk.capacityBytes = Infinity;
@@ -80,11 +85,15 @@ function powerCuts(left: MemoryDisk): readonly Cut[] {
 }
 
 /** Starts; gives what the node then says that it holds. */
-function started(disk: Disk, promised: Promised): Promised {
-  const store = open(disk, LIMITS);
-  const logs = [foundBy(store, promised)];
+function started(disk: Disk, promised: RecoveryExpectation): RecoveryExpectation {
+  const store = openTestStore(disk, LIMITS);
+  const logs = [expectRecovered(store, promised)];
   const { lastIndex, firstEntry } = store.log;
-  return { logs, ackedIndex: lastIndex, gone: [firstEntry, promised.gone[1]] };
+  return {
+    logs,
+    ackedIndex: lastIndex,
+    firstEntryRange: [firstEntry, promised.firstEntryRange[1]],
+  };
 }
 
 const looked = new Set<string>();
@@ -94,8 +103,8 @@ const looked = new Set<string>();
 function checkEnds({ disk: left, promised }: Left, starts: number): number {
   let count = 0;
   for (const { disk, contents } of powerCuts(left)) {
-    const ends = promised.logs.map((kept) => kept.at(-1)?.head.checksum);
-    const key = [contents, promised.ackedIndex, ...promised.gone, ...ends].join(" ");
+    const ends = promised.logs.map((kept) => kept.at(-1)?.header.checksum);
+    const key = [contents, promised.ackedIndex, ...promised.firstEntryRange, ...ends].join(" ");
     if (looked.has(key)) continue;
     looked.add(key);
     started(disk, promised);
@@ -104,7 +113,7 @@ function checkEnds({ disk: left, promised }: Left, starts: number): number {
   if (starts === 0) return count;
   const disk = left.fork();
   disk.capacityBytes = Infinity;
-  const stopped = stoppedDisk(disk, (again) => {
+  const stopped = withCrashPoints(disk, (again) => {
     count += checkEnds({ disk: again, promised }, starts - 1);
   });
   return count + checkEnds({ disk, promised: started(stopped, promised) }, 0);
@@ -127,19 +136,19 @@ it(
 
 it("a log tells at any time what its records say, and the same after an orderly stop", () => {
   for (let seed = 1; seed <= 15 * SEEDS; seed++) {
-    const model = new Model(seededRandom(seed));
+    const model = new LogModel(seededRandom(seed));
     for (let life = 0; life < LIVES; life++) {
       for (let steps = model.pick(60); steps > 0; steps--) model.step();
       model.check();
       for (let pass = 0; pass < 2; pass++) {
         model.flush();
-        model.settle();
+        model.runAllTasks();
       }
-      const { older, kept } = model;
+      const { earlierLogs: older, records: kept } = model;
       model.log.close();
       model.crash(true);
       // A truncation that nothing followed is not written: nothing depends on it.
-      if (older.length === 0) expect(model.kept).toEqual(kept);
+      if (older.length === 0) expect(model.records).toEqual(kept);
     }
   }
 });

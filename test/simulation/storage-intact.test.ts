@@ -14,27 +14,27 @@ import { BackupWriter } from "../../src/storage/offline/backup.ts";
 import { OfflineLog } from "../../src/storage/offline/offline-log.ts";
 import { recover, restore } from "../../src/storage/offline/restore.ts";
 import { verifyDisk } from "../../src/storage/offline/verify.ts";
-import { MemoryDisk } from "../support/storage/fake-disk.ts";
+import { FakeDisk } from "../support/storage/fake-disk.ts";
 import {
-  begun,
+  createLogFixture,
   contentsOf,
-  FOUNDING,
-  MEMBER,
-  settled,
-  SMALL,
+  BOOTSTRAP_RECORD,
+  MEMBER_IDENTITY,
+  drainMicrotasks,
+  SMALL_LIMITS,
   textsIn,
-  written,
+  appendAndFlush,
 } from "../support/storage/log-fixture.ts";
 
-const LIMITS = { ...SMALL, minSegmentBytes: 1_024, maxSegmentBytes: 1_024 };
+const LIMITS = { ...SMALL_LIMITS, minSegmentBytes: 1_024, maxSegmentBytes: 1_024 };
 const ENTRIES = Array.from({ length: 14 }, (_, at) => `entry ${at + 1}`);
 const FOUNDER = { cluster: "raft", id: 7, incarnation: "7".repeat(32), nowMs: 5 };
 
 /** Returns the directory of a stopped member with several segments. */
-async function stoppedNode(): Promise<MemoryDisk> {
-  const { disk, log, hardStateStore: hardStates } = begun(LIMITS);
-  writeIdentity(disk, MEMBER);
-  for (const entry of ENTRIES) await written(log, 1, [entry]);
+async function stoppedNode(): Promise<FakeDisk> {
+  const { disk, log, hardStateStore: hardStates } = createLogFixture(LIMITS);
+  writeIdentity(disk, MEMBER_IDENTITY);
+  for (const entry of ENTRIES) await appendAndFlush(log, 1, [entry]);
   log.close();
   hardStates.close();
   expect(listSegmentNames(disk).length).toBeGreaterThanOrEqual(3);
@@ -42,10 +42,10 @@ async function stoppedNode(): Promise<MemoryDisk> {
 }
 
 /** Returns a backup with the given number of entries in each file. */
-async function backup(entriesPerFile: number): Promise<MemoryDisk> {
+async function backup(entriesPerFile: number): Promise<FakeDisk> {
   const source = OfflineLog.open(await stoppedNode(), undefined, LIMITS)!;
-  const disk = new MemoryDisk();
-  const writer = BackupWriter.open(disk, FOUNDING) as BackupWriter;
+  const disk = new FakeDisk();
+  const writer = BackupWriter.open(disk, BOOTSTRAP_RECORD) as BackupWriter;
   for (let index = 1; index <= source.lastIndex; index += 1) {
     writer.add(source.read(index, 0));
     if (index % entriesPerFile === 0) writer.close();
@@ -55,7 +55,7 @@ async function backup(entriesPerFile: number): Promise<MemoryDisk> {
 }
 
 /** Reads as `raft log --offline` does. */
-function readAll(disk: MemoryDisk): readonly string[] {
+function readAll(disk: FakeDisk): readonly string[] {
   const log = OfflineLog.open(disk, undefined, LIMITS)!;
   const entries: string[] = [];
   for (let index = log.firstIndex; index <= log.lastIndex; index += 1)
@@ -64,8 +64,8 @@ function readAll(disk: MemoryDisk): readonly string[] {
   return entries;
 }
 
-function restoreFrom(disk: MemoryDisk): MemoryDisk {
-  const target = new MemoryDisk();
+function restoreFrom(disk: FakeDisk): FakeDisk {
+  const target = new FakeDisk();
   runToCompletion(restore(OfflineLog.open(disk, undefined, LIMITS)!, target, FOUNDER));
   return target;
 }
@@ -81,7 +81,7 @@ function outcomeOf(read: () => readonly string[]): string {
 }
 
 /** Checks that all readers either return every entry or report corruption, and returns which. */
-function expectAgreement(disk: MemoryDisk, where: string): boolean {
+function expectAgreement(disk: FakeDisk, where: string): boolean {
   const { ok } = verifyDisk(disk, LIMITS);
   const expected = ok ? ENTRIES.join() : "corrupt";
   const read = outcomeOf(() => readAll(disk));
@@ -90,14 +90,16 @@ function expectAgreement(disk: MemoryDisk, where: string): boolean {
   // `raft recover` runs the same check as `raft verify` before it changes anything.
   if (ok && disk.exists("identity")) {
     const copy = disk.copy();
-    expect(recover(copy, MEMBER, FOUNDER, LIMITS), where).toHaveProperty("bootstrapRecord");
+    expect(recover(copy, MEMBER_IDENTITY, FOUNDER, LIMITS), where).toHaveProperty(
+      "bootstrapRecord",
+    );
     expect(readAll(copy), where).toEqual(ENTRIES);
   }
   return ok;
 }
 
 /** Flips one bit in every byte that is in use, and in a sample of the unused ones. */
-function expectAgreementOnEveryByte(disk: MemoryDisk): void {
+function expectAgreementOnEveryByte(disk: FakeDisk): void {
   let corrupt = 0;
   for (const name of disk.list()) {
     const bytes = contentsOf(disk, name);
@@ -136,7 +138,7 @@ describe("verify, restore, recover and offline reads", { timeout: 120_000 }, () 
 
   it("agree on a missing segment, also in a directory that was moved", async () => {
     const moved = (await stoppedNode()).copy();
-    openIdentity(moved, { ...MEMBER, nowMs: 1, freshIncarnation: "9".repeat(32) });
+    openIdentity(moved, { ...MEMBER_IDENTITY, nowMs: 1, freshIncarnation: "9".repeat(32) });
     moved.remove(listSegmentNames(moved)[1]!);
     expect(expectAgreement(moved, "a missing segment")).toBe(false);
   });
@@ -144,19 +146,19 @@ describe("verify, restore, recover and offline reads", { timeout: 120_000 }, () 
 
 describe("entries that were trimmed from the middle of a record", () => {
   it("do not come back in a backup or a restored log", async () => {
-    const { disk, log } = begun(LIMITS);
-    writeIdentity(disk, MEMBER);
-    await written(log, 1, ["deleted", "deleted too", "retained"]);
+    const { disk, log } = createLogFixture(LIMITS);
+    writeIdentity(disk, MEMBER_IDENTITY);
+    await appendAndFlush(log, 1, ["deleted", "deleted too", "retained"]);
     log.markCommitted(3);
     log.trimBefore(3);
-    for (let turn = 0; turn < 50 && log.firstEntry < 3; turn += 1) await settled();
+    for (let turn = 0; turn < 50 && log.firstEntry < 3; turn += 1) await drainMicrotasks();
     log.close();
     expect(OfflineLog.open(restoreFrom(disk))?.firstIndex).toBe(3);
-    const copied = new MemoryDisk();
-    const writer = BackupWriter.open(copied, FOUNDING) as BackupWriter;
+    const copied = new FakeDisk();
+    const writer = BackupWriter.open(copied, BOOTSTRAP_RECORD) as BackupWriter;
     writer.add(OfflineLog.open(disk, undefined, LIMITS)!.read(3, 0), [], 3);
     writer.close();
     expect([writer.firstIndex, OfflineLog.open(copied)?.firstIndex]).toEqual([3, 3]);
-    expect(BackupWriter.open(copied, FOUNDING)).toHaveProperty("firstIndex", 3);
+    expect(BackupWriter.open(copied, BOOTSTRAP_RECORD)).toHaveProperty("firstIndex", 3);
   });
 });

@@ -10,14 +10,14 @@ import { readIdentity } from "../../../src/storage/directory/identity.ts";
 import { BATCH_HEADER_BYTES } from "../../../src/storage/log/batch-header.ts";
 import { inspectDisk } from "../../../src/storage/offline/inspect.ts";
 import { verifyDisk } from "../../../src/storage/offline/verify.ts";
-import type { MemoryDisk } from "../storage/fake-disk.ts";
+import type { FakeDisk } from "../storage/fake-disk.ts";
 import {
-  begunAsMember,
+  createMemberLogFixture,
   contentsOf,
   nextRecord,
-  texts,
-  tryOpen,
-  written,
+  readTexts,
+  tryOpenTestStore,
+  appendAndFlush,
 } from "../storage/log-fixture.ts";
 import { CONFIGURATION } from "./sample-frames.ts";
 
@@ -27,14 +27,14 @@ const TERM = 90;
 /** A directory at rest with several segments, terms and configurations, and the chain behind each
  *  acknowledged entry. */
 async function directory() {
-  const { disk, log, hardStateStore: hardStates } = begunAsMember();
+  const { disk, log, hardStateStore: hardStates } = createMemberLogFixture();
   hardStates.write({ term: TERM, votedFor: null }, () => {});
   const chains = new Map<number, number>();
   const change = { kind: RECORD_KIND.configuration };
   for (let term = 1; term < TERM; term++) {
     if (term % 9 === 0)
       log.append(nextRecord(log, term, [encodeMembers(CONFIGURATION.members)], change));
-    await written(log, term, ["x".repeat((term * 97) % 900)]);
+    await appendAndFlush(log, term, ["x".repeat((term * 97) % 900)]);
     chains.set(log.lastIndex, log.lastChecksum);
   }
   log.close();
@@ -46,7 +46,7 @@ async function directory() {
 }
 
 /** What there is in front of prepared zeros. */
-function usedOf(disk: MemoryDisk, name: string): Uint8Array {
+function usedOf(disk: FakeDisk, name: string): Uint8Array {
   const bytes = contentsOf(disk, name);
   return bytes.subarray(0, endOfNonZeroBytes(bytes, 0));
 }
@@ -70,13 +70,13 @@ export async function recover(directories: number, seed?: number): Promise<void>
       for (const { file, at, bytes } of damages) {
         const length = Math.max(1, usedOf(disk, file).length);
         const place = ((at % length) + length) % length;
-        if (bytes === null) disk.cutFile(file, place);
+        if (bytes === null) disk.truncateFile(file, place);
         else disk.overwrite(file, place, bytes);
       }
       readIdentity(disk);
       inspectDisk(disk);
       verifyDisk(disk);
-      const store = tryOpen(disk);
+      const store = tryOpenTestStore(disk);
       if (!store.ok) return;
       const { log, hardStateStore: hardStates, hardState, notes } = store;
       expect(hardState.term).toBe(TERM);
@@ -86,11 +86,11 @@ export async function recover(directories: number, seed?: number): Promise<void>
       // Without the last seal the end looks torn: then it is cut, and that is said.
       const isSealed = contentsOf(disk, original.inUse).includes(original.seal);
       if (isSealed || notes.length === 0) expect([...original.chains].filter(isLost)).toEqual([]);
-      texts(log);
-      await written(log, 2 ** 40, ["more"]);
+      readTexts(log);
+      await appendAndFlush(log, 2 ** 40, ["more"]);
       log.close();
       hardStates.close();
-      const again = tryOpen(disk);
+      const again = tryOpenTestStore(disk);
       if (again.ok) expect(again.log.lastIndex).toBe(log.lastIndex);
       else expect(log.repair.corruptRanges).not.toEqual([]);
     },

@@ -15,8 +15,8 @@ import type { Response } from "../../../src/protocol/responses.ts";
 import type { RaftTimings } from "../../../src/raft/types.ts";
 import { decodeLargeFrame, encodeFrame } from "../../../src/transport/codec.ts";
 import type { Connection } from "../../../src/transport/types.ts";
-import { MemoryDisk } from "../storage/fake-disk.ts";
-import { FOUNDING, create, open } from "../storage/log-fixture.ts";
+import { FakeDisk } from "../storage/fake-disk.ts";
+import { BOOTSTRAP_RECORD, createTestStore, openTestStore } from "../storage/log-fixture.ts";
 import { stub } from "../stub.ts";
 import { helloOf } from "../transport/transport-fixture.ts";
 import type { Rolls } from "./bytes.ts";
@@ -113,9 +113,9 @@ export class MemberWorld {
 
   #open(id: number): Part {
     const self = identityOf(id);
-    const disk = new MemoryDisk({ schedule: (run) => this.#tasks.push(run) });
-    create(disk);
-    const store = open(disk);
+    const disk = new FakeDisk({ schedule: (run) => this.#tasks.push(run) });
+    createTestStore(disk);
+    const store = openTestStore(disk);
     const connections = new Map(
       IDS.filter((other) => other !== id).map((other) => [other as number, connectionTo(other)]),
     );
@@ -139,7 +139,7 @@ export class MemberWorld {
         leaderConnection: () => connections.get(member.core.leader ?? 0),
       },
       outgoing: { send: (to, _, onResponse) => this.#askReadIndex(id, to, onResponse) },
-      directory: { identity: { bootstrapRecord: FOUNDING }, availableBytes: Infinity },
+      directory: { identity: { bootstrapRecord: BOOTSTRAP_RECORD }, availableBytes: Infinity },
       scheduler: { schedule: ignore },
       emit: ignore,
     });
@@ -209,7 +209,7 @@ function loopAround(
 }
 
 function identityOf(id: number): NodeIdentity {
-  const incarnation = FOUNDING.initialMembers[id - 1]?.incarnation ?? "00".repeat(16);
+  const incarnation = BOOTSTRAP_RECORD.initialMembers[id - 1]?.incarnation ?? "00".repeat(16);
   return { id, incarnation, bootId: `b${id}`.repeat(16) };
 }
 

@@ -10,14 +10,14 @@ import {
   decodeSlots,
   type Slot,
 } from "../../../src/storage/directory/hard-state.ts";
-import type { MemoryDisk } from "../storage/fake-disk.ts";
+import type { FakeDisk } from "../storage/fake-disk.ts";
 import { DurableLog } from "./durable-log.ts";
 import type { FaultyMachine } from "./faulty-machine.ts";
 import { type DurableRecord, RecordTree } from "./record-tree.ts";
 
 /** One disk under one incarnation: another disk in the same machine, or a wiped one, is another. */
 export class DurableDisk {
-  readonly disk: MemoryDisk;
+  readonly disk: FakeDisk;
   readonly incarnation: Incarnation | null;
   readonly log: DurableLog;
   /** What seeds the checksums in it. */
@@ -30,7 +30,7 @@ export class DurableDisk {
   hardState: Slot | null = null;
 
   constructor(
-    disk: MemoryDisk,
+    disk: FakeDisk,
     incarnation: Incarnation | null,
     tree: RecordTree,
     previous: DurableDisk | null,
@@ -132,7 +132,7 @@ function isSameVote(a: Vote, b: Vote): boolean {
 }
 
 function readIncarnation(
-  disk: MemoryDisk,
+  disk: FakeDisk,
   field: "incarnation" | "logIncarnation" = "incarnation",
 ): Incarnation | null {
   const bytes = disk.durableBytes(IDENTITY_FILE);

@@ -15,7 +15,7 @@ import {
 } from "../../../src/storage/log/batch-header.ts";
 import { parseSegmentName, segmentName } from "../../../src/storage/log/file-names.ts";
 import { decodeSegmentHeader } from "../../../src/storage/log/segment-header.ts";
-import type { MemoryDisk } from "../storage/fake-disk.ts";
+import type { FakeDisk } from "../storage/fake-disk.ts";
 import type { DurableRecord, RecordTree } from "./record-tree.ts";
 
 /** Where the next batch of a segment is expected, and what must be in front of it. */
@@ -31,13 +31,13 @@ interface Cursor {
 }
 
 export class DurableLog {
-  readonly #disk: MemoryDisk;
+  readonly #disk: FakeDisk;
   readonly #tree: RecordTree;
   /** `[i]`: the record that holds entry i; undefined: not here, or hidden by damage. */
   readonly #entries: (DurableRecord | undefined)[] = [];
   #cursor: Cursor | null = null;
 
-  constructor(disk: MemoryDisk, tree: RecordTree) {
+  constructor(disk: FakeDisk, tree: RecordTree) {
     this.#disk = disk;
     this.#tree = tree;
   }

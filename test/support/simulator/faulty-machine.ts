@@ -5,7 +5,7 @@ import type { Random } from "../../../src/base/random.ts";
 import type { Disk, DiskSpace } from "../../../src/os/disk.ts";
 import { SimMachine, type MachineOptions } from "../../../src/sim/machine.ts";
 import type { SimProcess } from "../../../src/sim/process.ts";
-import { MemoryDisk, processDisk } from "../storage/fake-disk.ts";
+import { FakeDisk, observeDisk } from "../storage/fake-disk.ts";
 
 /** How a machine's disk behaves. Times are of the world. */
 export interface DiskQuality {
@@ -45,8 +45,8 @@ export class FaultyMachine extends SimMachine {
   }
 
   /** An empty disk that takes this machine's time. */
-  createDisk(): MemoryDisk {
-    return new MemoryDisk({ schedule: (run) => this.#scheduleSync(run) });
+  createDisk(): FakeDisk {
+    return new FakeDisk({ schedule: (run) => this.#scheduleSync(run) });
   }
 
   #scheduleSync(run: () => void): void {
@@ -88,7 +88,7 @@ export class FaultyMachine extends SimMachine {
   }
 
   protected override openDisk(process: SimProcess): Disk {
-    return processDisk(this.disk, {
+    return observeDisk(this.disk, {
       before: () => this.#beforeDiskOperation(process),
       synced: this.#observer.onSync,
     });

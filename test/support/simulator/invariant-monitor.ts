@@ -43,7 +43,7 @@ export class InvariantMonitor {
     if (this.#checks.length === 0) return;
     const { cluster } = this.observations;
     cluster.isCheckingInvariants = true;
-    machine.disk.spare(() => this.#observe(machine));
+    machine.disk.withoutFaults(() => this.#observe(machine));
     cluster.isCheckingInvariants = false;
   }
 

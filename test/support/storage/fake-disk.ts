@@ -14,7 +14,7 @@ import {
 
 const SECTOR_BYTES = 512;
 /** How often a sector that a power cut keeps is torn. */
-const TORN_SHARE = 1 / 16;
+const TORN_SECTOR_PROBABILITY = 1 / 16;
 
 /** Bytes written, or, with null, the file cut off at `position`. */
 interface FileChange {
@@ -25,7 +25,7 @@ interface FileChange {
 /** A file apart from its names. `seen` is the page cache; `durable` is the platter. */
 interface Inode {
   number: number;
-  seen: Uint8Array;
+  cached: Uint8Array;
   durable: Uint8Array;
   /** Oldest first; a power cut may keep any part of it. */
   pending: FileChange[];
@@ -40,7 +40,7 @@ interface DirectoryChange {
 
 /** How asynchronous completions are delivered; the default is a microtask, a simulator gives
  *  virtual time. */
-interface MemoryDiskOptions {
+interface FakeDiskOptions {
   readonly schedule?: (run: () => void) => void;
   /** Total bytes of all files; default unlimited. */
   readonly capacityBytes?: number;
@@ -56,44 +56,44 @@ interface DiskFault {
 }
 
 /** What looks on while one process uses a disk. */
-export interface DiskWatcher {
+export interface DiskObserver {
   /** Asked before each change and each sync; false: the process is over, and nothing happens. */
   readonly before: (path: string, isFileSync: boolean) => boolean;
   /** A file, or the directory ("."), became durable. */
   readonly synced: (path: string) => void;
 }
 
-const NOBODY: DiskWatcher = { before: () => true, synced: () => {} };
+const NO_OBSERVER: DiskObserver = { before: () => true, synced: () => {} };
 
-export class MemoryDisk implements Disk {
+export class FakeDisk implements Disk {
   /** Counts power cuts; files opened before one are dead. */
   generation = 0;
   capacityBytes: number;
   /** What it says when it is full; "EDQUOT": a user's share of it is used up. */
-  fullCode = "ENOSPC";
+  diskFullCode = "ENOSPC";
   readonly faults: DiskFault[] = [];
   /** @internal Their bytes take room, also of those without a name. */
-  readonly openFiles = new Set<MemoryFile>();
+  readonly openFiles = new Set<FakeFile>();
   private names = new Map<string, Inode>();
   private durableNames = new Map<string, Inode>();
   private changes: DirectoryChange[] = [];
   private inodeCount = 0;
-  private spared = false;
+  private areFaultsSuspended = false;
   /** @internal */
   readonly schedule: (run: () => void) => void;
 
-  constructor(options: MemoryDiskOptions = {}) {
+  constructor(options: FakeDiskOptions = {}) {
     this.schedule = options.schedule ?? queueMicrotask;
     this.capacityBytes = options.capacityBytes ?? Number.MAX_SAFE_INTEGER;
   }
 
-  open(path: string, create: boolean, watcher = NOBODY): DiskFile {
+  open(path: string, create: boolean, observer = NO_OBSERVER): DiskFile {
     if (create && !this.names.has(path)) {
-      const nothing = new Uint8Array(0);
-      const inode = { number: ++this.inodeCount, seen: nothing, durable: nothing, pending: [] };
+      const empty = new Uint8Array(0);
+      const inode = { number: ++this.inodeCount, cached: empty, durable: empty, pending: [] };
       this.change({ from: "", to: path, inode });
     }
-    const file = new MemoryFile(this, this.inodeOf(path), path, watcher);
+    const file = new FakeFile(this, this.inodeOf(path), path, observer);
     this.openFiles.add(file);
     return file;
   }
@@ -126,25 +126,25 @@ export class MemoryDisk implements Disk {
   }
 
   syncDirectory(): void {
-    const error = this.fault("syncDirectory", ".");
+    const error = this.takeFault("syncDirectory", ".");
     if (error !== null) throw error;
-    this.keepChanges(this.changes);
+    this.persistChanges(this.changes);
   }
 
   syncDirectoryAsync(done: (error: DiskError | null) => void): void {
     const { generation, changes } = this;
-    const begun = [...changes];
+    const pendingAtStart = [...changes];
     this.schedule(() => {
       if (generation !== this.generation) return;
-      const error = this.fault("syncDirectory", ".");
-      if (error === null) this.keepChanges(begun);
+      const error = this.takeFault("syncDirectory", ".");
+      if (error === null) this.persistChanges(pendingAtStart);
       done(error);
     });
   }
 
   /** Those of them that no other sync has made durable meanwhile. */
-  private keepChanges(begun: readonly DirectoryChange[]): void {
-    const covered = this.changes.filter((change) => begun.includes(change));
+  private persistChanges(pendingAtStart: readonly DirectoryChange[]): void {
+    const covered = this.changes.filter((change) => pendingAtStart.includes(change));
     for (const change of covered) applyChange(this.durableNames, change);
     this.changes = this.changes.filter((change) => !covered.includes(change));
   }
@@ -160,15 +160,15 @@ export class MemoryDisk implements Disk {
   }
 
   /** The power goes. `random` gives numbers in [0, 1): each unsynced sector write and each unsynced
-   *  directory operation stays with probability `keep`. Files opened before are dead, syncs under
+   *  directory operation stays with probability `survivalProbability`. Files opened before are dead, syncs under
    *  way never complete. */
-  powerCut(random: () => number, keep = 0.5): void {
+  powerCut(random: () => number, survivalProbability = 0.5): void {
     this.crash();
     const names = new Map(this.durableNames);
     for (const change of this.changes) {
-      if (random() < keep) applyChange(names, change);
+      if (random() < survivalProbability) applyChange(names, change);
     }
-    for (const inode of new Set(names.values())) cutInode(inode, random, keep);
+    for (const inode of new Set(names.values())) applyPowerCut(inode, random, survivalProbability);
     this.names = names;
     this.durableNames = new Map(names);
     this.changes = [];
@@ -184,28 +184,29 @@ export class MemoryDisk implements Disk {
   /** Turns one bit, on the platter and in the page cache. */
   flipBit(path: string, bit: number): void {
     const at = bit >>> 3;
-    const { seen } = this.inodeOf(path);
-    this.overwrite(path, at, new Uint8Array([(seen[at] ?? 0) ^ (1 << (bit & 7))]));
+    const { cached } = this.inodeOf(path);
+    this.overwrite(path, at, new Uint8Array([(cached[at] ?? 0) ^ (1 << (bit & 7))]));
   }
 
   /** Writes past the file system, on the platter and in the page cache: a misdirected write. Never
    *  makes the file longer. */
   overwrite(path: string, position: number, bytes: Uint8Array): void {
-    const { seen, durable } = this.inodeOf(path);
-    for (const held of [seen, durable])
-      if (position < held.length) held.set(bytes.subarray(0, held.length - position), position);
+    const { cached, durable } = this.inodeOf(path);
+    for (const contents of [cached, durable])
+      if (position < contents.length)
+        contents.set(bytes.subarray(0, contents.length - position), position);
   }
 
   /** Cuts a file from the outside, durably. */
-  cutFile(path: string, size: number): void {
+  truncateFile(path: string, size: number): void {
     const inode = this.inodeOf(path);
-    inode.seen = inode.seen.slice(0, size);
+    inode.cached = inode.cached.slice(0, size);
     makeDurable(inode);
   }
 
   /** A copy of what is seen now, all of it durable, as `cp -r` would make it: same names, other
    *  inodes. `schedule`: that of another machine. */
-  copy(schedule = this.schedule): MemoryDisk {
+  copy(schedule = this.schedule): FakeDisk {
     const copy = this.fork(schedule);
     for (const inode of copy.names.values()) {
       inode.number = ++copy.inodeCount;
@@ -217,9 +218,9 @@ export class MemoryDisk implements Disk {
 
   /** The same at this moment, with all that is not durable yet: to try what becomes of it more than
    *  once. Syncs under way are none of it. */
-  fork(schedule = this.schedule): MemoryDisk {
+  fork(schedule = this.schedule): FakeDisk {
     const { capacityBytes, inodeCount, names, durableNames, changes } = this;
-    const fork = new MemoryDisk({ schedule, capacityBytes });
+    const fork = new FakeDisk({ schedule, capacityBytes });
     return Object.assign(fork, structuredClone({ inodeCount, names, durableNames, changes }));
   }
 
@@ -235,12 +236,12 @@ export class MemoryDisk implements Disk {
   }
 
   /** Lets somebody look who is no part of the machine: no planned fault strikes meanwhile. */
-  spare<T>(look: () => T): T {
-    this.spared = true;
+  withoutFaults<T>(action: () => T): T {
+    this.areFaultsSuspended = true;
     try {
-      return look();
+      return action();
     } finally {
-      this.spared = false;
+      this.areFaultsSuspended = false;
     }
   }
 
@@ -254,13 +255,13 @@ export class MemoryDisk implements Disk {
     const inodes = new Set(this.names.values());
     for (const { inode } of this.openFiles) inodes.add(inode);
     let used = 0;
-    for (const { seen } of inodes) used += seen.length;
+    for (const { cached } of inodes) used += cached.length;
     return used;
   }
 
   /** @internal Takes the fault that strikes this operation, or null. */
-  fault(operation: DiskFault["operation"], path: string): DiskFailure | null {
-    if (this.spared) return null;
+  takeFault(operation: DiskFault["operation"], path: string): DiskFailure | null {
+    if (this.areFaultsSuspended) return null;
     for (const [at, fault] of this.faults.entries()) {
       if (fault.operation !== operation || !path.includes(fault.path)) continue;
       if (fault.after > 0) {
@@ -275,11 +276,11 @@ export class MemoryDisk implements Disk {
 }
 
 /** A disk as one process has it: what that does after its end is nowhere. */
-export function processDisk(disk: MemoryDisk, { before, synced }: DiskWatcher): Disk {
-  const own: Partial<Disk> = {
+export function observeDisk(disk: FakeDisk, { before, synced }: DiskObserver): Disk {
+  const overrides: Partial<Disk> = {
     open: (path, create) => {
-      const isThere = !create || disk.exists(path) || before(path, false);
-      const found = isThere ? disk : new MemoryDisk({ schedule: () => {} });
+      const isAllowed = !create || disk.exists(path) || before(path, false);
+      const found = isAllowed ? disk : new FakeDisk({ schedule: () => {} });
       return found.open(path, create, { before, synced });
     },
     remove: (path) => {
@@ -301,24 +302,27 @@ export function processDisk(disk: MemoryDisk, { before, synced }: DiskWatcher): 
       });
     },
   };
-  return Object.assign(Object.create(disk) as Disk, own);
+  return Object.assign(Object.create(disk) as Disk, overrides);
 }
 
-/** The same disk; `onEnd` is given it as a crash would leave it to the machine: the page cache is
+/** The same disk; `onCrashPoint` is given it as a crash would leave it to the machine: the page cache is
  *  still there. */
-export function stoppedDisk(disk: MemoryDisk, onEnd: (left: MemoryDisk) => void): Disk {
+export function withCrashPoints(
+  disk: FakeDisk,
+  onCrashPoint: (crashedDisk: FakeDisk) => void,
+): Disk {
   const before = (path: string, isFileSync: boolean): boolean => {
-    onEnd(disk.fork());
+    onCrashPoint(disk.fork());
     // A file keeps the name under which it was opened.
     const name = disk.exists(path) ? path : path.replace("preparing", "log");
-    if (isFileSync) onEnd(withFailedSync(disk.fork(), name));
+    if (isFileSync) onCrashPoint(withFailedSync(disk.fork(), name));
     return true;
   };
-  return processDisk(disk, { before, synced: () => {} });
+  return observeDisk(disk, { before, synced: () => {} });
 }
 
 /** A sync that fails forgets what it should have written; the page cache shows it still. */
-function withFailedSync(disk: MemoryDisk, path: string): MemoryDisk {
+function withFailedSync(disk: FakeDisk, path: string): FakeDisk {
   disk.faults.push({ operation: "sync", path: "", code: "EIO", after: 0 });
   try {
     disk.open(path, false).fsyncSync();
@@ -328,45 +332,45 @@ function withFailedSync(disk: MemoryDisk, path: string): MemoryDisk {
   return disk;
 }
 
-class MemoryFile implements DiskFile {
+class FakeFile implements DiskFile {
   readonly path: string;
   readonly inode: Inode;
-  private readonly disk: MemoryDisk;
-  private readonly watcher: DiskWatcher;
+  private readonly disk: FakeDisk;
+  private readonly observer: DiskObserver;
   private readonly generation: number;
   private closed = false;
 
-  constructor(disk: MemoryDisk, inode: Inode, path: string, watcher: DiskWatcher) {
+  constructor(disk: FakeDisk, inode: Inode, path: string, observer: DiskObserver) {
     this.disk = disk;
     this.inode = inode;
     this.path = path;
-    this.watcher = watcher;
+    this.observer = observer;
     this.generation = disk.generation;
   }
 
   size(): number {
     this.checkOpen();
-    return this.inode.seen.length;
+    return this.inode.cached.length;
   }
 
   readSync(position: number, length: number, into?: Uint8Array): Uint8Array {
     this.checkOpen();
-    const error = this.disk.fault("read", this.path);
+    const error = this.disk.takeFault("read", this.path);
     if (error !== null) throw error;
-    const found = this.inode.seen.subarray(position, position + length);
+    const found = this.inode.cached.subarray(position, position + length);
     if (into === undefined) return found.slice();
     into.set(found);
     return into.subarray(0, found.length);
   }
 
   writeSync(position: number, bytes: Uint8Array): void {
-    if (!this.begins()) return;
+    if (!this.beginOperation()) return;
     const error = this.put(position, bytes);
     if (error !== null) throw error;
   }
 
   fsyncAsync(done: (error: DiskError | null) => void): void {
-    if (this.begins(true)) this.syncSoon(done);
+    if (this.beginOperation(true)) this.scheduleSync(done);
   }
 
   writeDurablyAsync(
@@ -374,32 +378,32 @@ class MemoryFile implements DiskFile {
     bytes: Uint8Array,
     done: (error: DiskError | null) => void,
   ): void {
-    if (!this.begins()) return;
-    this.soon(
+    if (!this.beginOperation()) return;
+    this.scheduleOperation(
       () => this.put(position, bytes),
-      (error) => (error === null ? this.syncSoon(done) : done(error)),
+      (error) => (error === null ? this.scheduleSync(done) : done(error)),
     );
   }
 
   allocate(size: number): boolean {
-    const had = this.size();
-    if (!this.begins()) return false;
-    const error = this.put(had, new Uint8Array(Math.max(0, size - had)));
+    const oldSize = this.size();
+    if (!this.beginOperation()) return false;
+    const error = this.put(oldSize, new Uint8Array(Math.max(0, size - oldSize)));
     if (error !== null) throw error;
     return true;
   }
 
   fsyncSync(): void {
-    if (!this.begins(true)) return;
-    const error = this.complete([...this.inode.pending]);
+    if (!this.beginOperation(true)) return;
+    const error = this.completeSync([...this.inode.pending]);
     if (error !== null) throw error;
-    this.watcher.synced(this.path);
+    this.observer.synced(this.path);
   }
 
   truncateAsync(size: number): void {
-    if (!this.begins()) return;
-    this.soon(
-      () => this.cut(size),
+    if (!this.beginOperation()) return;
+    this.scheduleOperation(
+      () => this.truncate(size),
       () => {},
     );
   }
@@ -409,19 +413,22 @@ class MemoryFile implements DiskFile {
     this.disk.openFiles.delete(this);
   }
 
-  private syncSoon(done: (error: DiskError | null) => void): void {
-    const begun = [...this.inode.pending];
-    this.soon(
-      () => this.complete(begun),
+  private scheduleSync(done: (error: DiskError | null) => void): void {
+    const pendingAtStart = [...this.inode.pending];
+    this.scheduleOperation(
+      () => this.completeSync(pendingAtStart),
       (error) => {
-        if (error === null) this.watcher.synced(this.path);
+        if (error === null) this.observer.synced(this.path);
         done(error);
       },
     );
   }
 
   /** What is under way when a file is closed still happens, and nobody is told. */
-  private soon(run: () => DiskFailure | null, done: (error: DiskError | null) => void): void {
+  private scheduleOperation(
+    run: () => DiskFailure | null,
+    done: (error: DiskError | null) => void,
+  ): void {
     this.disk.schedule(() => {
       if (this.generation !== this.disk.generation) return;
       const error = run();
@@ -432,8 +439,8 @@ class MemoryFile implements DiskFile {
   /** Where there is no room for all, what fits is written; a write that fails has written half. */
   private put(position: number, bytes: Uint8Array): DiskFailure | null {
     const { disk, inode, path } = this;
-    const fault = disk.fault("write", path);
-    const size = inode.seen.length;
+    const fault = disk.takeFault("write", path);
+    const size = inode.cached.length;
     const grows = position + bytes.length > size;
     const free = grows ? disk.capacityBytes - disk.usedBytes() : 0;
     const isFull = grows && position + bytes.length > size + free;
@@ -441,27 +448,29 @@ class MemoryFile implements DiskFile {
     const length = fault === null ? fits : fits >> 1;
     if (length > 0) {
       const written = new Uint8Array(bytes.subarray(0, length));
-      inode.seen = put(inode.seen, position, written);
+      inode.cached = put(inode.cached, position, written);
       inode.pending.push({ position, bytes: written });
     }
     if (fault !== null) return fault;
-    return isFull ? new DiskFailure(disk.fullCode, path, `no room (${disk.fullCode})`) : null;
+    return isFull
+      ? new DiskFailure(disk.diskFullCode, path, `no room (${disk.diskFullCode})`)
+      : null;
   }
 
-  private cut(size: number): null {
+  private truncate(size: number): null {
     const { inode } = this;
-    inode.seen = inode.seen.slice(0, size);
+    inode.cached = inode.cached.slice(0, size);
     inode.pending.push({ position: size, bytes: null });
     return null;
   }
 
   /** Makes durable what was written when the sync began, as far as no other one has. A failed sync
    *  forgets its writes: the page cache still shows them and the next sync "succeeds". */
-  private complete(begun: readonly FileChange[]): DiskFailure | null {
+  private completeSync(pendingAtStart: readonly FileChange[]): DiskFailure | null {
     const { inode } = this;
-    const covered = inode.pending.filter((change) => begun.includes(change));
+    const covered = inode.pending.filter((change) => pendingAtStart.includes(change));
     inode.pending = inode.pending.filter((change) => !covered.includes(change));
-    const error = this.disk.fault("sync", this.path);
+    const error = this.disk.takeFault("sync", this.path);
     if (error !== null) return error;
     for (const { position, bytes } of covered) {
       const { durable } = inode;
@@ -470,8 +479,8 @@ class MemoryFile implements DiskFile {
     return null;
   }
 
-  private begins(isSync = false): boolean {
-    if (!this.watcher.before(this.path, isSync)) return false;
+  private beginOperation(isSync = false): boolean {
+    if (!this.observer.before(this.path, isSync)) return false;
     if (this.generation !== this.disk.generation)
       throw new DiskFailure("EIO", this.path, "dead since the crash");
     this.checkOpen();
@@ -491,43 +500,45 @@ function applyChange(names: Map<string, Inode>, { from, to, inode }: DirectoryCh
 }
 
 function makeDurable(inode: Inode): void {
-  inode.durable = inode.seen.slice();
+  inode.durable = inode.cached.slice();
   inode.pending = [];
 }
 
-function cutInode(inode: Inode, random: () => number, keep: number): void {
+function applyPowerCut(inode: Inode, random: () => number, survivalProbability: number): void {
   for (const { position, bytes } of inode.pending) {
     if (bytes === null) {
-      if (random() < keep) inode.durable = inode.durable.slice(0, position);
+      if (random() < survivalProbability) inode.durable = inode.durable.slice(0, position);
       continue;
     }
     const end = position + bytes.length;
     for (let from = position; from < end;) {
       const to = Math.min(end, (Math.floor(from / SECTOR_BYTES) + 1) * SECTOR_BYTES);
-      if (random() < keep) {
-        const kept = random() < TORN_SHARE ? from + Math.floor(random() * (to - from)) : to;
-        const sector = bytes.subarray(from - position, kept - position);
+      if (random() < survivalProbability) {
+        const survivingEnd =
+          random() < TORN_SECTOR_PROBABILITY ? from + Math.floor(random() * (to - from)) : to;
+        const sector = bytes.subarray(from - position, survivingEnd - position);
         inode.durable = put(inode.durable, from, sector);
       }
       from = to;
     }
     // A file may have become longer without its bytes: they are zeros then.
-    if (random() < keep / 8) inode.durable = put(inode.durable, end, new Uint8Array(0));
+    if (random() < survivalProbability / 8)
+      inode.durable = put(inode.durable, end, new Uint8Array(0));
   }
-  inode.seen = inode.durable.slice();
+  inode.cached = inode.durable.slice();
   inode.pending = [];
 }
 
 /** The same with these bytes in it, and zeros in front of them where it ended before. There is room
  *  behind it for more. */
-function put(held: Uint8Array, position: number, bytes: Uint8Array): Uint8Array {
-  const size = Math.max(held.length, position + bytes.length);
-  let room = held;
-  if (size > held.buffer.byteLength) {
-    room = new Uint8Array(Math.max(size, 2 * held.length));
-    room.set(held);
+function put(contents: Uint8Array, position: number, bytes: Uint8Array): Uint8Array {
+  const size = Math.max(contents.length, position + bytes.length);
+  let buffer = contents;
+  if (size > contents.buffer.byteLength) {
+    buffer = new Uint8Array(Math.max(size, 2 * contents.length));
+    buffer.set(contents);
   }
-  const longer = new Uint8Array(room.buffer, 0, size);
+  const longer = new Uint8Array(buffer.buffer, 0, size);
   longer.set(bytes, position);
   return longer;
 }

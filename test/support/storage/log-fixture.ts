@@ -26,18 +26,18 @@ import {
   type StoreProblem,
 } from "../../../src/storage/open.ts";
 import type { LogLimits, LogRead } from "../../../src/storage/types.ts";
-import { MemoryDisk } from "./fake-disk.ts";
+import { FakeDisk } from "./fake-disk.ts";
 
 export const INCARNATION = "11111111111111111111111111111111";
-export const CLIENT = "c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1";
+export const CLIENT_ID = "c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1";
 
-export const FOUNDING = {
+export const BOOTSTRAP_RECORD = {
   cluster: "raft",
   initialMembers: [1, 2, 3].map((id) => ({ id, incarnation: String(id).repeat(32) })),
   predecessor: null,
 };
 
-export const CLUSTER_ID = clusterIdOf(FOUNDING);
+export const CLUSTER_ID = clusterIdOf(BOOTSTRAP_RECORD);
 
 /** Of a node that was started once, for whichever cluster and id. */
 export const FRESH_IDENTITY = {
@@ -55,12 +55,21 @@ export const FRESH_IDENTITY = {
 };
 
 /** What a founding adds to an identity. */
-export const FOUNDED = { bootstrapRecord: FOUNDING, createdAtMs: 1, member: true };
+export const BOOTSTRAPPED_FIELDS = {
+  bootstrapRecord: BOOTSTRAP_RECORD,
+  createdAtMs: 1,
+  member: true,
+};
 
 /** The identity of node 1 of that cluster. */
-export const MEMBER = { ...FRESH_IDENTITY, ...FOUNDED, cluster: "raft", id: 1 };
+export const MEMBER_IDENTITY = {
+  ...FRESH_IDENTITY,
+  ...BOOTSTRAPPED_FIELDS,
+  cluster: "raft",
+  id: 1,
+};
 
-export const SMALL: LogLimits = {
+export const SMALL_LIMITS: LogLimits = {
   minSegmentBytes: 16_384,
   maxSegmentBytes: 65_536,
   maxCacheBytes: 4_096,
@@ -68,41 +77,53 @@ export const SMALL: LogLimits = {
   maxSessions: 8,
 };
 
-type More = Partial<StoreOptions>;
+type StoreOverrides = Partial<StoreOptions>;
 
-export function options(disk: Disk, limits = SMALL, more: More = {}): StoreOptions {
+export function storeOptions(
+  disk: Disk,
+  limits = SMALL_LIMITS,
+  overrides: StoreOverrides = {},
+): StoreOptions {
   return {
     disk,
     clusterId: CLUSTER_ID,
     incarnation: INCARNATION,
-    bootstrapRecord: FOUNDING,
+    bootstrapRecord: BOOTSTRAP_RECORD,
     nowMs: 0,
     onFatal: ({ message }) => {
       throw new Error(`unexpected: ${message}`);
     },
     limits,
-    ...more,
+    ...overrides,
   };
 }
 
-export function create(disk: Disk, limits = SMALL): void {
-  const made = createStore(options(disk, limits));
-  if (!made.ok) throw new Error(made.reason);
+export function createTestStore(disk: Disk, limits = SMALL_LIMITS): void {
+  const result = createStore(storeOptions(disk, limits));
+  if (!result.ok) throw new Error(result.reason);
 }
 
 /** Opens what must open. */
-export function open(disk: Disk, limits = SMALL, more?: More): OpenedStore {
-  const store = tryOpen(disk, limits, more);
+export function openTestStore(
+  disk: Disk,
+  limits = SMALL_LIMITS,
+  overrides?: StoreOverrides,
+): OpenedStore {
+  const store = tryOpenTestStore(disk, limits, overrides);
   if (!store.ok)
     throw new Error(`${store.problem}: ${store.reason} (${store.file} ${store.offset})`);
   return store;
 }
 
-export function tryOpen(disk: Disk, limits = SMALL, more?: More): OpenedStore | StoreProblem {
-  return openStore(options(disk, limits, more));
+export function tryOpenTestStore(
+  disk: Disk,
+  limits = SMALL_LIMITS,
+  overrides?: StoreOverrides,
+): OpenedStore | StoreProblem {
+  return openStore(storeOptions(disk, limits, overrides));
 }
 
-export interface RecordParts {
+export interface RecordOptions {
   readonly kind?: RecordKind;
   readonly clientId?: string;
   readonly sequence?: number;
@@ -114,106 +135,112 @@ export function nextRecord(
   log: LogStore,
   term: number,
   payloads: readonly Uint8Array[],
-  parts: RecordParts = {},
+  options: RecordOptions = {},
 ): Uint8Array {
-  const kind = parts.kind ?? RECORD_KIND.user;
-  const clientId = parts.clientId ?? (kind === RECORD_KIND.user ? CLIENT : NO_CLIENT);
-  const firstSequence = parts.sequence ?? (log.state.sessions.get(clientId)?.lastSequence ?? 0) + 1;
-  const head = {
+  const kind = options.kind ?? RECORD_KIND.user;
+  const clientId = options.clientId ?? (kind === RECORD_KIND.user ? CLIENT_ID : NO_CLIENT);
+  const firstSequence =
+    options.sequence ?? (log.state.sessions.get(clientId)?.lastSequence ?? 0) + 1;
+  const header = {
     firstIndex: log.lastIndex + 1,
     term,
     kind,
-    timeMs: parts.timeMs ?? 1_000,
+    timeMs: options.timeMs ?? 1_000,
     clientId,
     firstSequence,
   };
-  return encodeRecord(head, encodePayloads(payloads), log.lastChecksum);
+  return encodeRecord(header, encodePayloads(payloads), log.lastChecksum);
 }
 
 export function appendText(
   log: LogStore,
   term: number,
   entries: readonly string[],
-  parts: RecordParts = {},
+  options: RecordOptions = {},
 ): Uint8Array {
   const record = nextRecord(
     log,
     term,
     entries.map((text) => new TextEncoder().encode(text)),
-    parts,
+    options,
   );
   log.append(record);
   return record;
 }
 
 /** A new log on a disk of its own. */
-export function begun(limits = SMALL, more?: More): OpenedStore & { readonly disk: MemoryDisk } {
-  const disk = new MemoryDisk();
-  create(disk, limits);
-  return { ...open(disk, limits, more), disk };
+export function createLogFixture(
+  limits = SMALL_LIMITS,
+  overrides?: StoreOverrides,
+): OpenedStore & { readonly disk: FakeDisk } {
+  const disk = new FakeDisk();
+  createTestStore(disk, limits);
+  return { ...openTestStore(disk, limits, overrides), disk };
 }
 
-/** The same, on a disk that has the identity `MEMBER`. */
-export function begunAsMember(): ReturnType<typeof begun> {
-  const store = begun();
-  writeIdentity(store.disk, MEMBER);
+/** The same, on a disk that has the identity `MEMBER_IDENTITY`. */
+export function createMemberLogFixture(): ReturnType<typeof createLogFixture> {
+  const store = createLogFixture();
+  writeIdentity(store.disk, MEMBER_IDENTITY);
   return store;
 }
 
 /** Appends, and waits until that is durable. */
-export async function written(...what: Parameters<typeof appendText>): Promise<Uint8Array> {
-  const record = appendText(...what);
-  await flushed(what[0]);
+export async function appendAndFlush(...args: Parameters<typeof appendText>): Promise<Uint8Array> {
+  const record = appendText(...args);
+  await flushAll(args[0]);
   return record;
 }
 
 /** Begins to write what is not durable yet; `done` is told `id`. False: nothing is begun. */
-export function flush(log: LogStore, done: (id: number) => void = () => {}, id = 1): boolean {
+export function startFlush(log: LogStore, done: (id: number) => void = () => {}, id = 1): boolean {
   return log.flush(() => id, done);
 }
 
 /** Flushes until nothing is pending. */
-export async function flushed(log: LogStore): Promise<void> {
+export async function flushAll(log: LogStore): Promise<void> {
   while (log.isFlushing || log.unflushedBytes > 0)
     await new Promise<void>((resolve) => {
-      if (!flush(log, () => resolve())) setTimeout(resolve, 1);
+      if (!startFlush(log, () => resolve())) setTimeout(resolve, 1);
     });
 }
 
 /** More steps than the largest segment has. */
-const TURNS_MAX = 10_000;
+const MAX_SEEK_STEPS = 10_000;
 
 /** What `read` gives once the log has looked for it, a step a turn. */
-export function found(log: LogStore, index: number, bytesMax = 1): LogRead | null {
-  let read = log.read(index, bytesMax);
-  for (let turn = 1; read === null && log.isReadPending(index); turn += 1) {
-    if (turn > TURNS_MAX) throw new Error(`entry ${index} is sought for ever`);
-    log.tick(turn);
+export function readWithSeek(log: LogStore, index: number, maxBytes = 1): LogRead | null {
+  let read = log.read(index, maxBytes);
+  for (let step = 1; read === null && log.isReadPending(index); step += 1) {
+    if (step > MAX_SEEK_STEPS) throw new Error(`entry ${index} is sought for ever`);
+    log.tick(step);
     log.releaseReadBuffers();
-    read = log.read(index, bytesMax);
+    read = log.read(index, maxBytes);
   }
   return read;
 }
 
 /** Offers what another member sends; true when that healed a gap. */
-export async function heal(log: LogStore, records: Uint8Array): Promise<boolean> {
-  const healed: boolean[] = [];
-  log.repair.handleData(records, () => healed.push(true));
+export async function offerRepair(log: LogStore, records: Uint8Array): Promise<boolean> {
+  const repaired: boolean[] = [];
+  log.repair.handleData(records, () => repaired.push(true));
   // The segment is written anew, a step a turn.
-  for (let turn = 0; turn < 50 && healed.length === 0; turn += 1) {
+  for (let step = 0; step < 50 && repaired.length === 0; step += 1) {
     log.tick(0);
-    await settled();
+    await drainMicrotasks();
   }
-  return healed.length > 0;
+  return repaired.length > 0;
 }
 
 /** The records of a page. */
-export function* recordsIn(page: Uint8Array): Generator<{ head: RecordHeader; bytes: Uint8Array }> {
+export function* recordsIn(
+  page: Uint8Array,
+): Generator<{ header: RecordHeader; bytes: Uint8Array }> {
   for (let offset = 0; offset < page.length;) {
-    const head = readRecordHeader(page, offset);
-    if (typeof head === "string") throw new Error(head);
-    const end = offset + head.bytes;
-    yield { head, bytes: page.subarray(offset, end) };
+    const header = readRecordHeader(page, offset);
+    if (typeof header === "string") throw new Error(header);
+    const end = offset + header.bytes;
+    yield { header, bytes: page.subarray(offset, end) };
     offset = end;
   }
 }
@@ -224,10 +251,10 @@ export function textsIn(page: Uint8Array): readonly string[] {
 }
 
 /** Every entry's text, oldest first; stops at what cannot be read. */
-export function texts(log: LogStore): string[] {
+export function readTexts(log: LogStore): string[] {
   const entries: string[] = [];
   for (let index = log.baseIndex + 1; index <= log.lastIndex;) {
-    const read = found(log, index, 3_000);
+    const read = readWithSeek(log, index, 3_000);
     if (read === null) break;
     entries.push(...textsIn(read.bytes));
     index = read.lastIndex + 1;
@@ -236,11 +263,14 @@ export function texts(log: LogStore): string[] {
 }
 
 /** A stopped log with one batch for each entry. */
-export async function sealedLog(entries: readonly string[], limits = SMALL): Promise<MemoryDisk> {
-  const { disk, log, hardStateStore: hardStates } = begun(limits);
-  for (const text of entries) await written(log, 1, [text]);
+export async function createClosedLog(
+  entries: readonly string[],
+  limits = SMALL_LIMITS,
+): Promise<FakeDisk> {
+  const { disk, log, hardStateStore } = createLogFixture(limits);
+  for (const text of entries) await appendAndFlush(log, 1, [text]);
   log.close();
-  hardStates.close();
+  hardStateStore.close();
   return disk;
 }
 
@@ -252,17 +282,17 @@ export function contentsOf(disk: Disk, name: string): Buffer {
 }
 
 /** Damages the first of these records, wherever the disk has them. */
-export function flipInside(disk: MemoryDisk, records: Uint8Array): void {
+export function corruptRecord(disk: FakeDisk, records: Uint8Array): void {
   for (const name of disk.list().filter((file) => file.endsWith(".log"))) {
-    const at = contentsOf(disk, name).indexOf(records);
-    if (at >= 0) return disk.flipBit(name, (at + 90) * 8);
+    const offset = contentsOf(disk, name).indexOf(records);
+    if (offset >= 0) return disk.flipBit(name, (offset + 90) * 8);
   }
   throw new Error("the records are not on the disk");
 }
 
 /** Segments that are longer than the room that was prepared for them: on a full disk there is none
  *  behind it. */
-export function overfull(disk: MemoryDisk): readonly string[] {
+export function oversizedSegments(disk: FakeDisk): readonly string[] {
   return disk.list().filter((name) => {
     if (parseSegmentName(name) === null) return false;
     const file = disk.open(name, false);
@@ -273,30 +303,33 @@ export function overfull(disk: MemoryDisk): readonly string[] {
 }
 
 /** Files that nobody closed, but for that of the hard state. */
-export function leftOpen(disk: MemoryDisk): readonly string[] {
+export function unclosedFiles(disk: FakeDisk): readonly string[] {
   return [...disk.openFiles].map(({ path }) => path).filter((path) => path !== HARD_STATE_FILE);
 }
 
 /** The same disk, whose files do some things otherwise. */
-export function altered(disk: Disk, change: (file: DiskFile) => Partial<DiskFile>): Disk {
+export function withFileOverrides(
+  disk: Disk,
+  overridesFor: (file: DiskFile) => Partial<DiskFile>,
+): Disk {
   const open = (path: string, create: boolean): DiskFile => {
     const file = disk.open(path, create);
-    return Object.assign(Object.create(file) as DiskFile, change(file));
+    return Object.assign(Object.create(file) as DiskFile, overridesFor(file));
   };
   return Object.assign(Object.create(disk) as Disk, { open });
 }
 
 /** Counts what is read, and how many files are open. */
-export class CountedDisk {
+export class CountingDisk {
   readonly disk: Disk;
   readBytes = 0;
   openFiles = 0;
-  openFilesMax = 0;
+  maxOpenFiles = 0;
 
-  constructor(disk: MemoryDisk) {
-    this.disk = altered(disk, (file) => {
+  constructor(disk: FakeDisk) {
+    this.disk = withFileOverrides(disk, (file) => {
       this.openFiles += 1;
-      this.openFilesMax = Math.max(this.openFilesMax, this.openFiles);
+      this.maxOpenFiles = Math.max(this.maxOpenFiles, this.openFiles);
       const readSync: DiskFile["readSync"] = (position, length, into) => {
         const bytes = file.readSync(position, length, into);
         this.readBytes += bytes.length;
@@ -313,20 +346,20 @@ export class CountedDisk {
 }
 
 /** Lets every microtask of the memory disk run. */
-export async function settled(): Promise<void> {
+export async function drainMicrotasks(): Promise<void> {
   await new Promise<void>((resolve) => setTimeout(resolve, 0));
 }
 
-/** A log of "one" and a record that has rotted since it was synced; `right`: that record's
+/** A log of "one" and a record that has rotted since it was synced; `intactRecord`: that record's
  *  bytes. */
-export async function rottenLog(): Promise<{
-  readonly disk: MemoryDisk;
-  readonly right: Uint8Array;
+export async function createCorruptLog(): Promise<{
+  readonly disk: FakeDisk;
+  readonly intactRecord: Uint8Array;
 }> {
-  const { disk, log } = begun();
-  await written(log, 1, ["one"]);
-  const right = await written(log, 1, ["x".repeat(200)]);
+  const { disk, log } = createLogFixture();
+  await appendAndFlush(log, 1, ["one"]);
+  const intactRecord = await appendAndFlush(log, 1, ["x".repeat(200)]);
   log.close();
-  flipInside(disk, right);
-  return { disk, right };
+  corruptRecord(disk, intactRecord);
+  return { disk, intactRecord };
 }

@@ -32,43 +32,43 @@ import {
 import type { LogStore } from "../../../src/storage/log/store.ts";
 import type { OpenedStore } from "../../../src/storage/open.ts";
 import type { LogLimits } from "../../../src/storage/types.ts";
-import { MemoryDisk, stoppedDisk } from "./fake-disk.ts";
+import { FakeDisk, withCrashPoints } from "./fake-disk.ts";
 import {
   CLUSTER_ID,
-  create,
-  FOUNDING,
+  createTestStore,
+  BOOTSTRAP_RECORD,
   INCARNATION,
   nextRecord,
-  open,
-  overfull,
+  openTestStore,
+  oversizedSegments,
   recordsIn,
-  SMALL,
+  SMALL_LIMITS,
 } from "./log-fixture.ts";
 
 /** One record as the model remembers it. */
-export interface Kept {
-  readonly head: RecordHeader;
+export interface ModelRecord {
+  readonly header: RecordHeader;
   readonly hex: string;
 }
 
 /** What a start must find after a crash. */
-export interface Promised {
+export interface RecoveryExpectation {
   /** The log is one of these, as far as it goes. */
-  readonly logs: readonly (readonly Kept[])[];
+  readonly logs: readonly (readonly ModelRecord[])[];
   readonly ackedIndex: LogIndex;
   /** Entries below are gone, at least, and at most. */
-  readonly gone: readonly [least: LogIndex, most: LogIndex];
+  readonly firstEntryRange: readonly [least: LogIndex, most: LogIndex];
 }
 
-export class Model {
-  readonly disk: MemoryDisk;
+export class LogModel {
+  readonly disk: FakeDisk;
   readonly tasks: (() => void)[] = [];
   readonly random: () => number;
   store: OpenedStore;
   /** The log in memory, record by record, with those in front of its base. */
-  kept: Kept[] = [];
+  records: ModelRecord[] = [];
   /** Logs that a crash may bring back because no write after their truncation was acknowledged. */
-  older: Kept[][] = [];
+  earlierLogs: ModelRecord[][] = [];
   ackedIndex = 0;
   commitIndex = 0;
   /** What no crash may lower. */
@@ -84,56 +84,62 @@ export class Model {
 
   private readonly limits: LogLimits;
   /** The disk, through whatever looks on. */
-  private readonly seen: Disk;
+  private readonly observedDisk: Disk;
 
-  /** `onEnd`: told how a crash would leave the disk, before each step on it. */
+  /** `onCrashPoint`: told how a crash would leave the disk, before each step on it. */
   constructor(
     random: () => number,
-    limits = SMALL,
-    onEnd?: (left: MemoryDisk, promised: Promised) => void,
+    limits = SMALL_LIMITS,
+    onCrashPoint?: (crashedDisk: FakeDisk, expectation: RecoveryExpectation) => void,
   ) {
     this.random = random;
     this.limits = limits;
-    this.disk = new MemoryDisk({ schedule: (run) => this.tasks.push(run) });
-    create(this.disk, limits);
-    this.seen =
-      onEnd === undefined
+    this.disk = new FakeDisk({ schedule: (run) => this.tasks.push(run) });
+    createTestStore(this.disk, limits);
+    this.observedDisk =
+      onCrashPoint === undefined
         ? this.disk
-        : stoppedDisk(this.disk, (left) => onEnd(left, this.promised()));
-    this.store = open(this.seen, limits);
+        : withCrashPoints(this.disk, (crashedDisk) =>
+            onCrashPoint(crashedDisk, this.expectation()),
+          );
+    this.store = openTestStore(this.observedDisk, limits);
   }
 
   get log(): LogStore {
     return this.store.log;
   }
 
-  promised(): Promised {
-    const logs = [[...this.kept], ...this.older];
-    return { logs, ackedIndex: this.ackedIndex, gone: [this.firstEntry, this.trimmedTo] };
+  expectation(): RecoveryExpectation {
+    const logs = [[...this.records], ...this.earlierLogs];
+    return {
+      logs,
+      ackedIndex: this.ackedIndex,
+      firstEntryRange: [this.firstEntry, this.trimmedTo],
+    };
   }
 
-  pick(below: number): number {
-    return Math.floor(this.random() * below);
+  pick(limit: number): number {
+    return Math.floor(this.random() * limit);
   }
 
   step(): void {
-    const turn = this.random();
-    if (turn < 0.35) this.append();
-    else if (turn < 0.55) this.flush();
-    else if (turn < 0.8) this.runTask();
-    else if (turn < 0.87) this.commit();
-    else if (turn < 0.91) this.truncate();
-    else if (turn < 0.92) this.install();
-    else if (turn < 0.96) this.read();
+    const choice = this.random();
+    if (choice < 0.35) this.append();
+    else if (choice < 0.55) this.flush();
+    else if (choice < 0.8) this.runTask();
+    else if (choice < 0.87) this.commit();
+    else if (choice < 0.91) this.truncate();
+    else if (choice < 0.92) this.installSnapshot();
+    else if (choice < 0.96) this.read();
     else this.tick();
   }
 
   append(): void {
     if (this.random() < 0.1) this.term += 1;
-    const own = this.random() < 0.4 ? this.ownRecord() : null;
-    const large = this.random() < 0.1;
+    const internal = this.random() < 0.4 ? this.internalRecord() : null;
+    const isLarge = this.random() < 0.1;
     const payloads = Array.from({ length: 1 + this.pick(4) }, () => {
-      return new Uint8Array(this.pick(large ? 4_000 : 60)).map(() => this.pick(256));
+      return new Uint8Array(this.pick(isLarge ? 4_000 : 60)).map(() => this.pick(256));
     });
     const clientId = String(10 + this.pick(20)).repeat(16);
     // Only a leader looks them up: that must change nothing.
@@ -141,30 +147,30 @@ export class Model {
     const record = nextRecord(
       this.log,
       this.term,
-      own === null ? payloads : [own.payload],
-      own ?? { clientId },
+      internal === null ? payloads : [internal.payload],
+      internal ?? { clientId },
     );
     this.log.append(record);
     this.keep(record);
   }
 
   /** One that the cluster writes itself. */
-  private ownRecord(): { readonly kind: RecordKind; readonly payload: Uint8Array } {
-    const turn = this.pick(7);
-    if (turn === 0) return { kind: RECORD_KIND.noop, payload: new Uint8Array(0) };
-    if (turn === 1 || turn === 6) {
+  private internalRecord(): { readonly kind: RecordKind; readonly payload: Uint8Array } {
+    const choice = this.pick(7);
+    if (choice === 0) return { kind: RECORD_KIND.noop, payload: new Uint8Array(0) };
+    if (choice === 1 || choice === 6) {
       const members = [{ id: 1 + this.pick(9), incarnation: INCARNATION, role: "voter" }] as const;
       return { kind: RECORD_KIND.configuration, payload: encodeMembers(members) };
     }
-    if (turn > 3) return this.nameRecord();
+    if (choice > 3) return this.leaseRecord();
     const number = 1 + this.pick(this.commitIndex);
-    if (turn === 2) return { kind: RECORD_KIND.trim, payload: encodeTrim(number) };
-    const rule = { bytes: this.pick(2) === 0 ? null : number, ageMs: null };
-    return { kind: RECORD_KIND.retention, payload: encodeRetention(rule) };
+    if (choice === 2) return { kind: RECORD_KIND.trim, payload: encodeTrim(number) };
+    const policy = { bytes: this.pick(2) === 0 ? null : number, ageMs: null };
+    return { kind: RECORD_KIND.retention, payload: encodeRetention(policy) };
   }
 
   /** Somebody claims one of a few names, or gives back what may be his. */
-  private nameRecord(): { readonly kind: RecordKind; readonly payload: Uint8Array } {
+  private leaseRecord(): { readonly kind: RecordKind; readonly payload: Uint8Array } {
     const { lastIndex } = this.log;
     const name = ["a", "A", "\u00e9".repeat(32)][this.pick(3)]!;
     const holder = { process: String(10 + this.pick(20)).repeat(16), userHost: "ana@lab-07" };
@@ -180,12 +186,12 @@ export class Model {
   private keep(record: Uint8Array): void {
     const head = readRecordHeader(record, 0);
     if (typeof head === "string") throw new Error(head);
-    this.kept.push({ head, hex: Buffer.from(record).toString("hex") });
+    this.records.push({ header: head, hex: Buffer.from(record).toString("hex") });
   }
 
   flush(): void {
     const lastIndex = this.log.lastIndex;
-    const kept = [...this.kept];
+    const kept = [...this.records];
     const truncations = this.truncations;
     this.log.flush(
       () => (this.writeId += 1),
@@ -193,11 +199,11 @@ export class Model {
         if (this.installedAt !== null && this.installedAt > truncations) return;
         this.installedAt = null;
         // A completion counts for what it wrote and what is still in the log.
-        const same = this.kept.filter((record, at) => record.hex === kept[at]?.hex);
-        const acked = Math.min(lastIndex, same.at(-1)?.head.lastIndex ?? 0);
+        const unchanged = this.records.filter((record, at) => record.hex === kept[at]?.hex);
+        const acked = Math.min(lastIndex, unchanged.at(-1)?.header.lastIndex ?? 0);
         this.ackedIndex = Math.max(this.ackedIndex, acked);
         // A truncation is durable with the first write that began after it.
-        if (truncations === this.truncations) this.older = [];
+        if (truncations === this.truncations) this.earlierLogs = [];
       },
     );
   }
@@ -207,57 +213,61 @@ export class Model {
   }
 
   /** Until nothing is under way; then all that was to be written is. */
-  settle(): void {
+  runAllTasks(): void {
     while (this.tasks.length > 0) this.runTask();
     expect(this.log.isFlushing).toBe(false);
   }
 
   commit(): void {
-    const below = this.kept.filter((record) => record.head.lastIndex >= this.commitIndex);
-    const upTo = below[this.pick(below.length)];
+    const candidates = this.records.filter((record) => record.header.lastIndex >= this.commitIndex);
+    const upTo = candidates[this.pick(candidates.length)];
     if (upTo === undefined || this.random() < 0.5) return;
     // Others may commit what is not durable here; a crash may then lose it here, and only here.
-    this.commitIndex = upTo.head.lastIndex;
-    for (const record of this.kept)
-      if (record.head.lastIndex <= this.commitIndex)
-        this.trimmedTo = Math.max(this.trimmedTo, decisionOf(record).firstEntry ?? 1);
+    this.commitIndex = upTo.header.lastIndex;
+    for (const record of this.records)
+      if (record.header.lastIndex <= this.commitIndex)
+        this.trimmedTo = Math.max(this.trimmedTo, commandOf(record).firstEntry ?? 1);
     this.log.markCommitted(this.commitIndex);
   }
 
   truncate(): void {
-    const above = this.kept.filter((record) => record.head.firstIndex > this.commitIndex);
-    const from = above[this.pick(above.length)];
+    const uncommitted = this.records.filter(
+      (record) => record.header.firstIndex > this.commitIndex,
+    );
+    const from = uncommitted[this.pick(uncommitted.length)];
     if (from === undefined) return;
-    this.older.push([...this.kept]);
+    this.earlierLogs.push([...this.records]);
     this.truncations += 1;
-    const { firstIndex } = from.head;
-    this.kept = this.kept.filter((record) => record.head.firstIndex < firstIndex);
-    this.log.truncate(firstIndex, this.kept.at(-1)?.head.checksum);
+    const { firstIndex } = from.header;
+    this.records = this.records.filter((record) => record.header.firstIndex < firstIndex);
+    this.log.truncate(firstIndex, this.records.at(-1)?.header.checksum);
     this.ackedIndex = Math.min(this.ackedIndex, firstIndex - 1);
     this.term += 1;
   }
 
   /** A member that holds the same log up to some place begins behind it, and sends its head. */
-  install(): void {
-    const above = this.kept.filter((record) => record.head.firstIndex > this.commitIndex);
-    const before = above[this.pick(above.length)]?.head;
+  installSnapshot(): void {
+    const uncommitted = this.records.filter(
+      (record) => record.header.firstIndex > this.commitIndex,
+    );
+    const before = uncommitted[this.pick(uncommitted.length)]?.header;
     if (before === undefined) return;
-    this.older.push([...this.kept]);
+    this.earlierLogs.push([...this.records]);
     this.truncations += 1;
     this.installedAt = this.truncations;
-    this.kept = this.kept.filter(({ head }) => head.lastIndex <= before.lastIndex);
-    this.log.installSnapshot(this.headBehind(before));
+    this.records = this.records.filter(({ header: head }) => head.lastIndex <= before.lastIndex);
+    this.log.installSnapshot(this.snapshotAfter(before));
     this.trimmedTo = Math.max(this.trimmedTo, before.lastIndex + 1);
     this.commitIndex = before.lastIndex;
     this.ackedIndex = Math.min(this.ackedIndex, before.lastIndex);
   }
 
   /** Of another member's segment, which begins behind that record. */
-  protected headBehind(before: RecordHeader): Uint8Array {
+  protected snapshotAfter(before: RecordHeader): Uint8Array {
     const firstIndex = before.lastIndex + 1;
-    const derived = new ReplicatedState(initialStateOf(FOUNDING), SMALL.maxSessions);
-    for (const record of this.kept)
-      if (record.head.lastIndex < firstIndex) derived.apply(record.head, decisionOf(record));
+    const state = new ReplicatedState(initialStateOf(BOOTSTRAP_RECORD), SMALL_LIMITS.maxSessions);
+    for (const record of this.records)
+      if (record.header.lastIndex < firstIndex) state.apply(record.header, commandOf(record));
     return encodeSegmentHeader({
       segmentBytes: this.limits.minSegmentBytes,
       segmentNumber: 1 + this.pick(1_000),
@@ -269,7 +279,7 @@ export class Model {
       logStart: 1 + this.pick(firstIndex),
       firstEntry: 1 + this.pick(firstIndex),
       previousSegment: this.pick(1_000),
-      snapshot: derived.snapshotBefore(firstIndex, 1 + this.pick(firstIndex)),
+      snapshot: state.snapshotBefore(firstIndex, 1 + this.pick(firstIndex)),
     });
   }
 
@@ -285,23 +295,23 @@ export class Model {
   }
 
   /** The power goes, or only the process. */
-  crash(power: boolean): void {
+  crash(isPowerCut: boolean): void {
     this.firstEntry = Math.max(this.firstEntry, this.log.firstEntry);
-    if (power) this.disk.powerCut(this.random, this.random());
+    if (isPowerCut) this.disk.powerCut(this.random, this.random());
     else this.disk.crash();
     this.tasks.length = 0;
     this.recover();
   }
 
   recover(): void {
-    const promised = this.promised();
-    expect(overfull(this.disk)).toEqual([]);
-    this.store = open(this.seen, this.limits);
+    const expectation = this.expectation();
+    expect(oversizedSegments(this.disk)).toEqual([]);
+    this.store = openTestStore(this.observedDisk, this.limits);
     const { log } = this.store;
     expect(() => log.truncate(log.baseIndex, 0)).toThrow("above the commit index");
-    this.kept = foundBy(this.store, promised);
+    this.records = expectRecovered(this.store, expectation);
     this.installedAt = null;
-    this.older = [];
+    this.earlierLogs = [];
     this.ackedIndex = log.lastIndex;
     this.commitIndex = Math.min(this.commitIndex, log.lastIndex);
     log.markCommitted(this.commitIndex);
@@ -311,20 +321,20 @@ export class Model {
 
   /** What is derived is what the records say, and so is what is handed on. */
   check(): void {
-    const { log, kept } = this;
+    const { log, records: kept } = this;
     const { baseIndex } = log;
-    const isPast = ({ head }: Kept): boolean => head.lastIndex <= baseIndex;
+    const isBeforeLog = ({ header: head }: ModelRecord): boolean => head.lastIndex <= baseIndex;
     expect(recordsOf(log).map((record) => record.hex)).toEqual(
-      kept.filter((record) => !isPast(record)).map((record) => record.hex),
+      kept.filter((record) => !isBeforeLog(record)).map((record) => record.hex),
     );
     expect(log.read(baseIndex, 1)).toBeNull();
-    expectTold(log.state, kept);
+    expectSessions(log.state, kept);
     expect([log.state.termRuns, log.state.configurations]).toEqual([
-      runsOf(kept.filter((record) => !isPast(record))),
+      termRunsOf(kept.filter((record) => !isBeforeLog(record))),
       configurationsOf(kept, baseIndex),
     ]);
     expect(log.state.summary.retention).toEqual(summaryOf(kept).retention);
-    expect(namesIn(log.state.leases)).toEqual(namesOf(kept));
+    expect(activeLeasesIn(log.state.leases)).toEqual(activeLeasesOf(kept));
     expect(log.firstEntry).toBeGreaterThanOrEqual(this.firstEntry);
     this.firstEntry = log.firstEntry;
     if (this.installedAt !== null) return;
@@ -333,114 +343,121 @@ export class Model {
     if (typeof snapshot === "string" || snapshot.snapshot === null) throw new Error("no snapshot");
     expect(snapshot.firstIndex).toBe(baseIndex + 1);
     const { summary } = snapshot.snapshot;
-    const derived = new ReplicatedState(snapshot.snapshot, SMALL.maxSessions);
-    expectTold({ sessions: derived.sessions, summary }, kept.filter(isPast));
-    expect(summary).toMatchObject(summaryOf(kept.filter(isPast)));
-    expect(namesIn(derived.leases)).toEqual(namesOf(kept.filter(isPast)));
+    const state = new ReplicatedState(snapshot.snapshot, SMALL_LIMITS.maxSessions);
+    expectSessions({ sessions: state.sessions, summary }, kept.filter(isBeforeLog));
+    expect(summary).toMatchObject(summaryOf(kept.filter(isBeforeLog)));
+    expect(activeLeasesIn(state.leases)).toEqual(activeLeasesOf(kept.filter(isBeforeLog)));
   }
 }
 
 /** What was acknowledged is there; what else is there was once the log; nothing is called damage.
  *  All records, with those in front of the log's base. */
-export function foundBy(
+export function expectRecovered(
   { log, minCommitIndexToVote }: OpenedStore,
-  { logs, ackedIndex, gone }: Promised,
-): Kept[] {
+  { logs, ackedIndex, firstEntryRange: gone }: RecoveryExpectation,
+): ModelRecord[] {
   expect([log.repair.corruptRanges, minCommitIndexToVote]).toEqual([[], 0]);
   expect(log.lastIndex).toBeGreaterThanOrEqual(ackedIndex);
   expect(log.firstEntry).toBeGreaterThanOrEqual(gone[0]);
   expect(log.firstEntry).toBeLessThanOrEqual(gone[1]);
   const found = recordsOf(log);
   for (const kept of logs) {
-    const past = kept.filter(({ head }) => head.lastIndex <= log.baseIndex);
-    if (found.every(({ hex }, at) => hex === kept[past.length + at]?.hex))
-      return [...past, ...found];
+    const trimmed = kept.filter(({ header: head }) => head.lastIndex <= log.baseIndex);
+    if (found.every(({ hex }, at) => hex === kept[trimmed.length + at]?.hex))
+      return [...trimmed, ...found];
   }
   throw new Error("this was never the log");
 }
 
 /** The rows by their names. */
-function namesIn(table: LeaseTable): ReadonlyMap<string, Lease> {
+function activeLeasesIn(table: LeaseTable): ReadonlyMap<string, Lease> {
   return new Map([...table.active].map((row) => [row.name, row]));
 }
 
-function namesOf(records: readonly Kept[]): ReadonlyMap<string, Lease> {
+function activeLeasesOf(records: readonly ModelRecord[]): ReadonlyMap<string, Lease> {
   const table = new LeaseTable(NO_LEASES);
   for (const record of records) {
-    const { change } = decisionOf(record);
-    if (change !== undefined) table.apply(change, record.head.firstIndex, record.head.timeMs);
+    const { change } = commandOf(record);
+    if (change !== undefined) table.apply(change, record.header.firstIndex, record.header.timeMs);
   }
-  return namesIn(table);
+  return activeLeasesIn(table);
 }
 
-function decisionOf({ head, hex }: Kept): ControlCommand {
-  const decision = readControlCommand(head.kind, new Uint8Array(Buffer.from(hex, "hex")), 0);
-  if (typeof decision === "string") throw new Error(`entry ${head.firstIndex}: ${decision}`);
-  return decision;
+function commandOf({ header: head, hex }: ModelRecord): ControlCommand {
+  const command = readControlCommand(head.kind, new Uint8Array(Buffer.from(hex, "hex")), 0);
+  if (typeof command === "string") throw new Error(`entry ${head.firstIndex}: ${command}`);
+  return command;
 }
 
 /** Where their terms begin. */
-function runsOf(records: readonly Kept[]): readonly TermRun[] {
-  const places = records.map(({ head: { firstIndex, term } }) => ({ firstIndex, term }));
-  return places.filter(({ term }, at) => term !== places[at - 1]?.term);
+function termRunsOf(records: readonly ModelRecord[]): readonly TermRun[] {
+  const starts = records.map(({ header: { firstIndex, term } }) => ({ firstIndex, term }));
+  return starts.filter(({ term }, at) => term !== starts[at - 1]?.term);
 }
 
 /** The one in force at `baseIndex`, and all behind it. */
-function configurationsOf(records: readonly Kept[], baseIndex: LogIndex): readonly Configuration[] {
+function configurationsOf(
+  records: readonly ModelRecord[],
+  baseIndex: LogIndex,
+): readonly Configuration[] {
   const changes = records.flatMap((record) => {
-    const { members } = decisionOf(record);
-    return members === undefined ? [] : [{ index: record.head.firstIndex, members }];
+    const { members } = commandOf(record);
+    return members === undefined ? [] : [{ index: record.header.firstIndex, members }];
   });
-  const all = [...initialStateOf(FOUNDING).configurations, ...changes];
+  const all = [...initialStateOf(BOOTSTRAP_RECORD).configurations, ...changes];
   return all.slice(all.findLastIndex(({ index }) => index <= baseIndex));
 }
 
 /** What of a summary has nothing to do with clients. */
-function summaryOf(records: readonly Kept[]): Omit<LogSummary, "lastClientIndex" | "evictedUpTo"> {
-  let { trim, retention: keep, format } = initialStateOf(FOUNDING).summary;
+function summaryOf(
+  records: readonly ModelRecord[],
+): Omit<LogSummary, "lastClientIndex" | "evictedUpTo"> {
+  let { trim, retention: keep, format } = initialStateOf(BOOTSTRAP_RECORD).summary;
   for (const record of records) {
-    const { firstIndex: index } = record.head;
-    const { firstEntry, retention: rule, format: raised = format } = decisionOf(record);
-    format = raised;
-    if (rule !== undefined) keep = { index, policy: rule };
+    const { firstIndex: index } = record.header;
+    const { firstEntry, retention: policy, format: newFormat = format } = commandOf(record);
+    format = newFormat;
+    if (policy !== undefined) keep = { index, policy };
     if (firstEntry !== undefined)
       trim = { index, firstEntry: Math.max(firstEntry, trim.firstEntry) };
   }
-  const recordBytes = records.reduce((sum, { head }) => sum + head.bytes, 0);
-  const newestTimeMs = Math.max(0, ...records.map(({ head }) => head.timeMs));
+  const recordBytes = records.reduce((sum, { header: head }) => sum + head.bytes, 0);
+  const newestTimeMs = Math.max(0, ...records.map(({ header: head }) => head.timeMs));
   return { trim, retention: keep, recordBytes, newestTimeMs, format };
 }
 
 /** Sessions and users' entries as these records make them. */
-function expectTold(
-  told: Pick<ReplicatedState, "sessions" | "summary">,
-  records: readonly Kept[],
+function expectSessions(
+  state: Pick<ReplicatedState, "sessions" | "summary">,
+  records: readonly ModelRecord[],
 ): void {
-  const users = records.flatMap(({ head }) => (head.kind === RECORD_KIND.user ? [head] : []));
+  const clientHeaders = records.flatMap(({ header: head }) =>
+    head.kind === RECORD_KIND.user ? [head] : [],
+  );
   const sessions = new Map<string, ClientSession>();
   let evictedUpTo = 0;
-  for (const { clientId, firstSequence, count, lastIndex } of users) {
+  for (const { clientId, firstSequence, count, lastIndex } of clientHeaders) {
     sessions.delete(clientId);
     sessions.set(clientId, { lastSequence: firstSequence + count - 1, lastIndex });
-    if (sessions.size <= SMALL.maxSessions) continue;
+    if (sessions.size <= SMALL_LIMITS.maxSessions) continue;
     const [oldest = "", row] = [...sessions.entries()][0] ?? [];
     evictedUpTo = Math.max(evictedUpTo, row?.lastIndex ?? 0);
     sessions.delete(oldest);
   }
-  expect(told.summary.lastClientIndex).toBe(users.at(-1)?.lastIndex ?? 0);
-  expect(told.summary.evictedUpTo).toBe(evictedUpTo);
-  for (const { clientId } of users)
-    expect(told.sessions.get(clientId)).toEqual(sessions.get(clientId));
+  expect(state.summary.lastClientIndex).toBe(clientHeaders.at(-1)?.lastIndex ?? 0);
+  expect(state.summary.evictedUpTo).toBe(evictedUpTo);
+  for (const { clientId } of clientHeaders)
+    expect(state.sessions.get(clientId)).toEqual(sessions.get(clientId));
 }
 
 /** Everything readable, in one pass; fails on a gap. */
-export function recordsOf(log: LogStore): Kept[] {
-  const found: Kept[] = [];
+export function recordsOf(log: LogStore): ModelRecord[] {
+  const found: ModelRecord[] = [];
   for (let index = log.baseIndex + 1; index <= log.lastIndex;) {
     const read = log.read(index, 5_000);
     if (read === null) throw new Error(`entry ${index} of ${log.lastIndex} cannot be read`);
-    for (const { head, bytes } of recordsIn(read.bytes))
-      found.push({ head, hex: Buffer.from(bytes).toString("hex") });
+    for (const { header: head, bytes } of recordsIn(read.bytes))
+      found.push({ header: head, hex: Buffer.from(bytes).toString("hex") });
     index = read.lastIndex + 1;
   }
   return found;

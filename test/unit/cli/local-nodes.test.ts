@@ -6,7 +6,7 @@ import { summarizeLocalNodes } from "../../../src/cli/cluster/client-failure.ts"
 import { listDefaultNodesChecked, findLocalNodes } from "../../../src/cli/host/local-nodes.ts";
 import { wipeDirectory } from "../../../src/storage/directory/wipe.ts";
 import { suggestions, linuxMachine, makeNode } from "../../support/cli/cli-fixture.ts";
-import { FOUNDING } from "../../support/storage/log-fixture.ts";
+import { BOOTSTRAP_RECORD } from "../../support/storage/log-fixture.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";
 
 const folder = temporaryFolder("near", afterAll);
@@ -29,7 +29,7 @@ function near(workingDirectory: string): readonly string[] {
 describe("stopped nodes that were founded together", () => {
   const start = (cluster: string, ...path: string[]) => {
     const nodes = [1, 2, 3].map((id) => {
-      const founding = { ...FOUNDING, cluster };
+      const founding = { ...BOOTSTRAP_RECORD, cluster };
       const node = { cluster, id, bootstrapRecord: founding, createdAtMs: 1 };
       const directory = makeNode(join(folder, ...path, String(id)), node);
       const dataDir = path[0] === "together" ? null : directory;

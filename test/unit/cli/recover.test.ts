@@ -22,11 +22,11 @@ import {
 import { REPORT } from "../../support/fuzz/sample-frames.ts";
 import {
   appendText,
-  create,
-  FOUNDING,
-  MEMBER,
-  open,
-  written,
+  createTestStore,
+  BOOTSTRAP_RECORD,
+  MEMBER_IDENTITY,
+  openTestStore,
+  appendAndFlush,
 } from "../../support/storage/log-fixture.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";
 
@@ -57,16 +57,16 @@ async function recover(
   const folder = temporaryFolder("recover");
   const directory = runsElsewhere ? join(folder, "moved") : join(folder, "raft", "raft", "1");
   const disk = openRealDisk(directory, true);
-  create(disk, LOG_LIMITS);
-  const { log, hardStateStore: hardStates } = open(disk, LOG_LIMITS);
+  createTestStore(disk, LOG_LIMITS);
+  const { log, hardStateStore: hardStates } = openTestStore(disk, LOG_LIMITS);
   appendText(log, 1, ["one"]);
-  await written(log, 1, ["two"]);
+  await appendAndFlush(log, 1, ["two"]);
   log.close();
   hardStates.close();
-  makeNode(directory, { ...MEMBER, successors: children });
+  makeNode(directory, { ...MEMBER_IDENTITY, successors: children });
   const lock = runsElsewhere ? lockDataDirectory(directory, systemClock) : null;
   const others = runsElsewhere ? [{ id: 1, dataDir: directory, lastIndex: 2 }] : reports;
-  const clusterId = clusterIdOf({ ...FOUNDING, cluster: "raft" });
+  const clusterId = clusterIdOf({ ...BOOTSTRAP_RECORD, cluster: "raft" });
   const heard = others.map((other) => ({ ...REPORT, clusterId, lastTerm: 1, ...other }));
   const left = [...leaders];
   const voting = [...answering];

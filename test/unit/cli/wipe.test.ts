@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { chooseNodes, wipeCommand } from "../../../src/cli/commands/wipe.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";
-import { FOUNDED } from "../../support/storage/log-fixture.ts";
+import { BOOTSTRAPPED_FIELDS } from "../../support/storage/log-fixture.ts";
 import {
   commandContext,
   endOf,
@@ -17,7 +17,7 @@ import {
 /** A machine with the data of node 7 of cluster g4, a member; `answer` null: nobody to ask. */
 async function wipe(answer: string | null) {
   const folder = temporaryFolder("wipe");
-  const node = { cluster: "g4", id: 7, ...FOUNDED };
+  const node = { cluster: "g4", id: 7, ...BOOTSTRAPPED_FIELDS };
   const directory = makeNode(join(folder, "raft", "g4", "7"), node);
   const said: string[] = [];
   const machine = linuxMachine({ environment: { XDG_STATE_HOME: folder } });

@@ -15,7 +15,7 @@ import {
   makeNode,
   runTyped,
 } from "../../support/cli/cli-fixture.ts";
-import { FOUNDED } from "../../support/storage/log-fixture.ts";
+import { BOOTSTRAPPED_FIELDS } from "../../support/storage/log-fixture.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";
 
 /** A home with data of cluster g4. */
@@ -41,7 +41,7 @@ async function failure(home: string): Promise<string> {
 }
 
 it("a node that was never founded with others is not missed, nor is anybody told to start it", async () => {
-  const text = await failure(homeWith([{ id: 2, ...FOUNDED }, { id: 4 }]));
+  const text = await failure(homeWith([{ id: 2, ...BOOTSTRAPPED_FIELDS }, { id: 4 }]));
   expect(text).toContain('Node 2 of cluster "g4" is on this machine, but is not running');
   expect(text).toContain("To start this node:\n    ./raft up --id 2 --cluster g4");
   expect(text).not.toMatch(/node 4/i);

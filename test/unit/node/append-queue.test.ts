@@ -14,8 +14,14 @@ import type { LogStore } from "../../../src/storage/log/store.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
 import { A, B, QueueStage } from "../../support/node/append-queue-fixture.ts";
 import { payloadsOf } from "../../support/node/fake-leader.ts";
-import { MemoryDisk } from "../../support/storage/fake-disk.ts";
-import { appendText, create, flushed, open, written } from "../../support/storage/log-fixture.ts";
+import { FakeDisk } from "../../support/storage/fake-disk.ts";
+import {
+  appendText,
+  createTestStore,
+  flushAll,
+  openTestStore,
+  appendAndFlush,
+} from "../../support/storage/log-fixture.ts";
 import { stub } from "../../support/stub.ts";
 
 const MIB = 1_048_576;
@@ -238,9 +244,9 @@ describe("the leader's append queue", () => {
 // What a leader takes, and what it reads of its log for one request, is bounded.
 
 /** A leader with a log of its own; everything commits at once, elsewhere. */
-function leader(disk = new MemoryDisk(), firstIndex = 1) {
-  if (disk.list().length === 0) create(disk, { ...LOG_LIMITS, firstIndex });
-  const { log } = open(disk, LOG_LIMITS);
+function leader(disk = new FakeDisk(), firstIndex = 1) {
+  if (disk.list().length === 0) createTestStore(disk, { ...LOG_LIMITS, firstIndex });
+  const { log } = openTestStore(disk, LOG_LIMITS);
   const core = {
     commitIndex: Infinity,
     persistedOn: () => [],
@@ -274,7 +280,7 @@ it("a leader whose own disk is slow takes a bounded number of bytes, however fas
   while (taken < 200 && offer(NO_CLIENT, taken + 1, payload) === null) taken++;
   expect(taken).toBeGreaterThan(16);
   expect(taken).toBeLessThan(48);
-  await flushed(log);
+  await flushAll(log);
   expect(offer(NO_CLIENT, taken + 1, payload)).toBeNull();
   log.close();
 });
@@ -282,12 +288,12 @@ it("a leader whose own disk is slow takes a bounded number of bytes, however fas
 it.each([1, 1_001])(
   "a request that is repeated after a restart takes few looks into a log that begins at %i, however much others have added since",
   async (firstIndex) => {
-    const disk = new MemoryDisk();
+    const disk = new FakeDisk();
     const before = leader(disk, firstIndex).log;
     const [own, other] = ["a".repeat(32), "b".repeat(32)];
     appendText(before, 1, ["first"], { clientId: own });
     for (let at = 0; at < 3_000; at++) appendText(before, 1, ["between"], { clientId: other });
-    await written(before, 1, ["second"], { clientId: own });
+    await appendAndFlush(before, 1, ["second"], { clientId: own });
     before.close();
     const { log, offer } = leader(disk);
     const read = vi.spyOn(log, "read");

@@ -5,7 +5,7 @@ import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { mergeSuccessors, awaitedSuccessorOf } from "../../../src/node/bootstrap/successors.ts";
 import type { NodeHello } from "../../../src/protocol/hello.ts";
 import { clusterIdOf, logIdOf } from "../../../src/storage/directory/cluster-id.ts";
-import { FOUNDING } from "../../support/storage/log-fixture.ts";
+import { BOOTSTRAP_RECORD } from "../../support/storage/log-fixture.ts";
 
 type Said = Pick<NodeHello, "bootstrapRecord" | "successors">;
 
@@ -17,7 +17,7 @@ function childOf(of: BootstrapRecord, index: number, digit: string): BootstrapRe
   return { cluster: "raft", initialMembers: founders, predecessor: parent };
 }
 
-const CHILD = childOf(FOUNDING, 20, "7");
+const CHILD = childOf(BOOTSTRAP_RECORD, 20, "7");
 const ID = clusterIdOf(CHILD);
 const hears = (founding: BootstrapRecord): Said => ({ bootstrapRecord: founding, successors: [] });
 const WAITS = [{ clusterId: ID, resumed: false }];
@@ -25,39 +25,45 @@ const OUTLIVED = [{ clusterId: ID, resumed: true }];
 
 describe("a member that hears a child of its cluster", () => {
   it("waits while it has no leader, also when the child is silent again", () => {
-    const waits = mergeSuccessors([], FOUNDING, false, [hears(CHILD)]);
+    const waits = mergeSuccessors([], BOOTSTRAP_RECORD, false, [hears(CHILD)]);
     expect(waits).toEqual(WAITS);
-    expect(mergeSuccessors(waits, FOUNDING, false, [])).toEqual(WAITS);
+    expect(mergeSuccessors(waits, BOOTSTRAP_RECORD, false, [])).toEqual(WAITS);
     expect(awaitedSuccessorOf(waits)?.clusterId).toBe(ID);
   });
 
   it("waits for no child that was founded while it led, now or later", () => {
-    const lives = mergeSuccessors([], FOUNDING, true, [hears(CHILD)]);
+    const lives = mergeSuccessors([], BOOTSTRAP_RECORD, true, [hears(CHILD)]);
     expect(lives).toEqual(OUTLIVED);
-    expect(mergeSuccessors(lives, FOUNDING, false, [hears(CHILD)])).toEqual(OUTLIVED);
+    expect(mergeSuccessors(lives, BOOTSTRAP_RECORD, false, [hears(CHILD)])).toEqual(OUTLIVED);
     expect(awaitedSuccessorOf(lives)).toBeUndefined();
   });
 
   it("waits for a child that another member knows", () => {
     expect(
-      mergeSuccessors([], FOUNDING, false, [{ bootstrapRecord: FOUNDING, successors: WAITS }]),
+      mergeSuccessors([], BOOTSTRAP_RECORD, false, [
+        { bootstrapRecord: BOOTSTRAP_RECORD, successors: WAITS },
+      ]),
     ).toEqual(WAITS);
   });
 
   it("waits no more when it leads, or hears a member that did so since", () => {
-    expect(mergeSuccessors(WAITS, FOUNDING, true, [])).toEqual(OUTLIVED);
-    const member = { bootstrapRecord: FOUNDING, successors: OUTLIVED };
-    expect(mergeSuccessors(WAITS, FOUNDING, false, [hears(CHILD), member])).toEqual(OUTLIVED);
+    expect(mergeSuccessors(WAITS, BOOTSTRAP_RECORD, true, [])).toEqual(OUTLIVED);
+    const member = { bootstrapRecord: BOOTSTRAP_RECORD, successors: OUTLIVED };
+    expect(mergeSuccessors(WAITS, BOOTSTRAP_RECORD, false, [hears(CHILD), member])).toEqual(
+      OUTLIVED,
+    );
     const another = { bootstrapRecord: CHILD, successors: OUTLIVED };
-    expect(mergeSuccessors(WAITS, FOUNDING, false, [another])).toEqual(WAITS);
+    expect(mergeSuccessors(WAITS, BOOTSTRAP_RECORD, false, [another])).toEqual(WAITS);
   });
 
   it("waits for a child's child too, and no child for another one, nor for its parent", () => {
     const next = childOf(CHILD, 1_000_000_005, "8");
-    const beside = childOf(FOUNDING, 25, "9");
-    expect(mergeSuccessors([], FOUNDING, false, [hears(next)])).toHaveLength(1);
+    const beside = childOf(BOOTSTRAP_RECORD, 25, "9");
+    expect(mergeSuccessors([], BOOTSTRAP_RECORD, false, [hears(next)])).toHaveLength(1);
     expect(mergeSuccessors([], CHILD, false, [hears(next)])).toHaveLength(1);
     const nephew = childOf(beside, 1_000_000_005, "a");
-    expect(mergeSuccessors([], CHILD, false, [FOUNDING, beside, nephew].map(hears))).toEqual([]);
+    expect(
+      mergeSuccessors([], CHILD, false, [BOOTSTRAP_RECORD, beside, nephew].map(hears)),
+    ).toEqual([]);
   });
 });

@@ -15,14 +15,14 @@ import { openRealDisk } from "../../../src/os/real-disk.ts";
 import { readIdentity, writeIdentity } from "../../../src/storage/directory/identity.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
 import { boundSocket } from "../../support/sockets.ts";
-import { MemoryDisk } from "../../support/storage/fake-disk.ts";
+import { FakeDisk } from "../../support/storage/fake-disk.ts";
 import {
   appendText,
-  flushed,
-  FOUNDING,
+  flushAll,
+  BOOTSTRAP_RECORD,
   FRESH_IDENTITY,
-  settled,
-  SMALL,
+  drainMicrotasks,
+  SMALL_LIMITS,
 } from "../../support/storage/log-fixture.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";
 
@@ -61,9 +61,9 @@ describe("the data of a running node", () => {
   /** A member's directory on either disk. */
   function running(disk: Disk): DataDirectory {
     const directory = open(disk);
-    directory.writeBootstrapRecord(FOUNDING, 0);
-    directory.becomeMember(FOUNDING);
-    directory.openStore(FOUNDING, () => {});
+    directory.writeBootstrapRecord(BOOTSTRAP_RECORD, 0);
+    directory.becomeMember(BOOTSTRAP_RECORD);
+    directory.openStore(BOOTSTRAP_RECORD, () => {});
     directory.tick(1_000);
     directory.rememberAddress(2, { host: "10.0.0.8", port: 7_402 });
     directory.tick(2_000);
@@ -72,10 +72,10 @@ describe("the data of a running node", () => {
 
   it("has room for what is free, less what stays free and what came since", async () => {
     const space = { freeBytes: 1_000_000, diskBytes: 4_000_000 };
-    const directory = open(new MemoryDisk(), SMALL, space);
-    directory.writeBootstrapRecord(FOUNDING, 0);
-    directory.becomeMember(FOUNDING);
-    const { log } = directory.openStore(FOUNDING, () => {});
+    const directory = open(new FakeDisk(), SMALL_LIMITS, space);
+    directory.writeBootstrapRecord(BOOTSTRAP_RECORD, 0);
+    directory.becomeMember(BOOTSTRAP_RECORD);
+    const { log } = directory.openStore(BOOTSTRAP_RECORD, () => {});
     expect(directory.availableBytes).toBe(Infinity);
     directory.tick(1_000);
     expect(directory.availableBytes).toBe(800_000);
@@ -85,7 +85,7 @@ describe("the data of a running node", () => {
     // Whoever catches up fills many segments between two looks: they and their records count once.
     while (log.recordBytes < 500_000) {
       appendText(log, 1, ["x".repeat(5_000)]);
-      await flushed(log);
+      await flushAll(log);
     }
     expect(directory.availableBytes).toBeGreaterThan(200_000);
     expect(directory.availableBytes).toBeLessThan(300_000);
@@ -98,7 +98,7 @@ describe("the data of a running node", () => {
 
   it.each(["identity", "segment"])("that lacks its %s ends it, on either disk", (what) => {
     const path = temporaryFolder("directory");
-    for (const disk of [new MemoryDisk(), openRealDisk(path, true)]) {
+    for (const disk of [new FakeDisk(), openRealDisk(path, true)]) {
       const directory = running(disk);
       const name = what === "identity" ? what : segmentOf(disk);
       const bytes = disk.open(name, false).readSync(0, 100);
@@ -121,7 +121,7 @@ describe("the data of a running node", () => {
   });
 
   it("may get new numbers for files that nobody holds open, as on FAT", () => {
-    const disk = new MemoryDisk();
+    const disk = new FakeDisk();
     const directory = running(disk);
     const bytes = disk.open("identity", false).readSync(0, disk.open("identity", false).size());
     disk.remove("identity");
@@ -132,37 +132,38 @@ describe("the data of a running node", () => {
 });
 
 it("a changed address is written without a sync in the loop", async () => {
-  const disk = new MemoryDisk();
+  const disk = new FakeDisk();
   const directory = open(disk);
   directory.rememberAddress(2, { host: "10.0.0.8", port: 7_402 });
   const blocking = { syncDirectory: { value: () => expect.unreachable("a sync in the loop") } };
   Object.defineProperties(disk, blocking);
   directory.tick(2_000);
   directory.rememberAddress(2, { host: "10.0.0.9", port: 7_402 });
-  await settled();
+  await drainMicrotasks();
   directory.tick(3_000);
-  await settled();
+  await drainMicrotasks();
   disk.powerCut(() => 0.99);
   const read = readIdentity(disk);
   expect(read).toMatchObject({ ok: true, identity: { addresses: { 2: "10.0.0.9:7402" } } });
 });
 
 it("where the system refuses a new log, the reason comes with what to type afterwards", () => {
-  const disk = new MemoryDisk();
+  const disk = new FakeDisk();
   const directory = open(disk);
   disk.faults.push({ operation: "write", path: "", code: "ENOSPC", after: 0 });
-  expect(() => directory.becomeMember(FOUNDING)).toThrow(
+  expect(() => directory.becomeMember(BOOTSTRAP_RECORD)).toThrow(
     /^cannot open the data directory \/data: .*ENOSPC[^]*start the node again:\n {4}\.\/raft up --id 1 --data-dir data$/,
   );
 });
 
 describe("a start on a disk of whatever size", () => {
   /** What a member's first start writes, as far as an earlier one has not. */
-  function start(disk: MemoryDisk): void {
-    const directory = open(disk, SMALL);
-    if (directory.identity.bootstrapRecord === null) directory.writeBootstrapRecord(FOUNDING, 0);
-    if (!directory.identity.member) directory.becomeMember(FOUNDING);
-    directory.openStore(FOUNDING, expect.unreachable);
+  function start(disk: FakeDisk): void {
+    const directory = open(disk, SMALL_LIMITS);
+    if (directory.identity.bootstrapRecord === null)
+      directory.writeBootstrapRecord(BOOTSTRAP_RECORD, 0);
+    if (!directory.identity.member) directory.becomeMember(BOOTSTRAP_RECORD);
+    directory.openStore(BOOTSTRAP_RECORD, expect.unreachable);
     directory.abandon();
   }
 
@@ -171,7 +172,7 @@ describe("a start on a disk of whatever size", () => {
     (how) => {
       let refused = 0;
       for (let bytes = 0, isEnough = false; !isEnough; bytes += 250) {
-        const disk = new MemoryDisk({ capacityBytes: bytes });
+        const disk = new FakeDisk({ capacityBytes: bytes });
         const error = thrownBy(() => start(disk));
         isEnough = error === undefined;
         if (!isEnough) {

@@ -5,7 +5,12 @@ import { PeerRepair } from "../../../src/node/replica/repair.ts";
 import { Scrubber } from "../../../src/node/replica/scrubber.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
 import type { Connection } from "../../../src/transport/types.ts";
-import { appendText, begun, flipInside, flushed } from "../../support/storage/log-fixture.ts";
+import {
+  appendText,
+  createLogFixture,
+  corruptRecord,
+  flushAll,
+} from "../../support/storage/log-fixture.ts";
 
 const PEERS = [{}, {}] as unknown as readonly Connection[];
 const ANSWER = { type: "repairResponse", firstIndex: 5, bytes: new Uint8Array(0) } as const;
@@ -72,12 +77,12 @@ const STEP_MS = 0.25;
 const TURN_MS = 0.4;
 
 it("finds what has rotted though nobody reads it, and takes less than 2% of a core", async () => {
-  const { disk, log } = begun();
+  const { disk, log } = createLogFixture();
   const records: Uint8Array[] = [];
   const write = async (): Promise<void> => {
     for (let at = 0; at < 60; at++) {
       records.push(appendText(log, 1, [`${records.length} ${"x".repeat(3_000)}`]).slice());
-      await flushed(log);
+      await flushAll(log);
     }
   };
   await write();
@@ -105,11 +110,11 @@ it("finds what has rotted though nobody reads it, and takes less than 2% of a co
   };
   // What is written since the start has its turn on the next day.
   await write();
-  flipInside(disk, records[80]!);
-  flipInside(disk, records[20]!);
+  corruptRecord(disk, records[80]!);
+  corruptRecord(disk, records[20]!);
   expect(round()).toBeLessThan(0.02);
   expect(log.repair.corruptRanges).toMatchObject([{ from: 21, to: 21 }]);
-  flipInside(disk, records[40]!);
+  corruptRecord(disk, records[40]!);
   expect(scrub.nextDeadlineMs()).toBeGreaterThan(DAY_MS);
   round();
   expect(log.repair.corruptRanges.map(({ from }) => from)).toEqual([21, 41, 81]);

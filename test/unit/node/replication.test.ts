@@ -31,7 +31,7 @@ import {
   append as appendMessage,
   snapshot as snapshotMessage,
 } from "../../support/raft/core-fixture.ts";
-import { begun } from "../../support/storage/log-fixture.ts";
+import { createLogFixture } from "../../support/storage/log-fixture.ts";
 import { stub } from "../../support/stub.ts";
 
 const PEER = { id: 2, incarnation: "22".repeat(16), bootId: "bb".repeat(16) };
@@ -360,7 +360,7 @@ it("sends a follower that is behind its old records last", () => {
 // Frames that the core must not see: a leader's disk may have rotted, and holders of the key may
 // say anything.
 
-const { log } = begun();
+const { log } = createLogFixture();
 const whole = log.readSnapshot()!;
 const configuration = { index: 0, members: [] };
 

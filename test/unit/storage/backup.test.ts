@@ -12,31 +12,31 @@ import { BackupWriter, ConcurrentBackupError } from "../../../src/storage/offlin
 import { OfflineLog } from "../../../src/storage/offline/offline-log.ts";
 import { verifyDisk } from "../../../src/storage/offline/verify.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
-import { MemoryDisk } from "../../support/storage/fake-disk.ts";
+import { FakeDisk } from "../../support/storage/fake-disk.ts";
 import {
   appendText,
-  begun,
-  begunAsMember,
+  createLogFixture,
+  createMemberLogFixture,
   contentsOf,
-  create,
-  flipInside,
-  flushed,
-  found,
-  FOUNDING,
-  leftOpen,
+  createTestStore,
+  corruptRecord,
+  flushAll,
+  readWithSeek,
+  BOOTSTRAP_RECORD,
+  unclosedFiles,
   nextRecord,
-  SMALL,
-  texts,
+  SMALL_LIMITS,
+  readTexts,
   textsIn,
-  written,
+  appendAndFlush,
 } from "../../support/storage/log-fixture.ts";
 
 /** Of one read, bytes. */
 const PAGE = 700;
 
 /** A log that runs, with so many entries, and an empty one of each new leader. */
-async function running(entries: number, limits = SMALL): Promise<LogStore> {
-  const { log } = begun(limits);
+async function running(entries: number, limits = SMALL_LIMITS): Promise<LogStore> {
+  const { log } = createLogFixture(limits);
   await grow(log, entries);
   return log;
 }
@@ -46,12 +46,12 @@ async function grow(log: LogStore, entries: number): Promise<void> {
     const term = 1 + Math.floor(log.lastIndex / 10);
     if (term > log.lastTerm) appendText(log, term, [""], { kind: RECORD_KIND.noop });
     const clientId = String(1 + (at % 3)).repeat(32);
-    await written(log, term, [`entry ${log.lastIndex + 1}`], { clientId });
+    await appendAndFlush(log, term, [`entry ${log.lastIndex + 1}`], { clientId });
   }
 }
 
 function opened(disk: Disk, runId?: string): BackupWriter {
-  const copy = BackupWriter.open(disk, FOUNDING, runId);
+  const copy = BackupWriter.open(disk, BOOTSTRAP_RECORD, runId);
   if (typeof copy === "string") throw new Error(copy);
   return copy;
 }
@@ -60,7 +60,7 @@ function opened(disk: Disk, runId?: string): BackupWriter {
 function add(log: LogStore, copy: BackupWriter, to = log.lastIndex): void {
   const isNew = copy.lastIndex < copy.firstIndex;
   for (let next = isNew ? log.baseIndex + 1 : copy.lastIndex + 1; next <= to;) {
-    const page = found(log, next, PAGE);
+    const page = readWithSeek(log, next, PAGE);
     if (page === null) throw new Error(`entry ${next} is there`);
     expect(copy.add(page)).toBeNull();
     next = page.lastIndex + 1;
@@ -73,9 +73,9 @@ function backUp(log: LogStore, disk: Disk): void {
   copy.close();
 }
 
-/** As `texts` gives them of a log that runs. */
+/** As `readTexts` gives them of a log that runs. */
 function heldTexts(disk: Disk, from?: number): readonly string[] {
-  const log = OfflineLog.open(disk, from, SMALL);
+  const log = OfflineLog.open(disk, from, SMALL_LIMITS);
   if (log === null) return [];
   const entries: string[] = [];
   for (let next = log.firstIndex; next <= log.lastIndex;) {
@@ -94,15 +94,15 @@ function filesOf(disk: Disk): ReadonlyMap<string, string> {
 describe("a backup", () => {
   it("holds the whole log, is sound, and grows by files while none changes", async () => {
     const log = await running(25);
-    const disk = new MemoryDisk();
+    const disk = new FakeDisk();
     for (let run = 1; run <= 3; run++) {
       const before = filesOf(disk);
       backUp(log, disk);
-      expect(heldTexts(disk)).toEqual(texts(log));
+      expect(heldTexts(disk)).toEqual(readTexts(log));
       expect(verifyDisk(disk)).toMatchObject({ ok: true, isBackup: true });
       expect([...filesOf(disk)].slice(0, before.size)).toEqual([...before]);
       expect(disk.list()).toHaveLength(run);
-      expect(leftOpen(disk)).toEqual([]);
+      expect(unclosedFiles(disk)).toEqual([]);
       await grow(log, 15);
     }
     // No head tells what those before it do.
@@ -122,7 +122,7 @@ describe("a backup", () => {
     const log = await running(40);
     for (let seed = 1; seed <= 30; seed++) {
       const random = seededRandom(seed);
-      const disk = new MemoryDisk();
+      const disk = new FakeDisk();
       // What was cut off may have been longer than what takes its place.
       for (const to of [10, 25, 20, 30]) {
         const copy = opened(disk);
@@ -134,13 +134,13 @@ describe("a backup", () => {
         expect(verifyDisk(disk).ok).toBe(true);
       }
       backUp(log, disk);
-      expect(heldTexts(disk)).toEqual(texts(log));
+      expect(heldTexts(disk)).toEqual(readTexts(log));
     }
   });
 
   it("gives its room back when the disk is full, and goes on when there is some", async () => {
     const log = await running(40);
-    const disk = new MemoryDisk();
+    const disk = new FakeDisk();
     const first = opened(disk);
     add(log, first, 10);
     first.close();
@@ -152,36 +152,36 @@ describe("a backup", () => {
     expect(disk.usedBytes()).toBe(used);
     disk.capacityBytes = Infinity;
     backUp(log, disk);
-    expect(heldTexts(disk)).toEqual(texts(log));
+    expect(heldTexts(disk)).toEqual(readTexts(log));
   });
 
   it("begins where the log does, and later where its oldest file does, if it is put back too", async () => {
-    const log = await running(30, { ...SMALL, firstIndex: 100 });
-    const disk = new MemoryDisk();
+    const log = await running(30, { ...SMALL_LIMITS, firstIndex: 100 });
+    const disk = new FakeDisk();
     backUp(log, disk);
     expect(opened(disk).firstIndex).toBe(100);
-    const old = texts(log).length;
+    const old = readTexts(log).length;
     await grow(log, 10);
     backUp(log, disk);
-    expect(heldTexts(disk)).toEqual(texts(log));
+    expect(heldTexts(disk)).toEqual(readTexts(log));
     disk.rename("0000000001.log", "on tape");
     expect(verifyDisk(disk).ok).toBe(true);
-    expect(heldTexts(disk)).toEqual(texts(log).slice(old));
+    expect(heldTexts(disk)).toEqual(readTexts(log).slice(old));
     await grow(log, 10);
     backUp(log, disk);
-    expect(heldTexts(disk)).toEqual(texts(log).slice(old));
+    expect(heldTexts(disk)).toEqual(readTexts(log).slice(old));
     disk.rename("on tape", "0000000001.log");
-    expect(heldTexts(disk)).toEqual(texts(log));
+    expect(heldTexts(disk)).toEqual(readTexts(log));
     expect(opened(disk).firstIndex).toBe(100);
   });
 
   it("of a large log has files of a bounded size", async () => {
     const log = await running(0, LOG_LIMITS);
     for (let at = 0; at < 35; at++) appendText(log, 1, ["x".repeat(1_000_000)]);
-    const disk = new MemoryDisk();
+    const disk = new FakeDisk();
     const copy = opened(disk);
     for (let next = 1; next <= log.lastIndex; next = copy.lastIndex + 1)
-      expect(copy.add(found(log, next)!)).toBeNull();
+      expect(copy.add(readWithSeek(log, next)!)).toBeNull();
     copy.close();
     expect(disk.list()).toHaveLength(2);
   });
@@ -189,10 +189,10 @@ describe("a backup", () => {
   it("does not take records that do not follow", async () => {
     const log = await running(10);
     const other = await running(12);
-    const disk = new MemoryDisk();
+    const disk = new FakeDisk();
     backUp(log, disk);
     const copy = opened(disk);
-    const next = found(other, log.lastIndex + 1, PAGE);
+    const next = readWithSeek(other, log.lastIndex + 1, PAGE);
     if (next === null) throw new Error("the other log is longer");
     expect(copy.add(next)).toBeNull();
     expect(copy.add(next)).toMatch(/^expected index \d+, but found \d+$/);
@@ -205,20 +205,21 @@ describe("a backup", () => {
 
   it("is not begun or continued among other things", async () => {
     const log = await running(5);
-    const why = (disk: Disk, founding = FOUNDING): unknown => BackupWriter.open(disk, founding);
-    const disk = new MemoryDisk();
+    const why = (disk: Disk, founding = BOOTSTRAP_RECORD): unknown =>
+      BackupWriter.open(disk, founding);
+    const disk = new FakeDisk();
     disk.open("lost+found", true).close();
     backUp(log, disk);
-    expect(why(disk, { ...FOUNDING, cluster: "other" })).toBe(
+    expect(why(disk, { ...BOOTSTRAP_RECORD, cluster: "other" })).toBe(
       "the directory contains a backup of another cluster",
     );
     disk.open("notes.txt", true).close();
     expect(why(disk)).toBeInstanceOf(BackupWriter);
-    const home = new MemoryDisk();
+    const home = new FakeDisk();
     home.open("notes.txt", true).close();
     expect(why(home)).toBe('the directory contains unrelated files, such as "notes.txt"');
-    const node = new MemoryDisk();
-    create(node);
+    const node = new FakeDisk();
+    createTestStore(node);
     expect(why(node)).toBe("it is the data directory of a node");
   });
 });
@@ -233,7 +234,7 @@ describe("two concurrent backup runs", () => {
       { a: "1", b: "2" },
       { a: "2", b: "1" },
     ]) {
-      const disk = new MemoryDisk();
+      const disk = new FakeDisk();
       const finishedAt: number[] = [];
       function* run(runId: string, to: number): Generator<void> {
         const copy = opened(disk, runId);
@@ -262,7 +263,7 @@ describe("BackupWriter.open", () => {
   it.each([0, 1])("accepts a segment that another run finishes after %i others", async (count) => {
     const log = await running(10);
     for (let listings = 1; listings <= 6; listings++) {
-      const disk = new MemoryDisk();
+      const disk = new FakeDisk();
       if (count > 0) backUp(log, disk);
       await grow(log, 1);
       const other = opened(disk, "1");
@@ -274,15 +275,15 @@ describe("BackupWriter.open", () => {
         if (++calls === listings) other.close();
         return names;
       };
-      expect(BackupWriter.open(disk, FOUNDING, "2")).toBeInstanceOf(BackupWriter);
+      expect(BackupWriter.open(disk, BOOTSTRAP_RECORD, "2")).toBeInstanceOf(BackupWriter);
     }
   });
 });
 
 describe("damage in a backup", () => {
-  async function threeFiles(): Promise<{ disk: MemoryDisk; names: readonly string[] }> {
+  async function threeFiles(): Promise<{ disk: FakeDisk; names: readonly string[] }> {
     const log = await running(8);
-    const disk = new MemoryDisk();
+    const disk = new FakeDisk();
     for (let run = 1; run <= 3; run++) {
       backUp(log, disk);
       await grow(log, 5);
@@ -311,7 +312,7 @@ describe("damage in a backup", () => {
     const bytes = disk.durableBytes(last)?.length ?? 0;
     for (let size = 0; size < bytes; size += 7) {
       const cut = disk.copy();
-      cut.cutFile(last, size);
+      cut.truncateFile(last, size);
       expect(verifyDisk(cut).ok, `${size} of ${bytes}`).toBe(false);
       expect(() => opened(cut)).toThrow();
       expect(OfflineLog.open(cut)?.corruption, `${size} of ${bytes}`).toMatchObject({ file: last });
@@ -328,15 +329,15 @@ describe("damage in a backup", () => {
 
 describe("a stopped node's log", () => {
   /** With its identity, in several segments. */
-  async function stopped(): Promise<{ disk: MemoryDisk; all: readonly string[]; old: Uint8Array }> {
-    const { disk, log, hardStateStore: hardStates } = begunAsMember();
+  async function stopped(): Promise<{ disk: FakeDisk; all: readonly string[]; old: Uint8Array }> {
+    const { disk, log, hardStateStore: hardStates } = createMemberLogFixture();
     let old: Uint8Array = new Uint8Array(0);
     for (let at = 1; at <= 60; at++) {
       const record = appendText(log, 1, [`entry ${at} `.padEnd(1_000, ".")]);
       if (at === 20) old = record.slice();
-      await flushed(log);
+      await flushAll(log);
     }
-    const all = texts(log);
+    const all = readTexts(log);
     log.close();
     hardStates.close();
     return { disk, all, old };
@@ -353,8 +354,8 @@ describe("a stopped node's log", () => {
 
   it("is read up to damage, which is told with its place, and from behind it", async () => {
     const { disk, all, old } = await stopped();
-    flipInside(disk, old);
-    const log = OfflineLog.open(disk, undefined, SMALL);
+    corruptRecord(disk, old);
+    const log = OfflineLog.open(disk, undefined, SMALL_LIMITS);
     expect(log?.read(19, 0).lastIndex).toBe(19);
     expect(() => log?.read(20, 0)).toThrow(/^entry 20 is corrupt \(checksum mismatch/);
     expect(log?.read(21, 0).firstIndex).toBe(21);
@@ -372,7 +373,9 @@ describe("a stopped node's log", () => {
     const isUsed = (name: string): boolean => /[1-9a-f]/.test(filesOf(disk).get(name) ?? "");
     const newest = listSegmentNames(disk).findLast(isUsed) ?? "";
     disk.overwrite(newest, 20, new Uint8Array(8));
-    expect(OfflineLog.open(disk, undefined, SMALL)?.corruption).toMatchObject({ file: newest });
+    expect(OfflineLog.open(disk, undefined, SMALL_LIMITS)?.corruption).toMatchObject({
+      file: newest,
+    });
     const rest = heldTexts(disk);
     expect(rest.length).toBeGreaterThan(30);
     expect(all.slice(0, rest.length)).toEqual(rest);

@@ -11,8 +11,8 @@ import { seededRandom } from "../../../src/base/random.ts";
 import type { Disk, DiskError, DiskFile } from "../../../src/os/disk.ts";
 import { openRealDisk } from "../../../src/os/real-disk.ts";
 import { SimDisk } from "../../../src/sim/disk.ts";
-import { MemoryDisk } from "../../support/storage/fake-disk.ts";
-import { settled } from "../../support/storage/log-fixture.ts";
+import { FakeDisk } from "../../support/storage/fake-disk.ts";
+import { drainMicrotasks } from "../../support/storage/log-fixture.ts";
 
 /** Where a sync costs nothing, if there is such a place. */
 const FAST = existsSync("/dev/shm") ? "/dev/shm" : tmpdir();
@@ -52,7 +52,7 @@ vi.mock("node:fs", async (load) => {
 });
 
 async function closed(openFiles: number): Promise<void> {
-  while (system.openFiles > openFiles) await settled();
+  while (system.openFiles > openFiles) await drainMicrotasks();
 }
 
 // ---------------------------------------------------------------------------------------------
@@ -200,7 +200,7 @@ it.each(["linux", "darwin"])("all disks tell the same, synced as on %s", async (
     const directory = mkdtempSync(join(FAST, "raft-disk-"));
     onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
     const real = await lifeOf(openRealDisk(directory, false), seed, closed);
-    for (const disk of [new MemoryDisk(), new SimDisk(queueMicrotask)])
-      expect(await lifeOf(disk, seed, settled), `seed ${seed}`).toEqual(real);
+    for (const disk of [new FakeDisk(), new SimDisk(queueMicrotask)])
+      expect(await lifeOf(disk, seed, drainMicrotasks), `seed ${seed}`).toEqual(real);
   }
 });

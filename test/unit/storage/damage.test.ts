@@ -8,37 +8,37 @@ import { listSegmentNames } from "../../../src/storage/log/file-names.ts";
 import { BLOCK_BYTES } from "../../../src/storage/log/segment-file.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
 import {
-  altered,
+  withFileOverrides,
   appendText,
-  begun,
-  CLIENT,
-  flipInside,
-  flushed,
-  found,
-  heal,
-  open,
-  sealedLog,
-  settled,
-  SMALL,
-  texts,
-  tryOpen,
-  written,
+  createLogFixture,
+  CLIENT_ID,
+  corruptRecord,
+  flushAll,
+  readWithSeek,
+  offerRepair,
+  openTestStore,
+  createClosedLog,
+  drainMicrotasks,
+  SMALL_LIMITS,
+  readTexts,
+  tryOpenTestStore,
+  appendAndFlush,
 } from "../../support/storage/log-fixture.ts";
-import type { MemoryDisk } from "../../support/storage/fake-disk.ts";
+import type { FakeDisk } from "../../support/storage/fake-disk.ts";
 
 const ENTRIES = Array.from({ length: 40 }, (_, at) => `${at} ${"x".repeat(1_000)}`);
 
 describe("a stopped log", () => {
   it("that lost any of its files is refused", async () => {
     const entries = Array.from({ length: 30 }, (_, at) => `${at} ${"x".repeat(2_000)}`);
-    const origin = await sealedLog(entries);
+    const origin = await createClosedLog(entries);
     const used = listSegmentNames(origin);
     expect(used.length).toBeGreaterThan(3);
     for (const name of used.slice(0, -1)) {
       const disk = origin.copy();
       disk.remove(name);
       const files = disk.list();
-      expect(tryOpen(disk)).toMatchObject({ problem: "corrupt" });
+      expect(tryOpenTestStore(disk)).toMatchObject({ problem: "corrupt" });
       expect(disk.list()).toEqual(files);
     }
   });
@@ -46,13 +46,13 @@ describe("a stopped log", () => {
 
 describe("damage", () => {
   it("that is not repaired does not keep a node from following, nor from restarting", async () => {
-    const disk = await sealedLog(ENTRIES);
+    const disk = await createClosedLog(ENTRIES);
     const last = listSegmentNames(disk).at(-2) ?? "";
     disk.flipBit(last, 1_000 * 8);
     for (let start = 0; start < 3; start += 1) {
-      const store = open(disk);
+      const store = openTestStore(disk);
       expect(store.minCommitIndexToVote).toBe(40 + start);
-      await written(store.log, 1, [`more ${start}`], { sequence: 41 + start });
+      await appendAndFlush(store.log, 1, [`more ${start}`], { sequence: 41 + start });
       store.log.close();
       store.hardStateStore.close();
     }
@@ -60,9 +60,11 @@ describe("damage", () => {
 });
 
 it("what a disk that has failed does not give is not called damaged", async () => {
-  const disk = await sealedLog(Array.from({ length: 40 }, () => "x".repeat(1_000)));
+  const disk = await createClosedLog(Array.from({ length: 40 }, () => "x".repeat(1_000)));
   const failed: DiskError[] = [];
-  const { log } = open(disk, SMALL, { onFatal: (error) => void failed.push(error) });
+  const { log } = openTestStore(disk, SMALL_LIMITS, {
+    onFatal: (error) => void failed.push(error),
+  });
   for (let again = 0; again < 99; again++)
     disk.faults.push({ operation: "read", path: ".log", code: "EIO", after: 0 });
   expect(log.read(1, 1)).toBeNull();
@@ -73,12 +75,12 @@ it("what a disk that has failed does not give is not called damaged", async () =
 
 describe("a restart", () => {
   it("without new entries begins no new segment, after the first one sealed what it copied", async () => {
-    const { disk, ...first } = begun();
-    await written(first.log, 1, ["x"]);
+    const { disk, ...first } = createLogFixture();
+    await appendAndFlush(first.log, 1, ["x"]);
     disk.crash();
-    open(disk).log.close();
+    openTestStore(disk).log.close();
     const files = listSegmentNames(disk);
-    for (let start = 0; start < 3; start += 1) open(disk).log.close();
+    for (let start = 0; start < 3; start += 1) openTestStore(disk).log.close();
     expect(listSegmentNames(disk)).toEqual(files);
   });
 });
@@ -94,30 +96,30 @@ it.each([
   ["segment that a restart began", ["a", "b"], true],
   ["segment that it begins", [FILLS_A_SEGMENT], false],
 ])("damage at the end of the %s heals when a torn batch follows", async (_, before, restarts) => {
-  const { disk, ...made } = begun();
+  const { disk, ...made } = createLogFixture();
   let { log } = made;
-  for (const text of before) await written(log, 1, [text]);
+  for (const text of before) await appendAndFlush(log, 1, [text]);
   if (restarts) {
     disk.crash();
-    ({ log } = open(disk));
+    ({ log } = openTestStore(disk));
   }
-  const rotten = await written(log, 1, ["rotten".repeat(300)]);
-  const torn = await written(log, 1, ["torn".repeat(300)]);
+  const rotten = await appendAndFlush(log, 1, ["rotten".repeat(300)]);
+  const torn = await appendAndFlush(log, 1, ["torn".repeat(300)]);
   disk.crash();
-  flipInside(disk, rotten);
-  flipInside(disk, torn);
+  corruptRecord(disk, rotten);
+  corruptRecord(disk, torn);
 
-  const store = open(disk);
+  const store = openTestStore(disk);
   ({ log } = store);
   const index = before.length + 1;
   expect([log.lastIndex, store.minCommitIndexToVote]).toEqual([index, index]);
-  await written(log, 1, ["acknowledged"]);
+  await appendAndFlush(log, 1, ["acknowledged"]);
   disk.crash();
-  ({ log } = open(disk));
+  ({ log } = openTestStore(disk));
   expect(log.lastIndex).toBe(index + 1);
   expect(log.repair.corruptRanges).toMatchObject([{ from: index, to: index }]);
-  expect(await heal(log, rotten)).toBe(true);
-  expect(texts(log)).toEqual([...before, "rotten".repeat(300), "acknowledged"]);
+  expect(await offerRepair(log, rotten)).toBe(true);
+  expect(readTexts(log)).toEqual([...before, "rotten".repeat(300), "acknowledged"]);
   log.close();
 });
 
@@ -127,7 +129,7 @@ it.each([
 const OLD = "0000000001.log";
 
 /** The same disk, with such a block in the old segment. */
-function spoilt(disk: MemoryDisk, block: number): Disk {
+function spoilt(disk: FakeDisk, block: number): Disk {
   const from = block * BLOCK_BYTES;
   const to = from + BLOCK_BYTES;
   const error = new DiskFailure("EIO", OLD, "input/output error");
@@ -136,7 +138,7 @@ function spoilt(disk: MemoryDisk, block: number): Disk {
     isSpoilt &&= name !== OLD;
     disk.rename(path, name);
   };
-  const other = altered(disk, (file) => {
+  const other = withFileOverrides(disk, (file) => {
     if (file.path !== OLD) return {};
     return {
       readSync: (position, length, into) => {
@@ -149,22 +151,22 @@ function spoilt(disk: MemoryDisk, block: number): Disk {
 }
 
 it("is damage that others repair, wherever it lies in an old segment", async () => {
-  const whole = open(await sealedLog(ENTRIES)).log;
+  const whole = openTestStore(await createClosedLog(ENTRIES)).log;
   let healed = 0;
   for (let block = 1; ; block++) {
-    const disk = await sealedLog(ENTRIES);
+    const disk = await createClosedLog(ENTRIES);
     if (block * BLOCK_BYTES >= disk.open(OLD, false).size()) break;
     const failed: DiskError[] = [];
-    const { log } = open(spoilt(disk, block), SMALL, {
+    const { log } = openTestStore(spoilt(disk, block), SMALL_LIMITS, {
       onFatal: (error) => void failed.push(error),
     });
-    for (let index = 1; index <= ENTRIES.length; index++) found(log, index);
+    for (let index = 1; index <= ENTRIES.length; index++) readWithSeek(log, index);
     for (; log.repair.corruptRanges.length > 0 && healed < 100; healed++) {
       const copy = whole.readFromDisk(log.repair.corruptRanges[0]!.from, 1 << 20)!.bytes.slice();
-      await heal(log, copy);
+      await offerRepair(log, copy);
     }
     expect(failed, `block ${block}`).toEqual([]);
-    expect(texts(log)).toEqual(ENTRIES);
+    expect(readTexts(log)).toEqual(ENTRIES);
     log.close();
   }
   expect(healed).toBeGreaterThan(2);
@@ -172,101 +174,104 @@ it("is damage that others repair, wherever it lies in an old segment", async () 
 });
 
 it("is repaired by several answers, also where each comes once more when the next is awaited", async () => {
-  const { log: whole } = open(await sealedLog(ENTRIES));
-  const { log } = open(spoilt(await sealedLog(ENTRIES), 1));
-  for (let index = 1; index <= ENTRIES.length; index++) found(log, index);
+  const { log: whole } = openTestStore(await createClosedLog(ENTRIES));
+  const { log } = openTestStore(spoilt(await createClosedLog(ENTRIES), 1));
+  for (let index = 1; index <= ENTRIES.length; index++) readWithSeek(log, index);
   let late: Uint8Array | null = null;
   for (let answers = 0; answers < 10 && log.repair.corruptRanges.length > 0; answers++) {
     const next = whole.readFromDisk(log.repair.corruptRanges[0]!.from, 1)!.bytes.slice();
-    await heal(log, next);
-    if (late !== null) await heal(log, late);
+    await offerRepair(log, next);
+    if (late !== null) await offerRepair(log, late);
     late = next;
   }
-  expect(texts(log)).toEqual(ENTRIES);
+  expect(readTexts(log)).toEqual(ENTRIES);
 });
 
 it("is repaired in the segment in use, though nothing more is appended", async () => {
-  const { disk, log } = begun();
-  const right = await written(log, 1, ["x".repeat(200)]);
-  await written(log, 1, ["two"]);
-  flipInside(disk, right);
+  const { disk, log } = createLogFixture();
+  const right = await appendAndFlush(log, 1, ["x".repeat(200)]);
+  await appendAndFlush(log, 1, ["two"]);
+  corruptRecord(disk, right);
   expect(log.readFromDisk(1, 1)).toBeNull();
   // The first answer ends the segment.
-  await heal(log, right);
-  expect(await heal(log, right)).toBe(true);
+  await offerRepair(log, right);
+  expect(await offerRepair(log, right)).toBe(true);
   disk.powerCut(() => 1);
-  expect(texts(open(disk).log)).toEqual(["x".repeat(200), "two"]);
+  expect(readTexts(openTestStore(disk).log)).toEqual(["x".repeat(200), "two"]);
 });
 
 it("brings no segment back that was let go while it was written anew", async () => {
-  const disk = await sealedLog(ENTRIES);
+  const disk = await createClosedLog(ENTRIES);
   let goOn = (): void => {};
-  const slow = altered(disk, (file) => {
+  const slow = withFileOverrides(disk, (file) => {
     if (!file.path.endsWith(".healing")) return {};
     return { writeDurablyAsync: (...what) => void (goOn = () => file.writeDurablyAsync(...what)) };
   });
-  const { log } = open(slow);
-  const right = found(log, 2)!.bytes.slice();
-  flipInside(disk, right);
-  expect(found(log, 2)).toBeNull();
-  await heal(log, right);
+  const { log } = openTestStore(slow);
+  const right = readWithSeek(log, 2)!.bytes.slice();
+  corruptRecord(disk, right);
+  expect(readWithSeek(log, 2)).toBeNull();
+  await offerRepair(log, right);
   log.markCommitted(ENTRIES.length);
   log.trimBefore(ENTRIES.length);
-  await settled();
+  await drainMicrotasks();
   const left = (): readonly string[] => disk.list().filter((name) => name.startsWith(OLD));
   expect(left()).toEqual([`${OLD}.healing`]);
   goOn();
-  await settled();
+  await drainMicrotasks();
   expect(left()).toEqual([]);
 });
 
 it("is not filled with what was never committed, also where more damage follows at once", async () => {
   const padded = (text: string): string[] => [text.padEnd(200, ".")];
-  const [deposed, { disk, log: first }] = [begun().log, begun()];
-  for (const log of [deposed, first]) await written(log, 1, ["one"]);
-  const wrong = await written(deposed, 1, padded("never committed"));
-  const right = [await written(first, 2, padded("two")), await written(first, 2, padded("three"))];
-  await written(first, 2, ["four"]);
+  const [deposed, { disk, log: first }] = [createLogFixture().log, createLogFixture()];
+  for (const log of [deposed, first]) await appendAndFlush(log, 1, ["one"]);
+  const wrong = await appendAndFlush(deposed, 1, padded("never committed"));
+  const right = [
+    await appendAndFlush(first, 2, padded("two")),
+    await appendAndFlush(first, 2, padded("three")),
+  ];
+  await appendAndFlush(first, 2, ["four"]);
   first.close();
-  for (const record of right) flipInside(disk, record);
-  const { log } = open(disk);
+  for (const record of right) corruptRecord(disk, record);
+  const { log } = openTestStore(disk);
   expect(log.repair.corruptRanges.map(({ from }) => from)).toEqual([2, 3]);
-  expect(await heal(log, wrong)).toBe(false);
-  for (const record of right) await heal(log, record);
-  expect(texts(log)).toEqual(["one", ...padded("two"), ...padded("three"), "four"]);
+  expect(await offerRepair(log, wrong)).toBe(false);
+  for (const record of right) await offerRepair(log, record);
+  expect(readTexts(log)).toEqual(["one", ...padded("two"), ...padded("three"), "four"]);
 });
 
 describe("a truncation", () => {
   afterEach(() => setBuggify(null));
 
   it("between the steps of a repair costs no entry if the power fails before it is durable", async () => {
-    const { disk, log } = begun();
-    for (let at = 0; at < 40; at++) await written(log, 1, ["x".repeat(1_000)]);
-    const right = found(log, 2)!.bytes.slice();
-    flipInside(disk, right);
-    expect(found(log, 2)).toBeNull();
+    const { disk, log } = createLogFixture();
+    for (let at = 0; at < 40; at++) await appendAndFlush(log, 1, ["x".repeat(1_000)]);
+    const right = readWithSeek(log, 2)!.bytes.slice();
+    corruptRecord(disk, right);
+    expect(readWithSeek(log, 2)).toBeNull();
     log.repair.handleData(right, () => {});
     log.truncate(8);
     for (let turn = 0; turn < 50; turn++) {
       log.tick(0);
-      await settled();
+      await drainMicrotasks();
     }
     disk.powerCut(() => 1);
-    const { log: after } = open(disk);
-    for (let index = 1; index <= after.lastIndex; index++) found(after, index);
+    const { log: after } = openTestStore(disk);
+    for (let index = 1; index <= after.lastIndex; index++) readWithSeek(after, index);
     expect(after.repair.corruptRanges.filter(({ from }) => from !== 2)).toEqual([]);
   });
 
   it("back behind the last head, with damage that nobody had read, says that sessions are unknown until it is repaired", async () => {
     const long = "x".repeat(200);
-    const { disk, log: first } = begun();
-    for (let at = 1; at <= 6; at += 1) await written(first, 1, [`${at} ${long}`]);
+    const { disk, log: first } = createLogFixture();
+    for (let at = 1; at <= 6; at += 1) await appendAndFlush(first, 1, [`${at} ${long}`]);
     const right = first.read(3, 1)?.bytes.slice() ?? new Uint8Array();
     disk.crash();
     // Begins a new segment with a copy of entry 6.
-    open(disk).log.close();
-    flipInside(disk, right);
-    const { log, minCommitIndexToVote } = open(disk);
+    openTestStore(disk).log.close();
+    corruptRecord(disk, right);
+    const { log, minCommitIndexToVote } = openTestStore(disk);
     expect([log.isStateKnown, minCommitIndexToVote, log.repair.corruptRanges]).toEqual([
       true,
       0,
@@ -274,35 +279,35 @@ describe("a truncation", () => {
     ]);
     log.truncate(5);
     expect([log.isStateKnown, log.lostUpTo]).toEqual([false, 4]);
-    await written(log, 2, ["new"], { sequence: 5 });
+    await appendAndFlush(log, 2, ["new"], { sequence: 5 });
     expect(log.isStateKnown).toBe(false);
     expect(log.repair.corruptRanges).toMatchObject([{ from: 3 }]);
-    expect(await heal(log, right)).toBe(true);
+    expect(await offerRepair(log, right)).toBe(true);
     expect([log.isStateKnown, log.lostUpTo]).toEqual([true, 0]);
-    expect(log.state.sessions.get(CLIENT)).toMatchObject({ lastSequence: 5, lastIndex: 5 });
+    expect(log.state.sessions.get(CLIENT_ID)).toMatchObject({ lastSequence: 5, lastIndex: 5 });
     log.close();
   });
 
   it("back behind the last head is taken in though more is appended in every turn than one step reads", async () => {
     const entries = Array.from({ length: 60 }, () => "x".repeat(1_000));
-    const { disk, log: first } = begun(LOG_LIMITS);
+    const { disk, log: first } = createLogFixture(LOG_LIMITS);
     let keptBytes = 0;
     for (let at = 1; at <= 20; at += 1) {
       const record = appendText(first, 1, entries);
       if (at <= 17) keptBytes += record.length;
-      await flushed(first);
+      await flushAll(first);
     }
     disk.crash();
     // Begins a new segment with a copy of the last batch.
-    open(disk, LOG_LIMITS).log.close();
-    const { log } = open(disk, LOG_LIMITS);
-    const chain = found(log, 18 * 60)?.prevChecksum;
+    openTestStore(disk, LOG_LIMITS).log.close();
+    const { log } = openTestStore(disk, LOG_LIMITS);
+    const chain = readWithSeek(log, 18 * 60)?.prevChecksum;
     log.truncate(17 * 60 + 1, chain);
     expect(log.isStateKnown).toBe(false);
     for (let turn = 1; turn <= 30; turn += 1) {
       log.tick(turn);
       for (let at = 0; at < 2; at += 1) keptBytes += appendText(log, 2, entries).length;
-      await flushed(log);
+      await flushAll(log);
       log.releaseReadBuffers();
     }
     expect([log.isStateKnown, log.state.summary.recordBytes]).toEqual([true, keptBytes]);
@@ -310,11 +315,11 @@ describe("a truncation", () => {
   });
 
   it("back behind the last head is taken in no longer once a snapshot replaces the log", async () => {
-    const limits = { ...SMALL, minSegmentBytes: 65_536 };
+    const limits = { ...SMALL_LIMITS, minSegmentBytes: 65_536 };
     const entries = Array.from({ length: 40 }, (_, at) => `${at} ${"x".repeat(3_000)}`);
-    const { log } = open(await sealedLog(entries, limits), limits);
-    const empty = open(await sealedLog([])).log.readSnapshot()!;
-    const chain = found(log, 17)?.prevChecksum;
+    const { log } = openTestStore(await createClosedLog(entries, limits), limits);
+    const empty = openTestStore(await createClosedLog([])).log.readSnapshot()!;
+    const chain = readWithSeek(log, 17)?.prevChecksum;
     setBuggify((place) => place === "short step");
     log.truncate(17, chain);
     expect(log.isStateKnown).toBe(false);
@@ -324,39 +329,39 @@ describe("a truncation", () => {
     expect([
       log.lastIndex,
       log.state.summary.lastClientIndex,
-      log.state.sessions.get(CLIENT),
+      log.state.sessions.get(CLIENT_ID),
     ]).toEqual([0, 0, undefined]);
     log.close();
   });
 
   it("at any moment of a search for damage leaves none that could never be repaired", async () => {
     const entries = Array.from({ length: 4 }, (_, at) => `${at + 1} ${"x".repeat(200)}`);
-    const disk = await sealedLog(entries);
+    const disk = await createClosedLog(entries);
     for (let rotten = 1; rotten <= 4; rotten += 1)
       for (let from = 2; from <= 4; from += 1)
         for (let steps = 0; steps <= 8; steps += 1) {
           const copy = disk.copy();
-          const { log } = open(copy);
+          const { log } = openTestStore(copy);
           const turns = (count: number): void => {
             for (let turn = 1; turn <= count; turn += 1) log.tick(turn);
           };
-          const right = found(log, rotten)?.bytes.slice() ?? new Uint8Array();
-          const chain = found(log, from)?.prevChecksum;
-          flipInside(copy, right);
+          const right = readWithSeek(log, rotten)?.bytes.slice() ?? new Uint8Array();
+          const chain = readWithSeek(log, from)?.prevChecksum;
+          corruptRecord(copy, right);
           setBuggify((place) => place === "short step");
           log.read(rotten, 1);
           turns(steps);
           log.truncate(from, chain);
-          await written(log, 2, ["new"], { sequence: from });
+          await appendAndFlush(log, 2, ["new"], { sequence: from });
           turns(20);
           setBuggify(null);
           const when = `${rotten} ${from} ${steps}`;
           const kept = [...entries.slice(0, from - 1), "new"];
           if (rotten < from) {
-            expect(found(log, rotten), when).toBe(null);
-            expect(await heal(log, right), when).toBe(true);
+            expect(readWithSeek(log, rotten), when).toBe(null);
+            expect(await offerRepair(log, right), when).toBe(true);
           }
-          expect([when, texts(log), log.repair.corruptRanges]).toEqual([when, kept, []]);
+          expect([when, readTexts(log), log.repair.corruptRanges]).toEqual([when, kept, []]);
           log.close();
         }
   });

@@ -2,17 +2,17 @@
 
 import { describe, expect, it } from "vitest";
 import type { DiskError, DiskFile } from "../../../src/os/disk.ts";
-import { settled } from "../../support/storage/log-fixture.ts";
-import { MemoryDisk } from "../../support/storage/fake-disk.ts";
+import { drainMicrotasks } from "../../support/storage/log-fixture.ts";
+import { FakeDisk } from "../../support/storage/fake-disk.ts";
 
 describe("a cut", () => {
   it("takes what was written behind it and not yet synced", async () => {
-    const disk = new MemoryDisk();
+    const disk = new FakeDisk();
     const file = disk.open("a", true);
     disk.syncDirectory();
     for (const position of [0, 6]) file.writeSync(position, new Uint8Array(4).fill(7));
     file.truncateAsync(3);
-    await settled();
+    await drainMicrotasks();
     file.fsyncSync();
     disk.powerCut(() => 0);
     expect(disk.open("a", false).readSync(0, 10)).toEqual(new Uint8Array(3).fill(7));
@@ -24,7 +24,7 @@ describe("a write off the loop", () => {
     new Promise((resolve) => file.writeDurablyAsync(2, bytes, resolve));
 
   it("survives a power cut once it was told", async () => {
-    const disk = new MemoryDisk();
+    const disk = new FakeDisk();
     const file = disk.open("a", true);
     disk.syncDirectory();
     expect(await told(file, new Uint8Array([7]))).toBeNull();
@@ -33,7 +33,7 @@ describe("a write off the loop", () => {
   });
 
   it.each(["write", "sync"] as const)("that fails at its %s says so, once", async (operation) => {
-    const disk = new MemoryDisk();
+    const disk = new FakeDisk();
     disk.faults.push({ operation, path: "a", code: "EIO", after: 0 });
     expect(await told(disk.open("a", true), new Uint8Array([7]))).toMatchObject({ code: "EIO" });
   });
@@ -41,9 +41,9 @@ describe("a write off the loop", () => {
 
 describe("a sync that is under way", () => {
   /** A disk whose syncs end when the test says so. */
-  function slow(): { disk: MemoryDisk; ends: (() => void)[] } {
+  function slow(): { disk: FakeDisk; ends: (() => void)[] } {
     const ends: (() => void)[] = [];
-    return { disk: new MemoryDisk({ schedule: (run) => ends.push(run) }), ends };
+    return { disk: new FakeDisk({ schedule: (run) => ends.push(run) }), ends };
   }
   const byte = (value: number): Uint8Array => new Uint8Array([value]);
 
@@ -77,7 +77,7 @@ describe("a sync that is under way", () => {
 });
 
 it("a write that fails has written a part, as far as there was room", () => {
-  const disk = new MemoryDisk({ capacityBytes: 100 });
+  const disk = new FakeDisk({ capacityBytes: 100 });
   const file = disk.open("a", true);
   expect(() => file.writeSync(0, new Uint8Array(150))).toThrow("ENOSPC");
   expect(file.size()).toBe(100);

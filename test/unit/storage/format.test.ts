@@ -14,16 +14,16 @@ import { type LogStore } from "../../../src/storage/log/store.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import {
   appendText,
-  begun,
+  createLogFixture,
   contentsOf,
-  flushed,
+  flushAll,
   nextRecord,
-  open,
-  texts,
-  tryOpen,
-  written,
+  openTestStore,
+  readTexts,
+  tryOpenTestStore,
+  appendAndFlush,
 } from "../../support/storage/log-fixture.ts";
-import type { MemoryDisk } from "../../support/storage/fake-disk.ts";
+import type { FakeDisk } from "../../support/storage/fake-disk.ts";
 
 const LATER = CURRENT_FORMAT + 100;
 const BIG = "x".repeat(6_000);
@@ -36,31 +36,31 @@ vi.mock("../../../src/protocol/format.ts", async (load) => ({
   isSupportedFormat: (format: number) => format <= release.knows,
 }));
 
-function newLog(): { disk: MemoryDisk; log: LogStore } {
+function newLog(): { disk: FakeDisk; log: LogStore } {
   release.knows = LATER;
-  return begun();
+  return createLogFixture();
 }
 
 /** What a leader writes once all members know it. */
 async function raise(log: LogStore): Promise<void> {
   log.append(nextRecord(log, 1, [encodeFormat(LATER)], { kind: RECORD_KIND.format }));
-  await flushed(log);
+  await flushAll(log);
 }
 
 async function append(log: LogStore, count: number): Promise<void> {
-  for (let at = 0; at < count; at++) await written(log, 1, [BIG]);
+  for (let at = 0; at < count; at++) await appendAndFlush(log, 1, [BIG]);
 }
 
-function contents(disk: MemoryDisk): readonly string[] {
+function contents(disk: FakeDisk): readonly string[] {
   return disk.list().map((path) => `${path} ${contentsOf(disk, path).toString("base64")}`);
 }
 
 /** The release before finds what it does not know: it says which one is needed, and changes
  *  nothing. */
-function expectRefused(disk: MemoryDisk): void {
+function expectRefused(disk: FakeDisk): void {
   release.knows = CURRENT_FORMAT;
   const before = contents(disk);
-  expect(tryOpen(disk)).toMatchObject({
+  expect(tryOpenTestStore(disk)).toMatchObject({
     problem: "refused",
     reason: unsupportedFormatReason(LATER),
   });
@@ -73,10 +73,10 @@ describe("a log that a later release has written to", () => {
     const { disk, log } = newLog();
     appendText(log, 1, ["one"]);
     await raise(log);
-    await written(log, 1, ["two"]);
+    await appendAndFlush(log, 1, ["two"]);
     log.close();
     expectRefused(disk);
-    expect(texts(open(disk).log)).toHaveLength(3);
+    expect(readTexts(openTestStore(disk).log)).toHaveLength(3);
   });
 
   it("says so in every head from there on, whatever a start knows to be committed", async () => {
@@ -86,9 +86,9 @@ describe("a log that a later release has written to", () => {
     await append(log, 9);
     log.close();
     for (let start = 0; start < 3; start++) {
-      const again = open(disk).log;
+      const again = openTestStore(disk).log;
       expect(again.state.summary.format).toBe(LATER);
-      await written(again, 1, ["more"]);
+      await appendAndFlush(again, 1, ["more"]);
       disk.crash();
       expectRefused(disk);
     }
@@ -103,7 +103,7 @@ describe("a log that a later release has written to", () => {
       if (segmentHeaderBytes(contentsOf(disk, name)) === 0) disk.remove(name);
     }
     expectRefused(disk);
-    expect(texts(open(disk).log)).toHaveLength(11);
+    expect(readTexts(openTestStore(disk).log)).toHaveLength(11);
   });
 
   it("is the earlier one's again where the record was taken back", async () => {
@@ -117,7 +117,7 @@ describe("a log that a later release has written to", () => {
     await append(log, 1);
     log.close();
     release.knows = CURRENT_FORMAT;
-    expect(texts(open(disk).log)).toHaveLength(4);
+    expect(readTexts(openTestStore(disk).log)).toHaveLength(4);
   });
 });
 

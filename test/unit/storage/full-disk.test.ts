@@ -7,104 +7,106 @@ import { leaseChange } from "../../../src/protocol/leases.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import type { StoreOptions } from "../../../src/storage/open.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
-import { MemoryDisk } from "../../support/storage/fake-disk.ts";
+import { FakeDisk } from "../../support/storage/fake-disk.ts";
 import {
   appendText,
-  begun,
-  create,
-  flipInside,
-  flush,
-  found,
-  heal,
+  createLogFixture,
+  createTestStore,
+  corruptRecord,
+  startFlush,
+  readWithSeek,
+  offerRepair,
   nextRecord,
-  open,
-  rottenLog,
-  settled,
-  SMALL,
-  texts,
-  written,
+  openTestStore,
+  createCorruptLog,
+  drainMicrotasks,
+  SMALL_LIMITS,
+  readTexts,
+  appendAndFlush,
 } from "../../support/storage/log-fixture.ts";
 
 /** What is left of the disk is kept for the cluster itself. */
 const KEPT_FREE: Partial<StoreOptions> = { canAllocate: (_, need) => need !== "entries" };
 
 it("damage waits on a full disk, and is repaired when there is room", async () => {
-  const { disk, right } = await rottenLog();
-  const { log } = open(disk);
+  const { disk, intactRecord: right } = await createCorruptLog();
+  const { log } = openTestStore(disk);
   for (let turn = 0; turn < 50; turn += 1) {
     log.tick(turn * 10);
-    await settled();
+    await drainMicrotasks();
   }
   const files = disk.list();
   disk.capacityBytes = disk.usedBytes() + 100;
-  for (let tries = 0; tries < 2; tries += 1) expect(await heal(log, right)).toBe(false);
+  for (let tries = 0; tries < 2; tries += 1) expect(await offerRepair(log, right)).toBe(false);
   expect(log.repair.corruptRanges).toMatchObject([{ from: 2, to: 2 }]);
   expect(disk.list()).toEqual(files);
   disk.capacityBytes = Number.MAX_SAFE_INTEGER;
-  expect(await heal(log, right)).toBe(true);
-  expect(texts(log)).toEqual(["one", "x".repeat(200)]);
+  expect(await offerRepair(log, right)).toBe(true);
+  expect(readTexts(log)).toEqual(["one", "x".repeat(200)]);
   log.close();
 });
 
 it("damage is repaired from what is kept free of a disk: until then its node has no vote", async () => {
-  const { disk, right } = await rottenLog();
-  const { log } = open(disk, SMALL, KEPT_FREE);
+  const { disk, intactRecord: right } = await createCorruptLog();
+  const { log } = openTestStore(disk, SMALL_LIMITS, KEPT_FREE);
   expect([log.isStateKnown, log.acceptsEntries]).toEqual([false, false]);
-  expect(await heal(log, right)).toBe(true);
+  expect(await offerRepair(log, right)).toBe(true);
   expect([log.isStateKnown, log.acceptsEntries]).toEqual([true, false]);
   log.close();
 });
 
 it("damage that waits for room holds up no entry that has some", async () => {
-  const { disk, log } = begun();
+  const { disk, log } = createLogFixture();
   disk.capacityBytes = disk.usedBytes();
-  const right = await written(log, 1, ["x".repeat(200)]);
+  const right = await appendAndFlush(log, 1, ["x".repeat(200)]);
   // Until memory has it no more.
-  for (let at = 0; at < 6; at += 1) await written(log, 1, ["x".repeat(1_000)]);
-  flipInside(disk, right);
-  expect([found(log, 1), log.acceptsEntries]).toEqual([null, false]);
-  expect(await heal(log, right)).toBe(false);
+  for (let at = 0; at < 6; at += 1) await appendAndFlush(log, 1, ["x".repeat(1_000)]);
+  corruptRecord(disk, right);
+  expect([readWithSeek(log, 1), log.acceptsEntries]).toEqual([null, false]);
+  expect(await offerRepair(log, right)).toBe(false);
   appendText(log, 1, ["more"]);
-  flush(log);
-  await settled();
+  startFlush(log);
+  await drainMicrotasks();
   expect([log.isFlushing, log.unflushedBytes]).toEqual([false, 0]);
   log.close();
 });
 
 it("damage that waits for room leaves a deletion what that needs", async () => {
-  const { disk, log } = begun(SMALL, { canAllocate: (_, need) => need === "deletion" });
-  const right = await written(log, 1, ["x".repeat(200)]);
-  for (let at = 0; at < 6; at += 1) await written(log, 1, ["x".repeat(1_000)]);
-  flipInside(disk, right);
+  const { disk, log } = createLogFixture(SMALL_LIMITS, {
+    canAllocate: (_, need) => need === "deletion",
+  });
+  const right = await appendAndFlush(log, 1, ["x".repeat(200)]);
+  for (let at = 0; at < 6; at += 1) await appendAndFlush(log, 1, ["x".repeat(1_000)]);
+  corruptRecord(disk, right);
   const files = disk.list();
-  expect(found(log, 1)).toBe(null);
+  expect(readWithSeek(log, 1)).toBe(null);
   for (let turn = 0; turn < 30; turn += 1) {
     log.repair.handleData(right, () => {});
     log.tick(turn * 100);
-    await settled();
+    await drainMicrotasks();
   }
   expect([disk.list(), log.repair.corruptRanges.length]).toEqual([files, 1]);
   log.close();
 });
 
 it("a segment that found no room leaves none taken: others need it", async () => {
-  const { disk, log } = begun();
+  const { disk, log } = createLogFixture();
   const before = disk.usedBytes();
   disk.capacityBytes = before + 5_000;
-  await settled();
+  await drainMicrotasks();
   expect(log.acceptsEntries).toBe(false);
   expect(disk.usedBytes()).toBe(before);
   log.close();
 });
 
 it("a log that waits for room opens after a crash, though there is none", async () => {
-  const { disk, ...first } = begun();
+  const { disk, ...first } = createLogFixture();
   let { log } = first;
   let nowMs = 0;
   const pass = async (ms: number): Promise<void> => {
     for (const endMs = nowMs + ms; nowMs < endMs; nowMs += 10) {
       log.tick(nowMs);
-      await settled();
+      await drainMicrotasks();
     }
   };
   await pass(500);
@@ -113,27 +115,27 @@ it("a log that waits for room opens after a crash, though there is none", async 
   // A leader goes on sending to a follower whose disk is full.
   for (let at = 1; !log.isFlushing; at += 1) {
     appendText(log, 1, [`${at} ${"x".repeat(1_000)}`]);
-    flush(log, (id) => (acknowledged = id), at);
+    startFlush(log, (id) => (acknowledged = id), at);
     await pass(20);
   }
   expect(log.acceptsEntries).toBe(false);
   await pass(200);
   disk.crash();
-  ({ log } = open(disk));
-  expect(texts(log)).toHaveLength(acknowledged);
+  ({ log } = openTestStore(disk));
+  expect(readTexts(log)).toHaveLength(acknowledged);
   log.close();
 });
 
 it("what is kept free of a disk is for what the cluster says to itself, with all in front of it", async () => {
-  const { log } = begun(SMALL, KEPT_FREE);
+  const { log } = createLogFixture(SMALL_LIMITS, KEPT_FREE);
   let nowMs = 0;
   const written: number[] = [];
   const pass = async (): Promise<void> => {
     for (let turn = 0; turn < 30; turn += 1) {
-      flush(log, (index) => written.push(index), log.lastIndex);
+      startFlush(log, (index) => written.push(index), log.lastIndex);
       nowMs += 100;
       log.tick(nowMs);
-      await settled();
+      await drainMicrotasks();
     }
   };
   // More than the segment holds that is there.
@@ -169,32 +171,32 @@ const MIB = 1_048_576;
 const ENTRY = "x".repeat(MIB / 2);
 
 it("stops of the worst kind take no room for good", async () => {
-  const disk = new MemoryDisk();
-  create(disk, LOG_LIMITS);
+  const disk = new FakeDisk();
+  createTestStore(disk, LOG_LIMITS);
   for (let stops = 0; stops < 20; stops++) {
-    const { log } = open(disk, LOG_LIMITS);
+    const { log } = openTestStore(disk, LOG_LIMITS);
     // Two batches, and no seal: the next start begins another segment.
-    for (const text of ["one", "two"]) await written(log, 1, [text]);
+    for (const text of ["one", "two"]) await appendAndFlush(log, 1, [text]);
     disk.crash();
   }
-  open(disk, LOG_LIMITS).log.close();
+  openTestStore(disk, LOG_LIMITS).log.close();
   expect(disk.usedBytes() / MIB).toBeLessThan(9);
 });
 
 it("a long log has longer segments, not as many more", async () => {
   const limits = { ...LOG_LIMITS, minSegmentBytes: 16_384 };
-  const { disk, log } = begun(limits);
+  const { disk, log } = createLogFixture(limits);
   for (let entries = 0; entries < 6 * MIB; entries += 40_000) {
-    await written(log, 1, ["x".repeat(40_000)]);
+    await appendAndFlush(log, 1, ["x".repeat(40_000)]);
   }
   expect(disk.list().length).toBeLessThan(60);
 });
 
 it("a log takes 9 MiB at least, and at no moment a third more than its entries besides", async () => {
-  const { disk, log } = begun(LOG_LIMITS);
+  const { disk, log } = createLogFixture(LOG_LIMITS);
   let nowMs = 0;
   for (let entries = 0; entries < 100 * MIB; entries += ENTRY.length) {
-    await written(log, 1, [ENTRY]);
+    await appendAndFlush(log, 1, [ENTRY]);
     log.markCommitted(log.lastIndex);
     for (let turn = 0; turn < 10; turn++) log.tick((nowMs += 10));
     expect(disk.usedBytes() / MIB).toBeLessThan(9 + (entries / MIB) * (4 / 3));

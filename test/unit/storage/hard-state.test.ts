@@ -12,24 +12,30 @@ import {
   loadSlots,
 } from "../../../src/storage/directory/hard-state.ts";
 import { wipeDisk } from "../../../src/storage/directory/wipe.ts";
-import { MemoryDisk, stoppedDisk } from "../../support/storage/fake-disk.ts";
-import { begun, create, open, tryOpen, written } from "../../support/storage/log-fixture.ts";
+import { FakeDisk, withCrashPoints } from "../../support/storage/fake-disk.ts";
+import {
+  createLogFixture,
+  createTestStore,
+  openTestStore,
+  tryOpenTestStore,
+  appendAndFlush,
+} from "../../support/storage/log-fixture.ts";
 
 const vote = (id: number) => ({ id, incarnation: "a".repeat(32), bootId: "b".repeat(32) });
 
 /** One life after the other on a disk; each change votes for somebody else. */
 function live(random: () => number): void {
   const tasks: (() => void)[] = [];
-  const disk = new MemoryDisk({ schedule: (run) => tasks.push(run) });
+  const disk = new FakeDisk({ schedule: (run) => tasks.push(run) });
   createHardState(disk, { term: 0, votedFor: null });
   let acked = 0;
-  const expectKept = (left: MemoryDisk): void => {
+  const expectKept = (left: FakeDisk): void => {
     const { term = -1, votedFor } = loadSlots(left)[0]?.hardState ?? {};
     expect(term).toBeGreaterThanOrEqual(acked);
     expect(votedFor).toEqual(term === 0 ? null : vote(1 + (term % 3)));
   };
   for (let life = 0; life < 4; life += 1) {
-    const stopped = stoppedDisk(disk, (left) => {
+    const stopped = withCrashPoints(disk, (left) => {
       left.powerCut(random);
       expectKept(left);
     });
@@ -63,18 +69,18 @@ describe("the hard state", () => {
   });
 
   it("is gone without both slots, and the node is wiped", () => {
-    const disk = new MemoryDisk();
-    create(disk);
+    const disk = new FakeDisk();
+    createTestStore(disk);
     disk.flipBit("hardstate", 100);
     disk.flipBit("hardstate", 4_096 * 8 + 100);
-    expect(tryOpen(disk)).toMatchObject({ ok: false, problem: "wiped" });
+    expect(tryOpenTestStore(disk)).toMatchObject({ ok: false, problem: "wiped" });
   });
 
   it("recovers at least the term of the last record, without a vote", async () => {
-    const { disk, ...store } = begun();
-    await written(store.log, 9, ["x"]);
+    const { disk, ...store } = createLogFixture();
+    await appendAndFlush(store.log, 9, ["x"]);
     store.log.close();
-    expect(open(disk).hardState).toEqual({ term: 9, votedFor: null });
+    expect(openTestStore(disk).hardState).toEqual({ term: 9, votedFor: null });
   });
 });
 
@@ -85,7 +91,7 @@ const noneKept = (): number => 1;
 
 describe("the note of damage", () => {
   it("is there after a power cut, until the log is whole up to it", () => {
-    const disk = new MemoryDisk();
+    const disk = new FakeDisk();
     expect(CorruptionMarker.open(disk, false, 9).index).toBe(0);
     expect(disk.exists(CORRUPTION_MARKER_FILE)).toBe(false);
     expect(CorruptionMarker.open(disk, true, 8).index).toBe(8);
@@ -100,14 +106,14 @@ describe("the note of damage", () => {
   });
 
   it("stands for what is here when it has rotted itself", () => {
-    const disk = new MemoryDisk();
+    const disk = new FakeDisk();
     CorruptionMarker.open(disk, true, 8);
     disk.flipBit(CORRUPTION_MARKER_FILE, 3);
     expect(CorruptionMarker.open(disk, false, 5).index).toBe(5);
   });
 
   it("that cannot be written ends the start", () => {
-    const disk = new MemoryDisk();
+    const disk = new FakeDisk();
     disk.faults.push({ operation: "sync", path: CORRUPTION_MARKER_FILE, code: "EIO", after: 0 });
     expect(() => CorruptionMarker.open(disk, true, 8)).toThrow(
       expect.objectContaining({ code: "EIO" }),
@@ -115,7 +121,7 @@ describe("the note of damage", () => {
   });
 
   it("goes with everything else of a directory that is wiped", () => {
-    const disk = new MemoryDisk();
+    const disk = new FakeDisk();
     CorruptionMarker.open(disk, true, 8);
     wipeDisk(disk);
     expect(disk.list()).toEqual([]);

@@ -11,15 +11,15 @@ import {
 } from "../../../src/storage/log/file-names.ts";
 import { segmentHeaderBytes } from "../../../src/storage/log/segment-header.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
-import { type MemoryDisk, stoppedDisk } from "../../support/storage/fake-disk.ts";
+import { type FakeDisk, withCrashPoints } from "../../support/storage/fake-disk.ts";
 import {
-  begun,
+  createLogFixture,
   contentsOf,
-  open,
-  settled,
-  texts,
-  tryOpen,
-  written,
+  openTestStore,
+  drainMicrotasks,
+  readTexts,
+  tryOpenTestStore,
+  appendAndFlush,
 } from "../../support/storage/log-fixture.ts";
 
 const ENTRIES = Array.from({ length: 20 }, (_, at) => `entry ${at}`.padEnd(2_000, "."));
@@ -36,15 +36,15 @@ function scrub(log: LogStore): void {
 
 /** Returns an open log of three segments whose headers have copies. */
 async function scrubbedLog() {
-  const store = begun();
-  for (const entry of ENTRIES) await written(store.log, 1, [entry]);
+  const store = createLogFixture();
+  for (const entry of ENTRIES) await appendAndFlush(store.log, 1, [entry]);
   scrub(store.log);
   const names = listSegmentNames(store.disk).filter((name) => name <= store.log.activeSegmentName);
   expect(names).toHaveLength(3);
   return { ...store, names };
 }
 
-function headerOf(disk: MemoryDisk, name: string): Buffer {
+function headerOf(disk: FakeDisk, name: string): Buffer {
   const bytes = contentsOf(disk, name);
   return bytes.subarray(0, segmentHeaderBytes(bytes));
 }
@@ -74,7 +74,7 @@ describe("a corrupt segment header", () => {
     for (let byte = 0; byte < header.length; byte += 1) {
       const copy = disk.copy();
       copy.flipBit(name, byte * 8 + (byte % 8));
-      const started = open(copy);
+      const started = openTestStore(copy);
       scrub(started.log);
       expect(headerOf(copy, name).equals(header), `byte ${byte}`).toBe(true);
       expect([started.log.lastIndex, started.minCommitIndexToVote]).toEqual([ENTRIES.length, 0]);
@@ -85,7 +85,7 @@ describe("a corrupt segment header", () => {
     const { disk, log, names } = await scrubbedLog();
     log.close();
     disk.overwrite(names.at(-1)!, 0, new Uint8Array(512));
-    const started = open(disk).log;
+    const started = openTestStore(disk).log;
     expect(started.lastIndex).toBe(ENTRIES.length);
     expect(started.repair.corruptRanges).toHaveLength(1);
   });
@@ -95,14 +95,14 @@ describe("a corrupt segment header", () => {
     log.close();
     const corrupt = disk.copy();
     for (const name of names) corrupt.overwrite(name, 10, new Uint8Array(100).fill(0xaa));
-    const interrupted: MemoryDisk[] = [];
-    scrub(open(stoppedDisk(corrupt, (left) => interrupted.push(left))).log);
+    const interrupted: FakeDisk[] = [];
+    scrub(openTestStore(withCrashPoints(corrupt, (left) => interrupted.push(left))).log);
     expect(interrupted.length).toBeGreaterThan(names.length * 2);
     for (const [at, left] of interrupted.entries()) {
       for (let seed = 0; seed < 5; seed += 1) {
         const after = left.fork();
         after.powerCut(seededRandom(at * 5 + seed));
-        expect(texts(open(after).log)).toEqual(ENTRIES);
+        expect(readTexts(openTestStore(after).log)).toEqual(ENTRIES);
       }
     }
   });
@@ -120,7 +120,7 @@ describe("a corrupt segment header", () => {
     expect(log.readSnapshot()).toBeNull();
     expect(log.isSnapshotCorrupt).toBe(true);
     log.close();
-    expect(tryOpen(disk)).toMatchObject({ problem: "corrupt", file: names[0] });
+    expect(tryOpenTestStore(disk)).toMatchObject({ problem: "corrupt", file: names[0] });
   });
 
   it("is not replaced by the copy of another segment", async () => {
@@ -129,7 +129,7 @@ describe("a corrupt segment header", () => {
     disk.rename(copyOf(names[2]!), copyOf(names[1]!));
     disk.flipBit(names[1]!, 800);
     const before = contentsOf(disk, names[1]!);
-    expect(tryOpen(disk)).toMatchObject({ problem: "corrupt", file: names[1] });
+    expect(tryOpenTestStore(disk)).toMatchObject({ problem: "corrupt", file: names[1] });
     expect(contentsOf(disk, names[1]!).equals(before)).toBe(true);
   });
 });
@@ -141,7 +141,7 @@ describe("the copy of a header", () => {
     const before = copies.map((name) => contentsOf(disk, name));
     disk.flipBit(copies[0]!, 800);
     disk.remove(copies[1]!);
-    disk.cutFile(copies[2]!, 10);
+    disk.truncateFile(copies[2]!, 10);
     scrub(log);
     expect(copies.map((name) => contentsOf(disk, name))).toEqual(before);
   });
@@ -172,7 +172,7 @@ describe("the copy of a header", () => {
     const { disk, log, names } = await scrubbedLog();
     log.markCommitted(log.lastIndex);
     log.trimBefore(log.lastIndex);
-    for (let turn = 0; turn < 50 && disk.exists(names[0]!); turn += 1) await settled();
+    for (let turn = 0; turn < 50 && disk.exists(names[0]!); turn += 1) await drainMicrotasks();
     expect(names.map((name) => disk.exists(copyOf(name)))).toEqual([false, false, true]);
     log.close();
     wipeDisk(disk);
@@ -182,7 +182,7 @@ describe("the copy of a header", () => {
 
 describe("HardStateStore.scrub", () => {
   it.each([[[0]], [[4_096]], [[0, 4_096]]])("rewrites the corrupt slots at %j", (offsets) => {
-    const { disk, hardStateStore: hardStates } = begun();
+    const { disk, hardStateStore: hardStates } = createLogFixture();
     const before = loadSlots(disk);
     for (const offset of offsets) disk.flipBit(HARD_STATE_FILE, (offset + 20) * 8);
     hardStates.scrub();

@@ -20,19 +20,19 @@ import {
   maybeWriteClusterName,
   readClusterName,
 } from "../../../src/storage/offline/backup-name.ts";
-import { MemoryDisk } from "../../support/storage/fake-disk.ts";
+import { FakeDisk } from "../../support/storage/fake-disk.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";
 
 const id = (digit: string): string => digit.repeat(32);
 const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-function readText(disk: MemoryDisk, name: string): string {
+function readText(disk: FakeDisk, name: string): string {
   const file = disk.open(name, false);
   return new TextDecoder().decode(file.readSync(0, file.size()));
 }
 
-function diskWith(name: string, text: string): MemoryDisk {
-  const disk = new MemoryDisk();
+function diskWith(name: string, text: string): FakeDisk {
+  const disk = new FakeDisk();
   disk.open(name, true).writeSync(0, utf8(text));
   return disk;
 }
@@ -82,7 +82,7 @@ const IDENTITY_TEXT = [
 
 describe("the identity file", () => {
   it("is written with the frozen keys", () => {
-    const disk = new MemoryDisk();
+    const disk = new FakeDisk();
     writeIdentity(disk, IDENTITY);
     expect(readText(disk, "identity")).toBe(IDENTITY_TEXT);
   });
@@ -234,7 +234,7 @@ describe("the file lock.holder", () => {
 
 describe("the metadata of a backup", () => {
   it("is the cluster name and a newline in the file cluster-name", () => {
-    const disk = new MemoryDisk();
+    const disk = new FakeDisk();
     maybeWriteClusterName(disk, "test");
     expect(readText(disk, CLUSTER_NAME_FILE)).toBe("test\n");
     expect(readClusterName(diskWith("cluster-name", "test\n"))).toBe("test");

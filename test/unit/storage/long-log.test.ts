@@ -7,20 +7,20 @@ import { listSegmentNames } from "../../../src/storage/log/file-names.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
 import {
-  altered,
+  withFileOverrides,
   appendText,
-  begun,
-  CountedDisk,
-  create,
-  flushed,
-  open,
-  SMALL,
-  written,
+  createLogFixture,
+  CountingDisk,
+  createTestStore,
+  flushAll,
+  openTestStore,
+  SMALL_LIMITS,
+  appendAndFlush,
 } from "../../support/storage/log-fixture.ts";
-import { MemoryDisk } from "../../support/storage/fake-disk.ts";
+import { FakeDisk } from "../../support/storage/fake-disk.ts";
 
 const SESSIONS = 1_000;
-const LIMITS = { ...SMALL, minSegmentBytes: 65_536, maxSessions: SESSIONS };
+const LIMITS = { ...SMALL_LIMITS, minSegmentBytes: 65_536, maxSessions: SESSIONS };
 /** What a start may read of a segment that it does not write to. */
 const PAGE_BYTES = 4_096;
 /** What may stay in memory of each segment; its sessions alone are 32,000 bytes. */
@@ -46,28 +46,28 @@ function heldBytes(log: LogStore, disk: Disk): number {
 }
 
 /** Makes the log longer by `count` segments. */
-async function grow(log: LogStore, disk: MemoryDisk, count: number): Promise<void> {
+async function grow(log: LogStore, disk: FakeDisk, count: number): Promise<void> {
   const wanted = listSegmentNames(disk).length + count;
   while (listSegmentNames(disk).length < wanted) {
     for (let at = 0; at < 15; at++) appendText(log, 1, ["x".repeat(900)]);
-    await flushed(log);
+    await flushAll(log);
     log.markCommitted(log.lastIndex);
   }
 }
 
 /** What a start needs that finds this log. */
-function started(disk: MemoryDisk) {
-  const copy = new CountedDisk(disk.copy());
-  const { log } = open(copy.disk, LIMITS);
-  const { readBytes, openFilesMax } = copy;
+function started(disk: FakeDisk) {
+  const copy = new CountingDisk(disk.copy());
+  const { log } = openTestStore(copy.disk, LIMITS);
+  const { readBytes, maxOpenFiles: openFilesMax } = copy;
   return { readBytes, openFilesMax, heldBytes: heldBytes(log, copy.disk) };
 }
 
 it("a log of ten times as many segments takes a page of reading for each, and no more files", async () => {
-  const disk = new MemoryDisk();
-  create(disk, LIMITS);
-  const counted = new CountedDisk(disk);
-  const { log } = open(counted.disk, LIMITS);
+  const disk = new FakeDisk();
+  createTestStore(disk, LIMITS);
+  const counted = new CountingDisk(disk);
+  const { log } = openTestStore(counted.disk, LIMITS);
   for (let client = 0; client < SESSIONS; client++)
     appendText(log, 1, ["x"], { clientId: client.toString(16).padStart(32, "0") });
   await grow(log, disk, 10);
@@ -79,26 +79,26 @@ it("a log of ten times as many segments takes a page of reading for each, and no
   expect(long.openFilesMax).toBe(short.openFilesMax);
   expect(long.heldBytes - short.heldBytes).toBeLessThan(90 * SEGMENT_BYTES_HELD);
   expect(heldBytes(log, counted.disk) - heldBefore).toBeLessThan(90 * SEGMENT_BYTES_HELD);
-  expect(counted.openFilesMax).toBeLessThan(20);
+  expect(counted.maxOpenFiles).toBeLessThan(20);
 });
 
 it("a head that tells of hundreds of terms is read whole, though that takes more than a page", async () => {
-  const { disk, log } = begun(LIMITS);
+  const { disk, log } = createLogFixture(LIMITS);
   for (let term = 1; term <= 300; term++) appendText(log, term, ["x"]);
   for (const wanted = listSegmentNames(disk).length + 3; listSegmentNames(disk).length < wanted;) {
-    await written(log, 300, ["x".repeat(15_000)]);
+    await appendAndFlush(log, 300, ["x".repeat(15_000)]);
     log.markCommitted(log.lastIndex);
   }
   log.close();
-  expect(open(disk, LIMITS).log.state.termRuns).toEqual(log.state.termRuns);
+  expect(openTestStore(disk, LIMITS).log.state.termRuns).toEqual(log.state.termRuns);
   expect(log.state.termRuns).toHaveLength(300);
 });
 
 it("what has collected behind a slow sync is written in pieces that do not hold the loop", async () => {
-  const memory = new MemoryDisk();
-  create(memory, LOG_LIMITS);
+  const memory = new FakeDisk();
+  createTestStore(memory, LOG_LIMITS);
   let [written, most] = [0, 0];
-  const disk = altered(memory, (file) => ({
+  const disk = withFileOverrides(memory, (file) => ({
     writeSync: (position, bytes) => {
       written += bytes.length;
       file.writeSync(position, bytes);
@@ -109,10 +109,13 @@ it("what has collected behind a slow sync is written in pieces that do not hold 
       file.fsyncAsync(done);
     },
   }));
-  const { log } = open(disk, { ...LOG_LIMITS, minSegmentBytes: LOG_LIMITS.maxSegmentBytes });
+  const { log } = openTestStore(disk, {
+    ...LOG_LIMITS,
+    minSegmentBytes: LOG_LIMITS.maxSegmentBytes,
+  });
   const entries = Array.from({ length: 10 }, () => "x".repeat(100_000));
   for (let at = 0; at < 12; at += 1) appendText(log, 1, entries);
-  await flushed(log);
+  await flushAll(log);
   expect(log.unflushedBytes).toBe(0);
   expect(most).toBeGreaterThan(2 << 20);
   expect(most).toBeLessThan(5 << 20);

@@ -15,7 +15,7 @@ import {
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
 import { encodeFrame } from "../../../src/transport/codec.ts";
 import { Rolls } from "../../support/fuzz/bytes.ts";
-import { CLUSTER_ID, FOUNDING } from "../../support/storage/log-fixture.ts";
+import { CLUSTER_ID, BOOTSTRAP_RECORD } from "../../support/storage/log-fixture.ts";
 
 const ANA = { process: "a1".repeat(16), userHost: "ana@lab-07" };
 const BEN = { process: "b2".repeat(16), userHost: "ben@lab-08" };
@@ -165,7 +165,7 @@ describe("a full table", () => {
       logStart: 1,
       firstEntry: 1,
       previousSegment: 6,
-      snapshot: { ...initialStateOf(FOUNDING), sessions, leases: names },
+      snapshot: { ...initialStateOf(BOOTSTRAP_RECORD), sessions, leases: names },
     };
     const bytes = encodeSegmentHeader(head);
     const read = decodeSegmentHeader(bytes);

@@ -5,19 +5,19 @@ import type { LogStore } from "../../../src/storage/log/store.ts";
 import { LOG_LIMITS, type LogRead } from "../../../src/storage/types.ts";
 import {
   appendText,
-  begun,
+  createLogFixture,
   contentsOf,
-  CountedDisk,
-  flipInside,
-  flush,
-  flushed,
-  found,
-  open,
-  settled,
-  texts,
-  written,
+  CountingDisk,
+  corruptRecord,
+  startFlush,
+  flushAll,
+  readWithSeek,
+  openTestStore,
+  drainMicrotasks,
+  readTexts,
+  appendAndFlush,
 } from "../../support/storage/log-fixture.ts";
-import type { MemoryDisk } from "../../support/storage/fake-disk.ts";
+import type { FakeDisk } from "../../support/storage/fake-disk.ts";
 
 const BATCH_MAGIC = "RFB2";
 
@@ -32,17 +32,17 @@ const PIECE = 57_000;
 
 /** A log of so many full segments and the beginning of another; `middle`: a record of the
  *  second. */
-async function fullSegments(): Promise<{ disk: MemoryDisk; middle: Uint8Array; bytes: number }> {
-  const { disk, log, hardStateStore: hardStates } = begun(LIMITS);
+async function fullSegments(): Promise<{ disk: FakeDisk; middle: Uint8Array; bytes: number }> {
+  const { disk, log, hardStateStore: hardStates } = createLogFixture(LIMITS);
   let middle: Uint8Array = new Uint8Array(0);
   let bytes = 0;
   for (let at = 0; bytes < 3.2 * LIMITS.maxSegmentBytes; at++) {
     const record = appendText(log, 1, [`entry ${at} `.padEnd(9_000, ".")]);
     if (at === 150) middle = record;
     bytes += record.length;
-    if (at % 7 === 0) await flushed(log);
+    if (at % 7 === 0) await flushAll(log);
   }
-  await flushed(log);
+  await flushAll(log);
   log.close();
   hardStates.close();
   return { disk, middle, bytes };
@@ -51,8 +51,8 @@ async function fullSegments(): Promise<{ disk: MemoryDisk; middle: Uint8Array; b
 describe("an old segment", () => {
   it("is read about once by whoever reads it from its beginning to its end", async () => {
     const { disk, bytes } = await fullSegments();
-    const counted = new CountedDisk(disk);
-    const { log } = open(counted.disk, LIMITS);
+    const counted = new CountingDisk(disk);
+    const { log } = openTestStore(counted.disk, LIMITS);
     const before = counted.readBytes;
     for (let next = 1; next <= log.lastIndex;) {
       const found = log.read(next, PIECE);
@@ -64,7 +64,7 @@ describe("an old segment", () => {
   });
 
   it("is read into memory that is used again when the turn is over, and not before", async () => {
-    const { log } = open((await fullSegments()).disk, LIMITS);
+    const { log } = openTestStore((await fullSegments()).disk, LIMITS);
     const first = log.read(1, PIECE)?.bytes ?? new Uint8Array(0);
     const copy = new Uint8Array(first);
     const second = log.read(100, PIECE)?.bytes;
@@ -77,7 +77,7 @@ describe("an old segment", () => {
   });
 
   it("does not hold more memory for later than a bound", async () => {
-    const { log } = open((await fullSegments()).disk, LIMITS);
+    const { log } = openTestStore((await fullSegments()).disk, LIMITS);
     const readAll = (): Set<ArrayBufferLike | undefined> =>
       new Set(Array.from({ length: 100 }, (_, at) => log.read(1 + at, PIECE)?.bytes.buffer));
     const before = readAll();
@@ -91,33 +91,33 @@ describe("an old segment", () => {
 
   it("gives what lies behind damage, and says what is damaged, whoever reads first", async () => {
     const { disk, middle } = await fullSegments();
-    flipInside(disk, middle);
-    const { log } = open(disk, LIMITS);
+    corruptRecord(disk, middle);
+    const { log } = openTestStore(disk, LIMITS);
     // The rest of its batch hangs on it.
-    expect(found(log, 156, PIECE)?.firstIndex).toBe(156);
+    expect(readWithSeek(log, 156, PIECE)?.firstIndex).toBe(156);
     expect(log.repair.corruptRanges.map(({ from, to }) => [from, to])).toEqual([[151, 155]]);
     expect(log.read(151, PIECE)).toBeNull();
     expect(log.read(150, PIECE)?.lastIndex).toBe(150);
-    expect(texts(log).length).toBe(150);
+    expect(readTexts(log).length).toBe(150);
     log.close();
   });
 
   it("is read past a lost seal, also by whoever comes from in front of it", async () => {
-    const { disk, log: made } = begun(LIMITS);
+    const { disk, log: made } = createLogFixture(LIMITS);
     const appendTen = async (what: string): Promise<void> => {
-      for (let at = 0; at < 10; at++) await written(made, 1, [`${what} ${at}`]);
+      for (let at = 0; at < 10; at++) await appendAndFlush(made, 1, [`${what} ${at}`]);
     };
     await appendTen("before");
     for (const nowMs of [200, 400]) made.tick(nowMs);
     await appendTen("after");
     disk.crash();
     spoilFirstSeal(disk);
-    const { log } = open(disk, LIMITS);
+    const { log } = openTestStore(disk, LIMITS);
     expect(log.repair.corruptRanges).toEqual([]);
     // As a leader reads for a follower: what comes next, then the chain in front of the rest.
     expect(log.read(1, PIECE)?.lastIndex).toBe(10);
     expect(log.checksumAt(10)?.lastIndex).toBe(10);
-    expect(found(log, 11, PIECE)?.firstIndex).toBe(11);
+    expect(readWithSeek(log, 11, PIECE)?.firstIndex).toBe(11);
     log.close();
   });
 });
@@ -126,15 +126,15 @@ describe("an old segment", () => {
 const FULL = { ...LOG_LIMITS, minSegmentBytes: LOG_LIMITS.maxSegmentBytes };
 
 /** A log that an earlier process wrote: one full segment and the beginning of another. */
-async function fullSegment(): Promise<{ disk: MemoryDisk; middle: Uint8Array; index: number }> {
-  const { disk, log } = begun(FULL);
+async function fullSegment(): Promise<{ disk: FakeDisk; middle: Uint8Array; index: number }> {
+  const { disk, log } = createLogFixture(FULL);
   const entries = Array.from({ length: 64 }, (_, at) => `${at} ${"x".repeat(1_000)}`);
   let middle: Uint8Array = new Uint8Array(0);
   let index = 0;
   for (let bytes = 0; bytes < 1.05 * FULL.maxSegmentBytes; bytes += middle.length) {
     const record = appendText(log, 1, entries);
     if (bytes < 0.6 * FULL.maxSegmentBytes) [middle, index] = [record, log.lastIndex];
-    await flushed(log);
+    await flushAll(log);
   }
   log.close();
   return { disk, middle, index };
@@ -142,9 +142,9 @@ async function fullSegment(): Promise<{ disk: MemoryDisk; middle: Uint8Array; in
 
 describe("an old segment of 32 MiB", () => {
   /** The most bytes that one turn takes from the disk while a record is looked for. */
-  function mostInOneTurn(disk: MemoryDisk, index: number, wanted: Uint8Array | null): number {
-    const counted = new CountedDisk(disk);
-    const { log } = open(counted.disk, FULL);
+  function mostInOneTurn(disk: FakeDisk, index: number, wanted: Uint8Array | null): number {
+    const counted = new CountingDisk(disk);
+    const { log } = openTestStore(counted.disk, FULL);
     let most = 0;
     let read: LogRead | null = null;
     for (let turn = 1; turn === 1 || log.isReadPending(index); turn += 1) {
@@ -162,7 +162,7 @@ describe("an old segment of 32 MiB", () => {
   it("does not hold the loop when a record in its middle is wanted, or damage is in the way", async () => {
     const { disk, middle, index } = await fullSegment();
     expect(mostInOneTurn(disk, index, middle)).toBeLessThan(1 << 20);
-    flipInside(disk, middle);
+    corruptRecord(disk, middle);
     expect(mostInOneTurn(disk, index, null)).toBeLessThan(2 << 20);
   });
 });
@@ -173,19 +173,19 @@ describe("one of many segments", () => {
   const EACH = 41;
 
   async function tenSegments(): Promise<LogStore> {
-    const { log } = begun(TEN);
-    for (let at = 0; at < 10.5 * EACH; at++) await written(log, 1, ["x".repeat(60_000)]);
+    const { log } = createLogFixture(TEN);
+    for (let at = 0; at < 10.5 * EACH; at++) await appendAndFlush(log, 1, ["x".repeat(60_000)]);
     return log;
   }
 
   function readEach(log: LogStore): void {
-    for (let index = EACH - 1; index < log.lastIndex; index += EACH) found(log, index);
+    for (let index = EACH - 1; index < log.lastIndex; index += EACH) readWithSeek(log, index);
   }
 
   it("is not sought through again where it was read, though its file was closed since", async () => {
     const log = await tenSegments();
     readEach(log);
-    for (const index of [15, EACH - 1]) found(log, index);
+    for (const index of [15, EACH - 1]) readWithSeek(log, index);
     expect(log.read(15, 1)).not.toBeNull();
     log.close();
   });
@@ -194,17 +194,17 @@ describe("one of many segments", () => {
     const log = await tenSegments();
     appendText(log, 1, ["another"]);
     let isDurable = false;
-    flush(log, () => (isDurable = true));
-    found(log, 10 * EACH + 1);
+    startFlush(log, () => (isDurable = true));
+    readWithSeek(log, 10 * EACH + 1);
     readEach(log);
-    await settled();
+    await drainMicrotasks();
     expect(isDurable).toBe(true);
     log.close();
   });
 });
 
 /** Damages the first batch without records behind one with records. */
-function spoilFirstSeal(disk: MemoryDisk): void {
+function spoilFirstSeal(disk: FakeDisk): void {
   const name = disk.list().find((path) => path.endsWith(".log")) ?? "";
   const bytes = contentsOf(disk, name);
   for (let at = bytes.indexOf(BATCH_MAGIC); at >= 0; at = bytes.indexOf(BATCH_MAGIC, at + 1)) {

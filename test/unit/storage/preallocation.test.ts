@@ -5,8 +5,8 @@ import { expect, it } from "vitest";
 import type { DiskError } from "../../../src/os/disk.ts";
 import { preparingName } from "../../../src/storage/log/file-names.ts";
 import { Preallocator } from "../../../src/storage/log/preallocation.ts";
-import { settled } from "../../support/storage/log-fixture.ts";
-import { MemoryDisk } from "../../support/storage/fake-disk.ts";
+import { drainMicrotasks } from "../../support/storage/log-fixture.ts";
+import { FakeDisk } from "../../support/storage/fake-disk.ts";
 
 const MIB = 1_048_576;
 const CHUNK = MIB / 4;
@@ -17,13 +17,13 @@ async function prepared(usedShare = 0) {
     steps += 1;
     queueMicrotask(step);
   };
-  const disk = new MemoryDisk({ schedule });
+  const disk = new FakeDisk({ schedule });
   let ready = 0;
   const fatal = ({ message }: DiskError): void => expect.unreachable(message);
   const events = { canAllocate: () => true, onChange: () => ready++, onFatal: fatal };
   const preallocator = new Preallocator(disk, 1, null, events);
   const filled = async (): Promise<number> => {
-    for (let turn = 0; turn < 100; turn++) await settled();
+    for (let turn = 0; turn < 100; turn++) await drainMicrotasks();
     if (!disk.exists(preparingName(1))) return ready > 0 ? 4 * MIB : 0;
     const file = disk.open(preparingName(1), false);
     return file.size();

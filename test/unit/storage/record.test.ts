@@ -17,14 +17,14 @@ import {
   verifyRecords,
 } from "../../../src/protocol/record.ts";
 import { clusterIdOf, canonicalBootstrapText } from "../../../src/storage/directory/cluster-id.ts";
-import { CLIENT, CLUSTER_ID, FOUNDING } from "../../support/storage/log-fixture.ts";
+import { CLIENT_ID, CLUSTER_ID, BOOTSTRAP_RECORD } from "../../support/storage/log-fixture.ts";
 
 const FIELDS = {
   firstIndex: 2 ** 40,
   term: 7,
   kind: 0,
   timeMs: 1_700_000_000_000,
-  clientId: CLIENT,
+  clientId: CLIENT_ID,
   firstSequence: 3,
 } as const;
 const text = (value: string): Uint8Array => new TextEncoder().encode(value);
@@ -42,7 +42,7 @@ describe("a record", () => {
       FIELDS.timeMs,
       3,
     ]);
-    expect(Buffer.from(client as Uint8Array).toString("hex")).toBe(CLIENT);
+    expect(Buffer.from(client as Uint8Array).toString("hex")).toBe(CLIENT_ID);
     expect((payloads as Uint8Array[]).map((payload) => Buffer.from(payload).toString())).toEqual([
       "a",
       "bb",
@@ -135,10 +135,13 @@ describe("members and the cluster id", () => {
   });
 
   it("do not depend on the order of the founders, only on name and record", () => {
-    const turned = { ...FOUNDING, initialMembers: [...FOUNDING.initialMembers].reverse() };
+    const turned = {
+      ...BOOTSTRAP_RECORD,
+      initialMembers: [...BOOTSTRAP_RECORD.initialMembers].reverse(),
+    };
     expect(clusterIdOf(turned)).toBe(CLUSTER_ID);
-    expect(clusterIdOf({ ...FOUNDING, cluster: "g4" })).not.toBe(CLUSTER_ID);
-    expect(canonicalBootstrapText(FOUNDING).split("\n")[0]).toBe("raft founding 1");
+    expect(clusterIdOf({ ...BOOTSTRAP_RECORD, cluster: "g4" })).not.toBe(CLUSTER_ID);
+    expect(canonicalBootstrapText(BOOTSTRAP_RECORD).split("\n")[0]).toBe("raft founding 1");
     expect(checksumSeed(CLUSTER_ID)).not.toBe(checksumSeed("0".repeat(32)));
   });
 });

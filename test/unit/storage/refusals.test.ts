@@ -6,15 +6,15 @@ import type { DiskError } from "../../../src/os/disk.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
 import {
   appendText,
-  create,
-  flipInside,
-  flush,
-  found,
-  open,
-  overfull,
-  texts,
+  createTestStore,
+  corruptRecord,
+  startFlush,
+  readWithSeek,
+  openTestStore,
+  oversizedSegments,
+  readTexts,
 } from "../../support/storage/log-fixture.ts";
-import { MemoryDisk } from "../../support/storage/fake-disk.ts";
+import { FakeDisk } from "../../support/storage/fake-disk.ts";
 
 const ENTRIES = 40;
 /** Longer than a full disk is left alone. */
@@ -24,7 +24,7 @@ const STRIDE = 3;
 const FULL_TURNS = 8;
 
 class Life {
-  readonly disk: MemoryDisk;
+  readonly disk: FakeDisk;
   /** What the log, or its start, said of the disk. */
   readonly errors: string[] = [];
   private readonly entryBytes: number;
@@ -33,8 +33,8 @@ class Life {
 
   constructor(entryBytes = 1_000) {
     this.entryBytes = entryBytes;
-    this.disk = new MemoryDisk({ schedule: (run) => this.tasks.push(run) });
-    create(this.disk);
+    this.disk = new FakeDisk({ schedule: (run) => this.tasks.push(run) });
+    createTestStore(this.disk);
   }
 
   /** Writes several segments, reads, truncates, and heals a record that has rotted. From an entry
@@ -42,7 +42,7 @@ class Life {
   play(fullAt = Infinity): LogStore | null {
     try {
       const onFatal = ({ message }: DiskError): void => void this.errors.push(message);
-      const { log, hardStateStore: hardStates } = open(this.disk, undefined, { onFatal });
+      const { log, hardStateStore: hardStates } = openTestStore(this.disk, undefined, { onFatal });
       let old: Uint8Array = new Uint8Array(0);
       for (let at = 1; at <= ENTRIES && this.errors.length === 0; at++) {
         const record = appendText(log, 1, ["x".repeat(this.entryBytes)]);
@@ -56,9 +56,9 @@ class Life {
       }
       this.disk.capacityBytes = Infinity;
       for (let turn = 0; turn < 5; turn++) this.turn(log);
-      this.disk.spare(() => flipInside(this.disk, old));
-      found(log, 5);
-      if (fullAt < Infinity) this.refuseOnce("write", ".log", this.disk.fullCode);
+      this.disk.withoutFaults(() => corruptRecord(this.disk, old));
+      readWithSeek(log, 5);
+      if (fullAt < Infinity) this.refuseOnce("write", ".log", this.disk.diskFullCode);
       for (let turn = 0; turn < 20 && this.errors.length === 0; turn++) {
         log.repair.handleData(old, () => {});
         this.turn(log);
@@ -71,7 +71,7 @@ class Life {
   }
 
   refuseOnce(
-    operation: MemoryDisk["faults"][number]["operation"],
+    operation: FakeDisk["faults"][number]["operation"],
     path: string,
     code: string,
     after = 0,
@@ -80,12 +80,12 @@ class Life {
   }
 
   private turn(log: LogStore): void {
-    flush(log);
+    startFlush(log);
     this.settle();
     log.tick((this.nowMs += TURN_MS));
     this.settle();
     log.releaseReadBuffers();
-    this.disk.spare(() => expect(overfull(this.disk)).toEqual([]));
+    this.disk.withoutFaults(() => expect(oversizedSegments(this.disk)).toEqual([]));
   }
 
   private settle(): void {
@@ -114,14 +114,14 @@ it("a read that fails once loses nothing, or ends the log", () => {
     const log = life.play();
     if (life.disk.faults.length > 0) return;
     if (life.errors.length > 0) expect(life.errors.join(), `after ${after}`).toMatch(/EIO/);
-    else expect(log === null ? [] : texts(log)).toHaveLength(ENTRIES - 1);
+    else expect(log === null ? [] : readTexts(log)).toHaveLength(ENTRIES - 1);
   }
 });
 
 it.each(["ENOSPC", "EDQUOT"])("%s is waited out, whenever it comes", (code) => {
   for (let fullAt = 1; fullAt <= ENTRIES; fullAt++) {
     const life = new Life(1_000 + 7 * fullAt);
-    life.disk.fullCode = code;
+    life.disk.diskFullCode = code;
     const log = life.play(fullAt);
     expect(life.errors, `full at ${fullAt}`).toEqual([]);
     expect([log?.acceptsEntries, log?.unflushedBytes, log?.repair.corruptRanges]).toEqual([
@@ -129,6 +129,6 @@ it.each(["ENOSPC", "EDQUOT"])("%s is waited out, whenever it comes", (code) => {
       0,
       [],
     ]);
-    expect(log === null ? [] : texts(log)).toHaveLength(ENTRIES - 1);
+    expect(log === null ? [] : readTexts(log)).toHaveLength(ENTRIES - 1);
   }
 });

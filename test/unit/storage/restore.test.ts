@@ -27,21 +27,21 @@ import { inspectDisk } from "../../../src/storage/offline/inspect.ts";
 import { OfflineLog } from "../../../src/storage/offline/offline-log.ts";
 import { recover, restore } from "../../../src/storage/offline/restore.ts";
 import { createStore, openStore, type StoreOptions } from "../../../src/storage/open.ts";
-import { MemoryDisk } from "../../support/storage/fake-disk.ts";
+import { FakeDisk } from "../../support/storage/fake-disk.ts";
 import {
   appendText,
-  begunAsMember,
-  create,
-  flushed,
-  found,
-  FOUNDING,
-  MEMBER,
+  createMemberLogFixture,
+  createTestStore,
+  flushAll,
+  readWithSeek,
+  BOOTSTRAP_RECORD,
+  MEMBER_IDENTITY,
   nextRecord,
-  open,
-  options,
-  SMALL,
-  texts,
-  written,
+  openTestStore,
+  storeOptions,
+  SMALL_LIMITS,
+  readTexts,
+  appendAndFlush,
 } from "../../support/storage/log-fixture.ts";
 
 const CHILD = { cluster: "raft", id: 7, incarnation: "7".repeat(32), nowMs: 5 };
@@ -49,15 +49,15 @@ const GAP_END = 1_000_000_000;
 const START = { cluster: "raft", nowMs: 9, freshIncarnation: "9".repeat(32) };
 
 /** A stopped member with 31 entries, of which its cluster had let 9 go, and was to keep little. */
-async function parent(): Promise<{ disk: MemoryDisk; entries: readonly string[] }> {
-  const { disk, log, hardStateStore: hardStates } = begunAsMember();
+async function parent(): Promise<{ disk: FakeDisk; entries: readonly string[] }> {
+  const { disk, log, hardStateStore: hardStates } = createMemberLogFixture();
   appendText(log, 3, [""], { kind: RECORD_KIND.noop });
   for (let at = 2; at <= 29; at++) appendText(log, 3, [`entry ${at}`]);
   log.append(nextRecord(log, 3, [encodeTrim(10)], { kind: RECORD_KIND.trim }));
   const rule = encodeRetention({ bytes: 1, ageMs: null });
   log.append(nextRecord(log, 3, [rule], { kind: RECORD_KIND.retention }));
-  await flushed(log);
-  const entries = texts(log);
+  await flushAll(log);
+  const entries = readTexts(log);
   log.close();
   hardStates.close();
   return { disk, entries };
@@ -65,14 +65,14 @@ async function parent(): Promise<{ disk: MemoryDisk; entries: readonly string[] 
 
 /** A backup of that. */
 async function backup(): Promise<{
-  copied: MemoryDisk;
+  copied: FakeDisk;
   held: OfflineLog;
   entries: readonly string[];
 }> {
   const { disk, entries } = await parent();
   const source = offline(disk);
-  const copied = new MemoryDisk();
-  const copy = BackupWriter.open(copied, FOUNDING);
+  const copied = new FakeDisk();
+  const copy = BackupWriter.open(copied, BOOTSTRAP_RECORD);
   if (typeof copy === "string") throw new Error(copy);
   for (let next = 1; next <= source.lastIndex; next = copy.lastIndex + 1)
     copy.add(source.read(next, 1_000));
@@ -81,13 +81,13 @@ async function backup(): Promise<{
 }
 
 function offline(disk: Disk): OfflineLog {
-  const held = OfflineLog.open(disk, undefined, SMALL);
+  const held = OfflineLog.open(disk, undefined, SMALL_LIMITS);
   if (held === null) throw new Error("it holds a log");
   return held;
 }
 
 function recovered(disk: Disk, before: Identity, digit = "7"): Identity {
-  const made = recover(disk, before, { incarnation: digit.repeat(32), nowMs: 5 }, SMALL);
+  const made = recover(disk, before, { incarnation: digit.repeat(32), nowMs: 5 }, SMALL_LIMITS);
   if ("ok" in made) throw new Error(made.reason);
   return made;
 }
@@ -101,7 +101,7 @@ function foundingOf({ bootstrapRecord: founding }: Identity): BootstrapRecord {
 function optionsOf(disk: Disk, identity: Identity): StoreOptions {
   const founding = foundingOf(identity);
   return {
-    ...options(disk),
+    ...storeOptions(disk),
     clusterId: logIdOf(founding),
     incarnation: identity.logIncarnation,
     bootstrapRecord: founding,
@@ -111,14 +111,15 @@ function optionsOf(disk: Disk, identity: Identity): StoreOptions {
   };
 }
 
-const opened = (options: StoreOptions): LogStore => open(options.disk, SMALL, options).log;
+const opened = (options: StoreOptions): LogStore =>
+  openTestStore(options.disk, SMALL_LIMITS, options).log;
 
 describe.each([
   [
     "restored",
     async () => {
       const { held, entries } = await backup();
-      const disk = new MemoryDisk();
+      const disk = new FakeDisk();
       return { disk, entries, identity: runToCompletion(restore(held, disk, CHILD)) };
     },
   ],
@@ -126,7 +127,7 @@ describe.each([
     "recovered",
     async () => {
       const { disk, entries } = await parent();
-      return { disk, entries, identity: recovered(disk, MEMBER) };
+      return { disk, entries, identity: recovered(disk, MEMBER_IDENTITY) };
     },
   ],
 ] as const)("a %s log", (_how, make) => {
@@ -146,19 +147,19 @@ describe.each([
         members: [{ id: identity.id, incarnation: "7".repeat(32), role: "voter" }],
       });
       expect(log.state.termRuns[1]).toEqual({ firstIndex: 32, term: 1_003 });
-      expect(texts(log).slice(0, 31)).toEqual(entries);
+      expect(readTexts(log).slice(0, 31)).toEqual(entries);
       expect(log.lastIndex).toBe(GAP_END + start - 1);
-      expect(found(log, GAP_END / 2)).toMatchObject({ firstIndex: 32, lastIndex: GAP_END });
-      await written(log, 1_003 + start, [`new ${start}`]);
+      expect(readWithSeek(log, GAP_END / 2)).toMatchObject({ firstIndex: 32, lastIndex: GAP_END });
+      await appendAndFlush(log, 1_003 + start, [`new ${start}`]);
       // What the parent had let go, or would have, stays.
       for (const index of [20, 31, log.lastIndex]) log.markCommitted(index);
-      await flushed(log);
+      await flushAll(log);
       expect(log.firstEntry).toBe(1);
       expect(log.state.summary.retention).toEqual({
         index: 0,
         policy: { bytes: null, ageMs: null },
       });
-      expect(texts(log).at(-1)).toBe(`new ${start}`);
+      expect(readTexts(log).at(-1)).toBe(`new ${start}`);
       log.close();
       expect(inspectDisk(disk)).toMatchObject({ entries: 31 + start });
     }
@@ -168,19 +169,19 @@ describe.each([
     const { disk, identity } = await make();
     const log = opened(optionsOf(disk, identity));
     const fresh = { incarnation: "8".repeat(32), logIncarnation: "8".repeat(32) };
-    const other = optionsOf(new MemoryDisk(), { ...identity, ...fresh });
+    const other = optionsOf(new FakeDisk(), { ...identity, ...fresh });
     expect(createStore(other)).toEqual({ ok: true });
     const newcomer = opened(other);
     for (let next = 1; next <= log.lastIndex; next = newcomer.lastIndex + 1) {
-      const page = found(log, next, 1_000);
+      const page = readWithSeek(log, next, 1_000);
       expect(page?.prevChecksum).toBe(newcomer.lastChecksum);
       newcomer.append(page?.bytes ?? new Uint8Array(0));
       newcomer.markCommitted(newcomer.lastIndex);
-      await flushed(newcomer);
+      await flushAll(newcomer);
     }
     newcomer.close();
     const again = opened(other);
-    expect(texts(again)).toEqual(texts(log));
+    expect(readTexts(again)).toEqual(readTexts(log));
     expect([again.lastIndex, again.firstEntry]).toEqual([GAP_END, 1]);
     again.close();
   });
@@ -189,32 +190,32 @@ describe.each([
 describe("a log that is restored", () => {
   it("is not begun where damage hides how the parent's ended", () => {
     const damage = new CorruptionError("the file is incomplete", "0000000002.log", 7);
-    const disk = new MemoryDisk();
+    const disk = new FakeDisk();
     const held = { corruption: damage } as unknown as OfflineLog;
     expect(() => runToCompletion(restore(held, disk, CHILD))).toThrow(damage);
     expect(disk.list()).toEqual([]);
   });
 
   it("needs an entry: a founded node that never got one has no log to go on with", () => {
-    const disk = new MemoryDisk();
-    create(disk);
-    writeIdentity(disk, MEMBER);
+    const disk = new FakeDisk();
+    createTestStore(disk);
+    writeIdentity(disk, MEMBER_IDENTITY);
     expect(OfflineLog.open(disk)).toBeNull();
   });
 
   it("knows the readers and clients of entries that were let go", async () => {
     const { disk } = await parent();
-    const { log } = open(disk);
+    const { log } = openTestStore(disk);
     const holder = { process: "a1".repeat(16), userHost: "ana@lab-07" };
     const wish = { name: "list", holder, ttlMs: 5_000, offset: 20, afterIndex: 31 };
     const claim = encode(leaseChange, { type: "acquire", kind: "consumer", ...wish });
     log.append(nextRecord(log, 3, [claim], { kind: RECORD_KIND.acquire }));
-    await written(log, 3, ["another client's"], { clientId: "5".repeat(32) });
-    await written(log, 3, ["stays"], { clientId: "6".repeat(32) });
+    await appendAndFlush(log, 3, ["another client's"], { clientId: "5".repeat(32) });
+    await appendAndFlush(log, 3, ["stays"], { clientId: "6".repeat(32) });
     log.markCommitted(34);
     log.trimBefore(34);
-    await written(log, 3, ["stays too"]);
-    const target = new MemoryDisk();
+    await appendAndFlush(log, 3, ["stays too"]);
+    const target = new FakeDisk();
     const child = opened(optionsOf(target, runToCompletion(restore(offline(disk), target, CHILD))));
     expect([child.firstEntry, child.state.leases.get("list")?.offset]).toEqual([34, 20]);
     expect(child.state.sessions.get("5".repeat(32))).toMatchObject({ lastIndex: 33 });
@@ -222,8 +223,8 @@ describe("a log that is restored", () => {
 
   it("of a backup that was cut short has no reader and no token beyond its end", async () => {
     const source = offline((await parent()).disk);
-    const [copied, target] = [new MemoryDisk(), new MemoryDisk()];
-    const copy = BackupWriter.open(copied, FOUNDING) as BackupWriter;
+    const [copied, target] = [new FakeDisk(), new FakeDisk()];
+    const copy = BackupWriter.open(copied, BOOTSTRAP_RECORD) as BackupWriter;
     const reader = { name: "list", kind: "consumer", ttlMs: 5_000, sinceMs: 0 } as const;
     const far = { token: GAP_END + 5, offset: GAP_END + 500 };
     copy.add(source.read(20, 0), [{ ...reader, ...far, holder: null, done: null, live: null }]);
@@ -238,13 +239,13 @@ describe("a log that is restored", () => {
     const { disk } = await parent();
     CorruptionMarker.open(disk, true, 40);
     const missing = "the log lost entries to corruption and has not been repaired yet";
-    expect(() => runToCompletion(restore(offline(disk), new MemoryDisk(), CHILD))).toThrow(missing);
-    expect(() => recovered(disk, MEMBER)).toThrow(missing);
+    expect(() => runToCompletion(restore(offline(disk), new FakeDisk(), CHILD))).toThrow(missing);
+    expect(() => recovered(disk, MEMBER_IDENTITY)).toThrow(missing);
   });
 
   it("and was cut off anywhere leaves a new node", async () => {
     const { held } = await backup();
-    const disk = new MemoryDisk();
+    const disk = new FakeDisk();
     const steps = restore(held, disk, CHILD);
     steps.next();
     disk.crash();
@@ -256,9 +257,9 @@ describe("a log that is restored", () => {
 describe("a log that is recovered", () => {
   it("is the parent's as before until one file has another content", async () => {
     const { disk, entries } = await parent();
-    recovered(disk, MEMBER);
-    const { log } = open(disk);
-    expect([log.lastIndex, texts(log)]).toEqual([31, entries]);
+    recovered(disk, MEMBER_IDENTITY);
+    const { log } = openTestStore(disk);
+    expect([log.lastIndex, readTexts(log)]).toEqual([31, entries]);
     log.close();
   });
 
@@ -267,26 +268,26 @@ describe("a log that is recovered", () => {
     for (const path of disk.list()) {
       const copy = disk.copy();
       copy.faults.push({ operation: "sync", path, code: "EIO", after: 0 });
-      expect(() => recovered(copy, MEMBER)).toThrow("EIO");
-      expect(readIdentity(copy)).toMatchObject({ identity: { bootstrapRecord: FOUNDING } });
+      expect(() => recovered(copy, MEMBER_IDENTITY)).toThrow("EIO");
+      expect(readIdentity(copy)).toMatchObject({ identity: { bootstrapRecord: BOOTSTRAP_RECORD } });
     }
   });
 
   it("cannot extend the backup of its predecessor", async () => {
     const { copied } = await backup();
-    const identity = recovered((await parent()).disk, MEMBER);
+    const identity = recovered((await parent()).disk, MEMBER_IDENTITY);
     expect(BackupWriter.open(copied, foundingOf(identity))).toBe(PREDECESSOR_REASON);
-    expect(BackupWriter.open(copied, FOUNDING)).toBeInstanceOf(BackupWriter);
+    expect(BackupWriter.open(copied, BOOTSTRAP_RECORD)).toBeInstanceOf(BackupWriter);
   });
 
   it("continues its own backup that was interrupted within the inherited entries", async () => {
     const { disk } = await parent();
-    const identity = recovered(disk, MEMBER);
+    const identity = recovered(disk, MEMBER_IDENTITY);
     const log = opened(optionsOf(disk, identity));
-    const copied = new MemoryDisk();
+    const copied = new FakeDisk();
     for (let next = 1; next <= log.lastIndex;) {
       const copy = BackupWriter.open(copied, foundingOf(identity)) as BackupWriter;
-      expect(copy.add(found(log, next, 0)!)).toBeNull();
+      expect(copy.add(readWithSeek(log, next, 0)!)).toBeNull();
       copy.close();
       next = copy.lastIndex + 1;
     }
@@ -295,7 +296,7 @@ describe("a log that is recovered", () => {
 
   it("is none where entries are missing that were durable", async () => {
     const { disk } = await parent();
-    const identity = recovered(disk, MEMBER);
+    const identity = recovered(disk, MEMBER_IDENTITY);
     const founding = foundingOf(identity);
     const longer = {
       ...founding,
@@ -309,11 +310,11 @@ describe("a log that is recovered", () => {
 
   it("can be recovered again, also when nothing was added, and its entries are counted", async () => {
     const { disk, entries } = await parent();
-    const first = recovered(disk, MEMBER);
+    const first = recovered(disk, MEMBER_IDENTITY);
     const second = recovered(disk, first, "8");
     expect(foundingOf(second).predecessor).toMatchObject({ index: 31, earlierIndexes: [] });
     const log = opened(optionsOf(disk, second));
-    await written(log, 2_000, ["one more"]);
+    await appendAndFlush(log, 2_000, ["one more"]);
     log.close();
     const third = recovered(disk, second, "9");
     expect(foundingOf(third).predecessor).toMatchObject({
@@ -322,15 +323,17 @@ describe("a log that is recovered", () => {
     });
     const again = opened(optionsOf(disk, third));
     expect(again.lastIndex).toBe(2 * GAP_END);
-    expect(texts(again).filter((text) => text.startsWith("entry "))).toEqual(entries.slice(1, 29));
-    await flushed(again);
+    expect(readTexts(again).filter((text) => text.startsWith("entry "))).toEqual(
+      entries.slice(1, 29),
+    );
+    await flushAll(again);
     again.close();
     expect(inspectDisk(disk)?.entries).toBe(32);
-    const copied = runToCompletion(restore(offline(disk), new MemoryDisk(), CHILD));
+    const copied = runToCompletion(restore(offline(disk), new FakeDisk(), CHILD));
     expect(foundingOf(copied).predecessor?.earlierIndexes).toEqual([31, GAP_END + 1]);
 
     const [one, two, three] = [first, second, third].map(foundingOf);
-    expect([one, two, three].map((record) => isSuccessorOf(record!, FOUNDING))).toEqual([
+    expect([one, two, three].map((record) => isSuccessorOf(record!, BOOTSTRAP_RECORD))).toEqual([
       true,
       true,
       true,

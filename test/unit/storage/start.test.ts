@@ -13,22 +13,22 @@ import {
 import { createStore } from "../../../src/storage/open.ts";
 import {
   appendText,
-  begun,
+  createLogFixture,
   contentsOf,
-  create,
-  flipInside,
-  flushed,
+  createTestStore,
+  corruptRecord,
+  flushAll,
   nextRecord,
-  open,
-  options,
-  sealedLog,
-  settled,
-  SMALL,
-  texts,
-  tryOpen,
-  written,
+  openTestStore,
+  storeOptions,
+  createClosedLog,
+  drainMicrotasks,
+  SMALL_LIMITS,
+  readTexts,
+  tryOpenTestStore,
+  appendAndFlush,
 } from "../../support/storage/log-fixture.ts";
-import { MemoryDisk, stoppedDisk } from "../../support/storage/fake-disk.ts";
+import { FakeDisk, withCrashPoints } from "../../support/storage/fake-disk.ts";
 
 // ---------------------------------------------------------------------------------------------
 // The segment in use without its beginning: what is behind it tells that it was begun.
@@ -37,14 +37,14 @@ const LATER = "although a later log segment exists";
 
 /** A log of two segments, and one that is prepared; in the second one nothing but its first batch,
  *  of two records. */
-async function inUse(): Promise<{ disk: MemoryDisk; name: string; first: number; used: number }> {
-  const { disk, log } = begun();
-  await settled();
-  await written(log, 1, ["a".repeat(SMALL.minSegmentBytes - 2_000)]);
-  await settled();
+async function inUse(): Promise<{ disk: FakeDisk; name: string; first: number; used: number }> {
+  const { disk, log } = createLogFixture();
+  await drainMicrotasks();
+  await appendAndFlush(log, 1, ["a".repeat(SMALL_LIMITS.minSegmentBytes - 2_000)]);
+  await drainMicrotasks();
   appendText(log, 1, ["b".repeat(3_000)]);
-  await written(log, 1, ["c".repeat(3_000)]);
-  for (let turn = 0; turn < 20; turn++) await settled();
+  await appendAndFlush(log, 1, ["c".repeat(3_000)]);
+  for (let turn = 0; turn < 20; turn++) await drainMicrotasks();
   disk.crash();
   const logs = disk.list().filter((file) => parseSegmentName(file) !== null);
   expect(logs).toHaveLength(3);
@@ -89,9 +89,13 @@ it.each<[string, string, readonly ((log: InUse) => void)[]]>([
   "a segment in use that %s is damaged: although a later log segment exists",
   async (_, reason, spoil) => {
     const log = await inUse();
-    expect(tryOpen(log.disk.copy())).toMatchObject({ ok: true, minCommitIndexToVote: 0 });
+    expect(tryOpenTestStore(log.disk.copy())).toMatchObject({ ok: true, minCommitIndexToVote: 0 });
     for (const change of spoil) change(log);
-    expect(tryOpen(log.disk)).toMatchObject({ problem: "corrupt", file: log.name, reason });
+    expect(tryOpenTestStore(log.disk)).toMatchObject({
+      problem: "corrupt",
+      file: log.name,
+      reason,
+    });
   },
 );
 
@@ -99,10 +103,10 @@ it.each<[string, string, readonly ((log: InUse) => void)[]]>([
 // What heads tell together is looked through at a start: only a bug can have made it wrong.
 
 it("heads that contradict each other about terms are damage: no node votes by a wrong last term", async () => {
-  const { disk, log } = begun();
-  for (const term of [1, 2, 3]) await written(log, term, ["x"]);
+  const { disk, log } = createLogFixture();
+  for (const term of [1, 2, 3]) await appendAndFlush(log, term, ["x"]);
   disk.crash();
-  open(disk).log.close();
+  openTestStore(disk).log.close();
   const name = disk.list().findLast((file) => file.endsWith(".log")) ?? "";
   const file = disk.open(name, false);
   const head = decodeSegmentHeader(file.readSync(0, 4_096));
@@ -114,7 +118,7 @@ it("heads that contradict each other about terms are damage: no node votes by a 
     file.fsyncSync();
   };
   const reasonNow = (): unknown => {
-    const opened = tryOpen(disk);
+    const opened = tryOpenTestStore(disk);
     return opened.ok ? "none" : [opened.problem, opened.reason];
   };
   // As if the second term had begun behind this head; as if the first had begun with entry 2.
@@ -132,9 +136,9 @@ it("heads that contradict each other about terms are damage: no node votes by a 
 // A segment that begins with a seal, of which the only sync failed.
 
 test("is not gone on in: what is acknowledged later survives a power cut", async () => {
-  const { disk, ...made } = begun();
+  const { disk, ...made } = createLogFixture();
   let { log } = made;
-  for (const text of ["one", "two"]) await written(log, 1, [text]);
+  for (const text of ["one", "two"]) await appendAndFlush(log, 1, [text]);
   const first = disk.list().find((name) => name.endsWith(".log")) ?? "";
   log.close();
   disk.crash();
@@ -142,14 +146,14 @@ test("is not gone on in: what is acknowledged later survives a power cut", async
   disk.flipBit(first, 350 * 8);
   disk.faults.push({ operation: "sync", path: "0000000003", code: "EIO", after: 0 });
   disk.faults.push({ operation: "sync", path: "0000000002", code: "EIO", after: 0 });
-  expect(() => open(disk)).toThrow(/EIO/);
+  expect(() => openTestStore(disk)).toThrow(/EIO/);
   disk.faults.length = 0;
   disk.crash();
-  ({ log } = open(disk));
-  await written(log, 1, ["three"]);
+  ({ log } = openTestStore(disk));
+  await appendAndFlush(log, 1, ["three"]);
   const { lastIndex } = log;
   disk.powerCut(() => 0.5, 0);
-  expect(open(disk).log.lastIndex).toBe(lastIndex);
+  expect(openTestStore(disk).log.lastIndex).toBe(lastIndex);
 });
 
 // ---------------------------------------------------------------------------------------------
@@ -161,19 +165,19 @@ it.each([
 ])(
   "an entry that holds the beginning of its own segment and is %s hides no other",
   async (_, isSealed) => {
-    const { disk, ...made } = begun();
+    const { disk, ...made } = createLogFixture();
     let { log } = made;
     const entries = ["one", "two", "three"];
-    for (const text of entries) await written(log, 1, [text]);
+    for (const text of entries) await appendAndFlush(log, 1, [text]);
     const copy = disk.open("0000000001.log", false).readSync(0, 400);
     const record = nextRecord(log, 1, [copy]);
     log.append(record);
-    await flushed(log);
+    await flushAll(log);
     if (isSealed) log.close();
     disk.crash();
-    flipInside(disk, record);
-    ({ log } = open(disk));
-    expect(texts(log)).toEqual(entries);
+    corruptRecord(disk, record);
+    ({ log } = openTestStore(disk));
+    expect(readTexts(log)).toEqual(entries);
     expect(log.repair.corruptRanges).toMatchObject(isSealed ? [{ from: 4, to: 4 }] : []);
     log.close();
   },
@@ -184,24 +188,24 @@ it.each([
 
 it("is made anew, wherever that was", () => {
   let ends = 0;
-  const made = new MemoryDisk();
-  const stopped = stoppedDisk(made, (left) => {
+  const made = new FakeDisk();
+  const stopped = withCrashPoints(made, (left) => {
     for (const keep of [0, 1]) {
       const disk = left.fork();
       disk.powerCut(() => 0.5, keep);
-      expect(createStore(options(disk))).toEqual({ ok: true });
-      expect(open(disk).log.lastIndex).toBe(0);
+      expect(createStore(storeOptions(disk))).toEqual({ ok: true });
+      expect(openTestStore(disk).log.lastIndex).toBe(0);
       ends += 1;
     }
   });
-  create(stopped);
+  createTestStore(stopped);
   expect(ends).toBeGreaterThan(10);
 });
 
 it("is refused when it holds entries, for then it was finished once", async () => {
-  const disk = await sealedLog(["a", "b"]);
+  const disk = await createClosedLog(["a", "b"]);
   disk.remove(HARD_STATE_FILE);
-  expect(createStore(options(disk))).toMatchObject({
+  expect(createStore(storeOptions(disk))).toMatchObject({
     ok: false,
     problem: "corrupt",
     reason: "the log has entries, but the file that stores the term and vote is missing",

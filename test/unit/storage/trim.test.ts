@@ -6,23 +6,23 @@ import { encodeMembers, encodeTrim } from "../../../src/protocol/control-command
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import { listSegmentNames } from "../../../src/storage/log/file-names.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
-import type { MemoryDisk } from "../../support/storage/fake-disk.ts";
+import type { FakeDisk } from "../../support/storage/fake-disk.ts";
 import {
-  begun,
+  createLogFixture,
   appendText,
-  CLIENT,
-  flipInside,
-  flush,
-  flushed,
-  found,
+  CLIENT_ID,
+  corruptRecord,
+  startFlush,
+  flushAll,
+  readWithSeek,
   INCARNATION,
-  leftOpen,
+  unclosedFiles,
   nextRecord,
-  open,
-  settled,
-  SMALL,
-  texts,
-  written,
+  openTestStore,
+  drainMicrotasks,
+  SMALL_LIMITS,
+  readTexts,
+  appendAndFlush,
 } from "../../support/storage/log-fixture.ts";
 
 const BIG = "x".repeat(6_000);
@@ -32,13 +32,13 @@ async function fill(log: LogStore, from: number, to: number, batch = 1): Promise
   for (let at = from; at <= to; at++) {
     const timeMs = at === 5 ? 9_000 : 1_000 + at;
     appendText(log, 1, [`${at} ${BIG}`], { timeMs, sequence: at });
-    if (at % batch === 0) await flushed(log);
+    if (at % batch === 0) await flushAll(log);
   }
 }
 
 /** Ten of them, two in each segment. */
-async function tenEntries(batch = 1): Promise<{ disk: MemoryDisk; log: LogStore }> {
-  const { disk, log } = begun();
+async function tenEntries(batch = 1): Promise<{ disk: FakeDisk; log: LogStore }> {
+  const { disk, log } = createLogFixture();
   await fill(log, 1, 10, batch);
   log.markCommitted(10);
   return { disk, log };
@@ -48,7 +48,7 @@ async function tenEntries(batch = 1): Promise<{ disk: MemoryDisk; log: LogStore 
 async function trim(log: LogStore, firstEntry: number): Promise<void> {
   const kind = RECORD_KIND.trim;
   log.append(nextRecord(log, log.lastTerm, [encodeTrim(firstEntry)], { kind }));
-  await flushed(log);
+  await flushAll(log);
 }
 
 async function commit(log: LogStore): Promise<void> {
@@ -59,7 +59,7 @@ async function commit(log: LogStore): Promise<void> {
 /** Lets a segment be begun, and another be prepared behind it. */
 async function durable(log: LogStore): Promise<void> {
   for (let turn = 0; turn < 20; turn++) {
-    await settled();
+    await drainMicrotasks();
     log.tick(turn);
   }
 }
@@ -84,14 +84,14 @@ describe("a trim", () => {
     const { disk, log } = await tenEntries();
     await trim(log, 6);
     log.markCommitted(11);
-    await settled();
+    await drainMicrotasks();
     const begun: string[] = [];
     for (let start = 0; start < 3; start++) {
       disk.crash();
-      const again = open(disk).log;
+      const again = openTestStore(disk).log;
       begun.push(again.activeSegmentName);
       again.tick(200);
-      await settled();
+      await drainMicrotasks();
     }
     expect(begun[2]).toBe(begun[1]);
   });
@@ -100,9 +100,9 @@ describe("a trim", () => {
     const { disk, log } = await tenEntries();
     await trim(log, 6);
     for (let at = 0; at < 3; at++) appendText(log, 1, [BIG]);
-    await flushed(log);
+    await flushAll(log);
     disk.crash();
-    const again = open(disk).log;
+    const again = openTestStore(disk).log;
     again.markCommitted(10);
     await durable(again);
     expect(again.firstEntry).toBe(1);
@@ -121,14 +121,14 @@ describe("a trim", () => {
   });
 
   it("leaves of terms and members what a start finds", async () => {
-    const { disk, log } = begun();
+    const { disk, log } = createLogFixture();
     for (let term = 1; term <= 6; term++) {
       const members = encodeMembers([{ id: term, incarnation: INCARNATION, role: "voter" }]);
       log.append(nextRecord(log, term, [members], { kind: RECORD_KIND.configuration }));
       appendText(log, term, ["x"]);
       await trim(log, log.lastIndex);
       await commit(log);
-      const { baseIndex, state } = open(disk.copy()).log;
+      const { baseIndex, state } = openTestStore(disk.copy()).log;
       const { termRuns: runs, configurations } = state;
       expect([log.baseIndex, log.state.termRuns, log.state.configurations]).toEqual([
         baseIndex,
@@ -147,7 +147,7 @@ describe("a trim", () => {
     log.trimBefore(100);
     await durable(log);
     expect(log.firstEntry).toBe(10);
-    await written(log, 1, ["twelve"]);
+    await appendAndFlush(log, 1, ["twelve"]);
     log.trimBefore(100);
     await durable(log);
     expect(log.firstEntry).toBe(11);
@@ -157,7 +157,9 @@ describe("a trim", () => {
   it("takes of the room that entries leave for it", async () => {
     const { disk, log: filled } = await tenEntries();
     filled.close();
-    const { log } = open(disk, SMALL, { canAllocate: (_, need) => need !== "entries" });
+    const { log } = openTestStore(disk, SMALL_LIMITS, {
+      canAllocate: (_, need) => need !== "entries",
+    });
     log.markCommitted(10);
     for (const firstEntry of [5, 7, 9]) {
       await trim(log, firstEntry);
@@ -184,8 +186,8 @@ describe("a trim", () => {
 describe("damage that others cannot repair, having let those entries go,", () => {
   /** The same entries in segments of five, of which the oldest are gone. */
   async function donor(count: number, firstEntry: number): Promise<LogStore> {
-    const limits = { ...SMALL, minSegmentBytes: 32_768 };
-    const { log } = begun(limits);
+    const limits = { ...SMALL_LIMITS, minSegmentBytes: 32_768 };
+    const { log } = createLogFixture(limits);
     await fill(log, 1, count);
     await trim(log, firstEntry);
     await commit(log);
@@ -196,7 +198,7 @@ describe("damage that others cannot repair, having let those entries go,", () =>
   async function ask(log: LogStore, other: LogStore): Promise<void> {
     for (let turn = 1; turn < 50 && log.repair.corruptRanges.length > 0; turn++) {
       const from = log.repair.corruptRanges[0]?.from ?? 0;
-      const answer = from <= other.baseIndex ? null : found(other, from);
+      const answer = from <= other.baseIndex ? null : readWithSeek(other, from);
       log.repair.handleData((answer?.bytes ?? other.readSnapshot()!).slice(), () => {});
       await durable(log);
       log.releaseReadBuffers();
@@ -205,11 +207,11 @@ describe("damage that others cannot repair, having let those entries go,", () =>
   }
 
   /** A log in which one of these ten entries rotted. */
-  async function rottenAt(index: number, batch = 1): Promise<MemoryDisk> {
+  async function rottenAt(index: number, batch = 1): Promise<FakeDisk> {
     const { disk, log } = await tenEntries(batch);
     const record = log.read(index, 1)?.bytes.slice() ?? new Uint8Array();
     log.close();
-    flipInside(disk, record);
+    corruptRecord(disk, record);
     return disk;
   }
 
@@ -219,8 +221,8 @@ describe("damage that others cannot repair, having let those entries go,", () =>
     { where: "from in front of it to behind it", rotten: 5, to: 6, batch: 2 },
   ])("$where, ends as this log begins there, too", async ({ rotten, to, batch }) => {
     const disk = await rottenAt(rotten, batch);
-    const { log } = open(disk);
-    found(log, rotten);
+    const { log } = openTestStore(disk);
+    readWithSeek(log, rotten);
     expect(log.repair.corruptRanges).toMatchObject([{ from: rotten, to }]);
     const other = await donor(10, 7);
     expect(other.baseIndex).toBe(5);
@@ -230,19 +232,19 @@ describe("damage that others cannot repair, having let those entries go,", () =>
     expect([log.baseIndex, log.repair.corruptRanges.length]).toEqual([0, 1]);
     log.markCommitted(10);
     await ask(log, other);
-    const whole = texts(other).slice(0, 5);
-    expect([log.baseIndex, log.firstEntry, texts(log)]).toEqual([5, 6, whole]);
+    const whole = readTexts(other).slice(0, 5);
+    expect([log.baseIndex, log.firstEntry, readTexts(log)]).toEqual([5, 6, whole]);
     log.close();
-    expect(leftOpen(disk)).toEqual([]);
+    expect(unclosedFiles(disk)).toEqual([]);
     disk.crash();
-    const again = open(disk).log;
-    expect([again.baseIndex, again.firstEntry, texts(again)]).toEqual([5, 6, whole]);
+    const again = openTestStore(disk).log;
+    expect([again.baseIndex, again.firstEntry, readTexts(again)]).toEqual([5, 6, whole]);
     again.close();
   });
 
   it("leaves the newest members in force after a start, though the next head tells of older ones", async () => {
-    const large = { ...SMALL, minSegmentBytes: 65_536 };
-    const [{ disk, log }, other] = [begun(large), begun().log];
+    const large = { ...SMALL_LIMITS, minSegmentBytes: 65_536 };
+    const [{ disk, log }, other] = [createLogFixture(large), createLogFixture().log];
     const members = [{ id: 9, incarnation: INCARNATION, role: "voter" }] as const;
     for (const each of [log, other]) {
       each.append(
@@ -253,56 +255,56 @@ describe("damage that others cannot repair, having let those entries go,", () =>
     }
     other.trimBefore(6);
     await durable(other);
-    flipInside(disk, found(log, 3)!.bytes.slice());
-    expect(found(log, 3)).toBeNull();
+    corruptRecord(disk, readWithSeek(log, 3)!.bytes.slice());
+    expect(readWithSeek(log, 3)).toBeNull();
     await ask(log, other);
     log.close();
-    expect(open(disk, large).log.state.configurations).toEqual([{ index: 1, members }]);
+    expect(openTestStore(disk, large).log.state.configurations).toEqual([{ index: 1, members }]);
   });
 
   it("leaves a log that starts, though the entry that theirs begins with is truncated meanwhile", async () => {
-    const large = { ...SMALL, minSegmentBytes: 65_536 };
-    const { disk, log: first } = begun(large);
+    const large = { ...SMALL_LIMITS, minSegmentBytes: 65_536 };
+    const { disk, log: first } = createLogFixture(large);
     await fill(first, 1, 8);
-    flipInside(disk, found(first, 3)!.bytes.slice());
+    corruptRecord(disk, readWithSeek(first, 3)!.bytes.slice());
     first.close();
-    const { log } = open(disk, large);
+    const { log } = openTestStore(disk, large);
     await durable(log);
     log.markCommitted(5);
     log.repair.handleData((await donor(10, 7)).readSnapshot()!, () => {});
     // The segment is on its way to the disk.
     for (let turn = 0; turn < 20; turn++) log.tick(0);
     log.truncate(6);
-    await settled();
+    await drainMicrotasks();
     disk.crash();
-    expect(open(disk, large).log.lastIndex).toBeGreaterThanOrEqual(5);
+    expect(openTestStore(disk, large).log.lastIndex).toBeGreaterThanOrEqual(5);
   });
 
   it("is repaired by a member that has them still, while nothing is known to be committed", async () => {
-    const { log } = open(await rottenAt(3));
-    found(log, 3);
+    const { log } = openTestStore(await rottenAt(3));
+    readWithSeek(log, 3);
     log.repair.handleData((await donor(10, 7)).readSnapshot()!, () => {});
     await ask(log, (await tenEntries()).log);
   });
 
   it("is gone, though a truncation comes while the new segment is read again", async () => {
-    const large = { ...SMALL, minSegmentBytes: 262_144 };
-    const [{ disk, log }, whole] = [begun(large), begun().log];
+    const large = { ...SMALL_LIMITS, minSegmentBytes: 262_144 };
+    const [{ disk, log }, whole] = [createLogFixture(large), createLogFixture().log];
     for (const each of [log, whole]) await fill(each, 1, 50);
     log.markCommitted(49);
-    flipInside(disk, found(log, 3)!.bytes.slice());
-    expect(found(log, 3)).toBeNull();
+    corruptRecord(disk, readWithSeek(log, 3)!.bytes.slice());
+    expect(readWithSeek(log, 3)).toBeNull();
     log.repair.handleData((await donor(10, 7)).readSnapshot()!, () => {});
     for (let turn = 0; turn < 60; turn++) log.tick(0);
-    await settled();
+    await drainMicrotasks();
     log.truncate(50);
-    await written(log, 2, ["fifty"]);
+    await appendAndFlush(log, 2, ["fifty"]);
     await ask(log, whole);
   });
 
   it("hides neither clients nor members any more: the head of the others tells of them", async () => {
     const disk = await rottenAt(9);
-    const { log } = open(disk);
+    const { log } = openTestStore(disk);
     expect([log.isStateKnown, log.repair.corruptRanges.length]).toEqual([false, 1]);
     await fill(log, 11, 14);
     log.markCommitted(14);
@@ -310,10 +312,10 @@ describe("damage that others cannot repair, having let those entries go,", () =>
     expect(other.baseIndex).toBe(10);
     await ask(log, other);
     expect([log.isStateKnown, log.baseIndex]).toEqual([true, 10]);
-    expect(log.state.sessions.get(CLIENT)).toEqual({ lastSequence: 14, lastIndex: 14 });
+    expect(log.state.sessions.get(CLIENT_ID)).toEqual({ lastSequence: 14, lastIndex: 14 });
     expect(log.state.termRuns).toEqual([{ firstIndex: 11, term: 1 }]);
     log.close();
-    expect(open(disk).log.isStateKnown).toBe(true);
+    expect(openTestStore(disk).log.isStateKnown).toBe(true);
   });
 });
 
@@ -332,7 +334,7 @@ describe("closed segments", () => {
     const bytes = log.read(1, 1)?.bytes.length ?? 0;
     expect(told.map(({ recordBytes }) => recordBytes)).toEqual([1, 2, 3, 4].map(() => 2 * bytes));
     disk.crash();
-    expect(open(disk).log.closedSegments.slice(0, 4)).toEqual(told);
+    expect(openTestStore(disk).log.closedSegments.slice(0, 4)).toEqual(told);
   });
 });
 
@@ -346,9 +348,9 @@ describe("a log that follows from a snapshot", () => {
       heads.push(donor.readSnapshot()!.slice());
     }
     donor.close();
-    const { log } = begun();
+    const { log } = createLogFixture();
     const done: number[] = [];
-    const begin = (id: number): boolean => flush(log, (ended) => done.push(ended), id);
+    const begin = (id: number): boolean => startFlush(log, (ended) => done.push(ended), id);
     log.installSnapshot(heads[0]!);
     expect(begin(1)).toBe(true);
     log.installSnapshot(heads[1]!);

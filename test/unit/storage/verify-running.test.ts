@@ -6,23 +6,23 @@ import { IDENTITY_FILE } from "../../../src/storage/directory/files.ts";
 import { writeIdentity } from "../../../src/storage/directory/identity.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
 import { type DirectoryReport, verifyDisk } from "../../../src/storage/offline/verify.ts";
-import type { MemoryDisk } from "../../support/storage/fake-disk.ts";
+import type { FakeDisk } from "../../support/storage/fake-disk.ts";
 import {
-  altered,
+  withFileOverrides,
   appendText,
-  begunAsMember,
+  createMemberLogFixture,
   contentsOf,
-  flipInside,
-  flushed,
-  settled,
-  SMALL,
-  written,
+  corruptRecord,
+  flushAll,
+  drainMicrotasks,
+  SMALL_LIMITS,
+  appendAndFlush,
 } from "../../support/storage/log-fixture.ts";
 
-const verifyRunning = (disk: Disk): DirectoryReport => verifyDisk(disk, SMALL, true);
+const verifyRunning = (disk: Disk): DirectoryReport => verifyDisk(disk, SMALL_LIMITS, true);
 
 interface Running {
-  readonly disk: MemoryDisk;
+  readonly disk: FakeDisk;
   readonly log: LogStore;
   /** A record of the second segment, and the last one of all. */
   readonly old: Uint8Array;
@@ -31,11 +31,11 @@ interface Running {
 
 /** A node that runs on three full segments and the beginning of a fourth. */
 async function running(): Promise<Running> {
-  const { disk, log } = begunAsMember();
+  const { disk, log } = createMemberLogFixture();
   const records: Uint8Array[] = [];
   while (headed(disk).length < 4) {
     records.push(appendText(log, 1, [`entry ${log.lastIndex} `.padEnd(1_000, ".")]).slice());
-    await flushed(log);
+    await flushAll(log);
   }
   const second = contentsOf(disk, headed(disk)[1] ?? "");
   const old = records.find((record) => second.includes(record));
@@ -45,7 +45,7 @@ async function running(): Promise<Running> {
 }
 
 /** Segments that are written to, without the room that is prepared. */
-function headed(disk: MemoryDisk): readonly string[] {
+function headed(disk: FakeDisk): readonly string[] {
   return disk
     .list()
     .filter((name) => name.endsWith(".log") && contentsOf(disk, name).some((byte) => byte !== 0));
@@ -66,14 +66,14 @@ describe("verify of a running node", () => {
     expect(sum).toBeGreaterThan(0);
     expect(sum).toBeLessThan(log.lastIndex);
     // What is in use is not judged: it is being written.
-    flipInside(disk, last);
+    corruptRecord(disk, last);
     expect(verifyRunning(disk).ok).toBe(true);
     log.close();
   });
 
   it("finds what rots in an older one", async () => {
     const { disk, log, old } = await running();
-    flipInside(disk, old);
+    corruptRecord(disk, old);
     const report = verifyRunning(disk);
     expect(report.ok).toBe(false);
     expect(verdicts(report, headed(disk))).toEqual(["intact", "corrupt", "intact", "in use"]);
@@ -82,7 +82,7 @@ describe("verify of a running node", () => {
 
   it("finds one that reads as zeros, an older one or the one in use: a later one is there", async () => {
     const { disk, log } = await running();
-    for (let turn = 0; turn < 20; turn++) await settled();
+    for (let turn = 0; turn < 20; turn++) await drainMicrotasks();
     const [first = "", , , newest = ""] = headed(disk);
     const names = headed(disk);
     for (const [name, found] of [
@@ -113,7 +113,7 @@ describe("verify of a running node", () => {
     const { disk, log } = await running();
     const whole = verifyRunning(disk);
     let left = 1;
-    const seen = altered(disk, ({ path }) => {
+    const seen = withFileOverrides(disk, ({ path }) => {
       if (path === IDENTITY_FILE && whole.identity !== null && left-- > 0)
         writeIdentity(disk, whole.identity);
       return {};
@@ -127,8 +127,8 @@ describe("verify of a running node", () => {
     const { disk, log } = await running();
     const before = disk.list();
     log.truncate(2);
-    await written(log, 2, ["another"], { sequence: 2 });
-    await settled();
+    await appendAndFlush(log, 2, ["another"], { sequence: 2 });
+    await drainMicrotasks();
     expect(before.filter((name) => !disk.exists(name))).not.toEqual([]);
     const lists = [before];
     const seen = Object.create(disk, {

@@ -69,7 +69,7 @@ import {
   requests,
   responses,
 } from "../../support/fuzz/sample-frames.ts";
-import { MemoryDisk } from "../../support/storage/fake-disk.ts";
+import { FakeDisk } from "../../support/storage/fake-disk.ts";
 import { hex16 } from "../../support/transport/transport-fixture.ts";
 
 const GOLDEN = new URL("golden.txt", import.meta.url).pathname;
@@ -290,15 +290,15 @@ const samples: readonly Sample[] = [
 ];
 
 function writtenTo(path: string, write: (disk: Disk) => void): Uint8Array {
-  const disk = new MemoryDisk();
+  const disk = new FakeDisk();
   write(disk);
   const file = disk.open(path, false);
   return file.readSync(0, file.size());
 }
 
 /** The same file on another disk, as its first one, so that it is no copy. */
-function diskWith(path: string, bytes: Uint8Array): MemoryDisk {
-  const disk = new MemoryDisk();
+function diskWith(path: string, bytes: Uint8Array): FakeDisk {
+  const disk = new FakeDisk();
   disk.open(path, true).writeSync(0, bytes);
   return disk;
 }

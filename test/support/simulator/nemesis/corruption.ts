@@ -14,7 +14,7 @@ import {
 import { findLog } from "../../../../src/storage/log/find-segments.ts";
 import { segmentHeaderBytes } from "../../../../src/storage/log/segment-header.ts";
 import type { LogLimits } from "../../../../src/storage/types.ts";
-import type { MemoryDisk } from "../../storage/fake-disk.ts";
+import type { FakeDisk } from "../../storage/fake-disk.ts";
 import type { FaultyCluster } from "../faulty-cluster.ts";
 import type { FaultyMachine } from "../faulty-machine.ts";
 import { faultBudgetOf } from "./fault-budget.ts";
@@ -60,7 +60,7 @@ export const slotCorruption: Nemesis = {
     if (areSlotsEqual(machine.disk)) {
       const bit = pick(random, SLOT_OFFSETS) * 8 + between(random, 0, SLOT_BYTES * 8 - 1);
       machine.disk.flipBit(HARD_STATE_FILE, bit);
-      for (const name of machine.disk.spare(() => segmentsWithHeaderCopy(machine.disk)))
+      for (const name of machine.disk.withoutFaults(() => segmentsWithHeaderCopy(machine.disk)))
         machine.disk.flipBit(name, bit % (SLOT_BYTES * 8));
       cluster.recordFault("slot rot", `a slot of node ${machine.id}'s hard state rots`);
     }
@@ -108,8 +108,8 @@ interface RecordLocation {
 
 /** Every record that something valid was written behind, oldest first, as the next start of a
  *  member will find them. */
-export function corruptibleRecords(disk: MemoryDisk, limits: LogLimits): readonly RecordLocation[] {
-  const read = disk.spare(() => readIdentity(disk));
+export function corruptibleRecords(disk: FakeDisk, limits: LogLimits): readonly RecordLocation[] {
+  const read = disk.withoutFaults(() => readIdentity(disk));
   if (read?.ok !== true || read.identity.bootstrapRecord === null || !read.identity.member)
     return [];
   const { bootstrapRecord, logIncarnation: incarnation } = read.identity;
@@ -128,7 +128,7 @@ export function corruptibleRecords(disk: MemoryDisk, limits: LogLimits): readonl
   });
 }
 
-function corruptibleRecordsOrNone(disk: MemoryDisk, limits: LogLimits): readonly RecordLocation[] {
+function corruptibleRecordsOrNone(disk: FakeDisk, limits: LogLimits): readonly RecordLocation[] {
   try {
     return corruptibleRecords(disk, limits);
   } catch {
@@ -139,14 +139,14 @@ function corruptibleRecordsOrNone(disk: MemoryDisk, limits: LogLimits): readonly
 
 /** True when both slots hold the same: then either alone may rot. A disk that is about to fail
  *  would fail this look as well. */
-function areSlotsEqual(disk: MemoryDisk): boolean {
+function areSlotsEqual(disk: FakeDisk): boolean {
   if (disk.faults.length > 0 || !disk.exists(HARD_STATE_FILE)) return false;
   const file = disk.open(HARD_STATE_FILE, false);
   const [first, second] = SLOT_OFFSETS.map((at) => file.readSync(at, SLOT_BYTES));
   return first !== undefined && second !== undefined && Buffer.compare(first, second) === 0;
 }
 
-function segmentsWithHeaderCopy(disk: MemoryDisk): readonly string[] {
+function segmentsWithHeaderCopy(disk: FakeDisk): readonly string[] {
   return listSegmentNames(disk).filter((name) => {
     const copy = disk.durableBytes(headerCopyName(parseSegmentName(name) ?? 0));
     const segment = disk.durableBytes(name);
@@ -171,7 +171,7 @@ function corruptRecord(
   const at = between(random, 0, location.bytes - bytes);
   // A read that is to fail is the node's, not this one.
   const corrupted = disk
-    .spare(() => disk.open(file, false).readSync(location.offset + at, bytes))
+    .withoutFaults(() => disk.open(file, false).readSync(location.offset + at, bytes))
     .slice();
   if (misdirected) for (let to = 0; to < bytes; to++) corrupted[to] = between(random, 0, 255);
   else corrupted[0] = (corrupted[0] ?? 0) ^ (1 << between(random, 0, 7));

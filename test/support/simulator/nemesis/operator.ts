@@ -70,7 +70,7 @@ export function restoreVoter(cluster: FaultyCluster, random: Random, id: NodeId)
 /** Null when the disk has no identity, or will have another one. */
 export function incarnationOnDisk(cluster: FaultyCluster, id: NodeId): string | null {
   const disk = cluster.machines.get(id)?.disk;
-  const identity = disk?.spare(() => readIdentity(disk)) ?? null;
+  const identity = disk?.withoutFaults(() => readIdentity(disk)) ?? null;
   return identity?.ok === true && !identity.isCopy ? identity.identity.incarnation : null;
 }
 
@@ -86,7 +86,7 @@ function committedConfiguration(cluster: FaultyCluster): Configuration | null {
 export function isBootstrapped(cluster: FaultyCluster): boolean {
   for (let id = 1; id <= cluster.plan.nodes; id++) {
     const disk = cluster.machines.get(id)?.disk;
-    const read = disk?.spare(() => readIdentity(disk)) ?? null;
+    const read = disk?.withoutFaults(() => readIdentity(disk)) ?? null;
     if (read?.ok !== true || !read.identity.member) return false;
   }
   return true;
