@@ -159,13 +159,13 @@ function formatConfirmation(
  * @param copied - The number of entries that the node copied during the last `elapsedMs`.
  */
 export function formatJoinProgress(
-  { id, entries, totalEntries: of }: JoiningDiagnostic,
+  { id, entries, totalEntries }: JoiningDiagnostic,
   copied: number,
   elapsedMs: number,
 ): string {
   const entriesPerMs = copied / Math.max(1, elapsedMs);
-  const estimate = `, ${Math.round(1_000 * entriesPerMs)}/s, ${formatDuration((of - entries) / entriesPerMs, "compact")} left`;
-  return `Node ${id} is joining: copied ${entries} of ${formatEntryCount(of)}${copied > 0 ? estimate : ""} (Ctrl-C only stops waiting)`;
+  const estimate = `, ${Math.round(1_000 * entriesPerMs)}/s, ${formatDuration((totalEntries - entries) / entriesPerMs, "compact")} left`;
+  return `Node ${id} is joining: copied ${entries} of ${formatEntryCount(totalEntries)}${copied > 0 ? estimate : ""} (Ctrl-C only stops waiting)`;
 }
 
 function formatMembersJson(status: ClusterStatus): string {

@@ -96,13 +96,13 @@ export const restoreCommand: RaftCommand = {
 async function restoreCluster(
   id: NodeId,
   args: ArgumentReader,
-  { client, cluster, keyPath, suggestions: defaultHints }: ClientSession,
+  { client, cluster, keyPath, suggestions: defaultSuggestions }: ClientSession,
   context: CommandContext,
 ): Promise<ExitCode> {
   const { machine, clock, terminal } = context;
   const [from = ""] = args.positionals;
   const dataDir = args.text("data-dir");
-  const suggestions = defaultHints.withExplicitCluster(cluster);
+  const suggestions = defaultSuggestions.withExplicitCluster(cluster);
   const discovered = await client.clusters();
   const sameNameClusters = discovered.filter((other) => other.cluster === cluster);
   if (sameNameClusters.length > 0) throw nameInUseError(cluster, sameNameClusters, suggestions);
