@@ -1,16 +1,20 @@
-/** Every order of hellos, syncs, crashes and wipes among three founders: at most one founding ever
- *  has members, and without a wipe everybody always ends up in it. The whole search is the measure
- *  in test/chaos/bootstrap.ts; here are its smaller stages. */
+/**
+ * Explores every order of hello messages, disk syncs, crashes and wipes among three initial
+ * members. At most one cluster may ever be bootstrapped, and without a wipe all three nodes must
+ * join it.
+ *
+ * This file runs the smaller searches. test/chaos/bootstrap.ts runs the full search.
+ */
 
 import { describe, expect, it } from "vitest";
 import { searchBootstrapStates } from "../support/node/bootstrap-search.ts";
 
-describe("a founding, searched exhaustively", () => {
+describe("an exhaustive search of the bootstrap protocol", () => {
   it.each([
     { wipes: 0, crashes: 2, states: 34_054 },
     { wipes: 1, crashes: 0, states: 23_239 },
   ])(
-    "keeps three founders together, $wipes wiped and $crashes restarted",
+    "finds no split among three nodes with $wipes wipes and $crashes crashes",
     (stage) => {
       const found = searchBootstrapStates(stage);
       expect(found.path).toEqual([]);
@@ -19,7 +23,7 @@ describe("a founding, searched exhaustively", () => {
     30_000,
   );
 
-  it("keeps three founders together in the first worlds of two wipes and a restart", () => {
+  it("finds no split in the first 150,000 states with two wipes and one crash", () => {
     const enough = (states: number): boolean => states >= 150_000;
     const found = searchBootstrapStates({ wipes: 2, crashes: 1, shouldStop: enough });
     expect(found.path).toEqual([]);

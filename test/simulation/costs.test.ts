@@ -1,7 +1,10 @@
-/** What an entry costs, counted and not timed: datagrams, bytes on the wire, syncs, bytes of log.
- *  The whole cluster runs in simulated time with the production code, so the counts are the same on
- *  every machine, however busy: the bounds are tight. A count that rises is a regression of speed
- *  (`npm run bench` says how much); one that falls for good deserves a lower bound here. */
+/**
+ * Limits the cost of an entry in datagrams, network bytes, disk syncs and log bytes.
+ *
+ * The production code runs in simulated time, so the counts are the same on every machine and the
+ * limits can be tight. A higher count is a performance regression, which `npm run bench` can
+ * measure. If a count falls permanently, lower its limit here.
+ */
 
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
@@ -11,19 +14,21 @@ import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
 const ENTRY = "x".repeat(100);
 
-/** For each acknowledged entry. */
+/** The average costs per acknowledged entry. */
 interface Costs {
-  /** Between nodes. */
+  /** The datagrams sent between nodes, excluding client traffic. */
   readonly datagrams: number;
   readonly wireBytes: number;
-  /** Of all nodes, of whatever file. */
+  /** The syncs of all files on all nodes. */
   readonly syncs: number;
-  /** Of one node's records. */
+  /** The size of the records in the log of one node. */
   readonly logBytes: number;
 }
 
-/** A closed loop of `outstanding` entries of 100 B from each client; the network takes 0.1 ms and a
- *  disk syncs in 0.5 ms, every time. */
+/**
+ * Measures the costs of a closed-loop workload in which each client keeps `outstanding` entries of
+ * 100 bytes in flight. Every datagram takes 0.1 ms, and every disk sync takes 0.5 ms.
+ */
 async function costsOf(nodes: number, clients: number, outstanding: number): Promise<Costs> {
   const entries = clients * outstanding * 40 + 200;
   const stage = await ScenarioFixture.bootstrapped({
@@ -43,10 +48,10 @@ async function costsOf(nodes: number, clients: number, outstanding: number): Pro
   while (senders.length < clients) senders.push(await stage.connectClient());
   for (const client of senders) await stage.send(client, ENTRY);
   const leader = stage.leader();
-  if (leader === null) throw new Error("nobody leads");
+  if (leader === null) throw new Error("there is no leader");
   const { log } = stage.replica(leader.id);
   const firstIndex = log.lastIndex + 1;
-  // The next segment is filled first: without haste, and not for these entries.
+  // Let the nodes preallocate their next segment first, so that its syncs are not counted.
   await stage.runFor(20);
   const counted = countFromNow(stage);
   let begun = 0;
@@ -88,65 +93,74 @@ function countFromNow(stage: ScenarioFixture): {
   return counted;
 }
 
-describe("what an entry costs does not rise", () => {
+describe("the cost per entry", () => {
   it.each([
-    // One at a time: an append and an acknowledgement for each follower, a sync on each node.
+    // With one entry in flight, each entry takes a request and a response per follower, and one
+    // sync per node.
     [3, 1, 1, { datagrams: 4.3, wireBytes: 680, syncs: 3.2, logBytes: 173 }],
     [3, 1, 64, { datagrams: 0.075, wireBytes: 235, syncs: 0.055, logBytes: 104 }],
     [3, 1, 1_000, { datagrams: 0.0095, wireBytes: 220, syncs: 0.0035, logBytes: 103 }],
     [5, 1, 64, { datagrams: 0.15, wireBytes: 470, syncs: 0.09, logBytes: 104 }],
-    // A record each, but one write, one sync and one datagram for many of them.
+    // Each client's entry is a separate record, but many records share a write, a sync and a
+    // datagram.
     [3, 50, 1, { datagrams: 0.092, wireBytes: 400, syncs: 0.07, logBytes: 173 }],
-  ])("%i nodes, %i clients, %i outstanding each", async (nodes, clients, outstanding, most) => {
-    const costs = await costsOf(nodes, clients, outstanding);
-    const tooMuch = Object.entries(most).filter(([what, atMost]) => {
-      return !(costs[what as keyof Costs] <= atMost);
+  ])(
+    "stays within its limits with %i nodes and %i clients that each have %i entries in flight",
+    async (nodes, clients, outstanding, maxCosts) => {
+      const costs = await costsOf(nodes, clients, outstanding);
+      const tooMuch = Object.entries(maxCosts).filter(([what, atMost]) => {
+        return !(costs[what as keyof Costs] <= atMost);
+      });
+      expect(tooMuch, JSON.stringify(costs)).toEqual([]);
+    },
+  );
+});
+
+describe("flow control", () => {
+  it("does not overflow the default Linux receive buffer of a paused follower", async () => {
+    const stage = await ScenarioFixture.bootstrapped({ receiveBufferBytes: 212_992 });
+    const client = await stage.connectClient();
+    await stage.send(client, ENTRY);
+    const follower = stage.machine(stage.leader()?.id === 1 ? 2 : 1);
+    const sent = Promise.all(Array.from({ length: 8 }, () => client.send("x".repeat(100_000))));
+    follower.process?.pause();
+    await stage.waitFor("all entries", sent);
+    follower.process?.resume();
+    expect(stage.cluster.minorFaults.get("queue full") ?? 0).toBe(0);
+  });
+
+  it("lets a reading client acknowledge several received datagrams with one datagram", async () => {
+    const stage = await ScenarioFixture.bootstrapped({
+      linkQuality: { ...HEALTHY_LINK, minDelayMs: 0.1, maxDelayMs: 0.1 },
     });
-    expect(tooMuch, JSON.stringify(costs)).toEqual([]);
+    const client = await stage.connectClient();
+    await stage.send(client, "x".repeat(100_000));
+    const reader = await stage.connectClient("10.0.9.9");
+    let [said, heard] = [0, 0];
+    stage.cluster.network.recorder = (from, to) => {
+      if (from.host === "10.0.9.9") said += 1;
+      if (to.host === "10.0.9.9") heard += 1;
+    };
+    const read = async (): Promise<number> => {
+      let entries = 0;
+      for await (const _ of reader.log()) entries += 1;
+      return entries;
+    };
+    expect(await stage.waitFor("the log is read", read())).toBe(1);
+    expect(heard).toBeGreaterThan(80);
+    expect(said).toBeLessThan(heard / 2);
   });
 });
 
-it("what is sent to a follower that pauses fits into a stock kernel's receive buffer", async () => {
-  const stage = await ScenarioFixture.bootstrapped({ receiveBufferBytes: 212_992 });
-  const client = await stage.connectClient();
-  await stage.send(client, ENTRY);
-  const follower = stage.machine(stage.leader()?.id === 1 ? 2 : 1);
-  const sent = Promise.all(Array.from({ length: 8 }, () => client.send("x".repeat(100_000))));
-  follower.process?.pause();
-  await stage.waitFor("all entries", sent);
-  follower.process?.resume();
-  expect(stage.cluster.minorFaults.get("queue full") ?? 0).toBe(0);
-});
-
-it("a reader acknowledges what arrives together in one datagram", async () => {
-  const stage = await ScenarioFixture.bootstrapped({
-    linkQuality: { ...HEALTHY_LINK, minDelayMs: 0.1, maxDelayMs: 0.1 },
+describe("throughput with 64 entries in flight", () => {
+  it("stays above 85% of the loss-free rate at 10% packet loss, and above 40% at 30% loss", async () => {
+    const clean = await rateAt(0);
+    const [at10, at30] = [(await rateAt(0.1)) / clean, (await rateAt(0.3)) / clean];
+    expect([at10 > 0.85, at30 > 0.4], `${at10} and ${at30} of ${clean}`).toEqual([true, true]);
   });
-  const client = await stage.connectClient();
-  await stage.send(client, "x".repeat(100_000));
-  const reader = await stage.connectClient("10.0.9.9");
-  let [said, heard] = [0, 0];
-  stage.cluster.network.recorder = (from, to) => {
-    if (from.host === "10.0.9.9") said += 1;
-    if (to.host === "10.0.9.9") heard += 1;
-  };
-  const read = async (): Promise<number> => {
-    let entries = 0;
-    for await (const _ of reader.log()) entries += 1;
-    return entries;
-  };
-  expect(await stage.waitFor("it is read", read())).toBe(1);
-  expect(heard).toBeGreaterThan(80);
-  expect(said).toBeLessThan(heard / 2);
 });
 
-it("64 outstanding keep 85% of their rate where 10% of all datagrams are lost, and 40% at 30%", async () => {
-  const clean = await rateAt(0);
-  const [at10, at30] = [(await rateAt(0.1)) / clean, (await rateAt(0.3)) / clean];
-  expect([at10 > 0.85, at30 > 0.4], `${at10} and ${at30} of ${clean}`).toEqual([true, true]);
-});
-
-/** Entries a second of simulated time, where each link between two nodes loses that part. */
+/** Measures entries per simulated second if each link between nodes drops the fraction `loss`. */
 async function rateAt(loss: number): Promise<number> {
   const entries = 10_000;
   const stage = await ScenarioFixture.bootstrapped({

@@ -1,4 +1,6 @@
-/** The same seed gives the same run, event for event, whatever ran before it in this process. */
+/**
+ * Tests that a seed always produces the same run, regardless of what ran before it in the process.
+ */
 
 import { readdirSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
@@ -13,7 +15,7 @@ const NAMES = NEMESES.map(({ name }) => name);
 
 const SMALL = { clients: 1, concurrency: 1, thinkTimeMs: 200 };
 
-/** Short, and with every nemesis in turn. */
+/** Returns a short run plan. Each seed uses a third of the nemeses (the fault injectors). */
 function planOf(seed: number): RunPlan {
   const timings = timingsOf(50);
   const nemeses = NAMES.filter((_, at) => at % 3 === seed % 3);
@@ -28,8 +30,8 @@ function planOf(seed: number): RunPlan {
 
 const SOURCES = fileURLToPath(new URL("../../src/", import.meta.url));
 
-describe("a seed", () => {
-  it("meets no function whose last bit is the runtime's", () => {
+describe("the simulator's determinism", () => {
+  it("does not depend on Math functions whose rounding differs between runtimes", () => {
     const files = readdirSync(SOURCES, { recursive: true, encoding: "utf8" });
     const rounded =
       /\bMath\.(log|exp|pow|sin|cos|tan|sinh|cosh|tanh|a?cosh|cbrt|hypot|atan2?)\w*\(/;
@@ -41,12 +43,16 @@ describe("a seed", () => {
       expect(ln(value)).toBeCloseTo(Math.log(value), 13);
   });
 
-  it(`gives the same run twice, for ${SEEDS} seeds`, { timeout: 120_000 }, async () => {
-    const first: RunOutcome[] = [];
-    for (let seed = 1; seed <= SEEDS; seed++) first.push(await simulate(planOf(seed)));
-    for (let seed = SEEDS; seed >= 1; seed--) {
-      expect(await simulate(planOf(seed)), `seed ${seed}`).toEqual(first[seed - 1]);
-    }
-    expect(new Set(first.map(({ fingerprint }) => fingerprint)).size).toBe(SEEDS);
-  });
+  it(
+    `gives identical results when each of ${SEEDS} seeds is run twice`,
+    { timeout: 120_000 },
+    async () => {
+      const first: RunOutcome[] = [];
+      for (let seed = 1; seed <= SEEDS; seed++) first.push(await simulate(planOf(seed)));
+      for (let seed = SEEDS; seed >= 1; seed--) {
+        expect(await simulate(planOf(seed)), `seed ${seed}`).toEqual(first[seed - 1]);
+      }
+      expect(new Set(first.map(({ fingerprint }) => fingerprint)).size).toBe(SEEDS);
+    },
+  );
 });

@@ -1,5 +1,7 @@
-/** The work that an idle node does, counted in simulated time. `npm run bench -- idle` measures
- *  what it costs on a real machine. */
+/**
+ * Counts the work that an idle node does in simulated time. `npm run bench -- idle` measures the
+ * cost on a real machine.
+ */
 
 import { describe, expect, it, vi } from "vitest";
 import { MemberWatch } from "../../src/node/member-watch.ts";
@@ -14,7 +16,7 @@ async function idleCluster(): Promise<ScenarioFixture> {
   return stage;
 }
 
-/** Counts the timers of a node that expire from now on. */
+/** Starts to count the timers that fire on a node. Returns a function that reads the count. */
 function countWakeups(machine: FaultyMachine): () => number {
   const clock = machine.process?.clock;
   if (clock === undefined) throw new Error("the node is not running");
@@ -54,7 +56,7 @@ describe("an idle cluster", () => {
       };
       const crashMs = cluster.nowMs;
       stage.follower().kill();
-      await stage.runUntil("the leader reports it", () => isReported);
+      await stage.runUntil("the leader reports the crash", () => isReported);
       expect(cluster.nowMs - crashMs).toBeLessThan(cluster.plan.timings.electionMaxMs + 150);
     },
   );

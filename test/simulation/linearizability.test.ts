@@ -1,5 +1,7 @@
-/** The checker of histories: it finds every kind of lie, believes no right log to be wrong, and
- *  agrees with the definition where that can be computed. */
+/**
+ * Tests the checker of client histories. The checker must report every kind of violation, accept
+ * every valid history, and agree with a brute-force check on small histories.
+ */
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { encodeLine, type Operation } from "../support/simulator/history.ts";
@@ -27,34 +29,34 @@ function textOf({ operations, finalLog }: GeneratedHistory): string {
   return [...operations, ...finals].map((line) => `${encodeLine(line)}\n`).join("");
 }
 
-describe("the checker finds what the definition does not look at:", () => {
-  it.each<[what: string, operations: readonly Operation[], sentence: RegExp]>([
+describe("checkHistory, for violations other than non-linearizability", () => {
+  it.each<[label: string, operations: readonly Operation[], message: RegExp]>([
     [
-      "one request acknowledged at two places",
+      "one request acknowledged at two different indexes",
       [c, { ...b, requestId: "x" }, { ...b, requestId: "x", index: 4 }],
       /^line 3 was acknowledged at 4, but is at 2$/,
     ],
     [
-      "terms that fall",
+      "terms that decrease along the log",
       [{ ...a, term: 2 }, b, c],
       /^line 1 was told that entry 1 has term 2, line 2 that entry 2 has term 1$/,
     ],
     [
-      "two terms of one entry",
+      "two different terms for one entry",
       [a, b, c, read(log, 1, 4, { callNs: 60, returnNs: 70, term: 2 })],
       /^line 3 was told that entry 4 has term 1, line 4 that entry 4 has term 2$/,
     ],
     [
-      "equal entries, which nobody can judge",
+      "identical payloads, which make a history ambiguous",
       [a, b, c, send({ payloads: ["c"], outcome: "unknown", index: null })],
       /^lines 3 and 4 send equal entries/,
     ],
-  ])("%s", (_, operations, sentence) => {
+  ])("reports %s", (_, operations, sentence) => {
     const violations = checkHistory(operations, log);
     expect(violations.filter((violation) => sentence.test(violation))).toHaveLength(1);
   });
 
-  it("a file whose nodes ended with different entries", () => {
+  it("reports a history file in which the final logs of two nodes differ", () => {
     const text = textOf({ operations: [a], finalLog: ["a"] });
     const other = encodeLine({ kind: "final", node: 2, index: 1, payload: "b" });
     expect(checkHistoryText(text)).toEqual([]);
@@ -64,19 +66,19 @@ describe("the checker finds what the definition does not look at:", () => {
   });
 });
 
-describe("the checker accepts", () => {
-  it("a request that is finished under its id, at the place where its first copy fell", () => {
+describe("checkHistory, for valid histories", () => {
+  it("accepts a retry with the same request ID that returns the index of the first attempt", () => {
     const copy = { payloads: ["a"], requestId: "x" } as const;
     const unknown = send({ ...copy, outcome: "unknown", index: null, callNs: 0, returnNs: 5 });
     const finished = send({ ...copy, index: 1, callNs: 60, returnNs: 70 });
     const again = send({ ...copy, index: 1, callNs: 80, returnNs: 90 });
     const refused = send({ ...copy, outcome: "refused", index: null, callNs: 95, returnNs: 96 });
     expect(checkHistory([unknown, b, c, finished, again, refused], log)).toEqual([]);
-    // Without the first copy it would have been added too late.
+    // Without the first attempt, entry 1 would have been sent after entries 2 and 4 were committed.
     expect(checkHistory([b, c, finished], log)).toHaveLength(1);
   });
 
-  it("everything that a right log can answer", () => {
+  it("accepts every randomly generated history of a correct log", () => {
     fc.assert(
       fc.property(validHistories(60), (made) => {
         expect(checkHistory(made.operations, made.finalLog)).toEqual([]);
@@ -86,9 +88,9 @@ describe("the checker accepts", () => {
   });
 });
 
-describe("the three checkers agree", () => {
-  it("on tiny histories, right and spoilt, with the definition of linearizability", () => {
-    const verdicts = { right: 0, wrong: 0 };
+describe("checkHistory, compared with other checkers", () => {
+  it("agrees with a brute-force linearizability check on small valid and mutated histories", () => {
+    const verdicts = { valid: 0, invalid: 0 };
     fc.assert(
       fc.property(
         validHistories(5),
@@ -97,16 +99,16 @@ describe("the three checkers agree", () => {
           const made = changes.reduce(mutateHistory, right);
           const violations = checkHistory(made.operations, made.finalLog);
           const definition = isLinearizable(made.operations, made.finalLog);
-          verdicts[definition ? "right" : "wrong"]++;
+          verdicts[definition ? "valid" : "invalid"]++;
           expect(violations.length === 0, violations.join("\n")).toBe(definition);
         },
       ),
       { numRuns: 2_000 },
     );
-    expect(Math.min(verdicts.right, verdicts.wrong)).toBeGreaterThan(250);
+    expect(Math.min(verdicts.valid, verdicts.invalid)).toBeGreaterThan(250);
   });
 
-  it("on longer ones, with the independent reader of the file", () => {
+  it("agrees with the independent checker of the chaos tests on longer histories", () => {
     let wrong = 0;
     fc.assert(
       fc.property(

@@ -1,7 +1,6 @@
-/** Whole runs of the simulator in which programs use locks: nobody ever shares one, whatever
- *  befalls the cluster. */
+/** Runs whole simulations in which clients use locks. No fault may give a lock two holders. */
 
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { MIN_TTL_ELECTION_TIMEOUTS } from "../../src/node/replica/lease-manager.ts";
 import { DEFAULT_TIMINGS } from "../../src/node/types.ts";
 import { clockRate } from "../support/simulator/nemesis/clocks.ts";
@@ -14,7 +13,7 @@ const PERIODS = 6;
 
 const NAMES = NEMESES.filter((nemesis) => nemesis !== clockRate).map(({ name }) => name);
 
-/** The next seeds whose elections are short: the others take minutes. */
+/** Yields run plans with the default timings. Plans with slower timings would take minutes. */
 function* quickPlans(): Generator<RunPlan> {
   for (let seed = 10; ; seed++) {
     const plan = swarmPlan(seed, 3, NAMES);
@@ -22,19 +21,21 @@ function* quickPlans(): Generator<RunPlan> {
   }
 }
 
-it(
-  "no lock is held twice, no entry enters without its lock, and no job runs twice",
-  { timeout: 120_000 },
-  async () => {
-    let begun = 0;
-    for (const plan of quickPlans().take(SEEDS)) {
-      const { electionMaxMs } = plan.timings;
-      const faultsMs = PERIODS * MIN_TTL_ELECTION_TIMEOUTS * electionMaxMs;
-      const quiet = { clients: 1, concurrency: 1, thinkTimeMs: 200, locks: true };
-      const outcome = await simulate({ ...plan, ...quiet, faultPhaseMs: faultsMs });
-      expect(outcome.violations, `seed ${plan.seed}`).toEqual([]);
-      begun += outcome.tasksStarted;
-    }
-    expect(begun).toBeGreaterThan(SEEDS * PERIODS);
-  },
-);
+describe("locks and run-once jobs under random faults", () => {
+  it(
+    "never allow two holders of a lock, an append under a lost lock, or a second run of a job",
+    { timeout: 120_000 },
+    async () => {
+      let begun = 0;
+      for (const plan of quickPlans().take(SEEDS)) {
+        const { electionMaxMs } = plan.timings;
+        const faultsMs = PERIODS * MIN_TTL_ELECTION_TIMEOUTS * electionMaxMs;
+        const quiet = { clients: 1, concurrency: 1, thinkTimeMs: 200, locks: true };
+        const outcome = await simulate({ ...plan, ...quiet, faultPhaseMs: faultsMs });
+        expect(outcome.violations, `seed ${plan.seed}`).toEqual([]);
+        begun += outcome.tasksStarted;
+      }
+      expect(begun).toBeGreaterThan(SEEDS * PERIODS);
+    },
+  );
+});

@@ -1,12 +1,14 @@
-/** Nodes and clients find each other again: when machines get other addresses while they run, as
- *  from another router, or have forgotten each other. With real ones: test/e2e. */
+/**
+ * Tests that nodes and clients find each other again after an IP address changes or a connection
+ * expires. test/e2e/network-changes.test.ts tests address changes on a real network stack.
+ */
 
 import { describe, expect, it } from "vitest";
 import type { MonotonicMs } from "../../src/base/types.ts";
 import { MESSAGE_TYPE } from "../../src/transport/datagram.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
-/** Nodes and clients listen on all addresses of their machines. */
+/** Starts a cluster whose sockets are bound to 0.0.0.0, so that they survive an address change. */
 function stageThatMoves(nodes = 3): ScenarioFixture {
   const stage = new ScenarioFixture({ nodes });
   const { network } = stage.cluster;
@@ -21,37 +23,39 @@ function stageThatMoves(nodes = 3): ScenarioFixture {
   return stage;
 }
 
-/** Returns when. */
+/** Gives every node and client a new IP address. Returns the time of the change. */
 function moveAll({ cluster }: ScenarioFixture): MonotonicMs {
   const hosts = [...cluster.machines.values(), ...cluster.clients].map(({ host }) => host);
   for (const [at, host] of hosts.entries()) cluster.network.changeHost(host, `192.168.7.${at + 1}`);
   return cluster.nowMs;
 }
 
-/** Everybody follows whoever leads. */
+/** Returns true if all three nodes recognize the same leader. */
 function isWhole(stage: ScenarioFixture): boolean {
   const leaders = stage.replicas().map(({ core }) => core.leader);
   return leaders.length === 3 && leaders[0] !== null && new Set(leaders).size === 1;
 }
 
-it("machines that all get other addresses find each other within a second", async () => {
-  const stage = stageThatMoves();
-  const { cluster } = stage;
-  await stage.runUntil("it is founded", () => isWhole(stage));
-  const movedMs = moveAll(stage);
-  await stage.runUntil("nobody hears anybody", () => !isWhole(stage));
-  await cluster.run(movedMs + 1_000, () => isWhole(stage));
-  expect(isWhole(stage)).toBe(true);
+describe("a cluster whose machines all get new IP addresses", () => {
+  it("has a leader that all nodes recognize within a second", async () => {
+    const stage = stageThatMoves();
+    const { cluster } = stage;
+    await stage.runUntil("the cluster is bootstrapped", () => isWhole(stage));
+    const movedMs = moveAll(stage);
+    await stage.runUntil("the nodes lose contact", () => !isWhole(stage));
+    await cluster.run(movedMs + 1_000, () => isWhole(stage));
+    expect(isWhole(stage)).toBe(true);
+  });
 });
 
-describe("a client that no multicast reaches, and that was told where nodes may be", () => {
+describe("a client that has a list of peer addresses and no multicast", () => {
   const ELSEWHERE = "192.168.7.1";
 
   async function connected(nodes: number) {
     const stage = stageThatMoves(nodes);
     const { cluster } = stage;
     const { network } = cluster;
-    await stage.runUntil("it is founded", () => stage.replicas().length === nodes);
+    await stage.runUntil("the cluster is bootstrapped", () => stage.replicas().length === nodes);
     const peers = [...cluster.machines.values()].flatMap(({ host }) =>
       [host, ELSEWHERE].map((one) => `${one}:${network.listeningAddresses(host)[0]!.port}`),
     );
@@ -64,7 +68,7 @@ describe("a client that no multicast reaches, and that was told where nodes may 
     return { stage, cluster, network, own, client, leader, followers };
   }
 
-  it("finds a node that has moved within a second, however short each call is", async () => {
+  it("finds a node at its new address within a second, even if each call is aborted early", async () => {
     const { stage, cluster, network, own, client, leader } = await connected(1);
     network.changeHost(leader.host, ELSEWHERE);
     const movedMs = cluster.nowMs;
@@ -76,7 +80,7 @@ describe("a client that no multicast reaches, and that was told where nodes may 
     }
   });
 
-  it("sends again as soon as it has found it, however long the call has waited", async () => {
+  it("retransmits a long-pending request as soon as it finds the node's new address", async () => {
     const { stage, cluster, network, own, client, leader } = await connected(1);
     network.cut(own.host, leader.host);
     const sent = client.send("second", { timeoutMs: 10_000 });
@@ -86,11 +90,11 @@ describe("a client that no multicast reaches, and that was told where nodes may 
     network.recorder = (_from, _to, datagram) => {
       if (datagram[3] === MESSAGE_TYPE.response) foundMs = Math.min(foundMs, cluster.nowMs);
     };
-    await stage.waitFor("it is added", sent);
+    await stage.waitFor("the entry is appended", sent);
     expect(cluster.nowMs - foundMs).toBeLessThan(20);
   });
 
-  it("finds a majority that it has forgotten, though the one that it knows answers", async () => {
+  it("reconnects to a majority whose connections have expired, even though one node still responds", async () => {
     const { stage, cluster, network, own, client, leader, followers } = await connected(5);
     const [near, ...far] = followers.map(({ host }) => host);
     for (const host of far) network.cut(own.host, host);
@@ -102,7 +106,7 @@ describe("a client that no multicast reaches, and that was told where nodes may 
     expect(await stage.send(client, "second")).toBeGreaterThan(0);
   });
 
-  it("says who has its entry, entrusts none to the silent, and tells whom it misses", async () => {
+  it("names the node that it sent an entry to, sends no more to that dead node, and lists the unreachable nodes", async () => {
     const { stage, client, leader, followers } = await connected(3);
     for (const machine of [leader, followers[0]!]) machine.kill();
     await expect(stage.send(client, "second")).rejects.toThrow(`sent to node ${leader.id},`);
@@ -110,12 +114,12 @@ describe("a client that no multicast reaches, and that was told where nodes may 
     await expect(third).rejects.toThrow(
       /^the entry was not appended: no leader is reachable from this machine\n.* but nodes . and . are not/,
     );
-    expect((await stage.waitFor("why", client.diagnoseDelay(null, 5_000)))?.summary).toMatch(
-      /^no leader is reachable from this machine\n.* Node . is reachable/,
-    );
+    expect(
+      (await stage.waitFor("a diagnosis", client.diagnoseDelay(null, 5_000)))?.summary,
+    ).toMatch(/^no leader is reachable from this machine\n.* Node . is reachable/);
   });
 
-  it("does not call a leader silent that has lost its followers", async () => {
+  it("reports the followers as unreachable, not the leader, if the leader has lost its quorum", async () => {
     const { stage, client, followers } = await connected(3);
     for (const machine of followers) machine.kill();
     await expect(stage.send(client, "second")).rejects.toThrow(

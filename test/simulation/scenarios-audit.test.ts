@@ -17,8 +17,8 @@ async function start() {
   return { stage, host, client, eventsOf };
 }
 
-describe("the leader", () => {
-  it("reports its own removal as done, with the address of the client", async () => {
+describe("the leader's audit events", () => {
+  it("report the leader's own removal as done, with the address of the client", async () => {
     const { stage, host, client, eventsOf } = await start();
     const { id } = stage.leader()!;
     await stage.waitFor("the removal", client.removeMember(id));
@@ -31,7 +31,7 @@ describe("the leader", () => {
     ]);
   });
 
-  it("reports a rejection once the client has stopped retrying", async () => {
+  it("report a rejection only after the client has stopped retrying", async () => {
     const { stage, client, eventsOf } = await start();
     await expect(stage.waitFor("the failure", client.addMember(9))).rejects.toThrow("node 9");
     expect(eventsOf("admin")).toEqual([]);
@@ -39,7 +39,7 @@ describe("the leader", () => {
     expect(eventsOf("admin")).toMatchObject([{ outcome: { type: "rejected" } }]);
   });
 
-  it("reports a leadership transfer from the request to the election", async () => {
+  it("report a leadership transfer from the request to the election", async () => {
     const { stage, client, eventsOf } = await start();
     const { id } = stage.follower();
     await stage.waitFor("the transfer", client.transferLeadership(id));
@@ -50,7 +50,7 @@ describe("the leader", () => {
     ]);
   });
 
-  it("reports each trim that the retention policy causes", async () => {
+  it("report each trim that the retention policy causes", async () => {
     const { stage, client, eventsOf } = await start();
     await stage.waitFor("the policy", client.setRetention({ bytes: 30_000, ageMs: null }));
     for (let count = 0; count < 40; count++) await stage.send(client, ".".repeat(2_000));

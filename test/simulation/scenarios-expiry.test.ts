@@ -1,4 +1,4 @@
-/** Retention by age in logs that are too quiet to fill a segment. */
+/** Tests retention by age in logs that receive too few entries to fill a segment. */
 
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
@@ -51,7 +51,7 @@ describe("retention by age", () => {
     expect(stage.replica(1).log.lastIndex).toBe(lastIndex);
   });
 
-  it("stops writing after entries that expired at different times are gone", async () => {
+  it("stops appending trim entries once all entries have expired, even if they expired at different times", async () => {
     const { stage, client, passMs, read } = await startCluster();
     await stage.waitFor("a policy", client.setRetention(RULE));
     await stage.send(client, "older");
@@ -64,14 +64,14 @@ describe("retention by age", () => {
     expect(stage.replica(1).log.lastIndex).toBe(lastIndex);
   });
 
-  it("has deleted exactly what it reports by the time it responds", async () => {
+  it("has trimmed exactly up to the returned index when setRetention resolves", async () => {
     const { stage, client, passMs, read } = await startCluster();
-    // More than one step of the search can read.
+    // Append more data than one step of the search for expired entries can read.
     for (let count = 0; count < 3; count += 1) await stage.send(client, "old".repeat(50_000));
     const last = await stage.send(client, "old");
     await passMs(AGE_MS + 100);
     await stage.send(client, "new");
-    expect(await stage.waitFor("a trial", client.setRetention(RULE, { dryRun: true }))).toBe(
+    expect(await stage.waitFor("a dry run", client.setRetention(RULE, { dryRun: true }))).toBe(
       last + 1,
     );
     expect(await read()).toHaveLength(5);
@@ -97,8 +97,8 @@ describe("retention by age", () => {
   });
 });
 
-describe("ExpirySearches", () => {
-  it("advances at most once in 1% of the age limit, even if segments expire in between", () => {
+describe("AgeLimitSearches", () => {
+  it("advances its result at most once per 1% of the age limit, even if segments expire in between", () => {
     const log = { commitIndex: 0, read: () => null, isReadPending: () => false };
     const searches = new AgeLimitSearches(log);
     const ageMs = 1_000_000;

@@ -1,5 +1,7 @@
-/** What `raft status` reports about voters that run but cannot help, and whether its advice
- *  works. */
+/**
+ * Tests what `raft status` reports about voters that are running but cannot contribute to a quorum,
+ * and whether its advice works.
+ */
 
 import { describe, expect, it } from "vitest";
 import { checkExitCode, formatStatus } from "../../src/cli/output/status-table.ts";
@@ -31,7 +33,7 @@ function setSyncMs(machine: FaultyMachine, syncMs: number): void {
   machine.diskQuality = { ...FAST_DISK, minSyncMs: syncMs, maxSyncMs: syncMs };
 }
 
-/** Corrupts the last byte of every record after `index` on a machine's disk. */
+/** Corrupts the last byte of the first `count` records after `index` on a machine's disk. */
 function corruptAfter(
   stage: ScenarioFixture,
   machine: FaultyMachine,
@@ -69,20 +71,23 @@ describe("cluster health", () => {
     ["the leader to a follower", "leader", "one", /cannot communicate with the leader/],
     ["a follower to the leader", "one", "leader", /cannot communicate with the leader/],
     ["one follower to the other", "one", "two", /cannot reach each other/],
-  ] as const)("is degraded while no datagram gets from %s", async (_, from, to, advice) => {
-    const cluster = await startCluster();
-    const { stage, passSeconds, status } = cluster;
-    stage.cluster.network.cut(cluster[from].host, cluster[to].host);
-    await passSeconds(12);
-    // This client runs on a machine of its own, so it reaches every node.
-    const observer = await stage.connectClient();
-    const degraded = await stage.waitFor("a status", observer.status());
-    expect(degraded).toMatchObject({ healthy: false, failureTolerance: 0 });
-    expect(textOf(degraded)).toMatch(advice);
-    stage.cluster.network.healAll();
-    await passSeconds(3);
-    expect(await status()).toMatchObject({ healthy: true, failureTolerance: 1 });
-  });
+  ] as const)(
+    "is degraded while all datagrams from %s are dropped",
+    async (_, from, to, advice) => {
+      const cluster = await startCluster();
+      const { stage, passSeconds, status } = cluster;
+      stage.cluster.network.cut(cluster[from].host, cluster[to].host);
+      await passSeconds(12);
+      // This client runs on a separate machine, so it reaches every node.
+      const observer = await stage.connectClient();
+      const degraded = await stage.waitFor("a status", observer.status());
+      expect(degraded).toMatchObject({ healthy: false, failureTolerance: 0 });
+      expect(textOf(degraded)).toMatch(advice);
+      stage.cluster.network.healAll();
+      await passSeconds(3);
+      expect(await status()).toMatchObject({ healthy: true, failureTolerance: 1 });
+    },
+  );
 
   it("stays healthy while a follower with a slow disk lags but makes progress", async () => {
     const { stage, client, one, passSeconds, status } = await startCluster();
@@ -114,7 +119,8 @@ describe("cluster health", () => {
     const degraded = await status();
     expect(degraded).toMatchObject({ healthy: false, failureTolerance: 0 });
     expect(textOf(degraded)).toContain(`Node ${two.id} has stored no new entries`);
-    // The search for a copy made the other follower read its own corrupt record.
+    // The leader's request for an intact copy made the other follower find its own corrupt record.
+    // Both nodes therefore suggest a trim.
     const advised = [...textOf(degraded).matchAll(/raft trim --before (\d+)/g)].map(
       ([, from]) => from,
     );
@@ -145,7 +151,7 @@ describe("a corrupt header in the leader's first segment", () => {
     leader.disk.flipBit(file, 800);
     two.start();
     await stage.runUntil("the follower catches up", hasCaughtUp);
-    // A node notices a condition within a second, and reports it once it has lasted for two.
+    // A node detects a condition within one second, and reports it after two more seconds.
     await passSeconds(4);
     expect(stage.leader()).toBe(leader);
     expect(textOf(await status())).toMatch(
@@ -153,7 +159,7 @@ describe("a corrupt header in the leader's first segment", () => {
     );
   });
 
-  it("makes the leader step aside and the cluster degraded if the copy is corrupt too", async () => {
+  it("makes the leader give up leadership and degrades the cluster if the header's copy is corrupt too", async () => {
     const { stage, leader, two, file, hasCaughtUp, status } = await trimPastFollower();
     for (const name of [file, headerCopyName(parseSegmentName(file)!)])
       leader.disk.flipBit(name, 800);
@@ -210,7 +216,9 @@ describe("a former leader whose uncommitted entries are corrupt", () => {
     expect(stage.entries(leader.id)).toEqual(["first", "second"]);
   });
 
-  /** Restarts the former leader after it has learned of the new term, so it still may not vote. */
+  /**
+   * Restarts the former leader after it has learned of the new term. It still must not vote then.
+   */
   async function restartInNewTerm(nodes = 3) {
     const cluster = await loseUncommittedEntries(nodes);
     const { stage, leader, passSeconds } = cluster;
@@ -224,7 +232,7 @@ describe("a former leader whose uncommitted entries are corrupt", () => {
     return cluster;
   }
 
-  it("gets no advice to hold an election that the other voters could not win", async () => {
+  it("is not told to run transfer-leader if the other voters could not win the election", async () => {
     const { stage, leader, passSeconds, status } = await restartInNewTerm(5);
     const followers = stage.cluster.others(leader).filter((other) => other !== stage.leader());
     for (const machine of followers.slice(0, 2)) machine.kill();
@@ -235,7 +243,7 @@ describe("a former leader whose uncommitted entries are corrupt", () => {
     expect(text).not.toContain("raft transfer-leader");
   });
 
-  it("needs the advised election if it restarted after it had learned of the new term", async () => {
+  it("needs the suggested transfer-leader to vote again if it restarted after learning of the new term", async () => {
     const { stage, client, passSeconds, status } = await restartInNewTerm();
     const degraded = await status();
     expect(degraded).toMatchObject({ healthy: false, failureTolerance: 0 });

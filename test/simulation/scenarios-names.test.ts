@@ -1,5 +1,4 @@
-/** Locks of a simulated cluster, as programs ask for them. Numbers in the names
- *  of tests are those of other designs' mistakes. */
+/** Tests the client's lock API on a simulated cluster, with leader changes and lost responses. */
 
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
@@ -12,17 +11,20 @@ const BEN = { holderId: "b2".repeat(16), userHost: "ben@lab-08", ttlMs: 5_000 };
 
 let stage: ScenarioFixture;
 
-/** What a promise becomes; what it has begun leaves at once. */
+/**
+ * Runs the simulation until `promise` settles. Yields first, so that the client sends its request
+ * before simulated time advances.
+ */
 async function settled<T>(what: string, promise: Promise<T>): Promise<T> {
   await Promise.resolve();
   return stage.waitFor(what, promise);
 }
 
 function claim(client: RaftClient, who: typeof ANA): Promise<AcquireResult> {
-  return settled(`${who.userHost} claims`, client.acquire("vip", "lock", who));
+  return settled(`${who.userHost} acquires the lock`, client.acquire("vip", "lock", who));
 }
 
-/** With what it is rejected. */
+/** Runs the simulation until `promise` is rejected, and returns the error. */
 function failure(what: string, promise: Promise<unknown>): Promise<unknown> {
   return settled(
     what,
@@ -31,7 +33,7 @@ function failure(what: string, promise: Promise<unknown>): Promise<unknown> {
 }
 
 describe("a lock", () => {
-  it("5: is not granted by a claim that its leader may lose", async () => {
+  it("is not granted by an isolated leader that cannot commit the acquisition", async () => {
     stage = await ScenarioFixture.bootstrapped();
     const old = stage.leader()!;
     const ben = await stage.connectClient();
@@ -45,29 +47,35 @@ describe("a lock", () => {
     const ask = { type: "acquire", name: "vip", kind: "lock", ...rest } as const;
     stage.replica(old.id).handleLeaseRequest(ask, answer, stage.cluster.nowMs);
     expect(log.state.leases.get("vip")?.holder).toEqual(holder);
-    await stage.runUntil("another leads", () => stage.leader() !== old && stage.leader() !== null);
+    await stage.runUntil(
+      "another node is the leader",
+      () => stage.leader() !== old && stage.leader() !== null,
+    );
     expect((await claim(ben, BEN)).acquired).toBe(true);
     stage.cluster.network.healAll();
     const holderHere = (): string | undefined => log.state.leases.get("vip")?.holder?.userHost;
-    await stage.runUntil("the claim is lost", () => holderHere() === "ben@lab-08");
+    await stage.runUntil(
+      "the uncommitted acquisition is replaced",
+      () => holderHere() === "ben@lab-08",
+    );
     expect(told).toMatchObject([{ code: "unknown" }]);
   });
 
-  it("19, 20: is known to be mine though the answer to its claim was lost", async () => {
+  it("is returned with the same token if the holder retries after a lost response", async () => {
     stage = await ScenarioFixture.bootstrapped();
     const host = "10.0.1.201";
     const ana = await stage.connectClient(host);
     const names = stage.replica(stage.leader()!.id).log.state.leases;
     const claimed = ana.acquire("vip", "lock", { ...ANA, timeoutMs: 300 });
-    await stage.runUntil("it is in the log", () => names.get("vip") !== undefined);
+    await stage.runUntil("the acquisition is in the log", () => names.get("vip") !== undefined);
     stage.cluster.partition([{ host }], [...stage.cluster.machines.values()]);
-    expect(await failure("no answer", claimed)).toMatchObject({ code: "OUTCOME_UNKNOWN" });
+    expect(await failure("a timeout", claimed)).toMatchObject({ code: "OUTCOME_UNKNOWN" });
     const { token } = names.get("vip")!;
     stage.cluster.network.healAll();
     expect(await claim(ana, ANA)).toMatchObject({ acquired: true, lease: { token } });
   });
 
-  it("that is lost takes entries along, and says whose it is", async () => {
+  it("rejects appends with a released token, and the error names the current holder", async () => {
     stage = await ScenarioFixture.bootstrapped();
     const client = await stage.connectClient();
     const { token } = (await claim(client, ANA)).lease;
