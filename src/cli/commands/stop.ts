@@ -13,11 +13,12 @@ import type { CommandSuggestions } from "../../diagnostics/command-suggestions.t
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import { advice, asParagraph, labeled } from "../../diagnostics/format.ts";
 import { majorityOf } from "../../raft/membership.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeIdOr } from "../args/values.ts";
 import { stopNode } from "../cluster/stop-node.ts";
 import { CLIENT_FLAGS, withClient, type ClientSession } from "../cluster/with-client.ts";
-import type { RaftCommand } from "../command.ts";
+import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
 import { findLocalNodes, filterRunningNodes, type LocalNode } from "../host/local-nodes.ts";
 import { formatDiagnosticParagraphs, listReachableVoters } from "../output/status-table.ts";
@@ -69,83 +70,14 @@ export const stopCommand: RaftCommand = {
   hasSideEffects: true,
   async run(args, context) {
     const target = args.readPositional(args.positionals[0], parseNodeIdOr("leader", "all"));
-    const kill = args.isEnabled("kill");
-    const { machine, terminal, clock } = context;
-    const localNodes = findLocalNodes(machine);
-    const stop = async (session: ClientSession): Promise<ExitCode> => {
-      const { client, cluster, suggestions, explain } = session;
-      const all = target === "all";
-      const isLocal =
-        target === null ||
-        all ||
-        filterRunningNodes(localNodes, cluster).some(({ id }) => id === target);
-      const statusOrError = await tryFetchStatus(session, isLocal);
-      const before = statusOrError instanceof RaftError ? null : statusOrError;
-      const reportedDirectories = before?.nodes.flatMap(({ dataDir }) => dataDir ?? []) ?? [];
-      const runningNodes = filterRunningNodes(
-        findLocalNodes(machine, [...reportedDirectories, ...client.dataDirs]),
-        cluster,
-      );
-      const ids: readonly (NodeId | "leader")[] =
-        target === null || all ? selectLocalIds(runningNodes, cluster, suggestions, all) : [target];
-      const isFound = runningNodes.some(({ id }) => ids.includes(id));
-      if (
-        !isFound &&
-        statusOrError instanceof RaftError &&
-        (!all || hasLocalNodeWithOtherKey(statusOrError))
-      )
-        throw statusOrError;
-      const stopped: NodeId[] = [];
-      const failures: CommandError[] = [];
-      for (const [position, id] of ids.entries()) {
-        // If two local nodes have the same ID, only their lock files can tell them apart.
-        const isDuplicateId = ids.indexOf(id) !== ids.lastIndexOf(id);
-        const lookup = isDuplicateId
-          ? { status: null, localNodes: runningNodes.slice(position) }
-          : { status: before, localNodes: runningNodes };
-        try {
-          stopped.push(await stopNode(id, kill, { session, context, ...lookup }));
-        } catch (cause) {
-          if (!all) throw cause;
-          const error = explain(cause);
-          if (!(error instanceof CommandError)) throw error;
-          failures.push(error);
-        }
-      }
-      const { remainingVoters, quorum, quorumLost } = computeQuorumImpact(before, stopped);
-      const result = {
-        id: stopped.length === 1 ? stopped[0] : null,
-        ids: stopped,
-        killed: kill,
-        remainingVoters,
-        quorum,
-        quorumLost,
-      };
-      if (!args.isEnabled("json")) {
-        if (stopped.length > 0)
-          terminal.printMessage(formatStopped(stopped, target === "leader", kill));
-        if (ids.length === 0)
-          terminal.printMessage(`No node of cluster "${cluster}" is running on this machine.`);
-        if (before !== null && quorumLost === true)
-          terminal.printMessage(
-            labeled("warning", formatQuorumLost(before, stopped, suggestions, clock.wallMs())),
-          );
-      }
-      const [failure, ...others] = failures;
-      if (failure !== undefined) {
-        const messages = [failure.message, ...others.map(({ message }) => asParagraph(message))];
-        throw new CommandError(messages.join("\n"), failure.exitCode, result);
-      }
-      if (args.isEnabled("json")) await terminal.writeOutput(`${JSON.stringify(result)}\n`);
-      return 0;
-    };
+    const localNodes = findLocalNodes(context.machine);
     const targetNodeId = typeof target === "number" ? target : null;
     // If the user specified a node, choose the cluster as every other command does. Otherwise,
     // choose among the clusters that have a node running on this machine.
     const isNodeSpecified = target !== null && target !== "all";
     const running = localNodes.flatMap(({ lock, cluster }) => (lock === null ? [] : cluster));
     const stopOrRedirect = (session: ClientSession): Promise<ExitCode> =>
-      stop(session).catch((error: unknown) => {
+      stopNodes(target, localNodes, args, session, context).catch((error: unknown) => {
         throw target === "leader"
           ? error
           : withOtherClusters(error, targetNodeId, localNodes, session);
@@ -156,6 +88,88 @@ export const stopCommand: RaftCommand = {
     });
   },
 };
+
+/**
+ * Stops the selected nodes and prints the result. With "all", a node that fails to stop does not
+ * prevent the others from being stopped.
+ *
+ * @param target - The argument of `raft stop`. Null selects the only node on this machine.
+ */
+async function stopNodes(
+  target: NodeId | "leader" | "all" | null,
+  localNodes: readonly LocalNode[],
+  args: ArgumentReader,
+  session: ClientSession,
+  context: CommandContext,
+): Promise<ExitCode> {
+  const { machine, terminal, clock } = context;
+  const kill = args.isEnabled("kill");
+  const { client, cluster, suggestions, explain } = session;
+  const all = target === "all";
+  const isLocal =
+    target === null ||
+    all ||
+    filterRunningNodes(localNodes, cluster).some(({ id }) => id === target);
+  const statusOrError = await tryFetchStatus(session, isLocal);
+  const before = statusOrError instanceof RaftError ? null : statusOrError;
+  const reportedDirectories = before?.nodes.flatMap(({ dataDir }) => dataDir ?? []) ?? [];
+  const runningNodes = filterRunningNodes(
+    findLocalNodes(machine, [...reportedDirectories, ...client.dataDirs]),
+    cluster,
+  );
+  const ids: readonly (NodeId | "leader")[] =
+    target === null || all ? selectLocalIds(runningNodes, cluster, suggestions, all) : [target];
+  const isFound = runningNodes.some(({ id }) => ids.includes(id));
+  if (
+    !isFound &&
+    statusOrError instanceof RaftError &&
+    (!all || hasLocalNodeWithOtherKey(statusOrError))
+  )
+    throw statusOrError;
+  const stopped: NodeId[] = [];
+  const failures: CommandError[] = [];
+  for (const [position, id] of ids.entries()) {
+    // If two local nodes have the same ID, only their lock files can tell them apart.
+    const isDuplicateId = ids.indexOf(id) !== ids.lastIndexOf(id);
+    const lookup = isDuplicateId
+      ? { status: null, localNodes: runningNodes.slice(position) }
+      : { status: before, localNodes: runningNodes };
+    try {
+      stopped.push(await stopNode(id, kill, { session, context, ...lookup }));
+    } catch (cause) {
+      if (!all) throw cause;
+      const error = explain(cause);
+      if (!(error instanceof CommandError)) throw error;
+      failures.push(error);
+    }
+  }
+  const { remainingVoters, quorum, quorumLost } = computeQuorumImpact(before, stopped);
+  const result = {
+    id: stopped.length === 1 ? stopped[0] : null,
+    ids: stopped,
+    killed: kill,
+    remainingVoters,
+    quorum,
+    quorumLost,
+  };
+  if (!args.isEnabled("json")) {
+    if (stopped.length > 0)
+      terminal.printMessage(formatStopped(stopped, target === "leader", kill));
+    if (ids.length === 0)
+      terminal.printMessage(`No node of cluster "${cluster}" is running on this machine.`);
+    if (before !== null && quorumLost === true)
+      terminal.printMessage(
+        labeled("warning", formatQuorumLost(before, stopped, suggestions, clock.wallMs())),
+      );
+  }
+  const [failure, ...others] = failures;
+  if (failure !== undefined) {
+    const messages = [failure.message, ...others.map(({ message }) => asParagraph(message))];
+    throw new CommandError(messages.join("\n"), failure.exitCode, result);
+  }
+  if (args.isEnabled("json")) await terminal.writeOutput(`${JSON.stringify(result)}\n`);
+  return 0;
+}
 
 /**
  * Adds advice to the error of `raft stop` if the node runs on this machine under another cluster

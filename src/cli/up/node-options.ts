@@ -122,16 +122,7 @@ export function readUpSettings(
   const isParent = isLocal && !isChild;
   const localSize = reader.readInteger("local", "a number of nodes", 1, MAX_MEMBERS);
   const id = reader.read("id", parseNodeId, 1);
-  if (!isLocal && !reader.isSpecified("id"))
-    reader.problems.push(
-      "--id is required: use --id 1 on the first machine, --id 2 on the second and --id 3 on the third",
-    );
-  for (const flag of isParent ? SINGLE_NODE_FLAGS : []) {
-    if (reader.isSpecified(flag))
-      reader.problems.push(
-        `--${flag} cannot be used with --local, which starts nodes 1 to N on this machine`,
-      );
-  }
+  checkNodeSelection(reader, isLocal, isParent);
   const initialVoters = localSize === null ? readVoterFlags(reader) : firstIds(localSize);
   const flags = readNodeFlags(reader);
   const http = reader.read("http", parseHttpAddress, null);
@@ -194,6 +185,20 @@ export function readUpSettings(
         ? null
         : readGatewayArgs(reader, machine, http, { cluster, keyPath }),
   };
+}
+
+/** Adds a problem to `reader` if `--id` is missing, or if an option conflicts with `--local`. */
+function checkNodeSelection(reader: ArgumentReader, isLocal: boolean, isParent: boolean): void {
+  if (!isLocal && !reader.isSpecified("id"))
+    reader.problems.push(
+      "--id is required: use --id 1 on the first machine, --id 2 on the second and --id 3 on the third",
+    );
+  for (const flag of isParent ? SINGLE_NODE_FLAGS : []) {
+    if (reader.isSpecified(flag))
+      reader.problems.push(
+        `--${flag} cannot be used with --local, which starts nodes 1 to N on this machine`,
+      );
+  }
 }
 
 /** Returns the arguments of `raft http`. Also reads the token file, so that an invalid one prevents
