@@ -15,19 +15,19 @@ describe("an exhaustive search of the bootstrap protocol", () => {
     { wipes: 1, crashes: 0, states: 23_239 },
   ])(
     "finds no split among three nodes with $wipes wipes and $crashes crashes",
-    (stage) => {
-      const found = searchBootstrapStates(stage);
-      expect(found.path).toEqual([]);
-      expect(found).toMatchObject({ failure: null, isComplete: true, states: stage.states });
+    (options) => {
+      const result = searchBootstrapStates(options);
+      expect(result.path).toEqual([]);
+      expect(result).toMatchObject({ failure: null, isComplete: true, states: options.states });
     },
     30_000,
   );
 
   it("finds no split in the first 150,000 states with two wipes and one crash", () => {
-    const enough = (states: number): boolean => states >= 150_000;
-    const found = searchBootstrapStates({ wipes: 2, crashes: 1, shouldStop: enough });
-    expect(found.path).toEqual([]);
-    expect(found.failure).toBeNull();
-    expect(found.states).toBeGreaterThanOrEqual(150_000);
+    const shouldStop = (states: number): boolean => states >= 150_000;
+    const result = searchBootstrapStates({ wipes: 2, crashes: 1, shouldStop });
+    expect(result.path).toEqual([]);
+    expect(result.failure).toBeNull();
+    expect(result.states).toBeGreaterThanOrEqual(150_000);
   }, 120_000);
 });

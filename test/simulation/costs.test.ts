@@ -29,9 +29,9 @@ interface Costs {
  * Measures the costs of a closed-loop workload in which each client keeps `outstanding` entries of
  * 100 bytes in flight. Every datagram takes 0.1 ms, and every disk sync takes 0.5 ms.
  */
-async function costsOf(nodes: number, clients: number, outstanding: number): Promise<Costs> {
+async function measureCosts(nodes: number, clients: number, outstanding: number): Promise<Costs> {
   const entries = clients * outstanding * 40 + 200;
-  const stage = await ScenarioFixture.bootstrapped({
+  const fixture = await ScenarioFixture.bootstrapped({
     nodes,
     maxDatagramBytes: 60_000,
     linkQuality: { ...HEALTHY_LINK, minDelayMs: 0.1, maxDelayMs: 0.1 },
@@ -45,23 +45,23 @@ async function costsOf(nodes: number, clients: number, outstanding: number): Pro
     },
   });
   const senders: RaftClient[] = [];
-  while (senders.length < clients) senders.push(await stage.connectClient());
-  for (const client of senders) await stage.send(client, ENTRY);
-  const leader = stage.leader();
+  while (senders.length < clients) senders.push(await fixture.connectClient());
+  for (const client of senders) await fixture.send(client, ENTRY);
+  const leader = fixture.leader();
   if (leader === null) throw new Error("there is no leader");
-  const { log } = stage.replica(leader.id);
+  const { log } = fixture.replica(leader.id);
   const firstIndex = log.lastIndex + 1;
   // Let the nodes preallocate their next segment first, so that its syncs are not counted.
-  await stage.runFor(20);
-  const counted = countFromNow(stage);
-  let begun = 0;
+  await fixture.runFor(20);
+  const counts = countFromNow(fixture);
+  let started = 0;
   const work = async (client: RaftClient): Promise<void> => {
-    while (begun++ < entries) await client.send(ENTRY);
+    while (started++ < entries) await client.send(ENTRY);
   };
   const loops = senders.flatMap((client) =>
     Array.from({ length: outstanding }, () => work(client)),
   );
-  await stage.waitFor("all entries", Promise.all(loops));
+  await fixture.waitFor("all entries", Promise.all(loops));
   let logBytes = 0;
   for (let index = firstIndex; index <= log.lastIndex;) {
     const read = log.read(index, 1);
@@ -70,27 +70,27 @@ async function costsOf(nodes: number, clients: number, outstanding: number): Pro
     index = read.lastIndex + 1;
   }
   return {
-    datagrams: counted.datagrams / entries,
-    wireBytes: counted.wireBytes / entries,
-    syncs: counted.syncs / entries,
+    datagrams: counts.datagrams / entries,
+    wireBytes: counts.wireBytes / entries,
+    syncs: counts.syncs / entries,
     logBytes: logBytes / entries,
   };
 }
 
-function countFromNow(stage: ScenarioFixture): {
+function countFromNow(fixture: ScenarioFixture): {
   datagrams: number;
   wireBytes: number;
   syncs: number;
 } {
-  const counted = { datagrams: 0, wireBytes: 0, syncs: 0 };
-  const hosts = new Set([...stage.cluster.machines.values()].map(({ host }) => host));
-  stage.cluster.network.recorder = (from, to, datagram) => {
+  const counts = { datagrams: 0, wireBytes: 0, syncs: 0 };
+  const hosts = new Set([...fixture.cluster.machines.values()].map(({ host }) => host));
+  fixture.cluster.network.recorder = (from, to, datagram) => {
     if (!hosts.has(from.host) || !hosts.has(to.host)) return;
-    counted.datagrams++;
-    counted.wireBytes += datagram.length;
+    counts.datagrams++;
+    counts.wireBytes += datagram.length;
   };
-  stage.onSync = () => void counted.syncs++;
-  return counted;
+  fixture.onSync = () => void counts.syncs++;
+  return counts;
 }
 
 describe("the cost per entry", () => {
@@ -107,78 +107,81 @@ describe("the cost per entry", () => {
   ])(
     "stays within its limits with %i nodes and %i clients that each have %i entries in flight",
     async (nodes, clients, outstanding, maxCosts) => {
-      const costs = await costsOf(nodes, clients, outstanding);
-      const tooMuch = Object.entries(maxCosts).filter(([what, atMost]) => {
-        return !(costs[what as keyof Costs] <= atMost);
+      const costs = await measureCosts(nodes, clients, outstanding);
+      const exceeded = Object.entries(maxCosts).filter(([name, limit]) => {
+        return !(costs[name as keyof Costs] <= limit);
       });
-      expect(tooMuch, JSON.stringify(costs)).toEqual([]);
+      expect(exceeded, JSON.stringify(costs)).toEqual([]);
     },
   );
 });
 
 describe("flow control", () => {
   it("does not overflow the default Linux receive buffer of a paused follower", async () => {
-    const stage = await ScenarioFixture.bootstrapped({ receiveBufferBytes: 212_992 });
-    const client = await stage.connectClient();
-    await stage.send(client, ENTRY);
-    const follower = stage.machine(stage.leader()?.id === 1 ? 2 : 1);
+    const fixture = await ScenarioFixture.bootstrapped({ receiveBufferBytes: 212_992 });
+    const client = await fixture.connectClient();
+    await fixture.send(client, ENTRY);
+    const follower = fixture.machine(fixture.leader()?.id === 1 ? 2 : 1);
     const sent = Promise.all(Array.from({ length: 8 }, () => client.send("x".repeat(100_000))));
     follower.process?.pause();
-    await stage.waitFor("all entries", sent);
+    await fixture.waitFor("all entries", sent);
     follower.process?.resume();
-    expect(stage.cluster.minorFaults.get("queue full") ?? 0).toBe(0);
+    expect(fixture.cluster.minorFaults.get("queue full") ?? 0).toBe(0);
   });
 
   it("lets a reading client acknowledge several received datagrams with one datagram", async () => {
-    const stage = await ScenarioFixture.bootstrapped({
+    const fixture = await ScenarioFixture.bootstrapped({
       linkQuality: { ...HEALTHY_LINK, minDelayMs: 0.1, maxDelayMs: 0.1 },
     });
-    const client = await stage.connectClient();
-    await stage.send(client, "x".repeat(100_000));
-    const reader = await stage.connectClient("10.0.9.9");
-    let [said, heard] = [0, 0];
-    stage.cluster.network.recorder = (from, to) => {
-      if (from.host === "10.0.9.9") said += 1;
-      if (to.host === "10.0.9.9") heard += 1;
+    const client = await fixture.connectClient();
+    await fixture.send(client, "x".repeat(100_000));
+    const reader = await fixture.connectClient("10.0.9.9");
+    let [sentCount, receivedCount] = [0, 0];
+    fixture.cluster.network.recorder = (from, to) => {
+      if (from.host === "10.0.9.9") sentCount += 1;
+      if (to.host === "10.0.9.9") receivedCount += 1;
     };
     const read = async (): Promise<number> => {
       let entries = 0;
       for await (const _ of reader.log()) entries += 1;
       return entries;
     };
-    expect(await stage.waitFor("the log is read", read())).toBe(1);
-    expect(heard).toBeGreaterThan(80);
-    expect(said).toBeLessThan(heard / 2);
+    expect(await fixture.waitFor("the log is read", read())).toBe(1);
+    expect(receivedCount).toBeGreaterThan(80);
+    expect(sentCount).toBeLessThan(receivedCount / 2);
   });
 });
 
 describe("throughput with 64 entries in flight", () => {
   it("stays above 85% of the loss-free rate at 10% packet loss, and above 40% at 30% loss", async () => {
-    const clean = await rateAt(0);
-    const [at10, at30] = [(await rateAt(0.1)) / clean, (await rateAt(0.3)) / clean];
-    expect([at10 > 0.85, at30 > 0.4], `${at10} and ${at30} of ${clean}`).toEqual([true, true]);
+    const lossFree = await measureThroughput(0);
+    const [at10, at30] = [
+      (await measureThroughput(0.1)) / lossFree,
+      (await measureThroughput(0.3)) / lossFree,
+    ];
+    expect([at10 > 0.85, at30 > 0.4], `${at10} and ${at30} of ${lossFree}`).toEqual([true, true]);
   });
 });
 
 /** Measures entries per simulated second if each link between nodes drops the fraction `loss`. */
-async function rateAt(loss: number): Promise<number> {
+async function measureThroughput(loss: number): Promise<number> {
   const entries = 10_000;
-  const stage = await ScenarioFixture.bootstrapped({
+  const fixture = await ScenarioFixture.bootstrapped({
     maxDatagramBytes: 1_200,
     disk: { minSyncMs: 0.3, maxSyncMs: 0.6, slowProbability: 0, maxSlowSyncMs: 0 },
     limits: LOG_LIMITS,
   });
-  const client = await stage.connectClient();
-  await stage.send(client, ENTRY);
-  const hosts = [...stage.cluster.machines.values()].map(({ host }) => host);
+  const client = await fixture.connectClient();
+  await fixture.send(client, ENTRY);
+  const hosts = [...fixture.cluster.machines.values()].map(({ host }) => host);
   for (const from of hosts)
     for (const to of hosts)
-      stage.cluster.network.setQuality(from, to, { ...HEALTHY_LINK, minDelayMs: 0.1, loss });
-  const startedMs = stage.cluster.nowMs;
-  let begun = 0;
+      fixture.cluster.network.setQuality(from, to, { ...HEALTHY_LINK, minDelayMs: 0.1, loss });
+  const startedMs = fixture.cluster.nowMs;
+  let started = 0;
   const work = async (): Promise<void> => {
-    while (begun++ < entries) await client.send(ENTRY, { timeoutMs: 60_000 });
+    while (started++ < entries) await client.send(ENTRY, { timeoutMs: 60_000 });
   };
-  await stage.waitFor("all entries", Promise.all(Array.from({ length: 64 }, work)));
-  return (entries * 1_000) / (stage.cluster.nowMs - startedMs);
+  await fixture.waitFor("all entries", Promise.all(Array.from({ length: 64 }, work)));
+  return (entries * 1_000) / (fixture.cluster.nowMs - startedMs);
 }

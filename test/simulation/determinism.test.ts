@@ -11,20 +11,20 @@ import { type RunPlan, swarmPlan, timingsOf } from "../support/simulator/plan.ts
 import { type RunOutcome, simulate } from "../support/simulator/simulation.ts";
 
 const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 12);
-const NAMES = NEMESES.map(({ name }) => name);
+const NEMESIS_NAMES = NEMESES.map(({ name }) => name);
 
-const SMALL = { clients: 1, concurrency: 1, thinkTimeMs: 200 };
+const LIGHT_WORKLOAD = { clients: 1, concurrency: 1, thinkTimeMs: 200 };
 
 /** Returns a short run plan. Each seed uses a third of the nemeses (the fault injectors). */
 function planOf(seed: number): RunPlan {
   const timings = timingsOf(50);
-  const nemeses = NAMES.filter((_, at) => at % 3 === seed % 3);
+  const nemeses = NEMESIS_NAMES.filter((_, i) => i % 3 === seed % 3);
   const nodes = [3, 3, 5][seed % 3] ?? 3;
-  return swarmPlan(seed, nodes, NAMES, {
+  return swarmPlan(seed, nodes, NEMESIS_NAMES, {
     timings,
     nemeses,
     faultPhaseMs: timings.electionMaxMs * 5,
-    ...SMALL,
+    ...LIGHT_WORKLOAD,
   });
 }
 
@@ -33,12 +33,12 @@ const SOURCES = fileURLToPath(new URL("../../src/", import.meta.url));
 describe("the simulator's determinism", () => {
   it("does not depend on Math functions whose rounding differs between runtimes", () => {
     const files = readdirSync(SOURCES, { recursive: true, encoding: "utf8" });
-    const rounded =
+    const inexactMath =
       /\bMath\.(log|exp|pow|sin|cos|tan|sinh|cosh|tanh|a?cosh|cbrt|hypot|atan2?)\w*\(/;
-    const found = files
+    const offenders = files
       .filter((file) => file.endsWith(".ts"))
-      .filter((file) => rounded.test(readFileSync(SOURCES + file, "utf8")));
-    expect(found).toEqual([]);
+      .filter((file) => inexactMath.test(readFileSync(SOURCES + file, "utf8")));
+    expect(offenders).toEqual([]);
     for (const value of [2 ** -32, 1e-6, 0.001, 0.3, 0.75, 0.999, 1, 1.5, 20])
       expect(ln(value)).toBeCloseTo(Math.log(value), 13);
   });

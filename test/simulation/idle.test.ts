@@ -10,10 +10,10 @@ import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
 const PERIOD_MS = 20_000;
 
-async function idleCluster(): Promise<ScenarioFixture> {
-  const stage = await ScenarioFixture.bootstrapped();
-  await stage.cluster.run(stage.cluster.nowMs + 10_000, () => false);
-  return stage;
+async function startIdleCluster(): Promise<ScenarioFixture> {
+  const fixture = await ScenarioFixture.bootstrapped();
+  await fixture.cluster.run(fixture.cluster.nowMs + 10_000, () => false);
+  return fixture;
 }
 
 /** Starts to count the timers that fire on a node. Returns a function that reads the count. */
@@ -33,10 +33,10 @@ function countWakeups(machine: FaultyMachine): () => number {
 
 describe("an idle cluster", () => {
   it("rarely wakes a follower by timer, and checks for problems once a second", async () => {
-    const stage = await idleCluster();
-    const wakeups = countWakeups(stage.follower());
+    const fixture = await startIdleCluster();
+    const wakeups = countWakeups(fixture.follower());
     const checks = vi.spyOn(MemberWatch.prototype, "check");
-    await stage.cluster.run(stage.cluster.nowMs + PERIOD_MS, () => false);
+    await fixture.cluster.run(fixture.cluster.nowMs + PERIOD_MS, () => false);
     const seconds = PERIOD_MS / 1_000;
     // Followers acknowledge each other's disk and clock reports, which are sent once a second.
     expect(wakeups() / seconds).toBeLessThan(3);
@@ -47,16 +47,16 @@ describe("an idle cluster", () => {
   it.each([0, 250, 500, 750])(
     "reports a follower that crashes after %i ms as soon as the election timeout has passed",
     async (delayMs) => {
-      const stage = await idleCluster();
-      const { cluster } = stage;
+      const fixture = await startIdleCluster();
+      const { cluster } = fixture;
       await cluster.run(cluster.nowMs + delayMs, () => false);
       let isReported = false;
-      stage.onEvent = (event) => {
+      fixture.onEvent = (event) => {
         isReported ||= event.type === "diagnostic" && event.diagnostic.type === "unreachable";
       };
       const crashMs = cluster.nowMs;
-      stage.follower().kill();
-      await stage.runUntil("the leader reports the crash", () => isReported);
+      fixture.follower().kill();
+      await fixture.runUntil("the leader reports the crash", () => isReported);
       expect(cluster.nowMs - crashMs).toBeLessThan(cluster.plan.timings.electionMaxMs + 150);
     },
   );

@@ -22,9 +22,9 @@ const a = send({ payloads: ["a"], index: 1, callNs: 0, returnNs: 10 });
 const b = send({ payloads: ["b"], index: 2, callNs: 20, returnNs: 30 });
 const c = send({ payloads: ["c"], index: 4, callNs: 40, returnNs: 50 });
 
-function textOf({ operations, finalLog }: GeneratedHistory): string {
+function formatHistory({ operations, finalLog }: GeneratedHistory): string {
   const finals = finalLog.map(
-    (payload, at) => ({ kind: "final", node: 1, index: at + 1, payload }) as const,
+    (payload, i) => ({ kind: "final", node: 1, index: i + 1, payload }) as const,
   );
   return [...operations, ...finals].map((line) => `${encodeLine(line)}\n`).join("");
 }
@@ -51,13 +51,13 @@ describe("checkHistory, for violations other than non-linearizability", () => {
       [a, b, c, send({ payloads: ["c"], outcome: "unknown", index: null })],
       /^lines 3 and 4 send equal entries/,
     ],
-  ])("reports %s", (_, operations, sentence) => {
+  ])("reports %s", (_, operations, message) => {
     const violations = checkHistory(operations, log);
-    expect(violations.filter((violation) => sentence.test(violation))).toHaveLength(1);
+    expect(violations.filter((violation) => message.test(violation))).toHaveLength(1);
   });
 
   it("reports a history file in which the final logs of two nodes differ", () => {
-    const text = textOf({ operations: [a], finalLog: ["a"] });
+    const text = formatHistory({ operations: [a], finalLog: ["a"] });
     const other = encodeLine({ kind: "final", node: 2, index: 1, payload: "b" });
     expect(checkHistoryText(text)).toEqual([]);
     expect(checkHistoryText(text + other)).toEqual([
@@ -68,20 +68,20 @@ describe("checkHistory, for violations other than non-linearizability", () => {
 
 describe("checkHistory, for valid histories", () => {
   it("accepts a retry with the same request ID that returns the index of the first attempt", () => {
-    const copy = { payloads: ["a"], requestId: "x" } as const;
-    const unknown = send({ ...copy, outcome: "unknown", index: null, callNs: 0, returnNs: 5 });
-    const finished = send({ ...copy, index: 1, callNs: 60, returnNs: 70 });
-    const again = send({ ...copy, index: 1, callNs: 80, returnNs: 90 });
-    const refused = send({ ...copy, outcome: "refused", index: null, callNs: 95, returnNs: 96 });
-    expect(checkHistory([unknown, b, c, finished, again, refused], log)).toEqual([]);
+    const request = { payloads: ["a"], requestId: "x" } as const;
+    const unknown = send({ ...request, outcome: "unknown", index: null, callNs: 0, returnNs: 5 });
+    const finished = send({ ...request, index: 1, callNs: 60, returnNs: 70 });
+    const retried = send({ ...request, index: 1, callNs: 80, returnNs: 90 });
+    const refused = send({ ...request, outcome: "refused", index: null, callNs: 95, returnNs: 96 });
+    expect(checkHistory([unknown, b, c, finished, retried, refused], log)).toEqual([]);
     // Without the first attempt, entry 1 would have been sent after entries 2 and 4 were committed.
     expect(checkHistory([b, c, finished], log)).toHaveLength(1);
   });
 
   it("accepts every randomly generated history of a correct log", () => {
     fc.assert(
-      fc.property(validHistories(60), (made) => {
-        expect(checkHistory(made.operations, made.finalLog)).toEqual([]);
+      fc.property(validHistories(60), (history) => {
+        expect(checkHistory(history.operations, history.finalLog)).toEqual([]);
       }),
       { numRuns: 300 },
     );
@@ -95,12 +95,12 @@ describe("checkHistory, compared with other checkers", () => {
       fc.property(
         validHistories(5),
         fc.array(historyMutations, { maxLength: 2 }),
-        (right, changes) => {
-          const made = changes.reduce(mutateHistory, right);
-          const violations = checkHistory(made.operations, made.finalLog);
-          const definition = isLinearizable(made.operations, made.finalLog);
-          verdicts[definition ? "valid" : "invalid"]++;
-          expect(violations.length === 0, violations.join("\n")).toBe(definition);
+        (valid, mutations) => {
+          const history = mutations.reduce(mutateHistory, valid);
+          const violations = checkHistory(history.operations, history.finalLog);
+          const isValid = isLinearizable(history.operations, history.finalLog);
+          verdicts[isValid ? "valid" : "invalid"]++;
+          expect(violations.length === 0, violations.join("\n")).toBe(isValid);
         },
       ),
       { numRuns: 2_000 },
@@ -109,22 +109,24 @@ describe("checkHistory, compared with other checkers", () => {
   });
 
   it("agrees with the independent checker of the chaos tests on longer histories", () => {
-    let wrong = 0;
+    let invalidCount = 0;
     fc.assert(
       fc.property(
         validHistories(40),
         fc.array(historyMutations, { maxLength: 1 }),
-        (right, changes) => {
-          const made = changes.reduce(mutateHistory, right);
-          const text = textOf(made);
-          const ours = checkHistoryText(text);
-          const theirs = independentVerdict(text);
-          if (ours.length > 0) wrong++;
-          expect(theirs === null, `${theirs} / ${ours.join("; ")}`).toBe(ours.length === 0);
+        (valid, mutations) => {
+          const history = mutations.reduce(mutateHistory, valid);
+          const text = formatHistory(history);
+          const violations = checkHistoryText(text);
+          const independent = independentVerdict(text);
+          if (violations.length > 0) invalidCount++;
+          expect(independent === null, `${independent} / ${violations.join("; ")}`).toBe(
+            violations.length === 0,
+          );
         },
       ),
       { numRuns: 800 },
     );
-    expect(wrong).toBeGreaterThan(100);
+    expect(invalidCount).toBeGreaterThan(100);
   });
 });

@@ -9,14 +9,14 @@ import { type RunPlan, swarmPlan } from "../support/simulator/plan.ts";
 import { simulate } from "../support/simulator/simulation.ts";
 
 const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 2);
-const PERIODS = 6;
+const FAULT_PHASE_TTLS = 6;
 
-const NAMES = NEMESES.filter((nemesis) => nemesis !== clockRate).map(({ name }) => name);
+const NEMESIS_NAMES = NEMESES.filter((nemesis) => nemesis !== clockRate).map(({ name }) => name);
 
 /** Yields run plans with the default timings. Plans with slower timings would take minutes. */
 function* quickPlans(): Generator<RunPlan> {
   for (let seed = 10; ; seed++) {
-    const plan = swarmPlan(seed, 3, NAMES);
+    const plan = swarmPlan(seed, 3, NEMESIS_NAMES);
     if (plan.timings.heartbeatMs === DEFAULT_TIMINGS.heartbeatMs) yield plan;
   }
 }
@@ -26,16 +26,16 @@ describe("locks and run-once jobs under random faults", () => {
     "never allow two holders of a lock, an append under a lost lock, or a second run of a job",
     { timeout: 120_000 },
     async () => {
-      let begun = 0;
+      let tasksStarted = 0;
       for (const plan of quickPlans().take(SEEDS)) {
         const { electionMaxMs } = plan.timings;
-        const faultsMs = PERIODS * MIN_TTL_ELECTION_TIMEOUTS * electionMaxMs;
-        const quiet = { clients: 1, concurrency: 1, thinkTimeMs: 200, locks: true };
-        const outcome = await simulate({ ...plan, ...quiet, faultPhaseMs: faultsMs });
+        const faultsMs = FAULT_PHASE_TTLS * MIN_TTL_ELECTION_TIMEOUTS * electionMaxMs;
+        const workload = { clients: 1, concurrency: 1, thinkTimeMs: 200, locks: true };
+        const outcome = await simulate({ ...plan, ...workload, faultPhaseMs: faultsMs });
         expect(outcome.violations, `seed ${plan.seed}`).toEqual([]);
-        begun += outcome.tasksStarted;
+        tasksStarted += outcome.tasksStarted;
       }
-      expect(begun).toBeGreaterThan(SEEDS * PERIODS);
+      expect(tasksStarted).toBeGreaterThan(SEEDS * FAULT_PHASE_TTLS);
     },
   );
 });

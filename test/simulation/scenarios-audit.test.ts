@@ -5,23 +5,23 @@ import { describe, expect, it } from "vitest";
 import type { NodeEvent } from "../../src/node/events.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
-async function start() {
-  const stage = await ScenarioFixture.bootstrapped();
+async function startCluster() {
+  const fixture = await ScenarioFixture.bootstrapped();
   // A cluster without a key accepts administrative requests only from the machine of a member.
-  const { host } = stage.machine(1);
-  const client = await stage.connectClient(host);
+  const { host } = fixture.machine(1);
+  const client = await fixture.connectClient(host);
   const events: NodeEvent[] = [];
-  stage.onEvent = (event) => void events.push(event);
+  fixture.onEvent = (event) => void events.push(event);
   const eventsOf = (...types: readonly NodeEvent["type"][]) =>
     events.filter(({ type }) => types.includes(type));
-  return { stage, host, client, eventsOf };
+  return { fixture, host, client, eventsOf };
 }
 
 describe("the leader's audit events", () => {
   it("report the leader's own removal as done, with the address of the client", async () => {
-    const { stage, host, client, eventsOf } = await start();
-    const { id } = stage.leader()!;
-    await stage.waitFor("the removal", client.removeMember(id));
+    const { fixture, host, client, eventsOf } = await startCluster();
+    const { id } = fixture.leader()!;
+    await fixture.waitFor("the removal", client.removeMember(id));
     expect(eventsOf("admin")).toMatchObject([
       {
         action: { change: { type: "remove", id } },
@@ -32,17 +32,17 @@ describe("the leader's audit events", () => {
   });
 
   it("report a rejection only after the client has stopped retrying", async () => {
-    const { stage, client, eventsOf } = await start();
-    await expect(stage.waitFor("the failure", client.addMember(9))).rejects.toThrow("node 9");
+    const { fixture, client, eventsOf } = await startCluster();
+    await expect(fixture.waitFor("the failure", client.addMember(9))).rejects.toThrow("node 9");
     expect(eventsOf("admin")).toEqual([]);
-    await stage.runFor(30);
+    await fixture.runFor(30);
     expect(eventsOf("admin")).toMatchObject([{ outcome: { type: "rejected" } }]);
   });
 
   it("report a leadership transfer from the request to the election", async () => {
-    const { stage, client, eventsOf } = await start();
-    const { id } = stage.follower();
-    await stage.waitFor("the transfer", client.transferLeadership(id));
+    const { fixture, client, eventsOf } = await startCluster();
+    const { id } = fixture.follower();
+    await fixture.waitFor("the transfer", client.transferLeadership(id));
     expect(eventsOf("admin", "transfer", "leader changed").slice(0, 3)).toMatchObject([
       { type: "admin", action: { type: "transfer", to: id }, outcome: { type: "done" } },
       { type: "transfer", to: id, outcome: "ordered" },
@@ -51,11 +51,11 @@ describe("the leader's audit events", () => {
   });
 
   it("report each trim that the retention policy causes", async () => {
-    const { stage, client, eventsOf } = await start();
-    await stage.waitFor("the policy", client.setRetention({ bytes: 30_000, ageMs: null }));
-    for (let count = 0; count < 40; count++) await stage.send(client, ".".repeat(2_000));
-    await stage.runFor(30);
-    const { firstEntry } = stage.replica(stage.leader()!.id).log;
+    const { fixture, client, eventsOf } = await startCluster();
+    await fixture.waitFor("the policy", client.setRetention({ bytes: 30_000, ageMs: null }));
+    for (let count = 0; count < 40; count++) await fixture.send(client, ".".repeat(2_000));
+    await fixture.runFor(30);
+    const { firstEntry } = fixture.replica(fixture.leader()!.id).log;
     expect(eventsOf("trimmed").at(-1)).toEqual({ type: "trimmed", firstIndex: firstEntry });
   });
 });
@@ -65,15 +65,15 @@ describe("a learner", () => {
     ["reports the loss of the quorum, and names only the voters that are down", true],
     ["does not report a loss of the quorum if it is cut off only from the leader", false],
   ])("%s", async (_, isLost) => {
-    const { stage, client } = await start();
-    const { cluster } = stage;
-    const [leader, follower] = [stage.leader()!, stage.follower()];
+    const { fixture, client } = await startCluster();
+    const { cluster } = fixture;
+    const [leader, follower] = [fixture.leader()!, fixture.follower()];
     const learner = cluster.addMachine(4);
     learner.start();
-    await stage.waitFor("the addition", client.addMember(4, { learner: true }));
-    await stage.runFor(5);
+    await fixture.waitFor("the addition", client.addMember(4, { learner: true }));
+    await fixture.runFor(5);
     const reported: (readonly number[])[] = [];
-    stage.onEvent = (event, machine) => {
+    fixture.onEvent = (event, machine) => {
       if (
         machine === learner &&
         event.type === "diagnostic" &&

@@ -9,10 +9,10 @@ import { FAST_DISK, type FaultyMachine } from "../support/simulator/faulty-machi
 import { corruptibleRecords } from "../support/simulator/nemesis/corruption.ts";
 import { numberedEntries, ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
-let stage: ScenarioFixture;
+let fixture: ScenarioFixture;
 
 /** The roles of the three machines in the second term. */
-interface Cast {
+interface Roles {
   readonly leader: FaultyMachine;
   /** The follower that acknowledges the leader's entries, and whose disk is then corrupted. */
   readonly other: FaultyMachine;
@@ -22,27 +22,28 @@ interface Cast {
   readonly common: number;
 }
 
-async function secondTerm(): Promise<Cast> {
+async function startSecondTerm(): Promise<Roles> {
   // With this seed, the corrupt entries are truncated before they can be repaired.
-  stage = await ScenarioFixture.bootstrapped({ seed: 2 });
-  await stage.sendAll(numberedEntries(1, 3));
-  await stage.replaceLeader();
-  await stage.runFor(4);
-  const leader = stage.leader()!;
+  fixture = await ScenarioFixture.bootstrapped({ seed: 2 });
+  await fixture.sendAll(numberedEntries(1, 3));
+  await fixture.replaceLeader();
+  await fixture.runFor(4);
+  const leader = fixture.leader()!;
   // Partition the follower with the lower ID, because a repair asks that node first.
-  const [away, other] = stage.cluster.others(leader) as [FaultyMachine, FaultyMachine];
-  for (const machine of [other, away]) stage.keptDown.add(machine);
-  return { leader, other, away, common: stage.replica(away.id).log.lastIndex };
+  const [away, other] = fixture.cluster.others(leader) as [FaultyMachine, FaultyMachine];
+  for (const machine of [other, away]) fixture.keptDown.add(machine);
+  return { leader, other, away, common: fixture.replica(away.id).log.lastIndex };
 }
 
 /**
  * Cuts the follower's power and corrupts all of its records of the second term. After a restart,
  * the follower can only guess the terms of those entries.
  */
-function cutAndRot({ other, common }: Cast): void {
+function cutPowerAndCorrupt({ other, common }: Roles): void {
   other.cutPower(seededRandom(1), 0);
-  for (const place of corruptibleRecords(other.disk, stage.cluster.plan.limits)) {
-    if (place.to >= common) other.disk.flipBit(place.file, (place.offset + place.bytes - 1) * 8);
+  for (const record of corruptibleRecords(other.disk, fixture.cluster.plan.limits)) {
+    if (record.to >= common)
+      other.disk.flipBit(record.file, (record.offset + record.bytes - 1) * 8);
   }
 }
 
@@ -54,82 +55,83 @@ describe("a node with corrupt log entries", () => {
   it.each([1, 2, 3, 4, 5, 6, 7, 8])(
     "does not vote after a power cut if the replacement entries were committed but not yet synced (seed %d)",
     async (seed) => {
-      const cast = await secondTerm();
-      const { leader, other, away } = cast;
-      const { cluster } = stage;
+      const roles = await startSecondTerm();
+      const { leader, other, away } = roles;
+      const { cluster } = fixture;
       cluster.partition([away], [leader, other]);
       const entries = numberedEntries(1, 12).map((entry) => entry.padEnd(900, "."));
-      await stage.sendAll(entries);
-      await stage.runFor(0.6);
-      const held = stage.replica(leader.id).log.lastIndex;
-      cutAndRot(cast);
+      await fixture.sendAll(entries);
+      await fixture.runFor(0.6);
+      const lastIndex = fixture.replica(leader.id).log.lastIndex;
+      cutPowerAndCorrupt(roles);
       // The isolated leader steps down, but still knows its commit index. The third node then elects
       // it again, and is cut off before it receives any entries.
-      await stage.runUntil(
+      await fixture.runUntil(
         "the leader steps down",
-        () => stage.replica(leader.id).core.role !== "leader",
+        () => fixture.replica(leader.id).core.role !== "leader",
       );
       cluster.partition([away], [leader, other], "heal");
-      await stage.runUntil(
+      await fixture.runUntil(
         "the old leader is elected again",
-        () => stage.replica(leader.id).core.role === "leader",
+        () => fixture.replica(leader.id).core.role === "leader",
       );
       cluster.network.cut(leader.host, away.host);
       other.diskQuality = { ...FAST_DISK, minSyncMs: 3, maxSyncMs: 4 };
       other.start();
-      await stage.runUntil("the follower learns the commit index", () => {
+      await fixture.runUntil("the follower learns the commit index", () => {
         const core = other.node?.replica?.core;
-        return core !== undefined && core.commitIndex >= held - 1;
+        return core !== undefined && core.commitIndex >= lastIndex - 1;
       });
       // Run to the end of the current event loop iteration.
-      await stage.runFor(0.001);
-      expect(stage.replica(other.id).core.durableIndex).toBeLessThan(held - 1);
+      await fixture.runFor(0.001);
+      expect(fixture.replica(other.id).core.durableIndex).toBeLessThan(lastIndex - 1);
       other.cutPower(seededRandom(seed), 0.5);
       leader.kill();
       cluster.network.healAll();
       other.start();
-      await stage.runFor(20);
-      expect(stage.replica(other.id).core.status().votingDisabledReason).toMatch(
+      await fixture.runFor(20);
+      expect(fixture.replica(other.id).core.status().votingDisabledReason).toMatch(
         /must first learn that index \d+/,
       );
-      expect(stage.leader()?.running ?? false).toBe(false);
+      expect(fixture.leader()?.running ?? false).toBe(false);
       leader.start();
-      await stage.runUntil("all nodes have committed all entries", () =>
-        [leader, other, away].every(({ id }) => stage.replica(id).core.commitIndex > held),
+      await fixture.runUntil("all nodes have committed all entries", () =>
+        [leader, other, away].every(({ id }) => fixture.replica(id).core.commitIndex > lastIndex),
       );
-      expect(stage.entries(other.id).slice(3)).toEqual(entries);
-      expect(stage.entries(away.id).slice(3)).toEqual(entries);
-      expect(stage.violations).toEqual([]);
+      expect(fixture.entries(other.id).slice(3)).toEqual(entries);
+      expect(fixture.entries(away.id).slice(3)).toEqual(entries);
+      expect(fixture.violations).toEqual([]);
     },
   );
 
   it("lets the cluster commit again if it is elected while the only copy of an uncommitted entry is corrupt", async () => {
-    stage = await ScenarioFixture.bootstrapped();
-    await stage.sendAll(numberedEntries(1, 3));
-    const leader = stage.leader()!;
-    const [one, two] = stage.cluster.others(leader) as [FaultyMachine, FaultyMachine];
-    const client = await stage.connectClient();
-    await stage.send(client, "entry 4");
-    const common = stage.replica(leader.id).log.lastIndex;
-    for (const machine of [one, two]) machine.kill();
+    fixture = await ScenarioFixture.bootstrapped();
+    await fixture.sendAll(numberedEntries(1, 3));
+    const leader = fixture.leader()!;
+    const [first, second] = fixture.cluster.others(leader) as [FaultyMachine, FaultyMachine];
+    const client = await fixture.connectClient();
+    await fixture.send(client, "entry 4");
+    const common = fixture.replica(leader.id).log.lastIndex;
+    for (const machine of [first, second]) machine.kill();
     client.send("never acknowledged").catch(() => {});
-    await stage.runFor(25);
+    await fixture.runFor(25);
     leader.kill();
     leader.start();
-    await stage.runFor(2);
-    expect(stage.replica(leader.id).log.lastIndex).toBe(common + 1);
-    for (const place of corruptibleRecords(leader.disk, stage.cluster.plan.limits))
-      if (place.to > common) leader.disk.flipBit(place.file, (place.offset + place.bytes - 1) * 8);
-    one.start();
-    await stage.runUntil(
+    await fixture.runFor(2);
+    expect(fixture.replica(leader.id).log.lastIndex).toBe(common + 1);
+    for (const record of corruptibleRecords(leader.disk, fixture.cluster.plan.limits))
+      if (record.to > common)
+        leader.disk.flipBit(record.file, (record.offset + record.bytes - 1) * 8);
+    first.start();
+    await fixture.runUntil(
       "the old leader is elected again",
-      () => stage.replica(leader.id).core.role === "leader",
+      () => fixture.replica(leader.id).core.role === "leader",
     );
-    two.start();
-    await stage.runUntil("a leader commits an entry", () => stage.leader() !== null, 1_000);
-    await stage.sendAll(["entry 5"]);
-    await stage.runFor(4);
-    expect(stage.entries(leader.id)).toEqual(numberedEntries(1, 5));
-    expect(stage.replica(leader.id).core.status().votingDisabledReason).toBeNull();
+    second.start();
+    await fixture.runUntil("a leader commits an entry", () => fixture.leader() !== null, 1_000);
+    await fixture.sendAll(["entry 5"]);
+    await fixture.runFor(4);
+    expect(fixture.entries(leader.id)).toEqual(numberedEntries(1, 5));
+    expect(fixture.replica(leader.id).core.status().votingDisabledReason).toBeNull();
   });
 });

@@ -4,41 +4,44 @@ import { describe, expect, it } from "vitest";
 import type { FaultyMachine } from "../support/simulator/faulty-machine.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
-let stage: ScenarioFixture;
+let fixture: ScenarioFixture;
 
 describe("the shutdown notification of a node", () => {
   it("counts as the last contact, even on a follower that rarely receives messages from that node", async () => {
-    stage = await ScenarioFixture.bootstrapped();
-    const [gone, stays] = stage.cluster.others(stage.leader()!) as [FaultyMachine, FaultyMachine];
-    stage.keptDown.add(gone);
+    fixture = await ScenarioFixture.bootstrapped();
+    const [stopped, observer] = fixture.cluster.others(fixture.leader()!) as [
+      FaultyMachine,
+      FaultyMachine,
+    ];
+    fixture.keptDown.add(stopped);
     // Followers exchange only an occasional keep-alive, so their last contact becomes old.
-    await stage.runFor(10);
-    const stoppedMs = stage.cluster.nowMs;
-    gone.stop();
-    await stage.runFor(4);
-    const seen = stays.node?.report().peers.find(({ id }) => id === gone.id);
-    const heardMs = stage.cluster.nowMs - (seen?.lastContactMs ?? Infinity);
-    expect(seen?.stopped).toBe(true);
-    expect(heardMs).toBeGreaterThanOrEqual(stoppedMs);
+    await fixture.runFor(10);
+    const stoppedMs = fixture.cluster.nowMs;
+    stopped.stop();
+    await fixture.runFor(4);
+    const peer = observer.node?.report().peers.find(({ id }) => id === stopped.id);
+    const contactMs = fixture.cluster.nowMs - (peer?.lastContactMs ?? Infinity);
+    expect(peer?.stopped).toBe(true);
+    expect(contactMs).toBeGreaterThanOrEqual(stoppedMs);
   });
 
   it("completes a client's stop request whose response was lost", async () => {
-    stage = await ScenarioFixture.bootstrapped();
-    const follower = stage.follower();
+    fixture = await ScenarioFixture.bootstrapped();
+    const follower = fixture.follower();
     const { host, id } = follower;
-    stage.keptDown.add(follower);
-    const here = stage.leader()!.host;
-    const client = await stage.connectClient(here);
-    const { network } = stage.cluster;
-    let taken = false;
-    stage.onEvent = ({ type }) => {
+    fixture.keptDown.add(follower);
+    const clientHost = fixture.leader()!.host;
+    const client = await fixture.connectClient(clientHost);
+    const { network } = fixture.cluster;
+    let isStopRequested = false;
+    fixture.onEvent = ({ type }) => {
       if (type !== "stop requested") return;
-      taken = true;
-      network.cut(host, here);
+      isStopRequested = true;
+      network.cut(host, clientHost);
     };
     const stopping = client.stopNode(id, { timeoutMs: 1_000 });
-    await stage.runUntil("the node receives the stop request", () => taken);
+    await fixture.runUntil("the node receives the stop request", () => isStopRequested);
     network.healAll();
-    await stage.waitFor("the stop request completes", stopping);
+    await fixture.waitFor("the stop request completes", stopping);
   });
 });

@@ -5,25 +5,25 @@ import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
 describe("RaftClient.removeMember", () => {
   it("reports an unknown outcome if the response is lost and the removal revokes the client's permission", async () => {
-    const stage = await ScenarioFixture.bootstrapped();
-    const { network } = stage.cluster;
-    const [leader, follower] = [stage.leader()!, stage.follower()];
+    const fixture = await ScenarioFixture.bootstrapped();
+    const { network } = fixture.cluster;
+    const [leader, follower] = [fixture.leader()!, fixture.follower()];
     // A cluster without a key accepts administrative requests only from the machine of a member.
-    const client = await stage.connectClient(follower.host);
+    const client = await fixture.connectClient(follower.host);
     const removal = client.removeMember(follower.id).catch((error: unknown) => error);
-    const { core } = stage.replica(leader.id);
-    await stage.runUntil(
+    const { core } = fixture.replica(leader.id);
+    await fixture.runUntil(
       "the leader appends the removal",
       () => core.configuration.members.length === 2,
     );
     network.cut(leader.host, follower.host);
-    await stage.runUntil(
+    await fixture.runUntil(
       "the removal is committed",
       () => core.commitIndex >= core.configuration.index,
     );
-    await stage.runFor(0.1);
+    await fixture.runFor(0.1);
     network.healAll();
-    expect(await stage.waitFor("the removal", removal)).toMatchObject({
+    expect(await fixture.waitFor("the removal", removal)).toMatchObject({
       code: "OUTCOME_UNKNOWN",
       message: expect.stringMatching(/rejected the request: .*\nAn earlier attempt may have been/),
     });

@@ -12,25 +12,25 @@ import {
 
 describe("a recovered cluster", () => {
   it.each(MAJORITY_LOSS_MODES)(
-    "stays separate from the original majority, which was only %s",
+    "stays separate from the original cluster if its majority was not really lost (mode: %s)",
     async (loss) => {
       // With this seed, a delayed message from the old leader reaches a partitioned node.
-      const stage = await ScenarioFixture.bootstrapped({ seed: 2 });
-      await runDisasterRecovery(stage.cluster, stage.violations, { loss });
-      expect(stage.violations).toEqual([]);
+      const fixture = await ScenarioFixture.bootstrapped({ seed: 2 });
+      await runDisasterRecovery(fixture.cluster, fixture.violations, { loss });
+      expect(fixture.violations).toEqual([]);
     },
   );
 
   it("stays separate from the original's only voter, which was off while its learner was recovered", async () => {
-    const stage = await ScenarioFixture.bootstrapped({ nodes: 1 });
-    stage.cluster.addMachine(2).start();
-    const client = await stage.connectClient(stage.machine(1).host);
-    await stage.waitFor("node 2 is added", client.addMember(2, { learner: true }));
-    await stage.runUntil(
+    const fixture = await ScenarioFixture.bootstrapped({ nodes: 1 });
+    fixture.cluster.addMachine(2).start();
+    const client = await fixture.connectClient(fixture.machine(1).host);
+    await fixture.waitFor("node 2 is added", client.addMember(2, { learner: true }));
+    await fixture.runUntil(
       "node 2 has the log",
-      () => (stage.replicas()[1]?.core.commitIndex ?? 0) > 1,
+      () => (fixture.replicas()[1]?.core.commitIndex ?? 0) > 1,
     );
-    await runDisasterRecovery(stage.cluster, stage.violations, { loss: "off", from: 2 });
-    expect(stage.violations).toEqual([]);
+    await runDisasterRecovery(fixture.cluster, fixture.violations, { loss: "off", from: 2 });
+    expect(fixture.violations).toEqual([]);
   });
 });

@@ -7,31 +7,34 @@ import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
 describe("a former leader whose uncommitted entries are at indexes that the cluster has trimmed", () => {
   it("catches up without reporting that the logs have diverged", async () => {
-    const stage = await ScenarioFixture.bootstrapped();
+    const fixture = await ScenarioFixture.bootstrapped();
     const events: NodeEvent[] = [];
-    stage.onEvent = (event) => void events.push(event);
-    const { cluster } = stage;
-    const alone = stage.leader()!;
-    const others = cluster.others(alone);
-    cluster.partition([alone], others);
-    const member = stage.replica(alone.id);
-    for (let count = 0; count < 20; count++) appendTrim(member, 1);
-    await stage.runUntil("another node is the leader", () => (stage.leader() ?? alone) !== alone);
-    const client = await stage.connectClient();
-    for (let count = 0; count < 40; count++)
-      await stage.send(client, `entry ${count} ${".".repeat(2_000)}`);
-    const next = stage.replica(stage.leader()!.id);
-    const firstEntry = next.core.commitIndex;
-    expect(appendTrim(next, firstEntry)).toBe(true);
-    const areGone = (): boolean => next.log.baseIndex > member.core.lastIndex;
-    await stage.runUntil("the new leader has deleted the old segments", areGone);
-    cluster.network.healAll();
-    await stage.runUntil(
-      "the former leader has applied the trim",
-      () => member.log.firstEntry === firstEntry,
+    fixture.onEvent = (event) => void events.push(event);
+    const { cluster } = fixture;
+    const oldLeader = fixture.leader()!;
+    const others = cluster.others(oldLeader);
+    cluster.partition([oldLeader], others);
+    const oldReplica = fixture.replica(oldLeader.id);
+    for (let count = 0; count < 20; count++) appendTrim(oldReplica, 1);
+    await fixture.runUntil(
+      "another node is the leader",
+      () => (fixture.leader() ?? oldLeader) !== oldLeader,
     );
-    expect(stage.entries(alone.id)).toEqual(stage.entries(others[0]!.id));
+    const client = await fixture.connectClient();
+    for (let count = 0; count < 40; count++)
+      await fixture.send(client, `entry ${count} ${".".repeat(2_000)}`);
+    const newReplica = fixture.replica(fixture.leader()!.id);
+    const firstEntry = newReplica.core.commitIndex;
+    expect(appendTrim(newReplica, firstEntry)).toBe(true);
+    const areSegmentsDeleted = (): boolean => newReplica.log.baseIndex > oldReplica.core.lastIndex;
+    await fixture.runUntil("the new leader has deleted the old segments", areSegmentsDeleted);
+    cluster.network.healAll();
+    await fixture.runUntil(
+      "the former leader has applied the trim",
+      () => oldReplica.log.firstEntry === firstEntry,
+    );
+    expect(fixture.entries(oldLeader.id)).toEqual(fixture.entries(others[0]!.id));
     expect(events.filter((event) => /diverged|differ/.test(JSON.stringify(event)))).toEqual([]);
-    expect(stage.exits).toEqual([]);
+    expect(fixture.exits).toEqual([]);
   });
 });

@@ -8,28 +8,28 @@ import { runSeed, SwarmStats } from "../support/simulator/swarm.ts";
  * fault intensity makes up for their short length.
  */
 const SEEDS = 12;
-const ELECTIONS = 12;
-const STRIKES = 6;
+const DURATION_ELECTION_TIMEOUTS = 12;
+const INTENSITY = 6;
 
-const tally = new SwarmStats();
+const stats = new SwarmStats();
 
 describe("a simulated cluster under random faults", () => {
-  it.each(Array.from({ length: SEEDS }, (_, at) => at + 1))(
+  it.each(Array.from({ length: SEEDS }, (_, i) => i + 1))(
     "violates no invariant with seed %i",
     { timeout: 120_000 },
     async (seed) => {
-      const wish = { elections: ELECTIONS, intensity: STRIKES, quiet: true };
-      const outcome = await runSeed(seed, wish);
-      tally.add(outcome);
+      const options = { elections: DURATION_ELECTION_TIMEOUTS, intensity: INTENSITY, quiet: true };
+      const outcome = await runSeed(seed, options);
+      stats.add(outcome);
       expect(outcome.violations.join("\n"), outcome.command).toBe("");
     },
   );
 });
 
 afterAll(() => {
-  expect(tally.acknowledged, "acknowledged entries").toBeGreaterThan(SEEDS);
-  const struck = [...tally.majorFaults.keys()].map((name) => name.replace(/:.*/, ""));
-  expect(struck).toEqual(expect.arrayContaining(["kill", "power cut", "pause", "partition"]));
-  expect(tally.minorFaults, "faults that affect single datagrams").toBeGreaterThan(SEEDS);
-  expect(tally.livenessOk, "runs that passed the liveness check").toBeGreaterThan(SEEDS / 2);
+  expect(stats.acknowledged, "acknowledged entries").toBeGreaterThan(SEEDS);
+  const faultKinds = [...stats.majorFaults.keys()].map((name) => name.replace(/:.*/, ""));
+  expect(faultKinds).toEqual(expect.arrayContaining(["kill", "power cut", "pause", "partition"]));
+  expect(stats.minorFaults, "faults that affect single datagrams").toBeGreaterThan(SEEDS);
+  expect(stats.livenessOk, "runs that passed the liveness check").toBeGreaterThan(SEEDS / 2);
 });
