@@ -208,7 +208,7 @@ export const BUGS: readonly Bug[] = [
     file: "src/storage/log/store.ts",
     find: "this.syncedIndex < this.damagedTo) return;",
     replace: "Math.max(this.syncedIndex, this.committedIndex) < this.damagedTo) return;",
-    foundBy: ["test/simulation/scenarios-damage.test.ts"],
+    foundBy: ["test/simulation/scenarios-corruption.test.ts"],
   },
   {
     name: "replays-taken",
