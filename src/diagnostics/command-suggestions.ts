@@ -1,17 +1,23 @@
-/** Commands as the user would type them, in every message. */
+/** Builds the commands that messages suggest, so that the user can paste them unchanged. */
 
 import type { NodeId } from "../base/types.ts";
 import { type PeerName, shellQuote } from "./format.ts";
 
-/** What was typed when nodes were started, and is typed again. */
+/** The settings with which the nodes were started, which a suggested command must repeat. */
 export interface StartupSettings {
-  /** The data of this command's own nodes, when it is not in the usual place. */
+  /** Returns the data directory of a node, or null if it is the default directory or not known. */
   readonly directoryOf: (id: NodeId) => string | null;
-  /** Others of the cluster have their data elsewhere: so may one of which nothing is known. */
+  /**
+   * True if some nodes of the cluster use a non-default data directory. Commands for a node about
+   * which nothing is known then include a placeholder for its directory.
+   */
   readonly usesCustomDirectories: boolean;
-  /** Flags that all nodes of the cluster have alike; called when they are needed. */
+  /**
+   * Returns the timing flags that all nodes of the cluster share, with a leading space. Called only
+   * when a command needs the flags.
+   */
   readonly timingFlags: () => string;
-  /** The key file that was found. */
+  /** The path of the key file that is in use. */
   readonly keyFile: string;
 }
 
@@ -21,19 +27,28 @@ const DEFAULT_SETTINGS: StartupSettings = {
   timingFlags: () => "",
   keyFile: "raft.key",
 };
-/** What a person fills in. */
+/** The placeholder that the user must replace with the path of a data directory. */
 const DIRECTORY_PLACEHOLDER = "DIR";
 
-/** A node whose place is known, or by its id alone one that runs nowhere yet, or here. */
+/**
+ * A node that a command refers to. A bare ID stands for a new or local node, and an object for an
+ * existing node with what is known about its data directory.
+ */
 type NodeReference = NodeId | (Pick<PeerName, "id" | "dataDir"> & Partial<PeerName>);
 
-/** How these founders were typed: `--size 3` or `--voters 1,2,5`. */
+/**
+ * Returns the flag of `raft up` that selects these initial voters, such as `--size 3` or
+ * `--voters 1,2,5`.
+ */
 export function initialVotersFlag(initialVoters: readonly NodeId[]): string {
   const isOneToN = initialVoters.every((id, index) => id === index + 1);
   return isOneToN ? `--size ${initialVoters.length}` : `--voters ${initialVoters.join(",")}`;
 }
 
-/** The flag that a command needs for another cluster than the default one. */
+/**
+ * Returns the flag that selects a cluster, with a leading space. Returns an empty string for the
+ * default cluster name.
+ */
 export function clusterFlag(cluster: string): string {
   return cluster === "raft" ? "" : ` --cluster ${cluster}`;
 }
@@ -43,59 +58,78 @@ export function serviceName(cluster: string, id: NodeId): string {
   return `raft-${cluster}-${id}`;
 }
 
-/** Returns the name of the service that keeps its data in `directory`, or null if that is not the
- *  state directory of a service. */
+/**
+ * Returns the name of the systemd service that stores its data in `directory`. Returns null if
+ * `directory` is not the state directory of a service.
+ */
 export function serviceNameOf(directory: string): string | null {
   const [, cluster, id] = /^\/var\/lib\/raft\/([\w.-]+)\/(\d+)$/.exec(directory) ?? [];
   return cluster === undefined ? null : serviceName(cluster, Number(id));
 }
 
+/**
+ * Builds suggested commands that use the user's own path to the executable, cluster name and data
+ * directories. Instances are immutable.
+ */
 export class CommandSuggestions {
-  /** "./raft" */
+  /** The name with which the user runs the executable, such as "./raft". */
   readonly executable: string;
-  /** " --cluster g4" where a bare command would mean another one, else "". */
+  /**
+   * The flags that select the cluster, with a leading space, such as " --cluster g4". Empty if a
+   * command without flags selects the right cluster.
+   */
   readonly clusterFlag: string;
-  /** Nodes of `--local N`: they are started together, not one by one. */
+  /**
+   * The number of nodes if they are started together with `raft up --local N`. Null if each node is
+   * started separately.
+   */
   readonly localSize: number | null;
   readonly #settings: StartupSettings;
 
   constructor(
     executable: string,
     clusterFlag = "",
-    local: number | null = null,
+    localSize: number | null = null,
     settings: StartupSettings = DEFAULT_SETTINGS,
   ) {
     this.executable = executable;
     this.clusterFlag = clusterFlag;
-    this.localSize = local;
+    this.localSize = localSize;
     this.#settings = settings;
   }
 
-  /** The same for the nodes of `--local count`. */
+  /** Returns a copy whose `up` commands start `count` nodes together with `raft up --local`. */
   forLocal(count: number): CommandSuggestions {
     return new CommandSuggestions(this.executable, this.clusterFlag, count, this.#settings);
   }
 
-  /** The same where that was typed. */
+  /** Returns a copy in which the given startup settings replace the current ones. */
   with(settings: Partial<StartupSettings>): CommandSuggestions {
     const merged = { ...this.#settings, ...settings };
     return new CommandSuggestions(this.executable, this.clusterFlag, this.localSize, merged);
   }
 
-  /** Returns hints whose commands always name the cluster, so that they keep their meaning if a
-   *  key file is added or removed later. */
+  /**
+   * Returns a copy whose commands always name the cluster, so that they keep their meaning if a key
+   * file is added or removed later.
+   */
   withExplicitCluster(cluster: string): CommandSuggestions {
     if (this.clusterFlag.startsWith(" --cluster ")) return this;
     const flags = ` --cluster ${cluster}${this.clusterFlag}`;
     return new CommandSuggestions(this.executable, flags, this.localSize, this.#settings);
   }
 
+  /** The path of the key file that is in use, or "raft.key" by default. */
   get keyFile(): string {
     return this.#settings.keyFile;
   }
 
-  /** How a node is started: a new one by its id, one that was there where its data is. `extraFlags`:
-   *  further flags, as they are typed. */
+  /**
+   * Returns the command that starts a node with its data directory. The command uses `systemctl` if
+   * the node is installed as a service and needs no extra flags.
+   *
+   * @param extraFlags - Further flags, with a leading space.
+   */
   up(node: NodeReference, extraFlags = ""): string {
     const service = serviceNameOf(this.#directoryOf(node) ?? "");
     if (service !== null && this.localSize === null && extraFlags === "")
@@ -108,22 +142,27 @@ export class CommandSuggestions {
     );
   }
 
-  /** The same node under a cluster name of its own. */
+  /** Returns the command that starts node `id` in the cluster with the given name. */
   upInCluster(id: NodeId, cluster: string): string {
     return `${this.executable} up --id ${id} --cluster ${cluster}`;
   }
 
-  /** How a stopped node is made new. */
+  /** Returns the command that deletes the data of a stopped node. */
   wipe(node: NodeReference): string {
     return this.command(`wipe ${idOf(node)}`, this.#dataFlag(node));
   }
 
-  /** How a new cluster begins with what that node holds. */
+  /** Returns the command that creates a new cluster from the log of `node`. */
   recover(node: NodeReference): string {
     return this.command("recover", this.#dataFlag(node));
   }
 
-  /** Any other command: "status", "members add 4". `extraFlags`: what follows. */
+  /**
+   * Returns any other command, with the flags that select the cluster.
+   *
+   * @param subcommand - The command and its arguments, such as "status" or "members add 4".
+   * @param extraFlags - Further flags, with a leading space.
+   */
   command(subcommand: string, extraFlags = ""): string {
     return `${this.executable} ${subcommand}${this.clusterFlag}${extraFlags}`;
   }
@@ -134,8 +173,13 @@ export class CommandSuggestions {
     );
   }
 
-  /** Where data is not in the usual place a command without this would mean another node, an empty
-   *  one. `useParentDirectory`: the nodes of `--local` have theirs side by side. */
+  /**
+   * Returns the `--data-dir` flag for a node, or an empty string if the node uses the default
+   * directory. Without the flag, a command would refer to a different, empty node.
+   *
+   * @param useParentDirectory - True for `raft up --local`, which takes the directory that contains
+   *   the data directories of all nodes.
+   */
   #dataFlag(node: NodeReference, useParentDirectory = false): string {
     const { usesCustomDirectories } = this.#settings;
     const peer: Partial<PeerName> = typeof node === "number" ? {} : node;

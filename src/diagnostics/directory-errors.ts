@@ -1,4 +1,6 @@
-/** Why a data directory cannot be used, in the words that a person reads. */
+/**
+ * Formats the messages that explain why a data directory cannot be used, and what to do about it.
+ */
 
 import type { NodeId } from "../base/types.ts";
 import { formatHourAndMinute } from "../os/clock.ts";
@@ -9,13 +11,13 @@ import type { LockHolder } from "../storage/directory/lock.ts";
 import { clusterFlag, CommandSuggestions } from "./command-suggestions.ts";
 import { advice, shellQuote } from "./format.ts";
 
-/** A node and its cluster. */
+/** A node ID together with the name of the node's cluster. */
 export interface NodeOfCluster {
   readonly cluster: string;
   readonly id: NodeId;
 }
 
-/** What was asked for. */
+/** The data directory that the user tried to open, and the node for which it was requested. */
 export interface DirectoryRequest extends NodeOfCluster {
   readonly path: string;
   readonly suggestions: CommandSuggestions;
@@ -61,13 +63,19 @@ export function formatDirectoryLocked(
   ].join("\n");
 }
 
-/** True when the holder runs on another machine, which shares the directory. */
+/**
+ * Reports whether the process that locked a data directory runs on another machine that shares the
+ * directory.
+ */
 export function isOnAnotherMachine({ machineBootId: holderBootId }: LockHolder): boolean {
   return holderBootId !== null && holderBootId !== machineBootId();
 }
 
-/** Returns the rest of a message that begins with "node 1 is", if the holder is a suspended process
- *  on this machine, and null otherwise. */
+/**
+ * Explains how to resume the process that locked a data directory, if it is suspended on this
+ * machine. The text continues a message that begins with "node 1 is". Returns null if the process
+ * is not suspended.
+ */
 export function formatSuspended(holder: LockHolder | null): string | null {
   const pid = holder?.pid ?? null;
   if (pid === null || !isSuspended(pid)) return null;
@@ -122,7 +130,7 @@ export function rejoinAdvice(wipe: string, up: string, replace: string): string 
   ].join("\n");
 }
 
-/** What to do about data in a format that this version does not support. */
+/** The advice for stored data whose format this version of raft does not support. */
 export const UNSUPPORTED_FORMAT_ADVICE =
   "Nothing was changed. Use a version of raft that supports this data format.";
 
@@ -152,7 +160,7 @@ export function explainUnusable(path: string, error: unknown): string {
   return `${formatUnusable(path, errorReason(path, error))}${remedy}`;
 }
 
-/** Says why a data directory cannot be used, without advice. */
+/** Formats the line that says why a data directory cannot be used, without any advice. */
 export function formatUnusable(path: string, reason: string): string {
   return `cannot use the data directory ${path}: ${reason}`;
 }
@@ -166,8 +174,10 @@ export function formatNoFreeSpace(
   return `${explainUnusable(path, error)}\n${advice("Do not delete any files in the data directory. To read the log in the meantime:", read)}`;
 }
 
-/** Returns the message of an error for a text that already names `path`. The path in the error is
- *  omitted if it is `path` or lies below it. */
+/**
+ * Returns the message of an error, for use in a text that already names `path`. Omits the error's
+ * own path if it starts with `path`.
+ */
 export function errorReason(path: string, error: unknown): string {
   if (error instanceof DiskFailure && error.path.startsWith(path)) return error.reason;
   return error instanceof Error ? error.message : String(error);

@@ -11,7 +11,7 @@ import { hasKeyTag, type ClusterKey } from "../transport/key.ts";
 import type { Diagnostic } from "./diagnostics.ts";
 import type { InitialVotersGroup } from "./messages/bootstrap.ts";
 
-/** The most telling first. */
+/** Returns the problems that discovery has detected, with the most specific cause first. */
 export function diagnoseDiscovery(report: DiscoveryReport, key: ClusterKey): readonly Diagnostic[] {
   const diagnostics = [...diagnoseIncompatibleNodes(report, key)];
   const [blockedInterface] = report.multicastBlocked;
@@ -27,7 +27,10 @@ export function diagnoseDiscovery(report: DiscoveryReport, key: ClusterKey): rea
   ];
 }
 
-/** Who was told to found with whom, what most were told first; several where they disagree. */
+/**
+ * Groups nodes by the list of initial voters that they were started with, largest group first. More
+ * than one group means that the nodes disagree.
+ */
 export function groupByInitialVoters(
   nodes: readonly { readonly id: NodeId; readonly initialVoters: readonly NodeId[] }[],
 ): readonly InitialVotersGroup[] {
@@ -43,8 +46,11 @@ export function groupByInitialVoters(
   return [...groups.values()].sort((a, b) => b.nodeIds.length - a.nodeIds.length);
 }
 
-/** Nodes of this cluster's name with another key or wire: one of each kind, as one node is heard
- *  once for each of its addresses. */
+/**
+ * Reports the discovered nodes that have this cluster's name, but a different key or protocol
+ * version. Returns at most one diagnostic per cause, because a node is discovered once for each of
+ * its addresses.
+ */
 function diagnoseIncompatibleNodes(
   { discovered }: DiscoveryReport,
   key: ClusterKey,
@@ -55,24 +61,24 @@ function diagnoseIncompatibleNodes(
     if (beacon.cluster !== key.cluster || (version === "same" && hasKeyTag(key, beacon.keyTag)))
       continue;
     const { host } = address;
-    const keyedCause = key.node === null ? "client key rejected" : "different keys";
-    const keyed =
+    const causeIfBothHaveKeys = key.node === null ? "client key rejected" : "different keys";
+    const cause =
       beacon.auth === key.auth
-        ? keyedCause
+        ? causeIfBothHaveKeys
         : beacon.auth === "key"
           ? "no local key"
           : "no remote key";
     const diagnostic: Diagnostic =
       version === "same"
-        ? { type: "key mismatch", host, cause: keyed }
+        ? { type: "key mismatch", host, cause }
         : { type: "version mismatch", host, version };
-    const kind = version === "same" ? keyed : version;
+    const kind = version === "same" ? cause : version;
     if (!byCause.has(kind)) byCause.set(kind, diagnostic);
   }
   return byCause.values();
 }
 
-/** A machine that is not this one, heard in spite of everything. */
+/** Returns the address of a discovered node on another machine, or null if there is none. */
 function findRemoteHost({ discovered, interfaces }: DiscoveryReport): string | null {
   const other = discovered.find(
     ({ address }) => !isLoopback(address.host) && !interfaces.includes(address.host),

@@ -10,25 +10,34 @@ import type { Diagnostic } from "./diagnostics.ts";
 import { DAY_MS, HOUR_MS } from "./durations.ts";
 import type { PeerName } from "./format.ts";
 
-/** The rate at which a log grows is that of so long. */
+/** The recent period over which the growth rate of the log is measured. */
 const GROWTH_WINDOW_MS = 7 * DAY_MS;
-/** A disk that is full later than that is no news. */
+/**
+ * The time horizon of the warning about a filling disk. A disk that will last longer is not
+ * reported.
+ */
 const WARNING_HORIZON_MS = 30 * DAY_MS;
 
-/** The disk of a node's data. */
+/** The usage of the disk that holds a node's data directory. */
 export interface DiskUsage {
   readonly freeBytes: number;
-  /** Used or not; 0: nobody can tell. */
+  /** The total capacity of the disk, or 0 if it is not known. */
   readonly diskBytes: number;
-  /** Of the log's records. */
+  /** The total size of the records in the log. */
   readonly logBytes: number;
-  /** Until the node has no room, if the log goes on like that; null: not foreseeable. */
+  /**
+   * The estimated time until the node runs out of space at the log's current growth rate. Null if
+   * no estimate is possible.
+   */
   readonly fullInMs: number | null;
 }
 
 type PeerDiskUsage = DiskUsage & { readonly peer: PeerName };
 
-/** Nodes without room, together where the same cure helps them. */
+/**
+ * Returns up to two diagnostics for the nodes whose disks are full. One lists the nodes for which
+ * trimming the log would free enough space, and the other lists the remaining nodes.
+ */
 export function diagnoseFullDisks(full: readonly PeerDiskUsage[]): readonly Diagnostic[] {
   const canTrimmingHelp = (usage: DiskUsage): boolean => suggestSizeLimit(usage) !== null;
   const groups = [full.filter(canTrimmingHelp), full.filter((usage) => !canTrimmingHelp(usage))];
@@ -49,37 +58,48 @@ export function diagnoseFullDisks(full: readonly PeerDiskUsage[]): readonly Diag
   });
 }
 
-/** The disk that is full first, if that is soon. */
+/**
+ * Returns a diagnostic for the disk that will be full first, if that will happen within 30 days.
+ */
 export function diagnoseFillingDisk(usages: readonly PeerDiskUsage[]): readonly Diagnostic[] {
   const [first] = usages.toSorted((a, b) => (a.fullInMs ?? Infinity) - (b.fullInMs ?? Infinity));
-  const leftMs = first?.fullInMs ?? Infinity;
-  if (first === undefined || leftMs > WARNING_HORIZON_MS) return [];
+  const fullInMs = first?.fullInMs ?? Infinity;
+  if (first === undefined || fullInMs > WARNING_HORIZON_MS) return [];
   const { peer, logBytes } = first;
   return [
     {
       type: "disk filling",
       peer,
       logBytes,
-      fullInMs: leftMs,
+      fullInMs,
       suggestedLimitBytes: suggestSizeLimit(first),
     },
   ];
 }
 
-/** How much of the log to keep, as a person types it, so that twice the reserve is free and a
- *  quarter of the log has gone; null: the log is too small a part of what fills the disk. */
+/**
+ * Suggests a size limit for the log, in bytes, that trims at least a quarter of the log and leaves
+ * twice the disk reserve free. Returns null if trimming would not help, because the log is too
+ * small a part of what fills the disk.
+ */
 function suggestSizeLimit({ freeBytes, diskBytes, logBytes }: DiskUsage): number | null {
   const limitBytes = Math.min(
     0.75 * logBytes,
     logBytes + freeBytes - 2 * diskReserveBytes(diskBytes),
   );
   if (diskBytes === 0 || limitBytes < 0.25 * logBytes || limitBytes < 1e6) return null;
-  // Rounded down to one digit.
+  // Round down to one significant digit, so that the limit is easy to type.
   return Number(String(Math.floor(limitBytes)).replaceAll(/\B\d/g, "0"));
 }
 
-/** When a log that goes on growing as it did has taken `availableBytes` more; null: its rule ends that
- *  before, or too little is known of it. */
+/**
+ * Estimates the time until the log has grown by another `availableBytes` at its recent growth rate.
+ *
+ * @param closedSegments - The log's finished segment files, oldest first.
+ * @param wallMs - The current time.
+ * @returns The time in milliseconds. Null if the retention policy stops the growth first, if the
+ *   log is not growing, or if it has less than an hour of history.
+ */
 export function estimateTimeUntilFull(
   availableBytes: number,
   logBytes: number,

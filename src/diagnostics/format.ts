@@ -1,5 +1,7 @@
-/** Numbers, times and lists as a person reads them, words as this machine's shell does. Pure: value
- *  -> text, in the local time zone. */
+/**
+ * Formats the parts of user-facing messages: numbers, times, hosts and the layout of a message.
+ * Times are in the local time zone. Performs no I/O.
+ */
 
 import { type Address, splitUserHost } from "../base/hosts.ts";
 import { shellQuote as quoteFor } from "../base/text.ts";
@@ -7,12 +9,16 @@ import type { RetentionPolicy, NodeId, WallMs } from "../base/types.ts";
 import { formatHourAndMinute, formatTimeOfDay } from "../os/clock.ts";
 import { DAY_MS, HOUR_MS } from "./durations.ts";
 
-/** Another node as a person knows it: "node 2 (ana@lab-08, 10.0.0.8)". */
+/** The details that identify a node in a message, as in "node 2 (ana@lab-08, 10.0.0.8)". */
 export interface PeerName {
   readonly id: NodeId;
+  /** The user and machine that run the node, such as "ana@lab-08". Null if they are not known. */
   readonly userHost: string | null;
+  /** The node's network address. Null if it is not known. */
   readonly address: Address | null;
-  /** Where its data is; null: in the usual place, or nobody knows. */
+  /**
+   * The node's data directory. Null if the node uses the default directory, or if it is not known.
+   */
   readonly dataDir: string | null;
 }
 
@@ -41,18 +47,18 @@ export function shortId(clusterId: string): string {
   return clusterId.slice(0, 8);
 }
 
-/** "14 Nov 14:05" */
+/** Formats a date and a time of day, such as "14 Nov 14:05". */
 export function formatDayAndTime(wallMs: WallMs): string {
   return `${formatDay(wallMs)} ${formatHourAndMinute(wallMs)}`;
 }
 
-/** "14 Nov" */
+/** Formats a date without the year, such as "14 Nov". */
 export function formatDay(wallMs: WallMs): string {
   const date = new Date(wallMs);
   return `${date.getDate()} ${MONTHS[date.getMonth()] ?? ""}`;
 }
 
-/** The time of day, with the day before it when that was more than a day ago. */
+/** Formats a past time as a time of day. Adds the date if that time was at least 24 hours ago. */
 export function formatPastTime(wallMs: WallMs, nowMs: WallMs): string {
   return nowMs - wallMs < DAY_MS
     ? formatTimeOfDay(wallMs)
@@ -65,14 +71,14 @@ export function formatRetentionAge(ageMs: number): string {
   return formatCount(Number(count.toFixed(1)), unit);
 }
 
-/** A word to be typed on this machine. */
+/** Quotes a command-line argument, if necessary, for the shell of this operating system. */
 export function shellQuote(word: string): string {
   return quoteFor(word, process.platform);
 }
 
 const SIZE_UNITS = ["bytes", "kB", "MB", "GB", "TB"];
 
-/** "512 MB", "1.5 GB": in steps of a thousand, as disks are sold. */
+/** Formats a size such as "512 MB" or "1.5 GB". Uses powers of 1,000, as disk manufacturers do. */
 export function formatSize(bytes: number): string {
   let value = bytes;
   let unit = 0;
@@ -99,13 +105,15 @@ export function capitalize(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
-/** "1 entry", "42 entries" */
+/** Formats a number of entries, such as "1 entry" or "42 entries". */
 export function formatEntryCount(count: number): string {
   return formatCount(count, "entry", "entries");
 }
 
-/** The first of a list that strangers can make as long as they like; then how many more there are,
- *  and the command that shows them. */
+/**
+ * Shortens a list to its first three items, and adds an item that names the `command` that shows
+ * the rest. Use it for lists that unauthenticated senders can make arbitrarily long.
+ */
 export function abbreviateList(items: readonly string[], command: string): readonly string[] {
   const omitted = items.length - MAX_LISTED_ITEMS;
   return omitted <= 0
@@ -113,7 +121,9 @@ export function abbreviateList(items: readonly string[], command: string): reado
     : [...items.slice(0, MAX_LISTED_ITEMS), `and ${omitted} more (run '${command}' to list them)`];
 }
 
-/** "one" to "nine", then digits; "none" for 0. */
+/**
+ * Returns the word for a number from one to nine, "none" for zero, and digits for larger numbers.
+ */
 export function spellNumber(count: number): string {
   return NUMBER_WORDS[count] ?? String(count);
 }
@@ -126,7 +136,10 @@ export function formatRemoteName(name: string, noun?: string): string {
   return noun === undefined ? quoted : `${noun} ${quoted}`;
 }
 
-/** "node 2 (ana@lab-08)", with its address on request. */
+/**
+ * Formats a node with its user and host name, such as "node 2 (ana@lab-08)". Adds the IP address if
+ * `withAddress` is true.
+ */
 export function formatPeer(peer: PeerName, withAddress = false): string {
   const name = peer.userHost === null ? null : formatRemoteName(peer.userHost);
   const details = [name, withAddress ? (peer.address?.host ?? null) : null].filter(
@@ -135,7 +148,10 @@ export function formatPeer(peer: PeerName, withAddress = false): string {
   return details.length === 0 ? `node ${peer.id}` : `node ${peer.id} (${details.join(", ")})`;
 }
 
-/** Names the machine of a node: "lab-08 (10.0.0.8)". */
+/**
+ * Formats the machine of a node, such as "lab-08 (10.0.0.8)". Returns "its machine" if neither the
+ * name nor the address is known.
+ */
 export function formatHost({ userHost, address }: PeerName, withAddress = true): string {
   const { host } = splitUserHost(userHost ?? "");
   if (host === "") return address?.host ?? "its machine";
@@ -143,7 +159,7 @@ export function formatHost({ userHost, address }: PeerName, withAddress = true):
   return withAddress && address !== null ? `${name} (${address.host})` : name;
 }
 
-/** "on lab-08 (10.0.0.8)" */
+/** Formats the phrase that says where a node runs, such as "on lab-08 (10.0.0.8)". */
 export function onHost(peer: PeerName, withAddress = true): string {
   return `on ${formatHost(peer, withAddress)}`;
 }
@@ -173,7 +189,10 @@ export function advice(sentence: string, ...commands: readonly string[]): string
   return [sentence, ...commands.map((command) => `    ${command}`)].join("\n");
 }
 
-/** Joins the lines of a message, leaving out those that are false. */
+/**
+ * Joins the lines of a message. Omits any argument that is `false`, so that a caller can write
+ * `condition && "text"`.
+ */
 export function lines(...parts: readonly (string | false)[]): string {
   return parts.filter((part) => part !== false).join("\n");
 }

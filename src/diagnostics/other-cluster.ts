@@ -1,4 +1,4 @@
-/** Advice about an expected node that was discovered under another cluster name. Pure. */
+/** Formats the advice about an expected node that was discovered under another cluster name. */
 
 import type { NodeId } from "../base/types.ts";
 import type { CommandSuggestions } from "./command-suggestions.ts";
@@ -8,14 +8,20 @@ import { advice, formatRemoteName } from "./format.ts";
 export interface OtherCluster {
   /** The ID of the discovered node. */
   readonly id: NodeId;
-  /** The side that runs without a key, if the other side has one. */
+  /**
+   * The node that runs without a cluster key although the other node has one. Null if both nodes or
+   * neither have a key.
+   */
   readonly missingKey: "local" | "remote" | null;
+  /** The IP address of the discovered node. */
   readonly host: string;
+  /** The cluster name that the discovered node uses. */
   readonly cluster: string;
+  /** The user and machine that run the discovered node, such as "ana@lab-08". */
   readonly userHost: string;
 }
 
-/** The node that prints the advice; see `Voice`. */
+/** The node that prints the advice. The fields have the same meaning as in `MessageContext`. */
 interface Reporter {
   readonly self: NodeId;
   readonly suggestions: CommandSuggestions;

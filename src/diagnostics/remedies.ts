@@ -1,4 +1,4 @@
-/** Advice that several diagnostics share. Pure. */
+/** Formats the advice that the messages of several diagnostics share. Performs no I/O. */
 
 import { isLoopback } from "../base/hosts.ts";
 import { diskReserveBytes } from "../base/limits.ts";
@@ -14,7 +14,10 @@ export const CTRL_C = "Ctrl-C";
 /** The sentence before the command that starts the nodes of `up --local`. */
 export const START_LOCAL_SENTENCE = "To start the nodes that are not running:";
 
-/** Explains how to bring back an unreachable node. `stopped` means that it was shut down. */
+/**
+ * Explains how to restart an unreachable node. `stopped` is true if the node is known to have been
+ * shut down.
+ */
 export function restartAdvice(
   peer: PeerName,
   stopped: boolean,
@@ -38,14 +41,20 @@ export function retentionAdvice(bytes: number, suggestions: CommandSuggestions):
   );
 }
 
-/** Returns a clause that says which of these voters must come back with their data. */
+/**
+ * Returns a clause that tells the user which voters to start with their original data, in order to
+ * regain a quorum.
+ */
 export function formatRegainQuorumClause(ids: readonly NodeId[]): string {
   if (ids.length === 1) return `start ${formatNodes(ids)} with its original data`;
   const sorted = ids.toSorted((a, b) => a - b);
   return `start enough of ${formatNodes(sorted)} with their original data to form a quorum`;
 }
 
-/** Offers `raft recover`. Must follow a sentence about the data that a quorum needs. */
+/**
+ * Suggests `raft recover` for the case that data is permanently lost. The text refers to "that
+ * data", so it must follow a sentence about the data that a quorum needs.
+ */
 export function recoverAdvice(
   node: NodeId | PeerName,
   machine: string,
@@ -61,11 +70,11 @@ export function recoverAdvice(
 export interface NodeLocation {
   readonly node: NodeId | PeerName;
   readonly machine: string;
-  /** {@link CTRL_C}, a command, or null if unknown. */
+  /** The way to stop the node, which is {@link CTRL_C} or a command. Null if it is not known. */
   readonly stopMethod: string | null;
 }
 
-/** Returns the site of another node. */
+/** Returns the location of another node, for which the way to stop it is not known. */
 export function locationOf(peer: PeerName): NodeLocation {
   return { node: peer, machine: formatHost(peer, false), stopMethod: null };
 }
@@ -75,7 +84,10 @@ export function formatStopClause({ node, stopMethod }: NodeLocation): string {
   return `stop node ${idOf(node)}${stopMethod === CTRL_C ? " with Ctrl-C" : ""}`;
 }
 
-/** Returns the command that stops the node, if one is needed and known. */
+/**
+ * Returns a list with the command that stops the node. The list is empty if the node is stopped
+ * with Ctrl-C, or if no command is known.
+ */
 export function stopCommands({ stopMethod }: NodeLocation): readonly string[] {
   return stopMethod === null || stopMethod === CTRL_C ? [] : [stopMethod];
 }
@@ -112,8 +124,10 @@ export function formatSpaceNeeded(diskBytes: number): string {
   return `A node keeps ${formatSize(reserveBytes)} free as a reserve, and needs another ${formatSize(minSegmentBytes)} to ${formatSize(maxSegmentBytes)} for its next log file.`;
 }
 
-/** Explains how to get rid of corruption that cannot be repaired, given the first index after it.
- *  The text continues a sentence and ends with a command. */
+/**
+ * Explains how to trim the log up to `intactFrom`, the first index after corruption that cannot be
+ * repaired. The text continues a sentence and ends with a command.
+ */
 export function trimCorruptionAdvice(
   intactFrom: LogIndex,
   suggestions: CommandSuggestions,

@@ -33,7 +33,7 @@ export interface DiskFullDiagnostic {
   readonly suggestedLimitBytes: number | null;
 }
 
-/** Says which nodes have a full disk, and how much space they need. */
+/** Formats the message that says which nodes have a full disk, and how much space they need. */
 export function formatDiskFull(diagnostic: DiskFullDiagnostic): string {
   const { peers, freeBytes, logBytes, diskBytes, suggestedLimitBytes } = diagnostic;
   const nodes = formatNodes(peers.map(({ id }) => id));
@@ -51,7 +51,7 @@ export function formatDiskFull(diagnostic: DiskFullDiagnostic): string {
   );
 }
 
-/** Says that a read failed because the log now starts at `firstIndex`. */
+/** Formats the message for a read that failed because the log now starts at `firstIndex`. */
 export function formatTrimmedRead(requestedIndex: LogIndex, firstIndex: LogIndex): string {
   return `cannot read from index ${requestedIndex}: entries before index ${firstIndex} have been trimmed`;
 }
@@ -63,7 +63,8 @@ export function trimmedReadAdvice(firstIndex: LogIndex, suggestions: CommandSugg
 }
 
 /**
- * Says that a node cannot join because a member with a different data directory has the same ID.
+ * Formats the message for a node that cannot join because a member with a different data directory
+ * has the same ID.
  *
  * @param createdAtMs - The time of the cluster's bootstrap, or null to omit it.
  * @param isSelf - Whether the node that cannot join is the one that prints the message.
@@ -93,8 +94,11 @@ export function memberExistsAdvice(id: NodeId, suggestions: CommandSuggestions):
   );
 }
 
-/** Says that two running clusters have the same name. `peers` has one node of each cluster, and
- *  `newer` is the position of the cluster that was created from the other's log, if any. */
+/**
+ * Formats the message for two running clusters that have the same name. `peers` has one node of
+ * each cluster. `newer` is the position in `peers` of the cluster that was created from the other's
+ * log, or null if there is none.
+ */
 export function formatTwoClusters(
   { peers, newer }: { peers: readonly [PeerName, PeerName]; newer: 0 | 1 | null },
   cluster: string,

@@ -1,24 +1,35 @@
 /** Fits text to the width of a terminal, by truncating or wrapping it. */
 
-/** At most `maxColumns` columns; what is too long is cut and ends in "…". */
+/** Shortens `text` to at most `maxColumns` terminal columns. A shortened text ends in "…". */
 export function truncateToWidth(text: string, maxColumns: number): string {
   const truncated = Bun.sliceAnsi(text, 0, maxColumns, "…");
-  // The slice includes a wide character that starts in its last column.
+  // Remove one more column if the result is too wide, which happens when a double-width character
+  // starts in the last column.
   return Bun.stringWidth(truncated) > maxColumns
     ? Bun.sliceAnsi(text, 0, maxColumns - 1, "…")
     : truncated;
 }
 
-/** What stands before a sentence: the number of a node, a time or a name with its gap. */
+/**
+ * The prefix of a line that precedes its message: a node number, indentation, and a time or name
+ * that is followed by two or more spaces.
+ */
 const MARGIN_PATTERN = /^(node \d+ \| )?\s*(\S+ {2,})?/;
-/** Words with the spaces before them; what stands in quotes is one. */
+/** A word with the spaces before it. Quoted text counts as one word. */
 const WORD_PATTERN = /\s*("[^"]*"|(?<![^\s=])'[^']*'|\S)+/g;
-/** A terminal with less room behind the margin breaks lines as it likes. */
+/**
+ * The minimum width of the text after a line's prefix. In a narrower terminal, the line is left for
+ * the terminal to wrap.
+ */
 const MIN_TEXT_COLUMNS = 20;
 
-/** The text for a terminal of so many columns: it breaks long lines between words, and the rest
- *  stands under the sentence. Spaces fill a line up and no newline ends it, so a command that is
- *  copied from two lines is still one. */
+/**
+ * Wraps long lines between words for a terminal that is `columns` wide, and aligns each
+ * continuation with the start of the message.
+ *
+ * A wrapped row is padded with spaces instead of ending in a newline. A command that spans two rows
+ * is therefore still one command when the user copies it.
+ */
 export function wrapAtWords(text: string, columns: number): string {
   const lines = text.split("\n");
   return lines
@@ -37,7 +48,7 @@ function wrapLine(line: string, columns: number): string {
     const next = startsNewRow ? word.trimStart() : word;
     wrapped += startsNewRow ? " ".repeat(columns - column + indent) + next : next;
     column = (startsNewRow ? indent : column) + Bun.stringWidth(next);
-    // A word that is longer than a line was broken by the terminal.
+    // The terminal itself wraps a word that is longer than a row.
     if (column > columns) column %= columns;
   }
   return wrapped;

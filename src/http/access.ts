@@ -13,7 +13,7 @@ const PUBLIC_PATHS: readonly string[] = ["/livez", "/readyz", "/metrics", "/stat
 const TOKEN_ADVICE =
   "start the HTTP gateway with --http-token-file and send the bearer token (see 'raft help http')";
 
-/** What the decision depends on, apart from the request. */
+/** The settings that determine which requests the gateway accepts. */
 export interface AccessPolicy {
   /** The bearer token, or null if there is none. */
   readonly token: string | null;
@@ -29,7 +29,7 @@ export function checkAccess(
   { token, hostname }: AccessPolicy,
 ): Problem | null {
   if (PUBLIC_PATHS.includes(path)) return null;
-  // A web page cannot know the token, so Host and Origin need no check.
+  // A malicious web page cannot know the token, so the Host and Origin headers need no check.
   if (token !== null) return checkToken(headers.get("authorization"), token);
   const host = headers.get("host");
   const origin = headers.get("origin");
@@ -70,14 +70,14 @@ function checkToken(authorization: string | null, token: string): Problem | null
   return new Problem(401, detail, {}, { "www-authenticate": `Bearer realm="raft"${error}` });
 }
 
-/** Digests have equal lengths, which a constant-time comparison requires. */
+/** Hashes a token, because a constant-time comparison requires two inputs of equal length. */
 function digestOf(text: string): Uint8Array {
   return createHash("sha256").update(text).digest();
 }
 
 /**
- * Reports whether a reverse proxy on this machine says that its client is on another one. These
- * headers can be forged, so they are used only to reject requests.
+ * Reports whether the headers of a reverse proxy name a client on another machine. These headers
+ * can be forged, so they are used only to reject requests.
  */
 function isForwardedForRemoteClient(headers: Headers): boolean {
   const forwarded = headers.get("forwarded")?.match(/(?<=\bfor=)[^;,]+/gi) ?? [];
@@ -88,9 +88,16 @@ function isForwardedForRemoteClient(headers: Headers): boolean {
   return [...forwarded, ...proxied].some((client) => !loopback.test(client));
 }
 
-/** A foreign page can let its own name lead here, and a browser then gives it the answer (DNS
- *  rebinding). It cannot do that with an address, nor with a name that is not looked up at its
- *  name server. `host`: the header, which programs may leave out. */
+/**
+ * Reports whether the Host header of a request names this machine.
+ *
+ * The check prevents DNS rebinding, in which a malicious web page makes its own domain resolve to
+ * this machine so that the browser lets the page read the response. The attack cannot use an IP
+ * address or this machine's own names, because the attacker's name server does not resolve those.
+ *
+ * @param host - The Host header, or null if the client omitted it, which is accepted.
+ * @param hostname - The host name of this machine.
+ */
 export function namesThisMachine(host: string | null, hostname: string): boolean {
   const name = (host ?? "localhost").replace(/:\d*$/, "").toLowerCase();
   const fullName = hostname.toLowerCase();

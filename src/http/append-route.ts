@@ -7,8 +7,14 @@ import { jsonResponse } from "./responses.ts";
 import type { RouteDependencies, RouteContext } from "./route-context.ts";
 import { IDLE_TIMEOUT_S, type TransferBudget } from "./transfer-budget.ts";
 
-/** The body is an entry, or with `application/x-ndjson` one a line, all of them or none. Of these
- *  the answer names the first, and how many there are; the others follow it. */
+/**
+ * Appends the request body to the log as one entry. If the body has a media type such as
+ * `application/x-ndjson`, appends each line as an entry, atomically and at consecutive indexes. The
+ * response gives the first index and the number of entries.
+ *
+ * @throws {Problem} If the request is invalid or the gateway is overloaded.
+ * @throws {RaftError} If the cluster does not acknowledge the append.
+ */
 export async function handleAppend(
   { client, clock }: RouteDependencies,
   budget: TransferBudget,
@@ -38,12 +44,14 @@ export async function handleAppend(
     );
   }
   const entries = await readEntries(req.raw, env, budget);
-  // Bun delivers the body before it parses the bytes that follow. If those are invalid, as with a
-  // Content-Length that is too small, it responds with 400 by itself and closes the connection.
+  // Let Bun parse the bytes after the body before anything is appended. If those bytes are invalid,
+  // for example because Content-Length is too small, Bun responds with 400 by itself and closes the
+  // connection.
   await new Promise<void>((resolve) => clock.defer(resolve));
   if (!env.isActive())
     throw new Problem(400, "Nothing was appended, because the connection was closed.");
-  // The client's timeout applies from here on, and it may be longer than the idle timeout.
+  // Disable the connection's idle timeout, because the append has its own timeout, which may be
+  // longer.
   env.setIdleTimeout(0);
   try {
     const result = await client.send(entries, { ifLast, lock, requestId });

@@ -18,10 +18,10 @@ const LINE_MEDIA_TYPES: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Reads the entries of an append request.
+ * Reads the body of an append request and returns its entries.
  *
- * @throws {Problem} 400, 412, 413, 415 or 417 if the request cannot be stored as its sender meant
- *   it; 503 if `budget` is exhausted.
+ * @throws {Problem} 400, 412, 413, 415 or 417 if the request cannot be stored as the client
+ *   intended, or 503 if `budget` is exhausted.
  */
 export async function readEntries(
   request: Request,
@@ -55,6 +55,7 @@ export async function readEntries(
   return entries;
 }
 
+/** Rejects a request with a header whose meaning the gateway cannot honor, such as If-Match. */
 function checkHeaders(headers: Headers): void {
   const encoding = headers.get("content-encoding") ?? "";
   if (!/^(identity)?$/i.test(encoding)) {
@@ -71,7 +72,8 @@ function checkHeaders(headers: Headers): void {
       417,
       "Nothing was appended, because the Expect header has an unsupported value. Omit the header, or send 'Expect: 100-continue'.",
     );
-  // The log always exists, and it has neither an entity tag nor a modification date.
+  // Evaluate the HTTP preconditions for a resource that always exists, but has neither an entity
+  // tag nor a modification date.
   const isConditionUnmet =
     (headers.get("if-match") ?? "*") !== "*" ||
     headers.get("if-none-match") === "*" ||
@@ -84,7 +86,10 @@ function checkHeaders(headers: Headers): void {
   }
 }
 
-/** Readers decode entries as UTF-8, so another charset is accepted only if the text is the same. */
+/**
+ * Rejects a body whose declared charset gives a different text than UTF-8, because readers decode
+ * all entries as UTF-8.
+ */
 function checkCharset(contentType: string, body: Uint8Array): void {
   const charset = /;\s*charset\s*=\s*"?([^";,\s]+)/.exec(contentType)?.[1] ?? "utf-8";
   if (charset === "utf-8" || charset === "utf8" || charset === "binary") return;
@@ -95,7 +100,7 @@ function checkCharset(contentType: string, body: Uint8Array): void {
   );
 }
 
-/** Returns undefined if the charset is unknown. */
+/** Decodes `bytes` in the given charset. Returns undefined if the charset is unknown. */
 function decodeAs(charset: string, bytes: Uint8Array): string | undefined {
   try {
     return new TextDecoder(charset as Bun.Encoding).decode(bytes);
@@ -104,7 +109,10 @@ function decodeAs(charset: string, bytes: Uint8Array): string | undefined {
   }
 }
 
-/** Rejects if the connection closes before the body is complete. */
+/**
+ * Reads the complete request body, and counts it against `budget` while it arrives. Rejects if the
+ * connection closes before the body is complete.
+ */
 async function readBody(
   request: Request,
   exchange: HttpExchange,
@@ -113,14 +121,16 @@ async function readBody(
   const declared = request.headers.get("content-length");
   try {
     if (declared === null) return await readChunkedBody(request, exchange, budget);
-    // A repeated header arrives as "5, 5". The server has checked that the values are equal.
+    // A repeated Content-Length header arrives as "5, 5". Bun has checked that the values are
+    // equal.
     const length = Number.parseInt(declared, 10);
     if (!(length <= MAX_PAYLOADS_BYTES)) throw tooLargeProblem();
     budget.reserve(exchange, length);
-    // This is several times as fast as reading the stream.
+    // `request.bytes()` is several times as fast as reading the body as a stream.
     return await request.bytes();
   } finally {
-    // From here on, the client's own limit on pending entries applies.
+    // The body no longer counts against the budget, because the Raft client has its own limit on
+    // pending entries.
     budget.release(exchange);
   }
 }
@@ -130,7 +140,8 @@ async function readChunkedBody(
   exchange: HttpExchange,
   budget: TransferBudget,
 ): Promise<Uint8Array> {
-  // One buffer, because a million chunks of one byte would occupy far more than their size.
+  // Copy all chunks into one buffer, because a list of a million one-byte chunks would occupy far
+  // more memory than their total size.
   let buffer = new Uint8Array(0);
   let length = 0;
   for await (const chunk of request.body ?? []) {
@@ -158,7 +169,7 @@ function tooLargeProblem(): Problem {
   );
 }
 
-/** Empty lines are entries, as they are for `raft send -`. */
+/** Splits a body into one entry per line. An empty line is an entry too, as in `raft send -`. */
 function splitEntries(body: Uint8Array): readonly Uint8Array[] {
   const { lines, rest } = splitLines(body);
   return rest.length > 0 ? [...lines, rest] : lines;

@@ -13,8 +13,8 @@ export class Semaphore {
   }
 
   /**
-   * Runs `call` when a slot is free. If it fails because the cluster is unavailable, the waiting
-   * calls fail with the same error, because otherwise their timeouts would add up.
+   * Runs `call` when a slot is free. If `call` fails because the cluster is unavailable, all
+   * waiting calls fail with the same error, because otherwise their timeouts would add up.
    */
   async run<T>(call: () => Promise<T>): Promise<T> {
     if (this.#free > 0) this.#free -= 1;
@@ -37,7 +37,7 @@ export class Semaphore {
   }
 }
 
-/** A coalesced call starts at most once in this interval. */
+/** The minimum time between the starts of two calls that `coalesce` makes. */
 const COALESCE_INTERVAL_MS = 10;
 
 /**

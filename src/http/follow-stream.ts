@@ -1,4 +1,4 @@
-/** The response body of `GET /log?follow=1`. */
+/** Produces the response body of `GET /log?follow=1`, which streams entries as they commit. */
 
 import type { Clock } from "../os/clock.ts";
 import type { LogFeed } from "./log-feed.ts";
@@ -6,9 +6,15 @@ import { STREAM_PAGE_LIMITS, type EncodedPage } from "./log-pages.ts";
 import { Problem, toProblem } from "./problem.ts";
 import { type HttpExchange, IDLE_TIMEOUT_S, type TransferBudget } from "./transfer-budget.ts";
 
-/** Below the default idle timeouts of HAProxy on Debian (50 s) and of nginx (60 s). */
+/**
+ * The interval between keepalive bytes on an idle stream. It is shorter than the default idle
+ * timeouts of HAProxy on Debian (50 s) and of nginx (60 s).
+ */
 const KEEPALIVE_INTERVAL_MS = 10_000;
-/** JSON parsers skip a space before a line, but many of them fail on an empty line. */
+/**
+ * The keepalive byte, which is a space. JSON parsers skip a space before a line, but many of them
+ * fail on an empty line.
+ */
 const KEEPALIVE = Uint8Array.of(32);
 
 interface FollowStreamDependencies {
@@ -18,8 +24,9 @@ interface FollowStreamDependencies {
 }
 
 /**
- * Streams `firstPage` and then every later entry, no faster than the client reads. If the stream cannot
- * continue, its last line is the error, with the index at which to resume in `next`.
+ * Streams `firstPage` and then every later entry, no faster than the HTTP client reads. If the
+ * stream cannot continue, its last line is a JSON error whose field `next` gives the index at which
+ * to resume.
  */
 export function createFollowStream(
   firstPage: EncodedPage,
@@ -32,7 +39,8 @@ export function createFollowStream(
     {
       async pull(controller) {
         budget.release(exchange);
-        // A client may pause for as long as it likes, unless the budget needs its memory.
+        // Disable the idle timeout, so that a client may pause reading indefinitely. The transfer
+        // budget sets a timeout again if it needs the memory.
         exchange.setIdleTimeout(0);
         const sendKeepalive = (): void => {
           if (canceled.signal.aborted) return;
@@ -44,17 +52,18 @@ export function createFollowStream(
         cancelKeepalive();
         if (canceled.signal.aborted) return;
         if (done === true) {
-          // The connection may outlive the response.
+          // Restore the idle timeout, because the connection may stay open after the response ends.
           exchange.setIdleTimeout(IDLE_TIMEOUT_S);
           return controller.close();
         }
-        // A chunk keeps its entire part in memory.
+        // Count the whole underlying buffer, because a chunk keeps its entire page in memory.
         budget.track(exchange, value.buffer.byteLength);
         controller.enqueue(value);
       },
       async cancel() {
         canceled.abort();
-        // A generator that is suspended at a yield does not see the signal.
+        // End the generator explicitly, because it cannot see the abort signal while it is
+        // suspended at a `yield`.
         await chunks.return();
       },
     },
@@ -67,7 +76,8 @@ async function* generateChunks(
   feed: LogFeed,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array, void> {
-  // Bun sends the response headers with the first byte of the body.
+  // Send a byte even if there are no entries yet, because Bun sends the response headers only with
+  // the first byte of the body.
   yield* firstPage.lines.length > 0 ? slicePage(firstPage) : [KEEPALIVE];
   let { next } = firstPage;
   try {
@@ -81,7 +91,10 @@ async function* generateChunks(
   }
 }
 
-/** Splits a part with one large entry, because the server copies what the socket does not take. */
+/**
+ * Splits a page that holds one large entry into smaller chunks, because Bun copies whatever part of
+ * a chunk the socket does not accept.
+ */
 function* slicePage({ lines }: EncodedPage): Generator<Uint8Array, void> {
   for (let offset = 0; offset < lines.length; offset += STREAM_PAGE_LIMITS.bytes)
     yield lines.subarray(offset, offset + STREAM_PAGE_LIMITS.bytes);

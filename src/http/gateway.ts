@@ -1,5 +1,7 @@
-/** The gateway's listening socket: accepts requests, applies the rules common to all paths, and
- *  drains pending responses at shutdown. */
+/**
+ * Runs the HTTP gateway's server. It accepts requests, applies the rules that all paths share, and
+ * drains pending responses at shutdown.
+ */
 
 import { hostname } from "node:os";
 import { type Address, isLoopback } from "../base/hosts.ts";
@@ -14,31 +16,47 @@ import { type HttpExchange, IDLE_TIMEOUT_S, TransferBudget } from "./transfer-bu
 
 const CLUSTER_ID_HEADER = "raft-cluster-id";
 
-/** At shutdown, the time in which pending requests may finish normally. */
+/** The time that pending requests have to finish normally when the gateway shuts down. */
 const DRAIN_TIMEOUT_MS = 1_000;
-/** The time after that in which the error responses to the remaining requests are sent. */
+/**
+ * The time allowed at shutdown for sending error responses to the requests that did not finish
+ * within `DRAIN_TIMEOUT_MS`.
+ */
 const FLUSH_TIMEOUT_MS = 250;
 
-/** The limit on the resident memory of this process. `Bun.serve` cannot limit the number of
- *  connections, so this is the only bound on what tens of thousands of them occupy. */
+/**
+ * The limit on the resident memory of this process. `Bun.serve` cannot limit the number of
+ * connections, so this is the only bound on the memory that connections occupy.
+ */
 export const MAX_MEMORY_BYTES = 1 << 30;
 const MEMORY_CHECK_INTERVAL_MS = 500;
 
 /** The dependencies and settings of a gateway. */
 export interface GatewayOptions extends RouteDependencies {
   readonly client: RouteDependencies["client"] & Pick<RaftClient, "clusterId" | "close">;
-  /** The bearer token that requests for the log need; null serves local programs without one. */
+  /**
+   * The bearer token that clients must send. If null, the gateway needs no token, but serves the
+   * log only to programs on this machine.
+   */
   readonly token: string | null;
 }
 
+/** A running HTTP gateway, as returned by `openGateway`. */
 export interface Gateway {
-  /** Resolves if this process exceeds `MAX_MEMORY_BYTES`. The caller should close and exit. */
+  /**
+   * A promise that resolves if this process exceeds `MAX_MEMORY_BYTES`. The caller should then
+   * close the gateway and exit.
+   */
   readonly outOfMemory: Promise<void>;
   /** Stops listening, responds to the pending requests and closes the client, within 1.25 s. */
   close(): Promise<void>;
 }
 
-/** Starts to serve on `address`. Throws the system's error if it cannot listen there. */
+/**
+ * Starts an HTTP gateway that listens on the given host and port.
+ *
+ * @throws The operating system's error if the gateway cannot listen on that address.
+ */
 export function openGateway({ host, port }: Address, options: GatewayOptions): Gateway {
   const { client, clock } = options;
   const budget = new TransferBudget();
@@ -48,13 +66,14 @@ export function openGateway({ host, port }: Address, options: GatewayOptions): G
     hostname: host,
     port,
     development: false,
-    // Else two that serve different clusters could share a port, and each get half of what is sent.
+    // With port reuse, two gateways of different clusters could share a port, and each would
+    // receive half of the requests.
     reusePort: false,
     idleTimeout: IDLE_TIMEOUT_S,
     // Bun would reject a large body without an explanation, so body.ts enforces the limit.
     maxRequestBodySize: Number.MAX_SAFE_INTEGER,
     fetch(request, server) {
-      // Nobody else comes to an address of loopback.
+      // Skip the address lookup on a loopback socket, because only local clients can connect to it.
       const remoteHost = isLoopback(host) ? host : (server.requestIP(request)?.address ?? "");
       return handle(request, remoteHost, {
         isActive: () => server.requestIP(request) !== null,
@@ -75,11 +94,13 @@ export function openGateway({ host, port }: Address, options: GatewayOptions): G
     outOfMemory: outOfMemory.promise,
     async close() {
       cancelCheck();
-      // Closes the idle connections now, and each of the others after its response.
+      // Stop listening. Bun closes idle connections now, and each busy connection after its
+      // response.
       const drained = server.stop();
       stopping.abort();
       await Promise.race([drained, sleep(clock, DRAIN_TIMEOUT_MS)]);
-      // Fails the remaining calls, so that their senders get 503 or 504.
+      // Closing the Raft client fails the remaining calls, so that their HTTP clients get 503 or
+      // 504.
       await client.close();
       await Promise.race([drained, sleep(clock, FLUSH_TIMEOUT_MS)]);
       void server.stop(true);
@@ -87,14 +108,20 @@ export function openGateway({ host, port }: Address, options: GatewayOptions): G
   };
 }
 
-/** Responds to one request from the IP address `remoteHost`. Never rejects. */
+/**
+ * A function that responds to one request from the IP address `remoteHost`. It converts every error
+ * to a response, so it never rejects.
+ */
 type RequestHandler = (
   request: Request,
   remoteHost: string,
   exchange: HttpExchange,
 ) => Promise<Response>;
 
-/** Creates the request handler. When `stopping` is aborted, waiting readers get an error. */
+/**
+ * Creates the function that checks each request's authorization and cluster ID, and then routes the
+ * request. When `stopping` is aborted, requests that wait for new entries get an error.
+ */
 export function createHandler(
   options: GatewayOptions,
   budget: TransferBudget,

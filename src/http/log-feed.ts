@@ -1,4 +1,14 @@
-/** Feed. */
+/**
+ * Delivers new log entries to many HTTP clients, while reading them from the cluster only once.
+ *
+ * A subscriber is a request that waits for entries (`follow=1` or `wait=`). Each subscriber has
+ * only a position in the log and one page in flight, so a slow subscriber does not delay the
+ * others.
+ *
+ *     log --- new entries, read once by the shared reader ---> page cache ---> subscribers
+ *      |                                                           ^
+ *      +----- older entries, read for a lagging subscriber --------+
+ */
 
 import type { LogIndex } from "../base/types.ts";
 import { RaftError, isRaftError } from "../client/errors.ts";
@@ -13,38 +23,53 @@ import {
   type PageSource,
 } from "./log-pages.ts";
 
-/** All parts in memory. Those that were read longest ago go first. */
+/** The maximum size of the page cache. The pages that were cached first are evicted first. */
 const MAX_CACHE_BYTES = 16 << 20;
-/** The estimated memory of a stored part, apart from its lines. */
+/** The estimated memory that a cached page occupies in addition to its encoded entries. */
 const PAGE_OVERHEAD_BYTES = 256;
-/** Older ones are read of so many entries at a time, or of so many bytes. */
+/** The limits of one read for a subscriber whose next entries are no longer in the cache. */
 const CATCH_UP_LIMITS: PageLimits = { ...STREAM_PAGE_LIMITS, bytes: 1 << 20 };
 
-/** What everybody who follows the log is given, read as long as anybody does. */
+/**
+ * Shares one reader of new entries among all requests that wait for them. The reader runs only
+ * while there is at least one subscriber.
+ */
 export class LogFeed {
   readonly #client: PageSource;
   readonly #reads: Semaphore;
-  /** By the index at which each begins; it ends where another one begins. */
+  /**
+   * The cached pages, keyed by the first index that each covers. A page's `next` is the key of the
+   * page after it.
+   */
   readonly #cache = new Map<LogIndex, EncodedPage>();
   #cacheBytes = 0;
-  /** Where the next new one will begin; 0: not known yet. */
+  /** The index at which the shared reader's next page will start, or 0 if that is not known yet. */
   #nextIndex: LogIndex = 0;
+  /** The number of `subscribe` calls that are in progress. */
   subscriberCount = 0;
-  /** Stops the shared reader of new entries; null while none is running. */
+  /** The controller that stops the shared reader of new entries. Null if no reader is running. */
   #reader: AbortController | null = null;
-  /** The followers that wait for new entries. Each is woken with an error, or with null. */
+  /**
+   * The callbacks of the subscribers that wait for new entries. Each receives an error, or null to
+   * check the cache again.
+   */
   readonly #waiters = new Set<(error: unknown) => void>();
-  /** The error that every follower gets after `close`. */
+  /** The error that every subscriber receives after `close`. Null while the feed is open. */
   #closeError: Error | null = null;
 
-  /** @param reads - Limits the concurrent reads of entries that are no longer in memory. */
+  /**
+   * Creates an idle feed, which starts reading when its first subscriber needs new entries.
+   *
+   * @param reads - Limits the concurrent reads of entries that are no longer in the cache.
+   */
   constructor(client: PageSource, reads: Semaphore) {
     this.#client = client;
     this.#reads = reads;
   }
 
   /**
-   * Yields every part from `from` on, the later ones as they commit, until `signal` is aborted.
+   * Yields consecutive pages of the log, starting at index `from`. At the end of the log, waits for
+   * new entries to be committed. Ends when `signal` is aborted.
    *
    * @throws {RaftError} If the next entries have been trimmed, or the cluster is unavailable for
    *   longer than the client's timeout.
@@ -66,13 +91,16 @@ export class LogFeed {
     }
   }
 
-  /** Fails all current and future followers with `error`. */
+  /** Fails all current and future subscribers with `error`. */
   close(error: Error): void {
     this.#closeError = error;
     this.#reset(error);
   }
 
-  /** Resolves when there are new parts or `signal` is aborted; rejects if the reader fails. */
+  /**
+   * Waits until the shared reader has cached new pages or `signal` is aborted. Starts the reader if
+   * necessary, and rejects if the reader fails.
+   */
   #waitForNewPages(signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       const abort = (): void => wake(null);
@@ -88,8 +116,10 @@ export class LogFeed {
     });
   }
 
-  /** Stops the reader. Only the followers that are waiting now get the error; the next follower
-   *  that needs new entries starts another reader. */
+  /**
+   * Stops the shared reader and clears the cache. Only the subscribers that are waiting now receive
+   * `error`. The next subscriber that needs new entries starts another reader.
+   */
   #reset(error: unknown): void {
     this.#reader?.abort();
     this.#reader = null;
@@ -99,6 +129,7 @@ export class LogFeed {
     this.#wakeAll(error);
   }
 
+  /** Runs the shared reader, which caches each new page of the log and wakes the subscribers. */
   async #readNewEntries(): Promise<void> {
     this.#reader = new AbortController();
     const { signal } = this.#reader;
@@ -106,7 +137,7 @@ export class LogFeed {
       if (reason !== null && !signal.aborted) this.#reset(reason);
     };
     try {
-      // The last entry tells where the log ends now.
+      // Start at the last entry, because its index shows where the log currently ends.
       const options = { last: 1, all: true, signal, onUnavailable };
       for await (const page of this.#client.pages({ ...options, follow: true })) {
         if (signal.aborted) return;
@@ -120,22 +151,29 @@ export class LogFeed {
         this.#wakeAll(null);
       }
     } catch (error) {
-      // If a trim overtook this reader, each follower's own read shows whether it is affected.
+      // A trim past this reader's position is not reported to the subscribers, because it may not
+      // affect all of them. Each subscriber finds out from its own read.
       const isTrimmed = isRaftError(error, "TRIMMED");
       if (!signal.aborted) this.#reset(isTrimmed ? null : error);
     }
   }
 
-  /** Somebody has come to an index of which nothing is in memory any more. Throws when it is not
-   *  kept any more. */
+  /**
+   * Reads the entries from index `from` into the cache, for a subscriber that lags behind.
+   *
+   * @throws {RaftError} If those entries have been trimmed.
+   */
   async #readOlderEntries(from: LogIndex): Promise<void> {
-    // Another one who is there has asked before.
+    // Another subscriber at the same index may have read the page while this call was queued.
     if (this.#cache.has(from)) return;
     const to = Math.min(from + CATCH_UP_LIMITS.entries, this.#nextIndex) - 1;
     this.#cacheBatch(await readBatch(this.#client, { from, to }, CATCH_UP_LIMITS), from);
   }
 
-  /** Cuts a batch that starts at `from` into consecutive parts, and stores them. */
+  /**
+   * Splits a batch of entries that starts at index `from` into pages and caches them. Evicts the
+   * oldest pages if the cache is then too large.
+   */
   #cacheBatch(batch: EntryBatch, from: LogIndex): void {
     let { entries } = batch;
     for (let firstIndex = from; firstIndex < batch.next;) {
@@ -157,7 +195,7 @@ export class LogFeed {
   }
 }
 
-/** Estimates the memory that a stored part occupies, which is not zero for an empty one. */
+/** Estimates the memory that a cached page occupies, in bytes. Even an empty page has a cost. */
 function estimateMemory(encoded: EncodedPage | undefined): number {
   return encoded === undefined ? 0 : encoded.lines.length + PAGE_OVERHEAD_BYTES;
 }

@@ -1,4 +1,4 @@
-/** Pages. */
+/** Reads ranges of the log and encodes them as pages of newline-delimited JSON for `GET /log`. */
 
 import { printableJson } from "../base/text.ts";
 import type { LogIndex } from "../base/types.ts";
@@ -7,35 +7,45 @@ import { entryJson } from "../client/json.ts";
 import type { LogOptions } from "../client/options.ts";
 import type { LogEntry } from "../client/types.ts";
 
-/** How large a part is; one that holds a single entry may be larger. */
+/** The maximum size of a page. A page that holds a single entry may exceed `bytes`. */
 export interface PageLimits {
   readonly entries: number;
   readonly bytes: number;
 }
-/** A whole answer. */
+/** The size limits for a page that forms a complete response to `GET /log`. */
 const RESPONSE_PAGE_LIMITS: PageLimits = { entries: 1_000, bytes: 1 << 20 };
-/** For those who follow, of whom there may be thousands. So few entries are asked for that nothing
- *  is fetched in vain. */
+/**
+ * The size limits for one page of a follow stream. These pages are small because there may be
+ * thousands of streams. The low entry limit avoids fetching entries that would not fit.
+ */
 export const STREAM_PAGE_LIMITS: PageLimits = { entries: 250, bytes: 64 << 10 };
 
+/** A range of the log, encoded for the body of an HTTP response. */
 export interface EncodedPage {
-  /** The users' entries in it, one JSON object a line. */
+  /**
+   * The client entries in this range, as one JSON object per line. Internal entries are omitted.
+   */
   readonly lines: Uint8Array;
-  /** Where to go on: also behind entries of the cluster itself. */
+  /** The index at which to continue reading. It is also past any omitted internal entries. */
   readonly next: LogIndex;
 }
 
+/** The part of `RaftClient` that reads the log. */
 export type PageSource = Pick<RaftClient, "pages">;
 
 const UTF8 = new TextEncoder();
 
-/** Consecutive entries, and the reader's position after them. */
+/** Consecutive client entries that have been read from the cluster but not encoded yet. */
 export interface EntryBatch {
   readonly entries: readonly LogEntry[];
+  /** The index at which to continue reading after this batch. */
   readonly next: LogIndex;
 }
 
-/** Formats as many entries from the start of the batch as fit into one part. */
+/**
+ * Encodes as many entries from the start of a batch as fit within `limits`. The page contains at
+ * least one entry unless the batch is empty.
+ */
 export function encodePage({ entries, next }: EntryBatch, limits: PageLimits): EncodedPage {
   let lines = "";
   let count = 0;
@@ -49,8 +59,12 @@ export function encodePage({ entries, next }: EntryBatch, limits: PageLimits): E
   return { lines: UTF8.encode(lines), next };
 }
 
-/** The entries from `from` on that are committed as of the call, or as many of them as go into a
- *  part; without `from` the first ones that are kept. */
+/**
+ * Reads and encodes one page of the entries that were committed when the call began.
+ *
+ * @param from - The first index to read, or undefined to start at the oldest entry in the log.
+ * @throws {RaftError} If the entries have been trimmed or the cluster is unavailable.
+ */
 export async function readPage(
   client: PageSource,
   from: LogIndex | undefined,
@@ -61,7 +75,10 @@ export async function readPage(
   return encodePage(await readBatch(client, { from, to, signal }, limits), limits);
 }
 
-/** Reads pages until they reach `limits` or the end of the range. */
+/**
+ * Reads entries from the cluster until the batch reaches `limits` or the end of `range`. The batch
+ * can exceed the limits, because it includes the whole of the last response.
+ */
 export async function readBatch(
   client: PageSource,
   range: LogOptions & { readonly from: LogIndex | undefined },

@@ -1,4 +1,7 @@
-/** Formats the response to `GET /metrics`. A test compares docs/metrics.md with it. */
+/**
+ * Formats the response to `GET /metrics` in the Prometheus text format. A test checks that
+ * docs/metrics.md lists the same metrics.
+ */
 
 import { Counter, Gauge, Histogram as PrometheusHistogram, Registry } from "prom-client";
 import type { Histogram } from "../base/histogram.ts";
@@ -11,7 +14,10 @@ import type { NodeSnapshot } from "./parent-node.ts";
 /** The media type of the text that {@link formatMetrics} returns. */
 export const METRICS_CONTENT_TYPE = Registry.PROMETHEUS_CONTENT_TYPE;
 
-/** The `reason` label for each error code; null if the code is never the rejection of an append. */
+/**
+ * The `reason` label of `raft_appends_rejected_total` for each rejection code. Null if the code
+ * never means that an append was rejected.
+ */
 const REJECTION_LABELS: Readonly<Record<RejectionCode, string | null>> = {
   "no leader": "no_leader",
   "not leader": "not_leader",
@@ -27,7 +33,7 @@ const REJECTION_LABELS: Readonly<Record<RejectionCode, string | null>> = {
   "lock lost": "lock_lost",
   "bad request": "invalid_request",
   "too large": "invalid_request",
-  // The entry may still be committed.
+  // An unknown outcome is not a rejection, because the entry may still be committed.
   unknown: null,
   "configuration changed": null,
   outdated: null,
@@ -71,8 +77,10 @@ export const DROP_LABELS: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-/** The transport's reasons that concern outgoing messages or connections, not received
- *  datagrams. */
+/**
+ * The transport's drop reasons that `raft_datagrams_dropped_total` ignores, because they concern
+ * outgoing messages or connections instead of received datagrams.
+ */
 export const UNCOUNTED_DROPS: readonly string[] = [
   "not sent: connection closed",
   "not sent: cluster ID mismatch",
@@ -177,7 +185,8 @@ function addConsumerMetrics(
   report: NodeReport,
   metrics: NodeMetrics,
 ): void {
-  // A consumer saves its offset in the log, so the commit index is always ahead of the offset.
+  // Measure the lag against the last client entry instead of the commit index. A consumer saves its
+  // offset in the log, so the commit index is always ahead of that offset.
   const log = { ...report, commitIndex: metrics.lastClientIndex };
   builder.gauge(
     "consumer_lag_entries",
@@ -236,7 +245,10 @@ function droppedDatagrams({ dropped, queueDrops }: NodeMetrics): readonly Sample
 }
 
 type Sample = readonly [labelValue: string, value: number];
-/** A single value, or the samples under the name of their label. Equal labels are added up. */
+/**
+ * The value of a metric, which is either one number or a list of samples keyed by the name of their
+ * label. Samples with the same label value are added up.
+ */
 type Samples = number | Readonly<Record<string, readonly Sample[]>>;
 
 /** Builds the registry for one scrape. It adds the prefix `raft_` to every name. */
@@ -265,7 +277,10 @@ class MetricsBuilder {
   }
 }
 
-/** Exports buckets that the node has already counted, which prom-client has no API for. */
+/**
+ * A Prometheus histogram that exports buckets that the node has already counted. prom-client has no
+ * API for setting bucket counts.
+ */
 class RecordedHistogram extends PrometheusHistogram {
   readonly #description: { readonly name: string; readonly help: string };
   readonly #milliseconds: Histogram;

@@ -1,4 +1,9 @@
-/** Monitoring. */
+/**
+ * Handles the monitoring paths: `/status`, `/livez`, `/readyz` and `/metrics`.
+ *
+ * These paths need no authorization, so their cost to the node must not grow with the number of
+ * requests. Concurrent requests therefore share one call (see `coalesce`).
+ */
 
 import type { Clock } from "../os/clock.ts";
 import { coalesce } from "./concurrency.ts";
@@ -14,18 +19,23 @@ import { MAX_INDEX } from "./query.ts";
 import { jsonResponse, bytesResponse } from "./responses.ts";
 import type { RouteDependencies, Router } from "./route-context.ts";
 
-/** Monitors wait for about a second: a cluster that needs longer is not ready, ms. */
+/**
+ * The time within which the cluster must confirm a read for `/readyz` to succeed. Health checks
+ * usually wait about one second.
+ */
 const READINESS_TIMEOUT_MS = 1_000;
 /** A node that does not report its state within this time is considered frozen. */
 const SNAPSHOT_TIMEOUT_MS = 2_000;
 
+/** Registers the handlers of the monitoring paths on `app`. */
 export function addMonitoringRoutes(
   app: Router,
   { client, node, version, clock }: RouteDependencies,
 ): void {
   const getSnapshot = coalesce(clock, async () => node && requestSnapshot(node, "snapshot", clock));
   const checkReady = coalesce(clock, async () => {
-    // Empty, and a majority confirms that nothing newer is missing.
+    // Read past the end of the log. The read returns no entries, but it succeeds only if a quorum
+    // confirms that the node is up to date.
     const options = { from: MAX_INDEX, node: node?.id, timeoutMs: READINESS_TIMEOUT_MS };
     for await (const _ of client.pages(options)) break;
   });
@@ -37,7 +47,7 @@ export function addMonitoringRoutes(
     await checkReady();
     return jsonResponse({ ready: true });
   };
-  // HAProxy checks health with OPTIONS, by default of the path "/".
+  // Accept OPTIONS too, because HAProxy checks health with that method. Its default path is "/".
   const methods = ["GET", "OPTIONS"];
   app.options("/", handleReadiness);
   app.on(methods, "/status", async () => {
@@ -57,7 +67,11 @@ export function addMonitoringRoutes(
   app.on(methods, "/metrics", async () => bytesResponse(await getMetrics(), METRICS_CONTENT_TYPE));
 }
 
-/** Rejects with 503 if the node's event loop does not respond in time. */
+/**
+ * Requests the state of the node that started this gateway.
+ *
+ * @throws {Problem} 503 if the node's event loop does not respond in time.
+ */
 function requestSnapshot(
   node: ParentNode,
   kind: SnapshotKind,

@@ -1,27 +1,38 @@
-/** The state of the node that started this gateway, and its format for GET /status. */
+/** Describes the state of the node that started this gateway, and formats it for `GET /status`. */
 
 import { formatAddress } from "../base/hosts.ts";
 import type { NodeId } from "../base/types.ts";
 import type { NodeMetrics, NodeStats } from "../node/types.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 
-/** The state of a node at one moment. It travels as JSON, so its histograms have no methods. */
+/**
+ * The state of a node at one moment. The node sends it to the gateway's process as JSON, so its
+ * histograms have no methods. Its keys must not change, because the two processes can run different
+ * releases.
+ */
 export interface NodeSnapshot {
   readonly report: NodeReport;
+  /** The node's counters and latency histograms. */
   readonly measures: NodeStats;
-  /** Present only in a snapshot of the kind "metrics", unless the node runs an older release. */
+  /**
+   * The additional values for `GET /metrics`. Present only in a snapshot of the kind "metrics", and
+   * absent even there if the node runs an older release.
+   */
   readonly metrics?: NodeMetrics;
-  /** The metrics of the node's process in the Prometheus text format; present with `metrics`. */
+  /** The metrics of the node's process, in the Prometheus text format. Present if `metrics` is. */
   readonly processMetrics?: string;
 }
 
-/** The kinds of snapshot. The one for "metrics" is more complete, and can take up to a second. */
+/**
+ * The kinds of snapshot that the gateway can request from its node. A "metrics" snapshot is more
+ * complete, and can take up to a second.
+ */
 export type SnapshotKind = "snapshot" | "metrics";
 
-/** The gateway's access to its node. */
+/** The gateway's access to the node that started it with `raft up --http`. */
 export interface ParentNode {
   readonly id: NodeId;
-  /** Requests the node's state. Stays pending while the node is frozen. */
+  /** Requests the node's state. The promise stays pending while the node's process is frozen. */
   readonly snapshot: (kind: SnapshotKind) => Promise<NodeSnapshot>;
 }
 
@@ -32,7 +43,10 @@ const STATE_BY_ROLE = {
   "pre-candidate": "Candidate",
 } as const;
 
-/** `id`, `state`, `term` and `voted_for` are named as in the older HTTP version of this program. */
+/**
+ * Returns the body of `GET /status`. The keys `id`, `state`, `term` and `voted_for` have the same
+ * names as in the older, HTTP-based version of this program.
+ */
 export function nodeStatusJson({ report, measures }: NodeSnapshot): Record<string, unknown> {
   return {
     id: report.id,
@@ -42,9 +56,10 @@ export function nodeStatusJson({ report, measures }: NodeSnapshot): Record<strin
     leader: report.leader,
     commit_index: report.commitIndex,
     last_index: report.lastIndex,
-    // How near this follower came to an election in its leader's term.
+    // The longest gap between messages from the current leader, which shows how close this follower
+    // came to starting an election.
     longest_silence_ms: Math.round(measures.longestSilenceMs),
-    // How long this node kept the others waiting.
+    // The longest time for which this node was stalled and left the other nodes waiting.
     longest_pause_ms: Math.round(report.longestPauseMs),
     cluster: report.cluster,
     address: formatAddress(report.address),

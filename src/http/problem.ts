@@ -1,12 +1,14 @@
-/** Answers that are no success. They are `application/problem+json` (RFC 9457), so that nobody
- *  takes a proxy's 503 for one of these. */
+/**
+ * Converts errors to HTTP responses. Their body is `application/problem+json` (RFC 9457), so that a
+ * client can distinguish the gateway's errors from those of a proxy.
+ */
 
 import { RaftError, diskFullOf, isClusterReplaced, type RaftErrorCode } from "../client/errors.ts";
 import { failureJson } from "../client/json.ts";
 import { parseRequestId } from "../client/request-id.ts";
 import { asParagraph, formatSize } from "../diagnostics/format.ts";
 
-/** Whoever was told to come back later does so after this, seconds. */
+/** The value of the Retry-After header in 429 and 503 responses, in seconds. */
 const RETRY_AFTER_S = "1";
 
 /** The HTTP status for each error code of the library. */
@@ -46,11 +48,12 @@ const STATUS_BY_ERROR_CODE: Readonly<Record<RaftErrorCode, number>> = {
   REJECTED: 409,
 };
 
-/** Thrown where a request cannot be met, and given as its answer. */
+/** An HTTP error. A route handler throws it, and the gateway sends it as the response. */
 export class Problem extends Error {
   override readonly name = "Problem";
+  /** The HTTP status code. */
   readonly status: number;
-  /** Beside the sentence, which says what happened this time. */
+  /** The fields that the JSON body contains in addition to `status` and `detail`. */
   readonly fields: Readonly<Record<string, unknown>>;
   readonly #headers: Readonly<Record<string, string>>;
 
@@ -66,11 +69,12 @@ export class Problem extends Error {
     this.#headers = headers;
   }
 
-  /** One line of JSON. */
+  /** The response body, as one line of JSON with a final newline. */
   get json(): string {
     return `${JSON.stringify({ status: this.status, detail: this.message, ...this.fields })}\n`;
   }
 
+  /** Builds the HTTP response. Adds a Retry-After header if the status is 429 or 503. */
   response(): Response {
     const body = Buffer.from(this.json);
     const headers = new Headers({
@@ -83,7 +87,10 @@ export class Problem extends Error {
   }
 }
 
-/** What to answer to whoever asked for what failed so. */
+/**
+ * Converts any error to the HTTP error that the client receives. An error that is neither a
+ * `Problem` nor a `RaftError` is a bug, and gets the status 500.
+ */
 export function toProblem(error: unknown): Problem {
   if (error instanceof Problem) return error;
   if (!(error instanceof RaftError))
@@ -100,9 +107,11 @@ export function toProblem(error: unknown): Problem {
 }
 
 /**
- * Reports whether `requestId` has the form of the IDs that the client generates. The gateway
- * neither returns nor accepts them: all requests without a key share one session, so a retry under
- * such an ID would wait for the earlier requests of other senders, which may never be retried.
+ * Reports whether `requestId` has the form of the IDs that the Raft client generates.
+ *
+ * The gateway neither returns nor accepts such IDs. All requests without an Idempotency-Key share
+ * one session. A retry under a generated ID would therefore wait for the earlier requests of other
+ * HTTP clients, which may never be retried.
  */
 export function isGeneratedId(requestId: string): boolean {
   return parseRequestId(requestId).sessionStartIndex !== 0;

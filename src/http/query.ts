@@ -7,12 +7,18 @@ import type { LogIndex } from "../base/types.ts";
 import { isLeaseName } from "../protocol/leases.ts";
 import { Problem } from "./problem.ts";
 
+/** The largest log index that a request can name. */
 export const MAX_INDEX = Number.MAX_SAFE_INTEGER;
 
 type ValueParser<T> = (text: string) => Parsed<T>;
 
-/** The values of these parameters. Everything that is wrong is told at once, and a name that nobody
- *  knows is wrong, too. */
+/**
+ * Parses the query of a request, using one parser for each supported parameter.
+ *
+ * @returns The values of the parameters that are present.
+ * @throws {Problem} 400 if any parameter is unknown, repeated or invalid. The message lists all
+ *   such errors.
+ */
 export function parseQuery<T extends Record<string, unknown>>(
   { url }: HonoRequest,
   parsers: { readonly [Name in keyof T]: ValueParser<T[Name]> },
@@ -39,20 +45,24 @@ export function parseQuery<T extends Record<string, unknown>>(
   return values as Partial<T>;
 }
 
+/** Returns a parser for a log index that must be at least `minIndex`. */
 export function indexParser(minIndex: 0 | 1): ValueParser<LogIndex> {
   return (text) => parseInteger(text, "an index", minIndex, MAX_INDEX);
 }
 
+/** Parses a fencing token, which is a positive integer that identifies one holder of a lock. */
 export function parseFencingToken(text: string): Parsed<LogIndex> {
   return parseInteger(text, "a fencing token", 1, MAX_INDEX);
 }
 
+/** Parses the name of a lock, which must be 1 to 64 bytes long and have no control characters. */
 export function parseLockName(text: string): Parsed<string> {
   return isLeaseName(text)
     ? { ok: true, value: text }
     : parseFailure("a lock name must be 1 to 64 bytes long and contain no control characters");
 }
 
+/** Parses a switch such as `follow=1`. The only valid value is "1". */
 export function parseFlag(text: string): Parsed<boolean> {
   return text === "1" ? { ok: true, value: true } : parseFailure("the only valid value is 1");
 }

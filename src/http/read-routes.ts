@@ -12,17 +12,29 @@ import { bytesResponse } from "./responses.ts";
 import type { RouteDependencies, RouteContext } from "./route-context.ts";
 import { IDLE_TIMEOUT_S, type TransferBudget } from "./transfer-budget.ts";
 
-/** Whoever follows, or waits for an entry. */
+/** The maximum number of requests that follow the log or wait for a new entry at the same time. */
 const MAX_SUBSCRIBERS = 4_096;
 const NDJSON_CONTENT_TYPE = "application/x-ndjson";
 
 interface ReadDependencies extends Pick<RouteDependencies, "client" | "clock"> {
+  /** The source of new entries for requests that wait for them. */
   readonly feed: LogFeed;
+  /** The limit on concurrent reads of a range of the log. */
   readonly rangeReads: Semaphore;
+  /** The limit on concurrent reads of a single entry. */
   readonly pointReads: Semaphore;
   readonly budget: TransferBudget;
 }
 
+/**
+ * Handles `GET /log`. Responds with one page of entries, and gives the next index in the header
+ * Raft-Next. With `wait=`, first waits for an entry if there is none. With `follow=1`, streams
+ * entries until the client disconnects.
+ *
+ * @throws {Problem} 400 for an invalid query, 429 if too many requests are waiting, or 503 if the
+ *   gateway is overloaded.
+ * @throws {RaftError} If the entries have been trimmed or the cluster is unavailable.
+ */
 export async function handleReadLog(
   deps: ReadDependencies,
   { req, env }: RouteContext,
@@ -46,7 +58,8 @@ export async function handleReadLog(
       );
     budget.reserve(env, page.lines.length);
     if (follow === true) {
-      // Without the second header, nginx holds back entries until its buffer is full.
+      // Disable buffering in nginx, which would otherwise hold back entries until its buffer is
+      // full.
       const headers = { "content-type": NDJSON_CONTENT_TYPE, "x-accel-buffering": "no" };
       return new Response(createFollowStream(page, deps, env), { headers });
     }
@@ -60,7 +73,10 @@ export async function handleReadLog(
   }
 }
 
-/** The first users' entries behind `page` if they come in time. */
+/**
+ * Waits for the first client entries after `page`, and returns the page that contains them. Returns
+ * an empty page if none is committed within `waitMs`.
+ */
 async function waitForEntries(
   feed: LogFeed,
   page: EncodedPage,
@@ -82,7 +98,12 @@ async function waitForEntries(
   return latestPage;
 }
 
-/** The bytes as they were sent. A browser is not to take them for a page or a script. */
+/**
+ * Handles `GET /log/INDEX`. Responds with the exact bytes of one entry, and with headers that stop
+ * a browser from interpreting those bytes as a web page or a script.
+ *
+ * @throws {Problem} 400 if the index is invalid, or 404 if it has no committed client entry.
+ */
 export async function handleReadEntry(
   { client, pointReads, budget }: ReadDependencies,
   { req, env }: RouteContext,

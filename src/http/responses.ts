@@ -2,11 +2,15 @@
 
 import { printableJson } from "../base/text.ts";
 
+/** Returns a 200 response whose body is `value` as one line of JSON. */
 export function jsonResponse(value: Record<string, unknown>): Response {
   return bytesResponse(Buffer.from(`${printableJson(value)}\n`), "application/json");
 }
 
-/** Sets Content-Length explicitly, because a response to HEAD has no body to derive it from. */
+/**
+ * Returns a 200 response with the given body. Sets Content-Length explicitly, because a response to
+ * HEAD has no body from which the server could derive it.
+ */
 export function bytesResponse(
   body: Uint8Array,
   contentType: string,

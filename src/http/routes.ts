@@ -13,9 +13,14 @@ import { jsonResponse } from "./responses.ts";
 import type { RouteDependencies, Router } from "./route-context.ts";
 import type { TransferBudget } from "./transfer-budget.ts";
 
-/** Concurrent reads of a range. More of them take longer together than one after the other. */
+/**
+ * The maximum number of concurrent reads of a range of the log. A larger number of reads finishes
+ * sooner in sequence than concurrently.
+ */
 const MAX_RANGE_READS = 4;
-/** Concurrent reads of one entry, of the leader or of the cluster's status. */
+/**
+ * The maximum number of concurrent requests for a single entry, the leader or the cluster status.
+ */
 const MAX_POINT_READS = 64;
 
 /** Creates the router. When `stopping` is aborted, follow streams and long polls fail with 503. */
@@ -74,7 +79,10 @@ export function createRouter(
   return app;
 }
 
-/** Returns the path without the query. Bun's URL is relative if there is no valid Host header. */
+/**
+ * Returns the path of a request without the query. This function does not use `new URL`, because
+ * Bun's URL is relative if the request has no valid Host header.
+ */
 export function pathOf({ url }: Pick<Request, "url">): string {
   return /^(?:https?:\/\/[^/]*)?([^?]*)/.exec(url)![1]!;
 }

@@ -2,16 +2,22 @@
 
 import { Problem } from "./problem.ts";
 
-/** The total size of the request and response bodies that may be in transit. */
+/** The maximum total size of the request and response bodies that are in transit. */
 const MAX_TRANSFER_BYTES = 64 << 20;
-/** Bodies up to this size are not counted, so that slow clients cannot lock out small requests. */
+/**
+ * The size up to which a body does not count against the transfer budget. Slow clients therefore
+ * cannot lock out small requests.
+ */
 export const SMALL_BODY_BYTES = 16 << 10;
-/** The idle timeout for large transfers while the budget is exhausted. Bun checks every 4 s. */
+/**
+ * The idle timeout for large transfers while the budget is exhausted, in seconds. Bun checks its
+ * timeouts every 4 s.
+ */
 const STALL_TIMEOUT_S = 5;
-/** The default idle timeout of a connection. */
+/** The default idle timeout of a connection, in seconds. */
 export const IDLE_TIMEOUT_S = 20;
 
-/** One request and its response, as the HTTP server sees them. */
+/** The controls for the connection that carries one HTTP request and its response. */
 export interface HttpExchange {
   /** Returns false once the response has been sent or the connection has been closed. */
   readonly isActive: () => boolean;
@@ -31,9 +37,9 @@ export class TransferBudget {
   #bytes = 0;
 
   /**
-   * Counts `bytes` until `release` is called or the exchange ends.
+   * Counts `bytes` against the budget until `release` is called or the exchange ends.
    *
-   * @throws {Problem} 503 if they do not fit.
+   * @throws {Problem} 503 if the budget has too little space left.
    */
   reserve(exchange: HttpExchange, bytes: number): void {
     if (bytes <= SMALL_BODY_BYTES) return;
@@ -46,7 +52,10 @@ export class TransferBudget {
     this.track(exchange, bytes);
   }
 
-  /** Like `reserve`, but never fails. For responses to requests that were accepted earlier. */
+  /**
+   * Counts `bytes` against the budget, even if that exceeds the limit. Use this method for the
+   * response to a request that has already been accepted.
+   */
   track(exchange: HttpExchange, bytes: number): void {
     if (bytes <= SMALL_BODY_BYTES) return;
     this.#transfers.set(exchange, { bytes, hasStallTimeout: false });
@@ -63,8 +72,10 @@ export class TransferBudget {
   }
 
   /**
-   * Releases the exchanges that have ended, and returns whether `neededBytes` more fit. If not,
-   * shortens the idle timeout of the others, which disconnects those that make no progress.
+   * Releases the exchanges that have ended. If the budget still has no space for `neededBytes`,
+   * shortens the idle timeout of the remaining exchanges, which disconnects the stalled ones.
+   *
+   * @returns True if the budget has space for `neededBytes`.
    */
   reclaim(neededBytes = 0): boolean {
     for (const exchange of this.#transfers.keys()) if (!exchange.isActive()) this.release(exchange);

@@ -115,7 +115,7 @@ export interface NodeWarningDiagnostic {
 
 /** The function that formats the message of each availability diagnostic. */
 export const AVAILABILITY_MESSAGES: MessageTable<AvailabilityDiagnostic> = {
-  // No advice, because each unreachable node is reported as a fact of its own.
+  // This message gives no advice, because each unreachable node has a diagnostic of its own.
   "no quorum": ({ ids, quorum, voters }) => {
     const requirement = `${quorum} of ${voters} voters ${quorum === 1 ? "is" : "are"} needed`;
     const missing = `${formatNodes(ids)} ${ids.length === 1 ? "is" : "are"} unreachable`;
@@ -187,7 +187,7 @@ export const AVAILABILITY_MESSAGES: MessageTable<AvailabilityDiagnostic> = {
   "node warning": ({ id, text }) => `node ${id} reports: ${text}`,
 };
 
-/** Says in one line since when a member has been unreachable. */
+/** Formats the line that says since when a member has been unreachable. */
 export function formatUnreachableSince({
   peer: { id },
   sinceMs,

@@ -127,7 +127,8 @@ export const BOOTSTRAP_MESSAGES: MessageTable<BootstrapDiagnostic> = {
     ),
 
   "not initial member": ({ id, initialVoters }, { cluster, suggestions }) => {
-    // The count is odd, because one more voter would not let the cluster tolerate more failures.
+    // Suggest an odd number of voters, because one more voter would not let the cluster tolerate
+    // more failures.
     const count = Math.max(3, initialVoters.length - ((initialVoters.length + 1) % 2));
     const firstId = Math.max(1, id - count + 1);
     const exampleVoters = Array.from({ length: count }, (_, offset) => firstId + offset);
@@ -167,7 +168,8 @@ export const BOOTSTRAP_MESSAGES: MessageTable<BootstrapDiagnostic> = {
             `To keep the older cluster, ${formatRegainQuorumClause(otherMembers)}. Then add the empty node ${emptyId} in place of the old node ${emptyId}:`,
             suggestions.command(`members replace ${emptyId}`),
           ),
-      // This may be the last copy of the log, so the advice that deletes it comes last.
+      // The older cluster's node may have the last copy of the log, so the advice to wipe it comes
+      // last.
       wipeAdvice("To discard the older cluster and its entries instead", olderNode, suggestions),
     );
   },

@@ -222,7 +222,7 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
     );
   },
 
-  // The node is running, so no command helps.
+  // This message suggests no command, because the node is running and only the network is at fault.
   "leader link down": ({ id, leader, reachableFrom }) =>
     lines(
       `node ${id} is running but cannot communicate with the leader, node ${leader}`,

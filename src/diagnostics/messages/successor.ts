@@ -97,7 +97,8 @@ export const SUCCESSOR_MESSAGES: MessageTable<SuccessorDiagnostic> = {
         `If cluster ${newId} has been deleted, do not wipe node ${id}. Put cluster ${oldId} back into service:`,
         suggestions.command("resume"),
       ),
-      // Only the ends of the logs are compared. The successor may have lost or trimmed any entry.
+      // Always advise saving the whole log, because only the ends of the two logs were compared.
+      // The successor cluster may have lost or trimmed any earlier entry.
       advice(
         `Otherwise, ${formatStopClause(location)} and save its log. Run the following on ${location.machine}:`,
         ...stopCommands(location),
@@ -108,7 +109,8 @@ export const SUCCESSOR_MESSAGES: MessageTable<SuccessorDiagnostic> = {
           `To read the entries that cluster ${newId} ${entries === null ? "may lack" : "lacks"}:`,
           entries === null ? `${logCommand} -n 100` : `${logCommand} --from ${firstUniqueIndex}`,
         ),
-      // Only a node without data can learn whether the successor has a member with this ID.
+      // The command that adds the node is not known yet, because only a wiped node can learn
+      // whether the successor cluster has a member with the same ID.
       advice(
         `To move node ${id} to cluster ${newId}, delete its data, including its log, and start it again. The node then prints the command that adds it as a member:`,
         suggestions.wipe(id),
