@@ -27,7 +27,7 @@ afterEach(AttackerSocket.closeAll);
  * Returns the fixture, a client, and the nodes' ports with the leader's first.
  */
 async function startVictimCluster(): Promise<{
-  made: ProcessFixture;
+  fixture: ProcessFixture;
   client: RaftClient;
   ports: readonly [leader: number, follower: number, ...others: number[]];
 }> {
@@ -36,12 +36,12 @@ async function startVictimCluster(): Promise<{
   const { nodes, leader } = await client.status();
   const leaderFirst = nodes.toSorted((a, b) => Number(b.id === leader) - Number(a.id === leader));
   const [first = 0, second = 0, ...others] = leaderFirst.map(({ address }) => address?.port ?? 0);
-  return { made: fixture, client, ports: [first, second, ...others] };
+  return { fixture, client, ports: [first, second, ...others] };
 }
 
 describe("an attacker on the network", () => {
   it("can relay the handshake between two nodes, but does not receive their data", async () => {
-    const { made: fixture, client, ports } = await startVictimCluster();
+    const { fixture, client, ports } = await startVictimCluster();
     const before = await fixture.leader();
     const relayedDataCounts: number[] = [];
     for (let round = 0; round < ROUNDS; round++) {
@@ -84,7 +84,7 @@ describe("an attacker on the network", () => {
   });
 
   it("cannot cause an election or stop appends by flooding the leader with datagrams", async () => {
-    const { made: fixture, client, ports } = await startVictimCluster();
+    const { fixture, client, ports } = await startVictimCluster();
     const before = await fixture.leader();
     const writer = new BackgroundWriter(client);
     const datagramCount = await flood(ports[0], ports[1], ATTACK_DURATION_MS);
@@ -101,7 +101,7 @@ describe("an attacker on the network", () => {
   });
 
   it("cannot keep a client from the leader by forging responses to discovery queries", async () => {
-    const { made: fixture, ports } = await startVictimCluster();
+    const { fixture, ports } = await startVictimCluster();
     const before = await fixture.leader();
     const beacons = await Promise.all(ports.map(queryBeacon));
     const attacker = await AttackerSocket.joinMulticast(fixture.multicastPort);

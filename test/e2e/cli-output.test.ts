@@ -84,8 +84,8 @@ describe("the output of raft up", () => {
       './raft send "hello"',
       "./raft status",
     ]);
-    // Check that no message is repeated. Compare only first lines, which start in lowercase, because
-    // different messages may share their other lines.
+    // Check that no message is repeated. Compare only first lines, which start in lowercase,
+    // because different messages may share their other lines.
     const printedLines = normalizeLines(firstNode.lines, fixture).filter((line) =>
       /^[a-z]/.test(line),
     );

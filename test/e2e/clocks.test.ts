@@ -77,9 +77,9 @@ describe("a cluster with wrong wall clocks", () => {
           "while 1 leads\nwhile 2 leads\nwhile 3 leads\n",
         );
       await fixture.waitUntilHealthy();
-      // No entry may have a timestamp in a later year, because age-based retention would keep it and
-      // all later entries until then. Allow seven hours: that offset was the median clock at times,
-      // and nodes compare their clocks only once a second.
+      // No entry may have a timestamp in a later year, because age-based retention would keep it
+      // and all later entries until then. Allow seven hours, because that offset was the median
+      // clock at times and nodes compare their clocks only once a second.
       const log = parseLog(await fixture.mustRun(["log", "--all", "--json"]));
       expect(Math.max(...log.map(({ timeMs }) => timeMs))).toBeLessThan(Date.now() + 8 * HOUR_MS);
       expect(fixture.formatNodeOutput()).not.toMatch(/a bug in raft|corrupt|NaN|Invalid/);
