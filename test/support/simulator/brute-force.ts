@@ -1,14 +1,22 @@
-/** The definition of linearizability, word for word and therefore exponential: is there an order of
- *  all operations that agrees with real time and in which one log, kept by one process, gives
- *  exactly these answers and ends as the final log? For histories of a handful of operations. */
+/**
+ * Checks linearizability directly from its definition, as a reference for testing the fast checker.
+ * The search takes exponential time, so it suits only histories with a few operations.
+ */
 import { type FinalLog, type Operation, ReadDigest, type SendOperation } from "./history.ts";
 
-/** Request ids are not looked at: every send is a request of its own. */
+/**
+ * Returns whether some order of the operations agrees with real time, explains every response, and
+ * produces `finalLog` when applied to a single log. Ignores request IDs, so every send counts as a
+ * separate request.
+ */
 export function isLinearizable(operations: readonly Operation[], finalLog: FinalLog): boolean {
   return search(operations.filter(isRelevant), [], finalLog);
 }
 
-/** Other refusals, and reads that were not answered, have no effect and no answer to explain. */
+/**
+ * Returns whether an operation has an effect or a response that the search must explain. Failed
+ * reads have neither, and nor do rejected sends unless they report the last user entry.
+ */
 function isRelevant(operation: Operation): boolean {
   const { kind, outcome } = operation;
   if (kind === "read") return outcome === "ok";
@@ -27,11 +35,11 @@ function search(
   const done = log.length === finalLog.length && log.every((entry, at) => entry === finalLog[at]);
   if (done && remaining.every(({ outcome }) => outcome === "unknown")) return true;
   if (log.length > finalLog.length) return false;
-  // The cluster may add an entry of its own at any time.
+  // The cluster may append an internal entry, such as a no-op, at any time.
   if (finalLog[log.length] === null && search(remaining, [...log, null], finalLog)) return true;
   return remaining.some((operation, at) => {
     const others = remaining.toSpliced(at, 1);
-    // Whatever returned before it was called comes before it.
+    // An operation cannot come next if another remaining operation returned before it was called.
     if (others.some((other) => isBefore(other, operation))) return false;
     const after = apply(operation, log);
     return after !== null && search(others, after, finalLog);
@@ -43,7 +51,10 @@ function isBefore(first: Operation, second: Operation): boolean {
   return first.returnNs < second.callNs;
 }
 
-/** The log behind the operation, or null where it could not have been answered so. */
+/**
+ * Returns the log after `operation`, or null if the operation's recorded response is impossible for
+ * `log`.
+ */
 function apply(
   operation: Operation,
   log: readonly (string | null)[],

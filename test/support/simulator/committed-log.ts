@@ -1,4 +1,4 @@
-/** TODO */
+/** Tracks which of the records on the simulated disks have been committed. */
 
 import type { LogIndex, Term } from "../../../src/base/types.ts";
 import type { Replica } from "../../../src/node/replica/replica.ts";
@@ -7,22 +7,31 @@ import type { DurableDisks } from "./durable-disks.ts";
 import type { FaultyMachine } from "./faulty-machine.ts";
 import type { DurableRecord } from "./record-tree.ts";
 
-/** A process's commit index rose. */
+/** Describes an increase in the commit index of one node. */
 export interface CommitAdvance {
   readonly machine: FaultyMachine;
   readonly replica: Replica;
+  /** The node's new commit index. */
   readonly index: LogIndex;
+  /** The term of the entry at the new commit index. */
   readonly term: Term;
-  /** The last entry of the record that holds entry `index`. */
+  /** The last index of the record that contains the entry at `index`. */
   readonly recordEnd: LogIndex;
-  /** Null: no disk ever held it. */
+  /** The record that contains the entry at `index`, or null if no disk has ever stored it. */
   readonly record: DurableRecord | null;
-  /** Committed for the first time by this, oldest first. */
+  /** The records that no node had committed before this increase, oldest first. */
   readonly newRecords: readonly DurableRecord[];
 }
 
+/**
+ * The committed log of the whole cluster. A record counts as committed as soon as the commit index
+ * of any node covers it.
+ */
 export class CommittedLog {
-  /** The last record; all others are before it. */
+  /**
+   * The last committed record, or null if there is none. Earlier records are linked through
+   * `previous`.
+   */
   tip: DurableRecord | null = null;
   readonly #commitIndexes = new WeakMap<Core, LogIndex>();
   readonly #disks: DurableDisks;
@@ -31,11 +40,12 @@ export class CommittedLog {
     this.#disks = disks;
   }
 
+  /** The last committed index, or 0 if nothing is committed. */
   get lastIndex(): LogIndex {
     return this.tip?.header.lastIndex ?? 0;
   }
 
-  /** Takes note of what a process knows committed now; null: nothing new. */
+  /** Records the current commit index of a node. Returns null if that index has not increased. */
   observe(machine: FaultyMachine, replica: Replica): CommitAdvance | null {
     const { core, log } = replica;
     const { commitIndex } = core;
@@ -43,7 +53,7 @@ export class CommittedLog {
     this.#commitIndexes.set(core, commitIndex);
     const cursor = log.checksumAt(commitIndex);
     const term = core.termAt(commitIndex);
-    // Damage hides it from the process itself.
+    // The node itself cannot identify the committed entry, because that part of its log is corrupt.
     if (cursor === undefined || term === undefined) return null;
     const { checksum, lastIndex: recordEnd } = cursor;
     const record = this.#disks.tree.find(recordEnd, term, checksum);
@@ -60,7 +70,10 @@ export class CommittedLog {
     };
   }
 
-  /** Adds what leads from the tip to `record`: nothing where that does not lead there. */
+  /**
+   * Extends the committed log up to `record` and returns the added records. Adds nothing if
+   * `record` does not descend from the last committed record.
+   */
   #extend(record: DurableRecord): readonly DurableRecord[] {
     const newRecords: DurableRecord[] = [];
     let at: DurableRecord | null = record;

@@ -1,7 +1,11 @@
-/** The worst day of a cluster: the majority is lost, or only taken for lost, and what one member
- *  holds becomes a new cluster, as `raft recover` makes it. Others join that under the ids of the
- *  lost ones, which come back in the end. The two never mix. The new one goes on; the old one does
- *  if it has a leader when they meet, whatever is started again from then on, and else never. */
+/**
+ * Simulates `raft recover` after a majority of the nodes is lost, or is wrongly believed lost.
+ *
+ * One member's data becomes a new cluster. New machines join that cluster under the IDs of the lost
+ * nodes, and then the lost nodes return. The two clusters must never mix, and the new cluster must
+ * stay available. The old cluster must keep running if it has a leader when the two clusters meet,
+ * even across later restarts. Otherwise it must never elect a leader again.
+ */
 
 import type { Random } from "../../../src/base/random.ts";
 import type { NodeId } from "../../../src/base/types.ts";
@@ -18,25 +22,30 @@ import type { FaultyMachine } from "./faulty-machine.ts";
 import { appendTrim } from "./nemesis/admin.ts";
 import { runAdminCommandOn } from "./nemesis/operator.ts";
 
-/** What becomes of all but one: they have no power, nobody hears anybody, or they go on without
- *  that one. */
+/**
+ * The ways in which all nodes but one can be lost. They lose power ("off"), are all isolated from
+ * each other ("apart"), or stay connected to each other but not to the survivor ("together").
+ */
 export const MAJORITY_LOSS_MODES = ["off", "apart", "together"] as const;
 
 interface DisasterOptions {
   readonly loss: (typeof MAJORITY_LOSS_MODES)[number];
-  /** What that member holds becomes the new cluster. */
+  /** The ID of the surviving member, whose data becomes the new cluster. */
   readonly from: NodeId;
 }
 
-/** A member that starts listens before it votes (src/node/bootstrap/bootstrapper.ts). */
+/** How long a starting member listens before it votes (src/node/bootstrap/bootstrapper.ts). */
 const STARTUP_LISTEN_MS = 1_000;
-/** Whoever may elect somebody has done so by then. */
+/** The minimum time to wait until every cluster that is able to elect a leader has done so. */
 const MIN_SETTLE_MS = 2.5 * STARTUP_LISTEN_MS;
 const SETTLE_ELECTIONS = 4;
 const TIMEOUT_ELECTIONS = 500;
 const RESTART_ROUNDS = 2;
 
-/** What must never be is added to `violations`, and ends it. */
+/**
+ * Runs the disaster recovery scenario on a running cluster. Stops at the first violation and adds
+ * it to `violations`. Options that are omitted are chosen at random.
+ */
 export async function runDisasterRecovery(
   cluster: FaultyCluster,
   violations: string[],
@@ -58,10 +67,11 @@ class DisasterRecovery {
   readonly #cluster: FaultyCluster;
   readonly #violations: string[];
   readonly #random: Random;
+  /** An idle client process that is used only to sleep in simulated time. */
   readonly #timer: SimClient;
-  /** Of the old cluster. */
+  /** The machines of the old cluster, without the survivor. */
   #oldMachines: readonly FaultyMachine[] = [];
-  /** Of the new one. */
+  /** The machines of the recovered cluster. */
   readonly #newMachines: FaultyMachine[] = [];
   #safetyChecker: SafetyChecker | null = null;
 
@@ -84,25 +94,27 @@ class DisasterRecovery {
     this.#cluster.partition([source], this.#oldMachines);
     if (loss === "apart") this.#cluster.partition(this.#oldMachines, this.#oldMachines);
     if (loss === "off") for (const machine of this.#oldMachines) this.#cutPower(machine);
-    // Each side may have what the other one lacks.
+    // Append on both sides of the partition, so that each side may have entries that the other
+    // lacks.
     await Promise.all([source, pick(this.#random, this.#oldMachines)].map((at) => this.#send(at)));
     const newMachine = this.#recover(source);
     await this.#waitUntil(() => hasLeader(this.#newMachines));
     await this.#send(newMachine);
     const member = replicaOf(newMachine);
     if (member !== null && this.#random() < 0.5) appendTrim(member, member.core.commitIndex);
-    // Who founds alone asks nobody.
+    // Add no nodes if the plan has only one initial member, because such a node bootstraps its own
+    // cluster without contacting any other node.
     const ids =
       this.#cluster.plan.nodes === 1 ? [] : this.#oldMachines.slice(0, 2).map(({ id }) => id);
     for (const id of ids) await this.#addVoter(id);
     await this.#send(newMachine);
-    // Whoever leads keeps that from now on, and all who can hear each other do.
+    // Make the links reliable, so that leaders stay in office and connected nodes reach each other.
     this.#cluster.network.quality = HEALTHY_LINK;
     await this.#settle();
     const oldClusterSurvives = hasLeader(this.#oldMachines);
     this.#cluster.network.healAll();
     if (loss === "off") {
-      // The new cluster may start last, while the others still listen.
+      // Restart the new cluster last, while the old nodes are still listening before they vote.
       for (const machine of this.#newMachines) this.#cutPower(machine);
       for (const machine of this.#oldMachines) machine.start();
       await this.#startStaggered(
@@ -121,7 +133,7 @@ class DisasterRecovery {
     }
   }
 
-  /** Founds the new cluster, on a machine of its own. */
+  /** Creates the new cluster on a new machine from a copy of the disk of `source`. */
   #recover(source: FaultyMachine): FaultyMachine {
     source.kill();
     const newMachine = this.#addNewMachine(source.id);
@@ -139,7 +151,7 @@ class DisasterRecovery {
     return newMachine;
   }
 
-  /** A machine for the new cluster; nobody of the old one hears it yet. */
+  /** Adds a machine for the new cluster, partitioned from all machines of the old cluster. */
   #addNewMachine(id: NodeId): FaultyMachine {
     const { key } = this.#cluster;
     const newMachine = this.#cluster.addOutsider(id, `10.3.0.${id}`, key, (machine) => {
@@ -151,7 +163,9 @@ class DisasterRecovery {
     return newMachine;
   }
 
-  /** Until it has a vote, while others lose their power. */
+  /**
+   * Adds node `id` to the new cluster, and cuts the power of random nodes until `id` is a voter.
+   */
   async #addVoter(id: NodeId): Promise<void> {
     this.#addNewMachine(id).start();
     const isVoter = (): boolean =>
@@ -172,7 +186,7 @@ class DisasterRecovery {
     }
   }
 
-  /** What is refused, or never answered, is nobody's. */
+  /** Appends up to 20 entries from a client on the given machine. Returns whether all succeeded. */
   #send({ host }: FaultyMachine): Promise<boolean> {
     const count = between(this.#random, 1, 20);
     const timeoutMs = this.#cluster.electionTimeoutMs * 3;
@@ -185,7 +199,7 @@ class DisasterRecovery {
     machine.cutPower(this.#random, pick(this.#random, [0, 0.5, 1]));
   }
 
-  /** One after the other, at most so many ms apart. */
+  /** Starts the machines one after another, with a random delay of up to `maxGapMs` before each. */
   async #startStaggered(machines: readonly FaultyMachine[], maxGapMs: number): Promise<void> {
     for (const machine of machines) {
       await this.#timer.sleep(this.#random() * maxGapMs);
@@ -193,12 +207,15 @@ class DisasterRecovery {
     }
   }
 
-  /** `oldClusterSurvives`: so does the old cluster. */
+  /**
+   * Checks that the new cluster has a leader, and that the old cluster has a leader exactly if
+   * `oldClusterSurvives` is true.
+   */
   async #checkBothClusters(oldClusterSurvives: boolean): Promise<void> {
     const isAsExpected = (): boolean =>
       hasLeader(this.#newMachines) && hasLeader(this.#oldMachines) === oldClusterSurvives;
     await this.#settle();
-    // Two may have campaigned at once.
+    // Wait once more, because a split vote may have delayed an election.
     if (!isAsExpected()) await this.#settle();
     const down = this.#newMachines.find(({ running }) => !running);
     if (down !== undefined)
@@ -210,7 +227,8 @@ class DisasterRecovery {
       this.#violations.push(
         `the old cluster ${oldClusterSurvives ? "lived, and was ended" : "has come back"}`,
       );
-    // While both go on nobody knows which one is meant.
+    // Append only if the old cluster has stopped, because a client cannot choose between two live
+    // clusters.
     if (!oldClusterSurvives && !(await this.#send(pick(this.#random, this.#newMachines))))
       this.#violations.push("nothing can be sent to the new cluster");
   }

@@ -1,6 +1,7 @@
-/** What the disks of a run durably hold, read from them by the format alone after each sync: logs,
- *  votes and identities; and from that, what was committed. Nothing that a node says or remembers
- *  is in it. */
+/**
+ * Tracks the logs, votes and identities that are durable on the simulated disks. The files are
+ * parsed after every sync, so the invariants do not have to trust a node's memory or messages.
+ */
 
 import type { Incarnation, NodeId, Term } from "../../../src/base/types.ts";
 import type { Vote } from "../../../src/raft/types.ts";
@@ -15,18 +16,24 @@ import { DurableLog } from "./durable-log.ts";
 import type { FaultyMachine } from "./faulty-machine.ts";
 import { type DurableRecord, RecordTree } from "./record-tree.ts";
 
-/** One disk under one incarnation: another disk in the same machine, or a wiped one, is another. */
+/**
+ * The durable contents of one disk under one node incarnation. A replaced or wiped disk gets a new
+ * `DurableDisk`.
+ */
 export class DurableDisk {
   readonly disk: FakeDisk;
   readonly incarnation: Incarnation | null;
   readonly log: DurableLog;
-  /** What seeds the checksums in it. */
+  /** The incarnation that seeds the checksums of the log on this disk. */
   readonly #logIncarnation: Incarnation | null;
-  /** The one that this machine had before. */
+  /** The disk that the same machine had before this one, or null if there was none. */
   readonly previous: DurableDisk | null;
-  /** Everybody whom a durable slot ever named, by term. More than one is a broken promise. */
+  /**
+   * Every vote that has ever been durable on this disk, by term. Two votes in one term are a safety
+   * violation.
+   */
   readonly votes = new Map<Term, Vote[]>();
-  /** The newest readable slot. */
+  /** The newest readable slot of the hard state file, which stores the term and the vote. */
   hardState: Slot | null = null;
 
   constructor(
@@ -43,17 +50,21 @@ export class DurableDisk {
     this.handleDirectorySync();
   }
 
-  /** Names became durable, and with them what was in the files. */
+  /**
+   * Reads all files again after a directory sync, which makes new files and their contents durable.
+   */
   handleDirectorySync(): void {
     this.readHardState();
     if (this.#logIncarnation !== null) this.log.readAll(this.#logIncarnation);
   }
 
+  /** Reads the new durable contents of the file at `path`. */
   handleSync(path: string): void {
     if (path.startsWith(HARD_STATE_FILE)) this.readHardState();
     else if (this.#logIncarnation !== null) this.log.handleSync(path, this.#logIncarnation);
   }
 
+  /** Reads both slots of the hard state file and records the votes that they contain. */
   readHardState(): void {
     for (const slot of decodeSlots(this.disk.durableBytes(HARD_STATE_FILE) ?? new Uint8Array(0))) {
       if (this.hardState === null || slot.counter > this.hardState.counter) this.hardState = slot;
@@ -67,6 +78,7 @@ export class DurableDisk {
   }
 }
 
+/** The durable contents of all disks that the machines of a cluster have had during a run. */
 export class DurableDisks {
   readonly tree = new RecordTree();
   readonly #machines: ReadonlyMap<NodeId, FaultyMachine>;
@@ -76,7 +88,7 @@ export class DurableDisks {
     this.#machines = machines;
   }
 
-  /** Reads what became durable. */
+  /** Reads the data that a sync on `machine` has made durable. The path "." means the directory. */
   handleSync(machine: FaultyMachine, path: string): void {
     const known = this.#disks.get(machine);
     const durable = this.of(machine);
@@ -93,15 +105,17 @@ export class DurableDisks {
     } else durable.handleSync(path);
   }
 
-  /** The one in the machine now. */
+  /** Returns the durable contents of the disk that is currently in `machine`. */
   of(machine: FaultyMachine): DurableDisk {
     const known = this.#disks.get(machine);
     if (known?.disk === machine.disk) return known;
     return this.#register(machine, readIncarnation(machine.disk), known ?? null);
   }
 
-  /** The disks that the voter (id, incarnation) has had, newest first. What was lost with a disk
-   *  was on it before. */
+  /**
+   * Yields every disk that node `id` has had under `incarnation`, newest first. Lost disks are
+   * included, because their data was durable when the node acknowledged it.
+   */
   *disksOfVoter(id: NodeId, incarnation: Incarnation): Generator<DurableDisk> {
     const machine = this.#machines.get(id);
     let durable = machine === undefined ? null : this.of(machine);
@@ -109,7 +123,9 @@ export class DurableDisks {
       if (durable.incarnation === incarnation) yield durable;
   }
 
-  /** Whether that voter's disk holds the record, or held it until the disk was lost. */
+  /**
+   * Returns whether the voter's disk contains `record`, or contained it until the disk was lost.
+   */
   hasRecord(id: NodeId, incarnation: Incarnation, record: DurableRecord): boolean {
     for (const { log } of this.disksOfVoter(id, incarnation))
       if (log.at(record.header.lastIndex) === record) return true;

@@ -1,4 +1,4 @@
-/** TODO */
+/** Parses the durable log of one simulated disk. After each sync, only the new batches are read. */
 
 import { assert } from "../../../src/base/assert.ts";
 import type { Incarnation, LogIndex } from "../../../src/base/types.ts";
@@ -18,7 +18,9 @@ import { decodeSegmentHeader } from "../../../src/storage/log/segment-header.ts"
 import type { FakeDisk } from "../storage/fake-disk.ts";
 import type { DurableRecord, RecordTree } from "./record-tree.ts";
 
-/** Where the next batch of a segment is expected, and what must be in front of it. */
+/**
+ * The file position of the next batch in a segment, and the header values that the batch must have.
+ */
 interface Cursor {
   readonly segmentNumber: number;
   readonly seed: number;
@@ -26,14 +28,18 @@ interface Cursor {
   batchNumber: number;
   index: LogIndex;
   checksum: number;
-  /** In force before the segment, as its head says. */
+  /** The configuration at the start of the segment, according to the segment header. */
   readonly baseConfiguration: Configuration | null;
 }
 
+/** The log entries that would survive a power cut on one disk. */
 export class DurableLog {
   readonly #disk: FakeDisk;
   readonly #tree: RecordTree;
-  /** `[i]`: the record that holds entry i; undefined: not here, or hidden by damage. */
+  /**
+   * The record that contains each entry, by log index. An element is undefined if the entry is not
+   * on this disk or is hidden by corruption.
+   */
   readonly #entries: (DurableRecord | undefined)[] = [];
   #cursor: Cursor | null = null;
 
@@ -42,27 +48,33 @@ export class DurableLog {
     this.#tree = tree;
   }
 
-  /** The last entry; 0: none. */
+  /** The index of the last durable entry, or 0 if the log is empty. */
   get lastIndex(): LogIndex {
     return Math.max(0, this.#entries.length - 1);
   }
 
+  /** The last durable record, or null if there is none. */
   get tip(): DurableRecord | null {
     return this.#entries.at(-1) ?? null;
   }
 
+  /** Returns the durable record that contains the entry at `index`, or null if there is none. */
   at(index: LogIndex): DurableRecord | null {
     return this.#entries[index] ?? null;
   }
 
-  /** Reads all segments, in the order in which they were begun. */
+  /** Reads all durable segments, in the order of their creation. */
   readAll(incarnation: Incarnation): void {
     for (const name of this.#disk.durableList()) this.handleSync(name, incarnation);
   }
 
-  /** A file became durable: reads what is new in it. Files that are no segments say nothing. */
+  /**
+   * Reads the batches that a sync of the file at `path` made durable. Ignores files that are not
+   * segments.
+   */
   handleSync(path: string, incarnation: Incarnation): void {
-    // A segment's file keeps the name under which it was opened while it was prepared.
+    // A segment file that was opened under its ".preparing" name still reports syncs under that
+    // name.
     const segmentNumber = parseSegmentName(path.replace(".preparing", ".log"));
     if (segmentNumber === null || segmentNumber < (this.#cursor?.segmentNumber ?? 0)) return;
     const bytes = this.#disk.durableBytes(segmentName(segmentNumber));
@@ -75,8 +87,10 @@ export class DurableLog {
     while (this.#cursor !== null && this.#readBatch(bytes, this.#cursor));
   }
 
-  /** A segment counts once its head and first batch are there; it then replaces whatever was held
-   *  from its first index on. */
+  /**
+   * Starts reading a new segment, which replaces all known entries from its first index onward.
+   * Returns false if the segment header or the first batch is not durable yet.
+   */
   #openSegment(bytes: Uint8Array, segmentNumber: number, incarnation: Incarnation): boolean {
     const header = decodeSegmentHeader(bytes);
     if (typeof header === "string" || header.segmentNumber !== segmentNumber) return false;
@@ -100,7 +114,10 @@ export class DurableLog {
     return true;
   }
 
-  /** Takes the next batch; false when none is there that belongs there, whole. */
+  /**
+   * Reads the batch at `cursor` and advances the cursor. Returns false if the expected batch is
+   * missing, incomplete or corrupt.
+   */
   #readBatch(bytes: Uint8Array, cursor: Cursor): boolean {
     if (!isExpectedBatch(bytes, cursor) && !this.#skipLostSyncMarker(bytes, cursor)) return false;
     const batch = readBatchHeader(bytes, cursor.offset, cursor.seed);
@@ -135,8 +152,12 @@ export class DurableLog {
     return true;
   }
 
-  /** A seal whose own sync failed is in the page cache only, and says the truth there: what it
-   *  seals was synced. A process that is started again goes on behind it. */
+  /**
+   * Moves the cursor past a missing sync marker if the expected batch follows the gap.
+   *
+   * If the sync of a marker fails, the marker exists only in the page cache. The marker is still
+   * correct, because the batches before it were synced, and a restarted process appends after it.
+   */
   #skipLostSyncMarker(bytes: Uint8Array, cursor: Cursor): boolean {
     const next = {
       offset: cursor.offset + BATCH_HEADER_BYTES,

@@ -1,4 +1,6 @@
-/** TODO */
+/**
+ * Provides a fake replica whose state a test can set freely, to show that safety checks can fail.
+ */
 
 import type { LogIndex, NodeId, Term } from "../../../src/base/types.ts";
 import type { Replica, ReplicaSizes } from "../../../src/node/replica/replica.ts";
@@ -33,15 +35,17 @@ type ObservedLog = Pick<
   | "isStateKnown"
 >;
 
-/** A member, its core and its log in one: what it looks like can be changed while an invariant
- *  watches. */
+/**
+ * A replica, its Raft core and its log in one mutable object. A test changes the fields to simulate
+ * correct or incorrect behavior.
+ */
 export class FakeReplica implements ObservedCore, ObservedLog {
   role: Role = "follower";
   term: Term = 1;
   commitIndex: LogIndex = 0;
   durableIndex: LogIndex = 0;
   firstEntry: LogIndex = 1;
-  /** Of the log from entry 1 on. */
+  /** The chained checksum of each log entry, starting at index 1. The length is the last index. */
   checksums: readonly number[] = [];
   areTermsKnown = true;
   sizes: Partial<ReplicaSizes> = {};
@@ -57,6 +61,7 @@ export class FakeReplica implements ObservedCore, ObservedLog {
     Object.assign(this, overrides);
   }
 
+  /** This fake with the type `Replica`, for passing it to the code under test. */
   get asReplica(): Replica {
     return stub<Replica>(this);
   }
@@ -83,10 +88,12 @@ export class FakeReplica implements ObservedCore, ObservedLog {
   }
 }
 
+/** Returns a fixed incarnation for node `id`. */
 export function incarnationOf(id: NodeId): string {
   return String(id).padStart(32, "0");
 }
 
+/** Returns a configuration at log index `index` in which all the nodes in `ids` are voters. */
 export function configurationOf(index: LogIndex, ...ids: readonly NodeId[]): Configuration {
   const members = ids.map((id): Member => ({ id, incarnation: incarnationOf(id), role: "voter" }));
   return { index, members };

@@ -1,5 +1,4 @@
-/** A cluster that can be troubled: its machines have disks that fail, and strangers share its
- *  network. */
+/** Extends the simulated cluster with faulty disks and with machines that are not part of it. */
 
 import type { NodeId, Term } from "../../../src/base/types.ts";
 import type { NodeEvent } from "../../../src/node/events.ts";
@@ -11,28 +10,40 @@ import type { RunPlan } from "./plan.ts";
 
 type Host = Pick<FaultyMachine, "host">;
 
-/** It leads, and what it committed is of its own term. */
+/**
+ * Returns whether the machine's node is a leader that has committed an entry in its current term.
+ */
 export function isEstablishedLeader({ node }: FaultyMachine): boolean {
   const core = node?.replica?.core;
   return core?.role === "leader" && core.termAt(core.commitIndex) === core.term;
 }
 
-/** What looks on while a cluster runs. */
+/** Optional callbacks that report what happens in a `FaultyCluster`. */
 interface FaultyClusterObserver extends ClusterObserver {
   onEvent?(machine: FaultyMachine, event: NodeEvent): void;
   onExit?(machine: FaultyMachine, end: ProcessExit): void;
   onStep?(machine: FaultyMachine): void;
-  /** A file of a machine, or its directory ("."), became durable. */
+  /** Called after a sync has made a file on `machine` durable. The path "." means the directory. */
   onSync?(machine: FaultyMachine, path: string): void;
 }
 
+/**
+ * A simulated cluster of `FaultyMachine`s, with helpers for injecting faults and finding leaders.
+ */
 export class FaultyCluster extends SimCluster {
   declare readonly plan: RunPlan;
   declare readonly machines: Map<NodeId, FaultyMachine>;
+  /** The machines that share the network but are not part of this cluster. */
   readonly outsiders: FaultyMachine[] = [];
-  /** Invariants are looking: whatever they ask a node for is answered at once. */
+  /**
+   * True while invariants are being checked. Buggify sites are then disabled, so that they do not
+   * delay the checks' reads.
+   */
   isCheckingInvariants = false;
-  /** What somebody without a key has achieved, as a sentence. */
+  /**
+   * A description of the first successful attack by a host without the key, or null if there was
+   * none.
+   */
   securityBreach: string | null = null;
   readonly #observer: FaultyClusterObserver;
 
@@ -41,13 +52,17 @@ export class FaultyCluster extends SimCluster {
     this.#observer = observer;
   }
 
-  /** The longest election timeout, in the world's ms: the unit in which faults and patience are
-   *  measured. */
+  /**
+   * The maximum election timeout. The simulator measures fault durations and deadlines in this
+   * unit.
+   */
   get electionTimeoutMs(): number {
     return this.plan.timings.electionMaxMs;
   }
 
-  /** Machines whose nodes hold themselves for the leader, the earliest term first. */
+  /**
+   * Returns the machines whose nodes believe that they are the leader, in ascending order of term.
+   */
   leaders(): readonly FaultyMachine[] {
     const termOf = ({ node }: FaultyMachine): Term => node?.replica?.core.term ?? 0;
     return [...this.machines.values()]
@@ -55,7 +70,7 @@ export class FaultyCluster extends SimCluster {
       .toSorted((a, b) => termOf(a) - termOf(b));
   }
 
-  /** A line on each node, for people. */
+  /** Returns the role, term and indexes of every node as text, for failure messages. */
   describe(): string {
     const nodes = [...this.machines.values()].map(({ id, running, node, lastExit }) => {
       const core = node?.replica?.core;
@@ -68,11 +83,15 @@ export class FaultyCluster extends SimCluster {
     return nodes.join("; ");
   }
 
+  /** Returns all machines of the cluster except `machine`. */
   others(machine: FaultyMachine): readonly FaultyMachine[] {
     return [...this.machines.values()].filter((other) => other !== machine);
   }
 
-  /** Between these and those nothing comes through any more, or all does again. */
+  /**
+   * Cuts all links between two groups of hosts in both directions, or restores them if `change` is
+   * "heal".
+   */
   partition(
     groupA: readonly Host[],
     others: readonly Host[],
@@ -85,9 +104,14 @@ export class FaultyCluster extends SimCluster {
       }
   }
 
-  /** A machine that is none of this cluster's, on the same network: of another cluster, or a second
-   *  one with an id of this. Nothing of it is watched but that it does not end by a bug, and what
-   *  `onStep` looks at. */
+  /**
+   * Adds a machine that shares the network but is not part of this cluster. It can belong to
+   * another cluster or duplicate a node ID of this one.
+   *
+   * The invariants do not check this machine. Only an exit because of a bug is reported.
+   *
+   * @param onStep - Called after every event of the new machine's process.
+   */
   addOutsider(
     id: NodeId,
     host: string,
@@ -116,7 +140,8 @@ export class FaultyCluster extends SimCluster {
   protected override createMachine(options: MachineOptions): FaultyMachine {
     const { plan } = this;
     const { id } = options.node;
-    // Fewer than half begin at 1 whatever the others do: these need a snapshot first.
+    // A minority of the nodes start their log at index 1, even if the logs of the others start
+    // later. Those nodes then need a snapshot before they can receive entries.
     const limits = id * 2 > plan.nodes + 1 ? { ...plan.limits, firstIndex: 1 } : plan.limits;
     const machine: FaultyMachine = new FaultyMachine(
       { ...options, limits },

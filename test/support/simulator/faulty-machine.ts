@@ -1,5 +1,4 @@
-/** A machine whose disk can fail, forget and be lost, and whose process can end in the middle of a
- *  turn. */
+/** Extends the simulated machine with disk faults, power cuts, and crashes at disk operations. */
 
 import type { Random } from "../../../src/base/random.ts";
 import type { Disk, DiskSpace } from "../../../src/os/disk.ts";
@@ -7,15 +6,18 @@ import { SimMachine, type MachineOptions } from "../../../src/sim/machine.ts";
 import type { SimProcess } from "../../../src/sim/process.ts";
 import { FakeDisk, observeDisk } from "../storage/fake-disk.ts";
 
-/** How a machine's disk behaves. Times are of the world. */
+/** The latency of a machine's disk, in simulated milliseconds. */
 export interface DiskQuality {
   readonly minSyncMs: number;
   readonly maxSyncMs: number;
-  /** Probability that a sync takes `maxSlowSyncMs`. */
+  /**
+   * The probability that a sync is slow. A slow sync takes a random time of up to `maxSlowSyncMs`.
+   */
   readonly slowProbability: number;
   readonly maxSlowSyncMs: number;
 }
 
+/** A disk whose syncs take 0.1 to 0.5 ms and are never slow. */
 export const FAST_DISK: DiskQuality = {
   minSyncMs: 0.1,
   maxSyncMs: 0.5,
@@ -23,19 +25,22 @@ export const FAST_DISK: DiskQuality = {
   maxSlowSyncMs: 0,
 };
 
-/** What looks on at the disk. */
+/** The callbacks through which a machine reports the activity of its disk. */
 interface DiskObserver {
-  /** A file, or the directory ("."), became durable. */
+  /** Called after a sync has made a file durable. The path "." means the directory. */
   readonly onSync: (path: string) => void;
   readonly onSlowSync: () => void;
 }
 
+/** A simulated machine whose disk can fail, lose unsynced data in a power cut, or be replaced. */
 export class FaultyMachine extends SimMachine {
   disk = this.createDisk();
   diskQuality = FAST_DISK;
-  /** Disk operations until the process ends in the middle of its turn; Infinity: it does not. */
+  /**
+   * The number of disk operations until the process crashes. Infinity means that it does not crash.
+   */
   operationsUntilCrash = Infinity;
-  /** What happens when they are used up. */
+  /** A callback that runs when `operationsUntilCrash` reaches 0, just before the process dies. */
   onCrashPoint: () => void = () => undefined;
   readonly #observer: DiskObserver;
 
@@ -44,7 +49,7 @@ export class FaultyMachine extends SimMachine {
     this.#observer = observer;
   }
 
-  /** An empty disk that takes this machine's time. */
+  /** Creates an empty disk whose sync latency follows this machine's `diskQuality`. */
   createDisk(): FakeDisk {
     return new FakeDisk({ schedule: (run) => this.#scheduleSync(run) });
   }
@@ -56,32 +61,38 @@ export class FaultyMachine extends SimMachine {
     process?.at(scheduler.nowMs + delayMs, run);
   }
 
-  /** `operationsUntilCrash`: on its disk, until the process ends in the middle of a turn. */
+  /** Starts a node process, which crashes at its disk operation number `operationsUntilCrash`. */
   override start(operationsUntilCrash = Infinity): void {
     if (!this.running) this.operationsUntilCrash = operationsUntilCrash;
     super.start();
   }
 
-  /** SIGKILL: the page cache stays. */
+  /** Kills the process, as SIGKILL does. Unsynced writes stay in the page cache. */
   override kill(): void {
     if (this.process !== null) this.disk.crash();
     super.kill();
   }
 
-  /** The power goes: some part of what was not synced is lost. `random` decides; `keptFraction` is the part
-   *  that stays. */
+  /**
+   * Kills the process and discards a random part of the unsynced writes, as a power cut does.
+   *
+   * @param keptFraction - The fraction of the unsynced data that survives, from 0 to 1.
+   */
   cutPower(random: Random, keptFraction: number): void {
     this.kill();
     this.disk.powerCut(random, keptFraction);
   }
 
-  /** The disk is gone with everything on it; an empty one is in its place. */
+  /** Kills the process and replaces the disk with an empty one. */
   wipe(): void {
     this.kill();
     this.disk = this.createDisk();
   }
 
-  /** Its disk holds what that of `machine` does, its own by default, in other files. */
+  /**
+   * Kills the process and replaces the disk with a copy of the disk of `machine`. The copied files
+   * have new file IDs, as they would after `cp`.
+   */
   copyDisk(machine: FaultyMachine = this): void {
     this.kill();
     this.disk = machine.disk.copy((run) => this.#scheduleSync(run));
@@ -98,7 +109,10 @@ export class FaultyMachine extends SimMachine {
     return this.disk.space();
   }
 
-  /** Each operation can be the last one of its process: the rest of its turn happens nowhere. */
+  /**
+   * Counts down to the planned crash, and returns whether the disk operation may proceed. After the
+   * crash, the rest of the process's current event has no effect.
+   */
   #beforeDiskOperation(process: SimProcess): boolean {
     if (!process.alive) return false;
     this.operationsUntilCrash -= 1;
@@ -110,7 +124,7 @@ export class FaultyMachine extends SimMachine {
   }
 }
 
-/** When a sync that starts now is done, ms from now. */
+/** Returns a random duration for one sync, in milliseconds. */
 function drawSyncMs(quality: DiskQuality, random: Random, onSlowSync: () => void): number {
   if (quality.slowProbability > 0 && random() < quality.slowProbability) {
     onSlowSync();

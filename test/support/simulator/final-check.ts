@@ -1,4 +1,4 @@
-/** What clients were told, held against the log as disks hold it in the end. */
+/** Checks the responses that clients received against the log on the disks at the end of a run. */
 
 import { digestOfRange, digestPrefixes, type FinalLog } from "./history.ts";
 import type { Observations } from "./invariants/invariant.ts";
@@ -6,7 +6,10 @@ import { checkHistory } from "./linearizability.ts";
 import type { DurableRecord } from "./record-tree.ts";
 import type { Workload } from "./workload.ts";
 
-/** Every broken promise as a sentence. */
+/**
+ * Checks that the workload's history is linearizable and that its stale reads match the final log.
+ * Returns a description of each violation.
+ */
 export function checkClientHistory(
   workload: Workload,
   observations: Observations,
@@ -29,7 +32,7 @@ export function checkClientHistory(
   return violations;
 }
 
-/** The longest durable log that holds everything committed. */
+/** Returns the last record of the longest durable log that contains all committed entries. */
 function longestLogTip({ cluster, disks, committed }: Observations): DurableRecord | null {
   let longest = committed.tip;
   for (const machine of cluster.machines.values()) {
@@ -45,6 +48,7 @@ function toFinalLog(last: DurableRecord | null): FinalLog {
   for (let record = last; record !== null; record = record.previous)
     for (let entry = 0; entry < record.header.count; entry++)
       log[record.header.firstIndex - 1 + entry] = record.payloads[entry] ?? null;
-  // Where a log begins above 1, nobody sent what is gone.
+  // If the log starts after index 1, treat the missing entries as internal, because no client sent
+  // them.
   return Array.from(log, (payload) => payload ?? null);
 }

@@ -1,5 +1,7 @@
-/** Histories for the tests of the checkers: made by a log that is right by construction, and spoilt
- *  in one place. */
+/**
+ * Generates client histories for testing the linearizability checkers. A generated history is valid
+ * by construction, and a mutation then changes it in one place.
+ */
 import * as fc from "fast-check";
 import {
   type FinalLog,
@@ -9,11 +11,13 @@ import {
   type SendOperation,
 } from "./history.ts";
 
+/** The operations of a generated history and the log that they produced. */
 export interface GeneratedHistory {
   readonly operations: readonly Operation[];
   readonly finalLog: FinalLog;
 }
 
+/** Returns a send operation. By default, it is an acknowledged send of the entry "a" at index 1. */
 export function send(fields: Partial<SendOperation> = {}): SendOperation {
   const payloads = fields.payloads ?? ["a"];
   return {
@@ -33,7 +37,7 @@ export function send(fields: Partial<SendOperation> = {}): SendOperation {
   };
 }
 
-/** A read of what `log` holds from `from` to `index`. */
+/** Returns a successful read operation that saw the entries of `log` from `from` to `index`. */
 export function read(
   log: FinalLog,
   from: number,
@@ -58,7 +62,7 @@ export function read(
   };
 }
 
-/** One step of the right log: what happens at one instant. */
+/** One atomic step of a correct log, from which a valid history is built. */
 type Step =
   | { readonly type: "internal" }
   | {
@@ -66,12 +70,15 @@ type Step =
       readonly count: number;
       readonly result: SendResult;
       readonly ifLast: boolean;
-      /** Refused because of another `ifLast`, and told so. */
+      /** Whether a rejected send failed its `ifLast` condition and was told the last user entry. */
       readonly reportsLastUser: boolean;
     }
   | { readonly type: "read"; readonly back: number };
 
-/** told: acknowledged. untold: in the log, but the client never heard. lost, refused: not in it. */
+/**
+ * The result of a generated send. An "unacknowledged" send is in the log, but the client got no
+ * response. A "lost" or "refused" send is not in the log.
+ */
 type SendResult = "acknowledged" | "unacknowledged" | "lost" | "refused";
 
 const step: fc.Arbitrary<Step> = fc.oneof(
@@ -100,10 +107,16 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   },
 );
 
-/** How long before and after its instant an operation is called and returns, in ns. */
+/**
+ * The times from an operation's call to its effect and from its effect to its return, in
+ * nanoseconds.
+ */
 const margins = fc.tuple(fc.nat({ max: 40 }), fc.nat({ max: 40 }));
 
-/** Histories of a log that takes effect at one instant between call and return, 10 ns apart. */
+/**
+ * Generates linearizable histories of up to `maxSteps` steps. The operations take effect 10 ns
+ * apart, each between its call and its return.
+ */
 export function validHistories(maxSteps: number): fc.Arbitrary<GeneratedHistory> {
   return fc.array(fc.tuple(step, margins), { maxLength: maxSteps }).map(buildHistory);
 }
@@ -142,19 +155,25 @@ function buildHistory(
   return { operations, finalLog: log };
 }
 
-/** One small change somewhere; it may leave the history right. */
+/**
+ * One small change to an operation or to the final log. The history may still be valid afterward.
+ */
 export interface HistoryMutation {
+  /** A number that selects the operation or log entry to change. */
   readonly position: number;
+  /** The kind of change, from 0 to 12. See `mutateHistory`. */
   readonly kind: number;
   readonly amount: number;
 }
 
+/** Generates random mutations for `mutateHistory`. */
 export const historyMutations: fc.Arbitrary<HistoryMutation> = fc.record({
   position: fc.nat(),
   kind: fc.nat({ max: 12 }),
   amount: fc.integer({ min: 1, max: 60 }),
 });
 
+/** Returns a copy of a history in which one operation or one entry of the final log is changed. */
 export function mutateHistory(
   { operations, finalLog }: GeneratedHistory,
   { position, kind, amount }: HistoryMutation,

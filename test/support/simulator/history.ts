@@ -1,72 +1,95 @@
-/** What clients did and what they were told, one operation a line (JSONL), followed by the log as
- *  it was in the end: all that anybody needs to judge whether a cluster kept its promises.
- *  test/README.md shows one. Pure. */
+/**
+ * Defines the client history, which is the only input of the linearizability checkers.
+ *
+ * A history lists each client operation with its response, followed by the final log. As a file, it
+ * has one JSON object per line. README.md in this folder shows an example.
+ */
 
 import { createHash } from "node:crypto";
 import type { LogIndex, NodeId, Term } from "../../../src/base/types.ts";
 
-/** ok: acknowledged, or read. refused: not done by this call, and none of its copies ever will be.
- *  unknown: nobody could tell the client. */
+/**
+ * The outcome of an operation as the client saw it.
+ *
+ * - "ok": the send was acknowledged, or the read succeeded.
+ * - "refused": this call had no effect, and none of its retransmissions ever will.
+ * - "unknown": the client never learned whether the call took effect.
+ */
 export type Outcome = "ok" | "refused" | "unknown";
 
 interface OperationBase {
-  /** One name for each client; it may have several operations under way. */
+  /** The name of the client. A client may have several operations in flight. */
   readonly client: string;
-  /** The node that was asked or answered, null where that is not known. */
+  /** The node that received or answered the request, or null if that node is unknown. */
   readonly node: NodeId | null;
-  /** When the operation was called, ns on one monotonic clock for the whole history. */
+  /** The time of the call in nanoseconds. All times in a history come from one monotonic clock. */
   readonly callNs: number;
-  /** When its outcome was known, ns; null: never. */
+  /** The time at which the call returned, in nanoseconds, or null if it never returned. */
   readonly returnNs: number | null;
   readonly outcome: Outcome;
 }
 
+/** A call that tried to append one or more entries atomically. */
 export interface SendOperation extends OperationBase {
   readonly kind: "send";
-  /** Operations with the same id are one request, sent again; null: an id of its own. */
+  /**
+   * The request ID. Sends with the same ID are retries of one request. Null marks a unique request.
+   */
   readonly requestId: string | null;
-  /** It was to be added only behind this user entry (0: as the first one). */
+  /**
+   * The index that the last user entry must have for the send to succeed, or null if the send is
+   * unconditional. A value of 0 requires a log without user entries.
+   */
   readonly ifLast: LogIndex | null;
-  /** Refused because of `ifLast`: the last user entry, as it was told then (0: there was none). */
+  /**
+   * The index of the last user entry, as reported when the `ifLast` condition failed. A value of 0
+   * means that the log had no user entries.
+   */
   readonly lastUser?: LogIndex | null;
-  /** Of its first entry, as acknowledged. */
+  /** The index of the first appended entry, or null if the send was not acknowledged. */
   readonly index: LogIndex | null;
   readonly count: number;
   readonly term: Term | null;
-  /** Of each entry the first 16 hex digits of the SHA-256 of its bytes. No two are equal. */
+  /**
+   * The first 16 hexadecimal digits of the SHA-256 hash of each entry. All entries are distinct.
+   */
   readonly payloads: readonly string[];
 }
 
+/** A call that read the log from a given index to its end. */
 export interface ReadOperation extends OperationBase {
   readonly kind: "read";
-  /** The first index that was asked for; the end was open. */
+  /** The first index that the read requested. */
   readonly from: LogIndex;
-  /** The last index that it saw, `from - 1` when it saw nothing; null unless ok. */
+  /**
+   * The last index that the read saw, or `from - 1` if it saw no entries. Null if the read failed.
+   */
   readonly index: LogIndex | null;
-  /** Entries that it saw, those of the cluster itself included. */
+  /** The number of entries that the read saw, including internal entries. */
   readonly count: number;
-  /** Of the last entry that it saw. */
+  /** The term of the last entry that the read saw. */
   readonly term: Term | null;
-  /** `ReadDigest` of what it saw; null unless ok. */
+  /** The `ReadDigest` of the entries that the read saw, or null if the read failed. */
   readonly digest: string | null;
 }
 
+/** One client call in a history. */
 export type Operation = SendOperation | ReadOperation;
 
-/** One entry of the log as it was in the end. */
+/** One entry of a node's log at the end of the run. */
 export interface FinalEntry {
   readonly kind: "final";
-  /** Whose log it is; several nodes may be listed. */
+  /** The node whose log contains this entry. A history may list the logs of several nodes. */
   readonly node: NodeId | null;
   readonly index: LogIndex;
-  /** null: an entry of the cluster itself (a no-op or a configuration). */
+  /** The hash of the entry, or null for an internal entry such as a no-op or a configuration. */
   readonly payload: string | null;
 }
 
-/** `[i]` is the entry at index i + 1. */
+/** The entry hashes of the final log, starting at index 1. Null stands for an internal entry. */
 export type FinalLog = readonly (string | null)[];
 
-/** A parsed file. `lines[i]` is the line, from 1, on which `operations[i]` stands. */
+/** A parsed history file. `lines[i]` is the line number of `operations[i]`, counted from 1. */
 export interface History {
   readonly operations: readonly Operation[];
   readonly lines: readonly number[];
@@ -75,27 +98,33 @@ export interface History {
 
 const DIGEST_MODULUS = 2 ** 48;
 
-/** 48 bits of SHA-256 over "INDEX PAYLOAD", "INDEX -" for an entry of the cluster itself. */
+/**
+ * Returns 48 bits of the SHA-256 hash of "INDEX PAYLOAD", or of "INDEX -" for an internal entry.
+ */
 function entryDigest(index: LogIndex, payload: string | null): number {
   const hash = createHash("sha256").update(`${index} ${payload ?? "-"}`);
   return hash.digest().readUIntBE(0, 6);
 }
 
-/** The digest of a range of entries: the sum of theirs modulo 2^48, so that the digest of any range
- *  is the difference of two prefixes' sums. */
+/**
+ * Computes the digest of a range of log entries, which is the sum of the entries' digests modulo
+ * 2^48. The digest of any range is therefore the difference of two prefix sums.
+ */
 export class ReadDigest {
   #sum = 0;
 
+  /** Adds one entry to the digest. `payload` is the entry's hash, or null for an internal entry. */
   add(index: LogIndex, payload: string | null): void {
     this.#sum = (this.#sum + entryDigest(index, payload)) % DIGEST_MODULUS;
   }
 
+  /** Returns the digest as 12 hexadecimal digits. */
   toString(): string {
     return formatDigest(this.#sum);
   }
 }
 
-/** `prefixes[i]` is the sum of the digests of entries 1..i. */
+/** Returns the prefix sums of the entry digests. Element `i` covers the entries 1 to `i`. */
 export function digestPrefixes(log: FinalLog): Float64Array {
   const prefixes = new Float64Array(log.length + 1);
   for (const [at, payload] of log.entries()) {
@@ -104,7 +133,7 @@ export function digestPrefixes(log: FinalLog): Float64Array {
   return prefixes;
 }
 
-/** The digest of entries from..to. */
+/** Returns the digest of the entries `from` to `to`, given the result of `digestPrefixes`. */
 export function digestOfRange(prefixes: Float64Array, from: LogIndex, to: LogIndex): string {
   const difference = (prefixes[to] ?? 0) - (prefixes[from - 1] ?? 0);
   return formatDigest((difference + DIGEST_MODULUS) % DIGEST_MODULUS);
@@ -114,12 +143,12 @@ function formatDigest(sum: number): string {
   return sum.toString(16).padStart(12, "0");
 }
 
-/** One line without its end. */
+/** Encodes one line of a history file, without the trailing newline. */
 export function encodeLine(line: Operation | FinalEntry): string {
   return JSON.stringify(line);
 }
 
-/** Reads a whole file; empty lines are skipped. */
+/** Parses the text of a history file, and skips empty lines. */
 export function parseHistory(text: string): History {
   const operations: Operation[] = [];
   const lines: number[] = [];
@@ -136,8 +165,10 @@ export function parseHistory(text: string): History {
   return { operations, lines, finals };
 }
 
-/** One log of what all nodes held in the end; some may be behind. A reason when two differ, or when
- *  an entry is missing. */
+/**
+ * Merges the final logs of all nodes into one log. Some of the logs may be shorter than others.
+ * Returns a reason instead if two nodes disagree about an entry or if an index is missing.
+ */
 export function mergeFinalLogs(
   finals: readonly FinalEntry[],
 ): { readonly log: FinalLog } | { readonly reason: string } {

@@ -1,4 +1,4 @@
-/** Members, disks and commits as an invariant sees them, doctored to show what must never be. */
+/** Runs one invariant against handmade replicas, disks and commits, to show that it can fail. */
 
 import type { LogIndex, NodeId, Term } from "../../../src/base/types.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
@@ -12,7 +12,10 @@ import type { FaultyMachine } from "./faulty-machine.ts";
 import type { InvariantCheck, Invariant } from "./invariants/invariant.ts";
 import type { DurableRecord } from "./record-tree.ts";
 
-/** A record of one entry; `checksum` stands for its contents. */
+/**
+ * Returns a durable record with one user entry. Records with different checksums count as having
+ * different contents.
+ */
 export function recordOf(
   index: LogIndex,
   term: Term,
@@ -36,14 +39,21 @@ export function recordOf(
   return { header, configuration, bodyHash: `${checksum}`, ...defaults, ...rest };
 }
 
-/** Disks by node, and the cluster around them, under the eyes of one invariant. */
+/**
+ * Feeds handmade state to one invariant. The fields stand in for the cluster, the disks and the
+ * committed log. Each `on...` method calls the invariant's hook of the same name, and returns the
+ * violation, null if there is none, or undefined if the invariant lacks that hook.
+ */
 export class InvariantFixture {
+  /** The durable records on the disk of each node. */
   readonly logs = new Map<NodeId, readonly DurableRecord[]>();
+  /** The durable votes on the disk of each node, by term. */
   readonly votes = new Map<NodeId, ReadonlyMap<Term, readonly Vote[]>>();
+  /** The term and vote that every disk reports as its newest. */
   hardState: { readonly term: Term; readonly votedFor: Vote | null } | null = null;
   readonly conflicts: (readonly [DurableRecord, DurableRecord])[] = [];
   readonly configurations: DurableRecord[] = [];
-  /** The last record that is committed. */
+  /** The last committed record. */
   tip: DurableRecord | null = null;
   nowMs = 0;
   securityBreach: string | null = null;
@@ -73,7 +83,7 @@ export class InvariantFixture {
     return this.tip?.header.lastIndex ?? 0;
   }
 
-  /** What is said of a member after an event of its, by default on node 1. */
+  /** Reports to the invariant that the state of `replica`, which runs as node `id`, has changed. */
   onStateChange(replica: FakeReplica, id = 1): string | null | undefined {
     return this.#check.onStateChange?.(machineOf(id), replica.asReplica);
   }

@@ -1,4 +1,4 @@
-/** Every invariant looking on while a cluster runs. */
+/** Checks the invariants continuously while a simulated cluster runs. */
 
 import type { Replica } from "../../../src/node/replica/replica.ts";
 import type { Core } from "../../../src/raft/core.ts";
@@ -8,15 +8,16 @@ import type { FaultyCluster } from "./faulty-cluster.ts";
 import type { FaultyMachine } from "./faulty-machine.ts";
 import type { Observations, InvariantCheck, Invariant } from "./invariants/invariant.ts";
 
-/** Events of a machine between two looks at what costs more. */
+/** The number of events on a machine between two runs of the expensive `onSample` checks. */
 const SAMPLE_INTERVAL_EVENTS = 256;
 
-/** What was there after a machine's last event. */
+/** The state of a machine after its previous event, which is used to detect changes. */
 interface MachineState {
   eventCount: number;
   values: readonly unknown[];
 }
 
+/** Calls the hooks of each invariant after events and syncs, and reports the violations. */
 export class InvariantMonitor {
   readonly observations: Observations;
   readonly #checks: readonly { readonly name: string; readonly check: InvariantCheck }[];
@@ -37,8 +38,10 @@ export class InvariantMonitor {
     this.#onViolation = onViolation;
   }
 
-  /** After each event of a machine's process. Reading the log must not use up a fault that is
-   *  meant for the process, nor meet a nasty place. */
+  /**
+   * Checks the invariants after an event on `machine`. Disk faults and buggify sites are suspended
+   * meanwhile, so that the checks' reads do not trigger a fault that is meant for the node.
+   */
   handleStep(machine: FaultyMachine): void {
     if (this.#checks.length === 0) return;
     const { cluster } = this.observations;
@@ -61,13 +64,16 @@ export class InvariantMonitor {
     this.#runChecks((check) => check.onStateChange?.(machine, replica));
   }
 
-  /** A file of a machine, or its directory ("."), became durable. */
+  /**
+   * Checks the invariants after a sync of a file on `machine`. The path "." means the directory.
+   */
   handleSync(machine: FaultyMachine, path: string): void {
     if (this.#checks.length === 0) return;
     this.observations.disks.handleSync(machine, path);
     this.#runChecks((check) => check.onSync?.(machine, path));
   }
 
+  /** Runs the checks that apply at the end of a run, after all faults have been healed. */
   handleRunEnd(): void {
     this.#runChecks((check) => check.onRunEnd?.());
   }
@@ -79,7 +85,9 @@ export class InvariantMonitor {
     }
   }
 
-  /** Whether anything has changed since the last event. */
+  /**
+   * Returns whether the replica has changed since its previous event, and saves its current state.
+   */
   #hasChanged(state: MachineState, { core, log }: Replica): boolean {
     const { role, term, commitIndex, durableIndex } = core;
     const matched = role === "leader" ? sumOfMatchIndexes(core) : 0;
@@ -91,7 +99,7 @@ export class InvariantMonitor {
   }
 }
 
-/** What a leader counts as matched. */
+/** Returns the sum of a leader's match indexes, as a cheap way to notice that one has changed. */
 function sumOfMatchIndexes(core: Core): number {
   let sum = 0;
   for (const { id } of core.configuration.members) sum += core.matchIndexOf(id) ?? 0;

@@ -1,14 +1,22 @@
-/** Did the log behave, to all its clients together, like one log that one process keeps?
+/**
+ * Checks that a client history is linearizable, which means that the cluster behaved like a single
+ * log in a single process.
  *
- *  For a log this needs no search, because every acknowledgement names its place. Give entry i the
- *  position 2i and a read of the first L entries the position 2L + 1: that is the only order in
- *  which they can have happened, and it must agree with real time. An operation that returned
- *  before another was called must not stand behind it; looking at the highest position that has
- *  returned at every call decides that for all pairs in O(n log n). What remains is that the log
- *  holds what was acknowledged and read, everything once, and nothing that nobody sent. Two answers
- *  name no place but a range of them: a read that saw nothing behind L stands at 2L + 1 or before,
- *  a send refused because entry n was the last one behind n and before the next user entry. Such
- *  an operation stands as early as those that returned before its call let it. */
+ * No search is needed, because every acknowledgment contains its log index. Give entry i the
+ * position 2i, and give a read of the first L entries the position 2L + 1. This is the only order
+ * in which the operations can have taken effect, so it must agree with real time. That is, if
+ * operation A returned before operation B was called, A must not have a later position than B.
+ * Comparing each call with the highest position that has already returned checks all pairs in O(n
+ * log n) time.
+ *
+ * Two kinds of response allow a range of positions. A read that saw no entries after index L has a
+ * position of at most 2L + 1. A send that was rejected because entry n was the last user entry lies
+ * between entry n and the next user entry. Such an operation takes the earliest position that real
+ * time allows.
+ *
+ * The remaining checks ensure that the final log contains everything that was acknowledged or read,
+ * contains no entry twice, and contains only entries that a client sent.
+ */
 
 import type { LogIndex } from "../../../src/base/types.ts";
 import {
@@ -22,11 +30,15 @@ import {
   type SendOperation,
 } from "./history.ts";
 
-/** More are counted only. */
+/** The maximum number of violations that are listed. Further violations are only counted. */
 const MAX_VIOLATIONS = 100;
 
-/** Every broken promise as a sentence; none: the history is linearizable and exactly-once.
- *  `lineOf` names an operation by its position; without it they are counted from 1. */
+/**
+ * Checks that a history is linearizable and that each request was applied at most once.
+ *
+ * @param lineOf - Maps a position in `operations` to the line number to use in messages.
+ * @returns A description of each violation. The list is empty if the history is valid.
+ */
 export function checkHistory(
   operations: readonly Operation[],
   finalLog: FinalLog,
@@ -55,7 +67,7 @@ export function checkHistory(
   return [...violations.slice(0, MAX_VIOLATIONS), `and ${violations.length - MAX_VIOLATIONS} more`];
 }
 
-/** The same for a file as `encodeLine` writes it. */
+/** Parses the text of a history file and checks it with `checkHistory`. */
 export function checkHistoryText(text: string): readonly string[] {
   const { operations, lines, finals } = parseHistory(text);
   const final = mergeFinalLogs(finals);
@@ -66,22 +78,27 @@ export function checkHistoryText(text: string): readonly string[] {
 type Read = ReadOperation & { readonly line: number };
 type Send = SendOperation & { readonly line: number };
 
-/** All sends under one request id: copies of one request. */
+/** One append request, combined from all sends that have the same request ID. */
 interface AppendRequest {
-  /** Of its first copy. */
+  /** The line number of the first send of this request. */
   readonly line: number;
   readonly payloads: readonly string[];
   readonly ifLast: LogIndex | null;
-  /** Its acknowledgements. */
+  /** The sends of this request that were acknowledged. */
   readonly acknowledgments: Send[];
-  /** The first call that may have had an effect; Infinity: all were refused. */
+  /**
+   * The call time of the first send that may have taken effect, or Infinity if all were rejected.
+   */
   callNs: number;
-  /** When it was first acknowledged; Infinity: never. */
+  /** The time of the first acknowledgment, or Infinity if the request was never acknowledged. */
   returnNs: number;
-  /** Where it stands in the final log. */
+  /**
+   * The index of the request's first entry in the final log, or null if the request is not there.
+   */
   finalIndex: LogIndex | null;
 }
 
+/** Groups the sends by request ID, and checks that all sends in a group have the same entries. */
 function requestsOf(sends: readonly Send[], violations: string[]): readonly AppendRequest[] {
   const requests = new Map<string | number, AppendRequest>();
   for (const send of sends) {
@@ -104,7 +121,10 @@ function requestsOf(sends: readonly Send[], violations: string[]): readonly Appe
   return [...requests.values()];
 }
 
-/** Finds every entry's request: nothing that nobody sent, nothing refused, each once. */
+/**
+ * Sets the `finalIndex` of each request. Reports entries in the final log that were never sent,
+ * were rejected, or appear twice.
+ */
 function locateRequests(
   requests: readonly AppendRequest[],
   finalLog: FinalLog,
@@ -142,8 +162,10 @@ function locateRequests(
   }
 }
 
-/** What was acknowledged is there, at its index; each request stands whole, and right behind the
- *  entry that it was to follow. */
+/**
+ * Checks that a request is in the final log at its acknowledged index, that its entries are
+ * consecutive, and that its `ifLast` condition was met.
+ */
 function checkRequest(request: AppendRequest, finalLog: FinalLog, violations: string[]): void {
   const { finalIndex, payloads, ifLast, line } = request;
   for (const reported of request.acknowledgments) {
@@ -163,7 +185,10 @@ function checkRequest(request: AppendRequest, finalLog: FinalLog, violations: st
     violations.push(`line ${line} was to follow entry ${ifLast} and follows entry ${previous}`);
 }
 
-/** Every index at which a part of a send ends and not the whole, with the send's line. */
+/**
+ * Returns every index that is inside a multi-entry request but is not its last, with the request's
+ * line number. Appends are atomic, so the log must never appear to end at such an index.
+ */
 function partialEndsOf(requests: readonly AppendRequest[]): ReadonlyMap<LogIndex, number> {
   const partialEnds = new Map<LogIndex, number>();
   for (const { line, finalIndex, payloads } of requests) {
@@ -174,7 +199,7 @@ function partialEndsOf(requests: readonly AppendRequest[]): ReadonlyMap<LogIndex
   return partialEnds;
 }
 
-/** A read saw the final log, without holes, and what was sent as one as one. */
+/** Checks that each read saw a gapless range of the final log and did not end inside a request. */
 function checkReads(
   reads: readonly Read[],
   partialEnds: ReadonlyMap<LogIndex, number>,
@@ -194,7 +219,12 @@ function checkReads(
   }
 }
 
-/** What was named as the last user entry was that at some time, and was not what was asked for. */
+/**
+ * Checks a send that was rejected because of `ifLast`. The reported last user entry must differ
+ * from `ifLast`, and must have been the last user entry at some time.
+ *
+ * @returns The rejection as an event for the real-time check, or no event for any other send.
+ */
 function checkRejection(
   { line, outcome, callNs, returnNs, ifLast, lastUser = null }: Send,
   partialEnds: ReadonlyMap<LogIndex, number>,
@@ -226,7 +256,9 @@ function checkRejection(
   ];
 }
 
-/** Terms rise along the log, and an entry has one. */
+/**
+ * Checks that the reported terms never decrease along the log, and that each entry has one term.
+ */
 function checkTerms(
   requests: readonly AppendRequest[],
   reads: readonly Read[],
@@ -249,21 +281,29 @@ function checkTerms(
   }
 }
 
-/** Something with its places in the one order, and the time in which it happened. */
+/**
+ * An operation with its real-time interval and its possible positions in the linearization order.
+ */
 interface OrderedEvent {
   readonly line: number;
   readonly text: string;
   readonly callNs: number;
   readonly returnNs: number;
-  /** Its last possible position; nothing that returned before it was called may stand behind
-   *  this. */
+  /**
+   * The latest position at which this operation can start. An operation that returned before this
+   * one was called must not have a later position.
+   */
   readonly upperBound: number;
-  /** The position of its last entry, or its first possible one; whatever is called after it
-   *  returned must not stand before it. */
+  /**
+   * The earliest position at which this operation can end. An operation that is called after this
+   * one returned must not have an earlier position.
+   */
   readonly lowerBound: number;
 }
 
-/** Real time agrees with the order of the log. */
+/**
+ * Checks that no operation is ordered before another operation that returned before it was called.
+ */
 function checkRealTime(events: readonly OrderedEvent[], violations: string[]): void {
   const byCall = events.toSorted((a, b) => a.callNs - b.callNs);
   const byReturn = events
@@ -308,7 +348,7 @@ function eventOfRead({ line, callNs, count, ...read }: Read): OrderedEvent {
   const position = 2 * index + 1;
   const returnNs = read.returnNs ?? Infinity;
   const text = count > 0 ? `read up to ${index}` : `saw nothing behind ${index}`;
-  // A read that saw nothing says only that the log was not longer.
+  // A read that saw no entries proves only that the log was not longer, so it has no lower bound.
   return {
     line,
     text,

@@ -1,6 +1,10 @@
-/** After the faults: does what is left go on? First a random quorum is healed and the rest stays
- *  dead or cut one way for ever; then everything is healed, and nobody may be missing whom no fault
- *  has cost its disk. */
+/**
+ * Checks that the cluster makes progress again after the faults have stopped.
+ *
+ * First, only a random quorum is healed, while the other nodes stay dead or keep a one-way
+ * partition. That quorum must elect a leader and accept appends. Then everything is healed, and
+ * every member must return unless a fault has destroyed its data.
+ */
 
 import type { Random } from "../../../src/base/random.ts";
 import type { LogIndex, MonotonicMs } from "../../../src/base/types.ts";
@@ -16,28 +20,45 @@ import { faultBudgetOf } from "./nemesis/fault-budget.ts";
 import type { DurableRecord } from "./record-tree.ts";
 import type { Workload } from "./workload.ts";
 
-/** In election timeouts, from the healing on. */
+/** The time within which a healed quorum must elect a leader, in election timeouts. */
 const ELECTION_DEADLINE_ELECTIONS = 10;
+/** The time within which the logs of healed nodes must become equal, in election timeouts. */
 const CONVERGENCE_DEADLINE_ELECTIONS = 40;
+/** The number of consecutive appends that must succeed to show that the cluster is available. */
 const PROBE_COUNT = 3;
-/** A leader's disk that owes a write for four is stalled (src/raft); then others elect. */
+/**
+ * The time within which a leader with a hung disk must be replaced, in election timeouts. The Raft
+ * core treats a disk as stalled after four election timeouts, and an election follows.
+ */
 const FAILOVER_DEADLINE_ELECTIONS = 4 + ELECTION_DEADLINE_ELECTIONS;
 
+/** The result of healing only a quorum of the nodes. */
 export interface QuorumLiveness {
+  /** Whether the quorum elected a leader, accepted appends and converged in time. */
   readonly ok: boolean;
-  /** From the healing to a leader that has committed in its term, ms; null: never. */
+  /**
+   * The time from the healing until a leader had committed in its term, or null if none did in
+   * time.
+   */
   readonly electedAfterMs: MonotonicMs | null;
 }
 
+/** The result of the liveness checks of one run. */
 export interface LivenessReport {
-  /** Null: what the faults and an operator's last order have left is no quorum, or the cluster was
-   *  not founded yet. */
+  /**
+   * The result of healing a quorum. Null if the cluster was not bootstrapped yet, or if the faults
+   * and membership changes left no intact quorum.
+   */
   readonly liveness: QuorumLiveness | null;
   readonly violations: readonly string[];
 }
 
+/** Heals a cluster after the fault phase and checks that it recovers in time. */
 export class LivenessChecker {
-  /** Not to be started again. */
+  /**
+   * The machines that must not be restarted automatically, because they are outside the healed
+   * quorum.
+   */
   readonly keptDown = new Set<FaultyMachine>();
   readonly #observations: Observations;
   readonly #cluster: FaultyCluster;
@@ -45,7 +66,7 @@ export class LivenessChecker {
   readonly #workload: Workload;
   readonly #shouldStop: () => boolean;
 
-  /** `shouldStop`: something broke that ends the run. */
+  /** Creates a checker that gives up as soon as `shouldStop` returns true. */
   constructor(observations: Observations, workload: Workload, shouldStop: () => boolean) {
     this.#observations = observations;
     this.#cluster = observations.cluster;
@@ -54,6 +75,7 @@ export class LivenessChecker {
     this.#shouldStop = shouldStop;
   }
 
+  /** Heals a random quorum and then the whole cluster, and checks for progress after each step. */
   async healAndCheck(): Promise<LivenessReport> {
     const violations: string[] = [];
     const quorum = this.#chooseQuorum();
@@ -62,8 +84,10 @@ export class LivenessChecker {
     return { liveness, violations };
   }
 
-  /** Voters whose disks are whole, and that are a majority of every configuration that may be in
-   *  force; as few as that takes, by chance. */
+  /**
+   * Picks random voters with intact disks until they form a majority of every configuration that
+   * may be active. Returns null if that is impossible.
+   */
   #chooseQuorum(): readonly FaultyMachine[] | null {
     const { committed } = this.#observations;
     const active = committed.tip?.configuration;
@@ -78,7 +102,10 @@ export class LivenessChecker {
     return null;
   }
 
-  /** False once a change that was on its way when they were chosen has left them no majority. */
+  /**
+   * Returns whether `machines` still form a quorum. A membership change that was in flight when
+   * they were chosen can take their majority away.
+   */
   #isStillQuorum(machines: readonly FaultyMachine[]): boolean {
     const active = this.#observations.committed.tip?.configuration ?? null;
     if (active === null) return true;
@@ -95,7 +122,7 @@ export class LivenessChecker {
     });
   }
 
-  /** What is committed, and what one of `machines` holds beyond it. */
+  /** Returns the committed configuration and the latest configuration of each of the `machines`. */
   #possibleConfigurations(
     committed: Configuration,
     machines: readonly FaultyMachine[],
@@ -119,7 +146,10 @@ export class LivenessChecker {
     return counted.length >= majorityOf(voters.length);
   }
 
-  /** Null: nothing was owed in the end. */
+  /**
+   * Heals `quorum`, isolates all other machines, and checks for progress. Returns null if the
+   * machines have stopped being a quorum, because no progress is required then.
+   */
   async #healQuorum(
     quorum: readonly FaultyMachine[],
     violations: string[],
@@ -157,13 +187,18 @@ export class LivenessChecker {
     return { ok, electedAfterMs };
   }
 
-  /** An operator's last command may let one of them go after the faults. */
+  /**
+   * Returns the `machines` that are still members. A pending admin command can remove a member even
+   * after the fault phase.
+   */
   #stillMembers(machines: readonly FaultyMachine[]): readonly FaultyMachine[] {
     const members = this.#observations.committed.tip?.configuration?.members ?? [];
     return machines.filter((machine) => members.some(({ id }) => id === machine.id));
   }
 
-  /** Dead for ever, or on a link that works one way. */
+  /**
+   * Kills `machine`, or cuts its links with `quorum` in one direction, until everything is healed.
+   */
   #isolate(machine: FaultyMachine, quorum: readonly FaultyMachine[]): void {
     const { network } = this.#cluster;
     const mode = pick(this.#random, ["dead", "deaf", "mute"]);
@@ -175,7 +210,10 @@ export class LivenessChecker {
     }
   }
 
-  /** Every machine that must be there is a member, one leads, entries are taken, logs are equal. */
+  /**
+   * Heals all machines and links. Then checks that all members return, a leader is elected, appends
+   * succeed, corruption is repaired and the logs converge.
+   */
   async #healAll(violations: string[]): Promise<void> {
     const cluster = this.#cluster;
     this.#healNetwork();
@@ -207,8 +245,11 @@ export class LivenessChecker {
     }
   }
 
-  /** Hangs the disk of the leader for good, where the others can do without it: entries are taken
-   *  all the same, by another leader before long. Then its machine is healed. */
+  /**
+   * Makes the leader's disk hang, and returns whether appends still succeed and another leader
+   * takes over. Heals the old leader afterward. Skips the check if the other voters are not a
+   * majority.
+   */
   async #replacesHungLeader(): Promise<boolean> {
     const cluster = this.#cluster;
     const leader = this.#runningMembers().find(isEstablishedLeader);
@@ -223,16 +264,21 @@ export class LivenessChecker {
       this.#runningMembers().some((machine) => machine !== leader && isEstablishedLeader(machine));
     const wasReplaced = await this.#runUntil(isDeposed, cluster.nowMs, FAILOVER_DEADLINE_ELECTIONS);
     const isAvailable = sentBefore && wasReplaced && (await this.#sendsSucceed());
-    // An operator's last order may have let one of the others go.
+    // The failure is excused if a pending admin command has removed one of the other voters.
     if (!isAvailable && this.#isStillQuorum(others)) return false;
     leader.kill();
     this.#healMachine(leader);
     return true;
   }
 
-  /** Members whose log rotted find that out: what their memory still holds is read from the disk
-   *  after a restart. Where rotten entries were never committed, and have gone, their node waits
-   *  until the log is as long again: it cannot tell them from some that it has acknowledged. */
+  /**
+   * Returns whether all members with corrupt records get repaired. Restarts those members first, so
+   * that they read the records from disk instead of from their cache.
+   *
+   * If the corrupt entries were never committed and no longer exist, the node waits until the log
+   * has grown to its old length, because it cannot tell them from entries that it acknowledged.
+   * This method appends entries to get the log to that length.
+   */
   async #repairsCorruption(): Promise<boolean> {
     const { impaired } = faultBudgetOf(this.#cluster);
     const corrupted = this.#runningMembers().filter(
@@ -256,7 +302,10 @@ export class LivenessChecker {
     return this.#runUntil(condition, this.#cluster.nowMs, CONVERGENCE_DEADLINE_ELECTIONS);
   }
 
-  /** Those that belong to the cluster by what is committed, before anything is: the founders. */
+  /**
+   * Returns the machines that should be running as members but are not. Uses the committed
+   * configuration, or the initial members if nothing is committed. Ignores impaired machines.
+   */
   #missingMembers(): readonly FaultyMachine[] {
     const { committed, disks } = this.#observations;
     const { machines, plan } = this.#cluster;
@@ -271,7 +320,10 @@ export class LivenessChecker {
     });
   }
 
-  /** A voter that is missing may be waited for (thesis §4.2.1, src/raft). */
+  /**
+   * Returns whether every available joining member has become a voter. Also returns true if a voter
+   * is unavailable, because the leader may then postpone the promotion (thesis §4.2.1).
+   */
   #haveJoined(): boolean {
     const configuration = this.#observations.committed.tip?.configuration ?? null;
     if (configuration === null) return true;
@@ -283,7 +335,9 @@ export class LivenessChecker {
     return !joining.some(isAvailable) || !votersOf(configuration).every(isAvailable);
   }
 
-  /** Those that run and belong to the cluster by what is committed, spoiled or not. */
+  /**
+   * Returns the machines that run a member of the committed configuration, including impaired ones.
+   */
   #runningMembers(): readonly FaultyMachine[] {
     const { committed, disks } = this.#observations;
     const members = committed.tip?.configuration?.members ?? [];
@@ -309,12 +363,16 @@ export class LivenessChecker {
     machine.clockRate = 1;
     machine.process?.setClockRate(1);
     if (machine.process?.paused === true) machine.process.resume();
-    // A sync that hangs goes on hanging, for longer than anybody waits here.
+    // Restart the node if any disk has hung, because a hung sync would outlast the liveness
+    // deadlines.
     if (this.#cluster.majorFaults.has("hung disk")) machine.kill();
     machine.start();
   }
 
-  /** Disks and commit indexes agree, up to the end, and so does where the log begins. */
+  /**
+   * Returns whether all `machines` have the same durable log, with the same first index, and have
+   * committed all of it.
+   */
   #haveConverged(machines: readonly FaultyMachine[]): boolean {
     if (machines.length === 0) return false;
     const { disks } = this.#observations;
@@ -331,11 +389,12 @@ export class LivenessChecker {
     return tips.size <= 1 && firstEntries.size <= 1;
   }
 
+  /** Returns whether `PROBE_COUNT` appends succeed, each from a new client. */
   async #sendsSucceed(): Promise<boolean> {
     for (let probe = 0; probe < PROBE_COUNT; probe++) {
-      // Where datagrams are lost, or a node hears or says nothing, and sessions are few, a client
-      // that began at a node far behind has to say that its session was forgotten. Whoever hears
-      // that sends anew.
+      // Allow retries if datagrams are lost or a node is partitioned in one direction. With a small
+      // session table, a client that first contacts a lagging node can get a "session expired"
+      // error, and a real caller would then send again.
       const mayNeedRetries = this.#cluster.plan.healingLoss > 0 || this.keptDown.size > 0;
       const retryElections = mayNeedRetries ? CONVERGENCE_DEADLINE_ELECTIONS : 0;
       const untilMs = this.#cluster.nowMs + retryElections * this.#cluster.electionTimeoutMs;
@@ -358,7 +417,10 @@ export class LivenessChecker {
     return succeeded === true;
   }
 
-  /** Runs until `condition`; false when it does not within so many election timeouts. */
+  /**
+   * Runs the cluster until `condition` holds. Returns false if the condition does not hold within
+   * `elections` election timeouts after `fromMs`.
+   */
   async #runUntil(
     condition: () => boolean,
     fromMs: MonotonicMs,

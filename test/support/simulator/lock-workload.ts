@@ -1,9 +1,11 @@
-/** Programs that run commands under locks and jobs once, by the rules that src/client/client.ts has
- *  for them, on clocks whose rates differ by a tenth; and whether two ever ran at once.
+/**
+ * Runs simulated clients that use locks and run-once jobs, and checks mutual exclusion.
  *
- *      claim ──mine──> asks every T/10 ──yes──> the command lives until 9T/10 after that call began
- *        ^                 └──no, or nothing for T/2──> it is told to end, and dies by then
- *        └──another's, or a rest─┘ */
+ * The clients follow the lease rules in src/client/client.ts, and their clock rates differ by up to
+ * 10%. A client acquires a lock and renews it every TTL/10. After a successful renewal, its command
+ * may run until 0.9 TTL after that renewal was sent. The client stops its command if a renewal
+ * reports that the lock is lost, or if no renewal has succeeded for TTL/2.
+ */
 
 import type { Random } from "../../../src/base/random.ts";
 import type { LogIndex, MonotonicMs } from "../../../src/base/types.ts";
@@ -26,32 +28,40 @@ import { recordSend } from "./workload.ts";
 const LOCK_NAMES = ["vip", "VIP"];
 const CLIENT_COUNT = 3;
 
-/** What runs under a lock. */
+/** A simulated command that a client runs while it holds a lock. */
 interface RunningCommand {
   readonly host: string;
   readonly token: LogIndex;
-  /** It may live until then, ms of the world. */
+  /** The simulated time until which the command may still be running. */
   untilMs: MonotonicMs;
 }
 
+/** A workload of clients that compete for locks and run-once jobs, and that crash at random. */
 export class LockWorkload {
-  /** Commands that were begun while they were alone, and jobs. */
+  /**
+   * The number of commands that were started under a lock, plus the number of jobs that were run.
+   */
   tasksStarted = 0;
   readonly #cluster: FaultyCluster;
   readonly #operations: Operation[];
   readonly #random: Random;
   readonly #untilMs: MonotonicMs;
   readonly #ttlMs: number;
+  /** An idle client process that is used only to sleep in simulated time. */
   readonly #timer: SimClient;
+  /** The most recent command of each lock, by lock name. */
   readonly #commands = new Map<string, RunningCommand>();
-  /** Who ran a job. */
+  /** The host that ran each job, by job name. */
   readonly #jobs = new Map<string, string>();
-  /** Entries that were sent under a lock, by their hashes. */
+  /** The lock under which each entry was sent, by the hash of the entry. */
   readonly #entries = new Map<string, HeldLock>();
   readonly #violations: string[] = [];
   #holderCount = 0;
 
-  /** `operations`: what all clients did. */
+  /**
+   * Creates a workload that runs until `untilMs` and adds its sends to the shared history
+   * `operations`.
+   */
   constructor(cluster: FaultyCluster, untilMs: MonotonicMs, operations: Operation[]) {
     this.#cluster = cluster;
     this.#operations = operations;
@@ -61,7 +71,10 @@ export class LockWorkload {
     this.#timer = cluster.addClient();
   }
 
-  /** Where clocks run at half speed nobody can count on a lock. */
+  /**
+   * Starts the clients if the plan enables locks. Does nothing if the clock rate nemesis is active,
+   * because leases are not safe when a clock runs at half speed.
+   */
   start(): void {
     const { plan, machines } = this.#cluster;
     if (!plan.locks || plan.nemeses.includes(clockRate.name)) return;
@@ -69,7 +82,10 @@ export class LockWorkload {
     for (let at = 0; at < CLIENT_COUNT; at++) this.#spawn(this.#runClientLoop());
   }
 
-  /** What must never be: as sentences. */
+  /**
+   * Returns all lock violations of the run. This includes every committed entry that was sent under
+   * a lock which had already been lost.
+   */
   check({ committed }: Observations): readonly string[] {
     const records: DurableRecord[] = [];
     for (let at = committed.tip; at !== null; at = at.previous) records.push(at);
@@ -92,13 +108,14 @@ export class LockWorkload {
     return 0.955 + this.#random() * 0.09;
   }
 
+  /** Runs `work` in the background, and records any exception as a violation. */
   #spawn(work: Promise<void>): void {
     work.catch((error: unknown) => {
       this.#violations.push(error instanceof Error ? (error.stack ?? error.message) : "thrown");
     });
   }
 
-  /** A program, and after its crash another one. */
+  /** Starts a client, kills it after a few TTLs, and repeats this until the workload ends. */
   async #runClientLoop(): Promise<void> {
     while (this.#cluster.nowMs < this.#untilMs) {
       const simClient = this.#cluster.addClient();
@@ -111,7 +128,10 @@ export class LockWorkload {
     }
   }
 
-  /** Each command has a process of its own, for a token that was given up is nobody's again. */
+  /**
+   * Acquires a lock and runs a job, over and over. Each attempt at the lock uses a new holder ID,
+   * because a token that was released can never be held again.
+   */
   async #contendForLock(simClient: SimClient, client: RaftClient, rate: number): Promise<void> {
     const jobHolderId = this.#newHolderId();
     const name = pick(this.#random, LOCK_NAMES);
@@ -142,7 +162,7 @@ export class LockWorkload {
     return orNullOnError(client.acquire(name, kind, { ...holder, ...rest }));
   }
 
-  /** Holds it for some periods, or until nobody confirms it. */
+  /** Renews `lock` for up to four TTLs or until the renewals fail, and then releases it. */
   async #hold(
     simClient: SimClient,
     client: RaftClient,
@@ -171,16 +191,20 @@ export class LockWorkload {
       if (this.#random() < 0.2) await this.#send(client, lock);
       await simClient.sleep(this.#ttlMs / 10);
     }
-    // It was told to end, and some take their time: until then the token is not given back.
+    // Half of the commands keep running until their deadline. The lock is released only afterward.
     const remainingMs = (command?.untilMs ?? 0) - this.#cluster.nowMs;
     if (remainingMs > 0 && this.#random() < 0.5) await this.#timer.sleep(remainingMs);
     else if (command !== null) command.untilMs = this.#cluster.nowMs;
-    // One that was frozen does not know yet that it is over.
+    // Sometimes append under a lock that may be lost, as a client would that was paused.
     if (this.#random() < 0.5) await this.#send(client, lock);
     await orNullOnError(client.release(name, token));
     if (this.#random() < 0.5) await this.#send(client, lock);
   }
 
+  /**
+   * Records that a command starts under the lock `name`. Reports a violation if the previous
+   * command may still be running or if the fencing token did not increase.
+   */
   #startCommand(name: string, command: RunningCommand): RunningCommand {
     const other = this.#commands.get(name);
     if (other !== undefined && other.untilMs > this.#cluster.nowMs)
@@ -206,7 +230,10 @@ export class LockWorkload {
     );
   }
 
-  /** All run the same one, as by the same line in each machine's crontab. */
+  /**
+   * Tries to run the current run-once job. All clients derive the same job name from the time, like
+   * machines that have the same crontab.
+   */
   async #runJob(simClient: SimClient, client: RaftClient, jobHolderId: string): Promise<void> {
     const job = `job ${Math.floor(this.#cluster.nowMs / this.#ttlMs)}`;
     const result = await this.#acquire(simClient, client, job, "once", { holderId: jobHolderId });
@@ -221,7 +248,7 @@ export class LockWorkload {
   }
 }
 
-/** Null: it failed, as a call may. */
+/** Returns the result of `call`, or null if the call fails with a `RaftError`. */
 async function orNullOnError<T>(call: Promise<T>): Promise<T | null> {
   try {
     return await call;

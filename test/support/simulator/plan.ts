@@ -1,5 +1,7 @@
-/** The plan of a run, drawn from its seed, so that each seed leaves out another part of the faults
- *  (swarm testing). */
+/**
+ * Derives the settings of a simulated run from its seed. Each seed enables a different subset of
+ * the faults, which is known as swarm testing.
+ */
 
 import type { BuggifySite } from "../../../src/base/buggify.ts";
 import type { Random } from "../../../src/base/random.ts";
@@ -11,31 +13,41 @@ import { between, pick, createRandomStream } from "../../../src/sim/random-strea
 import type { LogLimits } from "../../../src/storage/types.ts";
 import { type DiskQuality, FAST_DISK } from "./faulty-machine.ts";
 
-/** What a run is made of: a cluster, its troubles, and its clients. */
+/** The settings of one simulated run, which cover the cluster, the faults and the workload. */
 export interface RunPlan extends ClusterPlan {
   readonly disk: DiskQuality;
-  /** How long faults strike, ms of the world; healing comes after. */
+  /** The length of the fault phase in simulated time. The cluster is healed afterward. */
   readonly faultPhaseMs: number;
-  /** Where production code is nasty now and then: base/buggify.ts. */
+  /**
+   * The enabled buggify sites, where the production code sometimes takes a rare path on purpose
+   * (src/base/buggify.ts).
+   */
   readonly buggifySites: readonly BuggifySite[];
-  /** Names of the nemeses that strike in this run. */
+  /** The names of the nemeses that inject faults in this run. */
   readonly nemeses: readonly string[];
-  /** How many times as often as they say of themselves. */
+  /** The factor by which the default fault rate of every nemesis is multiplied. */
   readonly intensity: number;
-  /** It ends with the worst day (disaster-recovery.ts). */
+  /** Whether the run ends with the disaster recovery scenario (disaster-recovery.ts). */
   readonly disasterRecovery: boolean;
-  /** What part of all datagrams is lost after the faults, while all must go on. */
+  /**
+   * The fraction of datagrams that are still lost after the fault phase, during the liveness
+   * checks.
+   */
   readonly healingLoss: number;
+  /** The number of clients that append and read entries. */
   readonly clients: number;
-  /** There are programs that use locks. */
+  /** Whether the run includes clients that use locks and run-once jobs. */
   readonly locks: boolean;
-  /** Each client's requests at a time. */
+  /** The number of requests that each client can have in flight. */
   readonly concurrency: number;
-  /** Mean pause between a client's requests, ms. */
+  /** The mean pause before each request of a client. */
   readonly thinkTimeMs: number;
 }
 
-/** A heartbeat, and election timeouts that are as many of them as in the defaults. */
+/**
+ * Returns Raft timings with the given heartbeat interval. The election timeouts keep their default
+ * ratio to the heartbeat interval.
+ */
 export function timingsOf(heartbeatMs: number): RaftTimings {
   const defaults = DEFAULT_TIMINGS;
   return {
@@ -45,8 +57,10 @@ export function timingsOf(heartbeatMs: number): RaftTimings {
   };
 }
 
-/** Small segments and pages, so that their borders are crossed often and memory is used again; few
- *  sessions, so that some are forgotten. */
+/**
+ * Small log limits, so that runs often cross segment and page boundaries, reuse cache memory, and
+ * evict sessions.
+ */
 export const SMALL_LOG_LIMITS: LogLimits = {
   minSegmentBytes: 16_384,
   maxSegmentBytes: 65_536,
@@ -55,7 +69,7 @@ export const SMALL_LOG_LIMITS: LogLimits = {
   maxSessions: 64,
 };
 
-/** Where half of all logs begin: the entries before are gone. */
+/** The first log index in runs with an even seed. Those logs start as if they had been trimmed. */
 const TRIMMED_FIRST_INDEX = 101;
 
 const OPTIONAL_BUGGIFY_SITES: readonly BuggifySite[] = [
@@ -71,7 +85,11 @@ const OPTIONAL_BUGGIFY_SITES: readonly BuggifySite[] = [
   "early trim",
 ];
 
-/** The plan of a seed. `nemeses`: all that there are. */
+/**
+ * Derives the plan of a run from `seed`.
+ *
+ * @param nemeses - The names of all nemeses, of which the plan enables a random subset.
+ */
 export function swarmPlan(
   seed: number,
   nodes: number,
@@ -99,7 +117,8 @@ export function swarmPlan(
     receiveBufferBytes: pick(random, [1_048_576, 1_048_576, 16_384]),
     nemeses: drawNemeses(random, nemeses),
     intensity: 1,
-    // Where elections are slow it takes as long as all the rest.
+    // Skip disaster recovery if elections are slow, because it would take as long as the rest of
+    // the run.
     disasterRecovery:
       timings.heartbeatMs < 1_000 && withProbability(createRandomStream(seed, "worst day?"), 0.4),
     healingLoss: pick(random, [0, 0, 0.1, 0.3]),
@@ -138,7 +157,10 @@ function drawSlowDisk(random: Random, electionMinMs: number): DiskQuality {
   };
 }
 
-/** Few kinds of faults, half of them, or most: some bugs need calm between two blows. */
+/**
+ * Picks about 10%, 25% or 50% of the nemeses. Runs with few nemeses are useful, because some bugs
+ * appear only if there is a quiet period between two faults.
+ */
 function drawNemeses(random: Random, nemeses: readonly string[]): readonly string[] {
   const share = pick(random, [0.1, 0.25, 0.5]);
   return nemeses.filter(() => withProbability(random, share));

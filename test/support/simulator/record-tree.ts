@@ -1,4 +1,9 @@
-/** TODO */
+/**
+ * Collects every record that has been durable on any disk during a run.
+ *
+ * Each record is stored once, with a link to the record before it. Two logs that end in the same
+ * object are therefore identical, so one comparison compares two whole logs.
+ */
 
 import { createHash } from "node:crypto";
 import type { LogIndex, Term } from "../../../src/base/types.ts";
@@ -7,34 +12,50 @@ import type { LeaseChange } from "../../../src/protocol/leases.ts";
 import { payloadsOf, RECORD_KIND, type RecordHeader } from "../../../src/protocol/record.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
 
-/** One record as disks hold it. Equal records with equal pasts are the same object. */
+/**
+ * A log record that has been durable on some disk. Equal records with equal log prefixes are the
+ * same object.
+ */
 export interface DurableRecord {
   readonly header: RecordHeader;
-  /** Null: the log begins here, or damage hid what is before. */
+  /**
+   * The preceding record, or null if the log starts here or corruption hid the preceding record.
+   */
   readonly previous: DurableRecord | null;
-  /** In force once this record is in the log; null while damage hides it. */
+  /** The latest configuration in a log that ends with this record, or null if corruption hid it. */
   readonly configuration: Configuration | null;
-  /** Entries below go once it is committed; null: it is no trim. */
+  /**
+   * For a trim record, the first index that is retained once it commits. Null for other records.
+   */
   readonly firstEntry: LogIndex | null;
-  /** What becomes of a name; null: nothing. */
+  /** The change that this record makes to a lock or another lease, or null if it makes none. */
   readonly leaseChange: LeaseChange | null;
-  /** `payloadHash` of each entry of a client; null for an entry of the cluster itself. */
+  /** The `payloadHash` of each entry in the record, or null for an internal entry. */
   readonly payloads: readonly (string | null)[];
-  /** Over all of the body, so that contents can be compared without trusting the chain. */
+  /**
+   * A hash of the record's body, so that contents can be compared without relying on the checksum.
+   */
   readonly bodyHash: string;
 }
 
+/** The tree of all records that have been durable on any disk. It branches where logs diverged. */
 export class RecordTree {
-  /** Pairs that hold an entry of the same index and term and are not the same record with the same
-   *  past. */
+  /**
+   * The pairs of records that violate Log Matching. Both contain an entry with the same index and
+   * term, but their contents or log prefixes differ.
+   */
   readonly conflicts: (readonly [DurableRecord, DurableRecord])[] = [];
-  /** Configuration records, in the order in which they first became durable anywhere. */
+  /** The configuration records, in the order in which they first became durable on any disk. */
   readonly configurations: DurableRecord[] = [];
-  /** `[i]`: all records that ever held entry i. */
+  /** All records that have ever contained each log index. */
   readonly #recordsByIndex: DurableRecord[][] = [];
 
-  /** The record at `offset`, which was verified against its chain; `baseConfiguration`: in force before the
-   *  first. */
+  /**
+   * Returns the shared object for the record at `offset`, and creates it if the record is new. The
+   * caller must have verified the record's checksum.
+   *
+   * @param baseConfiguration - The configuration to assume if `previous` does not provide one.
+   */
   intern(
     bytes: Uint8Array,
     offset: number,
@@ -56,7 +77,10 @@ export class RecordTree {
     return record;
   }
 
-  /** The record that ends at `lastIndex` with that term and chain, if any disk ever held it. */
+  /**
+   * Returns the record with the given last index, term and checksum, or null if no disk ever had
+   * it.
+   */
   find(lastIndex: LogIndex, term: Term, checksum: number): DurableRecord | null {
     for (const record of this.#recordsByIndex[lastIndex] ?? []) {
       const { header } = record;
@@ -70,7 +94,8 @@ export class RecordTree {
     const records = (this.#recordsByIndex[index] ??= []);
     for (const known of records) {
       if (known.header.term !== record.header.term) continue;
-      // The same record, first read where damage hid what was before it.
+      // This is no conflict if the same record was first read from a disk where corruption hid its
+      // prefix.
       if (isSameHeader(known.header, record.header) && !isPrefixKnown(known.previous, known.header))
         continue;
       if (this.conflicts.at(-1)?.[1] !== record) this.conflicts.push([known, record]);
@@ -118,7 +143,7 @@ function createRecord(
   };
 }
 
-/** 16 hex digits of the SHA-256 of an entry's bytes. */
+/** Returns the first 16 hexadecimal digits of the SHA-256 hash of an entry. */
 export function payloadHash(bytes: Uint8Array | string): string {
   return createHash("sha256").update(bytes).digest("hex").slice(0, 16);
 }

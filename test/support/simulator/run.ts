@@ -1,19 +1,23 @@
-/** Runs seeds of the simulator until time or seeds are used up, and prints what they found:
+/**
+ * Runs the simulator with many seeds from the command line, and prints the violations.
  *
- *      npx bun test/support/simulator/run.ts --seconds 60        seeds from 1 on; 60 seconds unless it is said
- *      npx bun test/support/simulator/run.ts --seed 4711         that one alone, whatever time it takes
- *      --from 100 --seeds 20                       seeds 100 to 119, however long they take
- *      --nodes 5                                   so many in every seed, else 3, 5 or 7 by the seed
- *      --elections 40                              faults strike for so many election timeouts
- *      --intensity 6                                 so many times as often as usual
- *      --quiet                                     few clients
- *      --first                                     ends with the first seed that breaks
- *      --faults                                    a line for each seed: what struck, the healing
- *      --verbose                                   every event and every fault of it
- *      --json                                      the sums alone, as one object
+ *     npx bun test/support/simulator/run.ts [options]
  *
- *  Exit code 1 after a violation; its seed is printed with the command that runs it again. A seed
- *  is drawn here from all troubles at once; `raft simulate --seed` has a plan of its own. */
+ *     --seconds 60           Run seeds from 1 upward for this long (default: 60)
+ *     --seed 4711            Run only this seed, without a time limit
+ *     --from 100 --seeds 20  Run the seeds 100 to 119, without a time limit
+ *     --nodes 5              Use this cluster size (default: 3, 5 or 7, by seed)
+ *     --elections 40         Inject faults for this many election timeouts
+ *     --intensity 6          Multiply the fault rate by this factor
+ *     --quiet                Use a light workload
+ *     --first                Stop at the first seed that fails
+ *     --faults               Print the faults and the liveness result of each seed
+ *     --verbose              Print every node event and every major fault
+ *     --json                 Print only the totals, as one JSON object
+ *
+ * If a seed fails, the output includes the command that repeats it, and the exit code is 1.
+ * `raft simulate --seed` uses a different plan, so it does not repeat these runs.
+ */
 
 import { parseArgs } from "node:util";
 import { grouped } from "../../chaos/measure.ts";
@@ -65,7 +69,7 @@ await answer(import.meta.url, async () => {
   const startedMs = performance.now();
   const stats = new SwarmStats();
   for (let next = first; next < first + count; next++) {
-    // The first one is run to its end.
+    // Always run the first seed, even if the time is already used up.
     if (next > first && performance.now() > endMs) break;
     const outcome = await runSeed(next, options, verbose ? VERBOSE_OBSERVER : {});
     const failure = stats.add(outcome);
@@ -83,7 +87,7 @@ await answer(import.meta.url, async () => {
   if (!json) console.log(formatVerdict(stats, first));
   return stats.failures.length === 0 ? 0 : 1;
 });
-// A run may leave timers of its world behind.
+// Exit explicitly, because a run may leave timers behind.
 process.exit();
 
 function formatVerdict(

@@ -1,5 +1,7 @@
-/** A cluster for a scripted scenario: calm but for what the script does, watched by every
- *  invariant. */
+/**
+ * Provides a simulated cluster for scripted tests. The cluster has no faults except those that the
+ * test injects, and all invariants are checked while it runs.
+ */
 
 import type { LogIndex, NodeId } from "../../../src/base/types.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
@@ -16,13 +18,13 @@ import { INVARIANTS } from "./invariants/index.ts";
 import type { Invariant } from "./invariants/invariant.ts";
 import { SMALL_LOG_LIMITS, timingsOf, type RunPlan } from "./plan.ts";
 
-/** "entry 3", "entry 4". */
+/** Returns the texts "entry N" for each N between `from` and `to`, both inclusive. */
 export function numberedEntries(from: number, to: number): readonly string[] {
   return Array.from({ length: to - from + 1 }, (_, at) => `entry ${from + at}`);
 }
 
 const DEFAULT_PLAN: RunPlan = {
-  // Whatever is scripted must hold in any world.
+  // A scenario must pass with any seed. Set RAFT_SEED to try another one.
   seed: Number(process.env["RAFT_SEED"] ?? 1),
   nodes: 3,
   faultPhaseMs: Infinity,
@@ -44,23 +46,36 @@ const DEFAULT_PLAN: RunPlan = {
   verbose: false,
 };
 
-/** How long anything may take before a scenario fails, in election timeouts. */
+/** The default time limit of each wait in a scenario, in election timeouts. */
 const DEFAULT_TIMEOUT_ELECTIONS = 60;
 
+/**
+ * A simulated cluster that a test drives step by step. Simulated time passes only while the test
+ * awaits a method of the fixture or of its cluster.
+ */
 export class ScenarioFixture {
   readonly cluster: FaultyCluster;
+  /** The invariant violations so far. `runUntil` and `runFor` throw if this list is not empty. */
   readonly violations: string[] = [];
-  /** How processes ended by themselves, strangers' too: "2 id in use ...". */
+  /**
+   * One line for each process that exited by itself, with the node ID, the exit type and the
+   * message.
+   */
   readonly exits: string[] = [];
-  /** Machines that an end by itself does not bring back. */
+  /** The machines that are not restarted automatically after their process exits by itself. */
   readonly keptDown = new Set<FaultyMachine>();
-  /** Called when something of any machine became durable. */
+  /** Called after a sync has made a file on any machine of the cluster durable. */
   onSync: (path: string) => void = () => {};
 
-  /** Called with what a node of the cluster tells people. */
+  /** Called with each event that a node of the cluster reports. */
   onEvent: (event: NodeEvent, machine: FaultyMachine) => void = () => {};
 
-  /** `invariants`: none where a stranger may become what a machine of the cluster was to be. */
+  /**
+   * Creates a cluster without starting its machines.
+   *
+   * @param invariants - Pass an empty list if an outside machine may take the place of one of the
+   *   cluster's machines, because the invariants do not track outside machines.
+   */
   constructor(overrides: Partial<RunPlan> = {}, invariants: readonly Invariant[] = INVARIANTS) {
     this.cluster = new FaultyCluster(
       { ...DEFAULT_PLAN, ...overrides },
@@ -79,7 +94,10 @@ export class ScenarioFixture {
     });
   }
 
-  /** All founders started at once, founded, and one leads. */
+  /**
+   * Creates a cluster, starts all initial members, and waits until they have bootstrapped and
+   * elected a leader.
+   */
   static async bootstrapped(overrides: Partial<RunPlan> = {}): Promise<ScenarioFixture> {
     const fixture = new ScenarioFixture(overrides);
     for (const machine of fixture.cluster.machines.values()) machine.start();
@@ -91,27 +109,33 @@ export class ScenarioFixture {
     return fixture;
   }
 
+  /** Returns the machine of node `id`. Throws if there is no such machine. */
   machine(id: NodeId): FaultyMachine {
     const machine = this.cluster.machines.get(id);
     if (machine === undefined) throw new Error(`no machine ${id}`);
     return machine;
   }
 
+  /** Returns the replica of node `id`. Throws if that node is not running as a member. */
   replica(id: NodeId): Replica {
     const replica = this.machine(id).node?.replica ?? null;
     if (replica === null) throw new Error(`node ${id} is no member`);
     return replica;
   }
 
+  /** Returns the replicas of all nodes that are running as members. */
   replicas(): readonly Replica[] {
     return [...this.cluster.machines.values()].flatMap(({ node }) => node?.replica ?? []);
   }
 
-  /** The leader of the highest term that has committed in it. */
+  /**
+   * Returns the newest leader that has committed an entry in its term, or null if there is none.
+   */
   leader(): FaultyMachine | null {
     return this.cluster.leaders().findLast(isEstablishedLeader) ?? null;
   }
 
+  /** Returns a running machine other than the leader. Throws if there is none. */
   follower(): FaultyMachine {
     const leader = this.leader();
     const other = [...this.cluster.machines.values()].find((at) => at !== leader && at.running);
@@ -119,7 +143,7 @@ export class ScenarioFixture {
     return other;
   }
 
-  /** Another one leads then, and the one before is back. */
+  /** Kills the leader, waits until another node is elected, and restarts the old leader. */
   async replaceLeader(): Promise<void> {
     const oldLeader = this.leader();
     oldLeader?.kill();
@@ -127,7 +151,12 @@ export class ScenarioFixture {
     oldLeader?.start();
   }
 
-  /** Runs until it holds; fails when that takes too long. */
+  /**
+   * Runs the cluster until `isDone` returns true.
+   *
+   * @param description - The awaited condition, for the error message.
+   * @throws If an invariant is violated, or if `elections` election timeouts pass first.
+   */
   async runUntil(
     description: string,
     isDone: () => boolean,
@@ -143,13 +172,14 @@ export class ScenarioFixture {
     }
   }
 
+  /** Runs the cluster for `elections` election timeouts. Throws if an invariant is violated. */
   async runFor(elections: number): Promise<void> {
     const untilMs = this.cluster.nowMs + elections * this.cluster.electionTimeoutMs;
     await this.cluster.run(untilMs, () => this.violations.length > 0);
     if (this.violations.length > 0) throw new Error(this.violations.join("\n"));
   }
 
-  /** What a promise becomes, in the world's time. */
+  /** Runs the cluster until `promise` settles, and returns the result of the promise. */
   async waitFor<T>(description: string, promise: Promise<T>): Promise<T> {
     const state = { over: false };
     const markSettled = (): void => {
@@ -160,24 +190,31 @@ export class ScenarioFixture {
     return promise;
   }
 
-  /** A client, on a machine of its own or on that of a node. */
+  /**
+   * Connects a new client. The client runs on `host` if given, and on its own machine otherwise.
+   */
   connectClient(host?: string): Promise<RaftClient> {
     const timeoutMs = this.cluster.electionTimeoutMs * 20;
     return this.waitFor("a client", this.cluster.addClient({ timeoutMs }, host).connect());
   }
 
+  /**
+   * Appends `entry` through `client`, waits for the acknowledgment, and returns the entry's index.
+   */
   async send(client: RaftClient, entry: string): Promise<LogIndex> {
     return (await this.waitFor(`"${entry}" is sent`, client.send(entry))).index;
   }
 
-  /** The same of each, by a program that has just been started. */
+  /** Appends `entries` one at a time through a new client, and then closes that client. */
   async sendAll(entries: readonly string[]): Promise<void> {
     const client = await this.connectClient();
     for (const entry of entries) await this.send(client, entry);
     await client.close();
   }
 
-  /** The users' entries of a node's log, as text, in order; throws where one cannot be read. */
+  /**
+   * Returns the user entries in the log of node `id` as text. Throws if an entry cannot be read.
+   */
   entries(id: NodeId): readonly string[] {
     const { log } = this.replica(id);
     const found: string[] = [];

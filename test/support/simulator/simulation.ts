@@ -1,5 +1,7 @@
-/** One run: a cluster under its plan, watched by every invariant, used by clients, troubled until
- *  the faults end, healed, and judged. */
+/**
+ * Runs one randomized simulation. Clients use a cluster while nemeses inject faults and invariants
+ * are checked. Afterward, the cluster is healed and the client history is checked.
+ */
 
 import type { NodeEvent } from "../../../src/node/events.ts";
 import { CONTRADICTION_REASON } from "../../../src/storage/log/state-replay.ts";
@@ -16,35 +18,39 @@ import { startNemeses } from "./nemesis/index.ts";
 import type { RunPlan } from "./plan.ts";
 import { Workload } from "./workload.ts";
 
+/** The result and the statistics of one simulated run. */
 export interface RunOutcome {
   readonly seed: number;
-  /** What broke, as sentences; empty: nothing. */
+  /** A description of each violation. The list is empty if the run passed. */
   readonly violations: readonly string[];
-  /** Equal for equal runs. */
+  /** A hash of the run. Identical runs have the same hash. */
   readonly fingerprint: string;
   readonly events: number;
-  /** How much time of the world passed, ms. */
+  /** The duration of the run in simulated time. */
   readonly simulatedMs: number;
-  /** What nemeses did, by kind. */
+  /** The number of faults that the nemeses injected, by kind. */
   readonly majorFaults: ReadonlyMap<string, number>;
-  /** What befell single datagrams, syncs, calls and programs, by kind. */
+  /** The number of faults that affected a single datagram, sync, call or client, by kind. */
   readonly minorFaults: ReadonlyMap<string, number>;
-  /** Entries acknowledged. */
+  /** The number of entries that were acknowledged to the append workload. */
   readonly acknowledged: number;
-  /** Commands under a lock, and jobs. */
+  /**
+   * The number of commands that were started under a lock, plus the number of jobs that were run.
+   */
   readonly tasksStarted: number;
-  /** Sends and reads of all clients. */
+  /** The number of sends and reads by all clients. */
   readonly operations: number;
-  /** Of a random quorum, healed while the rest was not; null: nothing that was left could go on. */
+  /** The result of healing only a random quorum, or null if that check did not apply. */
   readonly liveness: QuorumLiveness | null;
 }
 
+/** Optional callbacks that receive the node events and fault descriptions of a run. */
 export interface RunObserver {
   readonly onEvent?: (machine: FaultyMachine, event: NodeEvent, nowMs: number) => void;
   readonly onLog?: (message: string, nowMs: number) => void;
 }
 
-/** Runs a plan to its end or to the first violation. */
+/** Runs the simulation that `plan` describes, until it is complete or a violation is found. */
 export async function simulate(plan: RunPlan, observer: RunObserver = {}): Promise<RunOutcome> {
   const violations: string[] = [];
   const hasViolation = (): boolean => violations.length > 0;
@@ -82,8 +88,8 @@ export async function simulate(plan: RunPlan, observer: RunObserver = {}): Promi
       ...lockWorkload.check(monitor.observations),
     );
   }
-  // Whoever is not back yet is still being let in, by people who would take the new cluster for the
-  // old one.
+  // Skip disaster recovery while an operator is still restoring a node, because the operator's
+  // commands could reach the recovered cluster instead of the old one.
   const areAllRestored = faultBudgetOf(cluster).impaired.size === 0;
   if (!hasViolation() && plan.disasterRecovery && areAllRestored)
     await runDisasterRecovery(cluster, violations);

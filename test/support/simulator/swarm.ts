@@ -1,35 +1,44 @@
-/** Seeds and what they add up to: for the hand tool, the tests and the scoreboard. */
+/**
+ * Runs the simulation for a seed and adds up the results of many seeds. The command in run.ts, the
+ * tests and the chaos campaigns use this file.
+ */
 
 import { NEMESES } from "./nemesis/index.ts";
 import { type RunPlan, swarmPlan } from "./plan.ts";
 import { type RunOutcome, type RunObserver, simulate } from "./simulation.ts";
 
+/** Overrides for the plan that is derived from a seed. */
 export interface SeedOptions {
   readonly nodes?: number | undefined;
-  /** How long faults strike, election timeouts. */
+  /** The length of the fault phase, in election timeouts. */
   readonly elections?: number | undefined;
-  /** How many times as often as usual nemeses strike. */
+  /** The factor by which the default fault rate of every nemesis is multiplied. */
   readonly intensity?: number | undefined;
   readonly verbose?: boolean;
-  /** Few clients, who think for long: for tests that must be quick. */
+  /** Whether to use a light workload with a single slow client, for tests that must be quick. */
   readonly quiet?: boolean;
 }
 
-/** A run, and how it was asked for. */
+/** The result of a run, together with the settings that are needed to report and repeat it. */
 export type SeedOutcome = RunOutcome & {
   readonly nodes: number;
-  /** The longest election timeout, ms. */
+  /** The maximum election timeout of the run. */
   readonly electionMs: number;
+  /** The shell command that repeats the run. */
   readonly command: string;
 };
 
 const NEMESIS_NAMES = NEMESES.map(({ name }) => name);
 
-/** The size of a seed's cluster: mostly three nodes. */
+/**
+ * Returns the default cluster size for `seed`. Most seeds get three nodes, and some get five or
+ * seven.
+ */
 export function clusterSizeOf(seed: number): number {
   return [3, 3, 3, 5, 7][seed % 5] ?? 3;
 }
 
+/** Derives a plan from `seed`, applies `options` to it, and runs the simulation. */
 export async function runSeed(
   seed: number,
   options: SeedOptions = {},
@@ -63,26 +72,30 @@ interface Failure {
   readonly violations: readonly string[];
 }
 
-/** What many runs add up to. */
+/** Accumulates the statistics and failures of many simulated runs. */
 export class SwarmStats {
   readonly failures: Failure[] = [];
-  /** Cluster-hours by the number of nodes. */
+  /** The simulated hours, by cluster size. */
   readonly hours = new Map<number, number>();
   seeds = 0;
   events = 0;
-  /** What nemeses did, by kind. */
+  /** The number of faults that the nemeses injected, by kind. */
   readonly majorFaults = new Map<string, number>();
-  /** What befell single datagrams, syncs, calls and programs. */
+  /** The number of faults that affected a single datagram, sync, call or client. */
   minorFaults = 0;
   operations = 0;
   acknowledged = 0;
-  /** Runs in which nemeses struck and a random quorum was healed, and those in which it went on. */
+  /** The number of runs in which nemeses injected faults and a random quorum was then healed. */
   healed = 0;
+  /** The number of runs counted in `healed` in which the quorum made progress in time. */
   livenessOk = 0;
-  /** After the healing of a quorum, in election timeouts. */
+  /** The longest time that a healed quorum needed to elect a leader, in election timeouts. */
   slowestElection = 0;
 
-  /** A sentence when something broke. */
+  /**
+   * Adds the result of a run. Returns a failure report if the run had violations, and null
+   * otherwise.
+   */
   add(outcome: SeedOutcome): string | null {
     const { seed, nodes, simulatedMs, liveness, violations, command } = outcome;
     this.seeds += 1;
@@ -104,10 +117,12 @@ export class SwarmStats {
     return `seed ${seed} (${command})\n  ${violations.join("\n  ")}`;
   }
 
+  /** The total simulated time of all runs, in hours. */
   get simulatedHours(): number {
     return sum(this.hours.values());
   }
 
+  /** Returns the totals as a plain object that can be printed as JSON. */
   summary() {
     const { seeds, simulatedHours, events, minorFaults, operations, acknowledged } = this;
     const { healed, livenessOk, slowestElection } = this;
@@ -124,7 +139,7 @@ export class SwarmStats {
   }
 }
 
-/** What `run.ts --json` prints. */
+/** The totals of many runs, as `run.ts --json` prints them. */
 export type SwarmSummary = ReturnType<SwarmStats["summary"]>;
 
 function sum(numbers: Iterable<number>): number {

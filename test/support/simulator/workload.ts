@@ -1,5 +1,7 @@
-/** SimClients at work: programs with the production client in them send, repeat, read, give up,
- *  crash and come back, and write down what they did and what they were told. */
+/**
+ * Runs simulated clients that append, retry, read, time out, crash and restart. The clients use the
+ * production client library, and record every call and response in a history.
+ */
 
 import type { Random } from "../../../src/base/random.ts";
 import type { LogIndex, NodeId } from "../../../src/base/types.ts";
@@ -19,63 +21,75 @@ import {
 import { ln } from "./ln.ts";
 import { payloadHash } from "./record-tree.ts";
 
-/** How often one request is sent again after an unknown outcome. */
+/** The maximum number of times that a request is sent again after an unknown outcome. */
 const MAX_RETRIES = 3;
-/** Names of a user's own are remembered among so many sessions; where fewer are remembered nobody
- *  uses them, and a name is not used again once this many sessions may have begun. A call that uses
- *  one again is short, for others begin meanwhile. */
+/**
+ * The smallest session table with which the workload uses custom request IDs. The cluster detects a
+ * duplicate of such an ID only until its session is evicted.
+ */
 const MIN_SESSIONS_FOR_REQUEST_IDS = 64;
+/**
+ * The number of new sessions after which a custom request ID is no longer retried, because the ID's
+ * session might soon be evicted.
+ */
 const MAX_SESSIONS_BEFORE_RETRY = 24;
+/**
+ * The timeout of a retry with a custom request ID, in election timeouts. It is short, because new
+ * sessions keep starting during the retry.
+ */
 const REQUEST_ID_RETRY_ELECTIONS = 2;
 
-/** From one look whether two nodes lead to the next, election timeouts. */
+/** The interval between two checks for multiple leaders, in election timeouts. */
 const LEADER_POLL_ELECTIONS = 0.1;
-/** Of the looks that find no two of them: how many end in a question to the one that leads. */
+/** The probability of reading from the leader when a check does not find multiple leaders. */
 const IDLE_READ_PROBABILITY = 0.03;
 
-/** The client's own session, or another one of it. */
+/** An object that can append entries, either a client or an additional session of a client. */
 type Writer = Pick<RaftClient, "send">;
 
-/** What a send asks for. */
+/** The contents and options of one append request. */
 interface PlannedAppend {
   readonly entries: readonly Uint8Array[];
   readonly payloads: readonly string[];
   readonly ifLast: LogIndex | null;
-  /** The same for all its copies. */
+  /** The ID that groups all attempts of this request in the history. */
   readonly historyId: string;
-  /** A user's own text. */
+  /** The request ID that the caller chose, or null if the client library should generate one. */
   readonly customRequestId: string | null;
 }
 
-/** Where and how a client reads. */
+/** The target and options of one read. */
 interface PlannedRead {
-  /** null: wherever the client likes. */
+  /** The node to read from, or null if the client may choose. */
   readonly node: NodeId | null;
   readonly stale: boolean;
-  /** It also waits for what comes next, for a while. */
+  /** Whether the read also follows the log for a while to receive new entries. */
   readonly follows?: boolean;
   readonly timeoutMs: number;
 }
 
+/** A workload of clients that append and read at random, and that record their history. */
 export class Workload {
-  /** In the order of their calls. */
+  /** The history of sends and linearizable reads. */
   readonly operations: Operation[] = [];
-  /** Reads with `--stale`: prefixes of the log, of any age. */
+  /**
+   * The reads that allowed stale data. Each must match the final log, but may miss recent entries.
+   */
   readonly staleReads: ReadOperation[] = [];
-  /** What clients said that they must never say. */
+  /** Descriptions of responses and exceptions that a correct client never produces. */
   readonly violations: string[] = [];
-  /** Entries acknowledged. */
+  /** The number of entries that have been acknowledged. */
   acknowledged = 0;
   readonly #cluster: FaultyCluster;
   readonly #random: Random;
   readonly #untilMs: number;
-  /** Whoever starts programs again. */
+  /** An idle client process that is used only to wait before a crashed client is restarted. */
   readonly #timer: SimClient;
-  /** No more sessions than this have begun. */
+  /** An upper bound on the number of sessions that have been started. */
   #sessionCount = 0;
   #entryCount = 0;
   #appendCount = 0;
-  /** The last entry that anybody was told of. */
+  /** The highest log index that any client has seen. */
   #lastKnownIndex: LogIndex = 0;
 
   constructor(cluster: FaultyCluster, untilMs: number) {
@@ -85,12 +99,15 @@ export class Workload {
     this.#timer = cluster.addClient();
   }
 
+  /**
+   * Starts the clients in the background. They stop making requests at the end of the fault phase.
+   */
   start(): void {
     this.#spawn(this.#probeStaleLeaders());
     for (let at = 0; at < this.#cluster.plan.clients; at++) this.#spawn(this.#runClientLoop());
   }
 
-  /** One entry by a program that has just been started; true when it was acknowledged. */
+  /** Appends one entry from a new client, and returns whether the entry was acknowledged. */
   async probe(timeoutMs: number): Promise<boolean> {
     const simClient = this.#cluster.addClient();
     const client = await simClient.connect();
@@ -99,7 +116,7 @@ export class Workload {
     return outcome === "ok";
   }
 
-  /** A program, and after each of its crashes another one. */
+  /** Starts a client, crashes it after a random time, and repeats this until the workload ends. */
   async #runClientLoop(): Promise<void> {
     const { plan } = this.#cluster;
     while (this.#cluster.nowMs < this.#untilMs) {
@@ -119,14 +136,20 @@ export class Workload {
     }
   }
 
-  /** A client throws nothing but its own errors. */
+  /**
+   * Runs `work` in the background, and records any exception as a violation. The workload handles
+   * every `RaftError`, and a client must throw nothing else.
+   */
   #spawn(work: Promise<void>): void {
     work.catch((error: unknown) => {
       this.violations.push(error instanceof Error ? (error.stack ?? error.message) : "thrown");
     });
   }
 
-  /** One thing after the other; the writers of one client share its wire and nothing else. */
+  /**
+   * Makes random requests one at a time, with a pause before each. Several of these loops share the
+   * connections of one client.
+   */
   async #runRequestLoop(simClient: SimClient, client: RaftClient, writer: Writer): Promise<void> {
     const { thinkTimeMs } = this.#cluster.plan;
     for (;;) {
@@ -184,7 +207,7 @@ export class Workload {
     };
   }
 
-  /** Sends, and after an unknown outcome now and then again under the same name. */
+  /** Sends `append`. If the outcome is unknown, usually sends it again with the same request ID. */
   async #sendWithRetries(
     simClient: SimClient,
     writer: Writer,
@@ -208,7 +231,10 @@ export class Workload {
     }
   }
 
-  /** `customRequestId`: under which the client sends it; null: it makes one. */
+  /**
+   * Makes one attempt to send `append`, and records it in the history. If `customRequestId` is
+   * null, the client library generates the request ID.
+   */
   async #send(
     { host }: SimClient,
     writer: Writer,
@@ -241,8 +267,10 @@ export class Workload {
     return { outcome: outcomeOf(error), requestId: error.requestId };
   }
 
-  /** One who distrusts leaders: as soon as two nodes hold themselves for the leader, asks the later
-   *  one how far the log goes, and then the earlier one, which must not know less. */
+  /**
+   * Tries to provoke a stale read. Whenever two nodes both believe that they are the leader, reads
+   * from the newer leader and then from the older one, which must not return a shorter log.
+   */
   async #probeStaleLeaders(): Promise<void> {
     const simClient = this.#cluster.addClient();
     const client = await simClient.connect();
@@ -252,7 +280,7 @@ export class Workload {
       const [first, ...others] = this.#cluster.leaders().map(({ id }) => id);
       const last = others.at(-1);
       const timeoutMs = electionTimeoutMs * pick(this.#random, [0.3, 2, 8]);
-      // Without a doubt a question now and then, so that each leader knows who asks.
+      // Occasionally read from a sole leader too, so that every leader already knows this client.
       if (last !== undefined || this.#random() < IDLE_READ_PROBABILITY)
         await this.#read(simClient, client, {
           node: last ?? first ?? null,
@@ -271,7 +299,7 @@ export class Workload {
     const back = pick(random, [0, 1, 10, 100]);
     const { firstIndex = 1 } = this.#cluster.plan.limits;
     const from = Math.max(firstIndex, this.#lastKnownIndex - back);
-    // It never falls on a disk.
+    // Remember the node's disk, because the first index can decrease only if the disk is replaced.
     const target = this.#cluster.machines.get(node ?? 0);
     const disk = target?.disk;
     const isTrimmed = (target?.node?.replica?.log.firstEntry ?? 1) > from;
@@ -319,7 +347,12 @@ export class Workload {
   }
 }
 
-/** Sends by `call`, and notes that: as unknown until there is an answer. Null: it was added. */
+/**
+ * Runs the append `call` and records it in `operations`. The outcome is recorded as unknown until
+ * the call returns.
+ *
+ * @returns The error of the call, or null if the append succeeded.
+ */
 export async function recordSend(
   cluster: FaultyCluster,
   operations: Operation[],
@@ -354,7 +387,10 @@ const REJECTED_APPEND_CODES: ReadonlySet<RaftErrorCode> = new Set([
   "REJECTED",
 ]);
 
-/** Of this call alone. A request that was forgotten may have been added before. */
+/**
+ * Returns the outcome of a call that failed with `error`. An expired session counts as unknown,
+ * because the request may have been applied before the session expired.
+ */
 function outcomeOf(error: RaftError): Outcome {
   return error.isRetryable || REJECTED_APPEND_CODES.has(error.code) ? "refused" : "unknown";
 }

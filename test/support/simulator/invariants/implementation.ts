@@ -1,4 +1,4 @@
-/** What this code promises besides. */
+/** Defines the invariants of this implementation that go beyond the Raft paper. */
 
 import { MAX_PAYLOADS_BYTES } from "../../../../src/base/limits.ts";
 import type { LogIndex, MonotonicMs, Term } from "../../../../src/base/types.ts";
@@ -16,15 +16,17 @@ import type { DurableDisk } from "../durable-disks.ts";
 import type { FaultyMachine } from "../faulty-machine.ts";
 import type { Invariant } from "./invariant.ts";
 
-/** The terms that a core remembers are those of the records on its disk. A start takes most of them
- *  from the heads of segments, and nobody looks at the records again. */
+/**
+ * Checks that the term which the Raft core remembers for each entry matches the record on disk. A
+ * starting node takes most terms from segment headers and never compares them with the records.
+ */
 export const knownTerms: Invariant = {
   name: "Known terms",
   createCheck({ disks }) {
     const seen = new WeakSet<Core>();
     const compare = (machine: FaultyMachine, { core, log }: Replica): string | null => {
-      // Terms that damage hides are guessed until it is healed, and the core hears of that in the
-      // turn behind.
+      // Skip the check while corruption hides terms. The core guesses those terms until the event
+      // loop iteration after the repair.
       if (!log.isStateKnown || !core.areTermsKnown) return null;
       seen.add(core);
       const disk = disks.of(machine).log;
@@ -44,8 +46,10 @@ export const knownTerms: Invariant = {
   },
 };
 
-/** The first entry that can be read only rises, on a disk and through all its processes; and only
- *  as far as committed trims say. */
+/**
+ * Checks that the first readable index on a disk never decreases, even across restarts, and that it
+ * increases only as far as committed trim entries allow.
+ */
 export const firstEntry: Invariant = {
   name: "First entry",
   createCheck({ cluster, disks }) {
@@ -70,12 +74,16 @@ export const firstEntry: Invariant = {
   },
 };
 
-/** What a node keeps in memory stays within its limits, whatever its peers and clients do. */
+/**
+ * Checks that a node's queues, caches and tables stay within their limits, whatever its peers and
+ * clients do.
+ */
 export const boundedMemory: Invariant = {
   name: "Bounded memory",
   createCheck({ cluster: { plan } }) {
     const { maxSessions, maxCacheBytes } = plan.limits;
-    // What is not durable yet stays: no more than clients have under way, and a page.
+    // The cache may exceed its limit by the records that are not durable yet. Those are at most the
+    // requests that the clients have in flight, plus one page.
     const maxInFlight = plan.clients * plan.concurrency + 2;
     return {
       onSample({ id }, { core, sizes }) {
@@ -100,17 +108,25 @@ export const boundedMemory: Invariant = {
   },
 };
 
-/** How long is looked at, election timeouts. */
+/** The length of the window over which a node's datagrams are counted, in election timeouts. */
 const WINDOW_ELECTIONS = 4;
-/** Handshakes, announcements, the end of what was under way. */
+/** The datagrams allowed in each window for handshakes, announcements and unfinished transfers. */
 const BURST_DATAGRAMS = 2_000;
-/** To each connection, while entries move: four a millisecond are 4.8 MB/s in small datagrams. An
- *  entry of a mebibyte goes to every peer at such a rate, and again where its parts are lost. */
+/**
+ * The datagram rate allowed per connection while entries are replicated. Four small datagrams per
+ * millisecond are 4.8 MB/s. A 1 MiB entry goes to every peer at such a rate, and lost chunks are
+ * sent again.
+ */
 const BUSY_DATAGRAMS_PER_MS = 4;
-/** To each connection, while nothing is appended and a leader has nothing under way that was
- *  appended before: heartbeats, replies, and requests that clients repeat no faster than every
- *  10 ms. */
+/**
+ * The datagrams allowed per connection and heartbeat interval while no entries are replicated. They
+ * cover heartbeats and their responses.
+ */
 const IDLE_DATAGRAMS_PER_HEARTBEAT = 8;
+/**
+ * The additional datagram rate allowed per idle connection, because a client may retransmit a
+ * request every 10 ms.
+ */
 const IDLE_DATAGRAMS_PER_MS = 0.1;
 
 interface TrafficWindow {
@@ -119,13 +135,18 @@ interface TrafficWindow {
   readonly role: Role;
   readonly term: Term;
   readonly lastIndex: LogIndex;
-  /** It leads, and what it appended before is not committed: that goes to every peer now. */
+  /**
+   * Whether the node was a leader with uncommitted entries at the start of the window. Such entries
+   * are still being sent to the peers.
+   */
   readonly isSending: boolean;
   connections: number;
 }
 
-/** No storms: over a few election timeouts a node sends no more datagrams than its connections and
- *  the entries that moved explain. */
+/**
+ * Checks that there are no message storms. Within a few election timeouts, a node must send no more
+ * datagrams than its connections and the replicated entries can explain.
+ */
 export const boundedTraffic: Invariant = {
   name: "Bounded traffic",
   createCheck({ cluster }) {
@@ -164,8 +185,11 @@ export const boundedTraffic: Invariant = {
   },
 };
 
-/** Whoever has no key makes nobody believe anything, and has nobody send more to an address than
- *  was said in its name: what nemesis/attacker.ts has seen come of his datagrams. */
+/**
+ * Checks that an attacker without the cluster key cannot change a node's state, and cannot make a
+ * node send more bytes to a spoofed address than the attacker sent. nemesis/attacker.ts detects
+ * both.
+ */
 export const attackerHasNoEffect: Invariant = {
   name: "No key, no effect",
   createCheck({ cluster }) {

@@ -1,9 +1,10 @@
-/** All invariants: those of the Raft paper, and those about this code. */
+/** Lists all invariants that the simulator checks. */
 
 import type { Invariant } from "./invariant.ts";
 import * as implementation from "./implementation.ts";
 import * as paper from "./paper.ts";
 
+/** The invariants of the Raft paper, followed by the invariants of this implementation. */
 export const INVARIANTS: readonly Invariant[] = [
   ...Object.values(paper),
   ...Object.values(implementation),

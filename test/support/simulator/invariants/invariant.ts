@@ -1,4 +1,4 @@
-/** TODO */
+/** Defines what an invariant is and which data it can inspect. */
 
 import type { LogIndex } from "../../../../src/base/types.ts";
 import type { Replica } from "../../../../src/node/replica/replica.ts";
@@ -7,34 +7,47 @@ import { DurableDisks } from "../durable-disks.ts";
 import type { FaultyCluster } from "../faulty-cluster.ts";
 import type { FaultyMachine } from "../faulty-machine.ts";
 
+/** A property that must hold throughout every simulated run. */
 export interface Invariant {
   readonly name: string;
+  /** Creates the hooks that check this invariant during one run. */
   readonly createCheck: (observations: Observations) => InvariantCheck;
 }
 
-/** One invariant's memory of one run. Each answers with a sentence when it is broken, else null. */
+/**
+ * The hooks that check one invariant during one run. Each hook returns a description of the
+ * violation, or null if the invariant holds.
+ */
 export interface InvariantCheck {
-  /** After an event that changed a member's role, term, indexes or last chain. */
+  /** Called after an event that changed a replica's role, term, indexes or last checksum. */
   readonly onStateChange?: (machine: FaultyMachine, replica: Replica) => string | null;
-  /** A process knows more to be committed than before. Asked before `onStateChange`. */
+  /** Called when the commit index of a node has increased, before `onStateChange`. */
   readonly onCommit?: (commit: CommitAdvance) => string | null;
-  /** A file of a machine, or its directory, became durable. */
+  /** Called after a sync has made a file or the directory of a machine durable. */
   readonly onSync?: (machine: FaultyMachine, path: string) => string | null;
-  /** Now and then: for what costs more to look at. */
+  /**
+   * Called periodically for each machine, for checks that are too expensive to run after every
+   * event.
+   */
   readonly onSample?: (machine: FaultyMachine, replica: Replica) => string | null;
-  /** At the end of the run, everything healed. */
+  /** Called at the end of the run, after all faults have been healed. */
   readonly onRunEnd?: () => string | null;
 }
 
-/** What checks look at: disks, cores, and what was committed. */
+/**
+ * The data that invariants inspect, namely the cluster, its durable state and its committed log.
+ */
 export interface Observations {
   readonly cluster: FaultyCluster;
   readonly disks: DurableDisks;
   readonly committed: CommittedLog;
 }
 
-/** Of an entry that a node counts on and cannot show. Null where damage that the node knows of
- *  hides something of its log, so that nothing can be compared; else that is a broken promise. */
+/**
+ * Decides whether it is a violation that a node cannot read an entry on which it relies. Returns
+ * null if the entry was trimmed or the node knows that its log is corrupt. Otherwise returns a
+ * description of the violation.
+ */
 export function checkUnreadableEntry(
   { id }: FaultyMachine,
   { repair: { corruptRanges }, baseIndex }: Replica["log"],

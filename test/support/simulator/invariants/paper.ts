@@ -1,5 +1,10 @@
-/** What the Raft paper (§) and its thesis promise, and how published TLA+ specifications call it:
- *  with `Prop` CCF's, else those that state the lemmas of Raft's proof. */
+/**
+ * Defines the invariants that the Raft paper and Ongaro's thesis guarantee.
+ *
+ * A bare § refers to the paper. The TLA+ names come from published specifications. Names that end
+ * in "Prop" are from CCF's specification, and the others are from specifications that state the
+ * lemmas of the Raft proof.
+ */
 
 import type { Incarnation, LogIndex, NodeId, Term } from "../../../../src/base/types.ts";
 import { RECORD_KIND } from "../../../../src/protocol/record.ts";
@@ -11,8 +16,11 @@ import type { DurableDisk } from "../durable-disks.ts";
 import type { DurableRecord } from "../record-tree.ts";
 import { type Observations, checkUnreadableEntry, type Invariant } from "./invariant.ts";
 
-/** The properties of Figure 3, as `raft simulate` watches them in what cores and logs say. TLA+:
- *  ElectionSafety, AppendOnlyProp, LogMatching, LeaderCompleteness, StateMachineSafety. */
+/**
+ * Checks the five safety properties of Figure 3 with the same checker as `raft simulate`.
+ *
+ * TLA+: ElectionSafety, AppendOnlyProp, LogMatching, LeaderCompleteness, StateMachineSafety.
+ */
 export const figure3: Invariant = {
   name: "Figure 3",
   createCheck() {
@@ -27,9 +35,12 @@ export const figure3: Invariant = {
   },
 };
 
-/** A leader was elected by a majority of the voters in force whose votes for it are on their disks.
- *  Counted by (id, incarnation), once per voter, from the slots of the hard state. §5.2; TLA+:
- *  LeaderVotesQuorum. */
+/**
+ * Checks that a majority of the voters have a durable vote for each new leader (§5.2). Each voter
+ * is identified by its ID and incarnation, and counts once.
+ *
+ * TLA+: LeaderVotesQuorum.
+ */
 export const durableVotes: Invariant = {
   name: "Votes are durable",
   createCheck({ disks }) {
@@ -58,8 +69,12 @@ export const durableVotes: Invariant = {
   },
 };
 
-/** A disk names one candidate in a term, for ever: no vote is changed or forgotten within a term.
- *  Both slots are looked at. §5.2, Figure 2; TLA+: VotesGrantedInv. */
+/**
+ * Checks that a node never changes or forgets its durable vote within a term (§5.2, Figure 2). Both
+ * slots of the hard state file count.
+ *
+ * TLA+: VotesGrantedInv.
+ */
 export const oneVotePerTerm: Invariant = {
   name: "One vote a term",
   createCheck({ disks }) {
@@ -82,8 +97,12 @@ export const oneVotePerTerm: Invariant = {
   },
 };
 
-/** A process's term and commit index never fall, nor does a disk's term. §5.1, §5.3, Figure 2;
- *  TLA+: MonotonicTermProp and MonotonicCommitIndexProp. */
+/**
+ * Checks that the term and commit index of a process never decrease, and that the term on a disk
+ * never decreases (§5.1, §5.3, Figure 2).
+ *
+ * TLA+: MonotonicTermProp, MonotonicCommitIndexProp.
+ */
 export const monotonic: Invariant = {
   name: "Monotonic term and commitIndex",
   createCheck({ disks }) {
@@ -112,10 +131,16 @@ export const monotonic: Invariant = {
   },
 };
 
-/** If two logs contain an entry with the same index and term, then they are identical in all
- *  entries up to it. By contents, whatever the chain says: records with the same bytes and the same
- *  past are one object in the tree, so each is compared with those of its own index only. The chain
- *  is a function of the log, so it is the same, too. §5.3; TLA+: LogMatching. */
+/**
+ * Checks that two durable logs with an entry of the same index and term are identical up to that
+ * entry (§5.3).
+ *
+ * The check compares contents, so it does not rely on checksums. `RecordTree` represents equal
+ * records with equal prefixes by one object, so only records at the same index need to be compared.
+ * The checksums must match as well, because they are a function of the log.
+ *
+ * TLA+: LogMatching.
+ */
 export const logMatching: Invariant = {
   name: "Log Matching",
   createCheck({ disks: { tree } }) {
@@ -143,9 +168,12 @@ function formatConflict(a: DurableRecord, b: DurableRecord): string {
   return `two disks hold entry ${index} of term ${term} and differ in ${difference}`;
 }
 
-/** Whatever becomes committed is at that moment on the disks of a majority of the voters in force,
- *  counted by (id, incarnation). A disk that was lost since it acknowledged counts as it was. §5.3,
- *  thesis §3.8; TLA+: QuorumLogInv. */
+/**
+ * Checks that an entry is durable on a majority of the voters at the moment when it is committed
+ * (§5.3, thesis §3.8). A disk that was lost after it acknowledged the entry still counts.
+ *
+ * TLA+: QuorumLogInv.
+ */
 export const committedIsDurable: Invariant = {
   name: "Committed is durable",
   createCheck({ disks }) {
@@ -179,7 +207,9 @@ export const committedIsDurable: Invariant = {
   },
 };
 
-/** What a core counts as durable on its own disk is there, byte for byte. thesis §3.8. */
+/**
+ * Checks that the entries which a Raft core counts as durable are really on its disk (thesis §3.8).
+ */
 export const durableIndex: Invariant = {
   name: "Durable index",
   createCheck({ disks }) {
@@ -207,9 +237,13 @@ interface MatchState {
   readonly index: LogIndex;
 }
 
-/** matchIndex never falls within a leadership, and what it says is on that member's disk. A member
- *  that has moved on to a later term may have truncated it since. Figure 2, §5.3; TLA+:
- *  MonotonicMatchIndexProp. */
+/**
+ * Checks that a leader's matchIndex for a follower never decreases within a term, and that the
+ * matched entry is on the follower's disk (Figure 2, §5.3). A follower in a later term is exempt,
+ * because it may have truncated the entry.
+ *
+ * TLA+: MonotonicMatchIndexProp.
+ */
 export const matchIndex: Invariant = {
   name: "matchIndex",
   createCheck(observations) {
@@ -221,7 +255,7 @@ export const matchIndex: Invariant = {
         const { term } = core;
         let known = seen.get(core);
         if (known === undefined) seen.set(core, (known = new Map()));
-        // Whoever was removed and let in again is counted anew.
+        // Forget removed members, because the matchIndex starts over if a member is added again.
         for (const id of known.keys()) if (core.matchIndexOf(id) === null) known.delete(id);
         for (const { id, incarnation } of core.configuration.members) {
           const index = core.matchIndexOf(id);
@@ -249,6 +283,9 @@ export const matchIndex: Invariant = {
   },
 };
 
+/**
+ * Returns whether a follower has the entry on its disk, or has moved to a term later than `term`.
+ */
 function isMatchPlausible(
   { cluster, disks }: Observations,
   id: NodeId,
@@ -266,13 +303,19 @@ function isMatchPlausible(
   return false;
 }
 
-/** In the committed log the entries of a client stand in the order of their sequences, without a
- *  gap and each once. Only the name that a user chose may begin again, once its client was
- *  forgotten: then `maxSessions` other clients have appended since. §8, thesis §6.3. */
+/**
+ * Checks that the committed entries of each client have consecutive sequence numbers, without gaps
+ * or duplicates (§8, thesis §6.3).
+ *
+ * A custom request ID may start over after its session has been evicted, which happens once
+ * `maxSessions` other clients have appended.
+ */
 export const sessions: Invariant = {
   name: "Session uniqueness",
   createCheck({ cluster }) {
-    /** The last sequence of each client that is remembered, the longest silent first. */
+    /**
+     * The last sequence number of each live session, with the least recently used session first.
+     */
     const last = new Map<string, number>();
     return {
       onCommit({ newRecords }) {
@@ -297,8 +340,10 @@ export const sessions: Invariant = {
   },
 };
 
-/** A configuration entry changes the set of voting (id, incarnation) pairs by at most one; it comes
- *  only when the one before it is committed, and an entry of its own term. §6, thesis §4.1. */
+/**
+ * Checks that a configuration entry adds or removes at most one voter (§6, thesis §4.1). Also
+ * checks that the previous configuration and an entry of the leader's term were committed first.
+ */
 export const singleVoterChange: Invariant = {
   name: "One voter at a time",
   createCheck({ disks: { tree }, committed }) {

@@ -1,5 +1,7 @@
-/** Operators who change the members of a cluster, hand leadership on, and stop nodes, as they
- *  please. At any time a majority of the founders are voters with good disks. */
+/**
+ * Nemeses that change the membership, transfer leadership, stop nodes and trim the log, as an
+ * operator would. A majority of the initial members always remain voters with intact disks.
+ */
 
 import type { LogIndex } from "../../../../src/base/types.ts";
 import type { Replica } from "../../../../src/node/replica/replica.ts";
@@ -10,7 +12,9 @@ import { faultBudgetOf } from "./fault-budget.ts";
 import type { Nemesis } from "./nemesis.ts";
 import { restoreVoter, runAdminCommand, isBootstrapped } from "./operator.ts";
 
-/** One machine more: let in as a learner, promoted, removed again, as chance has it. */
+/**
+ * Starts one extra node, and at random adds it, adds it as a learner, promotes it or removes it.
+ */
 export const learner: Nemesis = {
   name: "learner",
   meanIntervalElections: 30,
@@ -28,7 +32,7 @@ export const learner: Nemesis = {
   },
 };
 
-/** A founder is removed, and let in again later, with the data that it has. */
+/** Removes an initial member, and later adds it again with its existing data. */
 export const removal: Nemesis = {
   name: "removal",
   meanIntervalElections: 40,
@@ -47,6 +51,7 @@ export const removal: Nemesis = {
   },
 };
 
+/** Transfers leadership to a random node, or to a node that the leader chooses. */
 export const transfer: Nemesis = {
   name: "transfer",
   meanIntervalElections: 15,
@@ -59,7 +64,7 @@ export const transfer: Nemesis = {
   },
 };
 
-/** `raft stop`, and with --kill. */
+/** Stops a random node or the leader, as `raft stop` does with or without `--kill`. */
 export const operatorStop: Nemesis = {
   name: "operator's stop",
   meanIntervalElections: 25,
@@ -75,6 +80,7 @@ export const operatorStop: Nemesis = {
   },
 };
 
+/** Makes a leader trim committed entries, as `raft trim` or a retention policy would. */
 export const trim: Nemesis = {
   name: "trim",
   meanIntervalElections: 5,
@@ -91,7 +97,10 @@ export const trim: Nemesis = {
   },
 };
 
-/** False: this member does not lead, or takes nothing now. */
+/**
+ * Proposes to trim all entries before `firstEntry`. Returns false if `replica` is not the leader or
+ * does not currently accept entries.
+ */
 export function appendTrim(replica: Replica, firstEntry: LogIndex): boolean {
   return replica.proposeInternalEntry(RECORD_KIND.trim, encodeTrim(firstEntry)) !== null;
 }

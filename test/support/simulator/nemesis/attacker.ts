@@ -1,6 +1,10 @@
-/** Somebody on the network who has no key. He sees what is sent and says it again: later, changed,
- *  to others, back, in another's name; he makes beacons, and hands on what is said to addresses of
- *  his own. Nothing may come of it but what transport/WIRE.md grants him. */
+/**
+ * Simulates an attacker on the network who does not have the cluster key.
+ *
+ * The attacker captures datagrams and replays them later, modified, to other nodes, back to their
+ * sender, or from a spoofed address. The attacker also forges discovery beacons and relays traffic
+ * between nodes. None of this may have any effect beyond what src/transport/WIRE.md allows.
+ */
 
 import { type Address, formatAddress, isSameAddress } from "../../../../src/base/hosts.ts";
 import type { Random } from "../../../../src/base/random.ts";
@@ -14,16 +18,19 @@ import type { FaultyCluster } from "../faulty-cluster.ts";
 import type { FaultyMachine } from "../faulty-machine.ts";
 import { scheduleInFaultPhase, type Nemesis } from "./nemesis.ts";
 
-/** In one strike. */
+/** The number of replays and forgeries in one attack. */
 const ACTIONS_PER_ATTACK = 100;
-/** Copies that are said at once, now and then. */
+/** The number of copies that the attacker sends at once when it floods a node with a datagram. */
 const FLOOD_COPIES = 100;
-/** Of each kind of datagram. */
+/** The maximum number of captured datagrams that the attacker keeps for each message type. */
 const MAX_CAPTURED_PER_TYPE = 32;
-/** Handshakes and heartbeats are smaller, most entries larger. */
+/** A size limit for relays that lets handshakes and heartbeats through, but blocks most entries. */
 const SMALL_DATAGRAM_BYTES = 500;
 
-/** What he makes of something that has arrived. `other`: another node's address. */
+/**
+ * The ways to replay a captured datagram: unchanged, to the node at `other`, back to its sender, or
+ * with one bit flipped.
+ */
 const REPLAY_VARIANTS: readonly ((packet: Said, other: Address, random: Random) => Said)[] = [
   (packet) => packet,
   (packet, other) => ({ ...packet, to: other }),
@@ -31,6 +38,7 @@ const REPLAY_VARIANTS: readonly ((packet: Said, other: Address, random: Random) 
   (packet, _, random) => ({ ...packet, datagram: flipRandomBit(packet.datagram, random) }),
 ];
 
+/** Starts an attack by a host without the cluster key, unless an attack is already in progress. */
 export const attacker: Nemesis = {
   name: "attacker",
   meanIntervalElections: 15,
@@ -47,11 +55,17 @@ export const attacker: Nemesis = {
 class Attack {
   readonly #cluster: FaultyCluster;
   readonly #random: Random;
-  /** What has arrived, by kind. */
+  /** The captured datagrams, by message type. Each has already been delivered to its receiver. */
   readonly #captured = new Map<number, Said[]>();
-  /** From where and to whom he hands on what is said to an address of his. */
+  /**
+   * The relay rules, by attacker address. A datagram that is sent to such an address is forwarded
+   * with the rule's source and destination, unless it is larger than `maxBytes`.
+   */
   readonly #relays = new Map<string, Omit<Said, "datagram"> & { readonly maxBytes: number }>();
-  /** What may still be sent to an address in whose name he spoke, bytes. */
+  /**
+   * The number of bytes that nodes may still send to each spoofed address. Sending more than the
+   * attacker sent from that address would be traffic amplification.
+   */
   readonly #spoofedBytes = new Map<string, number>();
   readonly #host: string;
   #port = 0;
@@ -78,7 +92,7 @@ class Attack {
     act();
   }
 
-  /** Whatever is sent, to whomever. */
+  /** Inspects a datagram that any host sends, and counts, relays or captures it. */
   #handleSend(packet: Said): void {
     const { to, datagram } = packet;
     if (isDiscoveryDatagram(datagram)) return;
@@ -97,15 +111,18 @@ class Attack {
     } else this.#maybeCapture(packet);
   }
 
-  /** He is faster than the network, and at times says it in another's name first. From then on it
-   *  has arrived, and no copy of it is news. */
+  /**
+   * May capture a datagram for later replays. The attacker delivers the datagram ahead of the
+   * network, sometimes from a spoofed address first. Any later copy is therefore a duplicate that
+   * the receiver must ignore.
+   */
   #maybeCapture({ from, to, datagram }: Said): void {
     const { network } = this.#cluster;
     const kind = datagram[3] ?? 0;
     const sameType = this.#captured.get(kind) ?? [];
     const isFull = sameType.length === MAX_CAPTURED_PER_TYPE;
     if (isFull && this.#random() < 0.98) return;
-    // Nobody may be there, or stand still.
+    // Do not capture the datagram if its receiver is absent or paused and cannot handle it now.
     const machine = this.#machineAt(to);
     const isListening = network
       .listeningAddresses(to.host)
@@ -144,7 +161,10 @@ class Attack {
     this.#replay({ ...replay, from }, times);
   }
 
-  /** Looks whether whoever hears it knows anything more of others by it. */
+  /**
+   * Sends `times` copies of a datagram, and reports a breach if the receiver's view of its peers
+   * changes.
+   */
   #replay({ from, to, datagram }: Said, times: number): void {
     const { network, scheduler, nowMs } = this.#cluster;
     const node = this.#machineAt(to)?.node ?? null;
@@ -158,7 +178,9 @@ class Attack {
     });
   }
 
-  /** To each of the two he looks like the other one. */
+  /**
+   * Places the attacker between two nodes, so that each node sees the attacker as the other node.
+   */
   #interpose(target: RaftNode, other: RaftNode): void {
     const [near, far] = [this.#freshAddress(), this.#freshAddress()];
     const maxBytes = pick(this.#random, [SMALL_DATAGRAM_BYTES, Infinity]);
@@ -167,8 +189,10 @@ class Attack {
     this.#sendForgedBeacon(target, other, near);
   }
 
-  /** Anybody can make a beacon: `target` hears that a process like `other` is there. Gives back its
-   *  length. */
+  /**
+   * Sends `target` a discovery beacon which claims that a node like `other` is at `source`. Forging
+   * a beacon needs no key. Returns the size of the beacon in bytes.
+   */
   #sendForgedBeacon(target: RaftNode, other: RaftNode, source: Address): number {
     const entropy = entropyOf(this.#random);
     const forged = { bootId: randomId(entropy), port: source.port, isShuttingDown: false };
@@ -177,7 +201,9 @@ class Attack {
     return beacon.length;
   }
 
-  /** Somebody who hears nothing of all this, and in whose name so many bytes are said. */
+  /**
+   * Returns a new address to spoof, and allows nodes to send up to `bytes` bytes to that address.
+   */
   #newSpoofedAddress(bytes: number): Address {
     const address = this.#freshAddress();
     this.#spoofedBytes.set(formatAddress(address), bytes);
@@ -197,13 +223,18 @@ class Attack {
   }
 }
 
-/** Everything that a datagram which is believed changes: who is there, where, and heard when. */
+/**
+ * Returns the state that changes if a node accepts a datagram, as text. This state includes the
+ * node's peers, their addresses and the times of last contact.
+ */
 function peerStateOf(node: RaftNode | null): string {
   const connections = node?.replica?.sizes.connections;
   return JSON.stringify([node?.report().peers, connections]);
 }
 
-/** In one bit, half the time of its header. */
+/**
+ * Returns a copy of `datagram` with one bit flipped. At least half of the flips are in the header.
+ */
 function flipRandomBit(datagram: Uint8Array, random: Random): Uint8Array {
   const bytes = datagram.slice();
   const at = between(random, 0, pick(random, [HEADER_BYTES, bytes.length]) - 1);

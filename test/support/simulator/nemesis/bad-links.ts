@@ -1,4 +1,4 @@
-/** TODO */
+/** A nemesis that makes some links worse than the rest of the network for a while. */
 
 import type { Random } from "../../../../src/base/random.ts";
 import type { LinkQuality } from "../../../../src/sim/network.ts";
@@ -6,7 +6,9 @@ import { between, pick } from "../../../../src/sim/random-streams.ts";
 import { scheduleInFaultPhase, type Nemesis } from "./nemesis.ts";
 import { heal } from "./network.ts";
 
-/** How a link can be bad. Delays are in heartbeats. */
+/**
+ * The ways to degrade a link, each with a name and a function that returns the degraded quality.
+ */
 const LINK_DEGRADATIONS: readonly (readonly [
   name: string,
   ail: (quality: LinkQuality, heartbeatMs: number, random: Random) => LinkQuality,
@@ -28,6 +30,7 @@ const LINK_DEGRADATIONS: readonly (readonly [
   ["size", (quality) => ({ ...quality, maxDatagramBytes: 1_472 })],
 ];
 
+/** Degrades one link or all links of a random machine for a while, in one or both directions. */
 export const badLinks: Nemesis = {
   name: "bad links",
   meanIntervalElections: 15,

@@ -1,9 +1,9 @@
-/** TODO */
+/** Nemeses that make the clocks of machines run at the wrong rate or jump. */
 
 import { pick } from "../../../../src/sim/random-streams.ts";
 import { onRandomMachine, type Nemesis } from "./nemesis.ts";
 
-/** A clock that runs at half to double speed, for this process and those after it. */
+/** Makes a machine's clock run at between half and double speed. The rate survives restarts. */
 export const clockRate: Nemesis = {
   name: "clock rate",
   meanIntervalElections: 20,
@@ -23,7 +23,7 @@ export const clockRate: Nemesis = {
   },
 };
 
-/** A wall clock that is set, by up to a day either way. */
+/** Moves a machine's wall clock forward or backward by up to one day. */
 export const wallClockJump: Nemesis = {
   name: "wall jump",
   meanIntervalElections: 20,

@@ -1,4 +1,7 @@
-/** TODO */
+/**
+ * Nemeses that corrupt data after it has been synced. They corrupt only data that a node can
+ * distinguish from a torn write, and every record keeps an intact copy on other machines.
+ */
 
 import type { Random } from "../../../../src/base/random.ts";
 import type { LogIndex } from "../../../../src/base/types.ts";
@@ -21,19 +24,24 @@ import { faultBudgetOf } from "./fault-budget.ts";
 import { onRandomMachine, scheduleInFaultPhase, type Nemesis } from "./nemesis.ts";
 import { restoreVoter, runAdminCommand, isBootstrapped } from "./operator.ts";
 
-/** An operator reads the whole log of a node that rotted so often, in election timeouts: it must
- *  notice and be healed. */
+/**
+ * The interval at which an operator reads the whole log of a node with a corrupt record, in
+ * election timeouts. The read makes the node notice the corruption and repair it.
+ */
 const FULL_READ_INTERVAL_ELECTIONS = 10;
 
-/** Why such a machine has a place in the budget. */
+/** The reason under which the fault budget lists a machine that has a corrupt log record. */
 export const BIT_ROT_REASON = "rot";
 
+/** The size of one slot in the hard state file, which stores the term and the vote twice. */
 const SLOT_BYTES = 60;
 
 const SLOT_OFFSETS = [0, 4_096] as const;
 
-/** A record rots: under a node that runs and writes, or on a machine that was without power for a
- *  moment. What that lost of the rest is what a power cut loses. */
+/**
+ * Corrupts one log record with a bit flip or a misdirected write. In half of the cases, the machine
+ * loses power first, and otherwise the node keeps running.
+ */
 export const bitRot: Nemesis = {
   name: "bit rot",
   meanIntervalElections: 25,
@@ -50,7 +58,10 @@ export const bitRot: Nemesis = {
   }),
 };
 
-/** One of the two slots of term and vote, and the segment headers that have an intact copy. */
+/**
+ * Flips a bit in one of the two hard state slots, and in every segment header that has an intact
+ * copy. The node must recover from the copies when it restarts.
+ */
 export const slotCorruption: Nemesis = {
   name: "slot rot",
   meanIntervalElections: 25,
@@ -64,12 +75,15 @@ export const slotCorruption: Nemesis = {
         machine.disk.flipBit(name, bit % (SLOT_BYTES * 8));
       cluster.recordFault("slot rot", `a slot of node ${machine.id}'s hard state rots`);
     }
-    // Before anything else may fail: both slots are rewritten at the start.
+    // Restart immediately, so that the node rewrites both slots before another fault can occur.
     machine.start();
   }),
 };
 
-/** A head of a segment, or the identity: the node cannot start, and is let in again empty. */
+/**
+ * Corrupts a segment header or the identity file, so that the node cannot start. An operator later
+ * wipes the node and adds it to the cluster again.
+ */
 export const headerCorruption: Nemesis = {
   name: "head rot",
   meanIntervalElections: 60,
@@ -86,7 +100,8 @@ export const headerCorruption: Nemesis = {
     for (const name of [file, copy]) if (machine.disk.exists(name)) machine.disk.flipBit(name, bit);
     cluster.recordFault("head rot", `${file} of node ${id} rots`);
     machine.start();
-    // When the faults end, at the latest: what starts then is the healer's to say.
+    // Wipe the node no later than the end of the fault phase, because after that only the liveness
+    // checker may start machines.
     const atMs = cluster.nowMs + cluster.electionTimeoutMs * (1 + random() * 4);
     cluster.scheduler.at(Math.min(atMs, cluster.plan.faultPhaseMs), () => {
       machine.wipe();
@@ -97,7 +112,7 @@ export const headerCorruption: Nemesis = {
   }),
 };
 
-/** Bytes of the log of which a change is damage, not a torn end. */
+/** The position of a log record in its segment file, and the range of entries in the record. */
 interface RecordLocation {
   readonly file: string;
   readonly offset: number;
@@ -106,15 +121,17 @@ interface RecordLocation {
   readonly to: LogIndex;
 }
 
-/** Every record that something valid was written behind, oldest first, as the next start of a
- *  member will find them. */
+/**
+ * Returns the records on `disk` that are followed by a valid batch, oldest first. A node treats a
+ * change in such a record as corruption and not as a torn write.
+ */
 export function corruptibleRecords(disk: FakeDisk, limits: LogLimits): readonly RecordLocation[] {
   const read = disk.withoutFaults(() => readIdentity(disk));
   if (read?.ok !== true || read.identity.bootstrapRecord === null || !read.identity.member)
     return [];
   const { bootstrapRecord, logIncarnation: incarnation } = read.identity;
   const clusterId = clusterIdOf(bootstrapRecord);
-  // A copy: looking at a directory may make it durable.
+  // Scan a copy of the disk, because opening a log may sync the directory.
   const { segments, scan } = findLog({ disk: disk.copy(), clusterId, incarnation, limits });
   return segments.flatMap((segment) => {
     const isLast = segment === segments.at(-1);
@@ -132,13 +149,15 @@ function corruptibleRecordsOrNone(disk: FakeDisk, limits: LogLimits): readonly R
   try {
     return corruptibleRecords(disk, limits);
   } catch {
-    // What was damaged before is enough.
+    // The log cannot be scanned because of earlier corruption, so add no more.
     return [];
   }
 }
 
-/** True when both slots hold the same: then either alone may rot. A disk that is about to fail
- *  would fail this look as well. */
+/**
+ * Returns whether both hard state slots are equal, so that either can be corrupted without losing
+ * data. Returns false if a disk fault is pending, because this check would trigger it.
+ */
 function areSlotsEqual(disk: FakeDisk): boolean {
   if (disk.faults.length > 0 || !disk.exists(HARD_STATE_FILE)) return false;
   const file = disk.open(HARD_STATE_FILE, false);
@@ -158,6 +177,10 @@ function segmentsWithHeaderCopy(disk: FakeDisk): readonly string[] {
   });
 }
 
+/**
+ * Corrupts the record at `location`, and releases the machine from the fault budget once the record
+ * is repaired or no longer in the log.
+ */
 function corruptRecord(
   cluster: FaultyCluster,
   random: Random,
@@ -169,7 +192,7 @@ function corruptRecord(
   const misdirected = random() < 0.3;
   const bytes = misdirected ? Math.min(512, location.bytes) : 1;
   const at = between(random, 0, location.bytes - bytes);
-  // A read that is to fail is the node's, not this one.
+  // Suspend disk faults for this read, because a pending read error is meant for the node.
   const corrupted = disk
     .withoutFaults(() => disk.open(file, false).readSync(location.offset + at, bytes))
     .slice();
@@ -179,10 +202,10 @@ function corruptRecord(
   const kind = misdirected ? "misdirected write" : "bit rot";
   const where = `${file} at ${location.offset + at} (entries ${location.from} to ${location.to})`;
   cluster.recordFault(kind, `${kind} on node ${machine.id}: ${where}`);
-  // Truncated, or nobody can ask for it any more.
+  // The corrupt record no longer matters if it has been truncated or trimmed.
   const isOutsideLog = (log = machine.node?.replica?.log): boolean =>
     log !== undefined && (log.lastIndex < location.from || log.firstEntry > location.to);
-  // Healed, or replaced by another leader's.
+  // The corruption is also resolved if the record was repaired or replaced by another leader's.
   const isResolved = (): boolean =>
     machine.disk !== disk ||
     isOutsideLog() ||
@@ -214,7 +237,7 @@ function readEntireLog(
   });
 }
 
-/** It runs as a member, has read nothing that is damaged, and may vote. */
+/** Returns whether the node runs as a member, knows of no corruption in its log, and may vote. */
 function isIntact({ node }: FaultyMachine): boolean {
   const replica = node?.replica ?? null;
   return (

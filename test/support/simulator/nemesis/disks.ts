@@ -1,13 +1,14 @@
-/** Disks that fail, fill up, hang, and lose what was only in the page cache. Below that also some
- *  that lose what was synced. */
+/** Nemeses that make disks fail, fill up, hang, lose their page cache, or get replaced. */
 
 import { between, pick } from "../../../../src/sim/random-streams.ts";
 import { faultBudgetOf } from "./fault-budget.ts";
 import { onRandomMachine, scheduleInFaultPhase, type Nemesis } from "./nemesis.ts";
 import { restoreVoter, isBootstrapped } from "./operator.ts";
 
-/** A read, a write or a sync that is refused once. What a failed sync was to make durable is gone:
- *  the page cache shows it, and the next sync "succeeds". */
+/**
+ * Makes one read, write or sync fail with EIO. After a failed sync, the data is still visible in
+ * the page cache and the next sync succeeds, but the data never becomes durable.
+ */
 export const diskError: Nemesis = {
   name: "disk error",
   meanIntervalElections: 15,
@@ -25,7 +26,10 @@ export const diskError: Nemesis = {
   },
 };
 
-/** A kill, and the power goes soon after: what the next process read was in the page cache only. */
+/**
+ * Kills and restarts a node, and cuts its power soon afterward. The restarted process may have read
+ * data that was only in the page cache and is then lost.
+ */
 export const killThenPowerCut: Nemesis = {
   name: "kill, then power",
   meanIntervalElections: 20,
@@ -48,7 +52,7 @@ export const killThenPowerCut: Nemesis = {
   }),
 };
 
-/** No space for a while. */
+/** Leaves a machine's disk with almost no free space for a while. */
 export const fullDisk: Nemesis = {
   name: "full disk",
   meanIntervalElections: 25,
@@ -64,7 +68,10 @@ export const fullDisk: Nemesis = {
   },
 };
 
-/** Every sync takes long, or hangs for many election timeouts. */
+/**
+ * Makes every sync on a machine slow for a while. Sometimes a sync hangs for many election
+ * timeouts.
+ */
 export const slowDisk: Nemesis = {
   name: "slow disk",
   meanIntervalElections: 20,
@@ -84,6 +91,10 @@ export const slowDisk: Nemesis = {
   },
 };
 
+/**
+ * Replaces a machine's disk, alternately with an empty disk and with a copy of its files. The node
+ * must never vote under its old identity again, so an operator replaces the old member.
+ */
 export const wipe: Nemesis = {
   name: "wiped disk",
   meanIntervalElections: 40,

@@ -1,4 +1,4 @@
-/** All nemeses, and how they are set to work. */
+/** Lists all nemeses and schedules their faults. */
 
 import { setBuggify, type BuggifySite } from "../../../../src/base/buggify.ts";
 import type { FaultyCluster } from "../faulty-cluster.ts";
@@ -14,6 +14,7 @@ import { learner, operatorStop, removal, transfer, trim } from "./admin.ts";
 import { duplicateId, foreignCluster, garbage } from "./outsiders.ts";
 import type { Nemesis } from "./nemesis.ts";
 
+/** All nemeses. Their order determines which ones a seed enables. */
 export const NEMESES: readonly Nemesis[] = [
   processes.crash,
   processes.powerCut,
@@ -45,7 +46,9 @@ export const NEMESES: readonly Nemesis[] = [
   trim,
 ];
 
-/** How often production code is nasty at a place, per chance that it has. */
+/**
+ * The probability that an enabled buggify site takes its rare path, each time that it is reached.
+ */
 const BUGGIFY_PROBABILITY: Readonly<Record<BuggifySite, number>> = {
   "small batch": 0.2,
   "early segment": 0.01,
@@ -60,7 +63,10 @@ const BUGGIFY_PROBABILITY: Readonly<Record<BuggifySite, number>> = {
   "free small": 1,
 };
 
-/** Sets those of the plan to work until `untilMs`; they relent then. */
+/**
+ * Starts the nemeses and buggify sites of the cluster's plan. Each nemesis injects faults at random
+ * intervals until `untilMs`, and then heals them.
+ */
 export function startNemeses(cluster: FaultyCluster, untilMs: number): void {
   enableBuggify(cluster);
   cluster.scheduler.at(untilMs, () => setBuggify(null));
@@ -91,7 +97,7 @@ function enableBuggify(cluster: FaultyCluster): void {
   setBuggify((site) => {
     if (!sites.has(site) || cluster.isCheckingInvariants) return false;
     const probability = BUGGIFY_PROBABILITY[site];
-    // What always is so is no fault of its own.
+    // Do not count a site that is always active as a fault.
     if (probability === 1) return true;
     if (random() >= probability) return false;
     cluster.recordFault(`nasty: ${site}`);

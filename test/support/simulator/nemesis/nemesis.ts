@@ -1,25 +1,35 @@
-/** What troubles a cluster on purpose. Faults of single datagrams and slow syncs are not here: they
- *  are qualities of links and disks. */
+/**
+ * Defines a nemesis, which is Jepsen's term for a component that injects faults. Faults of single
+ * datagrams and syncs are configured separately, in `LinkQuality` and `DiskQuality`.
+ */
 
 import type { Random } from "../../../../src/base/random.ts";
 import { pick } from "../../../../src/sim/random-streams.ts";
 import type { FaultyCluster } from "../faulty-cluster.ts";
 import type { FaultyMachine } from "../faulty-machine.ts";
 
+/** A source of one kind of fault, such as partitions or power cuts. */
 export interface Nemesis {
-  /** "partition", "power cut": also the name of its stream of chance. */
+  /**
+   * The name of the nemesis. It also seeds the nemesis's random stream, so renaming it changes
+   * runs.
+   */
   readonly name: string;
-  /** Mean time between two strikes, in election timeouts. */
+  /** The mean time between two faults, in election timeouts. */
   readonly meanIntervalElections: number;
-  /** Strikes once, now or over a time, within what the promises cover; counts what it did by
-   *  `cluster.count`. It undoes by itself whatever must not last. */
+  /**
+   * Injects one fault that the cluster must tolerate, and counts it with `recordFault`. If the
+   * fault is temporary, this function also schedules its end.
+   */
   readonly inject: (cluster: FaultyCluster, random: Random) => void;
-  /** The faults are over: whatever it still holds up is let go. */
+  /** Undoes the faults of this nemesis that are still active when the fault phase ends. */
   readonly heal?: (cluster: FaultyCluster) => void;
 }
 
-/** Runs in so many ms, but not once the faults are over: from then on `heal` and the healer say
- *  what is mended, started or let go, and nothing else may. */
+/**
+ * Runs `run` after `delayMs`, unless the fault phase has ended by then. After the fault phase, only
+ * `Nemesis.heal` and the liveness checker may heal links or start machines.
+ */
 export function scheduleInFaultPhase(
   cluster: FaultyCluster,
   delayMs: number,
@@ -30,7 +40,7 @@ export function scheduleInFaultPhase(
   });
 }
 
-/** A strike at one machine, which is drawn before anything else is. */
+/** Wraps `inject` so that it receives a random machine. The machine is the first random draw. */
 export function onRandomMachine(
   inject: (cluster: FaultyCluster, random: Random, machine: FaultyMachine) => void,
 ): Nemesis["inject"] {

@@ -1,5 +1,7 @@
-/** Links that carry nothing for a while: who hears whom is any of the shapes that have broken
- *  clusters. Programs' machines are on one side or another, as chance has it. */
+/**
+ * Nemeses that partition the network, in shapes that have caused failures in real clusters. Clients
+ * are assigned to the sides of a partition at random.
+ */
 
 import type { Random } from "../../../../src/base/random.ts";
 import { between, pick, shuffled } from "../../../../src/sim/random-streams.ts";
@@ -8,20 +10,25 @@ import { scheduleInFaultPhase, type Nemesis } from "./nemesis.ts";
 
 type Link = readonly [from: string, to: string];
 
-/** Which links are cut, given all hosts in a random order, the machines first. */
+/**
+ * A function that returns the links to cut. `hosts` lists the nodes in random order, then the
+ * clients.
+ */
 type Shape = (hosts: readonly string[], random: Random) => readonly Link[];
 
+/** Cuts the first host off from all other hosts. */
 const isolate: Shape = (hosts) => {
   const [isolated = ""] = hosts;
   return linksWhere(hosts, (from, to) => from === isolated || to === isolated);
 };
 
+/** Splits the hosts into two groups that cannot reach each other. */
 const split: Shape = (hosts, random) => {
   const side = drawSides(hosts, random);
   return linksWhere(hosts, (from, to) => side.get(from) !== side.get(to));
 };
 
-/** Two groups, and one host that both of them hear. */
+/** Splits the hosts into two groups, except for one host that can still reach both groups. */
 const bridge: Shape = (hosts, random) => {
   const [middle] = hosts;
   const side = drawSides(hosts, random);
@@ -31,7 +38,7 @@ const bridge: Shape = (hosts, random) => {
   );
 };
 
-/** Each host hears its two neighbours only. */
+/** Arranges the hosts in a ring in which each host can reach only its two neighbors. */
 const ring: Shape = (hosts) => {
   const positions = new Map(hosts.map((host, at) => [host, at]));
   return linksWhere(hosts, (from, to) => {
@@ -40,12 +47,13 @@ const ring: Shape = (hosts) => {
   });
 };
 
+/** Splits the hosts into two groups, and drops the datagrams between them in one direction only. */
 const oneWay: Shape = (hosts, random) => {
   const side = drawSides(hosts, random);
   return linksWhere(hosts, (from, to) => side.get(from) === true && side.get(to) === false);
 };
 
-/** One link in one direction. */
+/** Cuts a single link in one direction. */
 const oneLink: Shape = (hosts) => {
   const [from = "", to = ""] = hosts;
   return [[from, to]];
@@ -60,8 +68,10 @@ const SHAPES: readonly (readonly [name: string, shape: Shape])[] = [
   ["one link", oneLink],
 ];
 
-/** A leader whom the other machines do not hear, and programs do: another is elected, and this one
- *  may not know it. At times it stands still until then. */
+/**
+ * Cuts a leader off from the other nodes but not from the clients, so that it may not notice that
+ * it has been replaced. In half of the cases, the leader is also paused during the election.
+ */
 export const isolatedLeader: Nemesis = {
   name: "leader aside",
   meanIntervalElections: 10,
@@ -91,6 +101,7 @@ export const isolatedLeader: Nemesis = {
   },
 };
 
+/** Partitions the network in a random shape for up to about 12 election timeouts. */
 export const partition: Nemesis = {
   name: "partition",
   meanIntervalElections: 15,
@@ -111,7 +122,7 @@ export const partition: Nemesis = {
   heal: (cluster) => cluster.network.healAll(),
 };
 
-/** A cut that comes and goes, about as fast as elections do. */
+/** Cuts and heals the same links several times, at intervals close to the election timeout. */
 export const flapping: Nemesis = {
   name: "flapping",
   meanIntervalElections: 25,
@@ -140,8 +151,10 @@ export function heal(cluster: FaultyCluster, links: readonly Link[]): void {
   for (const [from, to] of links) cluster.network.heal(from, to);
 }
 
-/** Machines before programs, each kind in a random order: the first ones are whom shapes single
- *  out. Half the time that is a leader. */
+/**
+ * Returns the hosts of all nodes and then of all clients, each group in random order. The partition
+ * shapes single out the first host, so in half of the cases a leader is put first.
+ */
 function shuffledHosts(cluster: FaultyCluster, random: Random): readonly string[] {
   const all = shuffled(random, [...cluster.machines.values()]);
   const first = random() < 0.5 ? cluster.leaders()[0] : undefined;
@@ -155,7 +168,7 @@ function shuffledHosts(cluster: FaultyCluster, random: Random): readonly string[
 
 function drawSides(hosts: readonly string[], random: Random): ReadonlyMap<string, boolean> {
   const side = new Map(hosts.map((host) => [host, random() < 0.5]));
-  // Two machines at least are apart.
+  // Put the first two hosts on different sides, so that at least two nodes are separated.
   const [first = "", second = ""] = hosts;
   side.set(second, side.get(first) !== true);
   return side;

@@ -1,5 +1,7 @@
-/** The people who look after a cluster: they type their commands on one of its machines, and try
- *  again until what they want has come true. */
+/**
+ * Simulates an operator who runs admin commands on the cluster's machines, and retries them until
+ * they have taken effect.
+ */
 
 import type { Random } from "../../../../src/base/random.ts";
 import type { NodeId } from "../../../../src/base/types.ts";
@@ -11,7 +13,10 @@ import { readIdentity } from "../../../../src/storage/directory/identity.ts";
 import type { FaultyCluster } from "../faulty-cluster.ts";
 import { faultBudgetOf } from "./fault-budget.ts";
 
-/** One command of an operator, on a machine that runs just now. `excludedId` is not asked. */
+/**
+ * Runs an admin command on a random running machine other than `excludedId`. Does nothing if there
+ * is no such machine.
+ */
 export async function runAdminCommand(
   cluster: FaultyCluster,
   random: Random,
@@ -24,8 +29,10 @@ export async function runAdminCommand(
   if (running.length > 0) await runAdminCommandOn(cluster, pick(random, running).host, action);
 }
 
-/** The same on that machine. False: not done, or unknown. Whoever wants it looks and types it
- *  again. */
+/**
+ * Runs an admin command with a new client on `host`. Returns false if the command failed or its
+ * outcome is unknown.
+ */
 export async function runAdminCommandOn(
   cluster: FaultyCluster,
   host: string,
@@ -46,8 +53,10 @@ export async function runAdminCommandOn(
   }
 }
 
-/** Until machine `id` is a voter under the identity that its disk has now; it then counts as good
- *  again. */
+/**
+ * Adds, promotes or replaces node `id` until it is a voter under the incarnation on its current
+ * disk. Then releases the node from the fault budget.
+ */
 export function restoreVoter(cluster: FaultyCluster, random: Random, id: NodeId): void {
   const retry = (): void => restoreVoter(cluster, random, id);
   const retryLater = (): void =>
@@ -67,22 +76,30 @@ export function restoreVoter(cluster: FaultyCluster, random: Random, id: NodeId)
   }).then(retryLater);
 }
 
-/** Null when the disk has no identity, or will have another one. */
+/**
+ * Returns the incarnation on the disk of node `id`. Returns null if the disk has no identity, or is
+ * a copy and will therefore get a new incarnation.
+ */
 export function incarnationOnDisk(cluster: FaultyCluster, id: NodeId): string | null {
   const disk = cluster.machines.get(id)?.disk;
   const identity = disk?.withoutFaults(() => readIdentity(disk)) ?? null;
   return identity?.ok === true && !identity.isCopy ? identity.identity.incarnation : null;
 }
 
-/** As the newest leader knows it, if it has committed it; else null. */
+/**
+ * Returns the configuration of the newest leader, or null unless that leader has committed both the
+ * configuration and an entry of its own term.
+ */
 function committedConfiguration(cluster: FaultyCluster): Configuration | null {
   const newest = cluster.leaders().at(-1)?.node?.replica?.core;
   if (newest === undefined || newest.configuration.index > newest.commitIndex) return null;
   return newest.termAt(newest.commitIndex) === newest.term ? newest.configuration : null;
 }
 
-/** True once every founder is a member: before that a wiped one may end the founding, as the design
- *  says. */
+/**
+ * Returns whether every initial member has completed the bootstrap. Before that, wiping a node may
+ * make the bootstrap fail, which is by design.
+ */
 export function isBootstrapped(cluster: FaultyCluster): boolean {
   for (let id = 1; id <= cluster.plan.nodes; id++) {
     const disk = cluster.machines.get(id)?.disk;

@@ -1,5 +1,7 @@
-/** Others on the same network: another cluster, one of the same name under another key, a second
- *  machine with an id of this cluster, and noise. */
+/**
+ * Nemeses that put other hosts on the network, such as a second cluster, a node with a duplicate
+ * ID, or a source of random datagrams.
+ */
 
 import { type Address, DISCOVERY_PORT } from "../../../../src/base/hosts.ts";
 import type { Random } from "../../../../src/base/random.ts";
@@ -12,7 +14,10 @@ import { faultBudgetOf } from "./fault-budget.ts";
 import type { Nemesis } from "./nemesis.ts";
 import { isBootstrapped } from "./operator.ts";
 
-/** A whole cluster of three that shares the wire and the group for a while. */
+/**
+ * Runs a second cluster of three nodes on the same network for a while. That cluster has either a
+ * different name, or the same name and a different key.
+ */
 export const foreignCluster: Nemesis = {
   name: "foreign cluster",
   meanIntervalElections: 60,
@@ -34,7 +39,10 @@ export const foreignCluster: Nemesis = {
   heal: killOutsiders,
 };
 
-/** A second machine claims an id: with an empty directory, or with a copy of the first one's. */
+/**
+ * Starts a second machine with the ID of an existing node, and with either an empty data directory
+ * or a copy of that node's directory.
+ */
 export const duplicateId: Nemesis = {
   name: "doubled id",
   meanIntervalElections: 50,
@@ -42,7 +50,8 @@ export const duplicateId: Nemesis = {
     if (cluster.outsiders.some(({ running }) => running)) return;
     const machine = pick(random, [...cluster.machines.values()]);
     const { id } = machine;
-    // Nobody may be let in under this id meanwhile: it could be the other one.
+    // Take the ID from the fault budget, so that no operator adds the duplicate to the cluster by
+    // mistake.
     if (
       id > cluster.plan.nodes ||
       !isBootstrapped(cluster) ||
@@ -66,7 +75,7 @@ export const duplicateId: Nemesis = {
   heal: killOutsiders,
 };
 
-/** Bytes that nobody made, or that somebody spoiled, at data and discovery ports. */
+/** Sends datagrams with random contents to the data and discovery ports of a random machine. */
 export const garbage: Nemesis = {
   name: "garbage",
   meanIntervalElections: 10,
@@ -81,7 +90,8 @@ export const garbage: Nemesis = {
     ];
     for (let count = between(random, 1, 20); count > 0; count--) {
       const bytes = entropyOf(random)(between(random, 0, pick(random, [40, 1_200])));
-      // The magic of either kind of datagram, so that some of it gets further.
+      // Give half of the datagrams a valid prefix, so that they get past the first check of the
+      // parser.
       if (random() < 0.5 && bytes.length > 2) bytes.set(pick(random, MAGIC_PREFIXES));
       network.inject(from, pick(random, targets), bytes);
     }
@@ -89,7 +99,10 @@ export const garbage: Nemesis = {
   },
 };
 
-/** How datagrams begin: transport/datagram.ts, discovery/beacon.ts. */
+/**
+ * The first bytes of a transport datagram (transport/datagram.ts) and of a discovery beacon
+ * (discovery/beacon.ts).
+ */
 const MAGIC_PREFIXES = [
   [0x72, 0x46, WIRE_VERSION],
   [0x72, 0x42, 2],

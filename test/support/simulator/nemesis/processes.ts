@@ -1,9 +1,11 @@
-/** Processes that end at any instant, and machines that lose their power. */
+/** Nemeses that crash, pause and stop node processes, and that cut the power of machines. */
 
 import { between, pick } from "../../../../src/sim/random-streams.ts";
 import { onRandomMachine, scheduleInFaultPhase, type Nemesis } from "./nemesis.ts";
 
-/** A kill between two events of the loop: the page cache stays. */
+/**
+ * Kills a node between two events and restarts it later. Unsynced writes stay in the page cache.
+ */
 export const crash: Nemesis = {
   name: "crash",
   meanIntervalElections: 12,
@@ -16,7 +18,10 @@ export const crash: Nemesis = {
   }),
 };
 
-/** The same, with the power: some part of what was not synced is gone. */
+/**
+ * Cuts the power of one machine, or sometimes of all machines, so that some unsynced writes are
+ * lost.
+ */
 export const powerCut: Nemesis = {
   name: "power cut",
   meanIntervalElections: 15,
@@ -33,8 +38,10 @@ export const powerCut: Nemesis = {
   },
 };
 
-/** An end in the middle of a turn, just before one of its operations on the disk; at times of a
- *  process that has hardly begun. */
+/**
+ * Crashes a node in the middle of an event, just before one of its disk operations. In half of the
+ * cases, the node is restarted first, so that the crash happens during or soon after startup.
+ */
 export const crashAtDiskOperation: Nemesis = {
   name: "crash in turn",
   meanIntervalElections: 15,
@@ -57,7 +64,10 @@ export const crashAtDiskOperation: Nemesis = {
   }),
 };
 
-/** SIGSTOP and SIGCONT: for 2 to 20 election timeouts mostly, at times for a blink. */
+/**
+ * Pauses a node, as SIGSTOP and SIGCONT do. Most pauses last 2 to 20 election timeouts, and the
+ * others last less than one.
+ */
 export const pause: Nemesis = {
   name: "pause",
   meanIntervalElections: 15,
@@ -80,7 +90,10 @@ export const pause: Nemesis = {
   },
 };
 
-/** SIGTERM: a leader hands over first; another process follows. */
+/**
+ * Shuts a node down gracefully, as SIGTERM does, and restarts it later. A leader transfers its
+ * leadership first.
+ */
 export const gracefulShutdown: Nemesis = {
   name: "orderly stop",
   meanIntervalElections: 20,
