@@ -111,7 +111,7 @@ export class FakeCluster {
     if (this.leader !== null) this.#queue.handleLeadershipLost();
     this.host.truncate(this.host.commitIndex + 1 + keep);
     this.host.term++;
-    this.host.noop();
+    this.host.appendNoop();
     this.leader = id;
     const hint: LeaderHint = { id, term: this.host.term, address: this.node(id).address };
     this.#hint = hint;
@@ -123,9 +123,9 @@ export class FakeCluster {
 
   /** So many others have sent something since that this client's row is gone. */
   forget(clientId: string, evictedUpTo: number): void {
-    for (let at = 0; at < 20; at++) this.host.noop();
+    for (let at = 0; at < 20; at++) this.host.appendNoop();
     this.host.commitIndex = this.host.lastIndex;
-    this.host.forgotten.add(clientId);
+    this.host.evictedSessions.add(clientId);
     this.host.evictedUpTo = evictedUpTo;
   }
 
@@ -153,7 +153,11 @@ export class FakeCluster {
 
   /** Another client's entries, committed at once, in one record. */
   commit(texts: readonly string[]): void {
-    const { firstIndex } = this.host.push("0c".repeat(16), this.host.lastIndex + 1, texts.length);
+    const { firstIndex } = this.host.appendRecord(
+      "0c".repeat(16),
+      this.host.lastIndex + 1,
+      texts.length,
+    );
     this.host.payloads[firstIndex] = encodePayloads(
       texts.map((text) => new TextEncoder().encode(text)),
     );
@@ -211,7 +215,7 @@ export class FakeCluster {
   /** The entries of users that are committed, as text. */
   committed(): string[] {
     const decoder = new TextDecoder();
-    return this.host.heads
+    return this.host.headers
       .filter((head) => head.kind === RECORD_KIND.user && head.lastIndex <= this.host.commitIndex)
       .flatMap((head) => payloadsOf(this.#record(head, 0), 0) ?? [])
       .map((bytes) => decoder.decode(bytes));
@@ -390,7 +394,7 @@ export class FakeCluster {
       this.host.commitIndex = Math.max(this.host.commitIndex, lastIndex);
       this.#queue.handleCommit(this.host.commitIndex, this.time.nowMs);
       this.#queue.releaseHeldRequests(this.time.nowMs);
-      this.host.answerRounds(this.host.commitIndex, this.time.nowMs);
+      this.host.respondToReadIndexes(this.host.commitIndex, this.time.nowMs);
     });
   }
 
@@ -410,7 +414,7 @@ export class FakeCluster {
     if (from > commitIndex && this.time.nowMs < untilMs) {
       return void this.time.after(5, () => this.#read(node, request, answer, untilMs));
     }
-    const heads = this.host.heads
+    const heads = this.host.headers
       .filter((head) => head.lastIndex >= from && head.lastIndex <= commitIndex)
       .slice(0, 5);
     const records: Uint8Array[] = [];
@@ -433,7 +437,7 @@ export class FakeCluster {
     });
   }
 
-  #record(head: FakeLeader["heads"][number], chain: number): Uint8Array {
+  #record(head: FakeLeader["headers"][number], chain: number): Uint8Array {
     return encodeRecord(
       head,
       this.host.payloads[head.firstIndex] ?? encodePayloads([new Uint8Array(0)]),
@@ -443,7 +447,7 @@ export class FakeCluster {
 
   #chainBefore(index: number): number {
     let chain = 7;
-    for (const head of this.host.heads) {
+    for (const head of this.host.headers) {
       if (head.firstIndex >= index) break;
       chain = new DataView(this.#record(head, chain).buffer).getUint32(0);
     }

@@ -4,7 +4,7 @@ import { AppendQueue } from "../../../src/node/replica/append-queue.ts";
 import type { HeldLock } from "../../../src/protocol/leases.ts";
 import type { AppendRequest } from "../../../src/protocol/requests.ts";
 import type { Response } from "../../../src/protocol/responses.ts";
-import { FakeLeader, payloadsOf } from "./fake-leader.ts";
+import { FakeLeader, dummyPayloads } from "./fake-leader.ts";
 
 export const A = "a".repeat(32);
 export const B = "b".repeat(32);
@@ -24,7 +24,7 @@ export class QueueStage {
 
   readonly offer = (clientId: string, firstSequence: number, offered: Offered = {}): void => {
     const { name = `${clientId[0]}${firstSequence}`, nowMs = 0, lock, ...rest } = offered;
-    const payloads = payloadsOf(rest.count ?? 1);
+    const payloads = dummyPayloads(rest.count ?? 1);
     const given = {
       clientId,
       firstSequence,

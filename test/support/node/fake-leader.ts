@@ -19,97 +19,98 @@ import type { Connection } from "../../../src/transport/types.ts";
 import { stub } from "../stub.ts";
 
 /** So many entries that are all alike. */
-export function payloadsOf(count: number): Uint8Array {
+export function dummyPayloads(count: number): Uint8Array {
   return encodePayloads(Array.from({ length: count }, () => new Uint8Array(1)));
 }
 
 /** A log of heads, as the real one derives sessions and the last user entry from its prefix. */
 export class FakeLeader {
-  heads: RecordHeader[] = [];
+  headers: RecordHeader[] = [];
   commitIndex = 0;
   evictedUpTo = 0;
   acceptsEntries = true;
-  isShort = false;
+  isQuorumFull = false;
   term = 1;
-  refuse: Extract<ReturnType<Core["propose"]>, { ok: false }>["reason"] | null = null;
+  proposeRejection: Extract<ReturnType<Core["propose"]>, { ok: false }>["reason"] | null = null;
   /** Rounds that nobody has answered. */
-  readonly rounds: Respond[] = [];
+  readonly pendingReadIndexes: Respond[] = [];
   role: Role = "leader";
   leader: number | null = 1;
   /** Reads whose index was asked for, here or of another leader. */
-  readonly askedHere: number[] = [];
-  askedElsewhere = 0;
+  readonly localReadIds: number[] = [];
+  forwardedReadCount = 0;
   firstEntry = 1;
   /** Sessions that are. */
-  readonly forgotten = new Set<string>();
+  readonly evictedSessions = new Set<string>();
   nowMs = 0;
   /** `[i]`: of the record that begins with entry i. */
   readonly payloads: Uint8Array[] = [];
   readonly baseIndex = 0;
   readonly unflushedBytes = 0;
   uncommittedBytes = 0;
-  readonly names = new LeaseTable(NO_LEASES);
+  readonly leases = new LeaseTable(NO_LEASES);
 
   /** What a queue before it is given. */
   get deps(): AppendQueueDependencies & ReadQueueDependencies {
     return {
       core: this,
       log: stub<AppendQueueDependencies["log"] & ReadQueueDependencies["log"]>(this),
-      reads: { handleRequest: (_, answer) => void this.rounds.push(answer) },
-      diskQuorum: { isFull: () => this.isShort },
+      reads: { handleRequest: (_, respond) => void this.pendingReadIndexes.push(respond) },
+      diskQuorum: { isFull: () => this.isQuorumFull },
       clusterClock: { timeMs: () => 0 },
       clock: { monotonicMs: () => this.nowMs },
       scheduler: { schedule: () => {} },
       peers: { leaderConnection: () => (this.leader === null ? undefined : stub<Connection>({})) },
-      outgoing: { send: () => ++this.askedElsewhere > 0 },
+      outgoing: { send: () => ++this.forwardedReadCount > 0 },
     };
   }
 
   get lastIndex(): number {
-    return this.heads.at(-1)?.lastIndex ?? 0;
+    return this.headers.at(-1)?.lastIndex ?? 0;
   }
   readonly state = {
     summary: this,
-    leases: this.names,
+    leases: this.leases,
     sessions: { get: (clientId: string) => this.session(clientId) },
-    summaryAt: (index: number) => ({ lastClientIndex: this.lastUserIndexAt(index) }),
+    summaryAt: (index: number) => ({ lastClientIndex: this.lastClientIndexAt(index) }),
   };
 
   get lastClientIndex(): number {
-    return this.lastUserIndexAt(Infinity);
+    return this.lastClientIndexAt(Infinity);
   }
-  lastUserIndexAt(index: number): number {
+  lastClientIndexAt(index: number): number {
     return (
-      this.heads.findLast((head) => head.kind === RECORD_KIND.user && head.lastIndex <= index)
-        ?.lastIndex ?? 0
+      this.headers.findLast(
+        (header) => header.kind === RECORD_KIND.user && header.lastIndex <= index,
+      )?.lastIndex ?? 0
     );
   }
   session(clientId: string): ClientSession | undefined {
-    if (this.forgotten.has(clientId)) return undefined;
-    const last = this.heads.findLast(
-      (head) => head.clientId === clientId && head.kind === RECORD_KIND.user,
+    if (this.evictedSessions.has(clientId)) return undefined;
+    const last = this.headers.findLast(
+      (header) => header.clientId === clientId && header.kind === RECORD_KIND.user,
     );
     return last === undefined
       ? undefined
       : { lastSequence: last.firstSequence + last.count - 1, lastIndex: last.lastIndex };
   }
   recordAt(index: number): RecordHeader | undefined {
-    return this.heads.find((head) => head.firstIndex <= index && index <= head.lastIndex);
+    return this.headers.find((header) => header.firstIndex <= index && index <= header.lastIndex);
   }
-  read(index: number, bytesMax: number): LogRead | null {
-    const from = this.heads.findIndex((head) => index <= head.lastIndex);
+  read(index: number, maxBytes: number): LogRead | null {
+    const from = this.headers.findIndex((header) => index <= header.lastIndex);
     if (from < 0) return null;
     const records: Uint8Array[] = [];
-    let rest = bytesMax;
+    let remainingBytes = maxBytes;
     let lastIndex = 0;
-    for (const head of this.heads.slice(from)) {
+    for (const head of this.headers.slice(from)) {
       const record = encodeRecord(head, this.payloads[head.firstIndex]!, 0);
-      if (records.length > 0) rest -= record.length;
-      if (rest < 0) break;
+      if (records.length > 0) remainingBytes -= record.length;
+      if (remainingBytes < 0) break;
       records.push(record);
       ({ lastIndex } = head);
     }
-    const firstIndex = this.heads[from]?.firstIndex ?? 0;
+    const firstIndex = this.headers[from]?.firstIndex ?? 0;
     return {
       bytes: new Uint8Array(Buffer.concat(records)),
       firstIndex,
@@ -121,7 +122,7 @@ export class FakeLeader {
     return this.recordAt(index)?.term;
   }
   readIndex(readId: number): boolean {
-    return this.askedHere.push(readId) > 0;
+    return this.localReadIds.push(readId) > 0;
   }
   isReadPending(): boolean {
     return false;
@@ -130,31 +131,31 @@ export class FakeLeader {
     return [1, 2];
   }
   /** A majority confirms this leader, or (null) nobody does. */
-  answerRounds(index: number | null = this.commitIndex, nowMs = 0): void {
+  respondToReadIndexes(index: number | null = this.commitIndex, nowMs = 0): void {
     this.nowMs = nowMs;
     const { term } = this;
-    for (const answer of this.rounds.splice(0))
-      answer(index === null ? rejection("busy") : { type: "readIndex", index, term });
+    for (const respond of this.pendingReadIndexes.splice(0))
+      respond(index === null ? rejection("busy") : { type: "readIndex", index, term });
   }
   propose(): ReturnType<Core["propose"]> {
-    if (this.refuse !== null) return { ok: false, reason: this.refuse };
+    if (this.proposeRejection !== null) return { ok: false, reason: this.proposeRejection };
     return { ok: true, firstIndex: this.lastIndex + 1, term: this.term };
   }
   appendNew(
     { clientId, firstSequence }: { readonly clientId: string; readonly firstSequence: number },
     payloads: Uint8Array,
   ): void {
-    const { firstIndex } = this.push(clientId, firstSequence, readU32(payloads, 1));
+    const { firstIndex } = this.appendRecord(clientId, firstSequence, readU32(payloads, 1));
     this.payloads[firstIndex] = new Uint8Array(payloads);
   }
-  push(
+  appendRecord(
     clientId: string,
     firstSequence: number,
     count: number,
     kind: RecordHeader["kind"] = RECORD_KIND.user,
   ): RecordHeader {
     const firstIndex = this.lastIndex + 1;
-    const head = {
+    const header = {
       firstIndex,
       lastIndex: firstIndex + count - 1,
       count,
@@ -166,15 +167,17 @@ export class FakeLeader {
       checksum: 0,
       bytes: 0,
     };
-    this.heads.push(head);
-    const isUsers = kind === RECORD_KIND.user;
-    this.payloads[firstIndex] = isUsers ? payloadsOf(count) : encodePayloads([new Uint8Array(0)]);
-    return head;
+    this.headers.push(header);
+    const isClientRecord = kind === RECORD_KIND.user;
+    this.payloads[firstIndex] = isClientRecord
+      ? dummyPayloads(count)
+      : encodePayloads([new Uint8Array(0)]);
+    return header;
   }
-  noop(): void {
-    this.push("0".repeat(32), 0, 1, RECORD_KIND.noop);
+  appendNoop(): void {
+    this.appendRecord("0".repeat(32), 0, 1, RECORD_KIND.noop);
   }
   truncate(from: number): void {
-    this.heads = this.heads.filter((head) => head.lastIndex < from);
+    this.headers = this.headers.filter((header) => header.lastIndex < from);
   }
 }

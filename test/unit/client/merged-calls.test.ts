@@ -185,7 +185,7 @@ async function sendAndRetry(
 
 /** Maps each committed entry to all indexes at which it occurs. */
 function indexesByEntry(cluster: FakeCluster): Map<string, number[]> {
-  const indexes = cluster.host.heads
+  const indexes = cluster.host.headers
     .filter(({ kind }) => kind === RECORD_KIND.user)
     .flatMap(({ firstIndex, count }) => Array.from({ length: count }, (_, n) => firstIndex + n));
   const log = new Map<string, number[]>();

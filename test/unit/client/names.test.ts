@@ -72,8 +72,8 @@ describe("a name of the user's own", () => {
     await cluster.time.run(20);
     const at = cluster.host.lastIndex;
     const { clientId } = parseRequestId(NAME.requestId);
-    expect(cluster.host.heads.at(-1)?.clientId).toBe(clientId);
-    cluster.host.forgotten.add(clientId);
+    expect(cluster.host.headers.at(-1)?.clientId).toBe(clientId);
+    cluster.host.evictedSessions.add(clientId);
     cluster.host.evictedUpTo = at;
     cluster.host.commitIndex = at;
     const error = await failure(cluster, sent);
@@ -84,7 +84,7 @@ describe("a name of the user's own", () => {
 
   it("is born anew where nothing of it is open and all that was heard is too old", async () => {
     const { cluster, client } = await connectedWith("first");
-    for (let at = 0; at < 20; at++) cluster.host.noop();
+    for (let at = 0; at < 20; at++) cluster.host.appendNoop();
     cluster.host.commitIndex = cluster.host.lastIndex;
     cluster.host.evictedUpTo = cluster.host.lastIndex;
     await cluster.time.settled(client.send("x", NAME));

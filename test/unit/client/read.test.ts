@@ -80,7 +80,7 @@ describe("log", () => {
 
   it("steps over a gap to the last N, and reads little of what is before it", async () => {
     const { cluster, read } = await filled(100);
-    cluster.host.push("0".repeat(32), 1e9, 1e9 - 101, RECORD_KIND.configuration);
+    cluster.host.appendRecord("0".repeat(32), 1e9, 1e9 - 101, RECORD_KIND.configuration);
     cluster.commit(["end"]);
     expect(await read({ last: 4 })).toEqual(["99 e97", "100 e98", "101 e99", "1000000001 end"]);
     expect(cluster.requests.length).toBeLessThan(6);
@@ -107,7 +107,7 @@ describe("log", () => {
 describe("pages", () => {
   it("continues after a gap if the requested range ends inside it", async () => {
     const { cluster, client } = await filled(100);
-    cluster.host.push("0".repeat(32), 1e9, 1e9 - 101, RECORD_KIND.configuration);
+    cluster.host.appendRecord("0".repeat(32), 1e9, 1e9 - 101, RECORD_KIND.configuration);
     cluster.commit(["end"]);
     const { value } = await cluster.time.settled(client.pages({ from: 102, to: 1_101 }).next());
     expect(value?.next).toBe(1e9 + 1);

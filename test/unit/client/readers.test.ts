@@ -95,7 +95,7 @@ function shown(
   moment: number,
   end: number,
 ): string[] {
-  const wanted = host.heads.flatMap((head) => {
+  const wanted = host.headers.flatMap((head) => {
     const isUser = head.kind === RECORD_KIND.user;
     if (!isUser && !all) return [];
     return Array.from({ length: head.count }, (_, at) => ({

@@ -25,7 +25,7 @@ describe("send", () => {
     const { cluster, client } = await connected();
     const receipt = await cluster.time.settled(client.send(["a", "", "c"]));
     expect(receipt).toMatchObject({ index: 2, count: 3 });
-    expect(cluster.host.heads).toHaveLength(2);
+    expect(cluster.host.headers).toHaveLength(2);
   });
 
   it("calls of one turn share a record, in the order of the calls, and at most four requests are under way", async () => {
@@ -43,7 +43,7 @@ describe("send", () => {
     const receipts = await cluster.time.settled(Promise.all(all));
     expect(receipts.map(({ index }) => index)).toEqual(receipts.map((_, at) => 3 + at));
     expect(cluster.committed().slice(1)).toEqual(receipts.map((_, at) => `${at}`));
-    expect(cluster.host.heads.length).toBe(2 + 5);
+    expect(cluster.host.headers.length).toBe(2 + 5);
   });
 
   it.each([0, 1, 2])(
@@ -111,7 +111,7 @@ describe("send", () => {
 
     it("what was printed for a session that was forgotten is refused", async () => {
       const { cluster, client } = await connectedWith("first");
-      const { clientId = "" } = cluster.host.heads.at(-1) ?? {};
+      const { clientId = "" } = cluster.host.headers.at(-1) ?? {};
       cluster.forget(clientId, 2);
       const requestId = `${clientId.slice(0, 16)}-1-1`;
       const error = await failure(cluster, client.send("first", { requestId }));
@@ -121,13 +121,15 @@ describe("send", () => {
 
     it("a session is born anew after what the leader has committed, when all that was heard is older", async () => {
       const { cluster, client } = await connectedWith("first");
-      const { clientId = "" } = cluster.host.heads.at(-1) ?? {};
+      const { clientId = "" } = cluster.host.headers.at(-1) ?? {};
       cluster.forget(clientId, 15);
       await cluster.time.settled(client.send("second"));
       cluster.host.evictedUpTo = cluster.host.lastIndex + 5;
-      for (let at = 0; at < 20; at++) cluster.host.noop();
+      for (let at = 0; at < 20; at++) cluster.host.appendNoop();
       cluster.host.commitIndex = cluster.host.lastIndex;
-      const last = cluster.host.heads.findLast(({ kind }) => kind === RECORD_KIND.user)?.lastIndex;
+      const last = cluster.host.headers.findLast(
+        ({ kind }) => kind === RECORD_KIND.user,
+      )?.lastIndex;
       await cluster.time.settled(client.send("third", { ifLast: last ?? 0 }));
       expect(cluster.committed()).toEqual(["first", "second", "third"]);
     });

@@ -81,7 +81,7 @@ describe("sessions of one client", () => {
     const { cluster, client } = await connected();
     const [idle, busy] = [client.session(), client.session()];
     await cluster.time.settled(idle.send("1:0"));
-    const { clientId = "" } = cluster.host.heads.at(-1) ?? {};
+    const { clientId = "" } = cluster.host.headers.at(-1) ?? {};
     await cluster.time.settled(busy.send("2:0"));
     cluster.forget(clientId, 15);
     const before = cluster.requests.length;
@@ -96,7 +96,7 @@ describe("sessions of one client", () => {
     for (let seed = 1; seed <= 50; seed++) {
       const { cluster, client } = await connected(3, 1, seed);
       await cluster.time.settled(client.send("0"));
-      cluster.forget(cluster.host.heads.at(-1)?.clientId ?? "", 15);
+      cluster.forget(cluster.host.headers.at(-1)?.clientId ?? "", 15);
       const all: Promise<unknown>[] = [];
       for (const entry of ["1", "2", "3", "4", "5"]) {
         all.push(client.send(entry));

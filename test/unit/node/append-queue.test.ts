@@ -13,7 +13,7 @@ import type { Role } from "../../../src/raft/types.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
 import { A, B, QueueStage } from "../../support/node/append-queue-fixture.ts";
-import { payloadsOf } from "../../support/node/fake-leader.ts";
+import { dummyPayloads } from "../../support/node/fake-leader.ts";
 import { FakeDisk } from "../../support/storage/fake-disk.ts";
 import {
   appendText,
@@ -70,11 +70,11 @@ describe("the leader's append queue", () => {
 
   it("a duplicate that is too far back to be found is called added only when it is committed", () => {
     const { leader, offer, commit, answers } = new QueueStage();
-    leader.push(A, 1, 1);
-    for (let other = 1; other <= 4_200; other++) leader.push(B, other, 1);
-    leader.push(A, 2, 1);
+    leader.appendRecord(A, 1, 1);
+    for (let other = 1; other <= 4_200; other++) leader.appendRecord(B, other, 1);
+    leader.appendRecord(A, 2, 1);
     leader.term = 2;
-    leader.noop();
+    leader.appendNoop();
     offer(A, 1, { name: "early" });
     expect(answers()).toEqual(["early unknown"]);
     commit();
@@ -86,7 +86,7 @@ describe("the leader's append queue", () => {
     const { leader, offer, commit, answers } = new QueueStage();
     const others = Array.from({ length: 39 }, (_, at) => String(at + 10).repeat(16));
     for (let turn = 0; turn < 16; turn++)
-      for (const client of [A, ...others]) leader.push(client, 1 + turn * 1_000, 1_000);
+      for (const client of [A, ...others]) leader.appendRecord(client, 1 + turn * 1_000, 1_000);
     commit();
     offer(A, 1, { count: 1_000, name: "oldest" });
     expect(answers()).toEqual(["oldest at 1+1000 t1 again"]);
@@ -94,7 +94,7 @@ describe("the leader's append queue", () => {
 
   it("a duplicate far back is found at once where its client was alone", () => {
     const { leader, offer, commit, answers } = new QueueStage();
-    for (let own = 1; own <= 1_000; own++) leader.push(A, own, 1);
+    for (let own = 1; own <= 1_000; own++) leader.appendRecord(A, own, 1);
     commit();
     const read = vi.spyOn(leader, "read");
     offer(A, 17);
@@ -104,9 +104,9 @@ describe("the leader's append queue", () => {
 
   it("a duplicate of an entry inherited from an earlier term is answered when it commits", () => {
     const { leader, offer, commit, answers } = new QueueStage();
-    leader.push(A, 1, 2);
+    leader.appendRecord(A, 1, 2);
     leader.term = 2;
-    leader.noop();
+    leader.appendNoop();
     offer(A, 1, { count: 2, name: "retry" });
     offer(B, 1);
     expect(answers()).toEqual([]);
@@ -149,7 +149,7 @@ describe("the leader's append queue", () => {
     for (let copy = 0; copy < 3; copy++) offer(A, 1, large);
     expect(queue.sizes.held).toBe(1);
     offer(B, 1);
-    const entered = (): string => leader.heads.map(({ clientId }) => clientId[0]).join("");
+    const entered = (): string => leader.headers.map(({ clientId }) => clientId[0]).join("");
     commit();
     expect(entered()).toBe("b");
     leader.uncommittedBytes = 0;
@@ -170,14 +170,14 @@ describe("the leader's append queue", () => {
 
   it("what is not an array of that many payloads is refused", () => {
     const { leader, offer, answers } = new QueueStage();
-    offer(A, 1, { count: 2, payloads: payloadsOf(1) });
+    offer(A, 1, { count: 2, payloads: dummyPayloads(1) });
     offer(A, 1, { payloads: new Uint8Array(9) });
     expect([answers(), leader.lastIndex]).toEqual([["a1 bad request", "a1 bad request"], 0]);
   });
 
   it("payloads that are held are copied: the datagram's buffer is used again", () => {
     const { leader, offer } = new QueueStage();
-    const shared = Buffer.from(payloadsOf(1));
+    const shared = Buffer.from(dummyPayloads(1));
     shared[shared.length - 1] = 7;
     offer(A, 2, { payloads: shared });
     shared[shared.length - 1] = 9;
@@ -187,7 +187,7 @@ describe("the leader's append queue", () => {
 
   it("a forgotten session is refused, never executed again", () => {
     const { leader, offer, answers } = new QueueStage();
-    for (let at = 0; at < 10; at++) leader.noop();
+    for (let at = 0; at < 10; at++) leader.appendNoop();
     leader.evictedUpTo = 5;
     leader.commitIndex = 5;
     offer(A, 1, { sessionStartIndex: 4, name: "old" });
@@ -199,7 +199,7 @@ describe("the leader's append queue", () => {
 
   it("nobody is called forgotten while the leader knows of less than was forgotten", () => {
     const { leader, offer, answers } = new QueueStage();
-    for (let at = 0; at < 10; at++) leader.noop();
+    for (let at = 0; at < 10; at++) leader.appendNoop();
     leader.evictedUpTo = 5;
     leader.commitIndex = 4;
     offer(A, 1, { sessionStartIndex: 4, name: "as late as can be" });
@@ -210,11 +210,11 @@ describe("the leader's append queue", () => {
   it("passes on why the core takes nothing", () => {
     const { leader, offer, answers } = new QueueStage();
     for (const reason of ["busy", "transferring", "not leader"] as const) {
-      leader.refuse = reason;
+      leader.proposeRejection = reason;
       offer(A, 1, { name: "x" });
       expect(answers()).toEqual([`x ${reason}`]);
     }
-    leader.refuse = null;
+    leader.proposeRejection = null;
     for (const full of [{ acceptsEntries: false }, { acceptsEntries: true, isShort: true }]) {
       Object.assign(leader, full);
       offer(A, 1, { name: "x" });
@@ -233,7 +233,7 @@ describe("the leader's append queue", () => {
       expect(queue.nextDeadlineMs()).toBe(Infinity);
       leader.truncate(2);
       leader.term = 2;
-      leader.noop();
+      leader.appendNoop();
       commit(2);
       expect(answers()).toEqual([]);
     });

@@ -6,9 +6,9 @@ import { A, B, QueueStage } from "../../support/node/append-queue-fixture.ts";
 describe("--if-last", () => {
   it("appends behind the entry it names, committed or not, and not counting no-ops", () => {
     const { leader, offer } = new QueueStage();
-    leader.noop();
+    leader.appendNoop();
     offer(A, 1, { ifLast: 0 });
-    leader.noop();
+    leader.appendNoop();
     offer(B, 1, { ifLast: 2 });
     expect(leader.lastIndex).toBe(4);
   });
@@ -22,7 +22,7 @@ describe("--if-last", () => {
       answers();
       offer(B, 1, { ifLast });
       expect(answers()).toEqual([]);
-      leader.answerRounds();
+      leader.respondToReadIndexes();
       expect(answers()).toEqual(["b1 last index mismatch 1"]);
     },
   );
@@ -35,13 +35,13 @@ describe("--if-last", () => {
     offer(B, 1, { ifLast, name: "patient" });
     queue.tick(200);
     expect(answers()).toEqual(["patient busy"]);
-    leader.answerRounds();
+    leader.respondToReadIndexes();
     offer(B, 1, { ifLast, name: "unheard" });
-    leader.answerRounds(null);
+    leader.respondToReadIndexes(null);
     expect(answers()).toEqual(["unheard busy"]);
     offer(B, 1, { ifLast, name: "deposed" });
     queue.handleLeadershipLost();
-    leader.answerRounds();
+    leader.respondToReadIndexes();
     expect(answers()).toEqual(["deposed not leader"]);
     expect(queue.sizes).toEqual({ held: 0, waiting: 0 });
   });
@@ -53,15 +53,15 @@ describe("--if-last", () => {
     answers();
     offer(B, 1, { ifLast: 2, name: "first" });
     offer(A, 2);
-    leader.answerRounds();
+    leader.respondToReadIndexes();
     expect(leader.lastIndex).toBe(3);
     offer(B, 1, { ifLast: 2, name: "again" });
     commit();
     expect(answers()).toEqual(["a2 at 2 t1", "first at 3 t1", "again at 3 t1 again"]);
     offer("c".repeat(32), 1, { ifLast: 2 });
-    leader.answerRounds(4);
+    leader.respondToReadIndexes(4);
     expect(answers()).toEqual([]);
-    leader.noop();
+    leader.appendNoop();
     commit();
     expect(answers()).toEqual(["c1 last index mismatch 3"]);
   });
@@ -70,7 +70,7 @@ describe("--if-last", () => {
     const { leader, offer, commit, answers } = new QueueStage();
     offer(A, 1);
     offer(B, 1, { ifLast: 0 });
-    leader.answerRounds();
+    leader.respondToReadIndexes();
     expect(answers()).toEqual([]);
     commit();
     expect(answers()).toEqual(["a1 at 1 t1", "b1 last index mismatch 1"]);
@@ -78,13 +78,13 @@ describe("--if-last", () => {
 
   it("waits after a restart until the entries of the last head are known to be committed", () => {
     const { leader, offer, commit, answers } = new QueueStage();
-    for (const first of [1, 2, 3]) leader.push(A, first, 1);
+    for (const first of [1, 2, 3]) leader.appendRecord(A, first, 1);
     // The segment's head tells of entry 2, and nothing older; a new leader knows of no commit
     // yet.
-    const lastUserIndexAt = leader.lastUserIndexAt.bind(leader);
-    leader.lastUserIndexAt = (index) => Math.max(2, lastUserIndexAt(index));
+    const lastUserIndexAt = leader.lastClientIndexAt.bind(leader);
+    leader.lastClientIndexAt = (index) => Math.max(2, lastUserIndexAt(index));
     offer(B, 1, { ifLast: 1 });
-    leader.answerRounds();
+    leader.respondToReadIndexes();
     expect(answers()).toEqual([]);
     commit(2);
     expect(answers()).toEqual(["b1 last index mismatch 2"]);

@@ -24,8 +24,8 @@ class ReleasedLock extends QueueStage {
 
   /** Puts a record into the log. */
   #change(change: LeaseChange): void {
-    this.leader.noop();
-    this.leader.names.apply(change, this.leader.lastIndex, 0);
+    this.leader.appendNoop();
+    this.leader.leases.apply(change, this.leader.lastIndex, 0);
   }
 }
 
@@ -35,18 +35,18 @@ describe("an entry under a lock", () => {
   it("12: is not added behind a release that is in the log and not committed", () => {
     const { leader, offer, answers } = new ReleasedLock();
     offer(A, 1, { lock });
-    leader.answerRounds();
+    leader.respondToReadIndexes();
     expect([leader.lastIndex, answers()]).toEqual([2, []]);
   });
 
   it("13: is not refused for such a release: that may be lost, and then the entry is added", () => {
     const { leader, queue, offer, commit, answers } = new ReleasedLock();
     offer(A, 1, { lock });
-    leader.answerRounds();
+    leader.respondToReadIndexes();
     queue.tick(200);
     expect(answers()).toEqual(["a1 busy"]);
     leader.truncate(2);
-    leader.names.rollback(2);
+    leader.leases.rollback(2);
     offer(A, 1, { lock });
     commit();
     expect(answers()).toEqual(["a1 at 2 t1"]);
@@ -57,7 +57,7 @@ describe("an entry under a lock", () => {
     const { leader, told, offer, commit } = stage;
     stage.claim(BEN);
     offer(A, 1, { lock });
-    leader.answerRounds();
+    leader.respondToReadIndexes();
     commit();
     const text = 'lock "vip" is held by ben@lab-08';
     expect(told).toMatchObject([{ response: { code: "lock lost", text, number: 0 } }]);
@@ -69,7 +69,7 @@ describe("an entry under a lock", () => {
     offer(A, 1, { lock });
     offer(A, 2, { lock });
     leader.truncate(2);
-    leader.names.rollback(2);
+    leader.leases.rollback(2);
     commit();
     commit();
     expect(answers()).toEqual(["a1 at 2 t1", "a2 at 3 t1"]);

@@ -9,7 +9,7 @@ import { FakeLeader } from "../../support/node/fake-leader.ts";
 /** Before records of so many entries each, all committed. */
 function setUp(...sizes: readonly number[]) {
   const leader = new FakeLeader();
-  for (const size of sizes) leader.push("a".repeat(32), 1, size);
+  for (const size of sizes) leader.appendRecord("a".repeat(32), 1, size);
   leader.commitIndex = leader.lastIndex;
   const reads = new ReadQueue(leader.deps);
   const answers: Response[] = [];
@@ -26,7 +26,7 @@ describe("a linearizable read", () => {
     const { leader, reads, answers, offer } = setUp(2, 3, 1);
     leader.firstEntry = 6;
     for (let from = 1; from <= 6; from++) offer({ from });
-    for (const readId of leader.askedHere) reads.handleReadIndex(readId, 6, 1);
+    for (const readId of leader.localReadIds) reads.handleReadIndex(readId, 6, 1);
     const refusals = answers.slice(0, -1);
     expect(refusals).toHaveLength(5);
     for (const refusal of refusals) expect(refusal).toMatchObject({ code: "trimmed", number: 6 });
@@ -36,7 +36,7 @@ describe("a linearizable read", () => {
   it("does not hold the loop with many others: each turn answers some", () => {
     const { leader, reads, answers, offer } = setUp(...Array.from({ length: 50 }, () => 1_000));
     for (let reader = 0; reader < 30; reader++) offer();
-    for (const readId of leader.askedHere) reads.handleReadIndex(readId, 50_000, 1);
+    for (const readId of leader.localReadIds) reads.handleReadIndex(readId, 50_000, 1);
     expect(answers.length).toBeGreaterThan(0);
     expect(answers.length).toBeLessThan(15);
     for (let turn = 1; turn < 5; turn++) {
