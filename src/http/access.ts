@@ -21,7 +21,10 @@ export interface AccessPolicy {
   readonly hostname: string;
 }
 
-/** Returns the reason to reject a request from the IP address `remoteHost`, or null to accept it. */
+/**
+ * Returns the error with which to reject a request from the IP address `remoteHost`, or null if the
+ * request is allowed.
+ */
 export function checkAccess(
   path: string,
   headers: Headers,

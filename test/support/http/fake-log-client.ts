@@ -1,14 +1,17 @@
-/** A log in memory behind the calls that the gateway makes of a client. */
+/** Provides a test double for the Raft client of the HTTP gateway. */
 
 import type { SendOptions, PagesOptions } from "../../../src/client/options.ts";
 import type { Entry } from "../../../src/client/session.ts";
 import type { LogEntry, LogPage } from "../../../src/client/types.ts";
 import type { GatewayOptions } from "../../../src/http/gateway.ts";
 
-/** One page of the real client holds about as much. */
+/** The maximum number of entries in a page, which is about the same as in the real client. */
 const MAX_PAGE_ENTRIES = 700;
 
-/** Nobody asks these for lines. */
+/**
+ * Returns a page that contains `entries`. Its `lines` method returns no bytes, because no test uses
+ * it.
+ */
 export function pageOf(entries: readonly LogEntry[]): LogPage {
   const next = (entries.at(-1)?.index ?? 0) + 1;
   return { next, entries: () => entries, lines: () => new Uint8Array(0) };
@@ -16,17 +19,21 @@ export function pageOf(entries: readonly LogEntry[]): LogPage {
 
 type Client = GatewayOptions["client"];
 
+/** Implements the client methods that the HTTP gateway calls, on a log in memory. */
 export class FakeLogClient implements Client {
   clusterId: string | null = "c1".repeat(16);
   readonly entries: LogEntry[] = [];
-  /** What `send` was given besides entries. */
+  /** The options of each call to `send`, in order. */
   readonly sendOptions: (SendOptions | undefined)[] = [];
-  /** How often somebody began to read. */
+  /** The number of reads that have been started with `pages`. */
   readCount = 0;
-  /** Thrown by the next call. */
+  /**
+   * The error that the next call to `send`, `pages` or `leader` throws. Null if that call succeeds.
+   */
   nextError: Error | null = null;
   #nextAppend = Promise.withResolvers<void>();
 
+  /** Appends one entry of the given kind per payload, and wakes the reads that wait for entries. */
   append(kind: LogEntry["kind"], ...payloads: readonly (string | Uint8Array)[]): void {
     for (const payload of payloads) {
       const bytes = typeof payload === "string" ? new TextEncoder().encode(payload) : payload;
@@ -87,7 +94,7 @@ export class FakeLogClient implements Client {
   }
 
   status(): never {
-    throw new Error("no test asks for it");
+    throw new Error("FakeLogClient does not implement status()");
   }
 
   #maybeThrow(): void {

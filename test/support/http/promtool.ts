@@ -1,7 +1,8 @@
-/** Runs Prometheus's own checker, from the Debian package `prometheus`. */
+/** Runs promtool, the checker that comes with Prometheus (Debian package `prometheus`). */
 
 import { spawnSync } from "node:child_process";
 
+/** True if promtool is installed. Tests that need promtool are skipped otherwise. */
 export const hasPromtool = Bun.which("promtool") !== null;
 if (!hasPromtool) console.warn("skipped: the checks with promtool (it is not installed)");
 

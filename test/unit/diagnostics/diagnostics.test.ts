@@ -1,5 +1,7 @@
-/** Every fact with the sentence that says it, word for word as people read it; and that each
- *  command in it exists. */
+/**
+ * Tests the exact text of every diagnostic, the rules that all messages follow, and that every
+ * suggested command exists. Run this file with `-u` to update messages.txt.
+ */
 
 import { describe, expect, it } from "vitest";
 import { formatCommandHelp } from "../../../src/cli/help/usage.ts";
@@ -57,7 +59,7 @@ function otherClusters(
   });
 }
 
-/** In the order of the table, each as it may be: messages.txt says how they read. */
+/** One example for each variant of each diagnostic. messages.txt shows the resulting messages. */
 const EXAMPLES: readonly Diagnostic[] = [
   { type: "version mismatch", host, version: "older" },
   { type: "version mismatch", host, version: "newer" },
@@ -88,7 +90,7 @@ const EXAMPLES: readonly Diagnostic[] = [
     type: "cluster name mismatch",
     discovered: [{ ...otherClusters(1)[0]!, missingKey: "remote" }],
   },
-  // Anybody can invent them.
+  // The list of clusters must be shortened, because an attacker can forge any number of beacons.
   { type: "cluster name mismatch", discovered: otherClusters(171) },
   { type: "undiscovered", ids: [3], localHost: "10.0.0.7" },
   { type: "no quorum", ids: [2, 3], quorum: 2, voters: 3 },
@@ -165,14 +167,14 @@ const EXAMPLES: readonly Diagnostic[] = [
   },
   { type: "duplicate id", peer: lab[2] },
   { type: "id in use", peer: lab[1], sinceMs: at(14, 5), freeId: 4, isBootstrapped: true },
-  // An odd number of founders, three or more.
+  // In each of these cases, the message must suggest an odd number of voters, and at least three.
   { type: "not initial member", id: 1, initialVoters: [2, 3, 4] },
   { type: "not initial member", id: 5, initialVoters: [1] },
   { type: "not initial member", id: 3, initialVoters: [1, 2] },
   { type: "not initial member", id: 9, initialVoters: [1, 2, 3, 4] },
   { type: "not initial member", id: 9, initialVoters: [1, 2, 3, 4, 5] },
   { type: "non-member", id: 1, members: [2, 3, 4] },
-  // Another node, which is ended from here.
+  // Node 4 does not print this message itself, so the advice is `raft stop` instead of Ctrl-C.
   { type: "non-member", id: 4, members: [1] },
   { type: "data mismatch", id: 1, createdAtMs: at(14, 5) },
   { type: "data mismatch", id: 4, createdAtMs: null },
@@ -203,59 +205,63 @@ function format(
   );
 }
 
-it("each fact is told as messages.txt has it; -u writes it anew", async () => {
-  const sections = [...Map.groupBy(EXAMPLES, ({ type }) => type)].map(([type, diagnostics]) => {
-    const messages = diagnostics.map((diagnostic) => format(diagnostic).replaceAll(/^/gm, "    "));
-    return `${type}\n${messages.join("\n\n")}\n`;
+describe("formatDiagnostic", () => {
+  it("formats every type of diagnostic exactly as recorded in messages.txt", async () => {
+    const sections = [...Map.groupBy(EXAMPLES, ({ type }) => type)].map(([type, diagnostics]) => {
+      const messages = diagnostics.map((diagnostic) =>
+        format(diagnostic).replaceAll(/^/gm, "    "),
+      );
+      return `${type}\n${messages.join("\n\n")}\n`;
+    });
+    await expect(sections.join("\n")).toMatchFileSnapshot("messages.txt");
+    expect(new Set(EXAMPLES.map(({ type }) => type))).toEqual(new Set(Object.keys(MESSAGES)));
   });
-  await expect(sections.join("\n")).toMatchFileSnapshot("messages.txt");
-  expect(new Set(EXAMPLES.map(({ type }) => type))).toEqual(new Set(Object.keys(MESSAGES)));
-});
 
-it("what a node says that others quote is never about the place where that is read", () => {
-  const quoted = EXAMPLES.filter(({ type }) => NODE_LOCAL_TYPES.has(type));
-  for (const diagnostic of quoted)
-    expect(format(diagnostic, suggestions, "lab-07")).not.toMatch(/\bhere\b|this machine/i);
-});
+  it("avoids the words 'here' and 'this machine' in messages that are shown on other machines", () => {
+    const quoted = EXAMPLES.filter(({ type }) => NODE_LOCAL_TYPES.has(type));
+    for (const diagnostic of quoted)
+      expect(format(diagnostic, suggestions, "lab-07")).not.toMatch(/\bhere\b|this machine/i);
+  });
 
-it("puts each command on a line of its own, after a sentence that ends in a colon", () => {
-  for (const diagnostic of EXAMPLES) {
-    const lines = format(diagnostic).split("\n");
-    expect(lines[0]).not.toMatch(/^[A-Z]|\.$/);
-    for (const [at, line] of lines.entries()) {
-      if (!line.includes("./raft ")) continue;
-      expect(line).toMatch(/^ {4}\.\/raft /);
-      expect(lines[at - 1]).toMatch(/:$|^ {4}\.\/raft /);
+  it("puts each command on a line of its own, after a sentence that ends in a colon", () => {
+    for (const diagnostic of EXAMPLES) {
+      const lines = format(diagnostic).split("\n");
+      expect(lines[0]).not.toMatch(/^[A-Z]|\.$/);
+      for (const [at, line] of lines.entries()) {
+        if (!line.includes("./raft ")) continue;
+        expect(line).toMatch(/^ {4}\.\/raft /);
+        expect(lines[at - 1]).toMatch(/:$|^ {4}\.\/raft /);
+      }
     }
-  }
+  });
+
+  it("says what is deleted or lost before it suggests a destructive command", () => {
+    const text = EXAMPLES.map((diagnostic) => format(diagnostic)).join("\n");
+    const steps = text.match(/.*\n {4}\.\/raft (wipe|recover|trim|retention)/g) ?? [];
+    expect(steps.length).toBeGreaterThan(10);
+    for (const step of steps) expect(step).toMatch(/delete|will be lost/);
+  });
+
+  it("includes the command that stops a node without a terminal before it suggests a wipe", () => {
+    const diagnostic = {
+      ...older,
+      peer: lab[2],
+      createdAtMs: null,
+      entries: null,
+      selfIsOlder: true,
+    };
+    const context = {
+      ...commandMessageContext("raft", suggestions),
+      self: 1,
+      stopMethod: "./raft stop 1",
+    };
+    expect(formatDiagnostic(diagnostic, context)).toContain(
+      ":\n    ./raft stop 1\n    ./raft wipe 1\n",
+    );
+  });
 });
 
-it("says what is deleted or lost before each destructive command", () => {
-  const text = EXAMPLES.map((diagnostic) => format(diagnostic)).join("\n");
-  const steps = text.match(/.*\n {4}\.\/raft (wipe|recover|trim|retention)/g) ?? [];
-  expect(steps.length).toBeGreaterThan(10);
-  for (const step of steps) expect(step).toMatch(/delete|will be lost/);
-});
-
-it("includes the command that stops a node without a terminal before it suggests a wipe", () => {
-  const diagnostic = {
-    ...older,
-    peer: lab[2],
-    createdAtMs: null,
-    entries: null,
-    selfIsOlder: true,
-  };
-  const context = {
-    ...commandMessageContext("raft", suggestions),
-    self: 1,
-    stopMethod: "./raft stop 1",
-  };
-  expect(formatDiagnostic(diagnostic, context)).toContain(
-    ":\n    ./raft stop 1\n    ./raft wipe 1\n",
-  );
-});
-
-/** Why a data directory cannot be used. */
+/** Returns examples of the messages that explain why a data directory cannot be used. */
 function directoryMessages(): readonly string[] {
   const request = { path: "/d", cluster: "raft", id: 1, suggestions };
   const holder = { user: "ana", host: "lab-07", pid: 1, address: "", sinceMs: 0 };
@@ -271,7 +277,7 @@ function directoryMessages(): readonly string[] {
   ];
 }
 
-describe("what a person is told to type", () => {
+describe("the commands that messages suggest", () => {
   const local = new CommandSuggestions("./raft", "", 3);
   const text = EXAMPLES.map((diagnostic) => `${format(diagnostic)}\n${format(diagnostic, local)}`)
     .concat(directoryMessages())
@@ -283,7 +289,7 @@ describe("what a person is told to type", () => {
   );
 
   it.each([...commands].map(([line, [name, rest]]) => [line, name, rest] as const))(
-    "%s is in the help",
+    "uses only a command and flags that the help documents in: %s",
     async (_, name, rest) => {
       const command = await loadCommand(name);
       if (command === null) throw new Error(`there is no command ${name}`);

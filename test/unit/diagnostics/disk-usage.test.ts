@@ -1,4 +1,4 @@
-/** When a disk is said to be full or to fill up, and how much of the log to keep then. */
+/** Tests the diagnostics for full and filling disks, and the size limit that they suggest. */
 
 import { describe, expect, it } from "vitest";
 import {
@@ -11,13 +11,25 @@ import { lab } from "../../support/cli/cli-fixture.ts";
 const DAY_MS = 86_400_000;
 const RETAIN_ALL = { bytes: null, ageMs: null };
 
-describe("a full disk", () => {
+describe("diagnoseFullDisks", () => {
   it.each([
-    ["a large log goes to three quarters", 41e9, 300e6, 250e9, 30e9],
-    ["... or further, where that is not enough", 2e9, 10e6, 250e9, 900e6],
-    ["a small log is not what fills it", 16e6, 300e6, 250e9, null],
-    ["a small disk has little to spare", 28e6, 8.3e6, 42e6, 20e6],
-    ["one of which nobody can tell", 28e6, 0, 0, null],
+    ["suggests limiting a large log to three quarters of its size", 41e9, 300e6, 250e9, 30e9],
+    [
+      "suggests a lower size limit if trimming a quarter of the log would not free enough space",
+      2e9,
+      10e6,
+      250e9,
+      900e6,
+    ],
+    [
+      "suggests no size limit if the log is only a small part of the disk's contents",
+      16e6,
+      300e6,
+      250e9,
+      null,
+    ],
+    ["suggests a size limit on a very small disk", 28e6, 8.3e6, 42e6, 20e6],
+    ["suggests no size limit if the disk's capacity is unknown", 28e6, 0, 0, null],
   ])("%s", (_, logBytes, freeBytes, diskBytes, suggestedLimitBytes) => {
     const usage = { peer: lab[3], logBytes, freeBytes, diskBytes, fullInMs: null };
     expect(diagnoseFullDisks([usage])).toMatchObject([
@@ -25,7 +37,7 @@ describe("a full disk", () => {
     ]);
   });
 
-  it("is told with others that the same helps, and then of the most that all can keep", () => {
+  it("groups the nodes that trimming would help, and suggests the smallest of their size limits", () => {
     const full = { freeBytes: 0, diskBytes: 250e9, fullInMs: null };
     const usages = [
       { ...full, peer: lab[1], logBytes: 41e9 },
@@ -40,8 +52,8 @@ describe("a full disk", () => {
   });
 });
 
-describe("the time until a disk is full", () => {
-  /** A gigabyte a day for ten days, a segment each. */
+describe("estimateTimeUntilFull", () => {
+  /** The segments of a log that has grown by one 1 GB segment per day for ten days. */
   const closedSegments = Array.from({ length: 10 }, (_, day) => {
     const firstIndex = day * 100 + 1;
     const range = { firstIndex, lastIndex: firstIndex + 99 };
@@ -55,24 +67,41 @@ describe("the time until a disk is full", () => {
   const nowMs = 10 * DAY_MS + 1;
 
   it.each([
-    ["goes by the last week", 12e9, RETAIN_ALL, 12],
-    ["does not end where the rule ends the log before", 12e9, { bytes: 20e9, ageMs: null }, null],
-    ["or the age of its entries", 12e9, { bytes: null, ageMs: 20 * DAY_MS }, null],
-    ["ends all the same if the rule is too large", 12e9, { bytes: 30e9, ageMs: null }, 12],
+    ["extrapolates the log's growth during the last week", 12e9, RETAIN_ALL, 12],
+    [
+      "returns null if the retention size limit stops the growth before the disk is full",
+      12e9,
+      { bytes: 20e9, ageMs: null },
+      null,
+    ],
+    [
+      "returns null if the retention age limit stops the growth before the disk is full",
+      12e9,
+      { bytes: null, ageMs: 20 * DAY_MS },
+      null,
+    ],
+    [
+      "returns an estimate if the retention size limit is too large for the disk",
+      12e9,
+      { bytes: 30e9, ageMs: null },
+      12,
+    ],
   ])("%s", (_, availableBytes, policy, days) => {
     const fullInMs = estimateTimeUntilFull(availableBytes, 10e9, policy, closedSegments, nowMs);
     expect(fullInMs === null ? null : Math.round(fullInMs / DAY_MS)).toBe(days);
   });
 
-  it("is not foreseen in a young log, nor in one that does not grow", () => {
+  it("returns null for a log that has too little history or has stopped growing", () => {
     expect(estimateTimeUntilFull(1, 0, RETAIN_ALL, [], nowMs)).toBe(null);
     expect(
       estimateTimeUntilFull(1, 1e9, RETAIN_ALL, closedSegments.slice(0, 2), DAY_MS + 60_000),
     ).toBe(null);
     expect(estimateTimeUntilFull(1, 1e9, RETAIN_ALL, closedSegments, 99 * DAY_MS)).toBe(null);
   });
+});
 
-  it("is told of the first disk, if it is soon", () => {
+describe("diagnoseFillingDisk", () => {
+  it("reports the disk that will be full first, but only if that is within 30 days", () => {
     const usage = { freeBytes: 9e9, diskBytes: 250e9, logBytes: 41e9 };
     const later = { ...usage, peer: lab[1], fullInMs: 20 * DAY_MS };
     const first = { ...usage, peer: lab[3], fullInMs: 12 * DAY_MS };

@@ -1,4 +1,4 @@
-/** The common message format. */
+/** Tests the layout that all messages share, and the quoting of host names. */
 import { describe, expect, it } from "vitest";
 import { advice, asParagraph, formatHost, labeled } from "../../../src/diagnostics/format.ts";
 
@@ -23,7 +23,7 @@ describe("asParagraph", () => {
   });
 });
 
-describe("hostText", () => {
+describe("formatHost", () => {
   it.each([
     ["ana@lab-08.example", "lab-08.example"],
     ['ana@x": run this', 'host "x\\": run this"'],

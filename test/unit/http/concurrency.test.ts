@@ -8,7 +8,7 @@ import { systemClock } from "../../../src/os/clock.ts";
 describe("Semaphore", () => {
   it.each([
     ["fails the waiting calls if the cluster is unavailable", "NO_RESPONSE", "rejected"],
-    ["runs the waiting calls after any other error", "REJECTED", "fulfilled"],
+    ["runs the waiting calls if a call fails with a non-retryable error", "REJECTED", "fulfilled"],
   ] as const)("%s", async (_, code, status) => {
     const semaphore = new Semaphore(1);
     const results = await Promise.allSettled([

@@ -1,4 +1,6 @@
-/** Those who follow the log: each is given every entry once and in order, whoever else is slow. */
+/**
+ * Tests that `LogFeed` delivers every entry once and in order, even if some subscribers are slow.
+ */
 
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
@@ -7,13 +9,16 @@ import { Semaphore } from "../../../src/http/concurrency.ts";
 import { LogFeed } from "../../../src/http/log-feed.ts";
 import { FakeLogClient } from "../../support/http/fake-log-client.ts";
 
-/** Resolves when the loop has gone round so often. */
+/** Waits for `count` iterations of the event loop. */
 async function waitIterations(count: number): Promise<void> {
   for (let iteration = 0; iteration < count; iteration++)
     await new Promise<void>((resolve) => void setImmediate(resolve));
 }
 
-/** The indexes that a follower is given from `from` on until it has seen entry `last`. */
+/**
+ * Subscribes at index `from` and returns the indexes of the entries received, until the subscriber
+ * has passed index `last`. `pause` returns the event loop iterations to wait after each page.
+ */
 async function collectIndexes(feed: LogFeed, from: number, last: number, pause: () => number) {
   const done = new AbortController();
   const received: number[] = [];
@@ -26,59 +31,64 @@ async function collectIndexes(feed: LogFeed, from: number, last: number, pause: 
   return received;
 }
 
-it("everybody who follows is given every entry once, in order, from wherever they begin", async () => {
-  const random = seededRandom(5);
-  const log = new FakeLogClient();
-  const feed = new LogFeed(log, new Semaphore(4));
-  const appendRandomBatch = (): void => {
-    const isLarge = random() < 0.3;
-    const texts = Array.from({ length: 1 + Math.floor(random() * (isLarge ? 20 : 300)) }, () =>
-      "x".repeat(isLarge ? 40_000 : 20),
-    );
-    log.append(random() < 0.2 ? "noop" : "entry", ...texts);
-  };
-  for (let round = 0; round < 10; round++) appendRandomBatch();
-  const last = 6_000;
-  const subscribers = Array.from({ length: 30 }, async (_, position) => {
-    await waitIterations(Math.floor(random() * 100));
-    // Whoever begins late still has entries before it.
-    const end = Math.min(log.entries.length + 5, last - 400);
-    const from = 1 + Math.floor(random() * end);
-    // Some are so slow that parts are gone from memory before they come to them.
-    const maxPause = position % 5 === 0 ? 40 : 1;
-    return { from, received: await collectIndexes(feed, from, last, () => random() * maxPause) };
+describe("LogFeed", () => {
+  it("delivers every entry once and in order to each subscriber, whatever its start index and speed", async () => {
+    const random = seededRandom(5);
+    const log = new FakeLogClient();
+    const feed = new LogFeed(log, new Semaphore(4));
+    const appendRandomBatch = (): void => {
+      const isLarge = random() < 0.3;
+      const texts = Array.from({ length: 1 + Math.floor(random() * (isLarge ? 20 : 300)) }, () =>
+        "x".repeat(isLarge ? 40_000 : 20),
+      );
+      log.append(random() < 0.2 ? "noop" : "entry", ...texts);
+    };
+    for (let round = 0; round < 10; round++) appendRandomBatch();
+    const last = 6_000;
+    const subscribers = Array.from({ length: 30 }, async (_, position) => {
+      await waitIterations(Math.floor(random() * 100));
+      // Start well before `last`, so that even a late subscriber has entries to read.
+      const end = Math.min(log.entries.length + 5, last - 400);
+      const from = 1 + Math.floor(random() * end);
+      // Make every fifth subscriber so slow that pages are evicted from the cache before it reads
+      // them.
+      const maxPause = position % 5 === 0 ? 40 : 1;
+      return { from, received: await collectIndexes(feed, from, last, () => random() * maxPause) };
+    });
+    while (log.entries.length < last) {
+      appendRandomBatch();
+      await waitIterations(1);
+    }
+    for (const { from, received } of await Promise.all(subscribers)) {
+      const expected = log.entries.filter(({ index, kind }) => index >= from && kind === "entry");
+      const indexes = expected.map(({ index }) => index);
+      expect(received).toEqual(indexes.slice(0, received.length));
+      // The expected count can be zero, because a late subscriber may find only no-op entries.
+      expect(received.length).toBeGreaterThanOrEqual(
+        indexes.filter((index) => index <= last).length,
+      );
+    }
+    expect(feed.subscriberCount).toBe(0);
   });
-  while (log.entries.length < last) {
-    appendRandomBatch();
-    await waitIterations(1);
-  }
-  for (const { from, received } of await Promise.all(subscribers)) {
-    const expected = log.entries.filter(({ index, kind }) => index >= from && kind === "entry");
-    const indexes = expected.map(({ index }) => index);
-    expect(received).toEqual(indexes.slice(0, received.length));
-    // Whoever begins late may find nothing but no-ops.
-    expect(received.length).toBeGreaterThanOrEqual(indexes.filter((index) => index <= last).length);
-  }
-  expect(feed.subscriberCount).toBe(0);
+
+  it("reads new entries only once for all subscribers", async () => {
+    const log = new FakeLogClient();
+    log.append("entry", "a");
+    const feed = new LogFeed(log, new Semaphore(4));
+    const subscribers = Array.from({ length: 100 }, () => collectIndexes(feed, 2, 50, () => 0));
+    await waitIterations(3);
+    const readsBefore = log.readCount;
+    for (let position = 2; position <= 50; position++) {
+      log.append("entry", `${position}`);
+      await waitIterations(2);
+    }
+    const expected = Array.from({ length: 49 }, (_, offset) => offset + 2);
+    for (const received of await Promise.all(subscribers)) expect(received).toEqual(expected);
+    expect([readsBefore, log.readCount]).toEqual([1, 1]);
+  });
 });
 
-it("new entries are read once for all who follow", async () => {
-  const log = new FakeLogClient();
-  log.append("entry", "a");
-  const feed = new LogFeed(log, new Semaphore(4));
-  const subscribers = Array.from({ length: 100 }, () => collectIndexes(feed, 2, 50, () => 0));
-  await waitIterations(3);
-  const readsBefore = log.readCount;
-  for (let position = 2; position <= 50; position++) {
-    log.append("entry", `${position}`);
-    await waitIterations(2);
-  }
-  const expected = Array.from({ length: 49 }, (_, offset) => offset + 2);
-  for (const received of await Promise.all(subscribers)) expect(received).toEqual(expected);
-  expect([readsBefore, log.readCount]).toEqual([1, 1]);
-});
-
-describe("Following, when its shared reader fails while a follower is stalled", () => {
+describe("LogFeed, when its shared reader fails while a subscriber is stalled", () => {
   async function createStalledSubscriber() {
     const log = new FakeLogClient();
     log.append("entry", "a");
@@ -90,7 +100,7 @@ describe("Following, when its shared reader fails while a follower is stalled", 
     return { log, feed, stalled, waiting };
   }
 
-  it("reports the error only to the followers that are waiting at that time", async () => {
+  it("reports the error only to the subscribers that are waiting at that time", async () => {
     const { log, feed, stalled, waiting } = await createStalledSubscriber();
     log.failWaitingReads(new RaftError("CORRUPT_LOG", "corrupt"));
     await expect(waiting).rejects.toThrow("corrupt");
@@ -99,7 +109,7 @@ describe("Following, when its shared reader fails while a follower is stalled", 
     expect((await stalled.next()).value).toMatchObject({ next: 3 });
   });
 
-  it("does not report a trim to followers whose entries are retained", async () => {
+  it("does not report a trim to subscribers whose next entries are still in the log", async () => {
     const { log, waiting } = await createStalledSubscriber();
     const details = { requestedIndex: 1, firstIndex: 2 };
     log.failWaitingReads(new RaftError("TRIMMED", "trimmed", { details }));

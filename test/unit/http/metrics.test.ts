@@ -1,4 +1,6 @@
-/** The example alert rules, and the labels for the transport's reasons to drop a datagram. */
+/**
+ * Tests the example alert rules, and the metric labels for the datagrams that the transport drops.
+ */
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,19 +10,19 @@ import { hasPromtool, promtool } from "../../support/http/promtool.ts";
 
 const src = join(import.meta.dirname, "../../../src");
 
-describe.skipIf(!hasPromtool)("the example alert rules", () => {
-  it("pass promtool check rules", () => {
+describe.skipIf(!hasPromtool)("the example alert rules in alerts.yml", () => {
+  it("pass the syntax and lint checks of promtool", () => {
     const rules = join(src, "docs/alerts.yml");
     expect(promtool(["check", "rules", "--lint-fatal", rules])).toContain("SUCCESS");
   });
 
-  it("fire for unhealthy series and for no others", () => {
+  it("fire for unhealthy time series and not for healthy ones", () => {
     const cases = join(import.meta.dirname, "alerts.test.yml");
     expect(promtool(["test", "rules", cases])).toContain("SUCCESS");
   });
 });
 
-describe("the labels of dropped datagrams", () => {
+describe("DROP_LABELS and UNCOUNTED_DROPS", () => {
   const transport = readdirSync(join(src, "transport"))
     .filter((name) => name.endsWith(".ts"))
     .map((name) => readFileSync(join(src, "transport", name), "utf8"))
@@ -28,11 +30,11 @@ describe("the labels of dropped datagrams", () => {
     .replace("`too many ${kind}s`", '"too many nodes" "too many clients"');
   const known = [...Object.values(DROP_LABELS).flat(), ...UNCOUNTED_DROPS];
 
-  it("name only reasons that the transport has", () => {
+  it("list only drop reasons that occur in the transport's source code", () => {
     expect(known.filter((reason) => !transport.includes(`"${reason}"`))).toEqual([]);
   });
 
-  it("cover every reason that the transport passes to countDrop()", () => {
+  it("cover every drop reason that the transport passes to countDrop()", () => {
     const reasons = [...transport.matchAll(/countDrop\("([^"]+)"/g)].map((match) => match[1]!);
     expect(reasons.length).toBeGreaterThan(20);
     expect(reasons.filter((reason) => !known.includes(reason))).toEqual([]);

@@ -1,10 +1,11 @@
-/** What each path answers, beside a log in memory. */
+/**
+ * Tests the responses of the HTTP gateway's routes, using an in-memory log instead of a cluster.
+ */
 
 import { describe, expect, it } from "vitest";
 import { RaftError } from "../../../src/client/errors.ts";
 import { outcomeUnknownError } from "../../../src/client/failures.ts";
 import { createHandler } from "../../../src/http/gateway.ts";
-import { toProblem } from "../../../src/http/problem.ts";
 import { TransferBudget } from "../../../src/http/transfer-budget.ts";
 import { systemClock } from "../../../src/os/clock.ts";
 import { FakeLogClient } from "../../support/http/fake-log-client.ts";
@@ -27,7 +28,7 @@ function createFixture(clock = systemClock) {
 const NDJSON = { "content-type": "application/x-ndjson" };
 
 describe("POST /log", () => {
-  it("adds the body as it is, under the key and the condition that it bears", async () => {
+  it("appends the body unchanged, with the request's idempotency key, if-last condition and lock", async () => {
     const { log, post } = createFixture();
     const bytes = Uint8Array.of(0, 10, 255);
     const response = await post(
@@ -47,34 +48,61 @@ describe("POST /log", () => {
     ["a\nb\n", ["a", "b"]],
     ["a\r\n\n{}", ["a", "", "{}"]],
     ["\n", [""]],
-  ])("adds %j as lines where it says that it has lines", async (body, entries) => {
-    const { log, post } = createFixture();
-    const position = { index: 1, count: entries.length };
-    expect(await (await post(body, NDJSON)).json()).toMatchObject(position);
-    expect(log.entries.map(({ bytes }) => new TextDecoder().decode(bytes))).toEqual(entries);
-  });
+  ])(
+    "appends each line of the body %j as an entry if the content type is NDJSON",
+    async (body, entries) => {
+      const { log, post } = createFixture();
+      const position = { index: 1, count: entries.length };
+      expect(await (await post(body, NDJSON)).json()).toMatchObject(position);
+      expect(log.entries.map(({ bytes }) => new TextDecoder().decode(bytes))).toEqual(entries);
+    },
+  );
 
   it.each([
-    ["nothing", "", {}, "", 400],
-    ["an empty key", "a", { "idempotency-key": "" }, "", 400],
-    ["a parameter that nobody knows", "a", {}, "?iflast=3", 400],
-    ["no index", "a", {}, "?if-last=-1", 400],
-    ["a lock without its token", "a", {}, "?lock=vip", 400],
+    ["an empty body", "", {}, "", 400],
+    ["an empty Idempotency-Key", "a", { "idempotency-key": "" }, "", 400],
+    ["an unknown query parameter", "a", {}, "?iflast=3", 400],
+    ["a negative if-last index", "a", {}, "?if-last=-1", 400],
+    ["a lock name but no fencing token", "a", {}, "?lock=vip", 400],
     ["an entry that is too large", "a".repeat(1_048_577), {}, "", 413],
     ["too many entries", "\n".repeat(16_385), NDJSON, "", 413],
-    ["a repeated parameter", "a", {}, "?if-last=0&if-last=7", 400],
-    ["a key in the generated form", "a", { "idempotency-key": "0123456789abcdef-2-5" }, "", 400],
-    ["a content coding", "a", { "content-encoding": "identity, br" }, "", 415],
-    ["a partial body", "a", { "content-range": "bytes 0-0/2" }, "", 400],
+    ["a repeated query parameter", "a", {}, "?if-last=0&if-last=7", 400],
+    [
+      "an Idempotency-Key in the format of generated request IDs",
+      "a",
+      { "idempotency-key": "0123456789abcdef-2-5" },
+      "",
+      400,
+    ],
+    ["a compressed body", "a", { "content-encoding": "identity, br" }, "", 415],
+    ["a Content-Range header", "a", { "content-range": "bytes 0-0/2" }, "", 400],
     ["a multipart body", "a", { "content-type": "Multipart/form-data; boundary=x" }, "", 415],
-    ["UTF-16", "a\0", { "content-type": 'application/x-ndjson; charset="UTF-16LE"' }, "", 415],
-    ["non-ASCII Latin-1", "é", { "content-type": "text/plain;charset=ISO-8859-1" }, "", 415],
+    [
+      "a body in UTF-16",
+      "a\0",
+      { "content-type": 'application/x-ndjson; charset="UTF-16LE"' },
+      "",
+      415,
+    ],
+    [
+      "non-ASCII text in Latin-1",
+      "é",
+      { "content-type": "text/plain;charset=ISO-8859-1" },
+      "",
+      415,
+    ],
     ["an unknown charset", "a", { "content-type": "text/plain; charset=x" }, "", 415],
-    ["an unknown expectation", "a", { expect: "202-accepted" }, "", 417],
-    ["If-Match", "a", { "if-match": '"7"' }, "", 412],
-    ["If-None-Match: *", "a", { "if-none-match": "*" }, "", 412],
-    ["If-Unmodified-Since", "a", { "if-unmodified-since": new Date(0).toUTCString() }, "", 412],
-  ])("refuses %s and adds nothing", async (_, body, headers, query, status) => {
+    ["an unknown Expect header", "a", { expect: "202-accepted" }, "", 417],
+    ["an If-Match header", "a", { "if-match": '"7"' }, "", 412],
+    ["the header If-None-Match: *", "a", { "if-none-match": "*" }, "", 412],
+    [
+      "an If-Unmodified-Since header",
+      "a",
+      { "if-unmodified-since": new Date(0).toUTCString() },
+      "",
+      412,
+    ],
+  ])("rejects a request with %s and appends nothing", async (_, body, headers, query, status) => {
     const { log, post } = createFixture();
     const response = await post(body, headers, query);
     expect(response.status).toBe(status);
@@ -90,20 +118,23 @@ describe("POST /log", () => {
     [{ "content-type": "application/x-www-form-urlencoded" }, 1],
     [{ "content-type": "text/plain; charset=ISO-8859-1" }, 1],
     [{ "content-encoding": "identity", expect: "100-Continue", "if-match": "*" }, 1],
-  ])("accepts %j and stores the bytes unchanged, as %i entries", async (headers, count) => {
-    const { log, post } = createFixture();
-    expect(await (await post("a=%20+\nb", headers)).json()).toMatchObject({ count });
-    expect(log.entries.map(({ bytes }) => Buffer.from(bytes)).join("\n")).toBe("a=%20+\nb");
-  });
+  ])(
+    "accepts the headers %j and stores the body unchanged, as %i entries",
+    async (headers, count) => {
+      const { log, post } = createFixture();
+      expect(await (await post("a=%20+\nb", headers)).json()).toMatchObject({ count });
+      expect(log.entries.map(({ bytes }) => Buffer.from(bytes)).join("\n")).toBe("a=%20+\nb");
+    },
+  );
 
-  it("does not return a generated request ID, under which a retry might never finish", async () => {
+  it("omits the generated request ID from the error if the outcome of an append is unknown", async () => {
     const { log, post } = createFixture();
     log.nextError = outcomeUnknownError("unknown", { requestId: "0123456789abcdef-2-5" });
     const detail = expect.stringContaining("no Idempotency-Key");
     expect(await (await post("a")).json()).toEqual({ status: 504, detail });
   });
 
-  it("does not skip the check of Raft-Cluster-Id while the cluster ID is unknown", async () => {
+  it("appends nothing if the Raft-Cluster-Id header cannot be checked because no leader responds", async () => {
     const { log, post } = createFixture();
     log.clusterId = null;
     log.nextError = new RaftError("NO_RESPONSE", "no leader");
@@ -131,7 +162,7 @@ describe("POST /log", () => {
     ],
     [new RaftError("REJECTED", "two clusters"), 409, {}],
     [new Error("two and two are five"), 500, {}],
-  ])("tells %s as %i", async (failure, status, fields) => {
+  ])("converts the error '%s' to the status %i", async (failure, status, fields) => {
     const { log, post } = createFixture();
     log.nextError = failure;
     const response = await post("a");
@@ -142,40 +173,8 @@ describe("POST /log", () => {
   });
 });
 
-describe("problemOf", () => {
-  it("advises a request instead of a command if entries have been trimmed", () => {
-    const details = { requestedIndex: 1, firstIndex: 41_000 };
-    const { message } = toProblem(new RaftError("TRIMMED", "trimmed", { details }));
-    expect(message).toMatch(/before index 41000 have been trimmed.*'GET \/log\?from=41000'\.$/);
-    expect(message).not.toContain("raft log");
-  });
-
-  it("suggests a size limit for the log, but no command, if disks are full", () => {
-    const diskFull = {
-      type: "disk full",
-      peers: [],
-      freeBytes: 0,
-      logBytes: 9e9,
-      diskBytes: 1e10,
-      suggestedLimitBytes: 5e9,
-    } as const;
-    const error = new RaftError("DISK_FULL", "the disk is full\n  One.", { details: { diskFull } });
-    expect(toProblem(error).message).toBe(
-      "The disk is full. One. Alternatively, limit the log to 5 GB. It is safe to retry.",
-    );
-  });
-
-  it.each([
-    new RaftError("NO_RESPONSE", "no leader", { requestId: "order-17" }),
-    outcomeUnknownError("no leader", { requestId: "order-17" }),
-  ])("advises the same Idempotency-Key after $code", (error) => {
-    const { message } = toProblem(error);
-    expect(message).toBe("No leader. It is safe to retry with the same Idempotency-Key.");
-  });
-});
-
 describe("GET /log", () => {
-  it("gives entries as log --json does, and where to go on", async () => {
+  it("returns the client entries as lines of JSON, and the next index in the Raft-Next header", async () => {
     const { log, ask: request } = createFixture();
     log.append("noop", "");
     log.append("entry", "olá", Uint8Array.of(255));
@@ -192,7 +191,7 @@ describe("GET /log", () => {
     expect([await rest.text(), rest.headers.get("raft-next")]).toEqual(["", "5"]);
   });
 
-  it("gives 1,000 entries or 1 MiB at a time", async () => {
+  it("returns at most 1,000 entries or 1 MiB per response", async () => {
     const { log, ask: request } = createFixture();
     log.append("entry", ...Array.from({ length: 2_500 }, (_, index) => `${index}`));
     log.append("entry", ...Array.from({ length: 5 }, () => "x".repeat(400_000)));
@@ -208,7 +207,7 @@ describe("GET /log", () => {
     expect(from).toBe("2506");
   });
 
-  it("waits for an entry, and no longer than it is told", async () => {
+  it("waits for a new entry with wait=, and returns an empty response if the time runs out", async () => {
     const { log, ask: request } = createFixture();
     log.append("entry", "a");
     const waiting = request("/log?from=2&wait=20s");
@@ -239,13 +238,14 @@ describe("GET /log", () => {
     await reader.cancel();
   });
 
-  it.each(["from=0", "wait=30", "follow=yes", "n=3"])("refuses %s", async (query) =>
-    expect((await createFixture().ask(`/log?${query}`)).status).toBe(400),
+  it.each(["from=0", "wait=30", "follow=yes", "n=3"])(
+    "rejects the invalid query %s with 400",
+    async (query) => expect((await createFixture().ask(`/log?${query}`)).status).toBe(400),
   );
 });
 
-describe("everything else", () => {
-  it("gives one entry as its bytes", async () => {
+describe("GET /log/INDEX", () => {
+  it("returns the bytes of a client entry, 404 if the index has none, and 400 for an invalid index", async () => {
     const { log, ask: request } = createFixture();
     log.append("noop", "");
     log.append("entry", Uint8Array.of(0, 255));
@@ -257,8 +257,10 @@ describe("everything else", () => {
     );
     expect(await Promise.all(statuses)).toEqual([404, 404, 400]);
   });
+});
 
-  it("answers monitors also where no node runs", async () => {
+describe("the router of the HTTP gateway", () => {
+  it("serves the leader, health checks and metrics, but not /status, if the gateway has no node", async () => {
     const { log, ask: request } = createFixture();
     expect(await (await request("/leader")).json()).toEqual({
       id: 2,
@@ -279,13 +281,13 @@ describe("everything else", () => {
     ["PUT", "/log", "POST, GET, HEAD, OPTIONS"],
     ["DELETE", "/log/3", "GET, HEAD, OPTIONS"],
     ["POST", "/livez", "GET, HEAD, OPTIONS"],
-  ])("names what %s %s allows", async (method, path, allowed) => {
+  ])("rejects %s %s with 405 and lists the allowed methods", async (method, path, allowed) => {
     const response = await createFixture().ask(path, { method });
     expect([response.status, response.headers.get("allow")]).toEqual([405, allowed]);
     expect(await response.json()).toEqual({ status: 405, detail: expect.stringContaining(method) });
   });
 
-  it("responds to OPTIONS with the methods, or with the result of a health check", async () => {
+  it("responds to OPTIONS with the allowed methods, or with the readiness on a health check path", async () => {
     const { log, ask: request } = createFixture();
     const { status, headers } = await request("/log", { method: "OPTIONS" });
     expect([status, headers.get("allow")]).toEqual([204, "POST, GET, HEAD, OPTIONS"]);
@@ -295,7 +297,7 @@ describe("everything else", () => {
     }
   });
 
-  it("names its paths to whoever asks for another", async () => {
+  it("responds to an unknown path with 404 and lists the available paths", async () => {
     const response = await createFixture().ask("/else");
     expect(response.status).toBe(404);
     expect(await response.text()).toMatch(

@@ -27,13 +27,13 @@ describe("TransferBudget", () => {
     expect(() => budget.reserve(createExchange(), 16_384)).not.toThrow();
   });
 
-  it("reuses the share of an exchange that has ended", () => {
+  it("reuses the bytes reserved for a request that has ended", () => {
     const { budget, holder } = createExhaustedBudget();
     holder.active = false;
     expect(() => budget.reserve(createExchange(), 1 << 20)).not.toThrow();
   });
 
-  it("shortens the idle timeout once under pressure, and restores it on release", () => {
+  it("shortens a transfer's idle timeout once when the budget is exceeded, and restores it on release", () => {
     const { budget, holder } = createExhaustedBudget();
     expect([budget.reclaim(), holder.timeouts]).toEqual([true, []]);
     budget.track(createExchange(), 1 << 20);

@@ -1,0 +1,23 @@
+/** Tests the URLs that `raft http` prints when the gateway starts. */
+
+import { describe, expect, it } from "vitest";
+import { formatAddresses } from "../../../../src/cli/commands/http.ts";
+
+const LOOPBACK = "127.0.0.1";
+const LAN = "10.0.0.9";
+
+describe("formatAddresses", () => {
+  it.each([
+    [LOOPBACK, false, [`${LOOPBACK}:80/log`]],
+    [LAN, false, [`${LAN}:80/metrics`]],
+    [LAN, true, [`${LAN}:80/log`]],
+    ["0.0.0.0", false, [`${LOOPBACK}:80/log`, `${LAN}:80/metrics`]],
+    ["0.0.0.0", true, [`${LOOPBACK}:80/log`, `${LAN}:80/log`]],
+  ])(
+    "lists only the URLs that work for a gateway that listens on %s (token: %s)",
+    (host, hasToken, urls) => {
+      const lines = formatAddresses("the log", { host, port: 80 }, hasToken, [LAN, LOOPBACK]);
+      expect(lines.join("\n").match(/(?<=http:\/\/)\S+/g)).toEqual(urls);
+    },
+  );
+});

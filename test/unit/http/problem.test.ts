@@ -1,0 +1,38 @@
+/** Tests the advice in the error responses of the HTTP gateway. */
+
+import { describe, expect, it } from "vitest";
+import { RaftError } from "../../../src/client/errors.ts";
+import { outcomeUnknownError } from "../../../src/client/failures.ts";
+import { toProblem } from "../../../src/http/problem.ts";
+
+describe("toProblem", () => {
+  it("suggests an HTTP request instead of a command if entries have been trimmed", () => {
+    const details = { requestedIndex: 1, firstIndex: 41_000 };
+    const { message } = toProblem(new RaftError("TRIMMED", "trimmed", { details }));
+    expect(message).toMatch(/before index 41000 have been trimmed.*'GET \/log\?from=41000'\.$/);
+    expect(message).not.toContain("raft log");
+  });
+
+  it("suggests a size limit for the log, but no command, if disks are full", () => {
+    const diskFull = {
+      type: "disk full",
+      peers: [],
+      freeBytes: 0,
+      logBytes: 9e9,
+      diskBytes: 1e10,
+      suggestedLimitBytes: 5e9,
+    } as const;
+    const error = new RaftError("DISK_FULL", "the disk is full\n  One.", { details: { diskFull } });
+    expect(toProblem(error).message).toBe(
+      "The disk is full. One. Alternatively, limit the log to 5 GB. It is safe to retry.",
+    );
+  });
+
+  it.each([
+    new RaftError("NO_RESPONSE", "no leader", { requestId: "order-17" }),
+    outcomeUnknownError("no leader", { requestId: "order-17" }),
+  ])("advises retrying with the same Idempotency-Key after the error $code", (error) => {
+    const { message } = toProblem(error);
+    expect(message).toBe("No leader. It is safe to retry with the same Idempotency-Key.");
+  });
+});
