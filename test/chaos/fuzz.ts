@@ -7,9 +7,9 @@
  *  not checked, a dropped datagram that is not counted, a byte string of any type or length, a bad
  *  batch taken for torn before valid ones, a response used before it could be read. */
 
-import { askLiars } from "../support/fuzz/malformed-responses.ts";
-import { recover } from "../support/fuzz/recovery.ts";
-import { WireFuzz } from "../support/fuzz/datagram-fuzzer.ts";
+import { fuzzClient } from "../support/fuzz/malformed-responses.ts";
+import { fuzzRecovery } from "../support/fuzz/recovery.ts";
+import { DatagramFuzzer } from "../support/fuzz/datagram-fuzzer.ts";
 import { noteIfSlow } from "../support/speed.ts";
 import { type Budget, type Figure, grouped, type Measure, replay } from "./measure.ts";
 
@@ -60,7 +60,7 @@ function throwDatagrams(budget: Budget, seconds: number): Part & { readonly done
   const startedMs = performance.now();
   const endMs = startedMs + seconds * 1_000;
   const startBytes = process.memoryUsage().rss;
-  const wire = new WireFuzz(budget.seed);
+  const wire = new DatagramFuzzer(budget.seed);
   while (wire.total < budget.target && performance.now() < endMs && wire.failures.length === 0) {
     for (let i = 0; i < ROUNDS_AT_ONCE && wire.next(); i++);
     budget.progress(() => `${grouped(wire.total)} datagrams`);
@@ -71,7 +71,7 @@ function throwDatagrams(budget: Budget, seconds: number): Part & { readonly done
   if (grownBytes > GROWTH_BYTES_MAX) failures.push(`the process grew by ${grownBytes} bytes`);
   noteIfSlow("the slowest round of 64 hostile datagrams (ms)", wire.slowestMs, ROUND_AIM_MS);
   const perSecond = Math.round((done * 1_000) / (performance.now() - startedMs));
-  const { delivered, decoded } = wire.world;
+  const { delivered, decoded } = wire.fixture;
   const through = `${grouped(delivered)} frames passed the checks of the transport, and ${grouped(decoded)} of them were valid requests or responses.`;
   const slowest = `the slowest batch took ${Math.round(wire.slowestMs)} ms`;
   return {
@@ -84,8 +84,8 @@ function throwDatagrams(budget: Budget, seconds: number): Part & { readonly done
 /** Everything else that reads what others wrote, each for its part of the time. */
 async function fuzzBeside(budget: Budget, seconds: number): Promise<Part> {
   const searches = {
-    "corrupt data directories": recover,
-    "clients with malicious responses": askLiars,
+    "corrupt data directories": fuzzRecovery,
+    "clients with malicious responses": fuzzClient,
   };
   const runs = budget.target / DATAGRAMS_PER_RUN;
   const texts: string[] = [];

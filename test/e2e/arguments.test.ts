@@ -24,7 +24,7 @@ describe("command-line parsing", () => {
     const quickCommands = commands.filter(({ name }) => !LONG_RUNNING_COMMANDS.includes(name));
     const lines = fc
       .sample(commandLines(quickCommands), { seed: 1, numRuns: COMMAND_LINE_COUNT })
-      .map(({ command, typed }) => [command.name, ...typed.filter(isUsable)]);
+      .map(({ command, argv: typed }) => [command.name, ...typed.filter(isUsable)]);
     const codes = new Set<number | null>();
     const worker = async (): Promise<void> => {
       for (let line = lines.pop(); line !== undefined; line = lines.pop()) {

@@ -19,7 +19,7 @@ function expectSentence(said: string, typed: readonly string[]): void {
 
 it("a command line is taken, or refused in sentences", async () => {
   const times = { ok: 0, wrong: 0, help: 0 };
-  const check = fc.asyncProperty(commandLines(commands), async ({ command, typed }) => {
+  const check = fc.asyncProperty(commandLines(commands), async ({ command, argv: typed }) => {
     const checked = await parseLine(command, typed);
     times[checked.type]++;
     if (checked.type === "wrong") expectSentence(checked.problems.join(""), typed);

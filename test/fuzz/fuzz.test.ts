@@ -9,11 +9,11 @@ import { decodeRequest, decodeResponse } from "../../src/protocol/request-codec.
 import { readIdentity } from "../../src/storage/directory/identity.ts";
 import { encodeBatchHeader, readBatchHeader } from "../../src/storage/log/batch-header.ts";
 import { decodeBody, decodeLargeFrame } from "../../src/transport/codec.ts";
-import { Rolls } from "../support/fuzz/bytes.ts";
-import { WireFuzz } from "../support/fuzz/datagram-fuzzer.ts";
+import { FuzzRandom } from "../support/fuzz/bytes.ts";
+import { DatagramFuzzer } from "../support/fuzz/datagram-fuzzer.ts";
 import { hostileValue, packHostile } from "../support/fuzz/malformed-msgpack.ts";
-import { askLiars } from "../support/fuzz/malformed-responses.ts";
-import { recover } from "../support/fuzz/recovery.ts";
+import { fuzzClient } from "../support/fuzz/malformed-responses.ts";
+import { fuzzRecovery } from "../support/fuzz/recovery.ts";
 import { FakeDisk } from "../support/storage/fake-disk.ts";
 
 const decoders = {
@@ -27,16 +27,16 @@ const decoders = {
 
 describe("datagrams from an enemy", () => {
   it("are dropped and counted, and honest ones go on", () => {
-    const fuzz = new WireFuzz(1);
+    const fuzz = new DatagramFuzzer(1);
     while (fuzz.total < 16_000 && fuzz.next());
     expect(fuzz.failures).toEqual([]);
-    expect(fuzz.world.delivered).toBeGreaterThan(1_000);
-    expect(fuzz.world.decoded).toBeGreaterThan(100);
+    expect(fuzz.fixture.delivered).toBeGreaterThan(1_000);
+    expect(fuzz.fixture.decoded).toBeGreaterThan(100);
   });
 
   it("are missed where they are not counted", () => {
-    const fuzz = new WireFuzz(1);
-    const { endpoint } = fuzz.world.node;
+    const fuzz = new DatagramFuzzer(1);
+    const { endpoint } = fuzz.fixture.node;
     const receive = endpoint.receive.bind(endpoint);
     endpoint.receive = (datagram, from, nowMs) => {
       if (datagram.length > 20) receive(datagram, from, nowMs);
@@ -49,7 +49,7 @@ describe("datagrams from an enemy", () => {
 it.each(Object.entries(decoders))(
   "%s gives a value or a reason for any bytes, and for any MessagePack",
   (_, decode) => {
-    const rolls = new Rolls(1);
+    const rolls = new FuzzRandom(1);
     for (let round = 0; round < 1_000; round++) {
       decode(rolls.bytes(rolls.below(400)));
       decode(packHostile(Array.from({ length: rolls.below(30) }, () => hostileValue(rolls))));
@@ -58,10 +58,10 @@ it.each(Object.entries(decoders))(
 );
 
 it("a client ends every call in time with a result or a refusal, whatever nodes answer", () =>
-  askLiars(20));
+  fuzzClient(20));
 
 it("a start recovers, reports or refuses whatever is on the disk, and loses nothing without saying so", () =>
-  recover(100));
+  fuzzRecovery(100));
 
 it("an identity is unreadable that has a checksum and nothing else", () => {
   const disk = new FakeDisk();

@@ -14,11 +14,11 @@ import {
 import { systemClock } from "../../../src/os/clock.ts";
 import { WIRE_VERSION } from "../../../src/transport/datagram.ts";
 
-export function bootId(of: number): string {
-  return of.toString(16).padStart(32, "0");
+export function bootId(seed: number): string {
+  return seed.toString(16).padStart(32, "0");
 }
 
-export function beaconOf(id: number, parts: Partial<Beacon> = {}): Beacon {
+export function beaconOf(id: number, overrides: Partial<Beacon> = {}): Beacon {
   return {
     cluster: "raft",
     auth: "open",
@@ -31,14 +31,17 @@ export function beaconOf(id: number, parts: Partial<Beacon> = {}): Beacon {
     port: 7_400 + id,
     state: { type: "waiting", for: [2, 3] },
     isShuttingDown: false,
-    ...parts,
+    ...overrides,
   };
 }
 
 /** Bytes as a stranger who has read the source can make them. */
-export function forged(fields: readonly MsgpackValue[] | Uint8Array, kind: number): Uint8Array {
+export function forgeDiscoveryDatagram(
+  fields: readonly MsgpackValue[] | Uint8Array,
+  messageType: number,
+): Uint8Array {
   const header = Buffer.alloc(16);
-  header.set([0x72, 0x42, 2, kind]);
+  header.set([0x72, 0x42, 2, messageType]);
   const cipher = createCipheriv(
     "aes-256-gcm",
     createHash("sha256").update("raft discovery 1").digest(),
@@ -49,30 +52,30 @@ export function forged(fields: readonly MsgpackValue[] | Uint8Array, kind: numbe
   return Buffer.concat([header, body, cipher.final(), cipher.getAuthTag()]);
 }
 
-export interface Voice {
+export interface DiscoveryFixture {
   readonly discovery: Discovery;
-  readonly hints: DiscoveredNode[];
+  readonly discovered: DiscoveredNode[];
 }
 
 /** A node (with a beacon) or a client (null). */
-export async function openVoice(
+export async function openDiscoveryFixture(
   multicastPort: number,
   beacon: Beacon | null,
-  parts: Partial<DiscoveryOptions & DiscoveryEnvironment> = {},
-): Promise<Voice> {
-  const hints: DiscoveredNode[] = [];
+  overrides: Partial<DiscoveryOptions & DiscoveryEnvironment> = {},
+): Promise<DiscoveryFixture> {
+  const discovered: DiscoveredNode[] = [];
   const options = {
     host: "127.0.0.1",
     peers: [],
     remembered: [],
     beacon: beacon && (() => beacon),
-    onDiscovered: (hint: DiscoveredNode) => hints.push(hint),
+    onDiscovered: (node: DiscoveredNode) => discovered.push(node),
     onAddress: () => {},
     multicastPort,
     now: systemClock.monotonicMs,
     after: systemClock.after,
-    ...parts,
+    ...overrides,
   };
-  const discovery = await Discovery.open(options, { ...systemDiscovery, ...parts });
-  return { discovery, hints };
+  const discovery = await Discovery.open(options, { ...systemDiscovery, ...overrides });
+  return { discovery, discovered };
 }

@@ -14,7 +14,7 @@ const VALUES = [
   ...["9".repeat(40), "x".repeat(33), "é".repeat(200), "x".repeat(5_000)],
 ];
 
-const typedValue = fc.oneof(
+const argumentValue = fc.oneof(
   { weight: 3, arbitrary: fc.constantFrom(...VALUES) },
   { weight: 1, arbitrary: fc.string({ unit: "binary", maxLength: 12 }) },
 );
@@ -24,36 +24,39 @@ export const commands = loaded.filter((command) => command !== null);
 
 interface CommandLine {
   readonly command: RaftCommand;
-  readonly typed: readonly string[];
+  readonly argv: readonly string[];
 }
 
 /** Of one of these commands. */
-export function commandLines(among: readonly RaftCommand[]): fc.Arbitrary<CommandLine> {
-  return fc.constantFrom(...among).chain((command) => {
-    const known = Object.entries(command.args).flatMap(([name, { alias }]) => {
+export function commandLines(candidates: readonly RaftCommand[]): fc.Arbitrary<CommandLine> {
+  return fc.constantFrom(...candidates).chain((command) => {
+    const declaredFlags = Object.entries(command.args).flatMap(([name, { alias }]) => {
       return alias === undefined ? [`--${name}`] : [`--${name}`, `-${alias}`];
     });
-    const right = fc.constantFrom("--json", "--help", ...known);
+    const validFlag = fc.constantFrom("--json", "--help", ...declaredFlags);
     const flag = fc.oneof(
-      { weight: 7, arbitrary: right },
-      { weight: 1, arbitrary: mistyped(right) },
+      { weight: 7, arbitrary: validFlag },
+      { weight: 1, arbitrary: mistyped(validFlag) },
     );
-    const both = fc.tuple(flag, fc.constantFrom("=", ""), typedValue);
-    const word = fc.oneof(
-      typedValue,
+    const flagWithValue = fc.tuple(flag, fc.constantFrom("=", ""), argumentValue);
+    const argument = fc.oneof(
+      argumentValue,
       flag,
-      both.map((parts) => parts.join("")),
+      flagWithValue.map((parts) => parts.join("")),
     );
-    return fc.record({ command: fc.constant(command), typed: fc.array(word, { maxLength: 8 }) });
+    return fc.record({
+      command: fc.constant(command),
+      argv: fc.array(argument, { maxLength: 8 }),
+    });
   });
 }
 
 /** One letter dropped, doubled, changed, or swapped with its neighbour. */
-function mistyped(words: fc.Arbitrary<string>): fc.Arbitrary<string> {
-  return fc.tuple(words, fc.nat(), fc.nat(3)).map(([word, wish, how]) => {
-    const at = wish % word.length;
-    const [before, letter, after] = [word.slice(0, at), word[at]!, word.slice(at + 1)];
-    const others = ["", letter + letter, "q", after.slice(0, 1) + letter];
-    return before + others[how]! + (how === 3 ? after.slice(1) : after);
+function mistyped(flags: fc.Arbitrary<string>): fc.Arbitrary<string> {
+  return fc.tuple(flags, fc.nat(), fc.nat(3)).map(([argument, position, typo]) => {
+    const at = position % argument.length;
+    const [before, letter, after] = [argument.slice(0, at), argument[at]!, argument.slice(at + 1)];
+    const replacements = ["", letter + letter, "q", after.slice(0, 1) + letter];
+    return before + replacements[typo]! + (typo === 3 ? after.slice(1) : after);
   });
 }

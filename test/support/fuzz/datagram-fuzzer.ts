@@ -13,33 +13,33 @@ import {
   MAX_NODE_CONNECTIONS,
 } from "../../../src/transport/connection-table.ts";
 import { HEADER_BYTES, WIRE_VERSION, MESSAGE_TYPE } from "../../../src/transport/datagram.ts";
-import { forged } from "../discovery/discovery-fixture.ts";
-import { mutate, Rolls } from "./bytes.ts";
-import { beacons, exchanges, frames, query, strangersHello } from "./sample-frames.ts";
-import { disfigure, hostileValue, packHostile, type Raw } from "./malformed-msgpack.ts";
-import { type Hold, WireWorld } from "./endpoint-fixture.ts";
+import { forgeDiscoveryDatagram } from "../discovery/discovery-fixture.ts";
+import { mutate, FuzzRandom } from "./bytes.ts";
+import { beacons, rpcFrames, frames, query, randomHello } from "./sample-frames.ts";
+import { mutateStructure, hostileValue, packHostile, type RawBytes } from "./malformed-msgpack.ts";
+import { type AttackerSession, EndpointFixture } from "./endpoint-fixture.ts";
 
-export const ROUND = 64;
+export const DATAGRAMS_PER_ROUND = 64;
 
 /** What a round is made of, and how often it comes. `altered`: overheard ones; `random`: half of
  *  them behind a header that passes the cheap checks; `sealed`: the seal holds; `parts`: the same
  *  in several of them. */
-const SHARES = { altered: 11, random: 4, sealed: 14, parts: 1, discovery: 4 } as const;
-type Kind = keyof typeof SHARES;
-const KINDS = (Object.keys(SHARES) as Kind[]).flatMap((kind) =>
-  Array<Kind>(SHARES[kind]).fill(kind),
+const ROUND_WEIGHTS = { altered: 11, random: 4, sealed: 14, parts: 1, discovery: 4 } as const;
+type RoundKind = keyof typeof ROUND_WEIGHTS;
+const WEIGHTED_KINDS = (Object.keys(ROUND_WEIGHTS) as RoundKind[]).flatMap((kind) =>
+  Array<RoundKind>(ROUND_WEIGHTS[kind]).fill(kind),
 );
 
 /** One in so many goes to the client. */
-const CLIENT_SHARE = 5;
+const CLIENT_ONE_IN = 5;
 /** Bytes sent at once for each byte that came in: questions for an address are the worst. */
-const ANSWER_BYTES_MAX = 16;
+const MAX_AMPLIFICATION = 16;
 /** A few for each field of the schema. */
-const REASONS_MAX = 250;
+const MAX_DROP_REASONS = 250;
 
-export class WireFuzz {
-  readonly rolls: Rolls;
-  readonly world: WireWorld;
+export class DatagramFuzzer {
+  readonly random: FuzzRandom;
+  readonly fixture: EndpointFixture;
   /** Empty until something has failed; the last one says how to repeat it. */
   readonly failures: string[] = [];
   /** Datagrams so far. */
@@ -47,74 +47,74 @@ export class WireFuzz {
   /** The longest round of ROUND datagrams and one turn. */
   slowestMs = 0;
   readonly #seed: number;
-  readonly #fields = [...frames, ...exchanges].map(encodeFrame);
-  readonly #frames: readonly Raw[] = this.#fields.map((fields) => ({ raw: pack(fields) }));
-  readonly #discovery = beacons.flatMap((beacon) => [
-    encodeBeacon(beacon, noEntropy),
-    encodeQuery({ ...query, beacon }, noEntropy),
+  readonly #fields = [...frames, ...rpcFrames].map(encodeFrame);
+  readonly #frames: readonly RawBytes[] = this.#fields.map((fields) => ({ raw: pack(fields) }));
+  readonly #discoveryDatagrams = beacons.flatMap((beacon) => [
+    encodeBeacon(beacon, zeroEntropy),
+    encodeQuery({ ...query, beacon }, zeroEntropy),
   ]);
-  readonly #throwOne: Readonly<Record<Kind, () => void>> = {
-    altered: () => this.#altered(),
-    random: () => this.#random(),
-    sealed: () => this.#sealed(),
-    parts: () => this.#inParts(),
-    discovery: () => this.#discover(),
+  readonly #senders: Readonly<Record<RoundKind, () => void>> = {
+    altered: () => this.#sendAltered(),
+    random: () => this.#sendRandom(),
+    sealed: () => this.#sendEncrypted(),
+    parts: () => this.#sendChunked(),
+    discovery: () => this.#fuzzDiscovery(),
   };
-  #holds: Hold[] = [];
+  #attackerSessions: AttackerSession[] = [];
 
   constructor(seed: number) {
     this.#seed = seed;
-    this.rolls = new Rolls(seed);
-    this.world = new WireWorld(this.rolls);
-    this.#meet();
-    if (!this.world.honestWork()) this.failures.push("the honest parties never met");
+    this.random = new FuzzRandom(seed);
+    this.fixture = new EndpointFixture(this.random);
+    this.#reconnectAttacker();
+    if (!this.fixture.checkHonestTraffic()) this.failures.push("the honest parties never met");
   }
 
   /** A round of one kind; false after a failure. */
   next(): boolean {
-    const kind = this.rolls.pick(KINDS);
+    const kind = this.random.pick(WEIGHTED_KINDS);
     const startedMs = performance.now();
     try {
-      this.#throwRound(kind);
-      if (this.rolls.oneIn(16)) this.#look();
-      if (this.rolls.oneIn(64)) this.#meet();
+      this.#runRound(kind);
+      if (this.random.oneIn(16)) this.#checkInvariants();
+      if (this.random.oneIn(64)) this.#reconnectAttacker();
     } catch (error) {
       this.failures.push(error instanceof Error ? (error.stack ?? error.message) : String(error));
     }
-    this.total += ROUND;
+    this.total += DATAGRAMS_PER_ROUND;
     this.slowestMs = Math.max(this.slowestMs, performance.now() - startedMs);
     if (this.failures.length === 0) return true;
     this.failures.push(`seed ${this.#seed}, ${this.total} datagrams, ${kind}`);
     return false;
   }
 
-  #throwRound(kind: Kind): void {
-    const { world } = this;
-    const before = droppedBy(world);
-    for (let i = 0; i < ROUND; i++) this.#throwOne[kind]();
-    const dropped = droppedBy(world) - before;
-    if ((kind === "altered" || kind === "random") && dropped !== ROUND)
-      this.failures.push(`${ROUND} altered datagrams, ${dropped} counted as dropped`);
-    world.network.run(this.rolls.below(40));
+  #runRound(kind: RoundKind): void {
+    const { fixture: world } = this;
+    const before = totalDrops(world);
+    for (let i = 0; i < DATAGRAMS_PER_ROUND; i++) this.#senders[kind]();
+    const dropped = totalDrops(world) - before;
+    if ((kind === "altered" || kind === "random") && dropped !== DATAGRAMS_PER_ROUND)
+      this.failures.push(`${DATAGRAMS_PER_ROUND} altered datagrams, ${dropped} counted as dropped`);
+    world.network.run(this.random.below(40));
   }
 
-  #random(): void {
-    const { rolls, world } = this;
+  #sendRandom(): void {
+    const { random: rolls, fixture: world } = this;
     const bytes = rolls.bytes(rolls.below(rolls.oneIn(16) ? 1_200 : 120));
     if (bytes.length > 10 && rolls.oneIn(2)) {
       bytes.set([0x72, 0x46, WIRE_VERSION, 1 + rolls.below(5)]);
       bytes.fill(0, 8, 10);
     }
-    const party = rolls.oneIn(CLIENT_SHARE) ? world.client : world.node;
-    party.endpoint.receive(bytes, ANYWHERE, world.nowMs);
+    const party = rolls.oneIn(CLIENT_ONE_IN) ? world.client : world.node;
+    party.endpoint.receive(bytes, SPOOFED_ADDRESS, world.nowMs);
   }
 
   /** Something overheard, changed or cut, to whom it was for. It keeps the address it came from,
    *  and often a counter that was never used, so that it gets as far as the seal. */
-  #altered(): void {
-    const { rolls, world } = this;
-    const { datagram, from, to } = rolls.pick(world.overheard);
-    const party = world.parties.find(({ address }) => address.port === to.port)!;
+  #sendAltered(): void {
+    const { random: rolls, fixture: world } = this;
+    const { datagram, from, to } = rolls.pick(world.captured);
+    const party = world.processes.find(({ address }) => address.port === to.port)!;
     const made = datagram.slice(0, rolls.oneIn(4) ? rolls.below(datagram.length) : undefined);
     const isDeep = made.length > 2 * HEADER_BYTES && !rolls.oneIn(4);
     if (isDeep && made[3]! >= MESSAGE_TYPE.initiation) made[10] = 1 + (rolls.u32() & 127);
@@ -124,7 +124,7 @@ export class WireFuzz {
 
   /** Some frames, or now and then one as often as a datagram holds it. */
   #mutatedBody(): Uint8Array {
-    const { rolls } = this;
+    const { random: rolls } = this;
     const frame = rolls.pick(this.#frames);
     if (rolls.oneIn(4_096)) {
       const length = Math.floor((rolls.oneIn(2) ? 1_100 : 60_000) / frame.raw.length);
@@ -138,53 +138,59 @@ export class WireFuzz {
     return body.subarray(0, rolls.oneIn(32) ? rolls.below(body.length) : body.length);
   }
 
-  #disfiguredBody(): Uint8Array {
-    const { rolls } = this;
+  #restructuredBody(): Uint8Array {
+    const { random: rolls } = this;
     const count = 1 + (rolls.u32() & 1);
-    const made = Array.from({ length: count }, () => disfigure(rolls, rolls.pick(this.#fields)));
+    const made = Array.from({ length: count }, () =>
+      mutateStructure(rolls, rolls.pick(this.#fields)),
+    );
     const times = rolls.oneIn(16) ? [hostileValue(rolls), hostileValue(rolls)] : [7, null];
     return packHostile([...times, ...made]);
   }
 
-  #madeUpBody(): Uint8Array {
-    const { rolls } = this;
+  #generatedBody(): Uint8Array {
+    const { random: rolls } = this;
     const items = Array.from({ length: rolls.below(20) }, () => hostileValue(rolls));
     return packHostile(rolls.oneIn(2) ? [7, null, [1 + rolls.below(14), ...items]] : items);
   }
 
-  #sealed(): void {
-    const { rolls, world } = this;
-    const { session, party, from } = rolls.pick(this.#holds);
-    const how = rolls.below(7);
+  #sendEncrypted(): void {
+    const { random: rolls, fixture: world } = this;
+    const { session, target: party, from } = rolls.pick(this.#attackerSessions);
+    const choice = rolls.below(7);
     const body =
-      how < 4 ? this.#mutatedBody() : how < 6 ? this.#disfiguredBody() : this.#madeUpBody();
+      choice < 4
+        ? this.#mutatedBody()
+        : choice < 6
+          ? this.#restructuredBody()
+          : this.#generatedBody();
     const datagram = session.encrypt(MESSAGE_TYPE.data, body);
-    const sentBefore = world.bytesToEnemy;
-    party.endpoint.receive(datagram, rolls.oneIn(64) ? ANYWHERE : from, world.nowMs);
-    if (world.bytesToEnemy - sentBefore > ANSWER_BYTES_MAX * (datagram.length + 100))
-      this.failures.push(`${datagram.length} bytes made ${ANSWER_BYTES_MAX} times as many`);
+    const sentBefore = world.bytesToAttacker;
+    party.endpoint.receive(datagram, rolls.oneIn(64) ? SPOOFED_ADDRESS : from, world.nowMs);
+    if (world.bytesToAttacker - sentBefore > MAX_AMPLIFICATION * (datagram.length + 100))
+      this.failures.push(`${datagram.length} bytes made ${MAX_AMPLIFICATION} times as many`);
   }
 
   /** A hostile frame in two or three parts; sometimes one is missing or does not fit. */
-  #inParts(): void {
-    const { rolls, world } = this;
-    const { session, party, from } = rolls.pick(this.#holds);
-    const whole = packHostile(disfigure(rolls, rolls.pick(this.#fields)));
-    const chunkBytes = Math.max(64, Math.ceil(whole.length / (1 + rolls.below(3))));
+  #sendChunked(): void {
+    const { random: rolls, fixture: world } = this;
+    const { session, target: party, from } = rolls.pick(this.#attackerSessions);
+    const encoded = packHostile(mutateStructure(rolls, rolls.pick(this.#fields)));
+    const chunkBytes = Math.max(64, Math.ceil(encoded.length / (1 + rolls.below(3))));
     const stream = rolls.oneIn(64) ? rolls.pick([0, 2 ** 32, 2 ** 53 - 1]) : rolls.below(100_000);
-    for (let part = 0; part * chunkBytes < whole.length; part++) {
+    for (let index = 0; index * chunkBytes < encoded.length; index++) {
       if (rolls.oneIn(16)) continue;
-      const bytes = whole.subarray(part * chunkBytes, (part + 1) * chunkBytes);
-      const totalBytes = rolls.oneIn(32) ? 1 + rolls.below(2_621_440) : whole.length;
-      const chunk = { type: "chunk" as const, stream, totalBytes, chunkBytes, index: part, bytes };
+      const bytes = encoded.subarray(index * chunkBytes, (index + 1) * chunkBytes);
+      const totalBytes = rolls.oneIn(32) ? 1 + rolls.below(2_621_440) : encoded.length;
+      const chunk = { type: "chunk" as const, stream, totalBytes, chunkBytes, index, bytes };
       const body = pack([7, null, encodeFrame(chunk)]);
       party.endpoint.receive(session.encrypt(MESSAGE_TYPE.data, body), from, world.nowMs);
     }
   }
 
-  #discover(): void {
-    const { rolls } = this;
-    const made = rolls.pick(this.#discovery).slice();
+  #fuzzDiscovery(): void {
+    const { random: rolls } = this;
+    const made = rolls.pick(this.#discoveryDatagrams).slice();
     const choice = rolls.below(4);
     if (choice === 0) {
       mutate(rolls, made, 0, made.length);
@@ -195,38 +201,45 @@ export class WireFuzz {
       decodeDiscovery(made);
     } else {
       const items = Array.from({ length: 11 }, () => hostileValue(rolls));
-      decodeDiscovery(forged(packHostile(items).subarray(0, 900), made[3]!));
+      decodeDiscovery(forgeDiscoveryDatagram(packHostile(items).subarray(0, 900), made[3]!));
     }
   }
 
   /** New conversations; old ones are forgotten by their owners in time. */
-  #meet(): void {
-    const { world, rolls } = this;
-    world.network.ears.clear();
-    const nodes = [0, 1, 2].map(() => world.holdNode(strangersHello(rolls, 3 + rolls.below(7))));
-    this.#holds = [...nodes, world.holdNode(null), world.holdClient(), world.holdClient()];
+  #reconnectAttacker(): void {
+    const { fixture: world, random: rolls } = this;
+    world.network.listeners.clear();
+    const nodes = [0, 1, 2].map(() =>
+      world.connectAttackerToNode(randomHello(rolls, 3 + rolls.below(7))),
+    );
+    this.#attackerSessions = [
+      ...nodes,
+      world.connectAttackerToNode(null),
+      world.connectClientToAttacker(),
+      world.connectClientToAttacker(),
+    ];
   }
 
-  #look(): void {
-    const { world } = this;
-    for (const { endpoint } of world.parties) {
+  #checkInvariants(): void {
+    const { fixture: world } = this;
+    for (const { endpoint } of world.processes) {
       if (endpoint.connections().length > MAX_NODE_CONNECTIONS + MAX_CLIENT_CONNECTIONS)
         this.failures.push("more connections than there may be");
       if (!Number.isFinite(endpoint.nextDeadlineMs()) && endpoint.nextDeadlineMs() !== Infinity)
         this.failures.push("a deadline that is no time");
-      if (Object.keys(endpoint.counters.dropped).length > REASONS_MAX)
+      if (Object.keys(endpoint.counters.dropped).length > MAX_DROP_REASONS)
         this.failures.push("reasons come from the wire");
     }
-    if (!world.honestWork()) this.failures.push("an honest conversation stopped");
+    if (!world.checkHonestTraffic()) this.failures.push("an honest conversation stopped");
   }
 }
 
-const noEntropy = (count: number): Uint8Array => new Uint8Array(count);
-const ANYWHERE = { host: "10.0.0.9", port: 9 };
+const zeroEntropy = (count: number): Uint8Array => new Uint8Array(count);
+const SPOOFED_ADDRESS = { host: "10.0.0.9", port: 9 };
 
-function droppedBy(world: WireWorld): number {
+function totalDrops(world: EndpointFixture): number {
   let sum = 0;
-  for (const { endpoint } of world.parties) {
+  for (const { endpoint } of world.processes) {
     const { dropped } = endpoint.counters;
     for (const reason in dropped) sum += dropped[reason]!;
   }

@@ -12,9 +12,9 @@ import { RaftError } from "../../../src/client/errors.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
 import { encodeResponse } from "../../../src/protocol/request-codec.ts";
 import { FakeCluster, KEY } from "../client/fake-cluster.ts";
-import { mutate, Rolls } from "./bytes.ts";
-import { EDGES, disfigure, packHostile } from "./malformed-msgpack.ts";
-import { answers } from "./sample-frames.ts";
+import { mutate, FuzzRandom } from "./bytes.ts";
+import { BOUNDARY_NUMBERS, mutateStructure, packHostile } from "./malformed-msgpack.ts";
+import { allResponses } from "./sample-frames.ts";
 
 const timeoutMs = 400;
 /** Virtual time that a call may take beyond its timeout: the last words of others. */
@@ -33,15 +33,15 @@ const CALLS: readonly ((client: RaftClient) => Promise<unknown>)[] = [
 ];
 
 /** So many clusters, each with a client of its own. */
-export async function askLiars(clusters: number, seed?: number): Promise<void> {
-  const asked = fc.asyncProperty(fc.nat(), async (entropy) => {
-    const rolls = new Rolls(entropy);
-    const cluster = new FakeCluster(3, entropy);
+export async function fuzzClient(clusters: number, seed?: number): Promise<void> {
+  const property = fc.asyncProperty(fc.nat(), async (runSeed) => {
+    const random = new FuzzRandom(runSeed);
+    const cluster = new FakeCluster(3, runSeed);
     cluster.elect(1);
-    const client = await RaftClient.connect({ key: KEY }, worldOf(cluster, rolls));
+    const client = await RaftClient.connect({ key: KEY }, corruptingEnvironment(cluster, random));
     for (let call = 0; call < CALLS_PER_CLUSTER; call++) {
       const startedMs = cluster.time.nowMs;
-      const failure: unknown = await cluster.time.settled(rolls.pick(CALLS)(client)).then(
+      const failure: unknown = await cluster.time.settled(random.pick(CALLS)(client)).then(
         () => null,
         (error: unknown) => error,
       );
@@ -50,39 +50,43 @@ export async function askLiars(clusters: number, seed?: number): Promise<void> {
     }
     await cluster.time.settled(client.close());
   });
-  await fc.assert(asked, { numRuns: clusters, ...(seed === undefined ? {} : { seed }) });
+  await fc.assert(property, { numRuns: clusters, ...(seed === undefined ? {} : { seed }) });
 }
 
 /** The cluster's world, with half of its answers spoilt on the way. */
-function worldOf({ world }: FakeCluster, rolls: Rolls): ClientEnvironment {
+function corruptingEnvironment({ world }: FakeCluster, random: FuzzRandom): ClientEnvironment {
   return {
     ...world,
     openNetwork: (options, listener) =>
       world.openNetwork(options, {
         ...listener,
         onFrame: (connection, frame, nowMs) =>
-          listener.onFrame(connection, rolls.oneIn(2) ? frame : spoilt(rolls, frame), nowMs),
+          listener.onFrame(
+            connection,
+            random.oneIn(2) ? frame : corruptResponse(random, frame),
+            nowMs,
+          ),
       }),
   };
 }
 
-function spoilt(rolls: Rolls, frame: Frame): Frame {
+function corruptResponse(random: FuzzRandom, frame: Frame): Frame {
   if (frame.type !== "response") return frame;
   const body = new Uint8Array(frame.body);
-  switch (rolls.below(5)) {
+  switch (random.below(5)) {
     case 0:
-      mutate(rolls, body, 0, body.length);
+      mutate(random, body, 0, body.length);
       return { ...frame, body };
     case 1:
-      return { ...frame, body: encodeResponse(rolls.pick(answers)) };
+      return { ...frame, body: encodeResponse(random.pick(allResponses)) };
     case 2:
-      return { ...frame, requestId: rolls.pick(EDGES) };
+      return { ...frame, requestId: random.pick(BOUNDARY_NUMBERS) };
     case 3:
-      return { ...frame, body: body.subarray(0, rolls.below(body.length)) };
+      return { ...frame, body: body.subarray(0, random.below(body.length)) };
     default:
       return {
         ...frame,
-        body: packHostile(disfigure(rolls, unpack(body) as readonly MsgpackValue[])),
+        body: packHostile(mutateStructure(random, unpack(body) as readonly MsgpackValue[])),
       };
   }
 }

@@ -26,34 +26,39 @@ const TERM = 90;
 
 /** A directory at rest with several segments, terms and configurations, and the chain behind each
  *  acknowledged entry. */
-async function directory() {
+async function createDataDirectory() {
   const { disk, log, hardStateStore: hardStates } = createMemberLogFixture();
   hardStates.write({ term: TERM, votedFor: null }, () => {});
-  const chains = new Map<number, number>();
+  const checksums = new Map<number, number>();
   const change = { kind: RECORD_KIND.configuration };
   for (let term = 1; term < TERM; term++) {
     if (term % 9 === 0)
       log.append(nextRecord(log, term, [encodeMembers(CONFIGURATION.members)], change));
     await appendAndFlush(log, term, ["x".repeat((term * 97) % 900)]);
-    chains.set(log.lastIndex, log.lastChecksum);
+    checksums.set(log.lastIndex, log.lastChecksum);
   }
   log.close();
   hardStates.close();
-  const inUse = disk
+  const activeSegment = disk
     .list()
-    .findLast((name) => name.endsWith("log") && usedOf(disk, name).length > 0)!;
-  return { disk, chains, inUse, seal: usedOf(disk, inUse).subarray(-BATCH_HEADER_BYTES) };
+    .findLast((name) => name.endsWith("log") && usedBytesOf(disk, name).length > 0)!;
+  return {
+    disk,
+    chains: checksums,
+    inUse: activeSegment,
+    seal: usedBytesOf(disk, activeSegment).subarray(-BATCH_HEADER_BYTES),
+  };
 }
 
 /** What there is in front of prepared zeros. */
-function usedOf(disk: FakeDisk, name: string): Uint8Array {
+function usedBytesOf(disk: FakeDisk, name: string): Uint8Array {
   const bytes = contentsOf(disk, name);
   return bytes.subarray(0, endOfNonZeroBytes(bytes, 0));
 }
 
-const original = await directory();
+const original = await createDataDirectory();
 
-const damage = fc.record({
+const corruption = fc.record({
   file: fc.constantFrom(...original.disk.list()),
   /** An offset, wrapped to the used length of the file; negative ones count from its end. */
   at: fc.oneof(fc.nat(), fc.integer({ min: -9, max: 9 }), fc.constantFrom(511, 512, 4_095, 4_096)),
@@ -62,16 +67,16 @@ const damage = fc.record({
 });
 
 /** Of so many damaged directories. */
-export async function recover(directories: number, seed?: number): Promise<void> {
-  const recovered = fc.asyncProperty(
-    fc.array(damage, { minLength: 1, maxLength: 3 }),
-    async (damages) => {
+export async function fuzzRecovery(directories: number, seed?: number): Promise<void> {
+  const property = fc.asyncProperty(
+    fc.array(corruption, { minLength: 1, maxLength: 3 }),
+    async (corruptions) => {
       const disk = original.disk.copy();
-      for (const { file, at, bytes } of damages) {
-        const length = Math.max(1, usedOf(disk, file).length);
-        const place = ((at % length) + length) % length;
-        if (bytes === null) disk.truncateFile(file, place);
-        else disk.overwrite(file, place, bytes);
+      for (const { file, at, bytes } of corruptions) {
+        const length = Math.max(1, usedBytesOf(disk, file).length);
+        const offset = ((at % length) + length) % length;
+        if (bytes === null) disk.truncateFile(file, offset);
+        else disk.overwrite(file, offset, bytes);
       }
       readIdentity(disk);
       inspectDisk(disk);
@@ -80,20 +85,21 @@ export async function recover(directories: number, seed?: number): Promise<void>
       if (!store.ok) return;
       const { log, hardStateStore: hardStates, hardState, notes } = store;
       expect(hardState.term).toBe(TERM);
-      const isLost = ([index, chain]: readonly [number, number]): boolean =>
-        log.checksumAt(index)?.checksum !== chain &&
+      const isLost = ([index, checksum]: readonly [number, number]): boolean =>
+        log.checksumAt(index)?.checksum !== checksum &&
         !log.repair.corruptRanges.some(({ from, to }) => from <= index && index <= to);
       // Without the last seal the end looks torn: then it is cut, and that is said.
-      const isSealed = contentsOf(disk, original.inUse).includes(original.seal);
-      if (isSealed || notes.length === 0) expect([...original.chains].filter(isLost)).toEqual([]);
+      const hasSyncMarker = contentsOf(disk, original.inUse).includes(original.seal);
+      if (hasSyncMarker || notes.length === 0)
+        expect([...original.chains].filter(isLost)).toEqual([]);
       readTexts(log);
       await appendAndFlush(log, 2 ** 40, ["more"]);
       log.close();
       hardStates.close();
-      const again = tryOpenTestStore(disk);
-      if (again.ok) expect(again.log.lastIndex).toBe(log.lastIndex);
+      const reopened = tryOpenTestStore(disk);
+      if (reopened.ok) expect(reopened.log.lastIndex).toBe(log.lastIndex);
       else expect(log.repair.corruptRanges).not.toEqual([]);
     },
   );
-  await fc.assert(recovered, { numRuns: directories, ...(seed === undefined ? {} : { seed }) });
+  await fc.assert(property, { numRuns: directories, ...(seed === undefined ? {} : { seed }) });
 }

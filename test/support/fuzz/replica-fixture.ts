@@ -19,86 +19,86 @@ import { FakeDisk } from "../storage/fake-disk.ts";
 import { BOOTSTRAP_RECORD, createTestStore, openTestStore } from "../storage/log-fixture.ts";
 import { stub } from "../stub.ts";
 import { helloOf } from "../transport/transport-fixture.ts";
-import type { Rolls } from "./bytes.ts";
+import type { FuzzRandom } from "./bytes.ts";
 
 /** A frame on its way, as the codec reads it. */
-export interface Sent {
+export interface SentFrame {
   readonly from: number;
   readonly to: number;
   readonly frame: Frame;
 }
 
 /** One of the three. */
-export interface Part {
+export interface ReplicaNode {
   readonly self: NodeIdentity;
   readonly loop: EventLoop;
-  readonly member: Replica;
+  readonly replica: Replica;
   readonly connections: ReadonlyMap<number, Connection>;
 }
 
-const IDS = [1, 2, 3] as const;
-const GIVE_UP_MS = 100_000;
+const NODE_IDS = [1, 2, 3] as const;
+const RUN_TIMEOUT_MS = 100_000;
 
-export class MemberWorld {
-  readonly parts: readonly Part[];
-  readonly rolls: Rolls;
+export class ReplicaFixture {
+  readonly nodes: readonly ReplicaNode[];
+  readonly random: FuzzRandom;
   nowMs = 1_000;
   /** Whose links are cut; 0: nobody's. */
-  cut = 0;
+  isolatedId = 0;
   /** Under way, oldest first. */
-  flying: Sent[] = [];
+  inFlight: SentFrame[] = [];
   readonly #tasks: (() => void)[] = [];
   readonly #timings: RaftTimings;
 
-  constructor(rolls: Rolls, timings: RaftTimings = DEFAULT_TIMINGS) {
-    this.rolls = rolls;
+  constructor(random: FuzzRandom, timings: RaftTimings = DEFAULT_TIMINGS) {
+    this.random = random;
     this.#timings = timings;
-    this.parts = IDS.map((id) => this.#open(id));
+    this.nodes = NODE_IDS.map((id) => this.#createNode(id));
   }
 
-  part(id: number): Part {
-    return this.parts[id - 1]!;
+  node(id: number): ReplicaNode {
+    return this.nodes[id - 1]!;
   }
 
   /** Time passes, disks finish some of their work, everybody takes a turn. */
-  turn(passMs: number): void {
-    this.nowMs += passMs;
-    const tasks = this.#tasks.splice(0, 1 + this.rolls.below(this.#tasks.length + 1));
+  step(elapsedMs: number): void {
+    this.nowMs += elapsedMs;
+    const tasks = this.#tasks.splice(0, 1 + this.random.below(this.#tasks.length + 1));
     for (const task of tasks) task();
-    for (const { loop } of this.parts) loop.runIteration();
+    for (const { loop } of this.nodes) loop.runIteration();
   }
 
-  /** What is under way arrives, but for what is cut off, and for one of `lossOneOf`. */
-  arrive(lossOneOf = Infinity): void {
-    for (const sent of this.flying.splice(0)) {
-      const isCut = sent.from === this.cut || sent.to === this.cut;
-      if (!isCut && !this.rolls.oneIn(lossOneOf)) this.deliver(sent);
+  /** What is under way arrives, but for what is cut off, and for one of `loseOneIn`. */
+  deliverAll(loseOneIn = Infinity): void {
+    for (const sent of this.inFlight.splice(0)) {
+      const isPartitioned = sent.from === this.isolatedId || sent.to === this.isolatedId;
+      if (!isPartitioned && !this.random.oneIn(loseOneIn)) this.deliver(sent);
     }
   }
 
   /** Time passes until that holds, and whatever can arrive does. */
-  until(holds: () => boolean, stepMs = 10): void {
-    for (const endMs = this.nowMs + GIVE_UP_MS; !holds();) {
+  runUntil(condition: () => boolean, stepMs = 10): void {
+    for (const endMs = this.nowMs + RUN_TIMEOUT_MS; !condition();) {
       if (this.nowMs > endMs) throw new Error("that never held");
-      this.arrive();
-      this.turn(stepMs);
+      this.deliverAll();
+      this.step(stepMs);
     }
   }
 
   /** Who leads those that are not cut off. */
-  get leader(): Part | undefined {
-    const parts = this.parts.filter(({ self }) => self.id !== this.cut);
-    return parts.find(({ member }) => member.core.role === "leader");
+  get leader(): ReplicaNode | undefined {
+    const reachable = this.nodes.filter(({ self }) => self.id !== this.isolatedId);
+    return reachable.find(({ replica: member }) => member.core.role === "leader");
   }
 
-  deliver({ from, to, frame }: Sent): void {
-    const { member, connections } = this.part(to);
+  deliver({ from, to, frame }: SentFrame): void {
+    const { replica: member, connections } = this.node(to);
     member.handleFrame(connections.get(from)!, identityOf(from), frame, this.nowMs);
   }
 
   /** A client's next entry, at whoever leads. */
-  append(payload = this.rolls.bytes(this.rolls.below(80)), clientId = "c1".repeat(16)): void {
-    const member = this.leader?.member;
+  append(payload = this.random.bytes(this.random.below(80)), clientId = "c1".repeat(16)): void {
+    const member = this.leader?.replica;
     if (member === undefined) return;
     const firstSequence = (member.log.state.sessions.get(clientId)?.lastSequence ?? 0) + 1;
     const rest = {
@@ -111,20 +111,23 @@ export class MemberWorld {
     member.appends.handleRequest(request, () => {}, this.nowMs);
   }
 
-  #open(id: number): Part {
+  #createNode(id: number): ReplicaNode {
     const self = identityOf(id);
     const disk = new FakeDisk({ schedule: (run) => this.#tasks.push(run) });
     createTestStore(disk);
     const store = openTestStore(disk);
     const connections = new Map(
-      IDS.filter((other) => other !== id).map((other) => [other as number, connectionTo(other)]),
+      NODE_IDS.filter((other) => other !== id).map((other) => [
+        other as number,
+        connectionTo(other),
+      ]),
     );
     const clock = { monotonicMs: () => this.nowMs, wallMs: () => this.nowMs };
     const deps = stub<ReplicaDependencies>({
       self,
       timings: this.#timings,
       clock,
-      entropy: (count) => this.rolls.bytes(count),
+      entropy: (count) => this.random.bytes(count),
       endpoint: {
         send: (connection, frame) => this.#send(id, connection, frame),
         nodeConnection: (peer) => connections.get(peer),
@@ -138,7 +141,7 @@ export class MemberWorld {
           identityOf(peer).incarnation === incarnation ? connections.get(peer) : undefined,
         leaderConnection: () => connections.get(member.core.leader ?? 0),
       },
-      outgoing: { send: (to, _, onResponse) => this.#askReadIndex(id, to, onResponse) },
+      outgoing: { send: (to, _, onResponse) => this.#requestReadIndex(id, to, onResponse) },
       directory: { identity: { bootstrapRecord: BOOTSTRAP_RECORD }, availableBytes: Infinity },
       scheduler: { schedule: ignore },
       emit: ignore,
@@ -146,33 +149,33 @@ export class MemberWorld {
     const member: Replica = new Replica(deps, store);
     for (const connection of connections.values())
       member.handleConnection(connection, true, this.nowMs);
-    return { self, loop: loopAround(member, deps, connections), member, connections };
+    return { self, loop: createEventLoop(member, deps, connections), replica: member, connections };
   }
 
   /** At whom `from` takes for the leader. */
-  #askReadIndex(from: number, { remote }: Connection, asker: ResponseHandler): boolean {
+  #requestReadIndex(from: number, { remote }: Connection, onResponse: ResponseHandler): boolean {
     const leader = remote.kind === "node" ? remote.identity.id : 0;
-    const isLost = (): boolean => this.cut === from || this.cut === leader;
-    const answer = (response: Response): void => {
-      if (!isLost()) this.#tasks.push(() => asker(response, this.nowMs));
+    const isLost = (): boolean => this.isolatedId === from || this.isolatedId === leader;
+    const respond = (response: Response): void => {
+      if (!isLost()) this.#tasks.push(() => onResponse(response, this.nowMs));
     };
-    if (!isLost()) this.part(leader).member.reads.handleRequest(null, answer, this.nowMs);
+    if (!isLost()) this.node(leader).replica.reads.handleRequest(null, respond, this.nowMs);
     return true;
   }
 
   #send(from: number, connection: Connection, frame: OutgoingFrame): void {
     if (connection.remote.kind !== "node") return;
     // Frames alias the log's memory; these are bytes that nobody else has.
-    const read = decodeLargeFrame(pack(encodeFrame(frame)));
-    if (typeof read === "string") throw new Error(read);
-    this.flying.push({ from, to: connection.remote.identity.id, frame: read });
+    const decoded = decodeLargeFrame(pack(encodeFrame(frame)));
+    if (typeof decoded === "string") throw new Error(decoded);
+    this.inFlight.push({ from, to: connection.remote.identity.id, frame: decoded });
   }
 }
 
 function ignore(): void {}
 
 /** Returns an event loop that drives `replica` and a `MemberWatch`, without a network or timers. */
-function loopAround(
+function createEventLoop(
   replica: Replica,
   { self, timings, clock }: ReplicaDependencies,
   connections: ReadonlyMap<number, Connection>,

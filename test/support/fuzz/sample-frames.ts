@@ -11,12 +11,12 @@ import type { Response } from "../../../src/protocol/responses.ts";
 import type { NodeReport } from "../../../src/protocol/status-report.ts";
 import type { RaftMessage } from "../../../src/raft/messages.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
-import { helloOf, hex16, introductionOf } from "../transport/transport-fixture.ts";
-import type { Rolls } from "./bytes.ts";
+import { helloOf, hex16, peerInfoOf } from "../transport/transport-fixture.ts";
+import type { FuzzRandom } from "./bytes.ts";
 
 /** No two fields of one frame hold the same. */
 export const bytes = Uint8Array.of(0xb1, 0xb2, 0xb3);
-const at = { term: 2 ** 33, round: 200 };
+const termAndRound = { term: 2 ** 33, round: 200 };
 export const index = 70_000;
 export const configuration: Configuration = {
   index: 3,
@@ -30,13 +30,13 @@ const address = { host: "10.0.0.7", port: 7_401 };
 const leader = { id: 7, term: 8, address };
 
 const messages: readonly RaftMessage[] = [
-  { type: "preVote", ...at, lastLogIndex: 5, lastLogTerm: 4 },
-  { type: "preVoteReply", ...at, result: "deferred", requestTerm: 6 },
-  { type: "vote", ...at, lastLogIndex: 5, lastLogTerm: 4, isLeadershipTransfer: true },
-  { type: "voteReply", ...at, result: "rejected" },
+  { type: "preVote", ...termAndRound, lastLogIndex: 5, lastLogTerm: 4 },
+  { type: "preVoteReply", ...termAndRound, result: "deferred", requestTerm: 6 },
+  { type: "vote", ...termAndRound, lastLogIndex: 5, lastLogTerm: 4, isLeadershipTransfer: true },
+  { type: "voteReply", ...termAndRound, result: "rejected" },
   {
     type: "appendReply",
-    ...at,
+    ...termAndRound,
     result: "conflict",
     prevLogIndex: 5,
     matchIndex: 4,
@@ -44,12 +44,12 @@ const messages: readonly RaftMessage[] = [
     hintTerm: 2,
     durableIndex: 6,
   },
-  { type: "heartbeat", ...at, leaderCommit: 5 },
-  { type: "heartbeatReply", ...at, durableIndex: 6, commitIndex: 5 },
-  { type: "timeoutNow", ...at },
-  { type: "lostData", ...at, matchIndex: 5 },
+  { type: "heartbeat", ...termAndRound, leaderCommit: 5 },
+  { type: "heartbeatReply", ...termAndRound, durableIndex: 6, commitIndex: 5 },
+  { type: "timeoutNow", ...termAndRound },
+  { type: "lostData", ...termAndRound, matchIndex: 5 },
 ];
-export const founding: BootstrapRecord = {
+export const bootstrapRecord: BootstrapRecord = {
   cluster: "g4",
   initialMembers: [
     { id: 1, incarnation: hex16(0x11) },
@@ -69,7 +69,7 @@ const hello: NodeHello = {
   bootId: hex16(0xbb),
   bootCount: 4,
   clusterId: hex16(0xcc),
-  bootstrapRecord: founding,
+  bootstrapRecord,
   createdAtMs: 1_700_000_000_000,
   lastIndex: index,
   isMember: true,
@@ -91,7 +91,7 @@ export const frames: readonly WireFrame[] = [
     type: "raft",
     message: {
       type: "append",
-      ...at,
+      ...termAndRound,
       prevLogIndex: 5,
       prevLogTerm: 4,
       leaderCommit: 3,
@@ -104,7 +104,7 @@ export const frames: readonly WireFrame[] = [
     type: "raft",
     message: {
       type: "installSnapshot",
-      ...at,
+      ...termAndRound,
       lastIncludedIndex: 5,
       lastIncludedTerm: 4,
       configuration,
@@ -120,18 +120,18 @@ export const frames: readonly WireFrame[] = [
   { type: "shutdown", reason: "stopped by zoë" },
   { type: "resourceReport", wallMs: 1_700_000_000_000, fullAtBytes: index },
   { type: "trimNotice", firstEntry: index },
-  { type: "peerInfo", sequence: 5, peerInfo: introductionOf(hello) },
+  { type: "peerInfo", sequence: 5, peerInfo: peerInfoOf(hello) },
   {
     type: "peerInfo",
     sequence: 6,
-    peerInfo: introductionOf({
+    peerInfo: peerInfoOf({
       ...hello,
       clusterId: null,
       bootstrapRecord: null,
       createdAtMs: null,
     }),
   },
-  { type: "peerInfo", sequence: 7, peerInfo: introductionOf(null) },
+  { type: "peerInfo", sequence: 7, peerInfo: peerInfoOf(null) },
   { type: "peerInfoAck", sequence: 5 },
   { type: "chunk", stream: 9, totalBytes: index, chunkBytes: 1_100, index: 7, bytes },
   { type: "chunkAck", stream: 9, base: 7, windowBytes: 60_000, bits: bytes },
@@ -337,24 +337,24 @@ export const REPORT: NodeReport = {
   ],
 };
 
-export const answers: readonly Response[] = [...responses, { type: "status", report: REPORT }];
+export const allResponses: readonly Response[] = [...responses, { type: "status", report: REPORT }];
 
 /** Those of them that hold a request or an answer which can be read. */
-export const exchanges: readonly WireFrame[] = [
+export const rpcFrames: readonly WireFrame[] = [
   ...requests.map((request) => {
     return { type: "request", requestId: 5, hops: 1, body: encodeRequest(request) } as const;
   }),
-  ...answers.map((answer) => {
-    return { type: "response", requestId: 5, body: encodeResponse(answer) } as const;
+  ...allResponses.map((response) => {
+    return { type: "response", requestId: 5, body: encodeResponse(response) } as const;
   }),
 ];
 
 /** A node's hello that is nobody's in particular. */
-export function strangersHello(rolls: Rolls, id: number): ReturnType<typeof helloOf> {
+export function randomHello(random: FuzzRandom, id: number): ReturnType<typeof helloOf> {
   const identity = {
     id,
-    incarnation: Buffer.from(rolls.bytes(16)).toString("hex"),
-    bootId: Buffer.from(rolls.bytes(16)).toString("hex"),
+    incarnation: Buffer.from(random.bytes(16)).toString("hex"),
+    bootId: Buffer.from(random.bytes(16)).toString("hex"),
   };
-  return helloOf(identity, { clusterId: hex16(0xcc), bootCount: 1 + rolls.below(4) });
+  return helloOf(identity, { clusterId: hex16(0xcc), bootCount: 1 + random.below(4) });
 }

@@ -23,24 +23,24 @@ export const heartbeat = (round: number): Frame => ({
 });
 
 /** Records for a follower, as many bytes as you like. */
-export function append(prevIndex: number, bytes: Uint8Array): Frame {
+export function appendFrame(prevIndex: number, bytes: Uint8Array): Frame {
   const at = { term: 3, round: 1, prevLogIndex: prevIndex, prevLogTerm: 2, leaderCommit: 4 };
   return { type: "raft", message: { type: "append", ...at, records: [] }, prevChecksum: 77, bytes };
 }
 
 /** A frame to that node, which is met: the heartbeat of a round unless another is given. */
-export function sendTo(party: Party, id: number, what: number | Frame = 1): void {
-  const frame = typeof what === "number" ? heartbeat(what) : what;
-  party.endpoint.send(party.endpoint.nodeConnection(id)!, frame);
+export function sendTo(process: TestProcess, id: number, frameOrRound: number | Frame = 1): void {
+  const frame = typeof frameOrRound === "number" ? heartbeat(frameOrRound) : frameOrRound;
+  process.endpoint.send(process.endpoint.nodeConnection(id)!, frame);
 }
 
-export const hex16 = (digit: number) => digit.toString(16).padStart(2, "0").repeat(16);
+export const hex16 = (byte: number) => byte.toString(16).padStart(2, "0").repeat(16);
 
 export const CLUSTER_ID = hex16(0xcc);
 /** Where those are who are no party. */
-export const STRANGERS = "10.0.0.9";
+export const FAKE_PEER_HOST = "10.0.0.9";
 
-export interface Spec {
+export interface ProcessOptions {
   readonly id: number;
   /** Tells processes apart: the boot id is made of it. */
   readonly boot: number;
@@ -55,117 +55,118 @@ export interface Spec {
   readonly entropy?: Entropy;
 }
 
-export interface Party {
+export interface TestProcess {
   readonly endpoint: Endpoint;
   readonly bootId: string;
   address: Address;
-  readonly hellos: { connection: Connection; hello: NodeHello; first: boolean }[];
+  readonly hellos: { connection: Connection; hello: NodeHello; isFirst: boolean }[];
   readonly frames: { connection: Connection; frame: Frame }[];
   /** What is done with each; at first it is kept in `frames`. */
-  take: (connection: Connection, frame: Frame) => void;
-  readonly doubles: NodeHello[];
+  onFrame: (connection: Connection, frame: Frame) => void;
+  readonly duplicateIdHellos: NodeHello[];
   hello: NodeHello | null;
 }
 
-export interface NetworkOptions {
+export interface FakeNetworkOptions {
   readonly seed?: number;
   /** 0 to 1. */
   readonly loss?: number;
   readonly duplication?: number;
   readonly delayMs?: readonly [number, number];
-  readonly datagramBytesMax?: number;
+  readonly maxDatagramBytes?: number;
   readonly receiveWindowBytes?: number;
 }
 
 /** A datagram and its way. */
-export interface Said {
+export interface AddressedDatagram {
   readonly datagram: Uint8Array;
   readonly from: Address;
   readonly to: Address;
 }
 
-interface InFlight extends Said {
+interface TimedDatagram extends AddressedDatagram {
   readonly atMs: number;
   readonly order: number;
 }
 
 /** Delivers datagrams after a delay, turn by turn. */
-export class Network {
+export class FakeNetwork {
   nowMs = 1_000;
-  readonly parties = new Map<string, Party>();
-  readonly seen: InFlight[] = [];
+  readonly processes = new Map<string, TestProcess>();
+  readonly sent: TimedDatagram[] = [];
   /** Whoever else hears at an address. */
-  readonly ears = new Map<string, Stranger["receive"]>();
+  readonly listeners = new Map<string, FakePeer["receive"]>();
   loss: number;
   /** Returns false to lose this datagram. */
   filter: (datagram: Uint8Array, from: Address, to: Address) => boolean = () => true;
-  readonly #options: NetworkOptions;
+  readonly #options: FakeNetworkOptions;
   readonly #random: () => number;
-  #flying: InFlight[] = [];
+  #inFlight: TimedDatagram[] = [];
   #order = 0;
-  #strangers = 0;
+  #fakePeerCount = 0;
 
-  constructor(options: NetworkOptions = {}) {
+  constructor(options: FakeNetworkOptions = {}) {
     this.#options = options;
     this.#random = seededRandom(options.seed ?? 1);
     this.loss = options.loss ?? 0;
   }
 
-  node(spec: Spec): Party {
+  node(options: ProcessOptions): TestProcess {
     const identity: NodeIdentity = {
-      id: spec.id,
-      incarnation: hex16(spec.incarnation ?? spec.id),
-      bootId: hex16(spec.boot),
+      id: options.id,
+      incarnation: hex16(options.incarnation ?? options.id),
+      bootId: hex16(options.boot),
     };
-    const hello = helloOf(identity, spec, this.#options.receiveWindowBytes ?? 425_984);
-    return this.#join(spec, { kind: "node", identity }, hello);
+    const hello = helloOf(identity, options, this.#options.receiveWindowBytes ?? 425_984);
+    return this.#addProcess(options, { kind: "node", identity }, hello);
   }
 
   /** Bytes on their way to that address. */
-  bytesTo({ host, port }: Address): number {
-    return this.#flying
+  bytesInFlightTo({ host, port }: Address): number {
+    return this.#inFlight
       .filter(({ to }) => to.host === host && to.port === port)
       .reduce((sum, { datagram }) => sum + datagram.length, 0);
   }
 
-  client(spec: Omit<Spec, "id">): Party {
-    return this.#join({ ...spec, id: 0 }, { kind: "client" }, null);
+  client(options: Omit<ProcessOptions, "id">): TestProcess {
+    return this.#addProcess({ ...options, id: 0 }, { kind: "client" }, null);
   }
 
   /** Has asked whoever is at `to`, and met him if that was allowed. null: as a client. */
-  stranger(to: Address, hello: NodeHello | null, key = unauthenticatedKey("test")): Stranger {
-    const address = { host: STRANGERS, port: 1 + (this.#strangers++ % 60_000) };
+  fakePeer(to: Address, hello: NodeHello | null, key = unauthenticatedKey("test")): FakePeer {
+    const address = { host: FAKE_PEER_HOST, port: 1 + (this.#fakePeerCount++ % 60_000) };
     const transmit = (datagram: Uint8Array, at: Address) => this.inject(datagram, address, at);
-    const parts = { entropy: seededEntropy(this.#strangers), transmit };
-    const stranger = new Stranger(address, parts, hello, key);
-    this.ears.set(formatAddress(address), (...heard) => stranger.receive(...heard));
-    stranger.ask(to, this.nowMs);
+    const dependencies = { entropy: seededEntropy(this.#fakePeerCount), transmit };
+    const fakePeer = new FakePeer(address, dependencies, hello, key);
+    this.listeners.set(formatAddress(address), (...heard) => fakePeer.receive(...heard));
+    fakePeer.dial(to, this.nowMs);
     this.run(5);
-    return stranger;
+    return fakePeer;
   }
 
   /** One asks the other, until both have met. A node is not told of a client. */
-  meet(asking: Party, asked: Party, withinMs?: number): void {
-    const told = asking.hello === null ? [asking] : [asking, asked];
-    const before = told.map(({ hellos }) => hellos.length);
-    asking.endpoint.dial(asked.address, this.nowMs);
-    const haveMet = (): boolean => told.every(({ hellos }, at) => hellos.length > before[at]!);
-    this.runUntil("both met", haveMet, withinMs);
+  connect(initiator: TestProcess, responder: TestProcess, withinMs?: number): void {
+    const notified = initiator.hello === null ? [initiator] : [initiator, responder];
+    const before = notified.map(({ hellos }) => hellos.length);
+    initiator.endpoint.dial(responder.address, this.nowMs);
+    const isConnected = (): boolean =>
+      notified.every(({ hellos }, at) => hellos.length > before[at]!);
+    this.runUntil("both met", isConnected, withinMs);
   }
 
   /** Puts a datagram on the wire as if `from` had sent it. */
   inject(datagram: Uint8Array, from: Address, to: Address): void {
     const [min, max] = this.#options.delayMs ?? [0.1, 0.2];
     const atMs = this.nowMs + min + (max - min) * this.#random();
-    this.#flying.push({ atMs, order: this.#order++, datagram, from, to });
+    this.#inFlight.push({ atMs, order: this.#order++, datagram, from, to });
   }
 
   /** One delivery, tick or flush; false when nothing is due before `untilMs`. */
   step(untilMs: number): boolean {
-    for (const party of this.parties.values()) party.endpoint.flush(this.nowMs);
+    for (const process of this.processes.values()) process.endpoint.flush(this.nowMs);
     let nextMs = Math.min(
-      ...this.#flying.map((d) => d.atMs),
-      ...[...this.parties.values()].map((p) => p.endpoint.nextDeadlineMs()),
+      ...this.#inFlight.map((d) => d.atMs),
+      ...[...this.processes.values()].map((p) => p.endpoint.nextDeadlineMs()),
     );
     if (nextMs > untilMs) {
       this.nowMs = untilMs;
@@ -173,16 +174,16 @@ export class Network {
     }
     nextMs = Math.max(nextMs, this.nowMs);
     this.nowMs = nextMs;
-    const due = this.#flying
+    const due = this.#inFlight
       .filter((d) => d.atMs <= nextMs)
       .sort((a, b) => a.atMs - b.atMs || a.order - b.order);
-    this.#flying = this.#flying.filter((d) => d.atMs > nextMs);
+    this.#inFlight = this.#inFlight.filter((d) => d.atMs > nextMs);
     for (const { datagram, from, to } of due) {
-      const party = this.parties.get(formatAddress(to));
-      if (party === undefined) this.ears.get(formatAddress(to))?.(datagram, from, nextMs);
+      const party = this.processes.get(formatAddress(to));
+      if (party === undefined) this.listeners.get(formatAddress(to))?.(datagram, from, nextMs);
       else party.endpoint.receive(datagram, from, nextMs);
     }
-    for (const party of this.parties.values()) {
+    for (const party of this.processes.values()) {
       if (party.endpoint.nextDeadlineMs() <= nextMs) party.endpoint.tick(nextMs);
       party.endpoint.flush(nextMs);
     }
@@ -195,67 +196,74 @@ export class Network {
   }
 
   /** So many rounds: something is done, and `everyMs` pass. */
-  repeat(rounds: number, everyMs: number, act: (round: number) => void): void {
+  repeat(rounds: number, everyMs: number, action: (round: number) => void): void {
     for (let round = 0; round < rounds; round++) {
-      act(round);
+      action(round);
       this.run(everyMs);
     }
   }
 
-  /** Runs until the condition holds; throws with `what` after `withinMs` of virtual time. */
-  runUntil(what: string, condition: () => boolean, withinMs = 10_000): void {
+  /** Runs until the condition holds; throws with `frameOrRound` after `withinMs` of virtual time. */
+  runUntil(frameOrRound: string, condition: () => boolean, withinMs = 10_000): void {
     const untilMs = this.nowMs + withinMs;
     while (!condition())
-      if (!this.step(untilMs)) throw new Error(`not within ${withinMs} ms: ${what}`);
+      if (!this.step(untilMs)) throw new Error(`not within ${withinMs} ms: ${frameOrRound}`);
   }
 
-  move(party: Party, address: Address): void {
-    this.parties.delete(formatAddress(party.address));
-    party.address = address;
-    if (party.hello !== null) party.hello = { ...party.hello, addresses: [address] };
-    this.parties.set(formatAddress(address), party);
+  move(process: TestProcess, address: Address): void {
+    this.processes.delete(formatAddress(process.address));
+    process.address = address;
+    if (process.hello !== null) process.hello = { ...process.hello, addresses: [address] };
+    this.processes.set(formatAddress(address), process);
   }
 
-  stop(party: Party): void {
-    this.parties.delete(formatAddress(party.address));
+  stop(process: TestProcess): void {
+    this.processes.delete(formatAddress(process.address));
   }
 
-  #join(spec: Spec, self: EndpointOptions["self"], hello: NodeHello | null): Party {
-    const address = spec.address ?? {
+  #addProcess(
+    options: ProcessOptions,
+    self: EndpointOptions["self"],
+    hello: NodeHello | null,
+  ): TestProcess {
+    const address = options.address ?? {
       host: "10.0.0.1",
-      port: 7400 + (spec.id === 0 ? 500 + spec.boot : spec.id),
+      port: 7400 + (options.id === 0 ? 500 + options.boot : options.id),
     };
     const entropy =
-      spec.entropy ?? seededEntropy((spec.seed ?? spec.boot) + 10_000 * (this.#options.seed ?? 1));
-    const frames: Party["frames"] = [];
-    const party: Omit<Party, "endpoint"> = {
-      bootId: hex16(spec.boot),
+      options.entropy ??
+      seededEntropy((options.seed ?? options.boot) + 10_000 * (this.#options.seed ?? 1));
+    const frames: TestProcess["frames"] = [];
+    const process: Omit<TestProcess, "endpoint"> = {
+      bootId: hex16(options.boot),
       address,
       hellos: [],
       frames,
-      take: (connection, frame) => void frames.push({ connection, frame: structuredClone(frame) }),
-      doubles: [],
+      onFrame: (connection, frame) =>
+        void frames.push({ connection, frame: structuredClone(frame) }),
+      duplicateIdHellos: [],
       hello: hello === null ? null : { ...hello, addresses: [address] },
     };
     const endpoint = new Endpoint({
-      key: spec.key ?? unauthenticatedKey("test"),
+      key: options.key ?? unauthenticatedKey("test"),
       self,
-      hello: hello === null ? null : () => party.hello!,
+      hello: hello === null ? null : () => process.hello!,
       entropy,
-      maxDatagramBytes: () => this.#options.datagramBytesMax ?? 1_200,
+      maxDatagramBytes: () => this.#options.maxDatagramBytes ?? 1_200,
       receiveWindowBytes: this.#options.receiveWindowBytes ?? 425_984,
-      transmit: (datagram, to) => this.#transmit(datagram, party.address, to),
-      onHello: (connection, heard, first) => party.hellos.push({ connection, hello: heard, first }),
-      onFrame: (connection, frame) => party.take(connection, frame),
-      onDuplicateId: (heard) => party.doubles.push(heard),
+      transmit: (datagram, to) => this.#transmit(datagram, process.address, to),
+      onHello: (connection, heard, first) =>
+        process.hellos.push({ connection, hello: heard, isFirst: first }),
+      onFrame: (connection, frame) => process.onFrame(connection, frame),
+      onDuplicateId: (heard) => process.duplicateIdHellos.push(heard),
     });
-    const whole = Object.assign(party, { endpoint });
-    this.parties.set(formatAddress(address), whole);
-    return whole;
+    const complete = Object.assign(process, { endpoint });
+    this.processes.set(formatAddress(address), complete);
+    return complete;
   }
 
   #transmit(datagram: Uint8Array, from: Address, to: Address): void {
-    this.seen.push({ atMs: this.nowMs, order: this.seen.length, datagram, from, to });
+    this.sent.push({ atMs: this.nowMs, order: this.sent.length, datagram, from, to });
     if (!this.filter(datagram, from, to) || this.#random() < this.loss) return;
     this.inject(datagram, from, to);
     if (this.#random() < (this.#options.duplication ?? 0)) this.inject(datagram, from, to);
@@ -264,13 +272,13 @@ export class Network {
 
 export function helloOf(
   identity: NodeIdentity,
-  spec: Partial<Spec> = {},
+  options: Partial<ProcessOptions> = {},
   receiveWindowBytes = 425_984,
 ): NodeHello {
   return {
     ...identity,
-    bootCount: spec.bootCount ?? 1,
-    clusterId: spec.clusterId === undefined ? CLUSTER_ID : spec.clusterId,
+    bootCount: options.bootCount ?? 1,
+    clusterId: options.clusterId === undefined ? CLUSTER_ID : options.clusterId,
     bootstrapRecord: null,
     createdAtMs: null,
     lastIndex: 0,
@@ -288,13 +296,13 @@ export function helloOf(
   };
 }
 
-export function introductionOf(hello: NodeHello | null): PeerInfo {
+export function peerInfoOf(hello: NodeHello | null): PeerInfo {
   const { bootId, receiveWindowBytes } = hello ?? { bootId: hex16(0xee), receiveWindowBytes: 9 };
   return { bootId, receiveWindowBytes, hello };
 }
 
 /** Somebody who meets others by the rules, and then seals what he likes. */
-export class Stranger {
+export class FakePeer {
   readonly address: Address;
   /** His connections, in the order in which they were made. */
   readonly sessions: SecureSession[] = [];
@@ -302,17 +310,17 @@ export class Stranger {
 
   constructor(
     address: Address,
-    parts: Pick<HandshakeOptions, "entropy" | "transmit">,
+    dependencies: Pick<HandshakeOptions, "entropy" | "transmit">,
     hello: NodeHello | null,
     key = unauthenticatedKey("test"),
   ) {
-    const introduction = introductionOf(hello);
+    const peerInfo = peerInfoOf(hello);
     this.address = address;
     this.#handshake = new Handshake({
-      ...parts,
+      ...dependencies,
       key,
       isNode: hello !== null,
-      peerInfo: () => introduction,
+      peerInfo: () => peerInfo,
       countDrop: () => {},
       onEstablished: (session) => {
         this.sessions.push(session);
@@ -323,7 +331,7 @@ export class Stranger {
     });
   }
 
-  ask(address: Address, nowMs: number): void {
+  dial(address: Address, nowMs: number): void {
     this.#handshake.initiate(address, nowMs);
   }
 
@@ -333,21 +341,28 @@ export class Stranger {
 }
 
 /** Node 1, alone on its network. */
-export function oneNode(options: NetworkOptions = {}): { network: Network; node: Party } {
-  const network = new Network(options);
+export function oneNode(options: FakeNetworkOptions = {}): {
+  network: FakeNetwork;
+  node: TestProcess;
+} {
+  const network = new FakeNetwork(options);
   return { network, node: network.node({ id: 1, boot: 1 }) };
 }
 
 /** Two nodes of one cluster that know nothing of each other. */
-export function twoNodes(options: NetworkOptions = {}): { network: Network; a: Party; b: Party } {
+export function twoNodes(options: FakeNetworkOptions = {}): {
+  network: FakeNetwork;
+  a: TestProcess;
+  b: TestProcess;
+} {
   const { network, node: a } = oneNode(options);
   return { network, a, b: network.node({ id: 2, boot: 2 }) };
 }
 
 /** Two nodes of one cluster that have met. */
-export function metPair(options: NetworkOptions = {}) {
+export function connectedPair(options: FakeNetworkOptions = {}) {
   const { network, a, b } = twoNodes(options);
-  network.meet(a, b);
+  network.connect(a, b);
   network.run(200);
   return { network, a, b, toB: a.endpoint.nodeConnection(2)!, toA: b.endpoint.nodeConnection(1)! };
 }

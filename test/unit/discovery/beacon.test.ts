@@ -8,7 +8,11 @@ import {
   isDiscoveryDatagram,
 } from "../../../src/discovery/beacon.ts";
 import type { MsgpackValue } from "../../../src/base/msgpack.ts";
-import { beaconOf, bootId, forged } from "../../support/discovery/discovery-fixture.ts";
+import {
+  beaconOf,
+  bootId,
+  forgeDiscoveryDatagram,
+} from "../../support/discovery/discovery-fixture.ts";
 
 /** The fields of a good beacon, as packed. */
 function fieldsOf(): MsgpackValue[] {
@@ -62,7 +66,9 @@ describe("beacons and questions", () => {
   });
 
   it("are refused when a well sealed field is wrong", () => {
-    expect(decodeDiscovery(forged(fieldsOf(), 2))).toMatchObject({ type: "beacon" });
+    expect(decodeDiscovery(forgeDiscoveryDatagram(fieldsOf(), 2))).toMatchObject({
+      type: "beacon",
+    });
     const wrong: readonly (readonly [number, MsgpackValue])[] = [
       ...["", "-raft", "a/b", "x".repeat(33), 1].map((cluster) => [0, cluster] as const),
       ...[2, "closed"].map((auth) => [1, auth] as const),
@@ -79,13 +85,19 @@ describe("beacons and questions", () => {
     for (const [at, value] of wrong) {
       const fields = fieldsOf();
       fields[at] = value;
-      expect([at, value, typeof decodeDiscovery(forged(fields, 2))]).toEqual([at, value, "string"]);
+      expect([at, value, typeof decodeDiscovery(forgeDiscoveryDatagram(fields, 2))]).toEqual([
+        at,
+        value,
+        "string",
+      ]);
     }
-    expect(decodeDiscovery(forged(fieldsOf().slice(0, -1), 2))).toBeTypeOf("string");
-    // What a newer version says more is passed over.
-    expect(decodeDiscovery(forged([...fieldsOf(), 1], 2))).toEqual(
-      decodeDiscovery(forged(fieldsOf(), 2)),
+    expect(decodeDiscovery(forgeDiscoveryDatagram(fieldsOf().slice(0, -1), 2))).toBeTypeOf(
+      "string",
     );
-    expect(decodeDiscovery(forged(fieldsOf(), 3))).toBe("unknown message type");
+    // What a newer version says more is passed over.
+    expect(decodeDiscovery(forgeDiscoveryDatagram([...fieldsOf(), 1], 2))).toEqual(
+      decodeDiscovery(forgeDiscoveryDatagram(fieldsOf(), 2)),
+    );
+    expect(decodeDiscovery(forgeDiscoveryDatagram(fieldsOf(), 3))).toBe("unknown message type");
   });
 });

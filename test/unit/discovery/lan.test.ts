@@ -11,20 +11,20 @@ import {
 } from "../../../src/discovery/multicast-socket.ts";
 import { boundSocket, freePort } from "../../support/sockets.ts";
 import {
-  type Voice,
+  type DiscoveryFixture,
   beaconOf,
   bootId,
-  openVoice,
+  openDiscoveryFixture,
 } from "../../support/discovery/discovery-fixture.ts";
 
-async function voice(...how: Parameters<typeof openVoice>): Promise<Voice> {
-  const opened = await openVoice(...how);
+async function voice(...how: Parameters<typeof openDiscoveryFixture>): Promise<DiscoveryFixture> {
+  const opened = await openDiscoveryFixture(...how);
   onTestFinished(() => opened.discovery.close());
   return opened;
 }
 
 /** Asks until it holds. */
-async function asking({ discovery }: Voice, holds: () => boolean): Promise<void> {
+async function asking({ discovery }: DiscoveryFixture, holds: () => boolean): Promise<void> {
   const asked = (): boolean => {
     discovery.query();
     return holds();
@@ -38,7 +38,7 @@ function questionOf(id: number): Uint8Array {
   return encodeQuery({ ...query, beacon: beaconOf(id) });
 }
 
-const idsHeard = ({ hints }: Voice): number[] =>
+const idsHeard = ({ discovered: hints }: DiscoveryFixture): number[] =>
   [...new Set(hints.map(({ beacon }) => beacon.id))].sort((a, b) => a - b);
 
 describe("on one machine", () => {
@@ -76,7 +76,7 @@ describe("without multicast", () => {
       type: "beacon",
       beacon: beaconOf(2),
     });
-    expect(node.hints).toMatchObject([
+    expect(node.discovered).toMatchObject([
       { beacon: { id: 1 }, address: { host: "10.0.0.7", port: 7_401 } },
     ]);
     expect(node.discovery.receive(Buffer.from("rB nonsense"), from)).toBeNull();
@@ -93,7 +93,9 @@ describe("without multicast", () => {
   it("a node is looked for where its beacon came from, whatever that says", async () => {
     const client = await voice(await freePort(), null);
     client.discovery.receive(questionOf(2), { host: "10.0.0.8", port: 1 });
-    expect(client.hints.map(({ address }) => address)).toEqual([{ host: "10.0.0.8", port: 7_402 }]);
+    expect(client.discovered.map(({ address }) => address)).toEqual([
+      { host: "10.0.0.8", port: 7_402 },
+    ]);
   });
 });
 
@@ -185,7 +187,7 @@ describe("over time", () => {
     for (let round = 0; round < 3; round++) {
       nowMs += REJOIN_INTERVAL_MS;
       scan();
-      client.hints.length = 0;
+      client.discovered.length = 0;
       await asking(client, () => idsHeard(client).includes(1));
     }
     expect(node.discovery.report().interfaces).toEqual(["127.0.0.1"]);
@@ -197,10 +199,10 @@ describe("over time", () => {
     const question = questionOf(2);
     const from = { host: "10.0.0.7", port: 1 };
     for (let at = 0; at < 20_000; at++) node.discovery.receive(question, from);
-    expect(node.hints).toHaveLength(4_000);
+    expect(node.discovered).toHaveLength(4_000);
     nowMs += 1_000;
     for (let at = 0; at < 20_000; at++) node.discovery.receive(question, from);
-    expect(node.hints).toHaveLength(6_000);
+    expect(node.discovered).toHaveLength(6_000);
   });
 });
 

@@ -5,8 +5,8 @@ import type { Respond } from "../../../src/node/responses.ts";
 import { encodePayloads } from "../../../src/protocol/record.ts";
 import type { Response } from "../../../src/protocol/responses.ts";
 import type { MembershipChange } from "../../../src/raft/types.ts";
-import { Rolls } from "../../support/fuzz/bytes.ts";
-import { MemberWorld } from "../../support/fuzz/replica-fixture.ts";
+import { FuzzRandom } from "../../support/fuzz/bytes.ts";
+import { ReplicaFixture } from "../../support/fuzz/replica-fixture.ts";
 
 const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 8);
 const STEPS = 2_000;
@@ -15,32 +15,34 @@ const END_MS = 40_000;
 
 /** Cuts and mends one member's links, and asks all the while. Then everything is mended. */
 function play(seed: number): void {
-  const world = new MemberWorld(new Rolls(seed));
-  const { rolls } = world;
+  const world = new ReplicaFixture(new FuzzRandom(seed));
+  const { random: rolls } = world;
   const answers: Response[][] = [];
   for (let step = 0; step < STEPS; step++) {
-    if (rolls.oneIn(200)) world.cut = rolls.below(4);
-    world.arrive(20);
+    if (rolls.oneIn(200)) world.isolatedId = rolls.below(4);
+    world.deliverAll(20);
     const told: Response[] = [];
     if (ask(world, step, (response) => told.push(response))) answers.push(told);
-    world.turn(rolls.below(5));
+    world.step(rolls.below(5));
   }
-  world.cut = 0;
+  world.isolatedId = 0;
   pass(world, END_MS);
   const types = answers.map((told) => told.map(({ type }) => type).join(", "));
   expect(types.filter((told) => told === "" || told.includes(","))).toEqual([]);
-  expect(world.parts.map(({ member }) => member.appends.pendingRequestBytes)).toEqual([0, 0, 0]);
+  expect(world.nodes.map(({ replica: member }) => member.appends.pendingRequestBytes)).toEqual([
+    0, 0, 0,
+  ]);
 }
 
-function pass(world: MemberWorld, ms: number): void {
+function pass(world: ReplicaFixture, ms: number): void {
   const endMs = world.nowMs + ms;
-  world.until(() => world.nowMs >= endMs, 20);
+  world.runUntil(() => world.nowMs >= endMs, 20);
 }
 
 /** As clients, operators and other members do; false when there is nobody to ask. */
-function ask(world: MemberWorld, step: number, answer: Respond): boolean {
-  const { rolls, nowMs } = world;
-  const { member } = world.part(1 + rolls.below(3));
+function ask(world: ReplicaFixture, step: number, answer: Respond): boolean {
+  const { random: rolls, nowMs } = world;
+  const { replica: member } = world.node(1 + rolls.below(3));
   const { core, log, reads } = member;
   if (rolls.oneIn(4)) {
     const consistency = rolls.pick(["stale", "linearizable"] as const);
@@ -80,14 +82,14 @@ it("each request is answered once, and nothing is kept of it", () => {
 });
 
 it("a read that a follower asked of a leader that died is answered by the next one", () => {
-  const world = new MemberWorld(new Rolls(1));
+  const world = new ReplicaFixture(new FuzzRandom(1));
   pass(world, 3_000);
-  const follower = world.parts.find(({ member }) => member.core.role === "follower");
-  world.cut = world.leader?.self.id ?? 0;
+  const follower = world.nodes.find(({ replica: member }) => member.core.role === "follower");
+  world.isolatedId = world.leader?.self.id ?? 0;
   const told: Response[] = [];
   const read = { type: "read", from: 1, maxBytes: 1, consistency: "linearizable" } as const;
   const answer = (response: Response): void => void told.push(response);
-  follower?.member.reads.handleRequest({ ...read, waitMs: 0 }, answer, world.nowMs);
+  follower?.replica.reads.handleRequest({ ...read, waitMs: 0 }, answer, world.nowMs);
   pass(world, 1_900);
   expect(told).toMatchObject([{ type: "records" }]);
 });

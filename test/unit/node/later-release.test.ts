@@ -6,8 +6,8 @@ import type * as Format from "../../../src/protocol/format.ts";
 import { encodeFormat } from "../../../src/protocol/control-command.ts";
 import { CURRENT_FORMAT } from "../../../src/protocol/format.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
-import { Rolls } from "../../support/fuzz/bytes.ts";
-import { MemberWorld, type Part } from "../../support/fuzz/replica-fixture.ts";
+import { FuzzRandom } from "../../support/fuzz/bytes.ts";
+import { ReplicaFixture, type ReplicaNode } from "../../support/fuzz/replica-fixture.ts";
 
 const LATER = CURRENT_FORMAT + 100;
 const STEP_MS = 10;
@@ -24,29 +24,29 @@ vi.mock("../../../src/protocol/format.ts", async (load) => ({
 
 it("they refuse that record, elect another leader, and it is taken back", () => {
   release.knows = LATER;
-  const world = new MemberWorld(new Rolls(1));
-  const isLeader = ({ member: { core } }: Part): boolean =>
+  const world = new ReplicaFixture(new FuzzRandom(1));
+  const isLeader = ({ replica: { core } }: ReplicaNode): boolean =>
     core.role === "leader" && core.termAt(core.commitIndex) === core.term;
-  let later: Part | null = null;
+  let later: ReplicaNode | null = null;
   const until = (isDone: () => boolean): void => {
     for (let step = 0; !isDone(); step++) {
       expect(step).toBeLessThan(STEPS_MAX);
-      world.turn(STEP_MS);
-      for (const sent of world.flying.splice(0)) {
-        release.knows = later === null || later === world.part(sent.to) ? LATER : CURRENT_FORMAT;
+      world.step(STEP_MS);
+      for (const sent of world.inFlight.splice(0)) {
+        release.knows = later === null || later === world.node(sent.to) ? LATER : CURRENT_FORMAT;
         world.deliver(sent);
       }
       release.knows = LATER;
     }
   };
-  until(() => world.parts.some(isLeader));
-  const leader = world.parts.find(isLeader)!;
+  until(() => world.nodes.some(isLeader));
+  const leader = world.nodes.find(isLeader)!;
   later = leader;
   const index =
-    leader.member.proposeInternalEntry(RECORD_KIND.format, encodeFormat(LATER)) ?? Infinity;
-  expect(leader.member.log.state.summary.format).toBe(LATER);
-  until(() => world.parts.every(({ member: { core } }) => core.commitIndex >= index));
-  expect(world.parts.map(({ member }) => member.log.state.summary.format)).toEqual([
+    leader.replica.proposeInternalEntry(RECORD_KIND.format, encodeFormat(LATER)) ?? Infinity;
+  expect(leader.replica.log.state.summary.format).toBe(LATER);
+  until(() => world.nodes.every(({ replica: { core } }) => core.commitIndex >= index));
+  expect(world.nodes.map(({ replica: member }) => member.log.state.summary.format)).toEqual([
     CURRENT_FORMAT,
     CURRENT_FORMAT,
     CURRENT_FORMAT,

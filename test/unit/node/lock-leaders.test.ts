@@ -5,8 +5,8 @@ import { expect, it } from "vitest";
 import type { Replica } from "../../../src/node/replica/replica.ts";
 import type { LeaseRequest } from "../../../src/protocol/leases.ts";
 import type { Response } from "../../../src/protocol/responses.ts";
-import { Rolls } from "../../support/fuzz/bytes.ts";
-import { MemberWorld } from "../../support/fuzz/replica-fixture.ts";
+import { FuzzRandom } from "../../support/fuzz/bytes.ts";
+import { ReplicaFixture } from "../../support/fuzz/replica-fixture.ts";
 
 const T = 5_000;
 const STEP_MS = 5;
@@ -16,7 +16,7 @@ const claim = { type: "acquire", name: "vip", kind: "lock", holder, ...rest } as
 
 /** Three members, one of which leads and has given the lock to Ana. */
 class Lab {
-  readonly world = new MemberWorld(new Rolls(1));
+  readonly world = new ReplicaFixture(new FuzzRandom(1));
   readonly token: number;
 
   constructor() {
@@ -24,11 +24,13 @@ class Lab {
     const told = this.ask(claim);
     this.until(() => told.length > 0);
     this.token = this.held(this.leader!)!;
-    this.until(() => this.world.parts.every(({ member }) => this.held(member) === this.token));
+    this.until(() =>
+      this.world.nodes.every(({ replica: member }) => this.held(member) === this.token),
+    );
   }
 
   get leader(): Replica | undefined {
-    return this.world.leader?.member;
+    return this.world.leader?.replica;
   }
 
   held({ log }: Replica): number | undefined {
@@ -42,11 +44,11 @@ class Lab {
   }
 
   until(isSo: () => boolean): void {
-    this.world.until(isSo, STEP_MS);
+    this.world.runUntil(isSo, STEP_MS);
   }
 
   cutOffLeader(): void {
-    this.world.cut = this.world.leader!.self.id;
+    this.world.isolatedId = this.world.leader!.self.id;
   }
 }
 
@@ -57,10 +59,10 @@ it("1: a leader confirms nobody before an entry of its own term is committed", (
   const told = lab.ask({ type: "get", name: "vip", token: lab.token });
   const { world } = lab;
   for (let ms = 0; ms < 200; ms += STEP_MS) {
-    world.arrive();
+    world.deliverAll();
     world.nowMs += STEP_MS;
     // No disk has done anything meanwhile.
-    for (const { loop } of world.parts) loop.runIteration();
+    for (const { loop } of world.nodes) loop.runIteration();
   }
   expect([lab.leader?.core.role, told]).toEqual(["leader", []]);
   lab.until(() => told.length > 0);
@@ -71,14 +73,14 @@ it("6: T counts from the election of a leader, not from its candidacy", () => {
   const lab = new Lab();
   lab.cutOffLeader();
   const { world } = lab;
-  lab.until(() => world.parts.some(({ member }) => member.core.role === "candidate"));
+  lab.until(() => world.nodes.some(({ replica: member }) => member.core.role === "candidate"));
   // The votes are on their way for long.
-  const flying = world.flying.splice(0);
+  const flying = world.inFlight.splice(0);
   for (let ms = 0; ms < 200; ms += STEP_MS) {
-    flying.push(...world.flying.splice(0));
-    world.turn(STEP_MS);
+    flying.push(...world.inFlight.splice(0));
+    world.step(STEP_MS);
   }
-  world.flying.push(...flying);
+  world.inFlight.push(...flying);
   lab.until(() => lab.leader !== undefined);
   const leader = lab.leader!;
   const sinceMs = world.nowMs;

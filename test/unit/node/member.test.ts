@@ -6,18 +6,18 @@ import type { Replica } from "../../../src/node/replica/replica.ts";
 import type { RetentionRequest } from "../../../src/protocol/requests.ts";
 import type { Response } from "../../../src/protocol/responses.ts";
 import type { Core } from "../../../src/raft/core.ts";
-import { Rolls } from "../../support/fuzz/bytes.ts";
-import { MemberWorld } from "../../support/fuzz/replica-fixture.ts";
+import { FuzzRandom } from "../../support/fuzz/bytes.ts";
+import { ReplicaFixture } from "../../support/fuzz/replica-fixture.ts";
 
 /** Heartbeats so rare that no other timer of a leader hides what is looked for. */
 const RARE = { heartbeatMs: 5_000, electionMinMs: 15_000, electionMaxMs: 20_000 };
 
 /** With somebody who leads, and has committed an entry. */
-function led(): { readonly world: MemberWorld; readonly member: Replica } {
-  const world = new MemberWorld(new Rolls(1), RARE);
-  const members = world.parts.map(({ member }) => member);
+function led(): { readonly world: ReplicaFixture; readonly member: Replica } {
+  const world = new ReplicaFixture(new FuzzRandom(1), RARE);
+  const members = world.nodes.map(({ replica: member }) => member);
   const leader = () => members.find(({ core }) => core.role === "leader" && core.commitIndex > 0);
-  world.until(() => leader() !== undefined);
+  world.runUntil(() => leader() !== undefined);
   return { world, member: leader()! };
 }
 
@@ -35,12 +35,12 @@ it("tells an operator what became of an order once that is decided, or that nobo
     member.handleRetentionRequest(request as RetentionRequest, answer);
   };
   keep(7);
-  world.turn(10);
+  world.step(10);
   expect([answers, member.log.state.summary.retention.policy.bytes]).toEqual([[], 7]);
-  world.until(() => answers.length > 0);
+  world.runUntil(() => answers.length > 0);
   keep(8);
   // Nothing is delivered any more.
-  for (let second = 0; second < 60; second++) world.turn(1_000);
+  for (let second = 0; second < 60; second++) world.step(1_000);
   expect([member.core.role === "leader", answers]).toEqual([false, ["retained", "unknown"]]);
 });
 
@@ -48,13 +48,13 @@ it("wakes up for a large request that has waited for long enough", () => {
   const { world, member } = led();
   // Nothing is delivered any more: much stays uncommitted.
   for (let times = 0; times < 2; times++) world.append(new Uint8Array(300_000));
-  for (let step = 0; step < 100; step++) world.turn(10);
+  for (let step = 0; step < 100; step++) world.step(10);
   expect(member.core.uncommittedBytes).toBeGreaterThan(600_000);
   const { lastIndex } = member.log;
   const sinceMs = world.nowMs;
   world.append(new Uint8Array(500_000));
   while (member.log.lastIndex === lastIndex)
-    world.turn(Math.max(1, member.nextDeadlineMs() - world.nowMs));
+    world.step(Math.max(1, member.nextDeadlineMs() - world.nowMs));
   expect([member.core.role, world.nowMs - sinceMs]).toEqual(["leader", 100]);
 });
 

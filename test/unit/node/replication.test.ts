@@ -25,8 +25,8 @@ import {
 } from "../../../src/storage/log/segment-header.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
 import type { Connection } from "../../../src/transport/types.ts";
-import { Rolls } from "../../support/fuzz/bytes.ts";
-import { MemberWorld, type Sent } from "../../support/fuzz/replica-fixture.ts";
+import { FuzzRandom } from "../../support/fuzz/bytes.ts";
+import { ReplicaFixture, type SentFrame } from "../../support/fuzz/replica-fixture.ts";
 import {
   append as appendMessage,
   snapshot as snapshotMessage,
@@ -325,23 +325,23 @@ describe("the comparison of committed chains", () => {
 // Whoever waits for an entry does not wait for old records that leave in the same turn.
 
 /** "old": records that are committed already; "new": others; null: no records. */
-function ageOf({ frame }: Sent): "old" | "new" | null {
+function ageOf({ frame }: SentFrame): "old" | "new" | null {
   if (frame.type !== "raft" || frame.message.type !== "append") return null;
   if (frame.bytes?.length === 0) return null;
   return frame.message.prevLogIndex < frame.message.leaderCommit ? "old" : "new";
 }
 
 it("sends a follower that is behind its old records last", () => {
-  const world = new MemberWorld(new Rolls(3));
+  const world = new ReplicaFixture(new FuzzRandom(3));
   const leader = () =>
-    world.parts.find(({ member: { core } }) => core.role === "leader" && core.commitIndex > 0);
+    world.nodes.find(({ replica: { core } }) => core.role === "leader" && core.commitIndex > 0);
   let mixed = 0;
   for (let step = 0; step < 2_000; step++) {
-    world.turn(1);
+    world.step(1);
     const led = leader();
     // The first of the others is cut off again and again, and is behind when it is back.
-    const cut = world.parts.find((part) => part !== led)?.self.id;
-    const mine = world.flying.filter(({ from }) => from === led?.self.id);
+    const cut = world.nodes.find((part) => part !== led)?.self.id;
+    const mine = world.inFlight.filter(({ from }) => from === led?.self.id);
     const ages = mine.flatMap((sent) =>
       ageOf(sent) === (sent.to === cut ? "old" : "new") ? [ageOf(sent)] : [],
     );
@@ -349,8 +349,8 @@ it("sends a follower that is behind its old records last", () => {
       mixed++;
       expect(ages.join(" ")).toMatch(/^(new ?)+(old ?)+$/);
     }
-    world.cut = led !== undefined && step % 200 < 100 ? cut! : 0;
-    world.arrive();
+    world.isolatedId = led !== undefined && step % 200 < 100 ? cut! : 0;
+    world.deliverAll();
     world.append();
   }
   expect(mixed).toBeGreaterThan(20);
@@ -397,8 +397,8 @@ describe("a snapshot's head", () => {
 });
 
 it("a term or a round that no cluster reaches is dropped before anybody counts on from it", () => {
-  const world = new MemberWorld(new Rolls(1));
-  const { core } = world.part(2).member;
+  const world = new ReplicaFixture(new FuzzRandom(1));
+  const { core } = world.node(2).replica;
   const termAfter = (term: number, round: number): number => {
     const message = { type: "heartbeat", term, round, leaderCommit: 0 } as const;
     world.deliver({ from: 1, to: 2, frame: { type: "raft", message } });

@@ -14,7 +14,7 @@ import {
 } from "../../../src/storage/log/segment-header.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
 import { encodeFrame } from "../../../src/transport/codec.ts";
-import { Rolls } from "../../support/fuzz/bytes.ts";
+import { FuzzRandom } from "../../support/fuzz/bytes.ts";
 import { CLUSTER_ID, BOOTSTRAP_RECORD } from "../../support/storage/log-fixture.ts";
 
 const ANA = { process: "a1".repeat(16), userHost: "ana@lab-07" };
@@ -191,7 +191,7 @@ it("a start takes in a segment full of positions, of which it does not know what
 });
 
 /** Anything that may be asked of three names. */
-function anyChange(rolls: Rolls, index: number): LeaseChange {
+function anyChange(rolls: FuzzRandom, index: number): LeaseChange {
   const name = rolls.pick(["a", "b", "c"]);
   const kind = rolls.pick(["lock", "consumer", "once"] as const);
   const after = index - 1 - rolls.below(8);
@@ -212,7 +212,7 @@ function sorted({ rows, maxReleasedToken: freed }: LeaseSnapshot): LeaseSnapshot
 
 it("what is taken back was never there, and the past is told as it was", () => {
   for (let seed = 1; seed <= 100; seed++) {
-    const rolls = new Rolls(seed);
+    const rolls = new FuzzRandom(seed);
     const table = new LeaseTable(NO_LEASES);
     let log: LeaseChange[] = [];
     let settled = 0;

@@ -8,7 +8,7 @@ import { acquireBuffer } from "../../../src/transport/buffer-pool.ts";
 import { ChunkReceiver } from "../../../src/transport/chunk-receiver.ts";
 import { ChunkSender } from "../../../src/transport/chunk-sender.ts";
 import { FlowControl } from "../../../src/transport/flow-control.ts";
-import { append, metPair } from "../../support/transport/transport-fixture.ts";
+import { appendFrame, connectedPair } from "../../support/transport/transport-fixture.ts";
 
 const WINDOW_BYTES = 20_000;
 type Chunk = Extract<LinkFrame, { type: "chunk" }>;
@@ -228,9 +228,9 @@ describe("a chunk stream", () => {
 // Large frames that nobody waits for.
 
 it("leave behind the flush, a few datagrams a turn, and arrive whole", () => {
-  const { network, a, b, toB } = metPair({ delayMs: [0.2, 0.2] });
+  const { network, a, b, toB } = connectedPair({ delayMs: [0.2, 0.2] });
   const bytes = Uint8Array.from({ length: 60_000 }, (_, i) => (i * 31 + (i >> 8)) & 255);
-  a.endpoint.send(toB, append(4, bytes), true);
+  a.endpoint.send(toB, appendFrame(4, bytes), true);
   const { counters } = a.endpoint;
   const leftIn = (run: () => void): number => {
     const before = counters.datagramsOut;

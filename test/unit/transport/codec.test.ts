@@ -19,19 +19,19 @@ import {
   decodeLargeFrame,
   encodeFrame,
 } from "../../../src/transport/codec.ts";
-import { mutate, Rolls } from "../../support/fuzz/bytes.ts";
+import { mutate, FuzzRandom } from "../../support/fuzz/bytes.ts";
 import {
-  exchanges,
+  rpcFrames,
   frames,
   requests,
   responses,
-  strangersHello,
+  randomHello,
 } from "../../support/fuzz/sample-frames.ts";
 import { noteIfSlow } from "../../support/speed.ts";
-import { hex16, introductionOf } from "../../support/transport/transport-fixture.ts";
+import { hex16, peerInfoOf } from "../../support/transport/transport-fixture.ts";
 
 /** What the introduction of a node says. */
-const HELLO = strangersHello(new Rolls(1), 4);
+const HELLO = randomHello(new FuzzRandom(1), 4);
 
 describe("a hello", () => {
   it.each([
@@ -71,11 +71,11 @@ describe("a hello", () => {
     const encoded = encodeFrame({
       type: "peerInfo",
       sequence: big,
-      peerInfo: introductionOf(said),
+      peerInfo: peerInfoOf(said),
     });
     expect(pack([0xffff_ffff, 0xffff_ffff, encoded]).length).toBeLessThan(1_200 - 84);
-    const read = decode(peerInfoSchema, encode(peerInfoSchema, introductionOf(said)));
-    expect(read).toEqual(introductionOf({ ...said, dataDir: told }));
+    const read = decode(peerInfoSchema, encode(peerInfoSchema, peerInfoOf(said)));
+    expect(read).toEqual(peerInfoOf({ ...said, dataDir: told }));
   });
 });
 
@@ -88,13 +88,13 @@ function datagramOf(type: string): Uint8Array {
 it.each([
   ["append", encodeRequest(requests[0]!), decodeRequest, (b) => decode(requestKinds, b)],
   ["answer", encodeResponse(responses[0]!), decodeResponse, (b) => decode(responseKinds, b)],
-  ["datagram", pack([1, 2, ...exchanges.map(encodeFrame)]), decodeBody, decodeBodyWithSchema],
+  ["datagram", pack([1, 2, ...rpcFrames.map(encodeFrame)]), decodeBody, decodeBodyWithSchema],
   ["append frame", datagramOf("append"), decodeBody, decodeBodyWithSchema],
   ["appendReply", datagramOf("appendReply"), decodeBody, decodeBodyWithSchema],
 ] satisfies [string, Uint8Array, ...((bytes: Uint8Array) => unknown)[]][])(
   "an %s that is changed or cut anywhere is read by hand as by its schema",
   (_, whole, byHand, bySchema) => {
-    const rolls = new Rolls(1);
+    const rolls = new FuzzRandom(1);
     let read = 0;
     for (let round = 0; round < 3_000; round++) {
       const bytes = Uint8Array.from(whole.subarray(0, whole.length - rolls.pick([0, 0, 0, 1, 2])));
@@ -110,7 +110,7 @@ it.each([
 it.each(["d\nd", "d".repeat(129), "\u202ed"])(
   "a directory that cannot be shown is none, and the hello stands: %j",
   (directory) => {
-    const dialing = introductionOf({ ...HELLO, dataDir: null });
+    const dialing = peerInfoOf({ ...HELLO, dataDir: null });
     const [bootId, window, fields] = peerInfoSchema.write(dialing) as MsgpackValue[];
     const odd = [...(fields as MsgpackValue[]).slice(0, -2), directory, []];
     expect(decode(peerInfoSchema, pack([bootId!, window!, odd]))).toEqual(dialing);
@@ -124,7 +124,7 @@ describe("hostile bytes", () => {
   /** Behind the fields of a hello, as a later version would say more. */
   const laterOf = (field: Uint8Array) => {
     const window = { receiveWindowBytes: 2 ** 31 };
-    const dialing = encode(peerInfoSchema, introductionOf({ ...HELLO, ...window }));
+    const dialing = encode(peerInfoSchema, peerInfoOf({ ...HELLO, ...window }));
     dialing[26] = 18;
     return Uint8Array.of(...dialing, ...field);
   };

@@ -10,16 +10,16 @@ import { toHex } from "../../../src/transport/bytes.ts";
 import { pack, type MsgpackValue } from "../../../src/base/msgpack.ts";
 import type { Connection } from "../../../src/transport/types.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
-import type { Network } from "../../support/transport/transport-fixture.ts";
+import type { FakeNetwork } from "../../support/transport/transport-fixture.ts";
 import {
-  append,
+  appendFrame,
   CLUSTER_ID,
   heartbeat,
   helloOf,
   hex16,
-  metPair,
+  connectedPair,
   oneNode,
-  type Party,
+  type TestProcess,
 } from "../../support/transport/transport-fixture.ts";
 
 function pattern(length: number, seed: number): Uint8Array {
@@ -34,7 +34,7 @@ function outlineOf(frame: Frame): unknown {
 
 describe("frames between met nodes", () => {
   it("leave at the flush, in order, in as few datagrams as possible, and measure the round trip", () => {
-    const { network, a, b, toB } = metPair({ delayMs: [0.2, 0.2] });
+    const { network, a, b, toB } = connectedPair({ delayMs: [0.2, 0.2] });
     const before = a.endpoint.counters.datagramsOut;
     for (let round = 0; round < 20; round++) a.endpoint.send(toB, heartbeat(round));
     expect(a.endpoint.counters.datagramsOut).toBe(before);
@@ -50,11 +50,14 @@ describe("frames between met nodes", () => {
   it("never make a datagram larger than the address allows", () => {
     const random = seededRandom(5);
     for (const datagramBytesMax of [600, 1_200, 8_000, 60_000]) {
-      const { network, a, b, toB } = metPair({ datagramBytesMax, delayMs: [0.2, 0.2] });
+      const { network, a, b, toB } = connectedPair({
+        maxDatagramBytes: datagramBytesMax,
+        delayMs: [0.2, 0.2],
+      });
       // Beside header, tag, clocks, and the fields of an append.
       const most = datagramBytesMax - 119;
       const sent = Array.from({ length: 151 }, (_, round) =>
-        append(round, pattern(round === 150 ? most : Math.floor(random() * most), round)),
+        appendFrame(round, pattern(round === 150 ? most : Math.floor(random() * most), round)),
       );
       for (const [round, frame] of sent.entries()) {
         a.endpoint.send(toB, frame);
@@ -62,22 +65,22 @@ describe("frames between met nodes", () => {
       }
       network.runUntil("all of them", () => b.frames.length === 151);
       expect(
-        Math.max(...network.seen.slice(10).map(({ datagram }) => datagram.length)),
+        Math.max(...network.sent.slice(10).map(({ datagram }) => datagram.length)),
       ).toBeLessThanOrEqual(datagramBytesMax);
       expect(b.frames.map(({ frame }) => outlineOf(frame))).toEqual(sent.map(outlineOf));
     }
   });
 
   it("do not wait for the flush when they are many bytes", () => {
-    const { a, toB } = metPair({ datagramBytesMax: 60_000 });
+    const { a, toB } = connectedPair({ maxDatagramBytes: 60_000 });
     const before = a.endpoint.counters.datagramsOut;
     for (let round = 0; round < 100; round++)
-      a.endpoint.send(toB, append(round, pattern(1_000, 1)));
+      a.endpoint.send(toB, appendFrame(round, pattern(1_000, 1)));
     expect(a.endpoint.counters.datagramsOut - before).toBe(5);
   });
 
   it("the round trip follows the network", () => {
-    const { network, a, b, toB, toA } = metPair({ delayMs: [10, 11] });
+    const { network, a, b, toB, toA } = connectedPair({ delayMs: [10, 11] });
     for (let i = 0; i < 60; i++) {
       a.endpoint.send(toB, heartbeat(i));
       b.endpoint.send(toA, heartbeat(i));
@@ -91,10 +94,10 @@ describe("frames between met nodes", () => {
 
 describe("a frame larger than a datagram", () => {
   it("of 2 MiB arrives whole and once, and small ones beside it, at 30% loss", () => {
-    const { network, a, b, toB } = metPair({ seed: 7, duplication: 0.1, delayMs: [0.3, 3] });
+    const { network, a, b, toB } = connectedPair({ seed: 7, duplication: 0.1, delayMs: [0.3, 3] });
     network.loss = 0.3;
     const bytes = pattern(2 * 1_048_576, 7);
-    a.endpoint.send(toB, append(1, bytes));
+    a.endpoint.send(toB, appendFrame(1, bytes));
     const large = (): Uint8Array[] =>
       b.frames.flatMap(({ frame }) =>
         frame.type === "raft" && frame.message.type === "append" ? [frame.bytes!] : [],
@@ -110,9 +113,9 @@ describe("a frame larger than a datagram", () => {
   });
 
   it("said again while it is under way is not sent twice", () => {
-    const { network, a, b, toB } = metPair({ delayMs: [5, 6] });
+    const { network, a, b, toB } = connectedPair({ delayMs: [5, 6] });
     const before = a.endpoint.counters.bytesOut;
-    network.repeat(5, 2, () => a.endpoint.send(toB, append(1, pattern(500_000, 1))));
+    network.repeat(5, 2, () => a.endpoint.send(toB, appendFrame(1, pattern(500_000, 1))));
     network.runUntil("the append", () => b.frames.length === 1);
     network.run(200);
     expect(b.frames.length).toBe(1);
@@ -120,30 +123,30 @@ describe("a frame larger than a datagram", () => {
   });
 
   it("keeps within the window that the receiver's kernel gave", () => {
-    const { network, a, toB } = metPair({ delayMs: [20, 20], receiveWindowBytes: 212_992 });
+    const { network, a, toB } = connectedPair({ delayMs: [20, 20], receiveWindowBytes: 212_992 });
     const before = a.endpoint.counters.bytesOut;
-    a.endpoint.send(toB, append(1, pattern(1_000_000, 1)));
+    a.endpoint.send(toB, appendFrame(1, pattern(1_000_000, 1)));
     network.run(15);
     expect(a.endpoint.counters.bytesOut - before).toBeGreaterThan(40_000);
     expect(a.endpoint.counters.bytesOut - before).toBeLessThan(60_000);
   });
 
   it("to a peer that is gone costs little, is given up, and no more wait than a few", () => {
-    const { network, a, b, toB } = metPair();
+    const { network, a, b, toB } = connectedPair();
     network.stop(b);
     const before = a.endpoint.counters.bytesOut;
-    a.endpoint.send(toB, append(1, pattern(1_000_000, 1)));
+    a.endpoint.send(toB, appendFrame(1, pattern(1_000_000, 1)));
     network.run(15_000);
     expect(a.endpoint.counters.bytesOut - before).toBeLessThan(3_000_000);
     expect(a.endpoint.counters.dropped["outbound stream timed out"]).toBe(1);
     for (let round = 0; round < 100; round++)
-      a.endpoint.send(toB, append(round, new Uint8Array(1_000_000)));
+      a.endpoint.send(toB, appendFrame(round, new Uint8Array(1_000_000)));
     expect(a.endpoint.counters.dropped["send queue full"]).toBe(92);
   });
 
   it("larger than the largest frame is not sent", () => {
-    const { a, toB } = metPair();
-    a.endpoint.send(toB, append(1, new Uint8Array(4_300_000)));
+    const { a, toB } = connectedPair();
+    a.endpoint.send(toB, appendFrame(1, new Uint8Array(4_300_000)));
     expect(a.endpoint.counters.dropped["not sent: frame too large"]).toBe(1);
   });
 });
@@ -154,7 +157,7 @@ describe("clients", () => {
     const { network, node } = oneNode(delayMs && { delayMs });
     const client = network.client({ boot: 9 });
     const ask = (): Connection => {
-      network.meet(client, node);
+      network.connect(client, node);
       const { connection } = client.hellos.at(-1)!;
       const body = Uint8Array.of(1, 2);
       client.endpoint.send(connection, { type: "request", requestId: 1, hops: 0, body });
@@ -210,9 +213,9 @@ describe("clients", () => {
       const address = { host: i === 0 ? "10.0.1.2" : "10.0.1.1", port: 1_000 + i };
       const client = network.client({ boot: 9, address, seed: i });
       client.endpoint.dial(node.address, network.nowMs);
-      node.endpoint.receive(network.seen.at(-1)!.datagram, address, network.nowMs);
-      client.endpoint.receive(network.seen.at(-1)!.datagram, node.address, network.nowMs);
-      node.endpoint.receive(network.seen.at(-1)!.datagram, address, network.nowMs);
+      node.endpoint.receive(network.sent.at(-1)!.datagram, address, network.nowMs);
+      client.endpoint.receive(network.sent.at(-1)!.datagram, node.address, network.nowMs);
+      node.endpoint.receive(network.sent.at(-1)!.datagram, address, network.nowMs);
       network.stop(client);
     }
     expect(node.endpoint.connections().length).toBe(MAX_CLIENT_CONNECTIONS);
@@ -223,7 +226,7 @@ describe("clients", () => {
 
   it("have five connections each at most, whatever they say on them", () => {
     const { network, node } = oneNode();
-    const strangers = Array.from({ length: 20 }, () => network.stranger(node.address, null));
+    const strangers = Array.from({ length: 20 }, () => network.fakePeer(node.address, null));
     const sayOnEach = (): void => {
       for (const { sessions } of strangers) {
         const body = pack([0, null]);
@@ -246,18 +249,18 @@ describe("clients", () => {
 describe("datagrams sealed with the right keys", () => {
   /** Meets that node as node 3, and says any body to it. */
   function speakerTo(
-    network: Network,
-    to: Party,
+    network: FakeNetwork,
+    to: TestProcess,
     clusterId: string | null = CLUSTER_ID,
   ): (body: Uint8Array) => void {
     const identity = { id: 3, incarnation: hex16(3), bootId: hex16(clusterId === null ? 4 : 3) };
-    const { sessions } = network.stranger(to.address, helloOf(identity, { clusterId }));
+    const { sessions } = network.fakePeer(to.address, helloOf(identity, { clusterId }));
     return (body) =>
       to.endpoint.receive(sessions[0]!.encrypt(MESSAGE_TYPE.data, body), to.address, network.nowMs);
   }
 
   it("but raft frames from outside the cluster are dropped", () => {
-    const { network, b } = metPair();
+    const { network, b } = connectedPair();
     const say = speakerTo(network, b);
     const body = Uint8Array.from(pack([1, null, [1, 8, 1, 1]]));
     speakerTo(network, b, null)(body);
@@ -270,7 +273,7 @@ describe("datagrams sealed with the right keys", () => {
   });
 
   it("but with false chunks take no unbounded memory and build no frame", () => {
-    const { network, b } = metPair();
+    const { network, b } = connectedPair();
     const say = speakerTo(network, b);
     const chunk = (...fields: MsgpackValue[]) => {
       say(Uint8Array.from(pack([1, null, [11, ...fields]])));
@@ -295,7 +298,7 @@ describe("datagrams sealed with the right keys", () => {
   });
 
   it("but with an introduction of another node, or no body at all, change nothing", () => {
-    const { network, b } = metPair();
+    const { network, b } = connectedPair();
     const say = speakerTo(network, b);
     say(Uint8Array.from(pack([1, null, [9, 99, [new Uint8Array(16), 5, null]]])));
     say(Uint8Array.of(0x91, 1));
@@ -307,7 +310,7 @@ describe("datagrams sealed with the right keys", () => {
 
 describe("a dropped connection", () => {
   it("is forgotten on this side, and frames for it are counted", () => {
-    const { network, a, b, toB, toA } = metPair();
+    const { network, a, b, toB, toA } = connectedPair();
     a.endpoint.disconnect(toB);
     expect(a.endpoint.nodeConnection(2)).toBeUndefined();
     a.endpoint.send(toB, heartbeat(1));

@@ -156,9 +156,9 @@ describe("many clients that send large frames to one node", () => {
     const frameBytes = 150_000;
     const { network, node } = oneNode({ receiveWindowBytes, delayMs: [0.3, 0.6] });
     const all = Array.from({ length: clients }, (_, at) => network.client({ boot: 100 + at }));
-    for (const client of all) network.meet(client, node);
+    for (const client of all) network.connect(client, node);
     network.run(200);
-    network.seen.length = 0;
+    network.sent.length = 0;
     for (const [at, { endpoint }] of all.entries()) {
       const body = new Uint8Array(frameBytes).fill(at);
       const [connection] = endpoint.connections();
@@ -167,7 +167,7 @@ describe("many clients that send large frames to one node", () => {
     }
     let most = 0;
     network.runUntil("all arrived", () => {
-      most = Math.max(most, network.bytesTo(node.address));
+      most = Math.max(most, network.bytesInFlightTo(node.address));
       return node.frames.length === clients;
     });
     expect(most).toBeLessThan(receiveWindowBytes);
@@ -176,7 +176,7 @@ describe("many clients that send large frames to one node", () => {
     for (const { endpoint } of all)
       expect(endpoint.isSending(endpoint.connections()[0]!, 1)).toBe(false);
     const { port } = node.address;
-    const sent = network.seen.filter(({ to }) => to.port === port);
+    const sent = network.sent.filter(({ to }) => to.port === port);
     const sentBytes = sent.reduce((sum, { datagram }) => sum + datagram.length - HEADER_BYTES, 0);
     expect(sentBytes).toBeLessThan(clients * frameBytes * 1.5);
   });

@@ -5,9 +5,9 @@ import { type Address, formatAddress } from "../../../src/base/hosts.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
 import { MESSAGE_TYPE } from "../../../src/transport/datagram.ts";
 import {
-  metPair,
-  type Network,
-  type Party,
+  connectedPair,
+  type FakeNetwork,
+  type TestProcess,
   sendTo,
   twoNodes,
 } from "../../support/transport/transport-fixture.ts";
@@ -15,8 +15,14 @@ import {
 const ELSEWHERE: Address = { host: "10.66.6.6", port: 666 };
 
 /** Hands on at once, at his address, what two nodes send there, but larger data. */
-function relay(network: Network, a: Party, b: Party, at: Address, bytesMax = Infinity): void {
-  network.ears.set(formatAddress(at), (datagram, from) => {
+function relay(
+  network: FakeNetwork,
+  a: TestProcess,
+  b: TestProcess,
+  at: Address,
+  bytesMax = Infinity,
+): void {
+  network.listeners.set(formatAddress(at), (datagram, from) => {
     if (datagram[3] === MESSAGE_TYPE.data && datagram.length > bytesMax) return;
     (from === a.address ? b : a).endpoint.receive(datagram, at, network.nowMs);
   });
@@ -29,7 +35,7 @@ describe("a relay without a key", () => {
     const { network, a, b } = twoNodes({ delayMs: [5, 5] });
     // Each may come to use the connection that it opened.
     b.endpoint.dial(a.address, network.nowMs);
-    network.meet(a, b);
+    network.connect(a, b);
     let sent = 0;
     for (let port = 1; port <= 60; port++) {
       relay(network, a, b, { host: ELSEWHERE.host, port });
@@ -45,7 +51,7 @@ describe("a relay without a key", () => {
   });
 
   it("who answers first when a connection is renewed does not get it", () => {
-    const { network, a, b } = metPair();
+    const { network, a, b } = connectedPair();
     relay(network, a, b, ELSEWHERE);
     // He is asked at the same moment, and the direct question is lost.
     network.filter = (datagram, from, to) => {
@@ -94,7 +100,7 @@ describe("a relay without a key", () => {
   });
 
   it("of small datagrams only: so is who asked him while a cable was out, half a minute after that", () => {
-    const { network, a, b } = metPair();
+    const { network, a, b } = connectedPair();
     relay(network, a, b, ELSEWHERE, 200);
     network.filter = (_, from, to) => from === ELSEWHERE || to === ELSEWHERE;
     const talk = (seconds: number): void => {

@@ -16,13 +16,13 @@ import {
 } from "../../../src/transport/datagram.ts";
 import { toClientKey, generateKey, unauthenticatedKey } from "../../../src/transport/key.ts";
 import {
-  Network,
+  FakeNetwork,
   oneNode,
-  type Party,
+  type TestProcess,
   heartbeat,
   helloOf,
   hex16,
-  metPair,
+  connectedPair,
   seededEntropy,
   sendTo,
   twoNodes,
@@ -32,15 +32,21 @@ const kindOf = (datagram: Uint8Array) => datagram[3];
 const ELSEWHERE: Address = { host: "10.66.6.6", port: 666 };
 
 /** Datagrams of that kind that left for an address. */
-function sentTo(network: Network, to: Address, kind: number): readonly Uint8Array[] {
-  return network.seen
+function sentTo(network: FakeNetwork, to: Address, kind: number): readonly Uint8Array[] {
+  return network.sent
     .filter((one) => one.to === to && kindOf(one.datagram) === kind)
     .map(({ datagram }) => datagram);
 }
 
 /** Two nodes, and what the first said to meet the other. */
-function recorded(): { network: Network; a: Party; b: Party; ask: Uint8Array; open: Uint8Array } {
-  const { network, a, b } = metPair();
+function recorded(): {
+  network: FakeNetwork;
+  a: TestProcess;
+  b: TestProcess;
+  ask: Uint8Array;
+  open: Uint8Array;
+} {
+  const { network, a, b } = connectedPair();
   const [ask] = sentTo(network, b.address, MESSAGE_TYPE.cookieRequest);
   const [open] = sentTo(network, b.address, MESSAGE_TYPE.initiation);
   return { network, a, b, ask: ask!, open: open! };
@@ -51,7 +57,7 @@ describe("rule 1: an ASK", () => {
     const { network, b, ask } = recorded();
     const fresh = network.node({ id: 3, boot: 3 });
     for (let i = 0; i < 1_000; i++) fresh.endpoint.receive(ask, ELSEWHERE, network.nowMs);
-    const answers = network.seen.filter(({ to }) => to === ELSEWHERE);
+    const answers = network.sent.filter(({ to }) => to === ELSEWHERE);
     expect(answers.length).toBe(1_000);
     expect(answers.every(({ datagram }) => datagram.length === ask.length)).toBe(true);
     expect(fresh.endpoint.connections()).toEqual([]);
@@ -76,7 +82,7 @@ describe("rule 1: an ASK", () => {
 describe("rule 2: a COOKIE", () => {
   it("that comes from another address leads to a question there", () => {
     const { network, a, b } = twoNodes();
-    network.parties.set("10.0.0.99:7402", b);
+    network.processes.set("10.0.0.99:7402", b);
     a.endpoint.dial({ host: "10.0.0.99", port: 7402 }, network.nowMs);
     network.runUntil("both met", () => a.hellos.length > 0 && b.hellos.length > 0);
     expect(a.endpoint.nodeConnection(2)!.remote.address).toEqual(b.address);
@@ -150,7 +156,7 @@ describe("rule 5: ASK and OPEN are repeated until ACCEPT comes", () => {
     ]) {
       const { network, a, b } = twoNodes();
       network.filter = (datagram) => kindOf(datagram) !== kind || network.nowMs > 3_000;
-      network.meet(a, b);
+      network.connect(a, b);
       expect(b.hellos.length).toBe(1);
     }
   });
@@ -221,12 +227,12 @@ describe("rule 6: a counter", () => {
   it("is used once by a process, whatever is lost and repeated", () => {
     const { network, node: a } = oneNode({ loss: 0.3, duplication: 0.3 });
     const nodes = [2, 3].map((id) => network.node({ id, boot: id }));
-    for (const node of nodes) network.meet(a, node);
+    for (const node of nodes) network.connect(a, node);
     for (let round = 0; round < 300; round++) {
       for (const id of [2, 3]) if (a.endpoint.nodeConnection(id) !== undefined) sendTo(a, id);
       network.run(5);
     }
-    const counters = network.seen
+    const counters = network.sent
       .filter(
         ({ from, datagram }) => from === a.address && kindOf(datagram)! >= MESSAGE_TYPE.initiation,
       )
@@ -236,7 +242,7 @@ describe("rule 6: a counter", () => {
   });
 
   it("opens once, at once or much later, and whoever cannot seal uses up none", () => {
-    const { network, a, b } = metPair();
+    const { network, a, b } = connectedPair();
     for (let round = 0; round < 20; round++) sendTo(a, 2, round);
     network.run(10);
     const copies = sentTo(network, b.address, MESSAGE_TYPE.data);
@@ -261,9 +267,9 @@ describe("rule 7: data goes back the way the latest data came", () => {
     b.endpoint.dial(a.address, network.nowMs);
     network.run(300);
     expect([a.hellos.length, b.hellos.length]).toEqual([1, 1]);
-    const before = network.seen.length;
+    const before = network.sent.length;
     network.repeat(5, 100, (round) => sendTo(a, 2, round));
-    const used = network.seen
+    const used = network.sent
       .slice(before)
       .map(({ datagram, to }) => `${to.port} ${Buffer.from(datagram).readUInt32BE(4)}`);
     expect(new Set(used).size).toBe(2);
@@ -271,7 +277,7 @@ describe("rule 7: data goes back the way the latest data came", () => {
   });
 
   it("by its counter: what was held back leads to no old address", () => {
-    const { network, a, b } = metPair();
+    const { network, a, b } = connectedPair();
     const before = a.address;
     network.filter = () => false;
     sendTo(a, 2, 1);
@@ -289,7 +295,7 @@ describe("rule 7: data goes back the way the latest data came", () => {
 
   it("by its counter also where nothing came before: what was held back leads nowhere", () => {
     const { network, node } = oneNode();
-    const [first, held, latest] = [1, 2, 3].map(() => network.stranger(node.address, null));
+    const [first, held, latest] = [1, 2, 3].map(() => network.fakePeer(node.address, null));
     const say = (stranger: typeof first, times: number): void => {
       for (let i = 0; i < times; i++) {
         const datagram = stranger!.sessions[0]!.encrypt(MESSAGE_TYPE.data, pack([0, null]));
@@ -306,7 +312,7 @@ describe("rule 7: data goes back the way the latest data came", () => {
   });
 
   it("and never again one that was left: two that talk all the time renew without a dance", () => {
-    const { network, a } = metPair({ delayMs: [10, 10] });
+    const { network, a } = connectedPair({ delayMs: [10, 10] });
     let [moves, opens, last] = [0, 0, 0];
     network.filter = (datagram, from) => {
       if (kindOf(datagram) === MESSAGE_TYPE.initiation) opens++;
@@ -319,9 +325,9 @@ describe("rule 7: data goes back the way the latest data came", () => {
     for (const everyMs of [500, 5]) {
       const untilMs = network.nowMs + (everyMs === 5 ? 35_000 : 89_000);
       while (network.nowMs < untilMs) {
-        for (const party of network.parties.values()) sendTo(party, party === a ? 2 : 1);
+        for (const party of network.processes.values()) sendTo(party, party === a ? 2 : 1);
         network.run(everyMs);
-        network.seen.length = 0;
+        network.sent.length = 0;
       }
     }
     expect(moves).toBeGreaterThan(1);
@@ -332,7 +338,7 @@ describe("rule 7: data goes back the way the latest data came", () => {
 
 describe("rule 8: the address of a connection never changes", () => {
   it("and what comes in is judged by its seal, not by its source", () => {
-    const { network, a, b } = metPair();
+    const { network, a, b } = connectedPair();
     network.filter = (datagram, from, to) => {
       if (from === b.address) network.inject(datagram, ELSEWHERE, to);
       return from !== b.address;
@@ -343,29 +349,29 @@ describe("rule 8: the address of a connection never changes", () => {
       network.run(100);
     }
     expect([a.frames.length, b.frames.length]).toEqual([10, 10]);
-    expect(network.seen.filter(({ to }) => to.host === ELSEWHERE.host)).toEqual([]);
+    expect(network.sent.filter(({ to }) => to.host === ELSEWHERE.host)).toEqual([]);
   });
 });
 
 describe("rule 9: silence", () => {
   it("is never a node's answer: data that is not empty is answered within 50 ms", () => {
-    const { network, a, b } = metPair();
+    const { network, a, b } = connectedPair();
     network.run(1_000);
-    const before = network.seen.length;
+    const before = network.sent.length;
     sendTo(a, 2);
     network.run(52);
-    const said = network.seen.slice(before);
+    const said = network.sent.slice(before);
     expect(said.map(({ to }) => to)).toEqual([b.address, a.address]);
     network.run(1_000);
-    expect(network.seen.length).toBe(before + 2);
+    expect(network.sent.length).toBe(before + 2);
   });
 
   it("is no matter for whoever has answered at once: nothing wakes it for that", () => {
-    const { network, a, b } = metPair();
+    const { network, a, b } = connectedPair();
     network.run(1_000);
     sendTo(a, 2);
     a.endpoint.flush(network.nowMs);
-    b.endpoint.receive(network.seen.at(-1)!.datagram, a.address, network.nowMs);
+    b.endpoint.receive(network.sent.at(-1)!.datagram, a.address, network.nowMs);
     sendTo(b, 1);
     b.endpoint.flush(network.nowMs);
     expect(b.endpoint.nextDeadlineMs() - network.nowMs).toBeGreaterThan(50);
@@ -374,7 +380,7 @@ describe("rule 9: silence", () => {
   it.each(["the one that speaks", "the one that listens"])(
     "of 200 ms makes a node ask again: %s has another address by now",
     (who) => {
-      const { network, a, b } = metPair();
+      const { network, a, b } = connectedPair();
       const moved = who === "the one that speaks" ? a : b;
       const address = { host: "10.0.0.77", port: moved.address.port };
       network.move(moved, address);
@@ -388,13 +394,13 @@ describe("rule 9: silence", () => {
       });
       expect(network.nowMs - startedMs).toBeLessThan(300);
       expect(
-        [a.hellos, b.hellos].map((heard) => heard.filter(({ first }) => first).length),
+        [a.hellos, b.hellos].map((heard) => heard.filter(({ isFirst: first }) => first).length),
       ).toEqual([1, 1]);
     },
   );
 
   it("that began after a beacon had led to where the other is by now ends there at once", () => {
-    const { network, a, b } = metPair();
+    const { network, a, b } = connectedPair();
     // Neither finds the other by asking where it was.
     for (const party of [a, b])
       network.move(party, { host: "10.0.0.77", port: party.address.port });
@@ -408,7 +414,7 @@ describe("rule 9: silence", () => {
   it("of a node that has only stood still costs it no new connections, and few questions", () => {
     const { network, node } = oneNode();
     const clients = Array.from({ length: 20 }, (_, at) => network.client({ boot: 100 + at }));
-    for (const client of clients) network.meet(client, node);
+    for (const client of clients) network.connect(client, node);
     const opened = () => sentTo(network, node.address, MESSAGE_TYPE.initiation).length;
     const isHeardSince = (ms: number) =>
       clients.every(({ endpoint }) => endpoint.nodeConnection(1)!.lastContactMs > ms);
@@ -432,7 +438,7 @@ describe("rule 9: silence", () => {
   });
 
   it("of a process that answers handshakes and nothing else is asked ever less often", () => {
-    const { network, a, b } = metPair();
+    const { network, a, b } = connectedPair();
     b.endpoint.disconnect(b.endpoint.nodeConnection(1)!);
     network.filter = (datagram, from) =>
       from !== b.address || kindOf(datagram) !== MESSAGE_TYPE.data;
@@ -444,7 +450,7 @@ describe("rule 9: silence", () => {
   });
 
   it("is not waited for after two minutes: another connection has other keys", () => {
-    const { network, a } = metPair();
+    const { network, a } = connectedPair();
     const spans = new Map<number, { readonly fromMs: number; toMs: number }>();
     network.filter = (datagram, from) => {
       if (from !== a.address || kindOf(datagram) !== MESSAGE_TYPE.data) return true;
@@ -459,7 +465,7 @@ describe("rule 9: silence", () => {
   });
 
   it("of questions ends a connection after three minutes, and whoever asks later is met anew", () => {
-    const { network, a, b } = metPair();
+    const { network, a, b } = connectedPair();
     network.filter = (datagram) => kindOf(datagram) !== MESSAGE_TYPE.cookieRequest;
     const metMs = network.nowMs;
     network.runUntil(
@@ -474,17 +480,17 @@ describe("rule 9: silence", () => {
     );
     expect(network.nowMs - metMs).toBeGreaterThan(175_000);
     network.filter = () => true;
-    network.meet(a, b);
+    network.connect(a, b);
   });
 });
 
 describe("rule 10: a process that starts asks", () => {
   it("and is back after two round trips", () => {
-    const { network, a, b } = metPair({ delayMs: [10, 10] });
+    const { network, a, b } = connectedPair({ delayMs: [10, 10] });
     network.stop(b);
     const again = network.node({ id: 2, boot: 22, bootCount: 2 });
     const startedMs = network.nowMs;
-    network.meet(again, a);
+    network.connect(again, a);
     expect(network.nowMs - startedMs).toBeLessThan(41);
     sendTo(a, 2);
     network.runUntil("a frame to it", () => again.frames.length === 1, 11);
@@ -493,37 +499,37 @@ describe("rule 10: a process that starts asks", () => {
 
 describe("rule 11: a later boot of a data directory", () => {
   it("ends the earlier one, which never comes back", () => {
-    const { network, a, b } = metPair();
+    const { network, a, b } = connectedPair();
     const address = { host: "10.0.0.3", port: 7402 };
     const again = network.node({ id: 2, boot: 22, bootCount: 2, address });
-    network.meet(again, a);
+    network.connect(again, a);
     for (let i = 0; i < 20; i++) {
       sendTo(b, 1);
       b.endpoint.dial(a.address, network.nowMs);
       network.run(500);
       sendTo(again, 1);
     }
-    expect(a.hellos.filter(({ first }) => first).length).toBe(2);
+    expect(a.hellos.filter(({ isFirst: first }) => first).length).toBe(2);
     expect(a.frames.every(({ connection }) => connection.remote.address === address)).toBe(true);
     expect(a.endpoint.counters.dropped["earlier boot"]).toBeGreaterThan(0);
   });
 
   it("is not what a client says of itself", () => {
-    const { network, a } = metPair();
+    const { network, a } = connectedPair();
     const identity = { id: 2, incarnation: hex16(2), bootId: hex16(22) };
     const hello = helloOf(identity, { bootCount: 9 });
-    const posed = network.stranger(a.address, hello, toClientKey(unauthenticatedKey("test")));
+    const posed = network.fakePeer(a.address, hello, toClientKey(unauthenticatedKey("test")));
     expect(posed.sessions).toEqual([]);
     expect(a.endpoint.counters.dropped["node hello without the node key"]).toBeGreaterThan(0);
     expect(a.hellos.length).toBe(1);
-    expect(network.stranger(a.address, hello).sessions.length).toBe(1);
+    expect(network.fakePeer(a.address, hello).sessions.length).toBe(1);
     expect(a.hellos.length).toBe(2);
   });
 
   it("nor does a client's key lead to what is said under the nodes' one", () => {
     const { network, node: a } = oneNode();
     for (const key of [unauthenticatedKey("test"), toClientKey(unauthenticatedKey("test"))])
-      expect(network.stranger(a.address, null, key).sessions.length).toBe(1);
+      expect(network.fakePeer(a.address, null, key).sessions.length).toBe(1);
     const clients = a.endpoint.connections().map(({ remote }) => remote);
     expect(clients).toMatchObject([{ hasNodeKey: true }, { hasNodeKey: false }]);
   });
@@ -533,18 +539,18 @@ describe("rule 11: a later boot of a data directory", () => {
     a.endpoint.dial(a.address, network.nowMs);
     network.run(1_000);
     expect(a.endpoint.connections()).toEqual([]);
-    expect([a.hellos, a.doubles]).toEqual([[], []]);
+    expect([a.hellos, a.duplicateIdHellos]).toEqual([[], []]);
     expect(a.endpoint.counters.dropped["connection to self"]).toBeGreaterThan(0);
   });
 });
 
 describe("rule 12: raft frames", () => {
   it("pass only while both hellos name the same cluster id", () => {
-    const network = new Network();
+    const network = new FakeNetwork();
     const a = network.node({ id: 1, boot: 1, clusterId: null });
     const b = network.node({ id: 2, boot: 2, clusterId: null });
-    network.meet(a, b);
-    const say = (party: Party, clusterId: string): void => {
+    network.connect(a, b);
+    const say = (party: TestProcess, clusterId: string): void => {
       party.hello = { ...party.hello!, clusterId };
       party.endpoint.helloChanged(network.nowMs);
       network.run(100);

@@ -14,15 +14,15 @@ import {
   encodeResponse,
 } from "../../../src/protocol/request-codec.ts";
 import { decodeBody, encodeFrame } from "../../../src/transport/codec.ts";
-import { Rolls } from "../../support/fuzz/bytes.ts";
+import { FuzzRandom } from "../../support/fuzz/bytes.ts";
 import {
   beacons,
   REPORT,
   requests,
   responses,
-  strangersHello,
+  randomHello,
 } from "../../support/fuzz/sample-frames.ts";
-import { introductionOf } from "../../support/transport/transport-fixture.ts";
+import { peerInfoOf } from "../../support/transport/transport-fixture.ts";
 
 /** Writes into the clipboard, begins a line, does the first in one character, turns the text
  *  round. */
@@ -49,7 +49,7 @@ function textsIn(value: unknown, name = ""): [string, string][] {
 }
 
 const wireOf = (bytes: Uint8Array): MsgpackValue => unpack(bytes);
-const introduced = introductionOf({ ...strangersHello(new Rolls(1), 4), dataDir: "/d" });
+const introduced = peerInfoOf({ ...randomHello(new FuzzRandom(1), 4), dataDir: "/d" });
 /** The sample report with the JSON keys that it has on the wire. */
 const reportJson: unknown = JSON.parse(
   new TextDecoder().decode(unpack(encodeResponse({ type: "status", report: REPORT }))[1]),

@@ -13,7 +13,7 @@ import type { RaftNode } from "../../../../src/node/node.ts";
 import { randomId } from "../../../../src/os/entropy.ts";
 import { between, entropyOf, pick } from "../../../../src/sim/random-streams.ts";
 import { HEADER_BYTES, MESSAGE_TYPE } from "../../../../src/transport/datagram.ts";
-import type { Said } from "../../transport/transport-fixture.ts";
+import type { AddressedDatagram } from "../../transport/transport-fixture.ts";
 import type { FaultyCluster } from "../faulty-cluster.ts";
 import type { FaultyMachine } from "../faulty-machine.ts";
 import { scheduleInFaultPhase, type Nemesis } from "./nemesis.ts";
@@ -31,7 +31,11 @@ const SMALL_DATAGRAM_BYTES = 500;
  * The ways to replay a captured datagram: unchanged, to the node at `other`, back to its sender, or
  * with one bit flipped.
  */
-const REPLAY_VARIANTS: readonly ((packet: Said, other: Address, random: Random) => Said)[] = [
+const REPLAY_VARIANTS: readonly ((
+  packet: AddressedDatagram,
+  other: Address,
+  random: Random,
+) => AddressedDatagram)[] = [
   (packet) => packet,
   (packet, other) => ({ ...packet, to: other }),
   ({ from, to, datagram }) => ({ from: to, to: from, datagram }),
@@ -56,12 +60,15 @@ class Attack {
   readonly #cluster: FaultyCluster;
   readonly #random: Random;
   /** The captured datagrams, by message type. Each has already been delivered to its receiver. */
-  readonly #captured = new Map<number, Said[]>();
+  readonly #captured = new Map<number, AddressedDatagram[]>();
   /**
    * The relay rules, by attacker address. A datagram that is sent to such an address is forwarded
    * with the rule's source and destination, unless it is larger than `maxBytes`.
    */
-  readonly #relays = new Map<string, Omit<Said, "datagram"> & { readonly maxBytes: number }>();
+  readonly #relays = new Map<
+    string,
+    Omit<AddressedDatagram, "datagram"> & { readonly maxBytes: number }
+  >();
   /**
    * The number of bytes that nodes may still send to each spoofed address. Sending more than the
    * attacker sent from that address would be traffic amplification.
@@ -93,7 +100,7 @@ class Attack {
   }
 
   /** Inspects a datagram that any host sends, and counts, relays or captures it. */
-  #handleSend(packet: Said): void {
+  #handleSend(packet: AddressedDatagram): void {
     const { to, datagram } = packet;
     if (isDiscoveryDatagram(datagram)) return;
     const at = formatAddress(to);
@@ -116,7 +123,7 @@ class Attack {
    * network, sometimes from a spoofed address first. Any later copy is therefore a duplicate that
    * the receiver must ignore.
    */
-  #maybeCapture({ from, to, datagram }: Said): void {
+  #maybeCapture({ from, to, datagram }: AddressedDatagram): void {
     const { network } = this.#cluster;
     const kind = datagram[3] ?? 0;
     const sameType = this.#captured.get(kind) ?? [];
@@ -165,7 +172,7 @@ class Attack {
    * Sends `times` copies of a datagram, and reports a breach if the receiver's view of its peers
    * changes.
    */
-  #replay({ from, to, datagram }: Said, times: number): void {
+  #replay({ from, to, datagram }: AddressedDatagram, times: number): void {
     const { network, scheduler, nowMs } = this.#cluster;
     const node = this.#machineAt(to)?.node ?? null;
     const before = peerStateOf(node);
