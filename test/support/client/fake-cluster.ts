@@ -33,7 +33,7 @@ import { type Connection, isNode } from "../../../src/transport/types.ts";
 import { beaconOf } from "../discovery/discovery-fixture.ts";
 import { REPORT } from "../fuzz/sample-frames.ts";
 import { FakeLeader } from "../node/fake-leader.ts";
-import { helloOf as helloOfNode } from "../transport/transport-fixture.ts";
+import { helloOf as helloOfNode } from "../transport/sample-hellos.ts";
 import { VirtualTime } from "./fake-clock.ts";
 
 export const KEY = unauthenticatedKey("raft");

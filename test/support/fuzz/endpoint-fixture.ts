@@ -11,9 +11,8 @@ import {
   FakeNetwork,
   type TestProcess,
   type AddressedDatagram,
-  type FakePeer,
-  FAKE_PEER_HOST,
-} from "../transport/transport-fixture.ts";
+} from "../transport/fake-network.ts";
+import { type FakePeer, FAKE_PEER_HOST } from "../transport/fake-peer.ts";
 import type { FuzzRandom } from "./bytes.ts";
 import { randomHello } from "./sample-frames.ts";
 

@@ -18,7 +18,7 @@ import type { Connection } from "../../../src/transport/types.ts";
 import { FakeDisk } from "../storage/fake-disk.ts";
 import { BOOTSTRAP_RECORD, createTestStore, openTestStore } from "../storage/log-fixture.ts";
 import { stub } from "../stub.ts";
-import { helloOf } from "../transport/transport-fixture.ts";
+import { helloOf } from "../transport/sample-hellos.ts";
 import type { FuzzRandom } from "./bytes.ts";
 
 /** A frame on its way, as the codec reads it. */

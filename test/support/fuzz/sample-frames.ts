@@ -11,7 +11,7 @@ import type { Response } from "../../../src/protocol/responses.ts";
 import type { NodeReport } from "../../../src/protocol/status-report.ts";
 import type { RaftMessage } from "../../../src/raft/messages.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
-import { helloOf, hex16, peerInfoOf } from "../transport/transport-fixture.ts";
+import { helloOf, hex16, peerInfoOf } from "../transport/sample-hellos.ts";
 import type { FuzzRandom } from "./bytes.ts";
 
 /** No two fields of one frame hold the same. */

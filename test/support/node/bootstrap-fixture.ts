@@ -3,7 +3,7 @@
 import type { BootstrapState } from "../../../src/node/bootstrap/bootstrap-state.ts";
 import { DEFAULT_TIMINGS } from "../../../src/node/types.ts";
 import type { NodeHello } from "../../../src/protocol/hello.ts";
-import { helloOf as helloOfNode } from "../transport/transport-fixture.ts";
+import { helloOf as helloOfNode } from "../transport/sample-hellos.ts";
 
 export const CLUSTER = "raft";
 

@@ -28,7 +28,7 @@ import {
   randomHello,
 } from "../../support/fuzz/sample-frames.ts";
 import { noteIfSlow } from "../../support/speed.ts";
-import { hex16, peerInfoOf } from "../../support/transport/transport-fixture.ts";
+import { hex16, peerInfoOf } from "../../support/transport/sample-hellos.ts";
 
 /** What the introduction of a node says. */
 const HELLO = randomHello(new FuzzRandom(1), 4);

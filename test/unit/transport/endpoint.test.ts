@@ -10,17 +10,15 @@ import { toHex } from "../../../src/transport/bytes.ts";
 import { pack, type MsgpackValue } from "../../../src/base/msgpack.ts";
 import type { Connection } from "../../../src/transport/types.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
-import type { FakeNetwork } from "../../support/transport/transport-fixture.ts";
+import type { FakeNetwork } from "../../support/transport/fake-network.ts";
 import {
   appendFrame,
-  CLUSTER_ID,
   heartbeat,
-  helloOf,
-  hex16,
   connectedPair,
   oneNode,
-  type TestProcess,
 } from "../../support/transport/transport-fixture.ts";
+import { type TestProcess } from "../../support/transport/fake-network.ts";
+import { CLUSTER_ID, helloOf, hex16 } from "../../support/transport/sample-hellos.ts";
 
 function pattern(length: number, seed: number): Uint8Array {
   return Uint8Array.from({ length }, (_, i) => (i * 31 + (i >> 8) + seed) & 255);

@@ -70,7 +70,7 @@ import {
   responses,
 } from "../../support/fuzz/sample-frames.ts";
 import { FakeDisk } from "../../support/storage/fake-disk.ts";
-import { hex16 } from "../../support/transport/transport-fixture.ts";
+import { hex16 } from "../../support/transport/sample-hellos.ts";
 
 const GOLDEN = new URL("golden.txt", import.meta.url).pathname;
 /** Where the text of a report begins in its answer. */

@@ -13,7 +13,7 @@ import {
   unauthenticatedKey,
   withPreviousKey,
 } from "../../../src/transport/key.ts";
-import { seededEntropy } from "../../support/transport/transport-fixture.ts";
+import { seededEntropy } from "../../support/transport/seeded-entropy.ts";
 
 const key = generateKey("lab", seededEntropy(1));
 const text = formatKeyFile(key);

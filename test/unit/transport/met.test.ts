@@ -2,14 +2,9 @@
 
 import { describe, expect, it } from "vitest";
 import { generateKey, withPreviousKey } from "../../../src/transport/key.ts";
-import {
-  appendFrame,
-  connectedPair,
-  FakeNetwork,
-  type TestProcess,
-  seededEntropy,
-  sendTo,
-} from "../../support/transport/transport-fixture.ts";
+import { appendFrame, connectedPair, sendTo } from "../../support/transport/transport-fixture.ts";
+import { FakeNetwork, type TestProcess } from "../../support/transport/fake-network.ts";
+import { seededEntropy } from "../../support/transport/seeded-entropy.ts";
 
 describe("nodes", () => {
   it.each([2, 3])("also where each answer takes %i s", (seconds) => {

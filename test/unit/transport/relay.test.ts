@@ -4,13 +4,8 @@ import { describe, expect, it } from "vitest";
 import { type Address, formatAddress } from "../../../src/base/hosts.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
 import { MESSAGE_TYPE } from "../../../src/transport/datagram.ts";
-import {
-  connectedPair,
-  type FakeNetwork,
-  type TestProcess,
-  sendTo,
-  twoNodes,
-} from "../../support/transport/transport-fixture.ts";
+import { connectedPair, sendTo, twoNodes } from "../../support/transport/transport-fixture.ts";
+import { type FakeNetwork, type TestProcess } from "../../support/transport/fake-network.ts";
 
 const ELSEWHERE: Address = { host: "10.66.6.6", port: 666 };
 

@@ -16,17 +16,15 @@ import {
 } from "../../../src/transport/datagram.ts";
 import { toClientKey, generateKey, unauthenticatedKey } from "../../../src/transport/key.ts";
 import {
-  FakeNetwork,
   oneNode,
-  type TestProcess,
   heartbeat,
-  helloOf,
-  hex16,
   connectedPair,
-  seededEntropy,
   sendTo,
   twoNodes,
 } from "../../support/transport/transport-fixture.ts";
+import { FakeNetwork, type TestProcess } from "../../support/transport/fake-network.ts";
+import { helloOf, hex16 } from "../../support/transport/sample-hellos.ts";
+import { seededEntropy } from "../../support/transport/seeded-entropy.ts";
 
 const kindOf = (datagram: Uint8Array) => datagram[3];
 const ELSEWHERE: Address = { host: "10.66.6.6", port: 666 };

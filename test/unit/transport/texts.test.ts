@@ -22,7 +22,7 @@ import {
   responses,
   randomHello,
 } from "../../support/fuzz/sample-frames.ts";
-import { peerInfoOf } from "../../support/transport/transport-fixture.ts";
+import { peerInfoOf } from "../../support/transport/sample-hellos.ts";
 
 /** Writes into the clipboard, begins a line, does the first in one character, turns the text
  *  round. */

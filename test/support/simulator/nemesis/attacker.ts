@@ -13,7 +13,7 @@ import type { RaftNode } from "../../../../src/node/node.ts";
 import { randomId } from "../../../../src/os/entropy.ts";
 import { between, entropyOf, pick } from "../../../../src/sim/random-streams.ts";
 import { HEADER_BYTES, MESSAGE_TYPE } from "../../../../src/transport/datagram.ts";
-import type { AddressedDatagram } from "../../transport/transport-fixture.ts";
+import type { AddressedDatagram } from "../../transport/fake-network.ts";
 import type { FaultyCluster } from "../faulty-cluster.ts";
 import type { FaultyMachine } from "../faulty-machine.ts";
 import { scheduleInFaultPhase, type Nemesis } from "./nemesis.ts";
