@@ -1,9 +1,11 @@
-/** The model's log on a disk that rots too: entries are appended, truncated and healed, and nodes
- *  killed, in any order, also while the log still looks for what has rotted. Once all is healed the
- *  log and what is derived from it are as if nothing had ever rotted. */
+/**
+ * Runs the log model on a disk that also corrupts records. Appends, truncations, repairs and
+ * crashes occur in random order, even while the log is still scanning for corruption. After all
+ * repairs, the log and its replicated state must equal those of a log that was never corrupt.
+ */
 
 import { seededRandom } from "../../src/base/random.ts";
-import { afterEach, expect, it } from "vitest";
+import { afterEach, describe, expect, it } from "vitest";
 import { setBuggify } from "../../src/base/buggify.ts";
 import { checksumSeed, encodePayloads, encodeRecord } from "../../src/protocol/record.ts";
 import { CLUSTER_ID, contentsOf, openTestStore } from "../support/storage/log-fixture.ts";
@@ -12,14 +14,17 @@ import { type ModelRecord, LogModel } from "../support/storage/log-model.ts";
 const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 500);
 const LIVES = 8;
 
+/** A log model that also corrupts records and repairs them. */
 class RottingModel extends LogModel {
   rots = 0;
-  /** What rotted last. */
+  /** The first index of the most recently corrupted record. */
   private rotten = 1;
   private readonly flipped = new Set<string>();
 
-  /** A record that something valid was written behind, the last one more often, or two that follow
-   *  each other. */
+  /**
+   * Flushes the log and then corrupts one record or two consecutive records, with a bias toward the
+   * last record. Valid data always follows, so the corruption cannot be mistaken for a torn write.
+   */
   rot(): void {
     for (let pass = 0; pass < 6; pass += 1) {
       this.flush();
@@ -28,7 +33,8 @@ class RottingModel extends LogModel {
       this.log.tick(this.nowMs);
     }
     this.runAllTasks();
-    // Of a truncation that nothing followed the disk does not know.
+    // A truncation reaches the disk only with the next append, so the disk may still differ from
+    // the model.
     if (this.earlierLogs.length > 0) return;
     const long = this.records.filter(({ header: head }) => head.bytes > 100);
     const at = this.random() < 0.4 ? long.length - 1 : this.pick(long.length);
@@ -47,9 +53,14 @@ class RottingModel extends LogModel {
     }
   }
 
-  /** What another member sends for the first gap: some records, seldom just the right ones, and
-   *  now and then one that was never committed and follows what is in front of the gap as well.
-   *  Or it has let them go, and sends the head that its log begins with. */
+  /**
+   * Sends the log a simulated member's response for the first corrupt range. The response is one of
+   * the following:
+   *
+   * - A random number of the original records, which rarely matches the range exactly.
+   * - A record that was never committed, but whose checksum continues the intact part of the log.
+   * - A snapshot, because the member has trimmed the corrupt entries.
+   */
   heal(): void {
     const from = this.log.repair.corruptRanges[0]?.from ?? 0;
     const at = this.records.findIndex(
@@ -66,14 +77,14 @@ class RottingModel extends LogModel {
     this.log.repair.handleData(this.pick(5) === 0 ? other : records, () => {});
   }
 
-  /** From the disk, as whoever looks for rot does. */
+  /** Reads an entry from the disk and bypasses the cache, as the scrubber does. */
   override read(): void {
     const index = this.pick(2) === 0 ? this.rotten : 1 + this.pick(this.log.lastIndex);
     this.log.readFromDisk(Math.min(index, this.log.lastIndex), 1);
     this.log.releaseReadBuffers();
   }
 
-  /** Whatever may come while damage is looked for and heals. */
+  /** Performs one random operation while corruption may be being detected or repaired. */
   rottenStep(): void {
     const runs = this.log.state.termRuns;
     const { baseIndex, isStateKnown: derivedKnown, lastIndex } = this.log;
@@ -89,15 +100,17 @@ class RottingModel extends LogModel {
       const next = this.pick(4);
       if (next === 0) this.installSnapshot();
       if (next > 1) return;
-      // A new segment ends the one that is looked through.
+      // Start a new segment, which closes the segment that is being scanned for corruption.
       this.append();
       this.flush();
       this.runAllTasks();
     } else this.step();
   }
 
-  /** After a crash the log ends where one of those that it may be ends: the chain says that it is
-   *  that one. */
+  /**
+   * Reopens the log after a crash. The last index and checksum must match a record of an acceptable
+   * history. Because checksums are chained, the log is then a prefix of that history.
+   */
   override recover(): void {
     this.store = openTestStore(this.disk);
     const { lastIndex, lastChecksum: lastChain } = this.log;
@@ -110,7 +123,9 @@ class RottingModel extends LogModel {
     });
     expect(origin).toBeDefined();
     this.records = (origin ?? []).filter(({ header: head }) => head.lastIndex <= lastIndex);
-    // No repair makes damage. Of a gap that the log begins in, what rotted may be gone.
+    // A repair must not create corruption, so each corrupt range must contain a record that the
+    // test corrupted. A range at the start of the log is exempt, because that record may have been
+    // trimmed.
     for (const { from, to } of this.log.repair.corruptRanges.filter(
       (gap) => gap.from > this.log.baseIndex + 1,
     )) {
@@ -129,14 +144,14 @@ class RottingModel extends LogModel {
     this.term = Math.max(this.term, this.store.hardState.term);
   }
 
-  /** Reads everything, for damage is found by reading, and heals what is found. */
+  /** Reads every entry to detect all corruption, repairs the corruption, and checks the log. */
   becomeWhole(): void {
     setBuggify(null);
     for (let pass = 0; pass < 4; pass += 1) {
       for (let index = 1; index <= this.log.lastIndex; index += 1) this.log.read(index, 1);
       for (let tries = 1; tries < 400 && this.log.repair.corruptRanges.length > 0; tries += 1) {
         this.heal();
-        // What was truncated is on the disk, damaged or not, until the log has gone on.
+        // Truncated records, corrupt or not, remain on the disk until the next append.
         if (tries % 20 === 0) this.append();
         this.flush();
         this.tick();
@@ -156,27 +171,30 @@ function bytesOf(records: readonly ModelRecord[]): Uint8Array {
 
 afterEach(() => setBuggify(null));
 
-it("a log that rots is whole again when it was repaired, with all that is derived from it", () => {
-  let rots = 0;
-  for (let seed = 1; seed <= SEEDS; seed += 1) {
-    const model = new RottingModel(seededRandom(seed));
-    const random = seededRandom(seed);
-    for (let life = 0; life < LIVES; life += 1) {
-      // Segments are small here: what looks through one would be done in a single step.
-      setBuggify((place) => place === "short step" && random() < 0.95);
-      for (let steps = 25; steps > 0; steps -= 1) model.step();
-      if (model.random() < 0.6) model.rot();
-      // What a start finds may hide what is derived.
-      if (model.random() < 0.3) model.crash(false);
-      for (let steps = model.pick(60); steps > 0; steps -= 1) model.rottenStep();
-      const end = model.random();
-      if (end < 0.7) model.crash(end < 0.35);
-      else if (end < 0.85) model.becomeWhole();
+describe("LogStore under random corruption", () => {
+  it("has the correct entries and replicated state after random corruption is repaired", () => {
+    let rots = 0;
+    for (let seed = 1; seed <= SEEDS; seed += 1) {
+      const model = new RottingModel(seededRandom(seed));
+      const random = seededRandom(seed);
+      for (let life = 0; life < LIVES; life += 1) {
+        // The segments are so small that a scan would finish in one step. Force shorter steps.
+        setBuggify((place) => place === "short step" && random() < 0.95);
+        for (let steps = 25; steps > 0; steps -= 1) model.step();
+        if (model.random() < 0.6) model.rot();
+        // Restart, because corruption that is found at startup can leave the replicated state
+        // unknown.
+        if (model.random() < 0.3) model.crash(false);
+        for (let steps = model.pick(60); steps > 0; steps -= 1) model.rottenStep();
+        const end = model.random();
+        if (end < 0.7) model.crash(end < 0.35);
+        else if (end < 0.85) model.becomeWhole();
+      }
+      model.becomeWhole();
+      model.crash(false);
+      model.becomeWhole();
+      rots += model.rots;
     }
-    model.becomeWhole();
-    model.crash(false);
-    model.becomeWhole();
-    rots += model.rots;
-  }
-  expect(rots).toBeGreaterThan(SEEDS);
-}, 120_000);
+    expect(rots).toBeGreaterThan(SEEDS);
+  }, 120_000);
+});

@@ -1,9 +1,11 @@
-/** The model's log, stopped at every step that it takes on the disk, then started, and stopped at
- *  every step of that start. It always opens, with all that was acknowledged: what its files say of
- *  each other is called damage only where no crash can have made it. */
+/**
+ * Crashes a log before every disk operation of a random workload, and again before every disk
+ * operation of the recovery that follows. The log must always open with all acknowledged entries.
+ * Recovery must never report corruption for a state that a crash can produce.
+ */
 
 import { createHash } from "node:crypto";
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
 import type { Disk } from "../../src/os/disk.ts";
 import { naming } from "../support/case-label.ts";
@@ -19,16 +21,19 @@ const LIMITS = { ...SMALL_LIMITS, minSegmentBytes: 2_048, maxSegmentBytes: 8_192
 const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 4);
 const LIVES = 4;
 const STEPS = 30;
-/** How many starts are stopped, one in the other. More than one takes minutes. */
+/** The number of consecutive recoveries that are interrupted. More than one takes minutes. */
 const STARTS = Number(process.env["RAFT_STARTS"] ?? 1);
 
-/** What a crash leaves, and what must be in it. */
+/** The disk after a crash, and the conditions that the log on that disk must satisfy. */
 interface Left {
   readonly disk: FakeDisk;
   readonly promised: RecoveryExpectation;
 }
 
-/** Where some lives of a log could have ended. Now and then there is no room for a while. */
+/**
+ * Runs a random workload with restarts and occasional periods of a full disk. Returns every point
+ * at which the workload could have crashed.
+ */
 function endsOf(seed: number): readonly Left[] {
   const lefts: Left[] = [];
   const onEnd = (disk: FakeDisk, promised: RecoveryExpectation): void =>
@@ -42,14 +47,17 @@ function endsOf(seed: number): readonly Left[] {
     else if (model.pick(3) === 0) model.runAllTasks();
     const isPower = model.pick(2) === 0;
     model.crash(isPower);
-    // Where the machine lives on, no write is torn.
+    // A process crash leaves the page cache intact, so recovery must find no torn write.
     if (!isPower) expect(model.store.notes).toEqual([]);
   }
   return lefts;
 }
 
-/** Draws for a power cut: the first three unsynced things by the bits of `kept`, all others `rest`.
- *  Directory entries are drawn first. */
+/**
+ * Returns a scripted replacement for the random numbers of a power cut. The bits of `mask` decide
+ * whether the first three unsynced items survive, and `rest` decides for all other items. Directory
+ * operations come first.
+ */
 function draws(kept: number, rest: boolean): () => number {
   let at = 0;
   return () => {
@@ -59,6 +67,7 @@ function draws(kept: number, rest: boolean): () => number {
   };
 }
 
+/** A disk after a power cut. `contents` is a hash of its files. */
 interface Cut {
   readonly disk: FakeDisk;
   readonly contents: string;
@@ -66,8 +75,10 @@ interface Cut {
 
 const chance = seededRandom(1);
 
-/** Keeps nothing of what is not durable, all of it, any sectors and parts of them, only the first
- *  pieces, or all but these. */
+/**
+ * Returns several outcomes of a power cut. Of the unsynced data, they preserve nothing, everything,
+ * random sectors, only the first items, or everything except the first items.
+ */
 function powerCuts(left: FakeDisk): readonly Cut[] {
   const cut = (random: () => number): Cut => {
     const disk = left.fork();
@@ -84,7 +95,7 @@ function powerCuts(left: FakeDisk): readonly Cut[] {
   return [nothing, all, ...[chance, ...some].map(cut)];
 }
 
-/** Starts; gives what the node then says that it holds. */
+/** Opens and checks the log, and returns the conditions that it must satisfy from then on. */
 function started(disk: Disk, promised: RecoveryExpectation): RecoveryExpectation {
   const store = openTestStore(disk, LIMITS);
   const logs = [expectRecovered(store, promised)];
@@ -98,8 +109,12 @@ function started(disk: Disk, promised: RecoveryExpectation): RecoveryExpectation
 
 const looked = new Set<string>();
 
-/** Cuts the power, starts, and stops `starts` starts, one in the other, at every step; gives how
- *  many ends were looked at. */
+/**
+ * Checks that the log recovers from each kind of power cut at a crash point. Then repeats the check
+ * at every crash point of the recovery itself, `starts` levels deep.
+ *
+ * @returns The number of distinct disk states that were checked.
+ */
 function checkEnds({ disk: left, promised }: Left, starts: number): number {
   let count = 0;
   for (const { disk, contents } of powerCuts(left)) {
@@ -119,36 +134,38 @@ function checkEnds({ disk: left, promised }: Left, starts: number): number {
   return count + checkEnds({ disk, promised: started(stopped, promised) }, 0);
 }
 
-it(
-  "a log that rolls, truncates, trims, installs, waits for room and starts opens after a crash at any step",
-  { timeout: 120_000 * 20 ** (STARTS - 1) },
-  () => {
-    let count = 0;
-    for (let seed = 1; seed <= SEEDS; seed++) {
-      for (const [at, left] of endsOf(seed).entries()) {
-        const where = `seed ${seed}, end ${at}, ${left.disk.list().join(" ")}`;
-        count += naming(where, () => checkEnds(left, STARTS));
+describe("LogStore under a random workload", () => {
+  it(
+    "recovers all acknowledged entries after a crash before any disk operation",
+    { timeout: 120_000 * 20 ** (STARTS - 1) },
+    () => {
+      let count = 0;
+      for (let seed = 1; seed <= SEEDS; seed++) {
+        for (const [at, left] of endsOf(seed).entries()) {
+          const where = `seed ${seed}, crash point ${at}, ${left.disk.list().join(" ")}`;
+          count += naming(where, () => checkEnds(left, STARTS));
+        }
       }
-    }
-    expect(count).toBeGreaterThan(200 * SEEDS);
-  },
-);
+      expect(count).toBeGreaterThan(200 * SEEDS);
+    },
+  );
 
-it("a log tells at any time what its records say, and the same after an orderly stop", () => {
-  for (let seed = 1; seed <= 15 * SEEDS; seed++) {
-    const model = new LogModel(seededRandom(seed));
-    for (let life = 0; life < LIVES; life++) {
-      for (let steps = model.pick(60); steps > 0; steps--) model.step();
-      model.check();
-      for (let pass = 0; pass < 2; pass++) {
-        model.flush();
-        model.runAllTasks();
+  it("matches the model after random operations, and again after a clean shutdown", () => {
+    for (let seed = 1; seed <= 15 * SEEDS; seed++) {
+      const model = new LogModel(seededRandom(seed));
+      for (let life = 0; life < LIVES; life++) {
+        for (let steps = model.pick(60); steps > 0; steps--) model.step();
+        model.check();
+        for (let pass = 0; pass < 2; pass++) {
+          model.flush();
+          model.runAllTasks();
+        }
+        const { earlierLogs: older, records: kept } = model;
+        model.log.close();
+        model.crash(true);
+        // A truncation reaches the disk only with the next append, so a restart may undo it.
+        if (older.length === 0) expect(model.records).toEqual(kept);
       }
-      const { earlierLogs: older, records: kept } = model;
-      model.log.close();
-      model.crash(true);
-      // A truncation that nothing followed is not written: nothing depends on it.
-      if (older.length === 0) expect(model.records).toEqual(kept);
     }
-  }
+  });
 });

@@ -1,4 +1,7 @@
-/** `verify`, `restore`, `recover` and `log --offline` agree on whether a directory is intact. */
+/**
+ * Checks that `verify`, `restore`, `recover` and `log --offline` agree on whether a directory is
+ * intact.
+ */
 
 import { describe, expect, it } from "vitest";
 import { CorruptionError } from "../../src/os/disk.ts";
@@ -32,11 +35,11 @@ const FOUNDER = { cluster: "raft", id: 7, incarnation: "7".repeat(32), nowMs: 5 
 
 /** Returns the directory of a stopped member with several segments. */
 async function stoppedNode(): Promise<FakeDisk> {
-  const { disk, log, hardStateStore: hardStates } = createLogFixture(LIMITS);
+  const { disk, log, hardStateStore } = createLogFixture(LIMITS);
   writeIdentity(disk, MEMBER_IDENTITY);
   for (const entry of ENTRIES) await appendAndFlush(log, 1, [entry]);
   log.close();
-  hardStates.close();
+  hardStateStore.close();
   expect(listSegmentNames(disk).length).toBeGreaterThanOrEqual(3);
   return disk;
 }
@@ -54,7 +57,7 @@ async function backup(entriesPerFile: number): Promise<FakeDisk> {
   return disk;
 }
 
-/** Reads as `raft log --offline` does. */
+/** Reads all entries of a directory, as `raft log --offline` does. */
 function readAll(disk: FakeDisk): readonly string[] {
   const log = OfflineLog.open(disk, undefined, LIMITS)!;
   const entries: string[] = [];
@@ -70,7 +73,10 @@ function restoreFrom(disk: FakeDisk): FakeDisk {
   return target;
 }
 
-/** Returns the entries that `read` yields, joined, or "corrupt". */
+/**
+ * Returns the entries that `read` yields, joined by commas, or "corrupt" if `read` finds
+ * corruption.
+ */
 function outcomeOf(read: () => readonly string[]): string {
   try {
     return read().join();
@@ -80,7 +86,11 @@ function outcomeOf(read: () => readonly string[]): string {
   }
 }
 
-/** Checks that all readers either return every entry or report corruption, and returns which. */
+/**
+ * Checks that verify, restore and an offline read agree on whether the disk is corrupt.
+ *
+ * @returns True if the disk is intact.
+ */
 function expectAgreement(disk: FakeDisk, where: string): boolean {
   const { ok } = verifyDisk(disk, LIMITS);
   const expected = ok ? ENTRIES.join() : "corrupt";
@@ -98,7 +108,7 @@ function expectAgreement(disk: FakeDisk, where: string): boolean {
   return ok;
 }
 
-/** Flips one bit in every byte that is in use, and in a sample of the unused ones. */
+/** Checks agreement after a bit flip in each used byte, and in a sample of the unused bytes. */
 function expectAgreementOnEveryByte(disk: FakeDisk): void {
   let corrupt = 0;
   for (const name of disk.list()) {
@@ -117,26 +127,29 @@ function expectAgreementOnEveryByte(disk: FakeDisk): void {
 }
 
 describe("verify, restore, recover and offline reads", { timeout: 120_000 }, () => {
-  it("agree on every flipped bit in the directory of a node", async () => {
+  it("agree on whether a data directory is corrupt, whichever byte has a flipped bit", async () => {
     expectAgreementOnEveryByte(await stoppedNode());
   });
 
-  it.each([5, 14])("agree on every flipped bit in a backup of %d entries a file", async (count) => {
-    expectAgreementOnEveryByte(await backup(count));
-  });
+  it.each([5, 14])(
+    "agree on whether a backup with %d entries per file is corrupt after a bit flip",
+    async (count) => {
+      expectAgreementOnEveryByte(await backup(count));
+    },
+  );
 
-  it("agree that a log is corrupt while it lacks entries that it once had", async () => {
+  it("agree that a log is corrupt while its corruption marker shows missing entries", async () => {
     const disk = await stoppedNode();
     CorruptionMarker.open(disk, true, 5_000);
-    expect(expectAgreement(disk, "an intact note")).toBe(false);
+    expect(expectAgreement(disk, "an intact marker")).toBe(false);
     disk.flipBit(CORRUPTION_MARKER_FILE, 3);
-    expect(expectAgreement(disk, "a corrupt note")).toBe(false);
+    expect(expectAgreement(disk, "a corrupt marker")).toBe(false);
     disk.remove(CORRUPTION_MARKER_FILE);
     CorruptionMarker.open(disk, true, ENTRIES.length);
-    expect(expectAgreement(disk, "a note of entries that are back")).toBe(true);
+    expect(expectAgreement(disk, "a marker whose entries have been repaired")).toBe(true);
   });
 
-  it("agree on a missing segment, also in a directory that was moved", async () => {
+  it("agree that a moved directory with a missing segment is corrupt", async () => {
     const moved = (await stoppedNode()).copy();
     openIdentity(moved, { ...MEMBER_IDENTITY, nowMs: 1, freshIncarnation: "9".repeat(32) });
     moved.remove(listSegmentNames(moved)[1]!);
@@ -144,8 +157,8 @@ describe("verify, restore, recover and offline reads", { timeout: 120_000 }, () 
   });
 });
 
-describe("entries that were trimmed from the middle of a record", () => {
-  it("do not come back in a backup or a restored log", async () => {
+describe("backup and restore of a log that was trimmed in the middle of a record", () => {
+  it("do not bring back the trimmed entries", async () => {
     const { disk, log } = createLogFixture(LIMITS);
     writeIdentity(disk, MEMBER_IDENTITY);
     await appendAndFlush(log, 1, ["deleted", "deleted too", "retained"]);

@@ -1,8 +1,15 @@
-/** The disk's in-memory twin. It knows what is synced and what is not, and is stricter than real
- *  file systems: a sync covers what was written when it began, and no more; a power cut keeps any
- *  subset of the 512-byte sectors written since, now and then only the first bytes of one, with or
- *  without the growth of the file; and any subset of the directory's operations since its last
- *  sync. Everything is deterministic under the caller's random numbers. */
+/**
+ * An in-memory `Disk` that tracks which data has been synced, and injects faults.
+ *
+ * The fake is stricter than real file systems:
+ *
+ * - A sync covers only the data that was written before the sync began.
+ * - A power cut preserves any subset of the unsynced 512-byte sectors. Occasionally it preserves
+ *   only the first bytes of a sector. The file may or may not have grown.
+ * - A power cut preserves any subset of the unsynced directory operations.
+ *
+ * All behavior is deterministic, given the caller's random numbers.
+ */
 
 import {
   type Disk,
@@ -13,73 +20,88 @@ import {
 } from "../../../src/os/disk.ts";
 
 const SECTOR_BYTES = 512;
-/** How often a sector that a power cut keeps is torn. */
+/** The probability that a sector that survives a power cut is only partly written. */
 const TORN_SECTOR_PROBABILITY = 1 / 16;
 
-/** Bytes written, or, with null, the file cut off at `position`. */
+/** An unsynced write. If `bytes` is null, the change is a truncation to the size `position`. */
 interface FileChange {
   readonly position: number;
   readonly bytes: Uint8Array | null;
 }
 
-/** A file apart from its names. `seen` is the page cache; `durable` is the platter. */
+/** The contents of a file, independent of the file's name. */
 interface Inode {
   number: number;
+  /** The contents in the page cache, which reads return. */
   cached: Uint8Array;
+  /** The contents on the physical disk. */
   durable: Uint8Array;
-  /** Oldest first; a power cut may keep any part of it. */
+  /** The unsynced changes, oldest first. A power cut may preserve any subset of them. */
   pending: FileChange[];
 }
 
-/** A file is made, removed or renamed; "": it had no name, or has none any more. */
+/**
+ * The creation, removal or renaming of a file. `from` is empty for a creation, and `to` is empty
+ * for a removal.
+ */
 interface DirectoryChange {
   readonly from: string;
   readonly to: string;
   readonly inode: Inode;
 }
 
-/** How asynchronous completions are delivered; the default is a microtask, a simulator gives
- *  virtual time. */
 interface FakeDiskOptions {
+  /**
+   * Schedules the completion of an asynchronous operation. The default is a microtask. A simulator
+   * passes a function that uses virtual time.
+   */
   readonly schedule?: (run: () => void) => void;
-  /** Total bytes of all files; default unlimited. */
+  /** The maximum total size of all files. Unlimited by default. */
   readonly capacityBytes?: number;
 }
 
-/** A fault to inject. `path` is a part of the file's name. */
+/** An error that the disk returns once, for one matching operation. */
 interface DiskFault {
   readonly operation: "read" | "write" | "sync" | "syncDirectory";
+  /** A substring of the names of the affected files. The empty string matches every file. */
   readonly path: string;
+  /** The error code, such as "EIO". */
   readonly code: string;
-  /** How many operations succeed before it strikes. */
+  /** The number of matching operations that succeed before one fails. */
   after: number;
 }
 
-/** What looks on while one process uses a disk. */
+/** Callbacks that observe the disk operations of one simulated process. */
 export interface DiskObserver {
-  /** Asked before each change and each sync; false: the process is over, and nothing happens. */
+  /**
+   * Called before each modification and each sync. Returns false if the process has died, in which
+   * case the operation is skipped.
+   */
   readonly before: (path: string, isFileSync: boolean) => boolean;
-  /** A file, or the directory ("."), became durable. */
+  /** Called after a file has been synced. The path "." stands for the directory. */
   readonly synced: (path: string) => void;
 }
 
 const NO_OBSERVER: DiskObserver = { before: () => true, synced: () => {} };
 
+/** An in-memory directory that can crash, lose power, fill up and corrupt its files. */
 export class FakeDisk implements Disk {
-  /** Counts power cuts; files opened before one are dead. */
+  /** The number of crashes and power cuts so far. Each one invalidates all open files. */
   generation = 0;
+  /** The maximum total size of all files. A test can change it at any time. */
   capacityBytes: number;
-  /** What it says when it is full; "EDQUOT": a user's share of it is used up. */
+  /** The error code of a write to a full disk. Set it to "EDQUOT" to simulate a user quota. */
   diskFullCode = "ENOSPC";
+  /** The injected faults that have not occurred yet. Tests add faults to this list. */
   readonly faults: DiskFault[] = [];
-  /** @internal Their bytes take room, also of those without a name. */
+  /** The open files. An open file occupies space even after it has been removed. */
   readonly openFiles = new Set<FakeFile>();
   private names = new Map<string, Inode>();
   private durableNames = new Map<string, Inode>();
   private changes: DirectoryChange[] = [];
   private inodeCount = 0;
   private areFaultsSuspended = false;
-  /** @internal */
+  /** Schedules the completion of an asynchronous operation. */
   readonly schedule: (run: () => void) => void;
 
   constructor(options: FakeDiskOptions = {}) {
@@ -142,7 +164,7 @@ export class FakeDisk implements Disk {
     });
   }
 
-  /** Those of them that no other sync has made durable meanwhile. */
+  /** Makes the given directory changes durable, unless another sync has already done so. */
   private persistChanges(pendingAtStart: readonly DirectoryChange[]): void {
     const covered = this.changes.filter((change) => pendingAtStart.includes(change));
     for (const change of covered) applyChange(this.durableNames, change);
@@ -159,9 +181,13 @@ export class FakeDisk implements Disk {
     return null;
   }
 
-  /** The power goes. `random` gives numbers in [0, 1): each unsynced sector write and each unsynced
-   *  directory operation stays with probability `survivalProbability`. Files opened before are dead, syncs under
-   *  way never complete. */
+  /**
+   * Simulates a power failure. Open files become invalid, and syncs in progress never complete.
+   *
+   * @param random - Returns numbers in [0, 1).
+   * @param survivalProbability - The probability that each unsynced sector or directory operation
+   *   survives.
+   */
   powerCut(random: () => number, survivalProbability = 0.5): void {
     this.crash();
     const names = new Map(this.durableNames);
@@ -174,22 +200,26 @@ export class FakeDisk implements Disk {
     this.changes = [];
   }
 
-  /** The process dies, the machine lives: the page cache stays as it is, syncs under way never
-   *  complete. */
+  /**
+   * Simulates a process crash. The page cache survives, but open files become invalid and syncs in
+   * progress never complete.
+   */
   crash(): void {
     this.generation += 1;
     this.openFiles.clear();
   }
 
-  /** Turns one bit, on the platter and in the page cache. */
+  /** Flips one bit of a file, both on the physical disk and in the page cache. */
   flipBit(path: string, bit: number): void {
     const at = bit >>> 3;
     const { cached } = this.inodeOf(path);
     this.overwrite(path, at, new Uint8Array([(cached[at] ?? 0) ^ (1 << (bit & 7))]));
   }
 
-  /** Writes past the file system, on the platter and in the page cache: a misdirected write. Never
-   *  makes the file longer. */
+  /**
+   * Overwrites part of a file on the physical disk and in the page cache, as a misdirected write
+   * would. Never extends the file.
+   */
   overwrite(path: string, position: number, bytes: Uint8Array): void {
     const { cached, durable } = this.inodeOf(path);
     for (const contents of [cached, durable])
@@ -197,15 +227,19 @@ export class FakeDisk implements Disk {
         contents.set(bytes.subarray(0, contents.length - position), position);
   }
 
-  /** Cuts a file from the outside, durably. */
+  /** Truncates a file durably, without opening it. */
   truncateFile(path: string, size: number): void {
     const inode = this.inodeOf(path);
     inode.cached = inode.cached.slice(0, size);
     makeDurable(inode);
   }
 
-  /** A copy of what is seen now, all of it durable, as `cp -r` would make it: same names, other
-   *  inodes. `schedule`: that of another machine. */
+  /**
+   * Returns a copy of the disk, as `cp -r` would create it. The files have new inode numbers, and
+   * all their data is durable.
+   *
+   * @param schedule - The scheduler of the machine that receives the copy.
+   */
   copy(schedule = this.schedule): FakeDisk {
     const copy = this.fork(schedule);
     for (const inode of copy.names.values()) {
@@ -216,26 +250,30 @@ export class FakeDisk implements Disk {
     return copy;
   }
 
-  /** The same at this moment, with all that is not durable yet: to try what becomes of it more than
-   *  once. Syncs under way are none of it. */
+  /**
+   * Returns an exact clone of the disk, including its unsynced data, so that a test can try several
+   * outcomes of a power cut. Syncs in progress are not cloned.
+   */
   fork(schedule = this.schedule): FakeDisk {
     const { capacityBytes, inodeCount, names, durableNames, changes } = this;
     const fork = new FakeDisk({ schedule, capacityBytes });
     return Object.assign(fork, structuredClone({ inodeCount, names, durableNames, changes }));
   }
 
-  /** What a power cut now would leave of a file at least; not to be changed. Null while its name is
-   *  not durable. */
+  /**
+   * Returns the synced contents of a file, or null if the file's name has not been synced. The
+   * caller must not modify the result.
+   */
   durableBytes(path: string): Uint8Array | null {
     return this.durableNames.get(path)?.durable ?? null;
   }
 
-  /** Names that a power cut now would leave at least; sorted. */
+  /** Returns the sorted names of the files as of the last directory sync. */
   durableList(): readonly string[] {
     return [...this.durableNames.keys()].sort();
   }
 
-  /** Lets somebody look who is no part of the machine: no planned fault strikes meanwhile. */
+  /** Runs `action` with fault injection suspended, so that a test can inspect the disk. */
   withoutFaults<T>(action: () => T): T {
     this.areFaultsSuspended = true;
     try {
@@ -250,7 +288,7 @@ export class FakeDisk implements Disk {
     return { freeBytes, diskBytes: this.capacityBytes };
   }
 
-  /** Bytes of all files, with those that were removed while they are open. */
+  /** Returns the total size of all files, including removed files that are still open. */
   usedBytes(): number {
     const inodes = new Set(this.names.values());
     for (const { inode } of this.openFiles) inodes.add(inode);
@@ -259,7 +297,7 @@ export class FakeDisk implements Disk {
     return used;
   }
 
-  /** @internal Takes the fault that strikes this operation, or null. */
+  /** Removes and returns the injected fault that is due for this operation, or returns null. */
   takeFault(operation: DiskFault["operation"], path: string): DiskFailure | null {
     if (this.areFaultsSuspended) return null;
     for (const [at, fault] of this.faults.entries()) {
@@ -275,7 +313,10 @@ export class FakeDisk implements Disk {
   }
 }
 
-/** A disk as one process has it: what that does after its end is nowhere. */
+/**
+ * Returns a view of `disk` that reports each modification and sync to an observer. The observer can
+ * discard the operations of a process that has died.
+ */
 export function observeDisk(disk: FakeDisk, { before, synced }: DiskObserver): Disk {
   const overrides: Partial<Disk> = {
     open: (path, create) => {
@@ -305,15 +346,19 @@ export function observeDisk(disk: FakeDisk, { before, synced }: DiskObserver): D
   return Object.assign(Object.create(disk) as Disk, overrides);
 }
 
-/** The same disk; `onCrashPoint` is given it as a crash would leave it to the machine: the page cache is
- *  still there. */
+/**
+ * Returns a view of `disk` that calls `onCrashPoint` before each modification and sync. The
+ * callback receives a clone of the disk as a process crash at that moment would leave it, with the
+ * page cache intact. Before a file sync, it also receives a clone on which that sync has failed.
+ */
 export function withCrashPoints(
   disk: FakeDisk,
   onCrashPoint: (crashedDisk: FakeDisk) => void,
 ): Disk {
   const before = (path: string, isFileSync: boolean): boolean => {
     onCrashPoint(disk.fork());
-    // A file keeps the name under which it was opened.
+    // `path` is the name under which the file was opened. A preallocated segment may have been
+    // renamed since.
     const name = disk.exists(path) ? path : path.replace("preparing", "log");
     if (isFileSync) onCrashPoint(withFailedSync(disk.fork(), name));
     return true;
@@ -321,7 +366,7 @@ export function withCrashPoints(
   return observeDisk(disk, { before, synced: () => {} });
 }
 
-/** A sync that fails forgets what it should have written; the page cache shows it still. */
+/** Makes a sync of the file fail. The unsynced writes then exist only in the page cache. */
 function withFailedSync(disk: FakeDisk, path: string): FakeDisk {
   disk.faults.push({ operation: "sync", path: "", code: "EIO", after: 0 });
   try {
@@ -332,6 +377,7 @@ function withFailedSync(disk: FakeDisk, path: string): FakeDisk {
   return disk;
 }
 
+/** An open file on a `FakeDisk`. */
 class FakeFile implements DiskFile {
   readonly path: string;
   readonly inode: Inode;
@@ -424,7 +470,10 @@ class FakeFile implements DiskFile {
     );
   }
 
-  /** What is under way when a file is closed still happens, and nobody is told. */
+  /**
+   * Schedules an operation. If the file is closed in the meantime, the operation still runs, but
+   * `done` is not called.
+   */
   private scheduleOperation(
     run: () => DiskFailure | null,
     done: (error: DiskError | null) => void,
@@ -436,7 +485,10 @@ class FakeFile implements DiskFile {
     });
   }
 
-  /** Where there is no room for all, what fits is written; a write that fails has written half. */
+  /**
+   * Writes to the page cache. If the disk is full, only the bytes that fit are written. An injected
+   * fault leaves half of the bytes written.
+   */
   private put(position: number, bytes: Uint8Array): DiskFailure | null {
     const { disk, inode, path } = this;
     const fault = disk.takeFault("write", path);
@@ -453,7 +505,7 @@ class FakeFile implements DiskFile {
     }
     if (fault !== null) return fault;
     return isFull
-      ? new DiskFailure(disk.diskFullCode, path, `no room (${disk.diskFullCode})`)
+      ? new DiskFailure(disk.diskFullCode, path, `no space left (${disk.diskFullCode})`)
       : null;
   }
 
@@ -464,8 +516,12 @@ class FakeFile implements DiskFile {
     return null;
   }
 
-  /** Makes durable what was written when the sync began, as far as no other one has. A failed sync
-   *  forgets its writes: the page cache still shows them and the next sync "succeeds". */
+  /**
+   * Makes the changes that preceded a sync durable, unless another sync has already done so.
+   *
+   * A failed sync discards these changes. They remain visible in the page cache, and the next sync
+   * reports success without writing them.
+   */
   private completeSync(pendingAtStart: readonly FileChange[]): DiskFailure | null {
     const { inode } = this;
     const covered = inode.pending.filter((change) => pendingAtStart.includes(change));
@@ -479,20 +535,24 @@ class FakeFile implements DiskFile {
     return null;
   }
 
+  /** Notifies the observer of an operation, and returns false if the operation must be skipped. */
   private beginOperation(isSync = false): boolean {
     if (!this.observer.before(this.path, isSync)) return false;
     if (this.generation !== this.disk.generation)
-      throw new DiskFailure("EIO", this.path, "dead since the crash");
+      throw new DiskFailure("EIO", this.path, "the file was opened before the crash");
     this.checkOpen();
     return true;
   }
 
   private checkOpen(): void {
-    if (this.closed) throw new DiskFailure("EBADF", this.path, "it is closed");
+    if (this.closed) throw new DiskFailure("EBADF", this.path, "the file is closed");
   }
 }
 
-/** Without the change that gave a file its first name a rename has nothing to move. */
+/**
+ * Applies a directory change to `names`. A rename has no effect if the change that created the
+ * source name was lost.
+ */
 function applyChange(names: Map<string, Inode>, { from, to, inode }: DirectoryChange): void {
   if (to !== "" && from !== "" && names.get(from) !== inode) return;
   names.delete(from);
@@ -504,6 +564,7 @@ function makeDurable(inode: Inode): void {
   inode.pending = [];
 }
 
+/** Decides at random which unsynced sectors of a file survive a power cut. */
 function applyPowerCut(inode: Inode, random: () => number, survivalProbability: number): void {
   for (const { position, bytes } of inode.pending) {
     if (bytes === null) {
@@ -521,7 +582,7 @@ function applyPowerCut(inode: Inode, random: () => number, survivalProbability: 
       }
       from = to;
     }
-    // A file may have become longer without its bytes: they are zeros then.
+    // The new file size may survive without the data. The missing bytes then read as zeros.
     if (random() < survivalProbability / 8)
       inode.durable = put(inode.durable, end, new Uint8Array(0));
   }
@@ -529,8 +590,10 @@ function applyPowerCut(inode: Inode, random: () => number, survivalProbability: 
   inode.pending = [];
 }
 
-/** The same with these bytes in it, and zeros in front of them where it ended before. There is room
- *  behind it for more. */
+/**
+ * Writes `bytes` into `contents` at `position` and returns the result. Any gap is filled with
+ * zeros. The underlying buffer doubles when it grows, so that appends are cheap.
+ */
 function put(contents: Uint8Array, position: number, bytes: Uint8Array): Uint8Array {
   const size = Math.max(contents.length, position + bytes.length);
   let buffer = contents;

@@ -1,5 +1,7 @@
-/** What the storage tests share: small segments, one cluster, and short words for appending and
- *  reading. */
+/**
+ * Sets up logs for storage tests, with small segments and a fixed sample cluster. Also provides
+ * helpers to append, flush, read and repair entries.
+ */
 
 import type { Disk, DiskFile } from "../../../src/os/disk.ts";
 import { readU64 } from "../../../src/protocol/bytes.ts";
@@ -28,18 +30,22 @@ import {
 import type { LogLimits, LogRead } from "../../../src/storage/types.ts";
 import { FakeDisk } from "./fake-disk.ts";
 
+/** The incarnation of node 1 of the sample cluster. */
 export const INCARNATION = "11111111111111111111111111111111";
+/** The ID of the client that appends entries by default. */
 export const CLIENT_ID = "c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1";
 
+/** The bootstrap record of the sample cluster, whose initial members are nodes 1, 2 and 3. */
 export const BOOTSTRAP_RECORD = {
   cluster: "raft",
   initialMembers: [1, 2, 3].map((id) => ({ id, incarnation: String(id).repeat(32) })),
   predecessor: null,
 };
 
+/** The ID of the sample cluster. */
 export const CLUSTER_ID = clusterIdOf(BOOTSTRAP_RECORD);
 
-/** Of a node that was started once, for whichever cluster and id. */
+/** The identity of a node after its first start, without the cluster name and node ID. */
 export const FRESH_IDENTITY = {
   incarnation: INCARNATION,
   logIncarnation: INCARNATION,
@@ -54,14 +60,14 @@ export const FRESH_IDENTITY = {
   lastUsedMs: 0,
 };
 
-/** What a founding adds to an identity. */
+/** The fields that a node's identity gains when the sample cluster is bootstrapped. */
 export const BOOTSTRAPPED_FIELDS = {
   bootstrapRecord: BOOTSTRAP_RECORD,
   createdAtMs: 1,
   member: true,
 };
 
-/** The identity of node 1 of that cluster. */
+/** The identity of node 1 as a member of the sample cluster. */
 export const MEMBER_IDENTITY = {
   ...FRESH_IDENTITY,
   ...BOOTSTRAPPED_FIELDS,
@@ -69,6 +75,7 @@ export const MEMBER_IDENTITY = {
   id: 1,
 };
 
+/** Limits that are small enough for a few entries to fill a segment or the cache. */
 export const SMALL_LIMITS: LogLimits = {
   minSegmentBytes: 16_384,
   maxSegmentBytes: 65_536,
@@ -79,6 +86,7 @@ export const SMALL_LIMITS: LogLimits = {
 
 type StoreOverrides = Partial<StoreOptions>;
 
+/** Returns the store options of node 1 of the sample cluster. By default, a disk error throws. */
 export function storeOptions(
   disk: Disk,
   limits = SMALL_LIMITS,
@@ -98,12 +106,13 @@ export function storeOptions(
   };
 }
 
+/** Creates an empty log and hard state on `disk`, and throws if that fails. */
 export function createTestStore(disk: Disk, limits = SMALL_LIMITS): void {
   const result = createStore(storeOptions(disk, limits));
   if (!result.ok) throw new Error(result.reason);
 }
 
-/** Opens what must open. */
+/** Opens the log and hard state on `disk`, and throws if that fails. */
 export function openTestStore(
   disk: Disk,
   limits = SMALL_LIMITS,
@@ -115,6 +124,7 @@ export function openTestStore(
   return store;
 }
 
+/** Opens the log and hard state on `disk`, or returns the problem that prevents it. */
 export function tryOpenTestStore(
   disk: Disk,
   limits = SMALL_LIMITS,
@@ -123,6 +133,7 @@ export function tryOpenTestStore(
   return openStore(storeOptions(disk, limits, overrides));
 }
 
+/** The optional header fields of a new record. The default is the next append of `CLIENT_ID`. */
 export interface RecordOptions {
   readonly kind?: RecordKind;
   readonly clientId?: string;
@@ -130,7 +141,7 @@ export interface RecordOptions {
   readonly timeMs?: number;
 }
 
-/** Makes the record that follows the log's end. */
+/** Encodes a record that continues `log`, without appending it. */
 export function nextRecord(
   log: LogStore,
   term: number,
@@ -152,6 +163,7 @@ export function nextRecord(
   return encodeRecord(header, encodePayloads(payloads), log.lastChecksum);
 }
 
+/** Appends one record that contains the given texts as entries, and returns the record. */
 export function appendText(
   log: LogStore,
   term: number,
@@ -168,36 +180,42 @@ export function appendText(
   return record;
 }
 
-/** A new log on a disk of its own. */
-export function createLogFixture(
-  limits = SMALL_LIMITS,
-  overrides?: StoreOverrides,
-): OpenedStore & { readonly disk: FakeDisk } {
+/** An open log and hard state, with the fake disk that stores them. */
+export interface LogFixture extends OpenedStore {
+  readonly disk: FakeDisk;
+}
+
+/** Creates an empty log on a new fake disk, and opens it. */
+export function createLogFixture(limits = SMALL_LIMITS, overrides?: StoreOverrides): LogFixture {
   const disk = new FakeDisk();
   createTestStore(disk, limits);
   return { ...openTestStore(disk, limits, overrides), disk };
 }
 
-/** The same, on a disk that has the identity `MEMBER_IDENTITY`. */
-export function createMemberLogFixture(): ReturnType<typeof createLogFixture> {
+/** Creates an empty, open log on a new fake disk that also has the identity file of node 1. */
+export function createMemberLogFixture(): LogFixture {
   const store = createLogFixture();
   writeIdentity(store.disk, MEMBER_IDENTITY);
   return store;
 }
 
-/** Appends, and waits until that is durable. */
+/** Appends text entries as one record, waits until the record is durable, and returns it. */
 export async function appendAndFlush(...args: Parameters<typeof appendText>): Promise<Uint8Array> {
   const record = appendText(...args);
   await flushAll(args[0]);
   return record;
 }
 
-/** Begins to write what is not durable yet; `done` is told `id`. False: nothing is begun. */
+/**
+ * Starts to flush the log, and calls `done` with `id` when the flush completes.
+ *
+ * @returns False if no flush was started.
+ */
 export function startFlush(log: LogStore, done: (id: number) => void = () => {}, id = 1): boolean {
   return log.flush(() => id, done);
 }
 
-/** Flushes until nothing is pending. */
+/** Flushes the log until all of its entries are durable. */
 export async function flushAll(log: LogStore): Promise<void> {
   while (log.isFlushing || log.unflushedBytes > 0)
     await new Promise<void>((resolve) => {
@@ -205,14 +223,19 @@ export async function flushAll(log: LogStore): Promise<void> {
     });
 }
 
-/** More steps than the largest segment has. */
+/** A limit that exceeds the number of steps needed to seek through the largest segment. */
 const MAX_SEEK_STEPS = 10_000;
 
-/** What `read` gives once the log has looked for it, a step a turn. */
+/**
+ * Reads from the log, and ticks it until any background seek for the entry has finished.
+ *
+ * @returns Null if the entry does not exist or is corrupt.
+ */
 export function readWithSeek(log: LogStore, index: number, maxBytes = 1): LogRead | null {
   let read = log.read(index, maxBytes);
   for (let step = 1; read === null && log.isReadPending(index); step += 1) {
-    if (step > MAX_SEEK_STEPS) throw new Error(`entry ${index} is sought for ever`);
+    if (step > MAX_SEEK_STEPS)
+      throw new Error(`entry ${index} is still not found after ${MAX_SEEK_STEPS} steps`);
     log.tick(step);
     log.releaseReadBuffers();
     read = log.read(index, maxBytes);
@@ -220,11 +243,15 @@ export function readWithSeek(log: LogStore, index: number, maxBytes = 1): LogRea
   return read;
 }
 
-/** Offers what another member sends; true when that healed a gap. */
+/**
+ * Passes records to the log's repair as if another member had sent them.
+ *
+ * @returns True if the records repaired a corrupt range.
+ */
 export async function offerRepair(log: LogStore, records: Uint8Array): Promise<boolean> {
   const repaired: boolean[] = [];
   log.repair.handleData(records, () => repaired.push(true));
-  // The segment is written anew, a step a turn.
+  // The repair rewrites the segment, one step per tick.
   for (let step = 0; step < 50 && repaired.length === 0; step += 1) {
     log.tick(0);
     await drainMicrotasks();
@@ -232,7 +259,7 @@ export async function offerRepair(log: LogStore, records: Uint8Array): Promise<b
   return repaired.length > 0;
 }
 
-/** The records of a page. */
+/** Yields the header and bytes of each record in `page`. */
 export function* recordsIn(
   page: Uint8Array,
 ): Generator<{ header: RecordHeader; bytes: Uint8Array }> {
@@ -245,12 +272,13 @@ export function* recordsIn(
   }
 }
 
+/** Returns the payloads of all entries in `page` as text. */
 export function textsIn(page: Uint8Array): readonly string[] {
   const payloads = [...recordsIn(page)].flatMap(({ bytes }) => payloadsOf(bytes, 0) ?? []);
   return payloads.map((payload) => new TextDecoder().decode(payload));
 }
 
-/** Every entry's text, oldest first; stops at what cannot be read. */
+/** Returns the text of every entry, oldest first. Stops at the first unreadable entry. */
 export function readTexts(log: LogStore): string[] {
   const entries: string[] = [];
   for (let index = log.baseIndex + 1; index <= log.lastIndex;) {
@@ -262,7 +290,7 @@ export function readTexts(log: LogStore): string[] {
   return entries;
 }
 
-/** A stopped log with one batch for each entry. */
+/** Returns a disk with a cleanly closed log that has one batch for each entry. */
 export async function createClosedLog(
   entries: readonly string[],
   limits = SMALL_LIMITS,
@@ -274,6 +302,7 @@ export async function createClosedLog(
   return disk;
 }
 
+/** Returns the entire contents of a file. */
 export function contentsOf(disk: Disk, name: string): Buffer {
   const file = disk.open(name, false);
   const bytes = Buffer.from(file.readSync(0, file.size()));
@@ -281,7 +310,11 @@ export function contentsOf(disk: Disk, name: string): Buffer {
   return bytes;
 }
 
-/** Damages the first of these records, wherever the disk has them. */
+/**
+ * Finds `records` in the segment files and flips one bit in the first record.
+ *
+ * @throws If no segment contains the records.
+ */
 export function corruptRecord(disk: FakeDisk, records: Uint8Array): void {
   for (const name of disk.list().filter((file) => file.endsWith(".log"))) {
     const offset = contentsOf(disk, name).indexOf(records);
@@ -290,8 +323,10 @@ export function corruptRecord(disk: FakeDisk, records: Uint8Array): void {
   throw new Error("the records are not on the disk");
 }
 
-/** Segments that are longer than the room that was prepared for them: on a full disk there is none
- *  behind it. */
+/**
+ * Returns the names of the segments that exceed their preallocated size. No segment may do so,
+ * because the additional space would not be available on a full disk.
+ */
 export function oversizedSegments(disk: FakeDisk): readonly string[] {
   return disk.list().filter((name) => {
     if (parseSegmentName(name) === null) return false;
@@ -302,12 +337,12 @@ export function oversizedSegments(disk: FakeDisk): readonly string[] {
   });
 }
 
-/** Files that nobody closed, but for that of the hard state. */
+/** Returns the names of the files that are still open, except for the hard state file. */
 export function unclosedFiles(disk: FakeDisk): readonly string[] {
   return [...disk.openFiles].map(({ path }) => path).filter((path) => path !== HARD_STATE_FILE);
 }
 
-/** The same disk, whose files do some things otherwise. */
+/** Returns a view of `disk` in which `overridesFor` replaces methods of each opened file. */
 export function withFileOverrides(
   disk: Disk,
   overridesFor: (file: DiskFile) => Partial<DiskFile>,
@@ -319,8 +354,9 @@ export function withFileOverrides(
   return Object.assign(Object.create(disk) as Disk, { open });
 }
 
-/** Counts what is read, and how many files are open. */
+/** Wraps a disk to count the bytes that are read and the files that are open. */
 export class CountingDisk {
+  /** The view of the disk whose use is counted. */
   readonly disk: Disk;
   readBytes = 0;
   openFiles = 0;
@@ -345,13 +381,15 @@ export class CountingDisk {
   }
 }
 
-/** Lets every microtask of the memory disk run. */
+/** Waits until all queued microtasks, such as the operations of a `FakeDisk`, have run. */
 export async function drainMicrotasks(): Promise<void> {
   await new Promise<void>((resolve) => setTimeout(resolve, 0));
 }
 
-/** A log of "one" and a record that has rotted since it was synced; `intactRecord`: that record's
- *  bytes. */
+/**
+ * Returns a disk with a log of two entries, of which the second became corrupt after it was synced.
+ * `intactRecord` is the original record of the second entry.
+ */
 export async function createCorruptLog(): Promise<{
   readonly disk: FakeDisk;
   readonly intactRecord: Uint8Array;

@@ -1,5 +1,8 @@
-/** A disk under a seed, a log on it, and an array that says what the log must hold: crashed and
- *  recovered many times, trimmed, and now and then replaced by a snapshot. */
+/**
+ * Model-based testing of `LogStore`. Random appends, flushes, truncations, trims, snapshots and
+ * crashes are applied both to a real log on a fake disk and to a plain array of records. The array
+ * defines what the log must contain.
+ */
 
 import { expect } from "vitest";
 import { encode } from "../../../src/base/schema.ts";
@@ -45,48 +48,63 @@ import {
   SMALL_LIMITS,
 } from "./log-fixture.ts";
 
-/** One record as the model remembers it. */
+/** A record in the model. `hex` is the encoded record in hexadecimal. */
 export interface ModelRecord {
   readonly header: RecordHeader;
   readonly hex: string;
 }
 
-/** What a start must find after a crash. */
+/** The conditions that a log must satisfy when it is opened after a crash. */
 export interface RecoveryExpectation {
-  /** The log is one of these, as far as it goes. */
+  /** The acceptable histories. The recovered log must be a prefix of one of them. */
   readonly logs: readonly (readonly ModelRecord[])[];
+  /** The highest acknowledged index. The recovered log must reach at least this index. */
   readonly ackedIndex: LogIndex;
-  /** Entries below are gone, at least, and at most. */
-  readonly firstEntryRange: readonly [least: LogIndex, most: LogIndex];
+  /** The inclusive bounds for the index of the first entry that has not been trimmed. */
+  readonly firstEntryRange: readonly [min: LogIndex, max: LogIndex];
 }
 
+/** Applies random operations to a real log, and checks the log against an array of records. */
 export class LogModel {
   readonly disk: FakeDisk;
+  /** The disk operations in progress, which the model completes in random order. */
   readonly tasks: (() => void)[] = [];
   readonly random: () => number;
   store: OpenedStore;
-  /** The log in memory, record by record, with those in front of its base. */
+  /** The records that the log should have, including those that have been trimmed. */
   records: ModelRecord[] = [];
-  /** Logs that a crash may bring back because no write after their truncation was acknowledged. */
+  /**
+   * Earlier versions of the log. A crash may restore one of them, because no write has been
+   * acknowledged since it was truncated.
+   */
   earlierLogs: ModelRecord[][] = [];
+  /** The highest index that the log has reported as durable. */
   ackedIndex = 0;
   commitIndex = 0;
-  /** What no crash may lower. */
+  /** The highest `firstEntry` that the log has reported. A crash must not lower it. */
   firstEntry: LogIndex = 1;
   nowMs = 0;
   protected term = 1;
-  /** What committed trims and snapshots let go. */
+  /** The index before which committed trim entries and snapshots allow entries to be deleted. */
   private trimmedTo: LogIndex = 1;
   private writeId = 0;
   private truncations = 0;
-  /** Truncations until the last snapshot, while it is on no disk. */
+  /**
+   * The value of `truncations` when the last snapshot was installed. Null once that snapshot is
+   * durable.
+   */
   private installedAt: number | null = null;
 
   private readonly limits: LogLimits;
-  /** The disk, through whatever looks on. */
+  /** The view of the disk that the log uses. It reports crash points if the test asks for them. */
   private readonly observedDisk: Disk;
 
-  /** `onCrashPoint`: told how a crash would leave the disk, before each step on it. */
+  /**
+   * Creates an empty log and its model.
+   *
+   * @param onCrashPoint - Called before each disk operation, with the disk that a crash at that
+   *   moment would leave and the conditions that the recovered log must satisfy.
+   */
   constructor(
     random: () => number,
     limits = SMALL_LIMITS,
@@ -105,10 +123,12 @@ export class LogModel {
     this.store = openTestStore(this.observedDisk, limits);
   }
 
+  /** The log under test. */
   get log(): LogStore {
     return this.store.log;
   }
 
+  /** Returns the conditions that the log must satisfy if the node crashes now. */
   expectation(): RecoveryExpectation {
     const logs = [[...this.records], ...this.earlierLogs];
     return {
@@ -118,10 +138,12 @@ export class LogModel {
     };
   }
 
+  /** Returns a random integer from 0 to `limit - 1`. */
   pick(limit: number): number {
     return Math.floor(this.random() * limit);
   }
 
+  /** Performs one random operation. */
   step(): void {
     const choice = this.random();
     if (choice < 0.35) this.append();
@@ -134,6 +156,7 @@ export class LogModel {
     else this.tick();
   }
 
+  /** Appends a random client record or internal record, sometimes in a new term. */
   append(): void {
     if (this.random() < 0.1) this.term += 1;
     const internal = this.random() < 0.4 ? this.internalRecord() : null;
@@ -142,7 +165,7 @@ export class LogModel {
       return new Uint8Array(this.pick(isLarge ? 4_000 : 60)).map(() => this.pick(256));
     });
     const clientId = String(10 + this.pick(20)).repeat(16);
-    // Only a leader looks them up: that must change nothing.
+    // Only a leader looks up sessions, so a lookup must not change the replicated state.
     this.log.state.sessions.get(String(10 + this.pick(20)).repeat(16));
     const record = nextRecord(
       this.log,
@@ -151,10 +174,10 @@ export class LogModel {
       internal ?? { clientId },
     );
     this.log.append(record);
-    this.keep(record);
+    this.addToModel(record);
   }
 
-  /** One that the cluster writes itself. */
+  /** Returns the kind and payload of a random internal entry, such as a no-op or a trim. */
   private internalRecord(): { readonly kind: RecordKind; readonly payload: Uint8Array } {
     const choice = this.pick(7);
     if (choice === 0) return { kind: RECORD_KIND.noop, payload: new Uint8Array(0) };
@@ -169,7 +192,7 @@ export class LogModel {
     return { kind: RECORD_KIND.retention, payload: encodeRetention(policy) };
   }
 
-  /** Somebody claims one of a few names, or gives back what may be his. */
+  /** Returns the kind and payload of an entry that acquires or releases one of three leases. */
   private leaseRecord(): { readonly kind: RecordKind; readonly payload: Uint8Array } {
     const { lastIndex } = this.log;
     const name = ["a", "A", "\u00e9".repeat(32)][this.pick(3)]!;
@@ -183,12 +206,13 @@ export class LogModel {
     return { kind: RECORD_KIND[change.type], payload: encode(leaseChange, change) };
   }
 
-  private keep(record: Uint8Array): void {
+  private addToModel(record: Uint8Array): void {
     const head = readRecordHeader(record, 0);
     if (typeof head === "string") throw new Error(head);
     this.records.push({ header: head, hex: Buffer.from(record).toString("hex") });
   }
 
+  /** Starts a flush, and updates `ackedIndex` when the flush completes. */
   flush(): void {
     const lastIndex = this.log.lastIndex;
     const kept = [...this.records];
@@ -198,31 +222,35 @@ export class LogModel {
       () => {
         if (this.installedAt !== null && this.installedAt > truncations) return;
         this.installedAt = null;
-        // A completion counts for what it wrote and what is still in the log.
+        // A completed flush acknowledges only the records that it wrote and that have not been
+        // truncated since.
         const unchanged = this.records.filter((record, at) => record.hex === kept[at]?.hex);
         const acked = Math.min(lastIndex, unchanged.at(-1)?.header.lastIndex ?? 0);
         this.ackedIndex = Math.max(this.ackedIndex, acked);
-        // A truncation is durable with the first write that began after it.
+        // A truncation becomes durable with the first write that starts after the truncation.
         if (truncations === this.truncations) this.earlierLogs = [];
       },
     );
   }
 
+  /** Completes one of the disk operations in progress, chosen at random. */
   runTask(): void {
     this.tasks.splice(this.pick(this.tasks.length), 1)[0]?.();
   }
 
-  /** Until nothing is under way; then all that was to be written is. */
+  /** Completes all disk operations, and checks that no flush is still in progress. */
   runAllTasks(): void {
     while (this.tasks.length > 0) this.runTask();
     expect(this.log.isFlushing).toBe(false);
   }
 
+  /** Sometimes advances the commit index to the end of a random record. */
   commit(): void {
     const candidates = this.records.filter((record) => record.header.lastIndex >= this.commitIndex);
     const upTo = candidates[this.pick(candidates.length)];
     if (upTo === undefined || this.random() < 0.5) return;
-    // Others may commit what is not durable here; a crash may then lose it here, and only here.
+    // Other nodes can commit an entry that is not durable on this node. A crash can then remove the
+    // committed entry from this node's log.
     this.commitIndex = upTo.header.lastIndex;
     for (const record of this.records)
       if (record.header.lastIndex <= this.commitIndex)
@@ -230,6 +258,7 @@ export class LogModel {
     this.log.markCommitted(this.commitIndex);
   }
 
+  /** Truncates the log at a random uncommitted record, and starts a new term. */
   truncate(): void {
     const uncommitted = this.records.filter(
       (record) => record.header.firstIndex > this.commitIndex,
@@ -245,7 +274,10 @@ export class LogModel {
     this.term += 1;
   }
 
-  /** A member that holds the same log up to some place begins behind it, and sends its head. */
+  /**
+   * Installs a snapshot from a simulated member that has trimmed its log up to a random uncommitted
+   * record of this log.
+   */
   installSnapshot(): void {
     const uncommitted = this.records.filter(
       (record) => record.header.firstIndex > this.commitIndex,
@@ -262,7 +294,9 @@ export class LogModel {
     this.ackedIndex = Math.min(this.ackedIndex, before.lastIndex);
   }
 
-  /** Of another member's segment, which begins behind that record. */
+  /**
+   * Returns the snapshot (a segment header) of a member whose log starts after the given record.
+   */
   protected snapshotAfter(before: RecordHeader): Uint8Array {
     const firstIndex = before.lastIndex + 1;
     const state = new ReplicatedState(initialStateOf(BOOTSTRAP_RECORD), SMALL_LIMITS.maxSessions);
@@ -283,18 +317,19 @@ export class LogModel {
     });
   }
 
-  /** Some old record, wherever it is. */
+  /** Reads a random entry, from the cache or from the disk. */
   read(): void {
     this.log.read(1 + this.pick(this.log.lastIndex), 1);
     this.log.releaseReadBuffers();
   }
 
+  /** Advances the clock by less than 150 ms and ticks the log. */
   tick(): void {
     this.nowMs += this.pick(150);
     this.log.tick(this.nowMs);
   }
 
-  /** The power goes, or only the process. */
+  /** Simulates a power cut or a process crash, and then reopens and checks the log. */
   crash(isPowerCut: boolean): void {
     this.firstEntry = Math.max(this.firstEntry, this.log.firstEntry);
     if (isPowerCut) this.disk.powerCut(this.random, this.random());
@@ -303,6 +338,7 @@ export class LogModel {
     this.recover();
   }
 
+  /** Reopens the log, checks it, and adopts the recovered records as the new model. */
   recover(): void {
     const expectation = this.expectation();
     expect(oversizedSegments(this.disk)).toEqual([]);
@@ -319,7 +355,7 @@ export class LogModel {
     this.check();
   }
 
-  /** What is derived is what the records say, and so is what is handed on. */
+  /** Checks the log's records, replicated state and snapshot against the model. */
   check(): void {
     const { log, records: kept } = this;
     const { baseIndex } = log;
@@ -350,8 +386,12 @@ export class LogModel {
   }
 }
 
-/** What was acknowledged is there; what else is there was once the log; nothing is called damage.
- *  All records, with those in front of the log's base. */
+/**
+ * Checks that a reopened log has every acknowledged entry, has only entries that were once
+ * appended, and reports no corruption.
+ *
+ * @returns All records of the log, including those that have been trimmed.
+ */
 export function expectRecovered(
   { log, minCommitIndexToVote }: OpenedStore,
   { logs, ackedIndex, firstEntryRange: gone }: RecoveryExpectation,
@@ -366,14 +406,15 @@ export function expectRecovered(
     if (found.every(({ hex }, at) => hex === kept[trimmed.length + at]?.hex))
       return [...trimmed, ...found];
   }
-  throw new Error("this was never the log");
+  throw new Error("the recovered log matches none of the expected histories");
 }
 
-/** The rows by their names. */
+/** Returns the active leases of a table, keyed by name. */
 function activeLeasesIn(table: LeaseTable): ReadonlyMap<string, Lease> {
   return new Map([...table.active].map((row) => [row.name, row]));
 }
 
+/** Returns the active leases that result from applying `records`, keyed by name. */
 function activeLeasesOf(records: readonly ModelRecord[]): ReadonlyMap<string, Lease> {
   const table = new LeaseTable(NO_LEASES);
   for (const record of records) {
@@ -389,13 +430,13 @@ function commandOf({ header: head, hex }: ModelRecord): ControlCommand {
   return command;
 }
 
-/** Where their terms begin. */
+/** Returns the first index of each term that occurs in `records`. */
 function termRunsOf(records: readonly ModelRecord[]): readonly TermRun[] {
   const starts = records.map(({ header: { firstIndex, term } }) => ({ firstIndex, term }));
   return starts.filter(({ term }, at) => term !== starts[at - 1]?.term);
 }
 
-/** The one in force at `baseIndex`, and all behind it. */
+/** Returns the configuration that is active at `baseIndex`, and all later configurations. */
 function configurationsOf(
   records: readonly ModelRecord[],
   baseIndex: LogIndex,
@@ -408,7 +449,7 @@ function configurationsOf(
   return all.slice(all.findLastIndex(({ index }) => index <= baseIndex));
 }
 
-/** What of a summary has nothing to do with clients. */
+/** Computes the fields of the log summary that do not depend on client sessions. */
 function summaryOf(
   records: readonly ModelRecord[],
 ): Omit<LogSummary, "lastClientIndex" | "evictedUpTo"> {
@@ -426,7 +467,7 @@ function summaryOf(
   return { trim, retention: keep, recordBytes, newestTimeMs, format };
 }
 
-/** Sessions and users' entries as these records make them. */
+/** Checks that the client sessions in `state` are those that result from `records`. */
 function expectSessions(
   state: Pick<ReplicatedState, "sessions" | "summary">,
   records: readonly ModelRecord[],
@@ -450,7 +491,7 @@ function expectSessions(
     expect(state.sessions.get(clientId)).toEqual(sessions.get(clientId));
 }
 
-/** Everything readable, in one pass; fails on a gap. */
+/** Reads all records of the log, and throws if one is unreadable. */
 export function recordsOf(log: LogStore): ModelRecord[] {
   const found: ModelRecord[] = [];
   for (let index = log.baseIndex + 1; index <= log.lastIndex;) {

@@ -1,5 +1,7 @@
-/** Backups: closed segments that are added to and never changed; and logs that are read without
- *  their node. */
+/**
+ * Tests `BackupWriter`, which only ever adds closed segments to a backup, and `OfflineLog`, which
+ * reads a log without a running node.
+ */
 
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
@@ -31,10 +33,10 @@ import {
   appendAndFlush,
 } from "../../support/storage/log-fixture.ts";
 
-/** Of one read, bytes. */
+/** The maximum number of bytes per read. */
 const PAGE = 700;
 
-/** A log that runs, with so many entries, and an empty one of each new leader. */
+/** Returns an open log with the given number of client entries and a no-op for each new term. */
 async function running(entries: number, limits = SMALL_LIMITS): Promise<LogStore> {
   const { log } = createLogFixture(limits);
   await grow(log, entries);
@@ -56,12 +58,12 @@ function opened(disk: Disk, runId?: string): BackupWriter {
   return copy;
 }
 
-/** Adds what the log has and the backup has not, up to `to`, and closes nothing. */
+/** Adds the entries that the backup lacks, up to index `to`. Does not close the backup. */
 function add(log: LogStore, copy: BackupWriter, to = log.lastIndex): void {
   const isNew = copy.lastIndex < copy.firstIndex;
   for (let next = isNew ? log.baseIndex + 1 : copy.lastIndex + 1; next <= to;) {
     const page = readWithSeek(log, next, PAGE);
-    if (page === null) throw new Error(`entry ${next} is there`);
+    if (page === null) throw new Error(`entry ${next} cannot be read`);
     expect(copy.add(page)).toBeNull();
     next = page.lastIndex + 1;
   }
@@ -73,7 +75,7 @@ function backUp(log: LogStore, disk: Disk): void {
   copy.close();
 }
 
-/** As `readTexts` gives them of a log that runs. */
+/** Returns the text of every entry on `disk`, read through `OfflineLog`. */
 function heldTexts(disk: Disk, from?: number): readonly string[] {
   const log = OfflineLog.open(disk, from, SMALL_LIMITS);
   if (log === null) return [];
@@ -87,12 +89,13 @@ function heldTexts(disk: Disk, from?: number): readonly string[] {
   return entries;
 }
 
+/** Returns the contents of every file in hexadecimal, keyed by file name. */
 function filesOf(disk: Disk): ReadonlyMap<string, string> {
   return new Map(disk.list().map((name) => [name, contentsOf(disk, name).toString("hex")]));
 }
 
-describe("a backup", () => {
-  it("holds the whole log, is sound, and grows by files while none changes", async () => {
+describe("BackupWriter", () => {
+  it("copies the whole log incrementally, adding one file per run and changing none", async () => {
     const log = await running(25);
     const disk = new FakeDisk();
     for (let run = 1; run <= 3; run++) {
@@ -105,7 +108,7 @@ describe("a backup", () => {
       expect(unclosedFiles(disk)).toEqual([]);
       await grow(log, 15);
     }
-    // No head tells what those before it do.
+    // A segment header must not repeat the terms that earlier headers list.
     const told = disk.list().flatMap((name) => {
       const head = readSegmentHeader(disk.open(name, false), true);
       return typeof head === "string"
@@ -118,12 +121,13 @@ describe("a backup", () => {
     expect(filesOf(disk)).toEqual(before);
   });
 
-  it("goes on after the power went at any moment", async () => {
+  it("keeps all closed segments after a power cut, and continues in the next run", async () => {
     const log = await running(40);
     for (let seed = 1; seed <= 30; seed++) {
       const random = seededRandom(seed);
       const disk = new FakeDisk();
-      // What was cut off may have been longer than what takes its place.
+      // The targets do not always increase, because an interrupted run may have written more than
+      // the next run writes.
       for (const to of [10, 25, 20, 30]) {
         const copy = opened(disk);
         add(log, copy, to);
@@ -138,7 +142,7 @@ describe("a backup", () => {
     }
   });
 
-  it("gives its room back when the disk is full, and goes on when there is some", async () => {
+  it("frees the unfinished file if the disk is full, and continues once there is space", async () => {
     const log = await running(40);
     const disk = new FakeDisk();
     const first = opened(disk);
@@ -155,7 +159,7 @@ describe("a backup", () => {
     expect(heldTexts(disk)).toEqual(readTexts(log));
   });
 
-  it("begins where the log does, and later where its oldest file does, if it is put back too", async () => {
+  it("starts at the oldest segment present, as old segments are removed and put back", async () => {
     const log = await running(30, { ...SMALL_LIMITS, firstIndex: 100 });
     const disk = new FakeDisk();
     backUp(log, disk);
@@ -175,7 +179,7 @@ describe("a backup", () => {
     expect(opened(disk).firstIndex).toBe(100);
   });
 
-  it("of a large log has files of a bounded size", async () => {
+  it("splits a log of 35 MB into two files", async () => {
     const log = await running(0, LOG_LIMITS);
     for (let at = 0; at < 35; at++) appendText(log, 1, ["x".repeat(1_000_000)]);
     const disk = new FakeDisk();
@@ -186,14 +190,14 @@ describe("a backup", () => {
     expect(disk.list()).toHaveLength(2);
   });
 
-  it("does not take records that do not follow", async () => {
+  it("rejects records with a wrong index, a wrong checksum or an invalid internal entry", async () => {
     const log = await running(10);
     const other = await running(12);
     const disk = new FakeDisk();
     backUp(log, disk);
     const copy = opened(disk);
     const next = readWithSeek(other, log.lastIndex + 1, PAGE);
-    if (next === null) throw new Error("the other log is longer");
+    if (next === null) throw new Error("expected the other log to be longer");
     expect(copy.add(next)).toBeNull();
     expect(copy.add(next)).toMatch(/^expected index \d+, but found \d+$/);
     const bytes = new Uint8Array(next.bytes);
@@ -203,7 +207,7 @@ describe("a backup", () => {
     expect(opened(disk).add({ ...next, bytes: trim })).toMatch(/internal entry cannot be decoded/);
   });
 
-  it("is not begun or continued among other things", async () => {
+  it("rejects a directory with another cluster's backup, a node's data or only unrelated files", async () => {
     const log = await running(5);
     const why = (disk: Disk, founding = BOOTSTRAP_RECORD): unknown =>
       BackupWriter.open(disk, founding);
@@ -260,27 +264,30 @@ describe("two concurrent backup runs", () => {
 });
 
 describe("BackupWriter.open", () => {
-  it.each([0, 1])("accepts a segment that another run finishes after %i others", async (count) => {
-    const log = await running(10);
-    for (let listings = 1; listings <= 6; listings++) {
-      const disk = new FakeDisk();
-      if (count > 0) backUp(log, disk);
-      await grow(log, 1);
-      const other = opened(disk, "1");
-      add(log, other);
-      const list = disk.list.bind(disk);
-      let calls = 0;
-      disk.list = () => {
-        const names = list();
-        if (++calls === listings) other.close();
-        return names;
-      };
-      expect(BackupWriter.open(disk, BOOTSTRAP_RECORD, "2")).toBeInstanceOf(BackupWriter);
-    }
-  });
+  it.each([0, 1])(
+    "accepts a segment that a concurrent run finishes during the open (%i existing segments)",
+    async (count) => {
+      const log = await running(10);
+      for (let listings = 1; listings <= 6; listings++) {
+        const disk = new FakeDisk();
+        if (count > 0) backUp(log, disk);
+        await grow(log, 1);
+        const other = opened(disk, "1");
+        add(log, other);
+        const list = disk.list.bind(disk);
+        let calls = 0;
+        disk.list = () => {
+          const names = list();
+          if (++calls === listings) other.close();
+          return names;
+        };
+        expect(BackupWriter.open(disk, BOOTSTRAP_RECORD, "2")).toBeInstanceOf(BackupWriter);
+      }
+    },
+  );
 });
 
-describe("damage in a backup", () => {
+describe("a corrupt backup", () => {
   async function threeFiles(): Promise<{ disk: FakeDisk; names: readonly string[] }> {
     const log = await running(8);
     const disk = new FakeDisk();
@@ -291,10 +298,10 @@ describe("damage in a backup", () => {
     return { disk, names: listSegmentNames(disk) };
   }
 
-  it("of any bit is seen by verify, which names the file", async () => {
+  it("fails verification, which names the corrupt file, if a bit is flipped", async () => {
     const { disk, names } = await threeFiles();
     for (const name of names) {
-      // What closes an older file says nothing any more.
+      // The 32-byte sync marker at the end of a file matters only in the newest file.
       const end = (disk.durableBytes(name)?.length ?? 0) - (name === names.at(-1) ? 0 : 32);
       for (let at = 0; at < end; at += 3) {
         disk.flipBit(name, at * 8 + (at % 8));
@@ -306,7 +313,7 @@ describe("damage in a backup", () => {
     expect(verifyDisk(disk).ok).toBe(true);
   });
 
-  it("by a file that is cut short or missing is seen, and nothing is added behind it", async () => {
+  it("fails verification and cannot be extended if a file is truncated or missing", async () => {
     const { disk, names } = await threeFiles();
     const [, middle = "", last = ""] = names;
     const bytes = disk.durableBytes(last)?.length ?? 0;
@@ -316,7 +323,7 @@ describe("damage in a backup", () => {
       expect(verifyDisk(cut).ok, `${size} of ${bytes}`).toBe(false);
       expect(() => opened(cut)).toThrow();
       expect(OfflineLog.open(cut)?.corruption, `${size} of ${bytes}`).toMatchObject({ file: last });
-      // A copy that took its room first.
+      // Simulate an interrupted copy by a tool that allocates the whole file first.
       cut.overwrite(last, size, new Uint8Array(bytes - size));
       expect(OfflineLog.open(cut)?.corruption, `zeros from ${size}`).toMatchObject({ file: last });
     }
@@ -327,10 +334,13 @@ describe("damage in a backup", () => {
   });
 });
 
-describe("a stopped node's log", () => {
-  /** With its identity, in several segments. */
+describe("OfflineLog", () => {
+  /**
+   * Returns a stopped member's disk with several segments, the text of all entries, and the record
+   * of entry 20.
+   */
   async function stopped(): Promise<{ disk: FakeDisk; all: readonly string[]; old: Uint8Array }> {
-    const { disk, log, hardStateStore: hardStates } = createMemberLogFixture();
+    const { disk, log, hardStateStore } = createMemberLogFixture();
     let old: Uint8Array = new Uint8Array(0);
     for (let at = 1; at <= 60; at++) {
       const record = appendText(log, 1, [`entry ${at} `.padEnd(1_000, ".")]);
@@ -339,11 +349,11 @@ describe("a stopped node's log", () => {
     }
     const all = readTexts(log);
     log.close();
-    hardStates.close();
+    hardStateStore.close();
     return { disk, all, old };
   }
 
-  it("is read without changing anything, a copy's too", async () => {
+  it("reads a stopped node's log, or a copy of it, without changing any file", async () => {
     const { disk, all } = await stopped();
     expect(listSegmentNames(disk).length).toBeGreaterThan(3);
     const before = filesOf(disk);
@@ -352,7 +362,7 @@ describe("a stopped node's log", () => {
     expect(filesOf(disk)).toEqual(before);
   });
 
-  it("is read up to damage, which is told with its place, and from behind it", async () => {
+  it("reports the index of a corrupt entry, and reads the entries before and after it", async () => {
     const { disk, all, old } = await stopped();
     corruptRecord(disk, old);
     const log = OfflineLog.open(disk, undefined, SMALL_LIMITS);
@@ -360,7 +370,8 @@ describe("a stopped node's log", () => {
     expect(() => log?.read(20, 0)).toThrow(/^entry 20 is corrupt \(checksum mismatch/);
     expect(log?.read(21, 0).firstIndex).toBe(21);
     log?.close();
-    // Without its head a segment tells nothing: what is asked for may lie behind it.
+    // A segment with a corrupt header is unusable, but a read that starts in a later segment still
+    // works.
     disk.overwrite(listSegmentNames(disk)[0] ?? "", 20, new Uint8Array(8));
     expect(() => heldTexts(disk)).toThrow(CorruptionError);
     const rest = heldTexts(disk, 50);
@@ -368,7 +379,7 @@ describe("a stopped node's log", () => {
     expect(all.slice(-rest.length)).toEqual(rest);
   });
 
-  it("is read up to its last segment where that one is lost", async () => {
+  it("reads all earlier segments if the header of the last segment is corrupt", async () => {
     const { disk, all } = await stopped();
     const isUsed = (name: string): boolean => /[1-9a-f]/.test(filesOf(disk).get(name) ?? "");
     const newest = listSegmentNames(disk).findLast(isUsed) ?? "";

@@ -1,12 +1,15 @@
-/** The disks in memory and the real one answer alike, whatever is asked of them; the real one under
- *  a system that reads and writes less than it was asked for, and later. */
+/**
+ * Checks that the in-memory disks and the real disk return the same results for random operations.
+ * For the real disk, `node:fs` is mocked so that reads and writes are partial and asynchronous
+ * calls are delayed.
+ */
 
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import type * as Fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as passed } from "node:timers/promises";
-import { expect, it, onTestFinished, vi } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
 import type { Disk, DiskError, DiskFile } from "../../../src/os/disk.ts";
 import { openRealDisk } from "../../../src/os/real-disk.ts";
@@ -14,7 +17,7 @@ import { SimDisk } from "../../../src/sim/disk.ts";
 import { FakeDisk } from "../../support/storage/fake-disk.ts";
 import { drainMicrotasks } from "../../support/storage/log-fixture.ts";
 
-/** Where a sync costs nothing, if there is such a place. */
+/** The parent of the test directories. Shared memory is preferred because its syncs are fast. */
 const FAST = existsSync("/dev/shm") ? "/dev/shm" : tmpdir();
 const LIVES = Number(process.env["RAFT_SEEDS"] ?? 8);
 
@@ -51,22 +54,28 @@ vi.mock("node:fs", async (load) => {
   return { ...fs, ...changed, default: { ...fs, ...changed } };
 });
 
+/** Waits until at most `openFiles` file descriptors are open. */
 async function closed(openFiles: number): Promise<void> {
   while (system.openFiles > openFiles) await drainMicrotasks();
 }
 
-// ---------------------------------------------------------------------------------------------
-// One life of a disk under a seed, told line by line.
-
 const NAMES = ["a", "b", "c"];
 const PAGE_BYTES = 4_096;
 const STEPS = 60;
-/** Where writes begin at most; what a file has behind its end is no matter for this test. */
+/**
+ * The number of page-aligned offsets at which a write can start. Writes never start past the end of
+ * a file, because this test does not cover holes.
+ */
 const PAGES = 6;
 
 type Done = (error: DiskError | null) => void;
 
-/** `settled` waits until so many files are open: a closed one stays so while it is at work. */
+/**
+ * Performs random operations on `disk`, and returns a transcript with one line per result.
+ *
+ * @param waitForClose - Waits until only the given number of files are open. A closed file keeps
+ *   its descriptor until its pending operations finish.
+ */
 async function lifeOf(
   disk: Disk,
   seed: number,
@@ -84,7 +93,7 @@ async function lifeOf(
       told.push(`${what}: ${(thrown as DiskError).code}`);
     }
   };
-  /** Several at once, some of a file that is closed before they end. */
+  /** Starts an asynchronous operation three times concurrently, and records the results. */
   const together = async (what: string, begin: (done: Done) => void): Promise<void> => {
     const reports: string[] = [];
     let waiting = 0;
@@ -122,38 +131,41 @@ async function lifeOf(
     } else if (turn < 0.35) {
       tell(`write ${file.path}`, () => file.writeSync(position, bytes));
     } else if (turn < 0.5) {
-      await together(`write ${file.path} soon`, (done) =>
+      await together(`write ${file.path} async`, (done) =>
         file.writeDurablyAsync(position, bytes, done),
       );
     } else if (turn < 0.6) {
       await together(`sync ${file.path}`, (done) => file.fsyncAsync(done));
     } else if (turn < 0.65) {
-      tell(`sync ${file.path} now`, () => file.fsyncSync());
-      // Where the system cannot, zeros are written.
+      tell(`sync ${file.path} blocking`, () => file.fsyncSync());
+      // If the file system cannot allocate space, write zeros instead.
       const had = isOpen ? file.size() : 0;
       const room = new Uint8Array(Math.max(0, position + PAGE_BYTES - had));
       tell(`allocate ${file.path}`, () => {
         if (!file.allocate(had + room.length)) file.writeSync(had, room);
       });
     } else if (turn < 0.7) {
-      // One that changes nothing could not be waited for.
-      tell(`cut ${file.path}`, () => position < file.size() && file.truncateAsync(position));
+      // Skip a truncation that would not change the size, because the test could not detect its
+      // completion.
+      tell(`truncate ${file.path}`, () => position < file.size() && file.truncateAsync(position));
       if (isOpen) await cutTo(file, position);
     } else if (turn < 0.78) {
-      const reports = (): unknown => told.push("a closed file reported");
-      // Of a write only a part may be done then: here it changes nothing.
+      const reports = (): unknown => told.push("a closed file invoked a callback");
+      // Closing the file may interrupt a write partway. Write the existing bytes again, so that the
+      // outcome is the same either way.
       const same = isOpen ? file.readSync(PAGE_BYTES, PAGE_BYTES) : bytes;
       const work = pick([
         () => file.fsyncAsync(reports),
         () => file.writeDurablyAsync(PAGE_BYTES, same, reports),
         () => file.truncateAsync(position),
       ]);
-      tell(`close ${file.path} at work`, () => {
+      tell(`close ${file.path} with a pending operation`, () => {
         work();
         file.close();
       });
       openFiles.delete(file);
-      // Whatever was closed too early is this one now.
+      // Open another file. If the closed file's descriptor was released too early, the new file
+      // reuses it and receives the pending operation.
       tell(`open ${name}`, () => {
         const opened = disk.open(name, true);
         opened.writeSync(0, bytes);
@@ -185,22 +197,27 @@ async function cutTo(file: DiskFile, size: number): Promise<void> {
   while (file.size() > size) await passed(1);
 }
 
-/** The first byte of each page. */
+/** Summarizes file contents as the first byte of each page. */
 function contents(bytes: Uint8Array): string {
   return Array.from({ length: Math.ceil(bytes.length / PAGE_BYTES) }, (_, page) => {
     return bytes[page * PAGE_BYTES];
   }).join(" ");
 }
 
-it.each(["linux", "darwin"])("all disks tell the same, synced as on %s", async (platform) => {
-  const own = process.platform;
-  onTestFinished(() => void Object.defineProperty(process, "platform", { value: own }));
-  Object.defineProperty(process, "platform", { value: platform });
-  for (let seed = 1; seed <= LIVES; seed++) {
-    const directory = mkdtempSync(join(FAST, "raft-disk-"));
-    onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
-    const real = await lifeOf(openRealDisk(directory, false), seed, closed);
-    for (const disk of [new FakeDisk(), new SimDisk(queueMicrotask)])
-      expect(await lifeOf(disk, seed, drainMicrotasks), `seed ${seed}`).toEqual(real);
-  }
+describe("the real disk, FakeDisk and SimDisk", () => {
+  it.each(["linux", "darwin"])(
+    "return the same results for random operations, with the sync method of %s",
+    async (platform) => {
+      const own = process.platform;
+      onTestFinished(() => void Object.defineProperty(process, "platform", { value: own }));
+      Object.defineProperty(process, "platform", { value: platform });
+      for (let seed = 1; seed <= LIVES; seed++) {
+        const directory = mkdtempSync(join(FAST, "raft-disk-"));
+        onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+        const real = await lifeOf(openRealDisk(directory, false), seed, closed);
+        for (const disk of [new FakeDisk(), new SimDisk(queueMicrotask)])
+          expect(await lifeOf(disk, seed, drainMicrotasks), `seed ${seed}`).toEqual(real);
+      }
+    },
+  );
 });

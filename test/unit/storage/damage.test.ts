@@ -1,5 +1,9 @@
-/** Rot, lost files and failing disks: recovered whole, or refused, or marked; never silently short.
- *  Damage in any order with all else is in storage-corruption.test.ts. */
+/**
+ * Tests how the log handles corrupt records, missing files and unreadable blocks. The log must be
+ * repaired, refuse to open, or report the corruption. It must never lose entries silently.
+ *
+ * test/simulation/storage-corruption.test.ts combines corruption with other operations at random.
+ */
 
 import { afterEach, describe, expect, it } from "vitest";
 import { setBuggify } from "../../../src/base/buggify.ts";
@@ -28,8 +32,8 @@ import type { FakeDisk } from "../../support/storage/fake-disk.ts";
 
 const ENTRIES = Array.from({ length: 40 }, (_, at) => `${at} ${"x".repeat(1_000)}`);
 
-describe("a stopped log", () => {
-  it("that lost any of its files is refused", async () => {
+describe("openStore with a missing segment", () => {
+  it("reports corruption and leaves the other files in place", async () => {
     const entries = Array.from({ length: 30 }, (_, at) => `${at} ${"x".repeat(2_000)}`);
     const origin = await createClosedLog(entries);
     const used = listSegmentNames(origin);
@@ -44,8 +48,8 @@ describe("a stopped log", () => {
   });
 });
 
-describe("damage", () => {
-  it("that is not repaired does not keep a node from following, nor from restarting", async () => {
+describe("a log with unrepaired corruption", () => {
+  it("accepts appends across restarts, and blocks voting until its last index is committed", async () => {
     const disk = await createClosedLog(ENTRIES);
     const last = listSegmentNames(disk).at(-2) ?? "";
     disk.flipBit(last, 1_000 * 8);
@@ -59,22 +63,24 @@ describe("damage", () => {
   });
 });
 
-it("what a disk that has failed does not give is not called damaged", async () => {
-  const disk = await createClosedLog(Array.from({ length: 40 }, () => "x".repeat(1_000)));
-  const failed: DiskError[] = [];
-  const { log } = openTestStore(disk, SMALL_LIMITS, {
-    onFatal: (error) => void failed.push(error),
+describe("a log on a failed disk", () => {
+  it("reports a fatal error, not corruption, if every read from the disk fails", async () => {
+    const disk = await createClosedLog(Array.from({ length: 40 }, () => "x".repeat(1_000)));
+    const failed: DiskError[] = [];
+    const { log } = openTestStore(disk, SMALL_LIMITS, {
+      onFatal: (error) => void failed.push(error),
+    });
+    for (let again = 0; again < 99; again++)
+      disk.faults.push({ operation: "read", path: ".log", code: "EIO", after: 0 });
+    expect(log.read(1, 1)).toBeNull();
+    expect(failed.map(({ code }) => code)).toEqual(["EIO"]);
+    expect(log.isReadPending(1)).toBe(true);
+    expect(log.repair.corruptRanges).toEqual([]);
   });
-  for (let again = 0; again < 99; again++)
-    disk.faults.push({ operation: "read", path: ".log", code: "EIO", after: 0 });
-  expect(log.read(1, 1)).toBeNull();
-  expect(failed.map(({ code }) => code)).toEqual(["EIO"]);
-  expect(log.isReadPending(1)).toBe(true);
-  expect(log.repair.corruptRanges).toEqual([]);
 });
 
-describe("a restart", () => {
-  it("without new entries begins no new segment, after the first one sealed what it copied", async () => {
+describe("a log that restarts after a crash", () => {
+  it("starts no further segments on later restarts if nothing was appended", async () => {
     const { disk, ...first } = createLogFixture();
     await appendAndFlush(first.log, 1, ["x"]);
     disk.crash();
@@ -85,50 +91,52 @@ describe("a restart", () => {
   });
 });
 
-// ---------------------------------------------------------------------------------------------
-// The last batch that was acknowledged rots, and the power tears the one behind it. The torn one's
-// header says what was in front, so that is damage, and what is appended later is kept.
+// In the next test, the last acknowledged batch is corrupt and the batch after it is torn. The torn
+// batch's header proves that the earlier batch was durable, so recovery must report corruption.
 
 const FILLS_A_SEGMENT = "x".repeat(15_000);
 
-it.each([
-  ["first segment", ["a"], false],
-  ["segment that a restart began", ["a", "b"], true],
-  ["segment that it begins", [FILLS_A_SEGMENT], false],
-])("damage at the end of the %s heals when a torn batch follows", async (_, before, restarts) => {
-  const { disk, ...made } = createLogFixture();
-  let { log } = made;
-  for (const text of before) await appendAndFlush(log, 1, [text]);
-  if (restarts) {
+describe("a corrupt batch that is followed by a torn batch", () => {
+  it.each([
+    ["first segment", ["a"], false],
+    ["segment that was started by a restart", ["a", "b"], true],
+    ["segment that was started by that batch", [FILLS_A_SEGMENT], false],
+  ])("is reported as corrupt and repaired in the %s", async (_, before, restarts) => {
+    const { disk, ...made } = createLogFixture();
+    let { log } = made;
+    for (const text of before) await appendAndFlush(log, 1, [text]);
+    if (restarts) {
+      disk.crash();
+      ({ log } = openTestStore(disk));
+    }
+    const rotten = await appendAndFlush(log, 1, ["rotten".repeat(300)]);
+    const torn = await appendAndFlush(log, 1, ["torn".repeat(300)]);
+    disk.crash();
+    corruptRecord(disk, rotten);
+    corruptRecord(disk, torn);
+
+    const store = openTestStore(disk);
+    ({ log } = store);
+    const index = before.length + 1;
+    expect([log.lastIndex, store.minCommitIndexToVote]).toEqual([index, index]);
+    await appendAndFlush(log, 1, ["acknowledged"]);
     disk.crash();
     ({ log } = openTestStore(disk));
-  }
-  const rotten = await appendAndFlush(log, 1, ["rotten".repeat(300)]);
-  const torn = await appendAndFlush(log, 1, ["torn".repeat(300)]);
-  disk.crash();
-  corruptRecord(disk, rotten);
-  corruptRecord(disk, torn);
-
-  const store = openTestStore(disk);
-  ({ log } = store);
-  const index = before.length + 1;
-  expect([log.lastIndex, store.minCommitIndexToVote]).toEqual([index, index]);
-  await appendAndFlush(log, 1, ["acknowledged"]);
-  disk.crash();
-  ({ log } = openTestStore(disk));
-  expect(log.lastIndex).toBe(index + 1);
-  expect(log.repair.corruptRanges).toMatchObject([{ from: index, to: index }]);
-  expect(await offerRepair(log, rotten)).toBe(true);
-  expect(readTexts(log)).toEqual([...before, "rotten".repeat(300), "acknowledged"]);
-  log.close();
+    expect(log.lastIndex).toBe(index + 1);
+    expect(log.repair.corruptRanges).toMatchObject([{ from: index, to: index }]);
+    expect(await offerRepair(log, rotten)).toBe(true);
+    expect(readTexts(log)).toEqual([...before, "rotten".repeat(300), "acknowledged"]);
+    log.close();
+  });
 });
 
-// ---------------------------------------------------------------------------------------------
-// A block that the disk refuses to read, until its file is another one.
-
+/** The name of the oldest segment. */
 const OLD = "0000000001.log";
 
-/** The same disk, with such a block in the old segment. */
+/**
+ * Returns a view of `disk` on which one block of the oldest segment fails with EIO, until a repair
+ * replaces the file.
+ */
 function spoilt(disk: FakeDisk, block: number): Disk {
   const from = block * BLOCK_BYTES;
   const to = from + BLOCK_BYTES;
@@ -150,101 +158,105 @@ function spoilt(disk: FakeDisk, block: number): Disk {
   return Object.assign(other, { rename });
 }
 
-it("is damage that others repair, wherever it lies in an old segment", async () => {
-  const whole = openTestStore(await createClosedLog(ENTRIES)).log;
-  let healed = 0;
-  for (let block = 1; ; block++) {
-    const disk = await createClosedLog(ENTRIES);
-    if (block * BLOCK_BYTES >= disk.open(OLD, false).size()) break;
-    const failed: DiskError[] = [];
-    const { log } = openTestStore(spoilt(disk, block), SMALL_LIMITS, {
-      onFatal: (error) => void failed.push(error),
-    });
-    for (let index = 1; index <= ENTRIES.length; index++) readWithSeek(log, index);
-    for (; log.repair.corruptRanges.length > 0 && healed < 100; healed++) {
-      const copy = whole.readFromDisk(log.repair.corruptRanges[0]!.from, 1 << 20)!.bytes.slice();
-      await offerRepair(log, copy);
+describe("log repair", () => {
+  it("repairs an unreadable block at any position in an old segment", async () => {
+    const whole = openTestStore(await createClosedLog(ENTRIES)).log;
+    let healed = 0;
+    for (let block = 1; ; block++) {
+      const disk = await createClosedLog(ENTRIES);
+      if (block * BLOCK_BYTES >= disk.open(OLD, false).size()) break;
+      const failed: DiskError[] = [];
+      const { log } = openTestStore(spoilt(disk, block), SMALL_LIMITS, {
+        onFatal: (error) => void failed.push(error),
+      });
+      for (let index = 1; index <= ENTRIES.length; index++) readWithSeek(log, index);
+      for (; log.repair.corruptRanges.length > 0 && healed < 100; healed++) {
+        const copy = whole.readFromDisk(log.repair.corruptRanges[0]!.from, 1 << 20)!.bytes.slice();
+        await offerRepair(log, copy);
+      }
+      expect(failed, `block ${block}`).toEqual([]);
+      expect(readTexts(log)).toEqual(ENTRIES);
+      log.close();
     }
-    expect(failed, `block ${block}`).toEqual([]);
-    expect(readTexts(log)).toEqual(ENTRIES);
-    log.close();
-  }
-  expect(healed).toBeGreaterThan(2);
-  expect(healed).toBeLessThan(100);
-});
-
-it("is repaired by several answers, also where each comes once more when the next is awaited", async () => {
-  const { log: whole } = openTestStore(await createClosedLog(ENTRIES));
-  const { log } = openTestStore(spoilt(await createClosedLog(ENTRIES), 1));
-  for (let index = 1; index <= ENTRIES.length; index++) readWithSeek(log, index);
-  let late: Uint8Array | null = null;
-  for (let answers = 0; answers < 10 && log.repair.corruptRanges.length > 0; answers++) {
-    const next = whole.readFromDisk(log.repair.corruptRanges[0]!.from, 1)!.bytes.slice();
-    await offerRepair(log, next);
-    if (late !== null) await offerRepair(log, late);
-    late = next;
-  }
-  expect(readTexts(log)).toEqual(ENTRIES);
-});
-
-it("is repaired in the segment in use, though nothing more is appended", async () => {
-  const { disk, log } = createLogFixture();
-  const right = await appendAndFlush(log, 1, ["x".repeat(200)]);
-  await appendAndFlush(log, 1, ["two"]);
-  corruptRecord(disk, right);
-  expect(log.readFromDisk(1, 1)).toBeNull();
-  // The first answer ends the segment.
-  await offerRepair(log, right);
-  expect(await offerRepair(log, right)).toBe(true);
-  disk.powerCut(() => 1);
-  expect(readTexts(openTestStore(disk).log)).toEqual(["x".repeat(200), "two"]);
-});
-
-it("brings no segment back that was let go while it was written anew", async () => {
-  const disk = await createClosedLog(ENTRIES);
-  let goOn = (): void => {};
-  const slow = withFileOverrides(disk, (file) => {
-    if (!file.path.endsWith(".healing")) return {};
-    return { writeDurablyAsync: (...what) => void (goOn = () => file.writeDurablyAsync(...what)) };
+    expect(healed).toBeGreaterThan(2);
+    expect(healed).toBeLessThan(100);
   });
-  const { log } = openTestStore(slow);
-  const right = readWithSeek(log, 2)!.bytes.slice();
-  corruptRecord(disk, right);
-  expect(readWithSeek(log, 2)).toBeNull();
-  await offerRepair(log, right);
-  log.markCommitted(ENTRIES.length);
-  log.trimBefore(ENTRIES.length);
-  await drainMicrotasks();
-  const left = (): readonly string[] => disk.list().filter((name) => name.startsWith(OLD));
-  expect(left()).toEqual([`${OLD}.healing`]);
-  goOn();
-  await drainMicrotasks();
-  expect(left()).toEqual([]);
+
+  it("repairs an unreadable block from several responses, even if each is duplicated late", async () => {
+    const { log: whole } = openTestStore(await createClosedLog(ENTRIES));
+    const { log } = openTestStore(spoilt(await createClosedLog(ENTRIES), 1));
+    for (let index = 1; index <= ENTRIES.length; index++) readWithSeek(log, index);
+    let late: Uint8Array | null = null;
+    for (let answers = 0; answers < 10 && log.repair.corruptRanges.length > 0; answers++) {
+      const next = whole.readFromDisk(log.repair.corruptRanges[0]!.from, 1)!.bytes.slice();
+      await offerRepair(log, next);
+      if (late !== null) await offerRepair(log, late);
+      late = next;
+    }
+    expect(readTexts(log)).toEqual(ENTRIES);
+  });
+
+  it("repairs a record in the active segment even if nothing more is appended", async () => {
+    const { disk, log } = createLogFixture();
+    const right = await appendAndFlush(log, 1, ["x".repeat(200)]);
+    await appendAndFlush(log, 1, ["two"]);
+    corruptRecord(disk, right);
+    expect(log.readFromDisk(1, 1)).toBeNull();
+    // The first response only makes the log close the active segment.
+    await offerRepair(log, right);
+    expect(await offerRepair(log, right)).toBe(true);
+    disk.powerCut(() => 1);
+    expect(readTexts(openTestStore(disk).log)).toEqual(["x".repeat(200), "two"]);
+  });
+
+  it("does not restore a segment that was trimmed while it was being rewritten", async () => {
+    const disk = await createClosedLog(ENTRIES);
+    let goOn = (): void => {};
+    const slow = withFileOverrides(disk, (file) => {
+      if (!file.path.endsWith(".healing")) return {};
+      return {
+        writeDurablyAsync: (...what) => void (goOn = () => file.writeDurablyAsync(...what)),
+      };
+    });
+    const { log } = openTestStore(slow);
+    const right = readWithSeek(log, 2)!.bytes.slice();
+    corruptRecord(disk, right);
+    expect(readWithSeek(log, 2)).toBeNull();
+    await offerRepair(log, right);
+    log.markCommitted(ENTRIES.length);
+    log.trimBefore(ENTRIES.length);
+    await drainMicrotasks();
+    const left = (): readonly string[] => disk.list().filter((name) => name.startsWith(OLD));
+    expect(left()).toEqual([`${OLD}.healing`]);
+    goOn();
+    await drainMicrotasks();
+    expect(left()).toEqual([]);
+  });
+
+  it("rejects a record that was never committed, even if the next record is corrupt too", async () => {
+    const padded = (text: string): string[] => [text.padEnd(200, ".")];
+    const [deposed, { disk, log: first }] = [createLogFixture().log, createLogFixture()];
+    for (const log of [deposed, first]) await appendAndFlush(log, 1, ["one"]);
+    const wrong = await appendAndFlush(deposed, 1, padded("never committed"));
+    const right = [
+      await appendAndFlush(first, 2, padded("two")),
+      await appendAndFlush(first, 2, padded("three")),
+    ];
+    await appendAndFlush(first, 2, ["four"]);
+    first.close();
+    for (const record of right) corruptRecord(disk, record);
+    const { log } = openTestStore(disk);
+    expect(log.repair.corruptRanges.map(({ from }) => from)).toEqual([2, 3]);
+    expect(await offerRepair(log, wrong)).toBe(false);
+    for (const record of right) await offerRepair(log, record);
+    expect(readTexts(log)).toEqual(["one", ...padded("two"), ...padded("three"), "four"]);
+  });
 });
 
-it("is not filled with what was never committed, also where more damage follows at once", async () => {
-  const padded = (text: string): string[] => [text.padEnd(200, ".")];
-  const [deposed, { disk, log: first }] = [createLogFixture().log, createLogFixture()];
-  for (const log of [deposed, first]) await appendAndFlush(log, 1, ["one"]);
-  const wrong = await appendAndFlush(deposed, 1, padded("never committed"));
-  const right = [
-    await appendAndFlush(first, 2, padded("two")),
-    await appendAndFlush(first, 2, padded("three")),
-  ];
-  await appendAndFlush(first, 2, ["four"]);
-  first.close();
-  for (const record of right) corruptRecord(disk, record);
-  const { log } = openTestStore(disk);
-  expect(log.repair.corruptRanges.map(({ from }) => from)).toEqual([2, 3]);
-  expect(await offerRepair(log, wrong)).toBe(false);
-  for (const record of right) await offerRepair(log, record);
-  expect(readTexts(log)).toEqual(["one", ...padded("two"), ...padded("three"), "four"]);
-});
-
-describe("a truncation", () => {
+describe("LogStore.truncate", () => {
   afterEach(() => setBuggify(null));
 
-  it("between the steps of a repair costs no entry if the power fails before it is durable", async () => {
+  it("corrupts no other entries if it interrupts a repair and the power then fails", async () => {
     const { disk, log } = createLogFixture();
     for (let at = 0; at < 40; at++) await appendAndFlush(log, 1, ["x".repeat(1_000)]);
     const right = readWithSeek(log, 2)!.bytes.slice();
@@ -262,13 +274,13 @@ describe("a truncation", () => {
     expect(after.repair.corruptRanges.filter(({ from }) => from !== 2)).toEqual([]);
   });
 
-  it("back behind the last head, with damage that nobody had read, says that sessions are unknown until it is repaired", async () => {
+  it("leaves the state unknown until a repair if rebuilding the state finds a corrupt entry", async () => {
     const long = "x".repeat(200);
     const { disk, log: first } = createLogFixture();
     for (let at = 1; at <= 6; at += 1) await appendAndFlush(first, 1, [`${at} ${long}`]);
     const right = first.read(3, 1)?.bytes.slice() ?? new Uint8Array();
     disk.crash();
-    // Begins a new segment with a copy of entry 6.
+    // This restart begins a new segment with a copy of entry 6.
     openTestStore(disk).log.close();
     corruptRecord(disk, right);
     const { log, minCommitIndexToVote } = openTestStore(disk);
@@ -288,7 +300,7 @@ describe("a truncation", () => {
     log.close();
   });
 
-  it("back behind the last head is taken in though more is appended in every turn than one step reads", async () => {
+  it("finishes rebuilding the state even if each tick appends more than one step reads", async () => {
     const entries = Array.from({ length: 60 }, () => "x".repeat(1_000));
     const { disk, log: first } = createLogFixture(LOG_LIMITS);
     let keptBytes = 0;
@@ -298,7 +310,7 @@ describe("a truncation", () => {
       await flushAll(first);
     }
     disk.crash();
-    // Begins a new segment with a copy of the last batch.
+    // This restart begins a new segment with a copy of the last batch.
     openTestStore(disk, LOG_LIMITS).log.close();
     const { log } = openTestStore(disk, LOG_LIMITS);
     const chain = readWithSeek(log, 18 * 60)?.prevChecksum;
@@ -314,7 +326,7 @@ describe("a truncation", () => {
     log.close();
   });
 
-  it("back behind the last head is taken in no longer once a snapshot replaces the log", async () => {
+  it("stops rebuilding the state when a snapshot replaces the log", async () => {
     const limits = { ...SMALL_LIMITS, minSegmentBytes: 65_536 };
     const entries = Array.from({ length: 40 }, (_, at) => `${at} ${"x".repeat(3_000)}`);
     const { log } = openTestStore(await createClosedLog(entries, limits), limits);
@@ -334,7 +346,7 @@ describe("a truncation", () => {
     log.close();
   });
 
-  it("at any moment of a search for damage leaves none that could never be repaired", async () => {
+  it("leaves only repairable corruption if it interrupts a corruption scan at any step", async () => {
     const entries = Array.from({ length: 4 }, (_, at) => `${at + 1} ${"x".repeat(200)}`);
     const disk = await createClosedLog(entries);
     for (let rotten = 1; rotten <= 4; rotten += 1)

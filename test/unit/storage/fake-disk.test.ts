@@ -1,12 +1,14 @@
-/** What the in-memory disk owes those who look at it from outside. */
+/**
+ * Tests the durability rules and the fault injection of `FakeDisk`, on which storage tests rely.
+ */
 
 import { describe, expect, it } from "vitest";
 import type { DiskError, DiskFile } from "../../../src/os/disk.ts";
 import { drainMicrotasks } from "../../support/storage/log-fixture.ts";
 import { FakeDisk } from "../../support/storage/fake-disk.ts";
 
-describe("a cut", () => {
-  it("takes what was written behind it and not yet synced", async () => {
+describe("FakeDisk truncation", () => {
+  it("discards unsynced data beyond the new end of the file", async () => {
     const disk = new FakeDisk();
     const file = disk.open("a", true);
     disk.syncDirectory();
@@ -19,11 +21,11 @@ describe("a cut", () => {
   });
 });
 
-describe("a write off the loop", () => {
+describe("FakeDisk writeDurablyAsync", () => {
   const told = (file: DiskFile, bytes: Uint8Array): Promise<DiskError | null> =>
     new Promise((resolve) => file.writeDurablyAsync(2, bytes, resolve));
 
-  it("survives a power cut once it was told", async () => {
+  it("makes the data survive a power cut once the callback has run", async () => {
     const disk = new FakeDisk();
     const file = disk.open("a", true);
     disk.syncDirectory();
@@ -32,22 +34,25 @@ describe("a write off the loop", () => {
     expect(disk.open("a", false).readSync(0, 9)).toEqual(new Uint8Array([0, 0, 7]));
   });
 
-  it.each(["write", "sync"] as const)("that fails at its %s says so, once", async (operation) => {
-    const disk = new FakeDisk();
-    disk.faults.push({ operation, path: "a", code: "EIO", after: 0 });
-    expect(await told(disk.open("a", true), new Uint8Array([7]))).toMatchObject({ code: "EIO" });
-  });
+  it.each(["write", "sync"] as const)(
+    "passes the error to the callback if the %s fails",
+    async (operation) => {
+      const disk = new FakeDisk();
+      disk.faults.push({ operation, path: "a", code: "EIO", after: 0 });
+      expect(await told(disk.open("a", true), new Uint8Array([7]))).toMatchObject({ code: "EIO" });
+    },
+  );
 });
 
-describe("a sync that is under way", () => {
-  /** A disk whose syncs end when the test says so. */
+describe("FakeDisk asynchronous sync", () => {
+  /** Returns a disk whose syncs complete only when the test calls the queued functions. */
   function slow(): { disk: FakeDisk; ends: (() => void)[] } {
     const ends: (() => void)[] = [];
     return { disk: new FakeDisk({ schedule: (run) => ends.push(run) }), ends };
   }
   const byte = (value: number): Uint8Array => new Uint8Array([value]);
 
-  it("covers what was written when it began, in whatever order several end", () => {
+  it("persists only the writes that preceded it, in whatever order two syncs complete", () => {
     for (const order of [
       [0, 1],
       [1, 0],
@@ -65,7 +70,7 @@ describe("a sync that is under way", () => {
     }
   });
 
-  it("covers the names that were there when it began", () => {
+  it("persists only the file names that existed when the directory sync began", () => {
     const { disk, ends } = slow();
     disk.open("a", true);
     disk.syncDirectoryAsync(() => {});
@@ -76,17 +81,19 @@ describe("a sync that is under way", () => {
   });
 });
 
-it("a write that fails has written a part, as far as there was room", () => {
-  const disk = new FakeDisk({ capacityBytes: 100 });
-  const file = disk.open("a", true);
-  expect(() => file.writeSync(0, new Uint8Array(150))).toThrow("ENOSPC");
-  expect(file.size()).toBe(100);
-  disk.remove("a");
-  expect(disk.usedBytes()).toBe(100);
-  file.close();
-  expect(disk.usedBytes()).toBe(0);
-  disk.faults.push({ operation: "write", path: "b", code: "EIO", after: 0 });
-  const other = disk.open("b", true);
-  expect(() => other.writeSync(0, new Uint8Array(50))).toThrow("EIO");
-  expect(other.size()).toBe(25);
+describe("FakeDisk writeSync", () => {
+  it("writes only part of the data if the disk is full or the write fails", () => {
+    const disk = new FakeDisk({ capacityBytes: 100 });
+    const file = disk.open("a", true);
+    expect(() => file.writeSync(0, new Uint8Array(150))).toThrow("ENOSPC");
+    expect(file.size()).toBe(100);
+    disk.remove("a");
+    expect(disk.usedBytes()).toBe(100);
+    file.close();
+    expect(disk.usedBytes()).toBe(0);
+    disk.faults.push({ operation: "write", path: "b", code: "EIO", after: 0 });
+    const other = disk.open("b", true);
+    expect(() => other.writeSync(0, new Uint8Array(50))).toThrow("EIO");
+    expect(other.size()).toBe(25);
+  });
 });

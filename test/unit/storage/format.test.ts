@@ -1,4 +1,4 @@
-/** Releases that know different formats, one after the other on one disk. */
+/** Tests upgrades and downgrades between releases that support different data formats. */
 
 import { describe, expect, it, vi } from "vitest";
 import { version } from "../../../package.json";
@@ -28,7 +28,7 @@ import type { FakeDisk } from "../../support/storage/fake-disk.ts";
 const LATER = CURRENT_FORMAT + 100;
 const BIG = "x".repeat(6_000);
 
-/** The newest format that the executable at work knows. */
+/** The newest format that the simulated release supports. Tests change it to switch releases. */
 const release = vi.hoisted(() => ({ knows: 0 }));
 
 vi.mock("../../../src/protocol/format.ts", async (load) => ({
@@ -41,7 +41,7 @@ function newLog(): { disk: FakeDisk; log: LogStore } {
   return createLogFixture();
 }
 
-/** What a leader writes once all members know it. */
+/** Appends the `format` entry that a leader writes once all members support the newer format. */
 async function raise(log: LogStore): Promise<void> {
   log.append(nextRecord(log, 1, [encodeFormat(LATER)], { kind: RECORD_KIND.format }));
   await flushAll(log);
@@ -55,8 +55,10 @@ function contents(disk: FakeDisk): readonly string[] {
   return disk.list().map((path) => `${path} ${contentsOf(disk, path).toString("base64")}`);
 }
 
-/** The release before finds what it does not know: it says which one is needed, and changes
- *  nothing. */
+/**
+ * Checks that the older release refuses to open the log, names the required release, and changes no
+ * file.
+ */
 function expectRefused(disk: FakeDisk): void {
   release.knows = CURRENT_FORMAT;
   const before = contents(disk);
@@ -68,8 +70,8 @@ function expectRefused(disk: FakeDisk): void {
   release.knows = LATER;
 }
 
-describe("a log that a later release has written to", () => {
-  it("is refused by an earlier one, by its name, and untouched", async () => {
+describe("a log in a newer format", () => {
+  it("is rejected unchanged by an older release, which names the required release", async () => {
     const { disk, log } = newLog();
     appendText(log, 1, ["one"]);
     await raise(log);
@@ -79,7 +81,7 @@ describe("a log that a later release has written to", () => {
     expect(readTexts(openTestStore(disk).log)).toHaveLength(3);
   });
 
-  it("says so in every head from there on, whatever a start knows to be committed", async () => {
+  it("is still rejected by an older release after new segments and restarts", async () => {
     const { disk, log } = newLog();
     await append(log, 1);
     await raise(log);
@@ -94,7 +96,7 @@ describe("a log that a later release has written to", () => {
     }
   });
 
-  it("is not taken for one that was cut off, though no segment is prepared behind it", async () => {
+  it("is rejected as too new, not as corrupt, if the preallocated segment is missing", async () => {
     const { disk, log } = newLog();
     await raise(log);
     await append(log, 10);
@@ -106,7 +108,7 @@ describe("a log that a later release has written to", () => {
     expect(readTexts(openTestStore(disk).log)).toHaveLength(11);
   });
 
-  it("is the earlier one's again where the record was taken back", async () => {
+  it("opens in an older release again after the format entry is truncated", async () => {
     const { disk, log } = newLog();
     await append(log, 2);
     appendText(log, 1, [BIG]);
@@ -121,11 +123,13 @@ describe("a log that a later release has written to", () => {
   });
 });
 
-it("a release is known by what nodes say of themselves, and knows its own format", () => {
-  expect(["1.2.3", "0.9.12-beta", "1.2", "simulated"].map(versionToFormat)).toEqual([
-    10_203, 912, 0, 0,
-  ]);
-  expect(unsupportedFormatReason(10_203)).toBe("the data requires raft 1.2.3 or later");
-  expect(unsupportedFormatReason(1)).toBe("the data requires a pre-release version of raft");
-  expect(versionToFormat(version)).toBeGreaterThanOrEqual(CURRENT_FORMAT);
+describe("format numbers", () => {
+  it("convert to and from release versions, and do not exceed the package version", () => {
+    expect(["1.2.3", "0.9.12-beta", "1.2", "simulated"].map(versionToFormat)).toEqual([
+      10_203, 912, 0, 0,
+    ]);
+    expect(unsupportedFormatReason(10_203)).toBe("the data requires raft 1.2.3 or later");
+    expect(unsupportedFormatReason(1)).toBe("the data requires a pre-release version of raft");
+    expect(versionToFormat(version)).toBeGreaterThanOrEqual(CURRENT_FORMAT);
+  });
 });

@@ -1,4 +1,4 @@
-/** Term and vote at every crash point. */
+/** Tests that the hard state (the current term and vote) survives crashes and corruption. */
 
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
@@ -23,7 +23,10 @@ import {
 
 const vote = (id: number) => ({ id, incarnation: "a".repeat(32), bootId: "b".repeat(32) });
 
-/** One life after the other on a disk; each change votes for somebody else. */
+/**
+ * Writes a series of terms and votes across four restarts. At every crash point, checks that the
+ * disk has a consistent term and vote that are at least as new as the last acknowledged ones.
+ */
 function live(random: () => number): void {
   const tasks: (() => void)[] = [];
   const disk = new FakeDisk({ schedule: (run) => tasks.push(run) });
@@ -40,7 +43,7 @@ function live(random: () => number): void {
       expectKept(left);
     });
     const store = openHardState(stopped, 0, ({ message }) => expect.unreachable(message));
-    if (store === null) throw new Error("wiped");
+    if (store === null) throw new Error("the hard state was lost");
     for (let step = 0, isFree = true; step < random() * 12; step += 1) {
       if (isFree && random() < 0.6) {
         isFree = false;
@@ -64,11 +67,11 @@ function live(random: () => number): void {
 }
 
 describe("the hard state", () => {
-  it("is the old one or the new one after each step, of a start too, and at rest either slot may rot", () => {
+  it("keeps the acknowledged term and vote after any crash, or if one of its two slots is corrupt", () => {
     for (let seed = 0; seed < 150; seed += 1) live(seededRandom(seed));
   });
 
-  it("is gone without both slots, and the node is wiped", () => {
+  it("makes the node count as wiped if both slots are corrupt", () => {
     const disk = new FakeDisk();
     createTestStore(disk);
     disk.flipBit("hardstate", 100);
@@ -76,7 +79,7 @@ describe("the hard state", () => {
     expect(tryOpenTestStore(disk)).toMatchObject({ ok: false, problem: "wiped" });
   });
 
-  it("recovers at least the term of the last record, without a vote", async () => {
+  it("takes the term of the last record, without a vote, if the stored term is lower", async () => {
     const { disk, ...store } = createLogFixture();
     await appendAndFlush(store.log, 9, ["x"]);
     store.log.close();
@@ -84,13 +87,11 @@ describe("the hard state", () => {
   });
 });
 
-// ---------------------------------------------------------------------------------------------
-// A node that lost entries to damage remembers how far it had acknowledged.
-
+/** A replacement for random numbers that makes a power cut discard all unsynced data. */
 const noneKept = (): number => 1;
 
-describe("the note of damage", () => {
-  it("is there after a power cut, until the log is whole up to it", () => {
+describe("CorruptionMarker", () => {
+  it("survives power cuts until the log is intact up to the marked index", () => {
     const disk = new FakeDisk();
     expect(CorruptionMarker.open(disk, false, 9).index).toBe(0);
     expect(disk.exists(CORRUPTION_MARKER_FILE)).toBe(false);
@@ -105,14 +106,14 @@ describe("the note of damage", () => {
     expect(disk.exists(CORRUPTION_MARKER_FILE)).toBe(false);
   });
 
-  it("stands for what is here when it has rotted itself", () => {
+  it("falls back to the last index of the log if the marker file is corrupt", () => {
     const disk = new FakeDisk();
     CorruptionMarker.open(disk, true, 8);
     disk.flipBit(CORRUPTION_MARKER_FILE, 3);
     expect(CorruptionMarker.open(disk, false, 5).index).toBe(5);
   });
 
-  it("that cannot be written ends the start", () => {
+  it("throws if the marker file cannot be synced", () => {
     const disk = new FakeDisk();
     disk.faults.push({ operation: "sync", path: CORRUPTION_MARKER_FILE, code: "EIO", after: 0 });
     expect(() => CorruptionMarker.open(disk, true, 8)).toThrow(
@@ -120,7 +121,7 @@ describe("the note of damage", () => {
     );
   });
 
-  it("goes with everything else of a directory that is wiped", () => {
+  it("is deleted when the directory is wiped", () => {
     const disk = new FakeDisk();
     CorruptionMarker.open(disk, true, 8);
     wipeDisk(disk);

@@ -1,4 +1,6 @@
-/** Segment headers that become corrupt in a running or a stopped node. */
+/**
+ * Tests the repair of corrupt segment headers from their copies, in a running node and at startup.
+ */
 
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
@@ -81,7 +83,7 @@ describe("a corrupt segment header", () => {
     }
   });
 
-  it("leaves only a gap to fill if its whole sector is lost", async () => {
+  it("leaves only one corrupt range of entries if the header's whole sector is lost", async () => {
     const { disk, log, names } = await scrubbedLog();
     log.close();
     disk.overwrite(names.at(-1)!, 0, new Uint8Array(512));
@@ -134,7 +136,7 @@ describe("a corrupt segment header", () => {
   });
 });
 
-describe("the copy of a header", () => {
+describe("the copy of a segment header", () => {
   it("is written again if it is corrupt or missing", async () => {
     const { disk, log, names } = await scrubbedLog();
     const copies = names.map(copyOf);
@@ -156,7 +158,7 @@ describe("the copy of a header", () => {
     expect(contentsOf(disk, copy)).toEqual(before);
   });
 
-  it("waits for free space on a full disk", async () => {
+  it("is written on a full disk as soon as there is free space", async () => {
     const { disk, log, names } = await scrubbedLog();
     const copy = copyOf(names[0]!);
     const before = contentsOf(disk, copy);
@@ -181,12 +183,15 @@ describe("the copy of a header", () => {
 });
 
 describe("HardStateStore.scrub", () => {
-  it.each([[[0]], [[4_096]], [[0, 4_096]]])("rewrites the corrupt slots at %j", (offsets) => {
-    const { disk, hardStateStore: hardStates } = createLogFixture();
-    const before = loadSlots(disk);
-    for (const offset of offsets) disk.flipBit(HARD_STATE_FILE, (offset + 20) * 8);
-    hardStates.scrub();
-    disk.powerCut(seededRandom(1), 0);
-    expect(loadSlots(disk)).toEqual(before);
-  });
+  it.each([[[0]], [[4_096]], [[0, 4_096]]])(
+    "rewrites the corrupt slots at file offsets %j",
+    (offsets) => {
+      const { disk, hardStateStore } = createLogFixture();
+      const before = loadSlots(disk);
+      for (const offset of offsets) disk.flipBit(HARD_STATE_FILE, (offset + 20) * 8);
+      hardStateStore.scrub();
+      disk.powerCut(seededRandom(1), 0);
+      expect(loadSlots(disk)).toEqual(before);
+    },
+  );
 });

@@ -1,4 +1,4 @@
-/** The recent records: where they are made, and how long a view of them is good. */
+/** Tests how `LogCache` stores recent records, and how long a view of a record remains valid. */
 
 import { describe, expect, it } from "vitest";
 import {
@@ -11,7 +11,7 @@ import {
 import { LogCache } from "../../../src/storage/log/cache.ts";
 
 const LIMITS = { maxCacheBytes: 1_048_576, cachePageBytes: 4_096 };
-/** Two of them do not fit into one page. */
+/** The payloads of a record that is so large that two such records do not fit into one page. */
 const PAYLOADS = encodePayloads([new Uint8Array(3_000).fill(7)]);
 
 function fieldsAt(firstIndex: number) {
@@ -19,8 +19,8 @@ function fieldsAt(firstIndex: number) {
   return { firstIndex, term: 1, kind, timeMs: 1, clientId: NO_CLIENT, firstSequence: firstIndex };
 }
 
-describe("records in memory", () => {
-  it("are the same bytes whether they are made in place or copied", () => {
+describe("LogCache", () => {
+  it("stores the same bytes whether a record is encoded in place or copied in", () => {
     const made = new LogCache(0, 5, LIMITS);
     const copied = new LogCache(0, 5, LIMITS);
     let chain = 5;
@@ -37,7 +37,7 @@ describe("records in memory", () => {
     expect(made.bytes).toBe(copied.bytes);
   });
 
-  it("do not change where others take the place of those that were truncated", () => {
+  it("leaves previously returned views unchanged when truncated records are replaced", () => {
     const cache = new LogCache(0, 5, LIMITS);
     cache.appendNew(fieldsAt(1), encodePayloads([new Uint8Array(9)]));
     const view = cache.read(1, 0)?.bytes ?? new Uint8Array(0);
@@ -47,7 +47,7 @@ describe("records in memory", () => {
     expect(view).toEqual(before);
   });
 
-  it("do not change before the second sync after they fell out, and are used again then", () => {
+  it("reuses the page of an evicted record only after one more sync", () => {
     const cache = new LogCache(0, 5, { ...LIMITS, maxCacheBytes: 1 });
     for (const index of [1, 2]) cache.appendNew(fieldsAt(index), PAYLOADS);
     const view = cache.read(1, 0)?.bytes ?? new Uint8Array(0);

@@ -1,6 +1,7 @@
-/** The table of names: what counts at all, that any of it can be taken back, and that a full one
- *  has room where it has to lie. Numbers in the names of tests are those of other designs'
- *  mistakes. */
+/**
+ * Tests `LeaseTable`: the rules for locks, consumers and run-once jobs, rollback, and the size of a
+ * full table.
+ */
 
 import { describe, expect, it } from "vitest";
 import { packedBytes } from "../../../src/base/msgpack.ts";
@@ -32,8 +33,10 @@ const forget = { ...release, deletes: true } as const;
 const done = { type: "done", name: "vip", exit: 3, tookMs: 41_000 } as const;
 const position = { type: "offset", name: "vip" } as const;
 
-/** "ana lock", "ben consumer from 5", "release", "position 7": the latter by who claimed at index
- *  11. */
+/**
+ * Parses a change such as "ana lock", "ben consumer from 5", "release" or "offset 7". Changes other
+ * than acquisitions use token 11, which belongs to the first acquisition of each test.
+ */
 function changeOf(text: string): LeaseChange {
   const [what = "", kind = "", how = "", number] = text.split(" ");
   if (what === "ana" || what === "ben") {
@@ -41,77 +44,99 @@ function changeOf(text: string): LeaseChange {
     const late = { ...(how === "after" && { afterIndex: Number(number) }) };
     return claim(kind as LeaseKind, what === "ana" ? ANA : BEN, { ...more, ...late });
   }
-  if (what === "position") return { ...position, token: 11, offset: Number(kind) };
+  if (what === "offset") return { ...position, token: 11, offset: Number(kind) };
   return { ...{ release, forget, done }[what as "done"], token: 11 };
 }
 
-it.each<[string, string, object | undefined]>([
-  ["a name is had by who claimed it, and the index is the token", "ana lock", { token: 11 }],
-  ["... stays with who has it", "ana lock, ben lock", { holder: ANA, token: 11 }],
-  [
-    "... goes to the next one after its release, with a higher token",
-    "ana lock, release, ben lock",
-    { holder: BEN, token: 13, sinceMs: 102 },
-  ],
-  [
-    "8: ... is not released by a late copy once it belongs to the next one",
-    "ana lock, release, ben lock, release",
-    { holder: BEN, token: 13 },
-  ],
-  [
-    "... is not claimed by a late copy for somebody who gave it back",
-    "ana lock after 10, release, ana lock after 10",
-    undefined,
-  ],
-  ["... of another kind is not taken", "ana consumer, ben lock", { kind: "consumer" }],
-  ["... nor when nobody runs that reader", "ana consumer, release, ben lock", { holder: null }],
-  ["a reader begins behind its first claim", "ana consumer", { offset: 11 }],
-  ["... or where it was told to", "ana consumer from 0", { offset: 0 }],
-  ["... but not behind what is there", "ana consumer from 99", { offset: 11 }],
-  [
-    "... goes on where it was, whoever runs it",
-    "ana consumer from 2, position 7, release, ben consumer from 0",
-    { offset: 7 },
-  ],
-  ["... never goes back", "ana consumer from 2, position 7, position 5", { offset: 7 }],
-  ["... has not done what is not there", "ana consumer, position 99", { offset: 11 }],
-  [
-    "24: ... has lost a position that was written after its release",
-    "ana consumer from 2, release, position 7",
-    { offset: 2 },
-  ],
-  ["... is not forgotten while somebody runs it", "ana consumer, forget", { offset: 11 }],
-  ["... is forgotten when nobody does", "ana consumer, release, forget", undefined],
-  [
-    "a job is done once, by whoever had it first",
-    "ana once, done, ben once",
-    { holder: ANA, token: 11, sinceMs: 100, done: { exit: 3, tookMs: 41_000 } },
-  ],
-  [
-    "... that was begun is nobody else's, whatever became of it",
-    "ana once, release, ben once",
-    { holder: ANA, done: null },
-  ],
-  ["... until a person says so", "ana once, forget", undefined],
-  ["... that is done stays so", "ana once, done, forget", {}],
-  ["... is not done by a lock", "ana lock, done", { done: null }],
-])("%s", (_, changes, expected) => {
-  const table = new LeaseTable(NO_LEASES);
-  for (const [at, text] of changes.split(", ").entries())
-    table.apply(changeOf(text), 11 + at, 100 + at);
-  const row = table.get("vip");
-  if (expected === undefined) expect(row).toBeUndefined();
-  else expect(row).toMatchObject(expected);
+describe("LeaseTable.apply", () => {
+  it.each<[string, string, object | undefined]>([
+    ["grants a free lock, with the entry's index as the fencing token", "ana lock", { token: 11 }],
+    [
+      "leaves a lock with its holder if another client tries to acquire it",
+      "ana lock, ben lock",
+      { holder: ANA, token: 11 },
+    ],
+    [
+      "grants a released lock to the next client, with a higher token",
+      "ana lock, release, ben lock",
+      { holder: BEN, token: 13, sinceMs: 102 },
+    ],
+    [
+      "ignores a delayed duplicate of a release after the lock has a new holder",
+      "ana lock, release, ben lock, release",
+      { holder: BEN, token: 13 },
+    ],
+    [
+      "ignores a delayed duplicate of an acquisition after the lock was released",
+      "ana lock after 10, release, ana lock after 10",
+      undefined,
+    ],
+    [
+      "does not grant a lock with the name of a running consumer",
+      "ana consumer, ben lock",
+      { kind: "consumer" },
+    ],
+    [
+      "does not grant a lock with the name of an idle consumer",
+      "ana consumer, release, ben lock",
+      { holder: null },
+    ],
+    ["starts a new consumer after the entry that created it", "ana consumer", { offset: 11 }],
+    ["starts a new consumer at the requested offset", "ana consumer from 0", { offset: 0 }],
+    [
+      "limits the initial offset of a consumer to the end of the log",
+      "ana consumer from 99",
+      { offset: 11 },
+    ],
+    [
+      "resumes a consumer at its saved offset if another client acquires it",
+      "ana consumer from 2, offset 7, release, ben consumer from 0",
+      { offset: 7 },
+    ],
+    [
+      "never lowers the offset of a consumer",
+      "ana consumer from 2, offset 7, offset 5",
+      { offset: 7 },
+    ],
+    ["limits a saved offset to the end of the log", "ana consumer, offset 99", { offset: 11 }],
+    [
+      "ignores an offset that is saved after the consumer was released",
+      "ana consumer from 2, release, offset 7",
+      { offset: 2 },
+    ],
+    ["does not delete a consumer that is running", "ana consumer, forget", { offset: 11 }],
+    ["deletes a consumer that has been released", "ana consumer, release, forget", undefined],
+    [
+      "does not grant a finished run-once job to another client",
+      "ana once, done, ben once",
+      { holder: ANA, token: 11, sinceMs: 100, done: { exit: 3, tookMs: 41_000 } },
+    ],
+    [
+      "does not grant a started run-once job to another client, even after a release",
+      "ana once, release, ben once",
+      { holder: ANA, done: null },
+    ],
+    ["deletes an unfinished run-once job on request", "ana once, forget", undefined],
+    ["does not delete a finished run-once job", "ana once, done, forget", {}],
+    ["ignores an attempt to mark a lock as a finished job", "ana lock, done", { done: null }],
+  ])("%s", (_, changes, expected) => {
+    const table = new LeaseTable(NO_LEASES);
+    for (const [at, text] of changes.split(", ").entries())
+      table.apply(changeOf(text), 11 + at, 100 + at);
+    const row = table.get("vip");
+    if (expected === undefined) expect(row).toBeUndefined();
+    else expect(row).toMatchObject(expected);
+  });
 });
 
-/** Every name as long as it may be, held by somebody with a long name. */
+/** Returns an acquisition with a lease name of the maximum length and a long holder name. */
 function longClaim(kind: LeaseKind, at: number, index: number): Claim {
   const name = `${kind} ${at} `.padEnd(64, "x");
-  const userHost = "somebody@a-machine-with-a-long-name.local".slice(0, 40);
+  const userHost = "username@a-machine-with-a-long-name.local".slice(0, 40);
   return claim(kind, { ...ANA, userHost }, { name, ttlMs: 600_000, afterIndex: index });
 }
 
-/** 1,024 readers, as many jobs that run, and 10,000 that are done. */
+/** Returns a table with 1,024 consumers, 1,024 running jobs and 10,000 finished jobs. */
 function fullTable(): { readonly table: LeaseTable; readonly next: number } {
   const table = new LeaseTable(NO_LEASES);
   let index = 2 ** 40;
@@ -128,16 +153,16 @@ function fullTable(): { readonly table: LeaseTable; readonly next: number } {
   return { table, next: index + 1 };
 }
 
-describe("a full table", () => {
+describe("a full LeaseTable", () => {
   const { table, next } = fullTable();
 
-  it("22: refuses one more, and pushes nobody out who is at work", () => {
+  it("rejects a new lease instead of evicting an active one", () => {
     for (const kind of ["once", "consumer", "lock"] as const)
       expect(table.preview(longClaim(kind, 99_999, next), next, 1)).toBeUndefined();
     expect([...table.active]).toHaveLength(2_048);
   });
 
-  it("forgets the job that was done first, and has it again when that is taken back", () => {
+  it("evicts the oldest finished job when another finishes, and restores it on rollback", () => {
     const before = table.snapshotAt(next - 1);
     const [first, second] = before.rows.filter((row) => row.done !== null);
     const { name, token } = [...table.active].find((row) => row.kind === "once")!;
@@ -151,7 +176,7 @@ describe("a full table", () => {
     expect(doneNames(table.snapshotAt(next))).toEqual(doneNames(before));
   });
 
-  it("fits into the head of a segment beside all sessions, and that into a frame", () => {
+  it("fits into a segment header with a full session table, and the header fits into a frame", () => {
     const names = table.snapshotAt(next);
     const sessions = new Uint8Array(LOG_LIMITS.maxSessions * 32);
     const head = {
@@ -178,19 +203,7 @@ describe("a full table", () => {
   });
 });
 
-it("a start takes in a segment full of positions, of which it does not know what is settled", () => {
-  const table = new LeaseTable(NO_LEASES);
-  table.apply(claim("consumer", ANA, { offset: 0 }), 1, 1);
-  // A look at all of them for each takes minutes.
-  const count = 300_000;
-  for (let index = 2; index <= count; index++)
-    table.apply({ ...position, token: 1, offset: index - 1 }, index, 1);
-  expect(table.get("vip", count - 1)?.offset).toBe(count - 2);
-  table.settle(count);
-  expect(table.get("vip")?.offset).toBe(count - 1);
-});
-
-/** Anything that may be asked of three names. */
+/** Returns a random change to one of three leases. */
 function anyChange(rolls: FuzzRandom, index: number): LeaseChange {
   const name = rolls.pick(["a", "b", "c"]);
   const kind = rolls.pick(["lock", "consumer", "once"] as const);
@@ -205,37 +218,51 @@ function anyChange(rolls: FuzzRandom, index: number): LeaseChange {
   ]);
 }
 
-/** Only jobs that are done have an order. */
+/** Sorts the leases of a snapshot by name, because only finished jobs have a defined order. */
 function sorted({ rows, maxReleasedToken: freed }: LeaseSnapshot): LeaseSnapshot {
   return { maxReleasedToken: freed, rows: rows.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
 }
 
-it("what is taken back was never there, and the past is told as it was", () => {
-  for (let seed = 1; seed <= 100; seed++) {
-    const rolls = new FuzzRandom(seed);
+describe("LeaseTable history", () => {
+  it("applies 300,000 uncommitted offset changes, as a restart may, within the test timeout", () => {
     const table = new LeaseTable(NO_LEASES);
-    let log: LeaseChange[] = [];
-    let settled = 0;
-    for (let step = 0; step < 200; step++) {
-      const turn = rolls.below(20);
-      if (turn === 0) {
-        const left = settled + rolls.below(log.length - settled + 1);
-        log = log.slice(0, left);
-        table.rollback(left + 1);
-      } else if (turn === 1) {
-        settled += rolls.below(log.length - settled + 1);
-        table.settle(settled);
-      } else {
-        const change = anyChange(rolls, log.length + 1);
-        log.push(change);
-        table.apply(change, log.length, 1);
+    table.apply(claim("consumer", ANA, { offset: 0 }), 1, 1);
+    // With this many changes, scanning all earlier changes for each new one would take minutes.
+    const count = 300_000;
+    for (let index = 2; index <= count; index++)
+      table.apply({ ...position, token: 1, offset: index - 1 }, index, 1);
+    expect(table.get("vip", count - 1)?.offset).toBe(count - 2);
+    table.settle(count);
+    expect(table.get("vip")?.offset).toBe(count - 1);
+  });
+
+  it("matches a table rebuilt from the log at any index, after random changes and rollbacks", () => {
+    for (let seed = 1; seed <= 100; seed++) {
+      const rolls = new FuzzRandom(seed);
+      const table = new LeaseTable(NO_LEASES);
+      let log: LeaseChange[] = [];
+      let settled = 0;
+      for (let step = 0; step < 200; step++) {
+        const turn = rolls.below(20);
+        if (turn === 0) {
+          const left = settled + rolls.below(log.length - settled + 1);
+          log = log.slice(0, left);
+          table.rollback(left + 1);
+        } else if (turn === 1) {
+          settled += rolls.below(log.length - settled + 1);
+          table.settle(settled);
+        } else {
+          const change = anyChange(rolls, log.length + 1);
+          log.push(change);
+          table.apply(change, log.length, 1);
+        }
+        if (!rolls.oneIn(5)) continue;
+        const upTo = settled + rolls.below(log.length - settled + 1);
+        const fresh = new LeaseTable(NO_LEASES);
+        for (const [at, change] of log.slice(0, upTo).entries()) fresh.apply(change, at + 1, 1);
+        expect(sorted(table.snapshotAt(upTo))).toEqual(sorted(fresh.snapshotAt(upTo)));
+        for (const name of ["a", "b", "c"]) expect(table.get(name, upTo)).toEqual(fresh.get(name));
       }
-      if (!rolls.oneIn(5)) continue;
-      const upTo = settled + rolls.below(log.length - settled + 1);
-      const fresh = new LeaseTable(NO_LEASES);
-      for (const [at, change] of log.slice(0, upTo).entries()) fresh.apply(change, at + 1, 1);
-      expect(sorted(table.snapshotAt(upTo))).toEqual(sorted(fresh.snapshotAt(upTo)));
-      for (const name of ["a", "b", "c"]) expect(table.get(name, upTo)).toEqual(fresh.get(name));
     }
-  }
+  });
 });

@@ -1,4 +1,6 @@
-/** Reading what is no longer in memory, in the segments of an earlier process. */
+/**
+ * Tests reads of entries that are not in the cache, such as those that an earlier process wrote.
+ */
 
 import { describe, expect, it } from "vitest";
 import type { LogStore } from "../../../src/storage/log/store.ts";
@@ -30,10 +32,12 @@ const LIMITS = {
 };
 const PIECE = 57_000;
 
-/** A log of so many full segments and the beginning of another; `middle`: a record of the
- *  second. */
+/**
+ * Returns a closed log of three full segments and part of a fourth. `middle` is a record in the
+ * second segment, and `bytes` is the total size of the records.
+ */
 async function fullSegments(): Promise<{ disk: FakeDisk; middle: Uint8Array; bytes: number }> {
-  const { disk, log, hardStateStore: hardStates } = createLogFixture(LIMITS);
+  const { disk, log, hardStateStore } = createLogFixture(LIMITS);
   let middle: Uint8Array = new Uint8Array(0);
   let bytes = 0;
   for (let at = 0; bytes < 3.2 * LIMITS.maxSegmentBytes; at++) {
@@ -44,12 +48,12 @@ async function fullSegments(): Promise<{ disk: FakeDisk; middle: Uint8Array; byt
   }
   await flushAll(log);
   log.close();
-  hardStates.close();
+  hardStateStore.close();
   return { disk, middle, bytes };
 }
 
-describe("an old segment", () => {
-  it("is read about once by whoever reads it from its beginning to its end", async () => {
+describe("reading closed segments", () => {
+  it("reads less than 1.6 times the size of the records in a sequential scan", async () => {
     const { disk, bytes } = await fullSegments();
     const counted = new CountingDisk(disk);
     const { log } = openTestStore(counted.disk, LIMITS);
@@ -63,7 +67,7 @@ describe("an old segment", () => {
     log.close();
   });
 
-  it("is read into memory that is used again when the turn is over, and not before", async () => {
+  it("reuses a read buffer only after releaseReadBuffers is called", async () => {
     const { log } = openTestStore((await fullSegments()).disk, LIMITS);
     const first = log.read(1, PIECE)?.bytes ?? new Uint8Array(0);
     const copy = new Uint8Array(first);
@@ -76,7 +80,7 @@ describe("an old segment", () => {
     log.close();
   });
 
-  it("does not hold more memory for later than a bound", async () => {
+  it("retains at most 4 MiB of read buffers for reuse", async () => {
     const { log } = openTestStore((await fullSegments()).disk, LIMITS);
     const readAll = (): Set<ArrayBufferLike | undefined> =>
       new Set(Array.from({ length: 100 }, (_, at) => log.read(1 + at, PIECE)?.bytes.buffer));
@@ -89,11 +93,12 @@ describe("an old segment", () => {
     log.close();
   });
 
-  it("gives what lies behind damage, and says what is damaged, whoever reads first", async () => {
+  it("returns the entries after a corrupt record, and reports the corrupt range", async () => {
     const { disk, middle } = await fullSegments();
     corruptRecord(disk, middle);
     const { log } = openTestStore(disk, LIMITS);
-    // The rest of its batch hangs on it.
+    // The corrupt range extends to the end of the batch, because later checksums depend on the
+    // corrupt record.
     expect(readWithSeek(log, 156, PIECE)?.firstIndex).toBe(156);
     expect(log.repair.corruptRanges.map(({ from, to }) => [from, to])).toEqual([[151, 155]]);
     expect(log.read(151, PIECE)).toBeNull();
@@ -102,7 +107,7 @@ describe("an old segment", () => {
     log.close();
   });
 
-  it("is read past a lost seal, also by whoever comes from in front of it", async () => {
+  it("continues past a corrupt sync marker without reporting corruption", async () => {
     const { disk, log: made } = createLogFixture(LIMITS);
     const appendTen = async (what: string): Promise<void> => {
       for (let at = 0; at < 10; at++) await appendAndFlush(made, 1, [`${what} ${at}`]);
@@ -114,7 +119,8 @@ describe("an old segment", () => {
     spoilFirstSeal(disk);
     const { log } = openTestStore(disk, LIMITS);
     expect(log.repair.corruptRanges).toEqual([]);
-    // As a leader reads for a follower: what comes next, then the chain in front of the rest.
+    // Read as a leader does for a follower: a page of entries, then the checksum that precedes the
+    // next page.
     expect(log.read(1, PIECE)?.lastIndex).toBe(10);
     expect(log.checksumAt(10)?.lastIndex).toBe(10);
     expect(readWithSeek(log, 11, PIECE)?.firstIndex).toBe(11);
@@ -122,10 +128,13 @@ describe("an old segment", () => {
   });
 });
 
-/** The size of a busy log's segments. */
+/** Limits with which every segment has the maximum size, as in a busy log. */
 const FULL = { ...LOG_LIMITS, minSegmentBytes: LOG_LIMITS.maxSegmentBytes };
 
-/** A log that an earlier process wrote: one full segment and the beginning of another. */
+/**
+ * Returns a closed log of one full segment and part of another. `middle` is a record near the
+ * middle of the full segment, and `index` is its last index.
+ */
 async function fullSegment(): Promise<{ disk: FakeDisk; middle: Uint8Array; index: number }> {
   const { disk, log } = createLogFixture(FULL);
   const entries = Array.from({ length: 64 }, (_, at) => `${at} ${"x".repeat(1_000)}`);
@@ -140,8 +149,8 @@ async function fullSegment(): Promise<{ disk: FakeDisk; middle: Uint8Array; inde
   return { disk, middle, index };
 }
 
-describe("an old segment of 32 MiB", () => {
-  /** The most bytes that one turn takes from the disk while a record is looked for. */
+describe("seeking in a closed segment of 32 MiB", () => {
+  /** Seeks to `index`, and returns the largest number of bytes read in one loop iteration. */
   function mostInOneTurn(disk: FakeDisk, index: number, wanted: Uint8Array | null): number {
     const counted = new CountingDisk(disk);
     const { log } = openTestStore(counted.disk, FULL);
@@ -159,7 +168,7 @@ describe("an old segment of 32 MiB", () => {
     return most;
   }
 
-  it("does not hold the loop when a record in its middle is wanted, or damage is in the way", async () => {
+  it("reads less than 2 MiB per loop iteration, even if the record is corrupt", async () => {
     const { disk, middle, index } = await fullSegment();
     expect(mostInOneTurn(disk, index, middle)).toBeLessThan(1 << 20);
     corruptRecord(disk, middle);
@@ -167,9 +176,9 @@ describe("an old segment of 32 MiB", () => {
   });
 });
 
-describe("one of many segments", () => {
+describe("reading from ten segments", () => {
   const TEN = { ...LIMITS, minSegmentBytes: 2_500_000, maxSegmentBytes: 2_500_000 };
-  /** Records in each of them. */
+  /** The number of records per segment. */
   const EACH = 41;
 
   async function tenSegments(): Promise<LogStore> {
@@ -182,7 +191,7 @@ describe("one of many segments", () => {
     for (let index = EACH - 1; index < log.lastIndex; index += EACH) readWithSeek(log, index);
   }
 
-  it("is not sought through again where it was read, though its file was closed since", async () => {
+  it("finds a previously read entry without a new seek after its file was closed", async () => {
     const log = await tenSegments();
     readEach(log);
     for (const index of [15, EACH - 1]) readWithSeek(log, index);
@@ -190,7 +199,7 @@ describe("one of many segments", () => {
     log.close();
   });
 
-  it("stays open while it is written to, whatever is read", async () => {
+  it("does not close the active segment during a write", async () => {
     const log = await tenSegments();
     appendText(log, 1, ["another"]);
     let isDurable = false;
@@ -203,12 +212,12 @@ describe("one of many segments", () => {
   });
 });
 
-/** Damages the first batch without records behind one with records. */
+/** Corrupts the first sync marker, which is a batch without records. */
 function spoilFirstSeal(disk: FakeDisk): void {
   const name = disk.list().find((path) => path.endsWith(".log")) ?? "";
   const bytes = contentsOf(disk, name);
   for (let at = bytes.indexOf(BATCH_MAGIC); at >= 0; at = bytes.indexOf(BATCH_MAGIC, at + 1)) {
     if (bytes.readUInt32BE(at + 4) === 0) return disk.flipBit(name, (at + 20) * 8);
   }
-  throw new Error("there is no seal");
+  throw new Error("the segment has no sync marker");
 }

@@ -1,7 +1,9 @@
-/** The next segment is filled ahead of need, and without haste: flushes of the log wait for the
- *  disk behind every chunk of zeros. */
+/**
+ * Tests the pace at which `Preallocator` fills the next segment with zeros. It must finish in time
+ * but avoid haste, because each chunk of zeros delays the log's own syncs.
+ */
 
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import type { DiskError } from "../../../src/os/disk.ts";
 import { preparingName } from "../../../src/storage/log/file-names.ts";
 import { Preallocator } from "../../../src/storage/log/preallocation.ts";
@@ -11,6 +13,9 @@ import { FakeDisk } from "../../support/storage/fake-disk.ts";
 const MIB = 1_048_576;
 const CHUNK = MIB / 4;
 
+/**
+ * Starts to preallocate a segment of 4 MiB. `usedFraction` is the used part of the active segment.
+ */
 async function prepared(usedShare = 0) {
   let steps = 0;
   const schedule = (step: () => void): void => {
@@ -32,42 +37,44 @@ async function prepared(usedShare = 0) {
   return { preallocator, filled, ready: () => ready, steps: () => steps };
 }
 
-it("rests between two chunks while the segment in use has room", async () => {
-  const { preallocator, filled } = await prepared();
-  const begun = await filled();
-  expect(begun).toBe(MIB);
-  expect(await filled()).toBe(begun);
-  preallocator.tick(100);
-  expect(preallocator.nextDeadlineMs()).toBe(104);
-  preallocator.tick(103);
-  expect(await filled()).toBe(begun);
-  preallocator.tick(104);
-  expect(await filled()).toBe(begun + CHUNK);
-});
+describe("Preallocator", () => {
+  it("pauses 4 ms between chunks of zeros while the active segment has space", async () => {
+    const { preallocator, filled } = await prepared();
+    const begun = await filled();
+    expect(begun).toBe(MIB);
+    expect(await filled()).toBe(begun);
+    preallocator.tick(100);
+    expect(preallocator.nextDeadlineMs()).toBe(104);
+    preallocator.tick(103);
+    expect(await filled()).toBe(begun);
+    preallocator.tick(104);
+    expect(await filled()).toBe(begun + CHUNK);
+  });
 
-it("stays ahead of what is used, and does not rest when the log waits", async () => {
-  const { preallocator, filled, ready } = await prepared();
-  await filled();
-  preallocator.request(4 * MIB, 0.2);
-  expect(await filled()).toBe(8 * CHUNK);
-  expect(ready()).toBe(0);
-  preallocator.request(4 * MIB, 1);
-  expect(await filled()).toBe(4 * MIB);
-  expect(ready()).toBe(1);
-});
+  it("stays ahead of the use of the active segment, and does not pause once it is full", async () => {
+    const { preallocator, filled, ready } = await prepared();
+    await filled();
+    preallocator.request(4 * MIB, 0.2);
+    expect(await filled()).toBe(8 * CHUNK);
+    expect(ready()).toBe(0);
+    preallocator.request(4 * MIB, 1);
+    expect(await filled()).toBe(4 * MIB);
+    expect(ready()).toBe(1);
+  });
 
-it("takes the rest at once where writing has overtaken it: no zeros are written", async () => {
-  const { preallocator, filled, ready, steps } = await prepared();
-  await filled();
-  const before = steps();
-  preallocator.request(4 * MIB, 1);
-  await filled();
-  expect(ready()).toBe(1);
-  // A sync of the segment, with nothing to write before it, and one of the directory.
-  expect(steps() - before).toBe(3);
-});
+  it("allocates the rest of the file without writing zeros if the active segment is full", async () => {
+    const { preallocator, filled, ready, steps } = await prepared();
+    await filled();
+    const before = steps();
+    preallocator.request(4 * MIB, 1);
+    await filled();
+    expect(ready()).toBe(1);
+    // The three steps are an empty write, a sync of the file and a sync of the directory.
+    expect(steps() - before).toBe(3);
+  });
 
-it("writes zeros where little is used yet: a sync then costs less", async () => {
-  const { filled, ready } = await prepared(0.01);
-  expect([await filled(), ready()]).toEqual([2 * MIB, 0]);
+  it("writes zeros, which make later syncs cheaper, if the active segment is nearly empty", async () => {
+    const { filled, ready } = await prepared(0.01);
+    expect([await filled(), ready()]).toEqual([2 * MIB, 0]);
+  });
 });

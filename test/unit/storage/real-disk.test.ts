@@ -1,9 +1,9 @@
-/** What the real disk does where the system refuses. */
+/** Tests the retry of file operations that fail because another program has the file open. */
 
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { retryWhileFileBusy } from "../../../src/os/file-system.ts";
 
-/** Refuses so often, then does it. */
+/** Returns an operation that fails with `code` the given number of times and then succeeds. */
 function heldFor(refusals: number, code: string) {
   const tried = { times: 0 };
   const change = (): void => {
@@ -13,17 +13,19 @@ function heldFor(refusals: number, code: string) {
   return { tried, change };
 }
 
-it("on Windows a file that a virus scanner holds is renamed when it lets go", () => {
-  const { tried, change } = heldFor(3, "EBUSY");
-  retryWhileFileBusy(change, "win32");
-  expect(tried.times).toBe(4);
-});
+describe("retryWhileFileBusy", () => {
+  it("retries on Windows until another program, such as a virus scanner, releases the file", () => {
+    const { tried, change } = heldFor(3, "EBUSY");
+    retryWhileFileBusy(change, "win32");
+    expect(tried.times).toBe(4);
+  });
 
-it.each([
-  ["ENOSPC", "win32"],
-  ["EPERM", "linux"],
-])("%s on %s is told at once", (code, platform) => {
-  const { tried, change } = heldFor(1, code);
-  expect(() => retryWhileFileBusy(change, platform)).toThrow(code);
-  expect(tried.times).toBe(1);
+  it.each([
+    ["ENOSPC", "win32"],
+    ["EPERM", "linux"],
+  ])("throws %s on %s without a retry", (code, platform) => {
+    const { tried, change } = heldFor(1, code);
+    expect(() => retryWhileFileBusy(change, platform)).toThrow(code);
+    expect(tried.times).toBe(1);
+  });
 });

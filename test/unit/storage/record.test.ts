@@ -1,4 +1,4 @@
-/** Records and the words around them. */
+/** Tests the encoding and verification of log records. */
 
 import { array, assert as check, constantFrom, nat, oneof, property, uint8Array } from "fast-check";
 import { unpack } from "msgpackr/unpack";
@@ -29,8 +29,8 @@ const FIELDS = {
 } as const;
 const text = (value: string): Uint8Array => new TextEncoder().encode(value);
 
-describe("a record", () => {
-  it("is read by any MessagePack decoder from its ninth byte on", () => {
+describe("the record encoding", () => {
+  it("is standard MessagePack after the first eight bytes", () => {
     const record = encodeRecord(FIELDS, encodePayloads([text("a"), text("bb")]), 5);
     const [index, term, kind, timeMs, client, sequence, payloads] = unpack(
       record.subarray(8),
@@ -49,7 +49,7 @@ describe("a record", () => {
     ]);
   });
 
-  it("gives back every field and every payload, of any width", () => {
+  it("round-trips every header field and payloads of any size", () => {
     const sizes = array(oneof(nat(300), constantFrom(0, 255, 256, 65_535, 65_536)), {
       minLength: 1,
       maxLength: 6,
@@ -71,7 +71,7 @@ describe("a record", () => {
     );
   });
 
-  it("with one bit flipped anywhere does not verify; nor does a run with a gap", () => {
+  it("fails verification if any bit is flipped or an index is skipped", () => {
     const record = (firstIndex: number, entry: string, chain: number): Uint8Array =>
       encodeRecord({ ...FIELDS, firstIndex }, encodePayloads([text(entry)]), chain);
     const first = record(1, "one", 1);
@@ -88,7 +88,7 @@ describe("a record", () => {
     });
   });
 
-  it("is never made of zeros, and reading any bytes never throws", () => {
+  it("treats zeros as invalid, and decodes arbitrary bytes without throwing", () => {
     expect(typeof readRecordHeader(new Uint8Array(4_096), 0)).toBe("string");
     check(
       property(uint8Array({ maxLength: 200 }), (bytes) => {
@@ -101,7 +101,7 @@ describe("a record", () => {
     );
   });
 
-  it("refuses payloads that are not in their one shortest form, too large or too many", () => {
+  it("rejects payloads that are malformed, too large or not in their shortest encoding", () => {
     const bad: readonly (readonly number[])[] = [
       [0xdd, 0, 0, 0, 0],
       [0xdd, 0, 0, 0, 1, 0xc5, 0, 1, 65],
@@ -124,8 +124,8 @@ describe("a record", () => {
   });
 });
 
-describe("members and the cluster id", () => {
-  it("survive their encoding, and nothing unsorted or doubled does", () => {
+describe("encodeMembers and decodeMembers", () => {
+  it("round-trip a sorted list of members, and reject an unsorted list", () => {
     const members = (["voter", "learner", "joining"] as const).map((role, at) => {
       return { id: 1 + 499 * at, incarnation: "ab".repeat(16), role };
     });
@@ -133,8 +133,10 @@ describe("members and the cluster id", () => {
     expect(decodeMembers(encodeMembers([...members].reverse()))).toBeNull();
     expect(unpack(encodeMembers(members.slice(0, 1)))).toMatchObject([[1, expect.anything(), 0]]);
   });
+});
 
-  it("do not depend on the order of the founders, only on name and record", () => {
+describe("clusterIdOf", () => {
+  it("depends on the cluster name, but not on the order of the initial members", () => {
     const turned = {
       ...BOOTSTRAP_RECORD,
       initialMembers: [...BOOTSTRAP_RECORD.initialMembers].reverse(),
@@ -146,12 +148,14 @@ describe("members and the cluster id", () => {
   });
 });
 
-it("the end of the bytes is found through whole blocks of zeros, and not before `from`", () => {
-  const bytes = new Uint8Array(300_000);
-  expect(endOfNonZeroBytes(bytes, 100)).toBe(100);
-  for (const last of [100, 65_535, 65_536, 131_071, 168_928, 299_999]) {
-    bytes.fill(0);
-    bytes[last] = 1;
-    expect(endOfNonZeroBytes(bytes, 100)).toBe(last + 1);
-  }
+describe("endOfNonZeroBytes", () => {
+  it("returns the offset after the last nonzero byte, or the start offset if there is none", () => {
+    const bytes = new Uint8Array(300_000);
+    expect(endOfNonZeroBytes(bytes, 100)).toBe(100);
+    for (const last of [100, 65_535, 65_536, 131_071, 168_928, 299_999]) {
+      bytes.fill(0);
+      bytes[last] = 1;
+      expect(endOfNonZeroBytes(bytes, 100)).toBe(last + 1);
+    }
+  });
 });

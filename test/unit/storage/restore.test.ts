@@ -1,4 +1,7 @@
-/** A new cluster on the log of another one: on a copy of it, and where it lies. */
+/**
+ * Tests the two ways to create a successor cluster from an existing log. `restore` copies the log
+ * to a new directory, and `recover` continues the log in place.
+ */
 
 import { describe, expect, it } from "vitest";
 import { encode } from "../../../src/base/schema.ts";
@@ -45,12 +48,16 @@ import {
 } from "../../support/storage/log-fixture.ts";
 
 const CHILD = { cluster: "raft", id: 7, incarnation: "7".repeat(32), nowMs: 5 };
+/** The last index of the gap that separates a successor's entries from the inherited ones. */
 const GAP_END = 1_000_000_000;
 const START = { cluster: "raft", nowMs: 9, freshIncarnation: "9".repeat(32) };
 
-/** A stopped member with 31 entries, of which its cluster had let 9 go, and was to keep little. */
+/**
+ * Returns a stopped member with 31 entries. The last two are a trim before index 10 and a retention
+ * policy of one byte.
+ */
 async function parent(): Promise<{ disk: FakeDisk; entries: readonly string[] }> {
-  const { disk, log, hardStateStore: hardStates } = createMemberLogFixture();
+  const { disk, log, hardStateStore } = createMemberLogFixture();
   appendText(log, 3, [""], { kind: RECORD_KIND.noop });
   for (let at = 2; at <= 29; at++) appendText(log, 3, [`entry ${at}`]);
   log.append(nextRecord(log, 3, [encodeTrim(10)], { kind: RECORD_KIND.trim }));
@@ -59,11 +66,11 @@ async function parent(): Promise<{ disk: FakeDisk; entries: readonly string[] }>
   await flushAll(log);
   const entries = readTexts(log);
   log.close();
-  hardStates.close();
+  hardStateStore.close();
   return { disk, entries };
 }
 
-/** A backup of that. */
+/** Returns a backup of the predecessor's log, as a disk and as an open `OfflineLog`. */
 async function backup(): Promise<{
   copied: FakeDisk;
   held: OfflineLog;
@@ -82,7 +89,7 @@ async function backup(): Promise<{
 
 function offline(disk: Disk): OfflineLog {
   const held = OfflineLog.open(disk, undefined, SMALL_LIMITS);
-  if (held === null) throw new Error("it holds a log");
+  if (held === null) throw new Error("the disk has no log");
   return held;
 }
 
@@ -93,11 +100,11 @@ function recovered(disk: Disk, before: Identity, digit = "7"): Identity {
 }
 
 function foundingOf({ bootstrapRecord: founding }: Identity): BootstrapRecord {
-  if (founding === null) throw new Error("a founded node");
+  if (founding === null) throw new Error("the identity has no bootstrap record");
   return founding;
 }
 
-/** As a node opens its log. */
+/** Returns the store options that a node with the given identity would use. */
 function optionsOf(disk: Disk, identity: Identity): StoreOptions {
   const founding = foundingOf(identity);
   return {
@@ -131,7 +138,7 @@ describe.each([
     },
   ],
 ] as const)("a %s log", (_how, make) => {
-  it("is the parent's, with this node as the only voter, and goes on far behind it", async () => {
+  it("keeps the old entries, makes this node the only voter, and continues after an index gap", async () => {
     const { disk, entries, identity } = await make();
     expect(identity).toMatchObject({
       member: true,
@@ -151,7 +158,7 @@ describe.each([
       expect(log.lastIndex).toBe(GAP_END + start - 1);
       expect(readWithSeek(log, GAP_END / 2)).toMatchObject({ firstIndex: 32, lastIndex: GAP_END });
       await appendAndFlush(log, 1_003 + start, [`new ${start}`]);
-      // What the parent had let go, or would have, stays.
+      // The predecessor's trim entry and retention policy must not apply to the successor.
       for (const index of [20, 31, log.lastIndex]) log.markCommitted(index);
       await flushAll(log);
       expect(log.firstEntry).toBe(1);
@@ -165,7 +172,7 @@ describe.each([
     }
   });
 
-  it("is given to newcomers from its first entry on", async () => {
+  it("can be replicated to a new member from the first entry", async () => {
     const { disk, identity } = await make();
     const log = opened(optionsOf(disk, identity));
     const fresh = { incarnation: "8".repeat(32), logIncarnation: "8".repeat(32) };
@@ -187,8 +194,8 @@ describe.each([
   });
 });
 
-describe("a log that is restored", () => {
-  it("is not begun where damage hides how the parent's ended", () => {
+describe("restore", () => {
+  it("writes nothing if the end of the source log is corrupt", () => {
     const damage = new CorruptionError("the file is incomplete", "0000000002.log", 7);
     const disk = new FakeDisk();
     const held = { corruption: damage } as unknown as OfflineLog;
@@ -196,14 +203,14 @@ describe("a log that is restored", () => {
     expect(disk.list()).toEqual([]);
   });
 
-  it("needs an entry: a founded node that never got one has no log to go on with", () => {
+  it("has no source log to open if the member never received an entry", () => {
     const disk = new FakeDisk();
     createTestStore(disk);
     writeIdentity(disk, MEMBER_IDENTITY);
     expect(OfflineLog.open(disk)).toBeNull();
   });
 
-  it("knows the readers and clients of entries that were let go", async () => {
+  it("preserves the consumers and client sessions that trimmed entries created", async () => {
     const { disk } = await parent();
     const { log } = openTestStore(disk);
     const holder = { process: "a1".repeat(16), userHost: "ana@lab-07" };
@@ -221,7 +228,7 @@ describe("a log that is restored", () => {
     expect(child.state.sessions.get("5".repeat(32))).toMatchObject({ lastIndex: 33 });
   });
 
-  it("of a backup that was cut short has no reader and no token beyond its end", async () => {
+  it("lowers consumer offsets and tokens that lie beyond the end of an incomplete backup", async () => {
     const source = offline((await parent()).disk);
     const [copied, target] = [new FakeDisk(), new FakeDisk()];
     const copy = BackupWriter.open(copied, BOOTSTRAP_RECORD) as BackupWriter;
@@ -235,7 +242,7 @@ describe("a log that is restored", () => {
     expect(child.state.leases.get("list")).toMatchObject({ token: 19, offset: copy.lastIndex });
   });
 
-  it("is none of a node that had more before damage was found, as a recovered one is", async () => {
+  it("rejects a log that has lost entries to corruption, as recover does", async () => {
     const { disk } = await parent();
     CorruptionMarker.open(disk, true, 40);
     const missing = "the log lost entries to corruption and has not been repaired yet";
@@ -243,7 +250,7 @@ describe("a log that is restored", () => {
     expect(() => recovered(disk, MEMBER_IDENTITY)).toThrow(missing);
   });
 
-  it("and was cut off anywhere leaves a new node", async () => {
+  it("leaves a directory that starts as a new node if it is interrupted", async () => {
     const { held } = await backup();
     const disk = new FakeDisk();
     const steps = restore(held, disk, CHILD);
@@ -254,8 +261,8 @@ describe("a log that is restored", () => {
   });
 });
 
-describe("a log that is recovered", () => {
-  it("is the parent's as before until one file has another content", async () => {
+describe("recover", () => {
+  it("leaves the entries of the old log unchanged", async () => {
     const { disk, entries } = await parent();
     recovered(disk, MEMBER_IDENTITY);
     const { log } = openTestStore(disk);
@@ -263,7 +270,7 @@ describe("a log that is recovered", () => {
     log.close();
   });
 
-  it("is on the disk before it is a new cluster's, also where it was copied just now", async () => {
+  it("does not change the identity until every file has been synced", async () => {
     const { disk } = await parent();
     for (const path of disk.list()) {
       const copy = disk.copy();
@@ -273,14 +280,14 @@ describe("a log that is recovered", () => {
     }
   });
 
-  it("cannot extend the backup of its predecessor", async () => {
+  it("creates a cluster that cannot extend the backup of its predecessor", async () => {
     const { copied } = await backup();
     const identity = recovered((await parent()).disk, MEMBER_IDENTITY);
     expect(BackupWriter.open(copied, foundingOf(identity))).toBe(PREDECESSOR_REASON);
     expect(BackupWriter.open(copied, BOOTSTRAP_RECORD)).toBeInstanceOf(BackupWriter);
   });
 
-  it("continues its own backup that was interrupted within the inherited entries", async () => {
+  it("creates a cluster whose own backup can resume within the inherited entries", async () => {
     const { disk } = await parent();
     const identity = recovered(disk, MEMBER_IDENTITY);
     const log = opened(optionsOf(disk, identity));
@@ -294,7 +301,7 @@ describe("a log that is recovered", () => {
     log.close();
   });
 
-  it("is none where entries are missing that were durable", async () => {
+  it("creates a log that is reported as corrupt if inherited entries are missing", async () => {
     const { disk } = await parent();
     const identity = recovered(disk, MEMBER_IDENTITY);
     const founding = foundingOf(identity);
@@ -308,7 +315,7 @@ describe("a log that is recovered", () => {
     });
   });
 
-  it("can be recovered again, also when nothing was added, and its entries are counted", async () => {
+  it("can be repeated, and tracks the index gaps and the order of the successor clusters", async () => {
     const { disk, entries } = await parent();
     const first = recovered(disk, MEMBER_IDENTITY);
     const second = recovered(disk, first, "8");
@@ -349,7 +356,9 @@ describe("a log that is recovered", () => {
       whichIsSuccessor(one!, two!),
     ]).toEqual([0, 1, null]);
   });
+});
 
+describe("countEntriesBetween", () => {
   it.each([
     [0, 31, 31],
     [20, GAP_END + 1, 12],
@@ -357,9 +366,12 @@ describe("a log that is recovered", () => {
     [GAP_END, GAP_END + 5, 1],
     [0, 2 * GAP_END + 3, 31 + 1 + 3],
     [GAP_END + 1, 2 * GAP_END + 3, 3],
-  ])("has none in its gaps: behind %i up to %i there are %i", (after, to, entries) => {
-    const at = { clusterId: "", term: 0, checksum: 0 };
-    const twice = { ...at, index: GAP_END + 1, earlierIndexes: [31] };
-    expect(countEntriesBetween(twice, after, to)).toBe(entries);
-  });
+  ])(
+    "counts the entries after index %i up to index %i as %i, skipping index gaps",
+    (after, to, entries) => {
+      const at = { clusterId: "", term: 0, checksum: 0 };
+      const twice = { ...at, index: GAP_END + 1, earlierIndexes: [31] };
+      expect(countEntriesBetween(twice, after, to)).toBe(entries);
+    },
+  );
 });

@@ -1,6 +1,6 @@
-/** What a start makes of the files that a bad end has left. */
+/** Tests how a starting node handles the files that a crash or corruption has left. */
 
-import { expect, it, test } from "vitest";
+import { describe, expect, it } from "vitest";
 import { HARD_STATE_FILE } from "../../../src/storage/directory/hard-state.ts";
 import { BATCH_HEADER_BYTES } from "../../../src/storage/log/batch-header.ts";
 import { parseSegmentName } from "../../../src/storage/log/file-names.ts";
@@ -30,13 +30,13 @@ import {
 } from "../../support/storage/log-fixture.ts";
 import { FakeDisk, withCrashPoints } from "../../support/storage/fake-disk.ts";
 
-// ---------------------------------------------------------------------------------------------
-// The segment in use without its beginning: what is behind it tells that it was begun.
-
 const LATER = "although a later log segment exists";
 
-/** A log of two segments, and one that is prepared; in the second one nothing but its first batch,
- *  of two records. */
+/**
+ * Returns a crashed log with two used segments and a preallocated one. The second segment is active
+ * and has one batch of two records. The result also has the name of the active segment, the offset
+ * of its first batch, and its number of used bytes.
+ */
 async function inUse(): Promise<{ disk: FakeDisk; name: string; first: number; used: number }> {
   const { disk, log } = createLogFixture();
   await drainMicrotasks();
@@ -55,39 +55,50 @@ async function inUse(): Promise<{ disk: FakeDisk; name: string; first: number; u
   return { disk, name, used, first: segmentHeaderBytes(bytes) };
 }
 
-/** The prepared one. */
+/** The name of the preallocated segment. */
 const BEHIND = "0000000003.log";
 
 type InUse = Awaited<ReturnType<typeof inUse>>;
 
 const zero = ({ disk, name, used }: InUse): void => disk.overwrite(name, 0, new Uint8Array(used));
 const remove = ({ disk, name }: InUse): void => disk.remove(name);
-/** As if the next segment was just being begun. */
+/** Writes one byte to the preallocated segment, as if the log had just started to use it. */
 const begin = ({ disk }: InUse): void => disk.overwrite(BEHIND, 600, new Uint8Array([1]));
 const flip =
   (byte: number) =>
   ({ disk, name, first }: InUse): void =>
     disk.flipBit(name, (first + byte) * 8);
 
-it.each<[string, string, readonly ((log: InUse) => void)[]]>([
-  ["reads as zeros", `${ONLY_ZEROS_REASON}, ${LATER}`, [zero]],
-  ["does while the next one is begun", `${ONLY_ZEROS_REASON}, ${LATER}`, [zero, begin]],
-  ["is missing", `the file is missing, ${LATER}`, [remove]],
-  ["is while the next one is begun", `the file is missing, ${LATER}`, [remove, begin]],
-  [
-    "has zeros for its head",
-    `the segment header is missing, ${LATER}`,
-    [(log) => zero({ ...log, used: 4_096 })],
-  ],
-  ["has a rotten batch only", "there is no valid data after the segment header", [flip(20)]],
-  [
-    "has a rotten record in it",
-    "there is no valid data after the segment header",
-    [flip(BATCH_HEADER_BYTES + 200)],
-  ],
-])(
-  "a segment in use that %s is damaged: although a later log segment exists",
-  async (_, reason, spoil) => {
+describe("log recovery when a preallocated segment follows the active segment", () => {
+  it.each<[string, string, readonly ((log: InUse) => void)[]]>([
+    ["contains only zeros", `${ONLY_ZEROS_REASON}, ${LATER}`, [zero]],
+    [
+      "contains only zeros and the next segment is partly written",
+      `${ONLY_ZEROS_REASON}, ${LATER}`,
+      [zero, begin],
+    ],
+    ["is missing", `the file is missing, ${LATER}`, [remove]],
+    [
+      "is missing and the next segment is partly written",
+      `the file is missing, ${LATER}`,
+      [remove, begin],
+    ],
+    [
+      "has zeros in place of its header",
+      `the segment header is missing, ${LATER}`,
+      [(log) => zero({ ...log, used: 4_096 })],
+    ],
+    [
+      "has only one batch, whose header is corrupt",
+      "there is no valid data after the segment header",
+      [flip(20)],
+    ],
+    [
+      "has only one batch, which contains a corrupt record",
+      "there is no valid data after the segment header",
+      [flip(BATCH_HEADER_BYTES + 200)],
+    ],
+  ])("reports corruption if the active segment %s", async (_, reason, spoil) => {
     const log = await inUse();
     expect(tryOpenTestStore(log.disk.copy())).toMatchObject({ ok: true, minCommitIndexToVote: 0 });
     for (const change of spoil) change(log);
@@ -96,53 +107,50 @@ it.each<[string, string, readonly ((log: InUse) => void)[]]>([
       file: log.name,
       reason,
     });
-  },
-);
-
-// ---------------------------------------------------------------------------------------------
-// What heads tell together is looked through at a start: only a bug can have made it wrong.
-
-it("heads that contradict each other about terms are damage: no node votes by a wrong last term", async () => {
-  const { disk, log } = createLogFixture();
-  for (const term of [1, 2, 3]) await appendAndFlush(log, term, ["x"]);
-  disk.crash();
-  openTestStore(disk).log.close();
-  const name = disk.list().findLast((file) => file.endsWith(".log")) ?? "";
-  const file = disk.open(name, false);
-  const head = decodeSegmentHeader(file.readSync(0, 4_096));
-  if (typeof head === "string" || head.snapshot === null) throw new Error("a head that tells");
-  expect([head.termBefore, head.snapshot.termRuns.length]).toEqual([2, 2]);
-  const told = head.snapshot;
-  const rewrite = (runs: typeof told.termRuns): void => {
-    file.writeSync(0, encodeSegmentHeader({ ...head, snapshot: { ...told, termRuns: runs } }));
-    file.fsyncSync();
-  };
-  const reasonNow = (): unknown => {
-    const opened = tryOpenTestStore(disk);
-    return opened.ok ? "none" : [opened.problem, opened.reason];
-  };
-  // As if the second term had begun behind this head; as if the first had begun with entry 2.
-  rewrite(told.termRuns.map((run, at) => (at === 1 ? { ...run, term: 1 } : run)));
-  const both = "entry 2 has term 2 in this header, but term 1 in earlier ones";
-  expect(reasonNow()).toEqual(["corrupt", `segment headers contradict each other: ${both}`]);
-  rewrite(told.termRuns.map((run, at) => (at === 0 ? { ...run, firstIndex: 2 } : run)));
-  const none = "none records the term of entry 1";
-  expect(reasonNow()).toEqual(["corrupt", `segment headers contradict each other: ${none}`]);
-  rewrite(told.termRuns);
-  expect(reasonNow()).toBe("none");
+  });
 });
 
-// ---------------------------------------------------------------------------------------------
-// A segment that begins with a seal, of which the only sync failed.
+describe("log recovery", () => {
+  it("reports corruption if segment headers contradict each other about terms", async () => {
+    const { disk, log } = createLogFixture();
+    for (const term of [1, 2, 3]) await appendAndFlush(log, term, ["x"]);
+    disk.crash();
+    openTestStore(disk).log.close();
+    const name = disk.list().findLast((file) => file.endsWith(".log")) ?? "";
+    const file = disk.open(name, false);
+    const head = decodeSegmentHeader(file.readSync(0, 4_096));
+    if (typeof head === "string" || head.snapshot === null)
+      throw new Error("the header has no snapshot");
+    expect([head.termBefore, head.snapshot.termRuns.length]).toEqual([2, 2]);
+    const told = head.snapshot;
+    const rewrite = (runs: typeof told.termRuns): void => {
+      file.writeSync(0, encodeSegmentHeader({ ...head, snapshot: { ...told, termRuns: runs } }));
+      file.fsyncSync();
+    };
+    const reasonNow = (): unknown => {
+      const opened = tryOpenTestStore(disk);
+      return opened.ok ? "none" : [opened.problem, opened.reason];
+    };
+    // First make the header claim that entry 2 has term 1, and then that term 1 starts at entry 2.
+    rewrite(told.termRuns.map((run, at) => (at === 1 ? { ...run, term: 1 } : run)));
+    const both = "entry 2 has term 2 in this header, but term 1 in earlier ones";
+    expect(reasonNow()).toEqual(["corrupt", `segment headers contradict each other: ${both}`]);
+    rewrite(told.termRuns.map((run, at) => (at === 0 ? { ...run, firstIndex: 2 } : run)));
+    const none = "none records the term of entry 1";
+    expect(reasonNow()).toEqual(["corrupt", `segment headers contradict each other: ${none}`]);
+    rewrite(told.termRuns);
+    expect(reasonNow()).toBe("none");
+  });
+});
 
-test("is not gone on in: what is acknowledged later survives a power cut", async () => {
+it("does not append to a segment whose only sync failed, so later entries survive a power cut", async () => {
   const { disk, ...made } = createLogFixture();
   let { log } = made;
   for (const text of ["one", "two"]) await appendAndFlush(log, 1, [text]);
   const first = disk.list().find((name) => name.endsWith(".log")) ?? "";
   log.close();
   disk.crash();
-  // Damage far from the end: the next start begins a segment, with a seal.
+  // Corrupt an early entry, so that the next start begins a new segment with a sync marker.
   disk.flipBit(first, 350 * 8);
   disk.faults.push({ operation: "sync", path: "0000000003", code: "EIO", after: 0 });
   disk.faults.push({ operation: "sync", path: "0000000002", code: "EIO", after: 0 });
@@ -156,14 +164,11 @@ test("is not gone on in: what is acknowledged later survives a power cut", async
   expect(openTestStore(disk).log.lastIndex).toBe(lastIndex);
 });
 
-// ---------------------------------------------------------------------------------------------
-// An entry may be anything, a copy of the log's own file too.
-
 it.each([
-  ["cut off", false],
-  ["damaged", true],
+  ["torn", false],
+  ["corrupt", true],
 ])(
-  "an entry that holds the beginning of its own segment and is %s hides no other",
+  "keeps the earlier entries if a %s entry contains a copy of the start of its own segment",
   async (_, isSealed) => {
     const { disk, ...made } = createLogFixture();
     let { log } = made;
@@ -183,31 +188,30 @@ it.each([
   },
 );
 
-// ---------------------------------------------------------------------------------------------
-// A log that was being made when the power went.
-
-it("is made anew, wherever that was", () => {
-  let ends = 0;
-  const made = new FakeDisk();
-  const stopped = withCrashPoints(made, (left) => {
-    for (const keep of [0, 1]) {
-      const disk = left.fork();
-      disk.powerCut(() => 0.5, keep);
-      expect(createStore(storeOptions(disk))).toEqual({ ok: true });
-      expect(openTestStore(disk).log.lastIndex).toBe(0);
-      ends += 1;
-    }
+describe("createStore", () => {
+  it("succeeds after a power cut at any point of an earlier attempt", () => {
+    let ends = 0;
+    const made = new FakeDisk();
+    const stopped = withCrashPoints(made, (left) => {
+      for (const keep of [0, 1]) {
+        const disk = left.fork();
+        disk.powerCut(() => 0.5, keep);
+        expect(createStore(storeOptions(disk))).toEqual({ ok: true });
+        expect(openTestStore(disk).log.lastIndex).toBe(0);
+        ends += 1;
+      }
+    });
+    createTestStore(stopped);
+    expect(ends).toBeGreaterThan(10);
   });
-  createTestStore(stopped);
-  expect(ends).toBeGreaterThan(10);
-});
 
-it("is refused when it holds entries, for then it was finished once", async () => {
-  const disk = await createClosedLog(["a", "b"]);
-  disk.remove(HARD_STATE_FILE);
-  expect(createStore(storeOptions(disk))).toMatchObject({
-    ok: false,
-    problem: "corrupt",
-    reason: "the log has entries, but the file that stores the term and vote is missing",
+  it("reports corruption if the log has entries but the hard state file is missing", async () => {
+    const disk = await createClosedLog(["a", "b"]);
+    disk.remove(HARD_STATE_FILE);
+    expect(createStore(storeOptions(disk))).toMatchObject({
+      ok: false,
+      problem: "corrupt",
+      reason: "the log has entries, but the file that stores the term and vote is missing",
+    });
   });
 });

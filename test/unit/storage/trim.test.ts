@@ -1,5 +1,7 @@
-/** The first entry: committed records let older ones go, a segment at a time, and no start brings
- *  them back to a reader. */
+/**
+ * Tests trimming. A committed trim entry deletes old entries, one segment at a time, and a restart
+ * never makes them visible to clients again.
+ */
 
 import { describe, expect, it } from "vitest";
 import { encodeMembers, encodeTrim } from "../../../src/protocol/control-command.ts";
@@ -27,7 +29,7 @@ import {
 
 const BIG = "x".repeat(6_000);
 
-/** Entries that are alike in every log, so many in a batch. */
+/** Appends the entries `from` to `to`, which are identical in every log, with `batch` per flush. */
 async function fill(log: LogStore, from: number, to: number, batch = 1): Promise<void> {
   for (let at = from; at <= to; at++) {
     const timeMs = at === 5 ? 9_000 : 1_000 + at;
@@ -36,7 +38,7 @@ async function fill(log: LogStore, from: number, to: number, batch = 1): Promise
   }
 }
 
-/** Ten of them, two in each segment. */
+/** Returns a log of ten committed entries, two in each segment. */
 async function tenEntries(batch = 1): Promise<{ disk: FakeDisk; log: LogStore }> {
   const { disk, log } = createLogFixture();
   await fill(log, 1, 10, batch);
@@ -44,7 +46,7 @@ async function tenEntries(batch = 1): Promise<{ disk: FakeDisk; log: LogStore }>
   return { disk, log };
 }
 
-/** Appends a record that lets entries before `firstEntry` go. Nobody writes behind it. */
+/** Appends and flushes a trim entry that deletes the entries before `firstEntry`. */
 async function trim(log: LogStore, firstEntry: number): Promise<void> {
   const kind = RECORD_KIND.trim;
   log.append(nextRecord(log, log.lastTerm, [encodeTrim(firstEntry)], { kind }));
@@ -56,7 +58,7 @@ async function commit(log: LogStore): Promise<void> {
   await durable(log);
 }
 
-/** Lets a segment be begun, and another be prepared behind it. */
+/** Ticks the log often enough for it to start a new segment and preallocate the next one. */
 async function durable(log: LogStore): Promise<void> {
   for (let turn = 0; turn < 20; turn++) {
     await drainMicrotasks();
@@ -64,8 +66,8 @@ async function durable(log: LogStore): Promise<void> {
   }
 }
 
-describe("a trim", () => {
-  it("takes effect once it is committed, and deletes whole segments though nobody writes", async () => {
+describe("a trim entry", () => {
+  it("takes effect once it is committed, and deletes whole segments without a further append", async () => {
     const { disk, log } = await tenEntries();
     const before = listSegmentNames(disk).length;
     await trim(log, 6);
@@ -80,7 +82,7 @@ describe("a trim", () => {
     log.close();
   });
 
-  it("after which the node dies at once leaves a segment that later starts go on in", async () => {
+  it("does not make every restart begin a new segment if the node crashes right after the commit", async () => {
     const { disk, log } = await tenEntries();
     await trim(log, 6);
     log.markCommitted(11);
@@ -96,7 +98,7 @@ describe("a trim", () => {
     expect(begun[2]).toBe(begun[1]);
   });
 
-  it("that was not known to be committed takes effect after a start, when it is", async () => {
+  it("takes effect after a restart only once it is known to be committed", async () => {
     const { disk, log } = await tenEntries();
     await trim(log, 6);
     for (let at = 0; at < 3; at++) appendText(log, 1, [BIG]);
@@ -111,7 +113,7 @@ describe("a trim", () => {
     again.close();
   });
 
-  it("never takes more than what stands before itself", async () => {
+  it("never deletes itself or later entries", async () => {
     const { log } = await tenEntries();
     await trim(log, 1_000);
     await commit(log);
@@ -120,7 +122,7 @@ describe("a trim", () => {
     log.close();
   });
 
-  it("leaves of terms and members what a start finds", async () => {
+  it("leaves the same terms and configurations in memory as a restart would load", async () => {
     const { disk, log } = createLogFixture();
     for (let term = 1; term <= 6; term++) {
       const members = encodeMembers([{ id: term, incarnation: INCARNATION, role: "voter" }]);
@@ -140,7 +142,7 @@ describe("a trim", () => {
     log.close();
   });
 
-  it("that only others have works here as far as the log is committed and durable", async () => {
+  it("deletes only committed, durable entries if it is applied early through trimBefore", async () => {
     const { log } = await tenEntries();
     appendText(log, 1, ["eleven"]);
     log.markCommitted(11);
@@ -154,11 +156,11 @@ describe("a trim", () => {
     log.close();
   });
 
-  it("takes of the room that entries leave for it", async () => {
+  it("may use the reserved disk space that client entries may not use", async () => {
     const { disk, log: filled } = await tenEntries();
     filled.close();
     const { log } = openTestStore(disk, SMALL_LIMITS, {
-      canAllocate: (_, need) => need !== "entries",
+      canAllocate: (_, purpose) => purpose !== "entries",
     });
     log.markCommitted(10);
     for (const firstEntry of [5, 7, 9]) {
@@ -171,7 +173,7 @@ describe("a trim", () => {
     log.close();
   });
 
-  it("on a full disk uses the segment that is ready, and makes room", async () => {
+  it("frees space on a full disk by using the preallocated segment", async () => {
     const { disk, log } = await tenEntries();
     await durable(log);
     disk.capacityBytes = disk.usedBytes();
@@ -183,8 +185,8 @@ describe("a trim", () => {
   });
 });
 
-describe("damage that others cannot repair, having let those entries go,", () => {
-  /** The same entries in segments of five, of which the oldest are gone. */
+describe("repair of corrupt entries that another member has trimmed", () => {
+  /** Returns another member's log, with five entries per segment, trimmed before `firstEntry`. */
   async function donor(count: number, firstEntry: number): Promise<LogStore> {
     const limits = { ...SMALL_LIMITS, minSegmentBytes: 32_768 };
     const { log } = createLogFixture(limits);
@@ -194,7 +196,10 @@ describe("damage that others cannot repair, having let those entries go,", () =>
     return log;
   }
 
-  /** Gives a log what another one answers to its questions, until its damage is gone. */
+  /**
+   * Repairs `log` with the records or the snapshot of `other`, and checks that no corruption
+   * remains.
+   */
   async function ask(log: LogStore, other: LogStore): Promise<void> {
     for (let turn = 1; turn < 50 && log.repair.corruptRanges.length > 0; turn++) {
       const from = log.repair.corruptRanges[0]?.from ?? 0;
@@ -206,7 +211,7 @@ describe("damage that others cannot repair, having let those entries go,", () =>
     expect(log.repair.corruptRanges).toEqual([]);
   }
 
-  /** A log in which one of these ten entries rotted. */
+  /** Returns a disk with a log of ten entries in which the entry at `index` is corrupt. */
   async function rottenAt(index: number, batch = 1): Promise<FakeDisk> {
     const { disk, log } = await tenEntries(batch);
     const record = log.read(index, 1)?.bytes.slice() ?? new Uint8Array();
@@ -216,17 +221,18 @@ describe("damage that others cannot repair, having let those entries go,", () =>
   }
 
   it.each([
-    { where: "in front of where their log begins", rotten: 3, to: 3, batch: 1 },
-    { where: "up to there", rotten: 5, to: 5, batch: 1 },
-    { where: "from in front of it to behind it", rotten: 5, to: 6, batch: 2 },
-  ])("$where, ends as this log begins there, too", async ({ rotten, to, batch }) => {
+    { where: "ends before the snapshot's last index", rotten: 3, to: 3, batch: 1 },
+    { where: "ends at the snapshot's last index", rotten: 5, to: 5, batch: 1 },
+    { where: "extends past the snapshot's last index", rotten: 5, to: 6, batch: 2 },
+  ])("adopts the member's snapshot if the corrupt range $where", async ({ rotten, to, batch }) => {
     const disk = await rottenAt(rotten, batch);
     const { log } = openTestStore(disk);
     readWithSeek(log, rotten);
     expect(log.repair.corruptRanges).toMatchObject([{ from: rotten, to }]);
     const other = await donor(10, 7);
     expect(other.baseIndex).toBe(5);
-    // Nothing goes that is not known to be committed.
+    // The snapshot must be ignored, because the entries that it replaces are not known to be
+    // committed.
     log.repair.handleData(other.readSnapshot()!, () => {});
     await durable(log);
     expect([log.baseIndex, log.repair.corruptRanges.length]).toEqual([0, 1]);
@@ -242,7 +248,7 @@ describe("damage that others cannot repair, having let those entries go,", () =>
     again.close();
   });
 
-  it("leaves the newest members in force after a start, though the next head tells of older ones", async () => {
+  it("keeps the latest configuration after a restart, although the next header has an older one", async () => {
     const large = { ...SMALL_LIMITS, minSegmentBytes: 65_536 };
     const [{ disk, log }, other] = [createLogFixture(large), createLogFixture().log];
     const members = [{ id: 9, incarnation: INCARNATION, role: "voter" }] as const;
@@ -262,7 +268,7 @@ describe("damage that others cannot repair, having let those entries go,", () =>
     expect(openTestStore(disk, large).log.state.configurations).toEqual([{ index: 1, members }]);
   });
 
-  it("leaves a log that starts, though the entry that theirs begins with is truncated meanwhile", async () => {
+  it("leaves a log that opens if the entry after the snapshot is truncated during the repair", async () => {
     const large = { ...SMALL_LIMITS, minSegmentBytes: 65_536 };
     const { disk, log: first } = createLogFixture(large);
     await fill(first, 1, 8);
@@ -272,7 +278,7 @@ describe("damage that others cannot repair, having let those entries go,", () =>
     await durable(log);
     log.markCommitted(5);
     log.repair.handleData((await donor(10, 7)).readSnapshot()!, () => {});
-    // The segment is on its way to the disk.
+    // Let the repair start to write the new segment, but do not let the write complete.
     for (let turn = 0; turn < 20; turn++) log.tick(0);
     log.truncate(6);
     await drainMicrotasks();
@@ -280,14 +286,14 @@ describe("damage that others cannot repair, having let those entries go,", () =>
     expect(openTestStore(disk, large).log.lastIndex).toBeGreaterThanOrEqual(5);
   });
 
-  it("is repaired by a member that has them still, while nothing is known to be committed", async () => {
+  it("uses the records of a third member if no entry is known to be committed", async () => {
     const { log } = openTestStore(await rottenAt(3));
     readWithSeek(log, 3);
     log.repair.handleData((await donor(10, 7)).readSnapshot()!, () => {});
     await ask(log, (await tenEntries()).log);
   });
 
-  it("is gone, though a truncation comes while the new segment is read again", async () => {
+  it("completes even if the log is truncated while the rewritten segment is being scanned", async () => {
     const large = { ...SMALL_LIMITS, minSegmentBytes: 262_144 };
     const [{ disk, log }, whole] = [createLogFixture(large), createLogFixture().log];
     for (const each of [log, whole]) await fill(each, 1, 50);
@@ -302,7 +308,7 @@ describe("damage that others cannot repair, having let those entries go,", () =>
     await ask(log, whole);
   });
 
-  it("hides neither clients nor members any more: the head of the others tells of them", async () => {
+  it("restores the client sessions and terms from the member's snapshot", async () => {
     const disk = await rottenAt(9);
     const { log } = openTestStore(disk);
     expect([log.isStateKnown, log.repair.corruptRanges.length]).toEqual([false, 1]);
@@ -319,8 +325,8 @@ describe("damage that others cannot repair, having let those entries go,", () =>
   });
 });
 
-describe("closed segments", () => {
-  it("are told with the bytes of their records and the largest time up to there, after a start too", async () => {
+describe("LogStore.closedSegments", () => {
+  it("lists each segment's indexes, size and newest timestamp so far, also after a restart", async () => {
     const { disk, log } = await tenEntries();
     const told = log.closedSegments;
     expect(told.map(({ firstIndex, lastIndex }) => [firstIndex, lastIndex])).toEqual([
@@ -338,8 +344,8 @@ describe("closed segments", () => {
   });
 });
 
-describe("a log that follows from a snapshot", () => {
-  it("tells of the second of two, too, when both waited for one segment", async () => {
+describe("LogStore.installSnapshot", () => {
+  it("needs a second flush for a snapshot that is installed while the first one is being flushed", async () => {
     const { log: donor } = await tenEntries();
     const heads: Uint8Array[] = [];
     for (const firstEntry of [5, 9]) {

@@ -1,4 +1,7 @@
-/** `raft verify` of a node that runs: all but the newest segment, and what goes away meanwhile. */
+/**
+ * Tests `raft verify` on a running node. The check skips the active segment, and tolerates files
+ * that are replaced or deleted while it runs.
+ */
 
 import { describe, expect, it } from "vitest";
 import type { Disk } from "../../../src/os/disk.ts";
@@ -24,12 +27,13 @@ const verifyRunning = (disk: Disk): DirectoryReport => verifyDisk(disk, SMALL_LI
 interface Running {
   readonly disk: FakeDisk;
   readonly log: LogStore;
-  /** A record of the second segment, and the last one of all. */
+  /** A record in the second segment. */
   readonly old: Uint8Array;
+  /** The last record of the log. */
   readonly last: Uint8Array;
 }
 
-/** A node that runs on three full segments and the beginning of a fourth. */
+/** Returns an open log with three full segments and part of a fourth. */
 async function running(): Promise<Running> {
   const { disk, log } = createMemberLogFixture();
   const records: Uint8Array[] = [];
@@ -40,24 +44,24 @@ async function running(): Promise<Running> {
   const second = contentsOf(disk, headed(disk)[1] ?? "");
   const old = records.find((record) => second.includes(record));
   const last = records.at(-1);
-  if (old === undefined || last === undefined) throw new Error("four segments are written");
+  if (old === undefined || last === undefined) throw new Error("expected records in four segments");
   return { disk, log, old, last };
 }
 
-/** Segments that are written to, without the room that is prepared. */
+/** Returns the names of the segments that contain data, which excludes the preallocated one. */
 function headed(disk: FakeDisk): readonly string[] {
   return disk
     .list()
     .filter((name) => name.endsWith(".log") && contentsOf(disk, name).some((byte) => byte !== 0));
 }
 
-/** Of the segments in `names`. */
+/** Returns the state that the report assigns to each of the files in `names`. */
 function verdicts({ files }: DirectoryReport, names: readonly string[]): readonly string[] {
   return files.filter(({ file }) => names.includes(file)).map(({ state: verdict }) => verdict);
 }
 
-describe("verify of a running node", () => {
-  it("reads every segment but the newest, which is in use", async () => {
+describe("verifyDisk on a running node", () => {
+  it("checks every segment except the active one", async () => {
     const { disk, log, last } = await running();
     const report = verifyRunning(disk);
     expect(report.ok).toBe(true);
@@ -65,13 +69,13 @@ describe("verify of a running node", () => {
     const sum = report.files.reduce((entries, file) => entries + file.entries, 0);
     expect(sum).toBeGreaterThan(0);
     expect(sum).toBeLessThan(log.lastIndex);
-    // What is in use is not judged: it is being written.
+    // The active segment is not checked, because the node is still writing to it.
     corruptRecord(disk, last);
     expect(verifyRunning(disk).ok).toBe(true);
     log.close();
   });
 
-  it("finds what rots in an older one", async () => {
+  it("reports a corrupt record in a closed segment", async () => {
     const { disk, log, old } = await running();
     corruptRecord(disk, old);
     const report = verifyRunning(disk);
@@ -80,7 +84,7 @@ describe("verify of a running node", () => {
     log.close();
   });
 
-  it("finds one that reads as zeros, an older one or the one in use: a later one is there", async () => {
+  it("reports a closed or active segment that contains only zeros if a later segment exists", async () => {
     const { disk, log } = await running();
     for (let turn = 0; turn < 20; turn++) await drainMicrotasks();
     const [first = "", , , newest = ""] = headed(disk);
@@ -100,7 +104,7 @@ describe("verify of a running node", () => {
     log.close();
   });
 
-  it("finds a rotten identity, with which the node would not start again", async () => {
+  it("reports a corrupt identity file, which would prevent a restart", async () => {
     const { disk, log } = await running();
     disk.flipBit(IDENTITY_FILE, 200);
     const report = verifyRunning(disk);
@@ -109,7 +113,7 @@ describe("verify of a running node", () => {
     log.close();
   });
 
-  it("does not take a node that replaces its identity meanwhile for a copy", async () => {
+  it("does not report a copied directory if the node replaces its identity file during the check", async () => {
     const { disk, log } = await running();
     const whole = verifyRunning(disk);
     let left = 1;
@@ -123,7 +127,7 @@ describe("verify of a running node", () => {
     log.close();
   });
 
-  it("looks again when a truncation has deleted a segment between the list and the opening", async () => {
+  it("retries if a truncation deletes a segment after the files were listed", async () => {
     const { disk, log } = await running();
     const before = disk.list();
     log.truncate(2);
@@ -141,7 +145,7 @@ describe("verify of a running node", () => {
     log.close();
   });
 
-  it("gives up in a sentence where files go away all the time", async () => {
+  it("throws an error that names the file if a listed file is missing on every attempt", async () => {
     const { disk, log } = await running();
     const listed = [...disk.list(), "0000009999.log"];
     const seen = Object.create(disk, { list: { value: () => listed } }) as Disk;
