@@ -1,250 +1,261 @@
-/** Known bugs of Raft implementations, each as a patch of our sources, and who must find it. */
+/**
+ * Lists the bugs that mutation testing inserts. Each is a mistake that a Raft implementation can
+ * plausibly make, written as a patch of the source code, with the suites that must detect it.
+ */
 
-/** Replaces text that stands exactly once in the file. */
+/** A replacement of text in one source file. */
 export interface Edit {
-  /** Relative to the root, with slashes. */
+  /** The path of the file, relative to the repository root and with forward slashes. */
   readonly file: string;
+  /** The code to replace. It must occur exactly once in the file. */
   readonly find: string;
   readonly replace: string;
 }
 
+/** A bug, together with the edit that inserts it into the source code. */
 export interface Bug extends Edit {
+  /** The name that selects this bug in `--only NAME`. */
   readonly name: string;
-  /** What is wrong then. */
-  readonly sentence: string;
-  /** Further edits that the first one needs. */
-  readonly also?: readonly Edit[];
-  /** Each must find it by itself: test files, the simulator, or measures of `npm run chaos`. */
-  readonly foundBy: readonly string[];
+  /** One sentence that says how the patched program misbehaves. */
+  readonly description: string;
+  /** Further edits, if the bug needs more than one. */
+  readonly extraEdits?: readonly Edit[];
+  /**
+   * The suites that must each detect the bug. A suite is the path of a test file, the simulator, or
+   * the name of a campaign of `npm run chaos`.
+   */
+  readonly detectedBy: readonly string[];
 }
 
-const RANDOM = "test/simulation/raft-random.test.ts";
+const RANDOM_RAFT_TEST = "test/simulation/raft-random.test.ts";
 const SIMULATOR = "simulator";
-/** With many clients: what only a load shows. */
-const LOADED = "simulator under load";
+/** The simulator with many clients, for bugs that appear only under load. */
+const SIMULATOR_UNDER_LOAD = "simulator under load";
 
+/** All bugs that mutation testing inserts, one at a time. */
 export const BUGS: readonly Bug[] = [
   {
     name: "vote-before-durable",
-    sentence: "A vote leaves before it is on the disk: after a crash the node votes again.",
+    description: "A node sends its vote before it is on disk, so it can vote again after a crash.",
     file: "src/raft/state.ts",
-    find: "if (state.hard.pending) state.outbox.hold(outgoing);\n  else state.outbox.message(outgoing);",
-    replace: "state.outbox.message(outgoing);",
-    foundBy: ["test/unit/raft/transcripts.test.ts"],
+    find: "if (state.hardState.isPending) state.outbox.hold(outgoing);\n  else state.outbox.addMessage(outgoing);",
+    replace: "state.outbox.addMessage(outgoing);",
+    detectedBy: ["test/unit/raft/transcripts.test.ts"],
   },
   {
     name: "step-down-forgets-vote",
-    sentence: "Following within the same term frees the vote, which is then given twice.",
+    description: "A node that steps down within a term forgets its vote and can vote twice.",
     file: "src/raft/roles.ts",
     find: '  state.candidacy = null;\n  changeRole(state, "follower", reason, []);',
     replace:
-      "  if (!entersTerm) state.hard.forgetVote();\n" +
+      "  if (!isNewTerm) state.hardState.forgetVote();\n" +
       '  state.candidacy = null;\n  changeRole(state, "follower", reason, []);',
-    also: [
+    extraEdits: [
       {
-        file: "src/raft/persistent-state.ts",
-        find: "  /** The next write, if one is needed and none is under way. */",
+        file: "src/raft/hard-state.ts",
+        find: "  vote(vote: Vote): void {",
         replace:
           "  forgetVote(): void {\n    this.#current = { term: this.#current.term, votedFor: null };\n  }\n\n" +
-          "  /** The next write, if one is needed and none is under way. */",
+          "  vote(vote: Vote): void {",
       },
     ],
-    foundBy: [SIMULATOR],
+    detectedBy: [SIMULATOR],
   },
   {
     name: "log-check-by-term",
-    sentence: "Among logs of one last term a shorter one passes for as complete.",
+    description: "A voter accepts a shorter log as up to date if the last terms are equal.",
     file: "src/raft/election.ts",
-    find: "return last.lastIndex >= state.log.lastIndex;",
+    find: "return candidate.lastLogIndex >= state.log.lastIndex;",
     replace: "return true;",
-    foundBy: [RANDOM],
+    detectedBy: [RANDOM_RAFT_TEST],
   },
   {
     name: "commit-older-term",
-    sentence: "A leader commits an older term's entry by counting (Figure 8).",
+    description: "A leader commits an entry of an older term by counting replicas (Figure 8).",
     file: "src/raft/commit.ts",
-    find: "if (index <= state.commitIndex || state.log.termAt(index) !== state.hard.term) return;",
+    find: "if (index <= state.commitIndex || state.log.termAt(index) !== state.hardState.term) return;",
     replace: "if (index <= state.commitIndex) return;",
-    foundBy: ["test/unit/raft/commit.test.ts"],
+    detectedBy: ["test/unit/raft/commit.test.ts"],
   },
   {
     name: "append-truncates-always",
-    sentence: "A late or doubled append truncates the log although nothing conflicts.",
+    description: "A late or duplicated AppendEntries truncates the log without a conflict.",
     file: "src/raft/append-entries.ts",
-    find: "    if (term !== record.term) return { at, conflictsAt: record.firstIndex };\n",
-    replace: "    return { at, conflictsAt: record.firstIndex };\n",
-    foundBy: [SIMULATOR],
+    find: "    if (term !== record.term) return { position, conflictIndex: record.firstIndex };\n",
+    replace: "    return { position, conflictIndex: record.firstIndex };\n",
+    detectedBy: [SIMULATOR],
   },
   {
     name: "conflict-counts-as-match",
-    sentence: "The hint of a refusal is taken for an acknowledgement.",
+    description: "A leader treats the hint in a rejected AppendEntries as an acknowledgment.",
     file: "src/raft/replication.ts",
-    find: "  if (reply.prevIndex <= peer.matchIndex) return;\n",
+    find: "  if (reply.prevLogIndex <= peer.matchIndex) return;\n",
     replace:
-      "  if (reply.prevIndex <= peer.matchIndex) return;\n" +
+      "  if (reply.prevLogIndex <= peer.matchIndex) return;\n" +
       "  peer.matchIndex = Math.max(peer.matchIndex, reply.hintIndex);\n" +
       "  if (state.leadership !== null) advanceCommitIndex(state, state.leadership);\n",
-    foundBy: [RANDOM],
+    detectedBy: [RANDOM_RAFT_TEST],
   },
   {
     name: "leader-counts-memory",
-    sentence: "A leader counts its own entries before they are on its disk.",
+    description: "A leader counts itself toward the quorum before its entries are on disk.",
     file: "src/raft/commit.ts",
     find: "? state.durability.durableIndex : 0;",
     replace: "? state.log.lastIndex : 0;",
-    foundBy: [RANDOM, SIMULATOR],
+    detectedBy: [RANDOM_RAFT_TEST, SIMULATOR],
   },
   {
     name: "read-without-round",
-    sentence: "A leader answers reads without asking whether it still leads.",
-    file: "src/raft/heartbeat.ts",
-    find: "const alone = isRoundConfirmed(state, leadership, Infinity);",
-    replace: "const alone = true;",
-    also: [
+    description: "A leader serves reads without confirming that it is still the leader.",
+    file: "src/raft/read-index.ts",
+    find: "const isOnlyVoter = isRoundConfirmed(state, leadership, Infinity);",
+    replace: "const isOnlyVoter = true;",
+    extraEdits: [
       {
-        file: "src/raft/heartbeat.ts",
-        find: "      if (!isRoundConfirmed(state, leadership, open.round)) return;\n",
+        file: "src/raft/read-index.ts",
+        find: "      if (!isRoundConfirmed(state, leadership, readRound.round)) return;\n",
         replace: "",
       },
     ],
-    foundBy: [RANDOM],
+    detectedBy: [RANDOM_RAFT_TEST],
   },
   {
     name: "follower-read-too-early",
-    sentence: "A read is answered before this node has committed up to its read index.",
+    description: "A node serves a read before its commit index has reached the read index.",
     file: "src/node/replica/read-queue.ts",
     find: "    if (core.commitIndex < index) {\n",
     replace: "    if (index === Infinity) {\n",
-    foundBy: [LOADED, "linearizable"],
+    detectedBy: [SIMULATOR_UNDER_LOAD, "linearizable"],
   },
   {
-    name: "answer-when-appended",
-    sentence: "A client is told that its entry was added when it is in the leader's memory.",
+    name: "ack-before-commit",
+    description: "A leader acknowledges an entry as soon as the entry is in its memory.",
     file: "src/node/replica/append-queue.ts",
-    find: "    this.#waiters.push({\n      firstIndex,\n      lastIndex: firstIndex + request.count - 1,\n      term,\n      timeMs,\n      requesters,\n      sinceMs: nowMs,\n    });\n    return true;",
+    find: "    this.#pending.push({\n      firstIndex,\n      lastIndex: firstIndex + request.count - 1,\n      term,\n      timeMs,\n      attempts,\n      appendedMs: nowMs,\n    });\n    return true;",
     replace:
-      "    this.#appended({ firstIndex, lastIndex: firstIndex + request.count - 1, term, timeMs, requesters, sinceMs: nowMs });\n" +
+      "    this.#acknowledge({ firstIndex, lastIndex: firstIndex + request.count - 1, term, timeMs, attempts, appendedMs: nowMs });\n" +
       "    return true;",
-    foundBy: [SIMULATOR, "kill", "pause"],
+    detectedBy: [SIMULATOR, "kill", "pause"],
   },
   {
     name: "duplicate-appended",
-    sentence: "A request that was sent twice enters the log twice.",
+    description: "A retransmitted request is appended to the log twice.",
     file: "src/node/replica/append-queue.ts",
-    find: `    if (first + request.count - 1 <= last) return "duplicate";\n`,
-    replace: '    if (first <= last) return "append";\n',
-    foundBy: [SIMULATOR, "linearizable"],
+    find: `    if (sequence === "duplicate") return "duplicate";\n`,
+    replace: '    if (request.firstSequence <= (session?.lastSequence ?? 0)) return "append";\n',
+    detectedBy: [SIMULATOR, "linearizable"],
   },
   {
     name: "session-not-rolled-back",
-    sentence: "The session of a truncated entry still says that the entry is there.",
+    description: "A client session still records an entry after the entry was truncated.",
     file: "src/state/replicated-state.ts",
-    find: "      if (last.session !== null) this.sessions.undo(last.session);\n",
+    find: "      if (last.sessionUndo !== null) this.sessions.undo(last.sessionUndo);\n",
     replace: "",
-    foundBy: ["test/simulation/storage-corruption.test.ts"],
+    detectedBy: ["test/simulation/storage-corruption.test.ts"],
   },
   {
     name: "two-changes-at-once",
-    sentence: "A second change of members begins before the first is committed.",
+    description: "A second membership change starts before the first is committed.",
     file: "src/raft/configuration-change.ts",
     find: "  if (index > state.commitIndex)\n    return `the previous membership change (index ${index}) is not committed yet`;\n",
     replace: "",
-    foundBy: ["test/unit/raft/transcripts.test.ts"],
+    detectedBy: ["test/unit/raft/transcripts.test.ts"],
   },
   {
     name: "wiped-voter-counted",
-    sentence: "An empty disk under the old id votes as the node that it was.",
+    description: "A node with a wiped disk votes as the member that had the same ID.",
     file: "src/raft/membership.ts",
     find: '  return member?.role === "voter" && member.incarnation === incarnation;\n',
     replace: '  return member?.role === "voter" && incarnation !== "";\n',
-    also: [
+    extraEdits: [
       {
         file: "src/raft/roles.ts",
-        find: "voters.some((v) => v.id === id && v.incarnation === incarnation)",
-        replace: 'voters.some((v) => v.id === id && incarnation !== "")',
+        find: "voters.some((voter) => voter.id === id && voter.incarnation === incarnation)",
+        replace: 'voters.some((voter) => voter.id === id && incarnation !== "")',
       },
     ],
-    foundBy: ["test/unit/raft/known-bugs.test.ts"],
+    detectedBy: ["test/unit/raft/known-bugs.test.ts"],
   },
   {
-    name: "two-foundings-meet",
-    sentence: "A founder becomes a member although another record claims one of its founders.",
+    name: "bootstrap-conflict-ignored",
+    description: "A node completes bootstrap although an initial member announces another record.",
     file: "src/node/bootstrap/bootstrap-state.ts",
-    find: "return !rival && record.founders",
-    replace: "return record.founders",
-    foundBy: ["test/simulation/bootstrap-search.test.ts"],
+    find: "      !hasConflict &&\n",
+    replace: "",
+    detectedBy: ["test/simulation/bootstrap-search.test.ts"],
   },
   {
-    name: "term-and-vote-not-kept",
-    sentence: "A restart begins with the last entry's term and no vote.",
+    name: "term-and-vote-not-restored",
+    description: "A node restarts with the term of its last entry and without its vote.",
     file: "src/storage/directory/hard-state.ts",
-    find: "const current = hardState.term >= termMin ? hardState : { term: termMin, votedFor: null };",
-    replace: "const current: HardState = { term: termMin, votedFor: null };",
-    foundBy: [SIMULATOR],
+    find: "const current = hardState.term >= minTerm ? hardState : { term: minTerm, votedFor: null };",
+    replace: "const current: HardState = { term: minTerm, votedFor: null };",
+    detectedBy: [SIMULATOR],
   },
   {
     name: "ack-before-fsync",
-    sentence: "Entries count as durable when they are in the page cache.",
+    description: "Entries count as durable as soon as they are in the page cache.",
     file: "src/storage/log/writer.ts",
-    find: "      if (error === null) this.synced(inflight, startedMs);\n      else this.fail(error);\n    });\n",
+    find: "      if (error === null) this.handleSynced(inflight, startedMs);\n      else this.fail(error);\n    });\n",
     replace:
-      "      if (error !== null) this.fail(error);\n    });\n    this.synced(inflight, startedMs);\n",
-    foundBy: [SIMULATOR, "power-cuts"],
+      "      if (error !== null) this.fail(error);\n    });\n    this.handleSynced(inflight, startedMs);\n",
+    detectedBy: [SIMULATOR, "power-cuts"],
   },
   {
-    name: "failed-sync-tried-again",
-    sentence: "A sync that failed is tried again and believed.",
+    name: "failed-sync-retried",
+    description: "A failed fsync is retried, and the result of the retry is trusted.",
     file: "src/storage/log/writer.ts",
     find: "      else this.fail(error);\n    });\n",
     replace:
-      "      else\n        file.sync((again) => {\n          if (again === null) this.synced(inflight, startedMs);\n" +
+      "      else\n        file.fsyncAsync((again) => {\n          if (again === null) this.handleSynced(inflight, startedMs);\n" +
       "          else this.fail(again);\n        });\n    });\n",
-    foundBy: ["test/unit/storage/refusals.test.ts"],
+    detectedBy: ["test/unit/storage/refusals.test.ts"],
   },
   {
-    name: "damage-forgotten-by-commit-index",
-    sentence:
-      "The note of damage goes when what is missing here is known committed, before it is durable.",
+    name: "corruption-marker-cleared-early",
+    description:
+      "The corruption marker is removed when the lost entries are known to be committed, before they are durable again.",
     file: "src/storage/log/store.ts",
-    find: "this.syncedIndex < this.damagedTo) return;",
-    replace: "Math.max(this.syncedIndex, this.committedIndex) < this.damagedTo) return;",
-    foundBy: ["test/simulation/scenarios-corruption.test.ts"],
+    find: "this.durableIndex < this.lostUpTo) return;",
+    replace: "Math.max(this.durableIndex, this.commitIndex) < this.lostUpTo) return;",
+    detectedBy: ["test/simulation/scenarios-corruption.test.ts"],
   },
   {
-    name: "replays-taken",
-    sentence: "A recorded datagram is taken again.",
-    file: "src/transport/handshake.ts",
-    find: '    if (!this.#window.isFresh(header.counter)) return "replayed";\n',
+    name: "replay-accepted",
+    description: "A node accepts a replayed datagram.",
+    file: "src/transport/secure-session.ts",
+    find: '    if (!this.#replayWindow.isFresh(header.counter)) return "replayed";\n',
     replace: "",
-    foundBy: ["test/simulation/attacker.test.ts"],
+    detectedBy: ["test/simulation/attacker.test.ts"],
   },
   {
-    name: "lock-confirmed-by-anybody",
-    sentence: "A leader that was deposed unawares confirms a lock that is another's by now.",
+    name: "lease-renewed-without-quorum",
+    description: "A deposed leader renews a lock that another client now holds.",
     file: "src/node/replica/lease-manager.ts",
-    find: "    this.#parts.reads.offer(\n",
-    replace: '    ((_: null, told: Answer) => told({ type: "readIndex", index: 0, term: 0 }))(\n',
-    foundBy: ["test/unit/node/names.test.ts"],
+    find: "    this.#deps.reads.handleRequest(\n",
+    replace:
+      '    ((_: null, respond: Respond, _nowMs: number) => respond({ type: "readIndex", index: 0, term: 0 }))(\n',
+    detectedBy: ["test/unit/node/names.test.ts"],
   },
   {
-    name: "lock-period-begins-before-the-election",
-    sentence: "A new leader gives a lock away that the one before has just confirmed.",
+    name: "lease-ttl-starts-before-election",
+    description: "A new leader grants a lock that the previous leader has just renewed.",
     file: "src/node/replica/lease-manager.ts",
-    find: "Math.max(this.#heardMs.get(token) ?? 0, this.#leadsSinceMs)",
-    replace: "(this.#heardMs.get(token) ?? 0)",
-    foundBy: ["test/unit/node/names.test.ts", "test/unit/node/lock-leaders.test.ts"],
+    find: "Math.max(this.#renewedMs.get(token) ?? 0, this.#leaderSinceMs)",
+    replace: "(this.#renewedMs.get(token) ?? 0)",
+    detectedBy: ["test/unit/node/names.test.ts", "test/unit/node/lock-leaders.test.ts"],
   },
   {
-    name: "entry-behind-a-release",
-    sentence: "An entry is added under a lock whose release is in the log and not committed.",
+    name: "append-after-lock-release",
+    description: "An entry is appended under a lock although the log has an uncommitted release.",
     file: "src/node/replica/append-queue.ts",
-    find: 'if (log.names.holds(lock)) return "append";',
-    replace: 'if (log.names.holds(lock, core.commitIndex)) return "append";',
-    foundBy: ["test/unit/node/locked-append.test.ts"],
+    find: 'if (log.state.leases.isHeld(lock)) return "append";',
+    replace: 'if (log.state.leases.isHeld(lock, core.commitIndex)) return "append";',
+    detectedBy: ["test/unit/node/locked-append.test.ts"],
   },
 ];
 
-/** All edits of a bug, in their order. */
+/** Returns all edits of a bug, in the order in which they must be applied. */
 export function editsOf(bug: Bug): readonly Edit[] {
-  return [bug, ...(bug.also ?? [])];
+  return [bug, ...(bug.extraEdits ?? [])];
 }

@@ -19,7 +19,7 @@ await answer(import.meta.url, async () => {
   const only = values.only === undefined ? names : namesOf("--only", values.only, names);
   const bugs = BUGS.filter(({ name }) => only.includes(name));
   if (values.list) {
-    for (const { name, sentence } of bugs) console.log(`${name.padEnd(32)} ${sentence}`);
+    for (const { name, description } of bugs) console.log(`${name.padEnd(32)} ${description}`);
     return 0;
   }
   const rows = await showAll(bugs, Infinity, (row) => console.log(rowText(row)));

@@ -74,7 +74,7 @@ async function show(bug: Bug): Promise<readonly Finding[]> {
       writeFileSync(file, planted(edit, readFileSync(file, "utf8")));
     }
     const findings: Finding[] = [];
-    for (const suite of bug.foundBy) {
+    for (const suite of bug.detectedBy) {
       const attempts = isTestFile(suite) || isSimulator(suite) ? 1 : CAMPAIGN_ATTEMPTS;
       let finding = await ask(directory, suite);
       for (let attempt = 1; attempt < attempts && finding?.by === null; attempt++)

@@ -16,7 +16,7 @@ describe.each(BUGS)("$name", (bug) => {
 
   it("names suites that there are", () => {
     const names = ["simulator", "simulator under load", ...MEASURES.map(({ name }) => name)];
-    for (const suite of bug.foundBy)
+    for (const suite of bug.detectedBy)
       expect(names.includes(suite) || existsSync(join(root, suite)), suite).toBe(true);
   });
 });
