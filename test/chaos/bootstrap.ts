@@ -1,18 +1,26 @@
-/** The scoreboard's line on founding: the whole space of three founders with wipes and restarts,
- *  stage by stage (test/support/node/bootstrap-search.ts).
+/**
+ * The `bootstrap` campaign: model checking of a three-node bootstrap with wiped disks and restarts.
+ * The search itself is `searchBootstrapStates`.
  *
- *  It can fail. With rules of src/node/bootstrap/bootstrap-state.ts loosened by hand, one wipe suffices:
- *  - a record that a majority has signed makes members: a split;
- *  - a founder takes a record that names another incarnation of its id: it waits for ever and
- *    cannot say why;
- *  - the word of a member is not enough: an acknowledged entry is out of reach;
- *  - a founder never takes a record, or forgets who has signed: not everybody becomes a member. */
+ * To confirm that the search can fail, rules in src/node/bootstrap/bootstrap-state.ts were weakened
+ * by hand. A single wipe exposed each of these mistakes:
+ *
+ * - If acceptance by a majority completes the bootstrap, the nodes split into two clusters.
+ * - If a node accepts a record that names another incarnation of its ID, the node waits
+ *   indefinitely and cannot report why.
+ * - If a member's announcement does not count as proof, an acknowledged entry becomes unreachable.
+ * - If a node never adopts a record, or forgets which nodes have accepted the record, some nodes
+ *   never become members.
+ */
 
 import { type SearchResult, searchBootstrapStates } from "../support/node/bootstrap-search.ts";
 import { type Budget, type Figure, grouped, counted, type Measure, replay } from "./measure.ts";
 
-/** What may happen beside every order of datagrams, late ones and lost ones included. The promised
- *  ones first; the last one is as long as the time that is given. */
+/**
+ * The numbers of wiped disks and crashes that each stage of the search combines with every order of
+ * datagrams, including late and lost ones. The stages that must be searched completely come first.
+ * The last stage continues until the budget is used up.
+ */
 const STAGES = [
   { wipes: 2, crashes: 0 },
   { wipes: 1, crashes: 1 },
@@ -20,6 +28,7 @@ const STAGES = [
   { wipes: 2, crashes: 1 },
 ] as const;
 
+/** The campaign that checks the bootstrap protocol in every reachable state. */
 export const measure: Measure = {
   name: "bootstrap",
   title: "Model checking of the bootstrap protocol",
@@ -32,7 +41,7 @@ export const measure: Measure = {
   run: (budget) => Promise.resolve(run(budget)),
 };
 
-/** The seed chooses nothing: there is one space. */
+/** Searches the stages in order. The seed is unused, because the search is exhaustive. */
 function run(budget: Budget): Figure {
   const endMs = performance.now() + budget.seconds * 1_000;
   const stages: string[] = [];

@@ -1,42 +1,59 @@
-/** A measure on real processes: several rounds side by side until its target is reached or its time
- *  is over. Each has trouble of its own; all are judged alike. */
+/**
+ * Builds campaigns that inject faults into clusters of real processes.
+ *
+ * Such a campaign runs several rounds (round.ts) concurrently until it reaches its target or runs
+ * out of time. Each campaign injects its own faults, but all rounds are checked in the same way.
+ */
 import { type Budget, type Figure, grouped, type Measure, replay } from "./measure.ts";
 import { type Home, QUICK_FLAGS, type RoundPlan, runRound, type Troubled } from "./round.ts";
 
-/** Kept for the last reads and the checks of a round, ms. */
+/** The part of the time budget that is reserved for the final reads and checks of a round. */
 const JUDGE_MS = 4_000;
 
-/** What all rounds did, for the figure. */
+/** The totals over all rounds. The strings are numbers formatted for the summary. */
 interface Sums {
-  /** In units of the measure. */
+  /** The amount of work completed, in the campaign's unit. */
   done: string;
+  /** The number of failed checks. */
   broken: number;
   operations: string;
   entries: string;
+  /** The number of operations with an unknown outcome. */
   unknown: string;
   reads: string;
 }
 
 interface CampaignPlan<Tally> extends Omit<Measure, "run"> {
-  /** Rounds at once, at most; so many units are worth one of them. */
+  /**
+   * The maximum number of concurrent rounds, and the part of the target that justifies each
+   * additional concurrent round.
+   */
   readonly lanes: readonly [most: number, unitsEach: number];
-  /** A round ends after so many units. */
+  /** The amount of work after which a round ends, in the campaign's unit. */
   readonly perRound: number;
   readonly load: RoundPlan["load"];
+  /** The options for `raft up`. The default is `FAST_ELECTION_FLAGS`. */
   readonly flags?: readonly string[];
+  /** Matches the descriptions of node exits that the injected faults are expected to cause. */
   readonly excused?: RegExp;
-  /** Makes the places in which the nodes of a round have their data. */
+  /** Sets up the data directories for one round, if the default directories are not suitable. */
   readonly homes?: (seed: number) => { home: Home; end: () => void };
-  /** What is counted beside units. */
+  /** Creates the campaign's own statistics, which all rounds share. */
   readonly tally: () => Tally;
-  /** Prepares the trouble of a round. What comes back is called again and again: it troubles, and
-   *  says how many units that were. */
+  /**
+   * Prepares the fault injection for one round.
+   *
+   * @returns A function that the round calls repeatedly. Each call injects a fault and returns the
+   *   amount of work that it completed, in the campaign's unit.
+   */
   readonly trouble: (troubled: Troubled, tally: Tally) => Promise<() => Promise<number>>;
+  /** Describes the result of the campaign in full sentences. */
   readonly text: (sums: Sums, tally: Tally) => string;
-  /** What else is demanded and was missed, as sentences. */
+  /** Returns a sentence for each speed target that the campaign missed. */
   readonly missed?: (tally: Tally, budget: Budget) => readonly string[];
 }
 
+/** Creates a campaign that runs rounds on real processes according to `plan`. */
 export function campaign<Tally>(plan: CampaignPlan<Tally>): Measure {
   return { ...plan, isEndToEnd: true, run: (budget) => run(plan, budget) };
 }
@@ -86,7 +103,7 @@ async function run<Tally>(plan: CampaignPlan<Tally>, budget: Budget): Promise<Fi
   };
   const lanes = Math.min(plan.lanes[0], Math.ceil(target / plan.lanes[1]));
   const ended = await Promise.allSettled(Array.from({ length: lanes }, lane));
-  // Another round could not be run either; the other lanes judge what they have.
+  // A worker stops if it cannot run a round. The other workers still finish and check their rounds.
   for (const each of ended)
     if (each.status === "rejected") violations.push(`a round could not be run: ${each.reason}`);
   const told = Object.fromEntries(Object.entries(sums).map(([key, sum]) => [key, grouped(sum)]));

@@ -1,5 +1,9 @@
-/** Every line of the scoreboard, and what runs when. In each list first those that an hour suffices
- *  for, for what they leave of their time goes to those behind them. */
+/**
+ * Lists all campaigns in the order in which they run.
+ *
+ * Each list starts with the campaigns that reach their target within their share of an hour,
+ * because the time that they do not use goes to the later campaigns.
+ */
 
 import { measure as determinism } from "./determinism.ts";
 import { measure as diskFaults } from "./disk-faults.ts";
@@ -18,15 +22,23 @@ import { measure as planted } from "./mutations.ts";
 import { measure as powerCuts } from "./power-cuts.ts";
 import { liveness, simulated } from "./simulated.ts";
 
-/** One after the other: their figure is a time or a rate, or they keep both cores busy. */
+/**
+ * The campaigns that run first, one at a time, because they measure speed or keep two CPU cores
+ * busy.
+ */
 export const ALONE: readonly Measure[] = [planted, partial, loss, linearizable, failover, kill];
 
-/** Then these two lists side by side: real processes, which mostly wait, and what is calculated by
- *  one core. */
+/**
+ * Two lists of campaigns that run in parallel with each other, after the serial campaigns. The
+ * first list uses real processes, which mostly wait. The second list keeps one CPU core busy.
+ */
 export const BESIDE: readonly (readonly Measure[])[] = [
   [lock, identity, diskFaults, pause, powerCuts],
   [founding, fuzz, determinism, liveness, simulated],
 ];
 
-/** As the page has them: of each list the last ones first, which get the most time. */
+/**
+ * All campaigns in the order of the scoreboard. Each list of the schedule is reversed, so that the
+ * campaigns that get the most time come first.
+ */
 export const MEASURES: readonly Measure[] = [ALONE, ...BESIDE].flatMap((list) => list.toReversed());

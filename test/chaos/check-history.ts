@@ -1,16 +1,21 @@
-/** A second judge of a recorded history, which shares nothing with the first but the format that
- *  test/support/simulator/history.ts describes.
+/**
+ * Checks that a recorded history is linearizable, and that no entry is lost or duplicated.
  *
- *      npx bun test/chaos/check-history.ts FILE
+ *     npx bun test/chaos/check-history.ts FILE
  *
- *  says whether it is linearizable and everything in it exactly once. Exit code 1 if not, 2 when
- *  there is nothing to judge: no such file, no operations, or a line that is not of the format. */
+ * This is the second of two independent checkers. It shares nothing with the first except the file
+ * format, which test/support/simulator/history.ts describes.
+ *
+ * The exit code is 1 if the history has a violation. It is 2 if the file does not exist, has no
+ * operations or has a malformed line.
+ */
 
 import { createHash } from "node:crypto";
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { answer, UsageError, wordsOf } from "./command-line.ts";
 
+/** One line of a history file. Each `kind` of line has only some of these fields. */
 interface Line {
   kind: "send" | "read" | "final";
   outcome: string;
@@ -27,7 +32,11 @@ interface Line {
   digest: string;
 }
 
-/** The first broken promise, or null. */
+/**
+ * Checks the text of a history file.
+ *
+ * @returns A description of the first violation, or null if there is none.
+ */
 export function independentVerdict(text: string): string | null {
   const lines = text.split("\n").filter((line) => line !== "");
   const all = lines.map((line) => JSON.parse(line) as Line);
@@ -61,8 +70,12 @@ export function independentVerdict(text: string): string | null {
     owner.set(payload, at);
   }
   /** Intervals with the first and the last place of each in the order of the log. */
+  /**
+   * The operations, each with its real-time interval and its first and last position in the log.
+   */
   const events: { call: number; end: number; first: number; last: number; what: string }[] = [];
   /** Indexes that follow another of the same send. */
+  /** The indexes of all entries that are not the first entry of their atomic append. */
   const inside = new Set<number>();
   for (const [id, copies] of sends) {
     const { payloads, ifLast } = copies[0] as Line;
@@ -112,7 +125,12 @@ export function independentVerdict(text: string): string | null {
   return backwards(events);
 }
 
-/** Of two operations one after the other, the later one must not stand before the earlier one. */
+/**
+ * Checks real-time order. If one operation returned before another was called, the second operation
+ * must not precede the first in the log.
+ *
+ * @returns A description of the first violation, or null if there is none.
+ */
 function backwards(
   events: readonly { call: number; end: number; first: number; last: number; what: string }[],
 ): string | null {
@@ -133,7 +151,7 @@ function backwards(
   return null;
 }
 
-/** Why a text is no history that could be judged, as a sentence; null: it can be. */
+/** Returns the reason why `text` is not a valid history, or null if it is valid. */
 function whyNoHistory(text: string): string | null {
   let operations = 0;
   for (const [at, line] of text.split("\n").entries()) {
@@ -152,7 +170,7 @@ function whyNoHistory(text: string): string | null {
 }
 
 const OPERATION = ["client", "callNs", "returnNs", "outcome", "index"];
-/** What each kind of line must have. */
+/** The required fields for each kind of line. */
 const FIELDS: Readonly<Record<string, readonly string[]>> = {
   send: [...OPERATION, "requestId", "ifLast", "payloads"],
   read: [...OPERATION, "from", "count", "digest"],

@@ -1,19 +1,28 @@
-/** What a person types to the scripts of the tests. It is looked at before anything runs; what is
- *  wrong with it is a sentence and exit code 2, never a stack. */
+/**
+ * Parses the command lines of the test scripts. Invalid usage results in a one-sentence error and
+ * exit code 2, without a stack trace.
+ */
 
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { nearestWord } from "../../src/cli/args/suggestions.ts";
 
-/** What was typed cannot be done; the message names the flag, what was typed and the rule. */
+/**
+ * An invalid command line. The message names the option, its value and the rule that the value
+ * violates.
+ */
 export class UsageError extends Error {}
 
 const USAGE_CODE = 2;
-/** So many names fit into a sentence. */
+/** The maximum number of valid names that an error message lists. */
 const LISTED_MAX = 20;
 
-/** Runs a script's `main`, whose result is the exit code. `--help` prints the comment at the head
- *  of the file `url`, and what `more` says. */
+/**
+ * Runs the `main` function of a script and uses its result as the exit code.
+ *
+ * @param url - The script's `import.meta.url`. `--help` prints the first comment of that file.
+ * @param extraHelp - Returns further text for `--help`.
+ */
 export async function answer(
   url: string,
   main: () => Promise<number>,
@@ -32,7 +41,11 @@ export async function answer(
   }
 }
 
-/** A whole number from `least` on, to `most` where there is one. */
+/**
+ * Parses the value of an option as an integer from `min` to `max`, inclusive.
+ *
+ * @throws {UsageError} If the value is not such an integer.
+ */
 export function wholeOf(flag: string, text: string, least = 0, most?: number): number {
   const number = /^\d+$/.test(text) ? Number(text) : NaN;
   if (Number.isSafeInteger(number) && number >= least && number <= (most ?? number)) return number;
@@ -40,14 +53,22 @@ export function wholeOf(flag: string, text: string, least = 0, most?: number): n
   throw new UsageError(`${flag} ${shown(text)}: expected an integer ${range}`);
 }
 
-/** A length of time: a number above 0. */
+/**
+ * Parses the value of an option as a number above 0, such as a duration.
+ *
+ * @throws {UsageError} If the value is not such a number.
+ */
 export function lengthOf(flag: string, text: string): number {
   const number = /^\d+(\.\d+)?$/.test(text) ? Number(text) : NaN;
   if (Number.isFinite(number) && number > 0) return number;
   throw new UsageError(`${flag} ${shown(text)}: expected a number above 0`);
 }
 
-/** Known names, separated by commas. */
+/**
+ * Parses the value of an option as a comma-separated list of names.
+ *
+ * @throws {UsageError} If a name is not in `known`.
+ */
 export function namesOf(flag: string, text: string, known: readonly string[]): readonly string[] {
   const names = text.split(",").map((name) => name.trim());
   for (const name of names) {
@@ -63,7 +84,11 @@ export function namesOf(flag: string, text: string, known: readonly string[]): r
   return names;
 }
 
-/** At most so many words that are no flags. */
+/**
+ * Returns the positional arguments after checking their number.
+ *
+ * @throws {UsageError} If there are more than `max`.
+ */
 export function wordsOf(words: readonly string[], most: number): readonly string[] {
   const tooMany = words[most];
   if (tooMany === undefined) return words;
@@ -80,7 +105,7 @@ function isUsage(error: unknown): error is Error {
   return error instanceof UsageError || code.startsWith("ERR_PARSE_ARGS");
 }
 
-/** The first comment of a file, without its stars. */
+/** Returns the text of the first comment in a file, without the comment markers. */
 function headOf(url: string): string {
   const text = readFileSync(fileURLToPath(url), "utf8");
   const comment = /\/\*\*([^]*?)\*\//.exec(text)?.[1] ?? "";

@@ -1,5 +1,7 @@
-/** The same seed gives the same run, event for event, twice on Bun and once on Node: whoever reads
- *  "seed 4711" can replay it. */
+/**
+ * The `determinism` campaign: checks that a seed produces the same simulation, event for event,
+ * twice on Bun and once on Node.js. A reported seed is then enough to reproduce a failure.
+ */
 import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -9,11 +11,15 @@ import { promisify } from "node:util";
 import type { Budget, Figure, Measure } from "./measure.ts";
 
 const SCRIPT = fileURLToPath(new URL("fingerprints.ts", import.meta.url));
-/** Most seeds of one round; the first round has one. Time is looked at between rounds. */
+/**
+ * The maximum number of seeds in a batch. The first batch has one seed, and the time limit is
+ * checked only between batches.
+ */
 const ROUND_MAX = 20;
-/** A round is so long at most, as far as the round before can tell. */
+/** The maximum duration of a batch, as estimated from the speed of the previous batch. */
 const ROUND_MS_MAX = 10_000;
 
+/** The campaign that compares repeated simulations of the same seed. */
 export const measure: Measure = {
   name: "determinism",
   title: "Determinism of the simulator",
@@ -65,8 +71,12 @@ async function run({ target, seconds, seed, progress }: Budget): Promise<Figure>
   return { done, bad, text: `${bad} of ${done} seeds gave different hashes.`, failures };
 }
 
-/** One file for Node 20, which neither reads TypeScript nor has Bun's own modules; the simulator
- *  imports those but never calls them. */
+/**
+ * Bundles fingerprints.ts for Node.js 20, which can load neither TypeScript nor Bun's built-in
+ * modules. Stubs replace those modules, because the simulator imports them but never calls them.
+ *
+ * @returns The path of the bundle.
+ */
 async function bundleForNode(directory: string): Promise<string> {
   const result = await Bun.build({
     entrypoints: [SCRIPT],

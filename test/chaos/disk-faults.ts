@@ -1,6 +1,10 @@
-/** Measure: disks that fail at one call, are full, or take their time, under a leader or a follower
- *  at a random moment. A node whose write or sync fails ends by itself with exit code 7 and its
- *  sentence; a slow one goes on. Afterwards every acknowledged entry must be in every log once. */
+/**
+ * The `disk-faults` campaign: makes the disk of a leader or follower fail, fill up or slow down at
+ * a random moment.
+ *
+ * A node whose write or sync fails must exit with code 7 and an explanation. A node with a slow
+ * disk must keep running. Afterwards, every log must contain each acknowledged entry exactly once.
+ */
 import { between, pick } from "../../src/sim/random-streams.ts";
 import { injectSyscallFault, canTrace } from "../support/e2e/strace.ts";
 import { sleep } from "../support/e2e/wait.ts";
@@ -9,25 +13,32 @@ import { grouped } from "./measure.ts";
 import { nowNs } from "./recorder.ts";
 import { DISK_FAILED, mustGoOn } from "./round.ts";
 
-/** The call that fails is one of the first so many of its thread. */
+/** The upper bound for the number of the first system call that fails, counted per thread. */
 const CALL_MAX = 12;
 const ENDS_BY_ITSELF_MS = 20_000;
-/** A full disk may be met by nothing but the next segment: then the node goes on. */
+/**
+ * How long the disk stays full. The node may survive this fault, because a full disk may affect
+ * only the creation of the next segment.
+ */
 const FULL_MS = 600;
 const SLOW_MS = 700;
-/** A node that has met its fault ends within this time. */
+/** The time within which a node exits after one of its system calls has failed. */
 const LATE_MS = 200;
 
-/** How often each strikes in ten, its calls, what befalls them from a call on, for how long at
- *  most, and whether the node must, may or must not end by it. */
+/**
+ * The faults to choose from. `weight` is the relative frequency, and `calls` lists the affected
+ * system calls. `mustExit` is true if the node must exit, false if it must keep running, and null
+ * if both are allowed.
+ */
 const FAULTS = [
-  // A write that fails is as final as a sync that does.
+  // A failed write is as fatal as a failed sync.
   { kind: "EIO", parts: 3, calls: "fdatasync", ms: ENDS_BY_ITSELF_MS, ends: true },
   { kind: "EIO", parts: 1, calls: "pwrite64", ms: ENDS_BY_ITSELF_MS, ends: true },
   { kind: "ENOSPC", parts: 2, calls: "pwrite64,fdatasync", ms: FULL_MS, ends: null },
   { kind: "slow", parts: 4, calls: "fdatasync", ms: SLOW_MS, ends: false },
 ] as const;
 
+/** The campaign that injects disk errors with strace. */
 export const measure = campaign({
   name: "disk-faults",
   title: "Disk errors",
@@ -52,7 +63,7 @@ export const measure = campaign({
     const { nodes, random } = troubled;
     const weighted = FAULTS.flatMap((fault) => Array<typeof fault>(fault.parts).fill(fault));
     return async () => {
-      // Half of the faults hit whoever leads.
+      // Direct at least half of the faults at the leader.
       const leader = await nodes.leader();
       const id = random() < 0.5 ? leader.id : pick(random, nodes.ids);
       const { kind, calls, ms, ends } = pick(random, weighted);
@@ -73,7 +84,7 @@ export const measure = campaign({
           `node ${id} ${ends ? "kept running" : "exited"} after the fault ${how} in ${calls}`,
         );
       await mustGoOn(troubled, beganNs, `${how} at node ${id}`);
-      // One may have ended after its fault had.
+      // A node may exit shortly after the fault has been removed.
       await sleep(LATE_MS);
       for (const down of nodes.ids)
         if (!nodes.node(down).isRunning) await nodes.restart(down).ready();

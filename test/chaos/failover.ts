@@ -1,10 +1,11 @@
-/** Measure: how long a cluster is without service when its leader is killed (`kill -9`).
+/**
+ * The `failover` campaign: measures how long a cluster is unavailable after its leader is killed.
  *
- *  Three nodes with default settings on one machine, and one client that keeps 1 to 8 entries
- *  outstanding; nothing else happens. The time goes from just before SIGKILL is sent to the moment
- *  at which the client has the acknowledgement of an entry of a later term: one that the new leader
- *  appended. Acknowledgements of the old leader's that were still on their way do not count. The
- *  killed node is started again only afterwards, and the next kill waits until it is ready. */
+ * Three nodes run with default settings on one machine, and one client keeps 1 to 8 entries in
+ * flight. The measurement starts just before SIGKILL is sent. It ends when the client receives the
+ * acknowledgment of an entry from a later term, so late acknowledgments from the old leader do not
+ * count. The killed node is restarted only then, and must be ready before the next kill.
+ */
 import { sleep } from "../support/e2e/wait.ts";
 import { quantile } from "../support/quantile.ts";
 import { campaign } from "./campaign.ts";
@@ -12,7 +13,7 @@ import { nowNs } from "./recorder.ts";
 import { GOES_ON_MS_MAX, repeat } from "./round.ts";
 
 const OUTSTANDING_MAX = 8;
-/** Quiet before a kill, ms: long enough that heartbeats and kills are at no fixed distance. */
+/** The delay before a kill. Its random part keeps kills from being synchronized with heartbeats. */
 const QUIET_MS_MIN = 50;
 const QUIET_MS_SPREAD = 100;
 const SEND_TIMEOUT_MS = 30_000;
@@ -24,6 +25,7 @@ const DEMAND =
 
 const parts = (latenciesMs: readonly number[]) =>
   [0.5, 0.99, 1].map((part) => Math.round(quantile(latenciesMs, part))) as [number, number, number];
+/** The campaign that measures failover time. */
 
 export const measure = campaign({
   name: "failover",
@@ -38,7 +40,10 @@ export const measure = campaign({
   perRound: 100,
   flags: [],
   load: { clients: 0, sendersPerClient: 0, readersPerClient: 0, restMsMax: 0 },
-  /** From a kill to the first acknowledgement of a later term, ms. */
+  /**
+   * Creates the list of failover times, each from a kill to the first acknowledgment in a later
+   * term.
+   */
   tally: (): number[] => [],
   text({ done }, latenciesMs) {
     const [p50, p99, most] = parts(latenciesMs);
@@ -53,7 +58,10 @@ export const measure = campaign({
   async trouble({ nodes, recorder, random, defer }, latenciesMs) {
     const client = await nodes.client();
     let outstanding = 1;
-    /** An entry follows each acknowledgement, while so many are to be under way. */
+    /**
+     * Creates the step of one sender. A sender is idle if its number is not below the current
+     * number of entries to keep in flight.
+     */
     const worker = (at: number) => (number: number) => {
       if (at >= outstanding) return sleep(10);
       const entry = `${at}.${number}`.padEnd(20 + Math.floor(random() * 100), "x");

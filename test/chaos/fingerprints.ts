@@ -1,15 +1,20 @@
-/** Prints the fingerprint of one short run for each of some seeds, a line each. Runs on Bun and,
- *  bundled, on Node: `determinism.ts` compares the two.
+/**
+ * Prints the fingerprint (a hash of all events) of a short simulation for each seed in a range.
  *
- *      bun test/chaos/fingerprints.ts FROM TO */
+ *     bun test/chaos/fingerprints.ts FROM TO
+ *
+ * The `determinism` campaign runs this script on Bun and on Node.js, and compares the output.
+ */
 
 import { NEMESES } from "../support/simulator/nemesis/index.ts";
 import { swarmPlan } from "../support/simulator/plan.ts";
 import { simulate } from "../support/simulator/simulation.ts";
 
-/** Long enough for elections and most faults, in election timeouts. */
+/**
+ * The duration of the fault phase in election timeouts. It is enough for elections and most faults.
+ */
 const SHORT_ELECTIONS = 6;
-/** What differs between runtimes differs with one client, too. */
+/** A light client load. One client is enough to reveal a difference between the runtimes. */
 const QUIET = { clients: 1, concurrency: 2, intensity: 4 };
 const NODES = [3, 3, 5];
 

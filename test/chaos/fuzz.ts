@@ -1,11 +1,20 @@
-/** The scoreboard's line on fuzzing: hostile datagrams against the endpoints of a node and of a
- *  client and against the discovery port (test/support/fuzz/datagram-fuzzer.ts); and, in a fifth of the time,
- *  damaged directories and responses to the client library.
- *  Only datagrams are counted as done; a failure of any of them is one.
+/**
+ * The `fuzz` campaign: sends hostile datagrams to a node, a client and the discovery port.
  *
- *  It can fail. Planted by hand and found within seconds: a failed seal that throws, a seal that is
- *  not checked, a dropped datagram that is not counted, a byte string of any type or length, a bad
- *  batch taken for torn before valid ones, a response used before it could be read. */
+ * It spends a fifth of its time on corrupt data directories and on malformed responses to the
+ * client library. Only datagrams count toward the target, but a failure in any part fails the
+ * campaign.
+ *
+ * To confirm that the campaign can fail, these bugs were inserted by hand. Each was found within
+ * seconds:
+ *
+ * - A failed decryption throws an exception.
+ * - An authentication tag is not checked.
+ * - A dropped datagram is not counted.
+ * - A byte string of any type or length is accepted.
+ * - A corrupt batch is treated as a torn write although valid batches follow it.
+ * - A response is used before it has been decoded successfully.
+ */
 
 import { fuzzClient } from "../support/fuzz/malformed-responses.ts";
 import { fuzzRecovery } from "../support/fuzz/recovery.ts";
@@ -13,20 +22,23 @@ import { DatagramFuzzer } from "../support/fuzz/datagram-fuzzer.ts";
 import { noteIfSlow } from "../support/speed.ts";
 import { type Budget, type Figure, grouped, type Measure, replay } from "./measure.ts";
 
-/** Rounds between two looks at the clock. */
+/** The number of fuzzer rounds between two checks of the time limit. */
 const ROUNDS_AT_ONCE = 64;
-/** Bytes by which the process may grow: what may be unfinished of nodes and of clients, and room
- *  for garbage. */
+/**
+ * The maximum growth of the process's memory. It allows for the partially received frames of nodes
+ * and clients, and for garbage that has not been collected yet.
+ */
 const GROWTH_BYTES_MAX = 512 * 1_048_576;
-/** The aim for the slowest round of 64 datagrams, including garbage collection. */
+/** The speed target for the slowest round of 64 datagrams, including garbage collection. */
 const ROUND_AIM_MS = 5_000;
 
 const RUNS_AT_ONCE = 20;
-/** The share of the time budget for the searches that send no datagrams. */
+/** The share of the time budget for the fuzzers that send no datagrams. */
 const BESIDE_SHARE = 0.2;
-/** Each of the other searches makes one run for this many datagrams of the target. */
+/** The fuzzers that send no datagrams make one run for this many datagrams of the target. */
 const DATAGRAMS_PER_RUN = 2_000;
 
+/** The campaign that runs the fuzzers. */
 export const measure: Measure = {
   name: "fuzz",
   title: "Fuzzing",
@@ -81,7 +93,7 @@ function throwDatagrams(budget: Budget, seconds: number): Part & { readonly done
   };
 }
 
-/** Everything else that reads what others wrote, each for its part of the time. */
+/** Fuzzes data directories and responses to the client library, each for half of `seconds`. */
 async function fuzzBeside(budget: Budget, seconds: number): Promise<Part> {
   const searches = {
     "corrupt data directories": fuzzRecovery,

@@ -1,5 +1,4 @@
-/** One small cluster of real processes to which a mishap of identity happens, and what must hold of
- *  it whatever happened: one cluster, nothing acknowledged lost or doubled. */
+/** Provides the cluster and the assertions for the scenarios of the `identity` campaign. */
 import { rmSync } from "node:fs";
 import type { NodeId } from "../../src/index.ts";
 import { ProcessFixture } from "../support/e2e/process-fixture.ts";
@@ -7,21 +6,29 @@ import type { RunningProcess } from "../support/e2e/running-process.ts";
 import { SafetyViolation } from "./measure.ts";
 
 const SEND_TIMEOUT = "20s";
-/** Who became a member says so with the first digits of the cluster's id. */
+/** Matches the line that a node logs after bootstrap, and captures the start of the cluster ID. */
 const FOUNDED = /bootstrapped cluster \S+ \(([0-9a-f]+)\)/;
 
+/**
+ * A cluster of real processes that remembers acknowledged entries, and can check that the nodes
+ * form a single cluster and have neither lost nor duplicated an entry.
+ */
 export class Stage extends ProcessFixture {
+  /** The index of each acknowledged entry, keyed by the entry's text. */
   readonly #acknowledged = new Map<string, number>();
-  /** Processes whose disk was lost in a mishap. */
+  /** The processes whose data directory a scenario has wiped. */
   readonly #lost = new Set<RunningProcess>();
   #sends = 0;
 
-  /** Several stages share this machine, and what is asked has nothing to do with time. */
+  /**
+   * Starts a node with a long election timeout, because several clusters share this machine and the
+   * scenarios do not test speed.
+   */
   override up(id: NodeId, ...flags: string[]): RunningProcess {
     return super.up(id, "--election-timeout", "1s", ...flags);
   }
 
-  /** The process ends as in a crash, and its machine is installed anew. */
+  /** Kills a node, deletes its data directory and restarts the node. */
   async wipe(id: NodeId): Promise<RunningProcess> {
     this.#lost.add(this.node(id));
     await this.node(id).kill();
@@ -29,15 +36,19 @@ export class Stage extends ProcessFixture {
     return this.restart(id);
   }
 
-  /** Sends one entry of its own. What was acknowledged is remembered. */
+  /** Appends a unique entry and remembers its acknowledged index. */
   async send(): Promise<void> {
     const text = `entry ${++this.#sends} of ${this.cluster}`;
     const told = await this.mustRun(["send", text, "--timeout", SEND_TIMEOUT]);
     this.#acknowledged.set(text, Number.parseInt(told, 10));
   }
 
-  /** All is well, every acknowledged entry is in the log, once, at its index, and nobody has become
-   *  a member of another cluster. */
+  /**
+   * Waits until the cluster is healthy, and then checks its log and its ID.
+   *
+   * @throws {SafetyViolation} If an acknowledged entry is lost, moved or duplicated, or if the
+   *   nodes have joined different clusters.
+   */
   async check(): Promise<void> {
     await this.waitUntilHealthy();
     const text = await this.mustRun(["log", "--json", "--timeout", SEND_TIMEOUT]);
@@ -56,13 +67,20 @@ export class Stage extends ProcessFixture {
     this.checkOneCluster();
   }
 
-  /** The ids of the clusters that processes became members of. One whose only member was lost in
-   *  the midst of the founding is none: it never had a leader. */
+  /**
+   * The IDs of the clusters that the nodes have joined. Wiped processes are ignored, because a
+   * cluster whose only member was wiped during bootstrap never had a leader.
+   */
   get clusterIds(): readonly string[] {
     const lines = this.starts.flatMap(({ running: one }) => (this.#lost.has(one) ? [] : one.lines));
     return [...new Set(lines.flatMap((line) => FOUNDED.exec(line)?.[1] ?? []))];
   }
 
+  /**
+   * Checks that all nodes have joined the same cluster.
+   *
+   * @throws {SafetyViolation} If the nodes have split into several clusters.
+   */
   checkOneCluster(): void {
     if (this.clusterIds.length > 1)
       throw new SafetyViolation(
@@ -71,7 +89,7 @@ export class Stage extends ProcessFixture {
   }
 }
 
-/** Throws unless all of it was said. */
+/** Throws unless the output of the process matches all patterns. */
 export function checkSaid(running: RunningProcess, ...patterns: readonly RegExp[]): void {
   const text = running.lines.join("\n");
   for (const pattern of patterns)
@@ -79,7 +97,10 @@ export function checkSaid(running: RunningProcess, ...patterns: readonly RegExp[
       throw new Error(`the output does not match ${String(pattern)}:\n${text}`);
 }
 
-/** A refusal is an exit with 8 and says what to do. */
+/**
+ * Waits for the process to exit, and throws unless it exited with code 8 (rejected) and its output
+ * matches all patterns.
+ */
 export async function checkRefused(
   running: RunningProcess,
   ...patterns: readonly RegExp[]

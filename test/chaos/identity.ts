@@ -1,6 +1,11 @@
-/** Measure: who may speak for a member, on real processes: disks that come back empty, ids that are
- *  claimed twice, another cluster of the same name, founders that are started at once or wiped in
- *  the middle of it; each at random instants. Needs no root. */
+/**
+ * The `identity` campaign: checks on real processes that no operator mistake lets the wrong process
+ * act as a member.
+ *
+ * The scenarios cover wiped disks, duplicate node IDs, a second cluster with the same name, and
+ * initial members that start simultaneously or are wiped during bootstrap. Their timing is random.
+ * The campaign does not need root.
+ */
 import { join } from "node:path";
 import { type Random, seededRandom } from "../../src/base/random.ts";
 import type { NodeId } from "../../src/index.ts";
@@ -12,7 +17,10 @@ import { type Measure, SafetyViolation, trySeeds } from "./measure.ts";
 
 const SAY_MS = 40_000;
 const LOOK_AGAIN_MS = 3_000;
-/** Founders wait a minute for one that was wiped before it signed. */
+/**
+ * The time limit for forming a cluster. It is long because the nodes wait one minute for an initial
+ * member that was wiped before it accepted the bootstrap record.
+ */
 const SETTLE_MS = 150_000;
 const FENCED = /cannot rejoin cluster/;
 const TWO_FOUNDINGS = /two conflicting attempts to bootstrap cluster/;
@@ -21,7 +29,10 @@ const TAKES_PART = /\bready:|this node is now a voter/;
 const ANOTHER = /two clusters are named "\S+"/;
 const OLDER = /\) belongs to an older cluster/;
 
-/** Each throws when a promise broke; `beside` makes another stage. */
+/**
+ * The scenarios by name. Each throws if a check fails. `addFixture` creates a second cluster with
+ * the same name.
+ */
 export const MISHAPS: Readonly<
   Record<string, (stage: Stage, random: Random, beside: () => Stage) => Promise<void>>
 > = {
@@ -33,6 +44,7 @@ export const MISHAPS: Readonly<
 };
 const KINDS = Object.keys(MISHAPS);
 
+/** The campaign that runs the operator mistakes in `SCENARIOS`. */
 export const measure: Measure = {
   name: "identity",
   title: "Operator mistakes and node identity",
@@ -57,7 +69,11 @@ export const measure: Measure = {
   },
 };
 
-/** Puts a cluster through a mishap; what everybody said is in the error when a promise broke. */
+/**
+ * Runs one of the `SCENARIOS` on a new cluster.
+ *
+ * @throws {Error} If a check fails. The message includes the output of all nodes.
+ */
 export async function suffer(kind: string, seed: number): Promise<void> {
   const stages = [new Stage()];
   const beside = (): Stage => {
@@ -76,8 +92,10 @@ export async function suffer(kind: string, seed: number): Promise<void> {
   }
 }
 
-/** A member's disk is replaced by an empty one while entries come in: the newcomer is told so, has
- *  no vote, and is let back in by an operator. */
+/**
+ * Wipes a member's disk while entries are being appended. The restarted node must report the
+ * problem and must not vote until an operator runs `raft members replace`.
+ */
 async function wipedDisk(stage: Stage, random: Random): Promise<void> {
   await stage.bootstrap(3);
   for (let sends = between(random, 1, 3); sends > 0; sends--) await stage.send();
@@ -91,7 +109,7 @@ async function wipedDisk(stage: Stage, random: Random): Promise<void> {
   checkSaid(fresh, new RegExp(`members replace ${id}\\b`));
   const voted = fresh.lines.find((line) => /\bready:/.test(line));
   if (voted !== undefined) throw new Error(`a wiped node became a voter: ${voted}`);
-  // Leaders may change meanwhile: an operator types it again until the newcomer is in.
+  // The command can fail during a leader change, so repeat it as an operator would.
   const letIn = async (): Promise<boolean> =>
     says(fresh, LET_IN) || (await stage.run(["members", "replace", String(id)])).code === 0;
   await until("the wiped node has replaced the old member", letIn, SAY_MS);
@@ -100,7 +118,7 @@ async function wipedDisk(stage: Stage, random: Random): Promise<void> {
   await stage.check();
 }
 
-/** A second process claims an id: the id of a member, or that of a founder before the founding. */
+/** Starts a second process with a node ID that is already in use, before or after bootstrap. */
 async function doubledId(stage: Stage, random: Random): Promise<void> {
   const id = between(random, 1, 3);
   const elsewhere = ["--data-dir", join(stage.directory, "elsewhere")];
@@ -130,7 +148,8 @@ async function doubledId(stage: Stage, random: Random): Promise<void> {
     await checkRefused(loser, ...said);
     rightful.set(id, loser === one ? two : one);
     for (const other of others) if (!early.includes(other)) stage.up(other);
-    // Whoever signed with the one that ended and with the one that stayed say so, and are followed.
+    // Some nodes may have accepted a bootstrap record with the process that exited, and others a
+    // record with the survivor. They report the conflict, so follow their advice.
     await settle(stage, rightful);
   }
   await stage.send();
@@ -139,8 +158,10 @@ async function doubledId(stage: Stage, random: Random): Promise<void> {
   await stage.check();
 }
 
-/** Another cluster of the same name, founded elsewhere, comes to this network: nobody changes
- *  sides, and clients refuse to choose. */
+/**
+ * Moves a second cluster with the same name onto the network. No node may switch clusters, and
+ * clients must refuse to choose between the two.
+ */
 async function foreignCluster(here: Stage, random: Random, beside: () => Stage): Promise<void> {
   const there = beside();
   const theirs = [4, 5, 6];
@@ -163,7 +184,7 @@ async function foreignCluster(here: Stage, random: Random, beside: () => Stage):
   await Promise.all(there.nodes.map((node) => node.stop()));
   await here.send();
   await here.check();
-  // Nobody is told to wipe a member.
+  // No node may advise the operator to wipe a member.
   const wipe = /.*safe to wipe.*/.exec(here.formatNodeOutput() + there.formatNodeOutput());
   if (wipe !== null) throw new Error(`advice to wipe a member: ${wipe[0]}`);
   await Promise.all(here.nodes.map((node) => node.stop()));
@@ -176,7 +197,7 @@ async function foreignCluster(here: Stage, random: Random, beside: () => Stage):
     throw new Error("the two clusters have the same ID");
 }
 
-/** All are started within a moment, in any order, and some crash in it. */
+/** Starts all nodes at almost the same time, in random order, and crashes some during startup. */
 async function allAtOnce(stage: Stage, random: Random): Promise<void> {
   const size = pick(random, [3, 5]);
   const jitterMs = pick(random, [5, 80]);
@@ -195,14 +216,17 @@ async function allAtOnce(stage: Stage, random: Random): Promise<void> {
   await stage.check();
 }
 
-/** A founder loses its disk between any two datagrams of the founding, once or twice. Whatever the
- *  nodes advise leads to one cluster. */
+/**
+ * Wipes an initial member at a random point during bootstrap, once or twice. Following the advice
+ * that the nodes log must result in a single cluster.
+ */
 async function founderWiped(stage: Stage, random: Random): Promise<void> {
   for (const id of [1, 2, 3]) stage.up(id);
   let id = 0;
   for (let wipes = between(random, 1, 2); wipes > 0; wipes--) {
     await sleep(random() * 900);
-    // Two lost disks of three are the end of a cluster that is there.
+    // After bootstrap, wipe only the same node again, because a three-node cluster cannot survive
+    // the loss of two disks.
     const isFounded = stage.starts.some(({ running }) => says(running, /bootstrapped cluster/));
     if (id === 0 || !isFounded) id = between(random, 1, 3);
     await stage.wipe(id);
@@ -212,9 +236,13 @@ async function founderWiped(stage: Stage, random: Random): Promise<void> {
   await stage.check();
 }
 
-/** Waits until everybody takes part, or somebody says why not; then types what the nodes say is to
- *  be typed, until all take part. `rightful`: processes that are not the last ones started as their
- *  ids, until they are started anew. */
+/**
+ * Waits until all nodes have joined the cluster or a node suggests a fix. Then runs the suggested
+ * commands until all nodes have joined.
+ *
+ * @param survivors - The process to use for a node ID, if it is not the one that was started last
+ *   with that ID. An ID is removed from the map when its node is restarted.
+ */
 async function settle(stage: Stage, rightful = new Map<NodeId, RunningProcess>()): Promise<void> {
   const nodeOf = (id: NodeId) => rightful.get(id) ?? stage.node(id);
   const renew = async (id: NodeId): Promise<void> => {
@@ -222,7 +250,8 @@ async function settle(stage: Stage, rightful = new Map<NodeId, RunningProcess>()
     await stage.mustRun(["wipe", String(id), "--yes"]);
     rightful.delete(id);
     stage.up(id);
-    // Nodes say what has held for two seconds: whoever is faster hears only half of them.
+    // Nodes report a problem only after it has lasted for two seconds. Without this delay, the
+    // scenario would act on incomplete advice.
     await sleep(LOOK_AGAIN_MS);
   };
   const isSettled = () => {
@@ -245,7 +274,7 @@ async function settle(stage: Stage, rightful = new Map<NodeId, RunningProcess>()
         followed.add(node);
         const older = Number(/\braft wipe (\d+)/.exec(node.lines.join("\n"))?.[1]);
         const whom = word === OLDER ? older : id;
-        // Several say so of the same one.
+        // Several nodes may suggest wiping the same node.
         if (stage.ids.includes(whom) && !renewed.has(whom)) await renew(whom);
         if (word === OLDER) renewed.add(whom);
       }
@@ -259,7 +288,10 @@ function isAdvice(word: RegExp | undefined): boolean {
   return word !== undefined && word !== TAKES_PART;
 }
 
-/** What a node asked for before it took part is not to be typed any more. */
+/**
+ * Returns the pattern of the node's latest advice, or `JOINED` if the node has joined the cluster
+ * since then. Returns undefined if the node has logged neither.
+ */
 function lastWord({ lines }: RunningProcess): RegExp | undefined {
   const words = [TWO_FOUNDINGS, FENCED, OLDER, TAKES_PART];
   const last = lines.findLast((line) => words.some((word) => word.test(line)));

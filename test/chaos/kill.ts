@@ -1,6 +1,10 @@
-/** Measure: `kill -9` of nodes under load, leaders above all, and often while they come back;
- *  sometimes all at once. The next kill comes as soon as something was acknowledged after the last
- *  one. Afterwards every acknowledged entry must be in every log once, at its index. */
+/**
+ * The `kill` campaign: kills nodes with SIGKILL while the cluster is under load.
+ *
+ * The victim is usually the leader, sometimes a node that is still restarting, and sometimes every
+ * node. The next kill follows soon after an entry has been acknowledged again. Afterwards, every
+ * log must contain each acknowledged entry exactly once, at its acknowledged index.
+ */
 import { pick } from "../../src/sim/random-streams.ts";
 import { sleep } from "../support/e2e/wait.ts";
 import { campaign } from "./campaign.ts";
@@ -9,6 +13,7 @@ import { mustGoOn } from "./round.ts";
 
 const CALM_MS_MAX = 250;
 
+/** The campaign that checks durability after `kill -9`. */
 export const measure = campaign({
   name: "kill",
   title: "Durability after kill -9",
@@ -45,7 +50,7 @@ export const measure = campaign({
       } else {
         await kill(leader.id);
         if (roll >= 0.85) {
-          // Somewhere between the start of the process and its first message.
+          // Kill the node again between the start of its process and its first message.
           await sleep(random() * 250);
           await kill(leader.id);
           kills = 2;
@@ -53,7 +58,8 @@ export const measure = campaign({
       }
       if (roll < 0.1 || roll >= 0.25) killedTerm = leader.term;
       await mustGoOn(troubled, killedNs, `${kills} kills`);
-      // Mostly at once, sometimes when the load has grown.
+      // The next kill usually follows almost immediately, and sometimes after the load has built
+      // up.
       await sleep(random() ** 3 * CALM_MS_MAX);
       return kills;
     };

@@ -1,6 +1,7 @@
-/** Measure: operations of clients on real processes that are killed, stopped, paused and started
- *  again at random, alone, in pairs and all together; written to a file and judged by two
- *  checkers. */
+/**
+ * The `linearizable` campaign: records client operations while real nodes are killed, shut down,
+ * paused and restarted at random. Two independent checkers then verify the history.
+ */
 import { pick } from "../../src/sim/random-streams.ts";
 import { lastReportedLeader } from "../support/e2e/process-fixture.ts";
 import { sleep } from "../support/e2e/wait.ts";
@@ -8,15 +9,18 @@ import { campaign } from "./campaign.ts";
 import { grouped } from "./measure.ts";
 import type { Troubled } from "./round.ts";
 
-/** Trouble lasts up to so long, ms. */
+/** The maximum time for which a node is paused. */
 const PAUSE_MS_MAX = 1_200;
 const AWAY_MS_MAX = 400;
-/** Then there is peace until so many operations have ended, or for so long at most; but often the
- *  next trouble comes at once. */
+/** The maximum number of operations that the campaign waits for between two faults. */
 const PEACE_OPERATIONS_MAX = 1_000;
 const PEACE_MS_MAX = 3_000;
+/**
+ * The probability that the next fault follows after a short delay, without waiting for operations.
+ */
 const NO_PEACE = 0.2;
 
+/** The campaign that checks linearizability under faults. */
 export const measure = campaign({
   name: "linearizable",
   title: "Linearizability under faults",
@@ -56,7 +60,7 @@ async function peace({ recorder, random }: Troubled): Promise<void> {
 
 type Fault = (troubled: Troubled) => Promise<void>;
 
-/** The frequent ones several times. */
+/** The faults to choose from. A fault is listed several times to make it more frequent. */
 const FAULTS: readonly Fault[] = [
   ...Array<Fault>(6).fill((troubled) => crash(troubled, [victim(troubled)])),
   ...Array<Fault>(5).fill((troubled) => freeze(troubled, [victim(troubled)])),
@@ -67,13 +71,13 @@ const FAULTS: readonly Fault[] = [
   (troubled) => crash(troubled, troubled.nodes.idsExcept(victim(troubled))),
 ];
 
-/** The leader every other time, else anybody. */
+/** Picks the leader with a probability of 50%, and otherwise a random node. */
 function victim({ nodes, random }: Troubled): number {
   const leader = lastReportedLeader([nodes]);
   return leader !== null && random() < 0.5 ? leader.id : pick(random, nodes.ids);
 }
 
-/** SIGKILL, or SIGTERM, to all of `ids` at once; they come back one by one. */
+/** Sends SIGKILL or SIGTERM to the given nodes simultaneously, and restarts them one by one. */
 async function crash(
   { nodes, random }: Troubled,
   ids: readonly number[],
@@ -86,14 +90,14 @@ async function crash(
   }
 }
 
-/** SIGSTOP and, later, SIGCONT. */
+/** Pauses the given nodes with SIGSTOP, and resumes them after a random time. */
 async function freeze({ nodes, random }: Troubled, ids: readonly number[]): Promise<void> {
   for (const id of ids) await nodes.node(id).pause();
   await sleep(50 + random() * PAUSE_MS_MAX);
   for (const id of ids) nodes.node(id).resume();
 }
 
-/** One sleeps while another dies and comes back. */
+/** Pauses one node while another node is killed and restarted. */
 async function crashAndFreeze(troubled: Troubled): Promise<void> {
   const { nodes, random } = troubled;
   const frozen = victim(troubled);

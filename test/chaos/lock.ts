@@ -1,7 +1,10 @@
-/** Measure: three want the same lock, and whoever has it writes into a file that must never have
- *  two writers, while its processes and the nodes are killed, or it is stopped. Beside it entries
- *  are sent under the token that wrote last, as by a machine that stood still: the log may have
- *  them only while that token had the lock. */
+/**
+ * The `lock` campaign: checks mutual exclusion while lock holders and nodes are killed or paused.
+ *
+ * Three processes compete for one lock, and the holder writes to a file that must never have two
+ * writers. Meanwhile a client appends entries with the fencing token that wrote last, as a stalled
+ * holder would. The log may accept such an entry only while that token holds the lock.
+ */
 import { pick } from "../../src/sim/random-streams.ts";
 import { signalProcessChain, startWriter, readTokens } from "../support/e2e/lock-writer.ts";
 import { lastReportedLeader } from "../support/e2e/process-fixture.ts";
@@ -15,8 +18,10 @@ import { GOES_ON_MS_MAX, mustGoOn, repeat } from "./round.ts";
 const LOCK = "writer";
 const WANTING = 3;
 
-/** What befalls whoever has the lock: which of its processes get which signal. The first one is
- *  `raft lock`, the second keeps its deadlines, the third is the command. */
+/**
+ * The signals to send to the lock holder's processes. Position 0 is `raft lock`, position 1 is its
+ * watchdog, and position 2 is the command.
+ */
 const BLOWS = [
   { what: "the command", places: [2], signal: "SIGKILL" },
   { what: "raft lock", places: [0], signal: "SIGKILL" },
@@ -25,6 +30,7 @@ const BLOWS = [
   { what: "raft lock", places: [0], signal: "SIGSTOP" },
 ] as const;
 
+/** The campaign that checks mutual exclusion with `raft lock`. */
 export const measure = campaign({
   name: "lock",
   title: "Mutual exclusion with raft lock",
@@ -49,7 +55,7 @@ export const measure = campaign({
     const tokens = () => readTokens(nodes, LOCK);
     const last = () => tokens().at(-1) ?? 0;
 
-    // Judged when all who want the lock have ended.
+    // Deferred functions run in reverse order, so this check runs after all contenders have exited.
     defer(async () => {
       const written = tokens();
       const fallen = written.find((token, at) => token < (written[at - 1] ?? 0));
@@ -71,7 +77,10 @@ export const measure = campaign({
 
     let wanting: RunningProcess[] = [];
     defer(() => Promise.all(wanting.map((one) => one.kill())));
-    /** Whoever wrote last, if it runs. Others take the places of those who have ended. */
+    /**
+     * Replaces the contenders that have exited, and returns the one that wrote to the file last.
+     * Returns undefined if that process is no longer running.
+     */
     const findHolder = (): RunningProcess | undefined => {
       wanting = wanting.filter((one) => one.isRunning);
       while (wanting.length < WANTING) wanting.push(startWriter(nodes, LOCK));
@@ -79,7 +88,10 @@ export const measure = campaign({
       return wanting.find(({ lines }) => lines.some((line) => line.includes(yours)));
     };
 
-    /** Like a machine that stood still and does not know yet that its lock is lost. */
+    /**
+     * Appends an entry with the latest token seen, like a stalled holder that may have lost the
+     * lock.
+     */
     const send = async (number: number): Promise<void> => {
       const token = last() || 1;
       const options = { lock: { name: LOCK, token }, timeoutMs: 2_000 };
@@ -88,7 +100,9 @@ export const measure = campaign({
     };
     repeat(defer, [send]);
 
-    /** Hits nodes, or whoever has the lock, or both, and waits until all goes on. */
+    /**
+     * Kills nodes, signals the lock holder or does both, and then waits for the cluster to recover.
+     */
     return async () => {
       const holder = await until("a process holds the lock", findHolder, GOES_ON_MS_MAX);
       const sinceNs = nowNs();

@@ -1,8 +1,10 @@
-/** A disk whose power can be cut: ext4 on a loop device, in one file.
+/**
+ * Simulates power loss for an ext4 file system on a loop device.
  *
- *  A cut is the EXT4_IOC_SHUTDOWN ioctl without a flush of the journal: what was not synced is
- *  gone, and everything after it fails with EIO, as on a disk that died. Mounting it again is the
- *  machine that starts again. Linux, root, `mount` and `mkfs.ext4`. */
+ * A power cut is the EXT4_IOC_SHUTDOWN ioctl without a journal flush. Unsynced data is lost, and
+ * all later I/O fails with EIO, as on a dead disk. Mounting the file system again simulates a
+ * reboot. This requires Linux, root, `mount` and `mkfs.ext4`.
+ */
 import { dlopen, FFIType } from "bun:ffi";
 import { execFile, spawnSync } from "node:child_process";
 import {
@@ -26,28 +28,33 @@ import type { Random } from "../../src/base/random.ts";
 import { onProcessExit, mustRun } from "../support/e2e/process-fixture.ts";
 import { until } from "../support/e2e/wait.ts";
 
-/** `_IOR('X', 125, u32)`. */
+/** The ioctl request number, defined by the kernel as `_IOR('X', 125, u32)`. */
 const EXT4_IOC_SHUTDOWN = 0x8004_587dn;
-/** EXT4_GOING_FLAGS_NOLOGFLUSH: not even the journal that is in memory. */
+/** The ioctl flag that discards even the part of the journal that is still in memory. */
 const WITHOUT_LOG_FLUSH = 2;
-/** What a disk writes whole or not at all. */
+/** The unit that a disk writes atomically. */
 const SECTOR_BYTES = 512;
-/** Whatever was written longer ago has been synced. */
+/** The age beyond which a file's last write is assumed to have been synced. */
 const RECENT_MS = 2_000;
-/** A process that has just ended may hold the mount for a moment. */
+/**
+ * The time limit for unmounting. A process that has just exited may keep the mount busy briefly.
+ */
 const UNMOUNT_MS = 15_000;
 
-/** Nothing stays mounted when this process ends. */
+/** The mounted disks, which are removed when this process exits. */
 const mounted = new Set<LoopDisk>();
 const removeAll = () => mounted.forEach((disk) => disk.removeNow());
 
-/** Loaded where it is used: others than Linux have no such file. */
+/** Loads libc on demand, because the file libc.so.6 exists only on Linux. */
 const libc = () =>
   dlopen("libc.so.6", {
     ioctl: { args: [FFIType.i32, FFIType.u64, FFIType.ptr], returns: FFIType.i32 },
   }).symbols;
 
-/** Why no loop disk can be made here, or null. Tries it: a container may forbid any step. */
+/**
+ * Returns the reason why loop disks do not work on this machine, or null if they do. Creates a
+ * trial disk in `directory`, because a container may forbid any of the steps.
+ */
 export function loopDisksUnavailable(directory: string): string | null {
   if (process.platform !== "linux") return "needs Linux";
   if (process.getuid?.() !== 0) return "needs root";
@@ -68,8 +75,9 @@ export function loopDisksUnavailable(directory: string): string | null {
   }
 }
 
+/** An ext4 file system in an image file, whose power a test can cut. */
 export class LoopDisk {
-  /** Where it is mounted. */
+  /** The mount point. */
   readonly path: string;
   readonly #image: string;
   #descriptor: number | null = null;
@@ -79,8 +87,11 @@ export class LoopDisk {
     this.path = join(place, "disk");
   }
 
-  /** Makes and mounts one in the folder `place`; its image is sparse. Throws when a step is
-   *  refused. */
+  /**
+   * Creates a sparse image in `directory`, formats it and mounts it.
+   *
+   * @throws {Error} If formatting or mounting fails.
+   */
   static create(place: string, mebibytes: number): LoopDisk {
     const disk = new LoopDisk(place);
     mkdirSync(disk.path, { recursive: true });
@@ -92,7 +103,7 @@ export class LoopDisk {
     return disk;
   }
 
-  /** The power goes, now. */
+  /** Cuts the power immediately. Unsynced data is lost, and later I/O fails with EIO. */
   cut(): void {
     if (this.#descriptor === null) throw new Error(`${this.path} is not mounted`);
     const flags = new Uint32Array([WITHOUT_LOG_FLUSH]);
@@ -100,7 +111,10 @@ export class LoopDisk {
       throw new Error(`${this.path}: EXT4_IOC_SHUTDOWN was refused`);
   }
 
-  /** The machine starts again. Whoever had files open here must have ended. */
+  /**
+   * Simulates a reboot by remounting the disk. Processes with open files on the disk must have
+   * exited.
+   */
   async restart(): Promise<void> {
     this.#release();
     let refusal: string | null = "";
@@ -111,8 +125,13 @@ export class LoopDisk {
     await until(() => `${this.path}: ${refusal}`, isThere, UNMOUNT_MS);
   }
 
-  /** A mount namespace that somebody made meanwhile keeps the dead file system alive for as long as
-   *  it lasts; then it is what is mounted again, and says so at the first write. */
+  /**
+   * Mounts the disk and checks that it is writable. The check is needed because a mount namespace
+   * that another process has created keeps the dead file system alive. In that case, `mount`
+   * returns the dead file system again.
+   *
+   * @returns The reason why the disk is not usable yet, or null on success.
+   */
   async #mountAgain(): Promise<string | null> {
     mounted.delete(this);
     const refusal = await run("mount", this.#mountArguments());
@@ -129,14 +148,16 @@ export class LoopDisk {
     }
   }
 
-  /** Unmounts it, held or not, and removes it with its image. */
+  /** Unmounts the disk, even if it is busy, and deletes its image. */
   removeNow(): void {
     this.#release();
     if (mounted.delete(this)) spawnSync("umount", ["-l", this.path]);
     rmSync(this.#image, { force: true });
   }
 
-  /** The loop device is given back with the last unmount. */
+  /**
+   * Returns the arguments for `mount`. The `loop` option frees the loop device on the last unmount.
+   */
   #mountArguments(): string[] {
     return ["-t", "ext4", "-o", "loop,noatime", this.#image, this.path];
   }
@@ -153,8 +174,13 @@ export class LoopDisk {
   }
 }
 
-/** The files in a folder as their writers see them, synced or not: those written lately, which
- *  are all that can differ from the disk. Whoever writes them must stand still until the cut. */
+/**
+ * Reads the recently written files in a directory, including their unsynced data. Only these files
+ * can differ from what is on the disk. The writer must stay paused from this call until the power
+ * cut.
+ *
+ * @returns The content of each file, keyed by its path.
+ */
 export function recentFiles(folder: string): ReadonlyMap<string, Uint8Array> {
   const files = readdirSync(folder).map((name) => join(folder, name));
   const isRecent = (file: string) => {
@@ -164,10 +190,15 @@ export function recentFiles(folder: string): ReadonlyMap<string, Uint8Array> {
   return new Map(files.filter(isRecent).map((file) => [file, readFileSync(file)]));
 }
 
-/** After the restart: lets any subset of what was written and not synced be on the disk after all,
- *  sector by sector, as a disk that writes in its own order may have it when the power goes. The
- *  kernel writes whole ranges and would tear next to nothing. Returns how many sectors were lost
- *  and how many were kept. */
+/**
+ * Writes a random subset of the unsynced sectors back to the disk after a power cut.
+ *
+ * A real disk reorders writes, so any subset of sectors can survive. The power cut alone would
+ * hardly ever tear a write, because the kernel writes whole ranges.
+ *
+ * @param before - The result of `readRecentFiles` from before the power cut.
+ * @returns The numbers of unsynced sectors that were lost and kept.
+ */
 export function keepSomeSectors(
   before: ReadonlyMap<string, Uint8Array>,
   random: Random,
@@ -178,7 +209,7 @@ export function keepSomeSectors(
   for (const [file, written] of before) {
     if (!existsSync(file)) continue;
     const durable = readFileSync(file);
-    // A file that grew is not torn inside: its size came with a journal that is gone.
+    // A file that grew cannot be torn, because its new size was lost with the journal.
     if (durable.length !== written.length) continue;
     const descriptor = openSync(file, constants.O_RDWR);
     for (let at = 0; at < written.length; at += SECTOR_BYTES) {
@@ -195,7 +226,7 @@ export function keepSomeSectors(
   return { lost, kept };
 }
 
-/** Null when it went well, else what it said. */
+/** Runs a command. Returns its error message, or null if it succeeded. */
 function run(command: string, args: readonly string[]): Promise<string | null> {
   return promisify(execFile)(command, args).then(() => null, String);
 }

@@ -1,32 +1,35 @@
-/** Measure: how much throughput is left when the network between the nodes loses 10 and 30 of 100
- *  datagrams in each direction.
+/**
+ * The `loss` campaign: measures how much throughput remains when the network between the nodes
+ * drops 10% and 30% of the datagrams in each direction.
  *
- *  Three nodes and a client, each in a network namespace of its own, where the kernel drops what
- *  comes from other nodes; the client's own way is clean, for what is measured is replication. What
- *  is left is compared with what there was without loss just before and just after, as disks and
- *  processors change their pace; the median of these ratios is the figure, and the middle half of
- *  them stands beside it. */
+ * Three nodes and a client each run in their own network namespace. The client's link is lossless,
+ * because the campaign measures replication. Each measurement is compared with the lossless
+ * throughput just before and after it, because the speed of disks and CPUs varies. The result is
+ * the median of these ratios, with the interquartile range.
+ */
 import { buildLan, bootstrapLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 import { median, quantile } from "../support/quantile.ts";
 import { type Figure, grouped, type Measure, trySeeds } from "./measure.ts";
 
 const OUTSTANDING = [64, 1_000] as const;
-/** Of one load at most. */
+/** The maximum duration of one benchmark run. */
 const SECONDS_MAX = 1;
-/** What is kept, in parts of the throughput without loss. */
+/** The minimum fraction of the lossless throughput that must remain at 10% loss. */
 const KEPT_AT_10 = 0.6;
 const KEPT_AT_30 = { ci: 0.2, hour: 0.3 } as const;
 const HOUR_ROUNDS = 12;
 
 interface Round {
   readonly outstanding: number;
-  /** Entries a second without loss. */
+  /** The throughput without loss, in entries per second. */
   readonly clean: number;
-  /** At 10% and at 30%: what is kept of it, as a part, and how often another node led. */
+  /** The fractions of the lossless throughput that remained at 10% and at 30% loss. */
   readonly kept: readonly [at10: number, at30: number];
+  /** The numbers of leader changes at 10% and at 30% loss. */
   readonly moves: readonly [at10: number, at30: number];
 }
 
+/** The campaign that measures throughput under packet loss. */
 export const measure: Measure = {
   name: "loss",
   title: "Throughput under packet loss",

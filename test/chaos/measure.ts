@@ -1,53 +1,61 @@
-/** What one line of the scoreboard is: a target, a way to work towards it for so many seconds, and
- *  a figure that says how far that went. `run.ts` runs them all and writes SCOREBOARD.md. */
+/**
+ * Defines a campaign: a long-running test that repeats one kind of trial until it reaches a target
+ * or runs out of time. run.ts runs all campaigns and writes test/SCOREBOARD.md.
+ */
 
-/** How much is asked. A measure stops at whichever comes first. */
+/** The limits of one run. A campaign stops when it reaches the target or the time limit. */
 export interface Budget {
-  /** How many of the measure's units are wanted (cluster-hours, kills, datagrams...). */
+  /** The amount of work to complete, in the campaign's unit, such as kills or datagrams. */
   readonly target: number;
-  /** The time budget in seconds, or Infinity. A measure exceeds it by a few seconds at most. */
+  /** The time limit in seconds, or Infinity. A campaign exceeds it by a few seconds at most. */
   readonly seconds: number;
-  /** Every random choice follows from it. */
+  /** The seed of all random choices. */
   readonly seed: number;
-  /** A line for a person who waits; asked for now and then, however often it is offered. */
+  /**
+   * Reports progress to the user. It is cheap to call often, because `text` is evaluated only
+   * occasionally.
+   */
   readonly progress: (text: () => string) => void;
 }
 
-/** What was reached. */
+/** The result of one run of a campaign. */
 export interface Figure {
-  /** How many of the measure's units were done. */
+  /** The amount of work completed, in the campaign's unit. */
   readonly done: number;
-  /** How many of them broke a promise. */
+  /** The number of failed trials or checks. */
   readonly bad: number;
   /** The result in full sentences. The scoreboard adds the coverage and the upper bound 3/N. */
   readonly text: string;
-  /** Nothing broke, but a time or a rate missed its demand. Such a figure depends on the machine
-   *  and its neighbours, so it is shown and fails nothing. */
+  /**
+   * True if no check failed, but the campaign missed a speed target. This is reported but does not
+   * fail the run, because speed depends on the machine and its other load.
+   */
   readonly fallsShort?: boolean;
   /** True if a checker found a safety violation, such as a lost entry or two lock holders. */
   readonly isUnsafe?: boolean;
-  /** One line for each bad thing: what, the seed, and the command that replays it. */
+  /** A description of each failure, with the seed and the command that repeats it. */
   readonly failures: readonly string[];
 }
 
+/** A long-running test, with the texts that describe it in the scoreboard. */
 export interface Measure {
-  /** As typed: `npm run chaos -- --only power-cuts`. */
+  /** The name that selects the campaign, as in `npm run chaos -- --only power-cuts`. */
   readonly name: string;
   /** The heading in the scoreboard. */
   readonly title: string;
   /** Full sentences that say what the campaign does. */
   readonly description: string;
-  /** What `target` counts: "kills", "cluster-hours". */
+  /** The unit in which work is counted, such as "kills" or "cluster-hours". */
   readonly unit: string;
-  /** How many are wanted in CI and in an hour. */
+  /** The amount of work to complete in CI and in a one-hour run. */
   readonly targets: { readonly ci: number; readonly hour: number };
   /** Full sentences that say what must hold for the campaign to pass. */
   readonly demand: string;
-  /** How much of an hour it gets; of a shorter run the same share. */
+  /** The campaign's share of a one-hour run. Other durations are divided in the same proportion. */
   readonly minutes: number;
-  /** True if it runs real processes, so that its seed does not determine the result. */
+  /** True if the campaign runs real processes, so that its seed does not determine the result. */
   readonly isEndToEnd?: boolean;
-  /** Why it cannot run on this machine ("needs root", "apt-get install strace"), or null. */
+  /** Returns the reason why the campaign cannot run on this machine, or null if it can run. */
   readonly unavailable?: () => string | null;
   readonly run: (budget: Budget) => Promise<Figure>;
 }
@@ -56,25 +64,31 @@ export interface Measure {
 export class SafetyViolation extends Error {}
 
 /**
- * Reports whether CI may run a failed measure once more. A safety violation is a bug however rarely
- * it occurs, and a deterministic measure would only fail again.
+ * Reports whether CI may run a failed campaign once more. A safety violation is a bug however
+ * rarely it occurs, and a deterministic campaign would only fail again.
  */
 export function mayRetry(measure: Measure, figure: Figure): boolean {
   return figure.bad > 0 && measure.isEndToEnd === true && figure.isUnsafe !== true;
 }
 
-/** 12345 as "12,345". */
+/** Formats a number with thousands separators, as in "12,345". */
 export function grouped(count: number): string {
   return count.toLocaleString("en");
 }
 
-/** Returns "1 wipe" or "2 wipes". */
+/** Formats a count with a singular or plural noun, as in "1 wipe" or "2 wipes". */
 export function counted(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? "" : "s"}`;
 }
 
-/** Tries one seed after the other, so many at once, until enough were tried or the time is over.
- *  `attempt`: what broke, or null. The first one is always tried. */
+/**
+ * Runs a trial for each consecutive seed until the budget is used up. The first trial runs even if
+ * there is no time left.
+ *
+ * @param concurrency - The number of workers that run trials concurrently.
+ * @param attempt - Runs one trial. Returns a description of the failure, or null if the trial
+ *   passed.
+ */
 export async function trySeeds(
   { target, seconds, seed: first, progress }: Budget,
   { name, unit }: Pick<Measure, "name" | "unit">,
@@ -102,7 +116,7 @@ export async function trySeeds(
   return { done, bad: failures.length, failures, isUnsafe };
 }
 
-/** How a failure is seen again. */
+/** Formats the command that repeats a campaign with a seed, as a suffix for a failure message. */
 export function replay(name: string, seed: number): string {
   return ` (npm run chaos -- --only ${name} --seed ${seed})`;
 }

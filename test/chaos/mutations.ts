@@ -1,9 +1,14 @@
-/** The planted bugs: each is put into the sources, one at a time, and whatever must find it is run.
- *  A suite that finds nothing any more shows here, one that fails without any bug in `npm test`. */
+/**
+ * The `mutation` campaign: runs mutation testing (test/mutation) and reports it in the scoreboard.
+ *
+ * The campaign exposes a suite that no longer detects its bugs. A suite that fails even without a
+ * bug is exposed by the ordinary test run instead.
+ */
 import { BUGS } from "../mutation/bugs.ts";
 import { type Finding, isFound, type Row, showAll } from "../mutation/suites.ts";
 import type { Figure, Measure } from "./measure.ts";
 
+/** The campaign that checks whether the tests detect known bugs. */
 export const measure: Measure = {
   name: "planted",
   title: "Detection of planted bugs",
@@ -19,7 +24,7 @@ export const measure: Measure = {
   },
 };
 
-/** What the rows say, as one line of the scoreboard and the table below it. */
+/** Combines the results for the individual bugs into the result of the campaign. */
 export function plantedFigure(rows: readonly Row[]): Figure {
   const missed = rows.filter((row) => !isFound(row));
   const suites = rows.flatMap(({ findings }) => findings).length;
@@ -33,7 +38,7 @@ export function plantedFigure(rows: readonly Row[]): Figure {
   };
 }
 
-/** One line for a person. */
+/** Formats the result for one bug as a line for the console. */
 export function rowText(row: Row): string {
   const { bug, findings } = row;
   const verdict = isFound(row) ? "found " : "MISSED";

@@ -1,6 +1,9 @@
-/** One measure in a process of its own, which cannot take the others along when it dies. It leads a
- *  process group and has a temporary directory of its own: however it ends, nothing of it is left
- *  but the evidence of broken promises. */
+/**
+ * Runs a campaign in a child process, so that a crash does not affect the other campaigns.
+ *
+ * The child has its own process group and temporary directory. However it exits, both are cleaned
+ * up. Only the data that failed rounds have saved for debugging is kept.
+ */
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
@@ -9,20 +12,21 @@ import { dirname, join } from "node:path";
 import { sleep } from "../support/e2e/wait.ts";
 import type { Figure } from "./measure.ts";
 
-/** What a round with broken promises keeps (`round.ts`). */
+/** The name prefix of the directories in which failed rounds save their data (see round.ts). */
 const EVIDENCE = "raft-broken-";
-/** From the signal until everything is killed: a disk must be unmounted meanwhile. */
+/** The time between the first signal and SIGKILL. It lets the campaign unmount its disks. */
 const GRACE_MS = 8_000;
-/** What a timer can hold. */
+/** The longest delay that `setTimeout` supports. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
-/** Until the last killed process is gone. */
+/** The maximum time to wait for the killed processes to disappear. */
 const GONE_MS_MAX = 5_000;
 
-/** Where a measure's process writes what it last said, beside its figure. */
+/** Returns the path of the file in which a campaign process stores its latest progress message. */
 export function progressFile(figureFile: string): string {
   return join(dirname(figureFile), "progress.txt");
 }
 
+/** A child process that runs one campaign. */
 export class OwnProcess {
   readonly name: string;
   readonly #directory = mkdtempSync(join(tmpdir(), "raft-prove-"));
@@ -30,8 +34,10 @@ export class OwnProcess {
   readonly #exited: Promise<number | null>;
   #said = "";
 
-  /** Starts `script` for the measure `name`. The process must write its figure, as JSON, to the
-   *  file that follows `--figure`. */
+  /**
+   * Starts `script` for the campaign `name`. The script must write its result as JSON to the path
+   * that follows `--result-file` in its arguments.
+   */
   constructor(name: string, script: string, args: readonly string[]) {
     this.name = name;
     const place = { TMPDIR: this.#directory, TEMP: this.#directory, TMP: this.#directory };
@@ -46,8 +52,12 @@ export class OwnProcess {
     });
   }
 
-  /** Its figure, or the sentence that says how it ended without one. After so many seconds it is
-   *  ended. */
+  /**
+   * Waits for the process to exit, and cleans up after it. Stops the process if it runs for longer
+   * than `maxSeconds`.
+   *
+   * @returns The campaign's result, or a sentence that says how the process exited without one.
+   */
   async figure(secondsMax: number): Promise<Figure | string> {
     let late = "";
     const timer = setTimeout(
@@ -70,12 +80,12 @@ export class OwnProcess {
     }
   }
 
-  /** What it last said of itself, once it has ended. */
+  /** The campaign's last progress message. It is empty until the process has exited. */
   get said(): string {
     return this.#said;
   }
 
-  /** Ends it with all that it has started, at the latest after some seconds. */
+  /** Sends a signal to the campaign's process group, followed by SIGKILL after a grace period. */
   interrupt(signal: NodeJS.Signals): void {
     this.#signal(signal);
     setTimeout(() => this.#signal("SIGKILL"), GRACE_MS).unref();
@@ -85,7 +95,9 @@ export class OwnProcess {
     return join(this.#directory, "figure.json");
   }
 
-  /** To the whole group. False: there is nobody any more. */
+  /**
+   * Sends a signal to the campaign's process group. Returns false if the group no longer exists.
+   */
   #signal(signal: NodeJS.Signals | 0): boolean {
     if (this.#child.pid === undefined) return false;
     try {

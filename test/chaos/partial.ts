@@ -1,10 +1,12 @@
-/** Measure: topologies in which only some majority of the nodes is wholly connected, and the others
- *  hang on it by bridges, one-way links, rings or links that come and go.
+/**
+ * The `partial` campaign: checks that the leader is stable if only a majority of the nodes is fully
+ * connected.
  *
- *  Each node is in a network namespace of its own; whom it does not hear is a set in nftables
- *  there, changed at run time, so links are cut one way and multicast works. For every topology
- *  there is a time to settle; then for ten election timeouts nobody of that majority may see
- *  another leader or term, and writes typed at any of its nodes must succeed in time. */
+ * Each node runs in its own network namespace, where nftables drops the datagrams from selected
+ * nodes. Links can therefore be cut in one direction at run time, and multicast keeps working.
+ * After each topology has had time to settle, no node in the majority may see a new leader or term
+ * for ten election timeouts, and appends on any of those nodes must succeed.
+ */
 import { type Random, seededRandom } from "../../src/base/random.ts";
 import { pick, shuffled } from "../../src/sim/random-streams.ts";
 import {
@@ -19,17 +21,21 @@ import { noteIfSlow } from "../support/speed.ts";
 import { type Measure, trySeeds } from "./measure.ts";
 import { electionMaxMs } from "./round.ts";
 
-/** More than twice the default: several worlds share this machine, and what is asked is whether
- *  links make elections, not whether a busy machine does. */
+/**
+ * The election timeout. It is more than twice the default, because several clusters share this
+ * machine, and elections caused by CPU load must not be blamed on the topology.
+ */
 const ELECTION_MS = 600;
 const STABLE_MS = 10 * electionMaxMs(ELECTION_MS);
 const SETTLE_MS = 6_000;
-/** A link that flaps is down for the first part of that, so that nobody leads through it. */
+/**
+ * The time for which flapping links stay down at first, so that no leader depends on such a link.
+ */
 const DOWN_FIRST_MS = 2_500;
 const FLAP_MS = [200, 1_500] as const;
 const WRITES = 3;
 const WRITE_AIM_MS = 3_000;
-/** Other leaders and terms, as a node says them. */
+/** Matches the lines that a node logs when the leader or the term changes. */
 const CHANGED = /is the leader in term|no longer the leader/;
 
 const SHAPES = [
@@ -43,6 +49,7 @@ const SHAPES = [
 ] as const;
 type Shape = (typeof SHAPES)[number];
 
+/** The campaign that checks leader stability under partial network partitions. */
 export const measure: Measure = {
   name: "partial",
   title: "Partial network partitions",
@@ -55,11 +62,13 @@ export const measure: Measure = {
   isEndToEnd: true,
   unavailable: () => noLanReason,
   async run(budget) {
-    // What is asked is what links do. A disk that stands still for seconds holds up writes, too.
+    // Store the data in memory, because a disk that stalls for seconds would also delay appends,
+    // and this campaign tests only the network.
     process.env.TMPDIR = "/dev/shm";
     const lans = new Map<number, LanFixture>();
     try {
-      // They mostly look on while nothing happens. Whoever broke a promise is replaced.
+      // The clusters are mostly idle, so eight can run concurrently. Replace a cluster after it
+      // fails.
       const tried = await trySeeds(budget, measure, 8, async (seed, lane) => {
         const own = lans.get(lane) ?? (await partialLan([3, 5][lane % 2]!));
         lans.set(lane, own);
@@ -79,7 +88,7 @@ export const measure: Measure = {
   },
 };
 
-/** A cluster in namespaces, to be put through one topology after the other. */
+/** Starts a cluster in network namespaces, which can be reused for several topologies. */
 export async function partialLan(size: number): Promise<LanFixture> {
   const own = buildLan(size);
   try {
@@ -91,7 +100,12 @@ export async function partialLan(size: number): Promise<LanFixture> {
   }
 }
 
-/** Applies one topology and heals it; what broke, as a sentence with the topology, or null. */
+/**
+ * Applies a random topology, checks that the leader is stable, and restores all links.
+ *
+ * @param stableMs - The time for which the leader must not change.
+ * @returns A description of the failure and the topology, or null if the check passed.
+ */
 export async function hold(
   machines: readonly LanHost[],
   seed: number,
@@ -103,7 +117,7 @@ export async function hold(
   const shape = pick(random, SHAPES);
   const told = connect(random, machines, majority, shape === "flapping" ? "cut" : shape);
   const state = { isOver: false };
-  /** Links outside of the majority come and go, down at first. */
+  /** Keeps the links outside the majority down at first, and then switches them at random. */
   const flap = async (): Promise<void> => {
     await sleep(DOWN_FIRST_MS);
     for (; !state.isOver; await sleep(FLAP_MS[0] + random() * (FLAP_MS[1] - FLAP_MS[0])))
@@ -149,7 +163,11 @@ async function observe(
   return before === after ? null : `the leader changed from ${before} to ${after}`;
 }
 
-/** Connects a majority wholly, and what is around it in that shape. Who hears whom, in words. */
+/**
+ * Connects the majority fully, and the other nodes according to `shape`.
+ *
+ * @returns A description of which nodes receive from which.
+ */
 function connect(
   random: Random,
   machines: readonly LanHost[],

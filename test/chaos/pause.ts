@@ -1,12 +1,16 @@
-/** Measure: the leader is stopped (SIGSTOP) for up to 20 election timeouts. It does not notice, and
- *  believes that it leads when it goes on: whoever asks it then is answered by somebody who was
- *  deposed long ago. No read may be stale, nothing may be acknowledged twice.
+/**
+ * The `pause` campaign: pauses the leader with SIGSTOP for up to 20 election timeouts. When the
+ * node resumes, it still believes that it is the leader. No read may be stale, and nothing may be
+ * acknowledged twice.
  *
- *  It answers so for a moment only, and only those who ask that very node: readers ask each node by
- *  name all the time. It hears of its successor, or steps down because it hears nobody. Every other
- *  time it therefore goes on as soon as its successor has acknowledged something; and every other
- *  time its receive buffer is filled with garbage as soon as it sleeps: then the elections pass it
- *  by, and the first that it hears are readers. */
+ * The deposed leader could give wrong responses only briefly, until it learns of the new leader or
+ * steps down for lack of a quorum. Three measures make the campaign hit that window:
+ *
+ * - Readers address every node directly, all the time.
+ * - In half of the trials, the node resumes as soon as the new leader has acknowledged an entry.
+ * - In half of the trials, the node's receive buffer is filled with garbage. The node then misses
+ *   the election, and the first valid datagrams that it receives come from readers.
+ */
 import { createSocket } from "node:dgram";
 import type { Address } from "../../src/index.ts";
 import { sleep } from "../support/e2e/wait.ts";
@@ -18,20 +22,26 @@ import { GOES_ON_MS_MAX, mustGoOn, QUICK_ELECTION_MAX_MS, repeat } from "./round
 const TIMEOUTS_MIN = 2;
 const TIMEOUTS_MAX = 20;
 const BURST = 8;
-/** Readers of each node by name. One asks anew soon after its answer, or without it: what a leader
- *  says is stale only if it was asked after its successor had acknowledged something. */
+/**
+ * The number of readers that address each node directly. They send new reads frequently, because a
+ * response is provably stale only if the read began after the new leader acknowledged an entry.
+ */
 const ASKERS_PER_NODE = 3;
 const ASKER_PATIENCE_MS = 30;
 const ASKER_REST_MS = 10;
-/** More than the largest receive buffer that a node asks for: datagrams, and bytes of each. */
+/**
+ * The garbage that fills a paused node's receive buffer, as pairs of datagram count and datagram
+ * size. The total exceeds the largest receive buffer that a node requests.
+ */
 const GARBAGE = [
   [400, 60_000],
   [1_000, 1_000],
   [1_000, 40],
 ] as const;
-/** A read that waits before a sleeping node must outlast its sleep. */
+/** The timeout of requests to the paused leader. It must be longer than the longest pause. */
 const PATIENCE_MS = QUICK_ELECTION_MAX_MS * TIMEOUTS_MAX + 2_000;
 
+/** The campaign that checks reads and appends on a leader that was paused. */
 export const measure = campaign({
   name: "pause",
   title: "Paused leader",
@@ -42,12 +52,14 @@ export const measure = campaign({
   demand: "No read returns stale data, and no entry or index is acknowledged twice.",
   minutes: 5,
   unavailable: () => (process.platform === "win32" ? "needs SIGSTOP" : null),
-  // With more of them elections time out, and fewer pauses get done.
+  // With more concurrent rounds, elections time out and fewer pauses are completed.
   lanes: [3, 4],
   perRound: 25,
   load: { clients: 2, sendersPerClient: 3, readersPerClient: 1, restMsMax: 10 },
-  /** Pauses in which another leader acknowledged something; operations before the door of a leader
-   *  that slept, and just after it woke up. */
+  /**
+   * Creates the counters for pauses during which a new leader acknowledged an entry, and for
+   * operations sent to the old leader while it was paused or just after it resumed.
+   */
   tally: () => ({ overtaken: 0, before: 0 }),
   text: ({ broken, done, operations }, { overtaken, before }) =>
     `${broken} violations in ${done} pauses. A new leader acknowledged entries during ` +
@@ -55,7 +67,9 @@ export const measure = campaign({
     "were sent to the paused leader.",
   async trouble({ nodes, recorder, random, defer }, tally) {
     const client = await nodes.client();
-    /** Reads the last known entry at one node, whether it leads, follows or sleeps. */
+    /**
+     * Creates a step that reads the last known entry from one node, even if that node is paused.
+     */
     const asker = (node: number) => async (): Promise<void> => {
       const from = Math.max(1, recorder.highestIndex);
       await recorder.read(client, "asker", { from, node, timeoutMs: ASKER_PATIENCE_MS });
@@ -74,7 +88,8 @@ export const measure = campaign({
 
     return async () => {
       const { id, term } = await nodes.leader();
-      // The client must believe in this leader, so that its requests lie there.
+      // Make the client aware of this leader, so that its next requests queue up at the paused
+      // node.
       await read(id, recorder.highestIndex + 1);
       await send();
       const believed = await client.leader({ wait: true, timeoutMs: GOES_ON_MS_MAX });
@@ -85,12 +100,13 @@ export const measure = campaign({
       const timeouts = TIMEOUTS_MIN * (TIMEOUTS_MAX / TIMEOUTS_MIN) ** random();
       const pauseMs = timeouts * QUICK_ELECTION_MAX_MS;
       const overtaken = recorder.nextSend((one) => (one.term ?? 0) > term, pauseMs);
-      // To whoever is believed to lead; they stay outstanding until somebody answers.
+      // These appends go to the paused leader, and stay in flight until some node responds.
       const operations: Promise<unknown>[] = burst(send);
-      // A leader that hears nobody steps down by itself soon after its successor was elected.
+      // In half of the trials, resume early. After a longer pause, the old leader steps down by
+      // itself because it has had no contact with a quorum.
       await (random() < 0.5 ? overtaken : sleep(pauseMs));
       nodes.node(id).resume();
-      // Linearizable reads there, of what must be there and of what is not there yet.
+      // Send linearizable reads to the old leader, for acknowledged entries and for the next index.
       const next = recorder.highestIndex + 1;
       operations.push(...burst((at) => read(id, Math.max(1, next - at))), ...burst(send));
       if ((await overtaken) !== null) tally.overtaken++;
@@ -101,7 +117,9 @@ export const measure = campaign({
   },
 });
 
-/** Nothing more fits into the socket's buffer afterwards. */
+/**
+ * Fills the receive buffer of the socket at the given address, so that later datagrams are dropped.
+ */
 async function fillEars({ host, port }: Address): Promise<void> {
   const socket = createSocket("udp4");
   for (const [datagrams, bytes] of GARBAGE) {

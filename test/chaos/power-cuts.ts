@@ -1,6 +1,10 @@
-/** Measure: power cuts under real nodes: three of one cluster, each on its own loop disk, under
- *  load. One disk or all three lose their power, the machine starts again, the cluster goes on.
- *  Afterwards every acknowledged entry must be in every log once, at its index. */
+/**
+ * The `power-cuts` campaign: simulates power loss for real nodes under load.
+ *
+ * Each of three nodes has its own loop disk. One disk or all three lose power, and the affected
+ * nodes restart. Afterwards, every log must contain each acknowledged entry exactly once, at its
+ * acknowledged index.
+ */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -12,26 +16,34 @@ import { grouped } from "./measure.ts";
 import { nowNs } from "./recorder.ts";
 import { DISK_FAILED, mustGoOn } from "./round.ts";
 
-/** Every unclean stop leaves a segment of 4 MiB: a cluster serves so many cuts on disks of this
- *  size, and then a new one does. */
+/**
+ * The number of power cuts after which the cluster is replaced. Every unclean shutdown leaves a 4
+ * MiB segment behind, so the disks would eventually fill up.
+ */
 const CUTS_PER_CLUSTER = 25;
 const DISK_MEBIBYTES = 320;
-/** A cut comes at any moment within this time after something was acknowledged. */
+/** The maximum random delay between an acknowledgment and the next power cut. */
 const AIM_MS_MAX = 120;
-/** A node whose disk is dead must have ended by itself within this time under load. */
+/** The time within which a node under load must exit after its disk has failed. */
 const ENDS_BY_ITSELF_MS = 20_000;
-/** Half of the clusters sync so slowly that cuts meet batches which are half on the disk. */
+/**
+ * A wrapper command that delays every sync, so that power cuts hit partly written batches. Half of
+ * the clusters use it.
+ */
 const SLOW_SYNC = [
   ...["strace", "-D", "-f", "-qq", "--seccomp-bpf", "-o", "/dev/null"],
   ...["-e", "trace=fdatasync", "-e", "inject=fdatasync:delay_enter=20000"],
 ];
-/** The process dies in the same instant as the disk in so many of all cuts, and the disk has kept
- *  any subset of the unsynced sectors; else the process lives to see EIO. */
+/**
+ * The probability that the node dies at the same instant as its disk, which then keeps a random
+ * subset of the unsynced sectors. Otherwise the node keeps running and sees EIO.
+ */
 const DIES_WITH_ITS_DISK = 0.6;
 
-/** By the directory that a node has on it. */
+/** The loop disks, keyed by the data directory on each disk. */
 const disks = new Map<string, LoopDisk>();
 
+/** The campaign that checks durability after power loss. */
 export const measure = campaign({
   name: "power-cuts",
   title: "Durability after power loss",
@@ -46,7 +58,8 @@ export const measure = campaign({
     Bun.which("strace") === null
       ? "needs strace (apt-get install strace)"
       : loopDisksUnavailable(tmpdir()),
-  // One at a time: several take longer for each cut than they save, for their elections time out.
+  // Run one round at a time. Concurrent rounds are slower overall, because their elections time
+  // out.
   lanes: [1, 1],
   perRound: CUTS_PER_CLUSTER,
   load: { clients: 3, sendersPerClient: 8, readersPerClient: 1, restMsMax: 4 },
@@ -78,7 +91,7 @@ export const measure = campaign({
     return async () => {
       await mustGoOn({ recorder }, nowNs(), "a power cut");
       await sleep(random() * AIM_MS_MAX);
-      // Half of the single cuts hit the leader.
+      // Direct at least half of the single-disk power cuts at the leader.
       const single = random() < 0.5 ? (await nodes.leader()).id : pick(random, nodes.ids);
       const victims = (random() < 0.5 ? nodes.ids : [single]).map((id) => {
         const [node, directory] = [nodes.node(id), nodes.dataDirOf(id)];
@@ -89,8 +102,8 @@ export const measure = campaign({
       if (dies) await Promise.all(victims.map(({ node }) => node.pause()));
       const unsynced = dies ? victims.map(({ directory }) => recentFiles(directory)) : [];
       for (const { disk } of victims) disk?.cut();
-      // Whoever writes sees EIO. Any two left can elect a leader, which writes; the last one
-      // cannot, and need not notice.
+      // A node notices the failure when it writes. Any two running nodes can elect a leader, which
+      // writes. The last running node cannot, so it does not have to exit.
       const left = () => victims.filter(({ node }) => node.isRunning).length;
       const isOver = () => left() <= (isWhole ? 1 : 0);
       if (!dies) await until("the nodes on the failed disks exit", isOver, ENDS_BY_ITSELF_MS, 10);

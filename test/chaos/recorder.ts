@@ -1,4 +1,7 @@
-/** Writes down what clients do and are told, in the format of test/support/simulator/history.ts. */
+/**
+ * Records client operations and their results as a history, in the format of
+ * test/support/simulator/history.ts.
+ */
 import { writeFileSync } from "node:fs";
 import { isRaftError } from "../../src/client/errors.ts";
 import { type LogEntry, type RaftClient, RaftError, type SendOptions } from "../../src/index.ts";
@@ -12,22 +15,27 @@ import {
 } from "../support/simulator/history.ts";
 import { payloadHash } from "../support/simulator/record-tree.ts";
 
+/** The options of a recorded read. */
 export interface ReadFrom {
+  /** The first index to read. */
   readonly from: number;
-  /** The node to read at; null: whoever leads. */
+  /** The ID of the node to read from, or null to read from the leader. */
   readonly node: number | null;
   readonly timeoutMs: number;
 }
 
+/** Performs appends and reads for clients, and records each operation in a history. */
 export class Recorder {
+  /** The path of the history file. */
   readonly path: string;
-  /** Operations with an outcome. */
+  /** The number of finished operations by outcome, and how many of them were reads. */
   readonly counts = { ok: 0, refused: 0, unknown: 0, reads: 0 };
   entriesAcknowledged = 0;
-  /** The highest index that anybody was told of. */
+  /** The highest index that any client has observed. */
   highestIndex = 0;
-  /** What went wrong in a way that no promise allows, such as an undocumented error. */
+  /** Client behavior that the API does not allow, such as an undocumented error. */
   readonly surprises: string[] = [];
+  /** The callbacks that are notified of each acknowledged append. */
   readonly #lines: string[] = [];
   readonly #watchers = new Set<(send: SendOperation) => void>();
 
@@ -35,11 +43,16 @@ export class Recorder {
     this.path = path;
   }
 
+  /** The number of finished operations. */
   get operations(): number {
     return this.counts.ok + this.counts.refused + this.counts.unknown;
   }
 
-  /** Sends, and records how that ended. */
+  /**
+   * Appends entries and records the outcome. A failed append is recorded instead of thrown.
+   *
+   * @param name - The client's name in the history.
+   */
   async send(
     client: RaftClient,
     name: string,
@@ -71,7 +84,12 @@ export class Recorder {
     return operation;
   }
 
-  /** A linearizable read with an open end, and how that ended. Gives what it saw. */
+  /**
+   * Performs a linearizable read up to the end of the log, and records the outcome.
+   *
+   * @returns The recorded operation, and the payload hash of each entry (null for an internal
+   *   entry).
+   */
   async read(
     client: RaftClient,
     name: string,
@@ -91,7 +109,7 @@ export class Recorder {
         last = entry;
       }
     } catch (error) {
-      // A read changes nothing; that it ended halfway says nothing.
+      // A read has no side effects, so the checkers can ignore a read that failed halfway.
       outcome = this.#outcomeOf(error, name);
     }
     const isOk = outcome === "ok";
@@ -109,11 +127,12 @@ export class Recorder {
     return { operation, saw };
   }
 
+  /** Records an entry of the final log, against which the checkers verify all operations. */
   final(entry: FinalEntry): void {
     this.#lines.push(encodeLine(entry));
   }
 
-  /** The next acknowledged send that satisfies `wanted`; null when the time is over. */
+  /** Waits for the next acknowledged append that satisfies `predicate`. Returns null on timeout. */
   nextSend(
     wanted: (send: SendOperation) => boolean,
     timeoutMs: number,
@@ -132,7 +151,7 @@ export class Recorder {
     });
   }
 
-  /** Everything so far, which is in the file as well from then on. */
+  /** Writes the history so far to its file, and returns its text. */
   text(): string {
     const text = this.#lines.map((line) => `${line}\n`).join("");
     writeFileSync(this.path, text);
@@ -152,7 +171,10 @@ export class Recorder {
     this.#lines.push(encodeLine(operation));
   }
 
-  /** What a client may say of a call that failed: see `RaftErrorDetails`. */
+  /**
+   * Classifies a failed call as rejected or as having an unknown outcome, and records errors that
+   * the API does not allow.
+   */
   #outcomeOf(error: unknown, name: string): "refused" | "unknown" {
     if (!(error instanceof RaftError)) {
       this.surprises.push(`${name}: ${String(error)}`);
@@ -164,7 +186,7 @@ export class Recorder {
   }
 }
 
-/** The one clock of a history: monotonic, ns. */
+/** Returns the monotonic time in nanoseconds. All timestamps in a history use this clock. */
 export function nowNs(): number {
   return Math.round(performance.now() * 1e6);
 }

@@ -1,6 +1,10 @@
-/** One round of a campaign on real processes: a fresh cluster under load and trouble, then
- *  everything runs again, every node's log is read, and two checkers judge the history. Rounds are
- *  short, so that a campaign's memory, disk and checks stay small however long it goes on. */
+/**
+ * Runs one round of a campaign on real processes.
+ *
+ * A round starts a new cluster, puts it under load and injects faults. It then restarts all stopped
+ * nodes, reads the log of every node, and passes the recorded history to two checkers. Rounds are
+ * short, so that a campaign's memory use, disk use and checking time stay bounded.
+ */
 import { cpSync, mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -14,21 +18,25 @@ import { SafetyViolation } from "./measure.ts";
 import { Recorder } from "./recorder.ts";
 import { type Load, Workload } from "./workload.ts";
 
-/** Where a node has its data, and what it is started by there. */
+/**
+ * Returns a node's data directory, and the wrapper command (possibly empty) that starts the node.
+ */
 export type Home = (id: NodeId) => {
   readonly directory: string;
   readonly within: readonly string[];
 };
 
+/** The configuration of one round. */
 export interface RoundPlan {
-  /** Names the round where it is told of: "kill, seed 12". */
+  /** The label of the round in failure messages, such as "kill, seed 12". */
   readonly title: string;
   readonly seed: number;
-  /** More flags of `raft up`; none: the default settings. */
+  /** Additional options for `raft up`. An empty list selects the default settings. */
   readonly flags: readonly string[];
   readonly load: Load;
+  /** Chooses the data directory of each node, if the default directories are not suitable. */
   readonly home?: Home;
-  /** How nodes may end that nobody told to. */
+  /** Matches the descriptions of node exits that the injected faults are expected to cause. */
   readonly excused?: RegExp;
 }
 
@@ -37,43 +45,51 @@ interface RoundReport {
   readonly recorder: Recorder;
   /** Every failed check, including missed deadlines and unexpected exits. */
   readonly violations: readonly string[];
-  /** True if any of them is a safety violation. */
+  /** True if any failed check is a safety violation. */
   readonly isUnsafe: boolean;
 }
 
-/** What trouble has to work with. */
+/** The parts of a running round that a campaign uses to inject faults. */
 export interface Troubled {
   readonly nodes: ProcessFixture;
   readonly recorder: Recorder;
   readonly random: Random;
-  /** What is to be done when the trouble is over, however it went; the last one first. */
+  /**
+   * Registers a function that runs when fault injection ends, even after an error. The functions
+   * run in reverse order of registration.
+   */
   readonly defer: (end: () => unknown) => void;
 }
 
-/** Short elections: campaigns that count faults, not milliseconds, get through more of them. */
+/** A short election timeout, which lets a campaign inject more faults in the same time. */
 const QUICK_ELECTION_MS = 150;
+/** The options for `raft up` in campaigns that count faults and do not measure time. */
 export const QUICK_FLAGS = [
   "--heartbeat-interval",
   "25ms",
   "--election-timeout",
   `${QUICK_ELECTION_MS}ms`,
 ] as const;
-/** The longest election timeout under QUICK_FLAGS, ms. */
+/** The longest randomized election timeout of a node started with `FAST_ELECTION_FLAGS`. */
 export const QUICK_ELECTION_MAX_MS = electionMaxMs(QUICK_ELECTION_MS);
 
-/** How a node ends whose disk has failed. A call that strace lets go of in the midst of its fault
- *  comes back with ENOSYS. */
+/**
+ * Matches the exit of a node whose disk has failed. ENOSYS is included because a system call
+ * returns that error if strace detaches while it is injecting a fault into the call.
+ */
 export const DISK_FAILED =
   /^ended with 7: [^]*disk error in data directory .*(EIO|ENOSPC|ENOSYS)[^]*did not acknowledge any entry/;
 
-/** With a majority running again, something must be acknowledged within this time, ms. */
+/** The time within which an entry must be acknowledged once a majority is running again. */
 export const GOES_ON_MS_MAX = 60_000;
-/** How long a node may take to answer a read of its whole log once everything runs again, ms. */
+/** The time within which each node must return its whole log at the end of a round. */
 const FINAL_READ_MS = 60_000;
 const READ_ATTEMPT_MS = 5_000;
 
-/** Founds a cluster, loads it, lets `trouble` have its way, and judges: what clients were told, and
- *  which promises broke. Never leaves a process. */
+/**
+ * Bootstraps a cluster, puts it under load, calls `injectFaults` and checks the result. All
+ * processes are stopped before this function returns or throws.
+ */
 export async function runRound(
   plan: RoundPlan,
   trouble: (troubled: Troubled) => Promise<void>,
@@ -118,13 +134,17 @@ export async function runRound(
   }
 }
 
-/** The longest election timeout of a node that was told `--election-timeout` so many ms. */
+/** Returns the longest randomized election timeout for a given value of `--election-timeout`. */
 export function electionMaxMs(electionMs: number): number {
   return (electionMs * DEFAULT_TIMINGS.electionMaxMs) / DEFAULT_TIMINGS.electionMinMs;
 }
 
-/** Throws unless something that was called after `sinceNs` is acknowledged in time: what happens to
- *  a minority stops nobody. */
+/**
+ * Waits until the cluster acknowledges an append that was called after `sinceNs`.
+ *
+ * @param fault - A description of the preceding fault, for the error message.
+ * @throws {Error} If no such append is acknowledged within `RECOVERY_TIMEOUT_MS`.
+ */
 export async function mustGoOn(
   { recorder }: Pick<Troubled, "recorder">,
   sinceNs: number,
@@ -135,7 +155,10 @@ export async function mustGoOn(
     throw new Error(`no entry was acknowledged within ${GOES_ON_MS_MAX} ms after ${what}`);
 }
 
-/** Does each step again and again, beside the others, until the trouble is over. */
+/**
+ * Runs each step in its own loop, concurrently, until fault injection ends. A step receives the
+ * number of its iteration.
+ */
 export function repeat(
   defer: Troubled["defer"],
   steps: readonly ((number: number) => Promise<unknown>)[],
@@ -150,7 +173,12 @@ export function repeat(
   });
 }
 
-/** Every node's whole log becomes a read of the history, the last one the final log. */
+/**
+ * Reads the whole log of every node into the history, and records the last node's log as the final
+ * log.
+ *
+ * @returns A failure message if a node did not return its log, and otherwise an empty list.
+ */
 async function readAll(nodes: ProcessFixture, recorder: Recorder): Promise<readonly string[]> {
   const client = await nodes.client();
   for (const node of nodes.ids) {
@@ -181,7 +209,7 @@ async function readWhole(
   return null;
 }
 
-/** Stops all nodes and has every byte that they hold checked. What is unsound, in sentences. */
+/** Stops all nodes and runs `raft verify` on their data directories. Returns the failures. */
 async function verify(nodes: ProcessFixture): Promise<readonly string[]> {
   await Promise.all(nodes.nodes.map((node) => node.stop()));
   const verified = await Promise.all(
@@ -192,7 +220,10 @@ async function verify(nodes: ProcessFixture): Promise<readonly string[]> {
   );
 }
 
-/** Both checkers' words; that they disagree would be worth as much. */
+/**
+ * Runs both history checkers and returns the violations. A violation that only the independent
+ * checker finds is labeled as such.
+ */
 function judge(text: string): readonly string[] {
   const ours = checkHistoryText(text);
   const theirs = independentVerdict(text);
@@ -200,7 +231,10 @@ function judge(text: string): readonly string[] {
   return [`only the independent checker found a violation: ${theirs}`];
 }
 
-/** Everything that is needed to look into it: directories, history, what the nodes printed. */
+/**
+ * Saves the data directories, the history and the output of the nodes for debugging, and returns
+ * the directory that holds them.
+ */
 function keep(nodes: ProcessFixture): string {
   const directory = mkdtempSync(join(tmpdir(), "raft-broken-"));
   cpSync(nodes.directory, directory, { recursive: true });

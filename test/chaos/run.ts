@@ -1,22 +1,24 @@
-/** `npm run chaos`: runs the fault campaigns and writes test/SCOREBOARD.md.
+/**
+ * `npm run chaos`: runs the fault campaigns and writes test/SCOREBOARD.md.
  *
- *      npm run chaos                              run all campaigns, for one hour in total
- *      npm run chaos -- --minutes 10              run all campaigns, for ten minutes in total
- *      npm run chaos -- --ci                      do a fixed amount of work, without a time limit
- *      npm run chaos -- --only kill --seconds 30  run some campaigns (NAME,NAME), for 30 s each
- *      --again                                    with --only: update those parts of the scoreboard
- *      --seed 7                                   the first seed (default 1); see also `npm run explore`
- *      --json FILE                                also write the results to FILE as JSON
+ *     npm run chaos                              run all campaigns, for one hour in total
+ *     npm run chaos -- --minutes 10              run all campaigns, for ten minutes in total
+ *     npm run chaos -- --ci                      do a fixed amount of work, without a time limit
+ *     npm run chaos -- --only kill --seconds 30  run some campaigns (NAME,NAME), for 30 s each
+ *     --again                                    with --only: update those parts of the scoreboard
+ *     --seed 7                                   the first seed (default 1); see also `npm run explore`
+ *     --json FILE                                also write the results to FILE as JSON
  *
- *  Campaigns that measure speed or need two cores run first, one at a time. The others then run two
- *  at a time. Time that a campaign does not use goes to the later ones. Each campaign runs in its
- *  own process. `--ci` and `--only` do not write the scoreboard, unless `--again` is given.
+ * Campaigns that measure speed or need two cores run first, one at a time. The others then run two
+ * at a time. Time that a campaign does not use goes to the later ones. Each campaign runs in its
+ * own process. `--ci` and `--only` do not write the scoreboard, unless `--again` is given.
  *
- *  The exit code is 1 if a campaign failed or completed no trial, 2 for invalid usage, and 130
- *  after Ctrl-C.
+ * The exit code is 1 if a campaign failed or completed no trial, 2 for invalid usage, and 130 after
+ * Ctrl-C.
  *
- *  With `--ci` and the environment variable CI, a campaign on real processes that fails is run once
- *  more and reported as flaky if it then passes. A safety violation is never retried. */
+ * With `--ci` and the environment variable CI, a campaign on real processes that fails is run once
+ * more and reported as flaky if it then passes. A safety violation is never retried.
+ */
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
@@ -37,28 +39,34 @@ import {
 import { answer, lengthOf, namesOf, wholeOf } from "./command-line.ts";
 
 const HOUR_MINUTES = 60;
-/** The time after which a measure without a time budget is considered to hang. */
+/** The time after which a campaign without a time limit is considered to hang. */
 const HANG_SECONDS = 600;
-/** What is under way when a share ends is finished first. Whoever needs longer hangs. */
+/**
+ * The time that a campaign gets after its time limit to finish the trials in progress. A campaign
+ * that takes longer is considered to hang.
+ */
 const LATE_SECONDS_MAX = 180;
 const SELF = fileURLToPath(import.meta.url);
 const PAGE = fileURLToPath(new URL("../SCOREBOARD.md", import.meta.url));
-/** How often it is noted how far a measure is, and how often a person is told. */
+/** How often a campaign process writes its progress to a file. */
 const WRITTEN_EVERY_MS = 1_000;
 const SAID_EVERY_MS = 5_000;
-/** What a shell calls the end by these signals. */
+/** The exit codes that a shell reports for a process killed by each signal. */
 const SIGNAL_CODES = { SIGHUP: 129, SIGINT: 130, SIGTERM: 143 } as const;
 
 interface Asked {
   readonly wanted: readonly Measure[];
-  /** The time budget of the whole run, or null if it has none. */
+  /** The time limit of the whole run, or null if it has none. */
   readonly minutes: number | null;
-  /** The time budget of each measure, or null to give it its share of `minutes`. */
+  /** The time limit of each campaign, or null to give each its share of `minutes`. */
   readonly seconds: number | null;
   readonly seed: number;
-  /** The targets of CI, not of an hour. */
+  /** True to use the small targets for CI instead of the targets for a one-hour run. */
   readonly small: boolean;
-  /** Writes the page, or only these lines of it anew. */
+  /**
+   * Whether to write the whole scoreboard, update only the selected campaigns, or (if null) leave
+   * the scoreboard unchanged.
+   */
   readonly page: "whole" | "again" | null;
   readonly json?: string;
   readonly figure?: string;
@@ -86,7 +94,9 @@ function typed(): Asked {
       seconds: { type: "string" },
       seed: { type: "string" },
       json: { type: "string" },
-      /** Used by this program itself: run one measure and write its figure there. */
+      /**
+       * Internal option. It makes this process run one campaign and write the result to this file.
+       */
       figure: { type: "string" },
       target: { type: "string" },
     },
@@ -103,7 +113,7 @@ function typed(): Asked {
     seconds,
     seed: seed === undefined ? GATE_SEED : wholeOf("--seed", seed),
     small: ci,
-    // CI's share, and a part, are no news for the page.
+    // A CI run or a run of selected campaigns must not replace the results of a full run.
     page: again ? "again" : only === undefined && !ci ? "whole" : null,
   };
 }
@@ -113,7 +123,7 @@ function renderMeasure({ name, title, unavailable }: Measure): string {
   return `    ${name.padEnd(14)} ${title}${reason === null ? "" : ` (cannot run on this machine: ${reason})`}`;
 }
 
-/** All that was asked for, as far as it goes. */
+/** Runs the selected campaigns, each in a child process, and reports their results. */
 class Proof {
   readonly #asked: Asked;
   readonly #startedMs = performance.now();
@@ -130,7 +140,7 @@ class Proof {
 
   async run(): Promise<number> {
     const { wanted, minutes, seconds, seed, json, page } = this.#asked;
-    // Others may commit to this directory before the run is over.
+    // Read the commit now, because the checkout may change while the campaigns are running.
     const commit = commitHere();
     const total = minutes === null ? "no time limit" : `time limit: ${minutes} min in total`;
     const time = seconds === null ? total : `time limit: ${seconds} s each`;
@@ -156,7 +166,11 @@ class Proof {
     return lines.some((line) => bad.has(verdictOf(line))) ? 1 : 0;
   }
 
-  /** One after the other. `later`: the minutes of those that run after this list. */
+  /**
+   * Runs the selected campaigns of a list one at a time.
+   *
+   * @param laterMinutes - The planned minutes of the campaigns that run after this list.
+   */
   async #runList(list: readonly Measure[], later: number): Promise<void> {
     const { wanted, seconds } = this.#asked;
     for (const [at, next] of list.entries()) {
@@ -167,7 +181,12 @@ class Proof {
     }
   }
 
-  /** Its seconds: more when those before it left some, and no fewer when they took longer. */
+  /**
+   * Returns a campaign's time limit in seconds. The campaign gets extra time if earlier campaigns
+   * finished early, but never less than its planned share.
+   *
+   * @param remainingMinutes - The planned minutes of this campaign and all later campaigns.
+   */
   #shareOf({ minutes }: Measure, toCome: number): number {
     if (this.#asked.minutes === null) return Infinity;
     const allS = this.#asked.minutes * 60;
@@ -204,7 +223,7 @@ class Proof {
     if (second !== null) add(second, first.failures[0] ?? first.text);
   }
 
-  /** Runs a measure in a child process. Returns null if the user interrupted it. */
+  /** Runs a campaign in a child process. Returns null if the user interrupted the run. */
   async #runProcess(measure: Measure, target: number, seconds: number): Promise<Figure | null> {
     const hasBudget = Number.isFinite(seconds);
     const own = new OwnProcess(measure.name, SELF, [
@@ -269,7 +288,10 @@ function broken(what: string): Figure {
   return { done: 0, bad: 1, text: what, failures: [what] };
 }
 
-/** In the measure's own process. */
+/**
+ * Runs one campaign in this process, which is a child of the runner, and writes the result to
+ * `file`.
+ */
 async function runOne(
   { wanted, seconds, seed }: Asked,
   file: string,
@@ -289,6 +311,6 @@ async function runOne(
   };
   const figure = await measure.run({ target, seconds: seconds ?? Infinity, seed, progress });
   writeFileSync(file, JSON.stringify(figure));
-  // A campaign may leave timers behind; what it found is written.
+  // Exit explicitly, because a campaign may leave timers running.
   return process.exit(0);
 }

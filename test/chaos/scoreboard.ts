@@ -3,29 +3,31 @@
 import { machineText } from "../bench/machine.ts";
 import type { Figure, Measure } from "./measure.ts";
 
-/** One line: a measure and what became of it. */
+/** A campaign together with the budget and the result of one run. */
 export interface Line {
   readonly measure: Measure;
-  /** How much was asked. */
+  /** The planned amount of work, in the campaign's unit. */
   readonly target: number;
-  /** Its share of the time. */
+  /** The time limit of the run in seconds, or Infinity. */
   readonly seconds: number;
-  /** What it used of it, or beyond it. */
+  /** The actual duration of the run, which may exceed the time limit. */
   readonly tookSeconds: number;
   readonly seed: number;
-  /** A string is the reason why it was not measured. */
+  /** The result, or the reason why the campaign was skipped. */
   readonly figure: Figure | string;
-  /** The failure of the first attempt, if the measure was run twice. */
+  /** The failure of the first attempt, if the campaign was run twice. */
   readonly flakyFailure?: string | undefined;
 }
 
+/** The content of test/SCOREBOARD.md. */
 export interface Scoreboard {
   readonly commit: string;
+  /** The duration of the whole run. */
   readonly minutes: number;
   readonly lines: readonly Line[];
 }
 
-/** Returns the whole page in Markdown. */
+/** Returns the whole scoreboard page in Markdown. */
 export function renderScoreboard({ commit, minutes, lines }: Scoreboard): string {
   const date = new Date().toISOString().slice(0, 10);
   return [
@@ -55,7 +57,10 @@ export function renderScoreboard({ commit, minutes, lines }: Scoreboard): string
   ].join("\n");
 }
 
-/** Returns `page` with new rows and sections for `lines`, which were measured at `commit`. */
+/**
+ * Returns the scoreboard `page` with new rows and sections for campaigns that were rerun at
+ * `commit`.
+ */
 export function withLinesAgain(page: string, lines: readonly Line[], commit: string): string {
   const [summary = "", ...sections] = page.split(/\n(?=## )/);
   const rows = summary.split("\n").map((row) => {
@@ -86,6 +91,7 @@ export const VERDICTS = {
   skipped: "The campaign needs a tool or a privilege that this machine does not have.",
 } as const;
 
+/** Returns the verdict for a run of a campaign. `VERDICTS` explains each verdict. */
 export function verdictOf({ figure, target }: Line): keyof typeof VERDICTS {
   if (typeof figure === "string") return "skipped";
   if (figure.bad > 0) return "FAILED";
@@ -100,8 +106,10 @@ export function figureText(line: Line): string {
   return typeof figure === "string" ? figure : `${figure.text} ${coverageText(line, figure)}`;
 }
 
-/** Says how much was completed, how long all of it would take, and the bound on the failure
- *  rate. */
+/**
+ * Describes how much work was completed, how long all planned work would take, and the upper bound
+ * on the failure rate.
+ */
 function coverageText(line: Line, { done, bad, fallsShort }: Figure): string {
   const { target, tookSeconds } = line;
   const sentences = [`Completed ${completedText(line)}.`];
@@ -123,7 +131,11 @@ function renderRow(line: Line): string {
   return `| ${cell(line.measure.title)} | ${completedText(line)} | ${verdictOf(line)} |`;
 }
 
-/** @param commit - The commit of a separate run, or null if it is the commit of the page. */
+/**
+ * Returns the scoreboard section of one campaign.
+ *
+ * @param commit - The commit of a separate run, or null if the run used the scoreboard's commit.
+ */
 function renderSection(line: Line, commit: string | null): string {
   const { measure, figure } = line;
   const results =

@@ -1,17 +1,30 @@
-/** Measures on simulated clusters under swarm settings, every invariant looking on: how many hours
- *  of them break nothing; and that a random quorum goes on that is healed after faults, while the
- *  rest stays dead or cut one way: it elects, takes entries, and its logs become equal. */
+/**
+ * The `simulated` and `liveness` campaigns, which run simulated clusters with randomized settings
+ * and check all invariants.
+ *
+ * `simulated` counts simulated hours without a violation. `liveness` repairs only a random majority
+ * after the faults. That majority must elect a leader, accept entries and end up with equal logs.
+ */
 import { runSeed, type SeedOptions, SwarmStats } from "../support/simulator/swarm.ts";
 import { type Budget, grouped, type Measure } from "./measure.ts";
 
-/** Faults strike for so many election timeouts of each seed: many short worlds differ more than a
- *  few long ones. */
+/**
+ * The settings of the safety campaign. Faults last for only 40 election timeouts per seed, because
+ * many short simulations cover more cases than a few long ones.
+ */
 const HOURS: SeedOptions = { elections: 40 };
-/** And so many times as often as usual: a cluster that nothing has hurt is not counted. */
+/**
+ * The settings of the liveness campaign. Faults are six times as frequent as by default, because a
+ * cluster that no fault has affected does not count.
+ */
 const HEALING: SeedOptions = { elections: 12, intensity: 6 };
 
-/** Runs seeds until `done` is what is asked, or the time is over. What they went through, in
- *  words. */
+/**
+ * Simulates consecutive seeds until the budget is used up.
+ *
+ * @param completed - Returns the amount of work completed so far, in the campaign's unit.
+ * @returns The statistics of all simulations, with a sentence about the injected faults.
+ */
 async function runSeeds(
   { target, seconds, seed: first, progress }: Budget,
   wish: SeedOptions,
@@ -30,6 +43,7 @@ async function runSeeds(
   return { ...sums, done: done(tally), told: faults };
 }
 
+/** The campaign that checks the safety invariants in simulation. */
 export const simulated: Measure = {
   name: "simulated",
   title: "Safety in simulation",
@@ -55,6 +69,7 @@ export const simulated: Measure = {
   },
 };
 
+/** The campaign that checks in simulation that a repaired majority makes progress. */
 export const liveness: Measure = {
   name: "liveness",
   title: "Liveness in simulation",

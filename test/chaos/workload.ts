@@ -1,7 +1,11 @@
-/** Clients that load a cluster and write a history: several in this process, each with several
- *  operations under way. Most send one entry, some several; some give up early, and finish under
- *  the request id or leave the outcome open; some set a condition; others read random suffixes of
- *  the log at random nodes. */
+/**
+ * Generates client load for a round of a campaign, and records it in a history.
+ *
+ * Several clients run in this process, each with several operations in flight. Most appends have
+ * one entry. Some have a very short timeout, and are then either retried with the same request ID
+ * or left with an unknown outcome. Some are conditional. Readers read random suffixes of the log
+ * from random nodes.
+ */
 import { seededRandom, type Random } from "../../src/base/random.ts";
 import type { RaftClient } from "../../src/index.ts";
 import type { ProcessFixture } from "../support/e2e/process-fixture.ts";
@@ -9,11 +13,12 @@ import { sleep } from "../support/e2e/wait.ts";
 import type { SendOperation } from "../support/simulator/history.ts";
 import type { Recorder } from "./recorder.ts";
 
+/** The size of a workload. */
 export interface Load {
   readonly clients: number;
   readonly sendersPerClient: number;
   readonly readersPerClient: number;
-  /** Each worker rests up to this long after an operation, ms. */
+  /** The maximum time for which a sender or reader waits after each operation. */
   readonly restMsMax: number;
 }
 
@@ -22,13 +27,14 @@ const ENTRY_BYTES_MAX = 300;
 const LARGE_ENTRY_BYTES = 20_000;
 const SEND_TIMEOUT_MS = 5_000;
 const READ_TIMEOUT_MS = 1_500;
-/** A client that gives up after this often does not learn what happened. */
+/** The upper bound of the short timeouts, which often leave the outcome of an append unknown. */
 const IMPATIENT_MS_MAX = 60;
 const FINISH_ATTEMPTS_MAX = 4;
 const SUFFIX_MAX = 64;
-/** Whole logs are read while they are no longer than this, in entries. */
+/** The log length, in entries, up to which readers sometimes read the whole log. */
 const WHOLE_LOG_MAX = 4_000;
 
+/** A set of concurrent senders and readers that run until `stop` is called. */
 export class Workload {
   readonly #nodes: ProcessFixture;
   readonly #recorder: Recorder;
@@ -42,6 +48,7 @@ export class Workload {
     this.#restMsMax = restMsMax;
   }
 
+  /** Connects the clients and starts their senders and readers. */
   static async start(
     nodes: ProcessFixture,
     recorder: Recorder,
@@ -64,7 +71,7 @@ export class Workload {
     return workload;
   }
 
-  /** Lets every operation under way end; nothing new is called. */
+  /** Stops starting new operations, and waits for the operations in flight. */
   async stop(): Promise<void> {
     this.#isOver = true;
     await Promise.all(this.#workers);
@@ -93,7 +100,10 @@ export class Workload {
     }
   }
 
-  /** Repeats a request under its id until its outcome is known. */
+  /**
+   * Retries an append that has an unknown outcome with the same request ID, until the append
+   * succeeds or the attempts are used up.
+   */
   async #finish(
     client: RaftClient,
     name: string,
@@ -126,12 +136,15 @@ export class Workload {
   }
 
   #rest(random: Random): Promise<void> {
-    // Refusals that come at once must not keep this process from its timers.
+    // Always use a timer, so that a stream of immediate rejections cannot starve the other timers.
     return sleep(random() * this.#restMsMax);
   }
 }
 
-/** What nobody else sends: one entry mostly, of a size that varies. */
+/**
+ * Generates the entries of one append: usually a single entry, of random size. The prefix `unique`
+ * makes them differ from all other entries.
+ */
 function entriesOf(unique: string, random: Random): readonly string[] {
   const several = random() < 0.2 ? 2 + Math.floor(random() * (ENTRIES_MAX - 1)) : 1;
   return Array.from({ length: several }, (_, at) => {

@@ -1,10 +1,13 @@
-/** Puts known bugs into copies of the sources, and runs what must find each:
+/**
+ * Runs mutation testing: inserts known bugs into copies of the source code, and runs the suites
+ * that must detect each bug.
  *
- *      npx bun test/mutation/run.ts                   every bug
- *      npx bun test/mutation/run.ts --only NAME,NAME  these
- *      npx bun test/mutation/run.ts --list            their names, and what is wrong then
+ *     npx bun test/mutation/run.ts                   test all bugs
+ *     npx bun test/mutation/run.ts --only NAME,NAME  test only the named bugs
+ *     npx bun test/mutation/run.ts --list            list the bugs without testing them
  *
- *  Exits 1 when one is not found by a suite that must find it. */
+ * The exit code is 1 if a suite fails to detect a bug that it must detect.
+ */
 import { parseArgs } from "node:util";
 import { rowText } from "../chaos/mutations.ts";
 import { answer, namesOf } from "../chaos/command-line.ts";

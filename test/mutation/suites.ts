@@ -1,4 +1,7 @@
-/** Copies the sources, puts one bug into the copy, and runs there what must find it. */
+/**
+ * Inserts each bug into a temporary copy of the source code, and runs the suites that must detect
+ * the bug in that copy.
+ */
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -6,41 +9,54 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { type Bug, type Edit, editsOf } from "./bugs.ts";
 
+/** The absolute path of the repository root. */
 export const root = fileURLToPath(new URL("../..", import.meta.url));
 
-/** What one suite made of one bug. */
+/** The result of running one suite against one bug. */
 export interface Finding {
   readonly suite: string;
-  /** The check that failed; null: none did. */
+  /** The name of the check that failed, or null if the suite did not detect the bug. */
   readonly by: string | null;
   readonly seconds: number;
 }
 
-/** What all that must find a bug made of it. */
+/** The results of all suites that must detect one bug. */
 export interface Row {
   readonly bug: Bug;
   readonly findings: readonly Finding[];
 }
 
+/** Reports whether every suite that ran detected the bug. */
 export function isFound({ findings }: Row): boolean {
   return findings.every(({ by }) => by !== null);
 }
 
-/** Two bugs at a time: most suites keep one core busy. */
+/** The number of bugs tested concurrently. Most suites keep one CPU core busy. */
 const JOBS = 2;
-/** The number of seeds within which the simulator must find a bug. It stops at the first. */
+/** The number of seeds within which the simulator must detect a bug. */
 const SIMULATED_SEEDS = 60;
-/** The runs within which a campaign on real processes must find a bug, because timing varies. */
+/**
+ * The number of runs within which a campaign must detect a bug. A campaign gets several runs
+ * because the timing of real processes varies.
+ */
 const CAMPAIGN_ATTEMPTS = 3;
-/** A suite that takes longer hangs. */
+/** The time after which a suite is considered to hang and is killed. */
 const SECONDS_MAX = 240;
 
-/** What `npm run chaos` says of a measure that cannot run on this machine. */
+/** Matches the output of `npm run chaos` for a campaign that cannot run on this machine. */
 const ABSENT = /^skipped +.*cannot run on this machine/m;
-/** How a failed check is told by vitest, the simulator and the measures. */
+/**
+ * Matches a failure in the output of Vitest, the simulator or a campaign, and captures the name of
+ * the failed check.
+ */
 const FAILED = /^(?:not ok \d+ - \S+ > |seed .*\n +|(?:BROKEN|FAILED) +)(.*?)(?: # time=.*)?$/m;
 
-/** Shows the bugs to the suites until they are all shown or the time is over. */
+/**
+ * Tests each bug against its suites.
+ *
+ * @param seconds - The time after which no further bug is started, or Infinity.
+ * @param onResult - Called as soon as a bug has been tested.
+ */
 export async function showAll(
   bugs: readonly Bug[],
   seconds: number,
@@ -87,14 +103,18 @@ async function show(bug: Bug): Promise<readonly Finding[]> {
   }
 }
 
-/** The text of a file with the edit made. */
+/**
+ * Returns the text of a file with the edit applied.
+ *
+ * @throws {Error} If the code to replace does not occur exactly once.
+ */
 export function planted({ file, find, replace }: Edit, text: string): string {
   const places = text.split(find).length - 1;
   if (places !== 1) throw new Error(`this stands ${places} times in ${file}: ${find}`);
   return text.replace(find, () => replace);
 }
 
-/** Null: it cannot run on this machine. */
+/** Runs a suite in the patched copy. Returns null if the suite cannot run on this machine. */
 async function ask(directory: string, suite: string): Promise<Finding | null> {
   const startedMs = performance.now();
   const temporary = join(directory, "tmp");
@@ -103,7 +123,7 @@ async function ask(directory: string, suite: string): Promise<Finding | null> {
   for (const command of commandsOf(suite)) {
     const child = Bun.spawn([process.execPath, ...command], {
       cwd: directory,
-      // Without CI, a suite does not retry after the failure that is expected here.
+      // Unset CI, so that the suite does not retry after the expected failure.
       env: {
         ...process.env,
         CI: undefined,

@@ -1,4 +1,7 @@
-/** Tests the gate itself: which tests run, with which seeds, and how failures are reported. */
+/**
+ * Tests the gate (`npm test` and `npm run test:full`): which tests run, with which seeds, and how
+ * failures are reported.
+ */
 import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -23,7 +26,7 @@ interface Project {
   readonly retry?: number;
 }
 
-/** Loads the Vitest projects as they are configured with this value of the variable CI. */
+/** Loads the Vitest projects with the environment variable CI set to `ci`. */
 async function loadProjects(ci: string): Promise<Project[]> {
   vi.stubEnv("CI", ci);
   vi.resetModules();
@@ -56,17 +59,17 @@ describe("the Vitest projects", () => {
   });
 });
 
-describe("seeds", () => {
+describe("the seeds of the test gate", () => {
   it("make every property test generate the same values in each run", () => {
     expect(fc.sample(fc.nat(), 20)).toEqual(fc.sample(fc.nat(), 20));
   });
 
-  it("in the regression list name suites that exist", () => {
+  it("name only test files and campaigns that exist in the regression list", () => {
     const suites = [...testFiles, ...MEASURES.map(({ name }) => name)];
     expect(REGRESSION_SEEDS.filter(({ suite }) => !suites.includes(suite))).toEqual([]);
   });
 
-  it("in the regression list are passed to their test file or campaign", () => {
+  it("are passed from the regression list to their test file or campaign", () => {
     const commandOf = (suite: string) => regressionStage({ suite, seed: 7, bug: "" }).command("r");
     expect(commandOf("test/unit/base/base.test.ts").env).toMatchObject({
       [PROPERTY_SEED_VARIABLE]: "7",
@@ -75,8 +78,11 @@ describe("seeds", () => {
   });
 });
 
-describe("the closing lines", () => {
-  /** Runs Vitest with one retry on a file with this text, and returns the closing lines. */
+describe("the closing lines of a test run", () => {
+  /**
+   * Runs Vitest with one retry on a test file that contains `source`, and returns the closing lines
+   * that summarize the run.
+   */
   function closingLinesOf(source: string): string {
     const directory = temporaryFolder("gate");
     writeFileSync(join(directory, "sample.test.js"), source);
@@ -87,7 +93,7 @@ describe("the closing lines", () => {
     return formatClosingLines(runStage(stage));
   }
 
-  it("name a test that passes on its second run as flaky, and one that does not as failed", () => {
+  it("report a test as flaky if its retry passes, and as failed otherwise", () => {
     const lines = closingLinesOf(`
       let runs = 0;
       it("steady", () => {});
@@ -107,7 +113,7 @@ describe("the closing lines", () => {
     expect(closingLinesOf("throw new Error('at import');")).toMatch(/0 passed, 1 failed/);
   });
 
-  it("count a campaign that only misses a speed aim as passed", () => {
+  it("count a campaign that only misses a speed target as passed", () => {
     const outcomes = outcomesOfCampaigns([
       { name: "failover", verdict: "too slow", figure: { failures: ["p50 700 ms"] } },
       { name: "pause", verdict: "passed", figure: { failures: [] }, flakyFailure: "no leader" },

@@ -38,7 +38,9 @@ async function problemsOf([name = "", ...rest]: string[], isComplete = true): Pr
   return runStrictly(command, inspection, "raft", async () => []).catch((error) => [String(error)]);
 }
 
-/** Returns the relative links in `markdown`, the text of `path`, that lead nowhere. */
+/**
+ * Returns the relative links whose target does not exist, given the path and text of a document.
+ */
 function brokenLinks(path: string, markdown: string): string[] {
   return partsOf(markdown).links.filter((link) => {
     if (/^https?:/.test(link)) return false;
@@ -97,23 +99,23 @@ describe("the guides", () => {
   });
 });
 
-describe("the checks of this file", () => {
+describe("the helpers that check the guides", () => {
   it.each([
     ['./raft send "a b" # raft log', [["send", "a b"]]],
     ["0 3 * * *  s=$(/usr/local/bin/raft status --check 2>&1) || true", [["status", "--check"]]],
     ["cd /mnt/raft && sudo raft log --cluster raft -f > x", [["log", "--cluster", "raft", "-f"]]],
-  ])("find the commands in %s", (line, expected) => {
+  ])("extract the raft commands from the shell line %s", (line, expected) => {
     expect(commandsOf(`\`\`\`sh\n${line}\n\`\`\``)).toEqual(expected);
   });
 
   it.each(["keep 30GB", "up --id 1 --unit", "members evict 3", "backup", "help running"])(
-    "reject raft %s",
+    'reject the invalid command line "raft %s"',
     async (line) => {
       expect(await problemsOf(line.split(" "))).not.toEqual([]);
     },
   );
 
-  it("find a missing file and a missing heading", () => {
+  it("detect a link to a missing file or to a missing heading", () => {
     const markdown = "[a](missing.md) [b](operations.md#missing) [c](operations.md#backups)";
     expect(brokenLinks("src/docs/concepts.md", markdown)).toEqual([
       "missing.md",

@@ -1,5 +1,7 @@
-/** That a planted bug is a bug and nothing else: its patch fits the sources as they are today, and
- *  what comes out still parses. Where a change moved the text, `bugs.ts` has the row to mend. */
+/**
+ * Checks that the patches of mutation testing still apply to the current source code. If a change
+ * has moved or renamed the code that a patch quotes, update the patch in test/mutation/bugs.ts.
+ */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
@@ -8,20 +10,23 @@ import { MEASURES } from "../chaos/campaigns.ts";
 import { BUGS, editsOf } from "../mutation/bugs.ts";
 import { planted, root } from "../mutation/suites.ts";
 
-describe.each(BUGS)("$name", (bug) => {
-  it.each(editsOf(bug))("fits $file once, and it still parses", (edit) => {
-    const text = planted(edit, readFileSync(join(root, edit.file), "utf8"));
-    new Bun.Transpiler({ loader: "ts" }).transformSync(text);
-  });
+describe.each(BUGS)("the bug $name", (bug) => {
+  it.each(editsOf(bug))(
+    "has a patch that matches $file exactly once and leaves valid syntax",
+    (edit) => {
+      const text = planted(edit, readFileSync(join(root, edit.file), "utf8"));
+      new Bun.Transpiler({ loader: "ts" }).transformSync(text);
+    },
+  );
 
-  it("names suites that there are", () => {
+  it("lists only suites that exist", () => {
     const names = ["simulator", "simulator under load", ...MEASURES.map(({ name }) => name)];
     for (const suite of bug.detectedBy)
       expect(names.includes(suite) || existsSync(join(root, suite)), suite).toBe(true);
   });
 });
 
-describe("the figure of the planted bugs", () => {
+describe("summarizeBugResults", () => {
   const [bug] = BUGS;
   const found = { suite: "simulator", by: "Chain", seconds: 1 };
   const missed = { ...found, suite: "kill", by: null };

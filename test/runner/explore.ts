@@ -1,12 +1,14 @@
-/** `npm run explore`: looks for bugs with seeds that the gate does not use.
+/**
+ * `npm run explore`: looks for bugs with seeds that `npm test` and CI do not use.
  *
- *      npm run explore                  one round with a random seed
- *      npm run explore -- --rounds 50   up to 50 rounds; stops after the first round that fails
- *      npm run explore -- --seed 4711   repeats the round that had this seed
+ *     npm run explore                  one round with a random seed
+ *     npm run explore -- --rounds 50   up to 50 rounds; stops after the first round that fails
+ *     npm run explore -- --seed 4711   repeats the round that had this seed
  *
- *  A round runs the unit tests, whose property tests take the seed, and the fault campaigns. For a
- *  longer search with one campaign, use `npm run chaos -- --only NAME --seconds S --seed N`.
- *  The exit code is 1 if a round failed. */
+ * A round runs the unit tests, whose property tests take the seed, and the fault campaigns. For a
+ * longer search with one campaign, use `npm run chaos -- --only NAME --seconds S --seed N`. The
+ * exit code is 1 if a round failed.
+ */
 import { randomInt } from "node:crypto";
 import { parseArgs } from "node:util";
 import { MEASURES } from "../chaos/campaigns.ts";
@@ -15,7 +17,10 @@ import { formatClosingLines } from "./results.ts";
 import { PROPERTY_SEED_VARIABLE } from "./seeds.ts";
 import { campaignStage, runStage, testStage, vitestCommand } from "./stages.ts";
 
-/** The distance between the seeds of two rounds. A campaign uses consecutive seeds. */
+/**
+ * The distance between the seeds of two rounds. It is large because a campaign uses many
+ * consecutive seeds.
+ */
 const SEEDS_PER_ROUND = 10_000;
 const RANDOM_SEED_MAX = 1_000_000_000;
 /** Campaigns that do the same work with every seed. */

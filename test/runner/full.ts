@@ -1,10 +1,12 @@
-/** `npm run test:full`: runs `npm test` and then every other test. CI runs this command.
+/**
+ * `npm run test:full`: runs `npm test` and then every other test. CI runs this command.
  *
- *  It continues after a failed stage. The closing lines name each failed or flaky test and give the
- *  totals. The exit code is 1 if any test failed.
+ * The run continues after a failed stage. The closing lines name each failed or flaky test and give
+ * the totals. The exit code is 1 if any test failed.
  *
- *  If the environment variable CI is set, an end-to-end test that fails is run once more, and is
- *  reported as flaky if it then passes. */
+ * If the environment variable CI is set, an end-to-end test that fails is run once more, and is
+ * reported as flaky if it then passes.
+ */
 import { parseArgs } from "node:util";
 import { answer } from "../chaos/command-line.ts";
 import { formatClosingLines } from "./results.ts";

@@ -2,7 +2,7 @@
  * Complements Vitest's minimal reporter, which prints only failures and totals.
  *
  * This reporter prints a dot for each finished file. At the end it prints each distinct note that
- * the tests logged: why a test was skipped (`skipped: …`), or a missed speed aim (`slow: …`).
+ * the tests logged: why a test was skipped (`skipped: …`), or a missed speed target (`slow: …`).
  */
 import type { Reporter } from "vitest/node";
 

@@ -3,13 +3,13 @@
 /** The outcome of one test or campaign. */
 export interface Outcome {
   readonly name: string;
-  /** `flaky` means that it failed once and passed when it was run again. */
+  /** `flaky` means that the test failed once and passed when it was run again. */
   readonly state: "passed" | "flaky" | "failed" | "skipped";
-  /** The first error, if it failed or was flaky. */
+  /** The first error of a test that failed or was flaky. */
   readonly error?: string | undefined;
 }
 
-/** The fields of Vitest's JSON report that are used here. */
+/** The fields of Vitest's JSON report that `outcomesOfTests` reads. */
 export interface VitestReport {
   readonly testResults: readonly {
     /** The absolute path of the test file. */
@@ -23,7 +23,7 @@ export interface VitestReport {
   }[];
 }
 
-/** The fields of the report of `npm run chaos -- --json FILE` that are used here. */
+/** The fields of the report of `npm run chaos -- --json FILE` that `outcomesOfCampaigns` reads. */
 export type CampaignReport = readonly {
   readonly name: string;
   readonly verdict: string;
@@ -43,7 +43,7 @@ export function outcomesOfTests({ testResults }: VitestReport): Outcome[] {
   );
 }
 
-/** Returns the outcome of each campaign. A campaign that only misses a speed aim has passed. */
+/** Returns the outcome of each campaign. A campaign that only misses a speed target has passed. */
 export function outcomesOfCampaigns(report: CampaignReport): Outcome[] {
   return report.map(({ name: campaign, verdict, figure, flakyFailure }): Outcome => {
     const name = `campaign ${campaign}`;
@@ -54,8 +54,9 @@ export function outcomesOfCampaigns(report: CampaignReport): Outcome[] {
   });
 }
 
-/** Returns a line for each flaky or failed test, and then the totals. Flaky tests count as
- *  passed. */
+/**
+ * Returns a line for each flaky or failed test, and then the totals. Flaky tests count as passed.
+ */
 export function formatClosingLines(outcomes: readonly Outcome[]): string {
   const withState = (state: Outcome["state"]) => outcomes.filter((each) => each.state === state);
   const [flaky, failed] = [withState("flaky"), withState("failed")];

@@ -1,12 +1,12 @@
 /**
- * The seeds of the gate, that is, of `npm test` and `npm run test:full`.
+ * Defines the seeds of the gate, that is, of `npm test` and `npm run test:full`.
  *
- * The gate always uses the same seeds, so that a change fails it only because of what it changed.
- * `npm run explore` tries new seeds. If one of them finds a bug, fix the bug and add the seed to
+ * The gate always uses the same seeds, so that it fails only because of the change under test.
+ * `npm run explore` tries new seeds. If a new seed finds a bug, fix the bug and add the seed to
  * `REGRESSION_SEEDS`.
  */
 
-/** The seed of every property test, and the first seed of every campaign in `prove/`. */
+/** The seed of every property test, and the first seed of every campaign in test/chaos. */
 export const GATE_SEED = 1;
 
 /** The environment variable that replaces `GATE_SEED` in the property tests. */

@@ -35,7 +35,7 @@ export function vitestCommand(...args: string[]): string[] {
   return ["npm", "run", "--silent", "test:files", "--", ...args];
 }
 
-/** Returns a stage that runs campaigns with the fixed amounts of work of the gate. */
+/** Returns a stage that runs campaigns with a fixed amount of work and no time limit. */
 export function campaignStage(title: string, ...flags: string[]): Stage {
   const prove = [process.execPath, "test/chaos/run.ts", "--ci", ...flags];
   return {
@@ -54,10 +54,11 @@ export function regressionStage({ suite, seed }: RegressionSeed): Stage {
 }
 
 /**
- * Runs a stage to its end with the terminal attached.
+ * Runs a stage to completion with the terminal attached.
  *
- * @returns The outcomes in its report. If the command failed although no test did, for example
- *   because it crashed or a test file could not be loaded, the stage itself is listed as failed.
+ * @returns The outcomes in the stage's report. If the command failed although no test did, for
+ *   example because it crashed or a test file could not be loaded, the stage itself is listed as
+ *   failed.
  */
 export function runStage({ title, command, parseReport }: Stage): Outcome[] {
   console.log(`\n=== ${title}`);
