@@ -149,7 +149,7 @@ describe("the simulator script", () => {
       "--quiet",
     );
     expect(out).toMatch(
-      /^ok: every promise held \(seed 3: [\d.]+ cluster-hours, [\d,]+ faults, [\d,]+ operations\)$/m,
+      /^ok: no violations \(seed 3: [\d.]+ cluster-hours, [\d,]+ faults, [\d,]+ operations\)$/m,
     );
     expect(code).toBe(0);
   });

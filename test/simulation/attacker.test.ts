@@ -38,8 +38,8 @@ describe("a cluster under attack by a host without the key", () => {
       const { core } = fixture.replica(leader.id);
       expect([core.role, core.term], `seed ${seed} (RAFT_SEEDS=${seed})`).toEqual(["leader", term]);
       expect(fixture.entries(leader.id)).toEqual(entries);
-      expect(cluster.minorFaults.get("handshake by way of a stranger")).toBeGreaterThan(0);
-      expect(cluster.minorFaults.get("data by way of a stranger")).toBeUndefined();
+      expect(cluster.minorFaults.get("handshake relayed by the attacker")).toBeGreaterThan(0);
+      expect(cluster.minorFaults.get("data relayed by the attacker")).toBeUndefined();
     },
   );
 });

@@ -51,8 +51,12 @@ describe("the one vote per term invariant", () => {
 describe("the Log Matching invariant", () => {
   it.each([
     ["its contents", recordOf(5, 2, 51), recordOf(5, 2, 52)],
-    ["its chain", recordOf(5, 2, 51, { bodyHash: "" }), recordOf(5, 2, 52, { bodyHash: "" })],
-    ["what is before it", recordOf(5, 2, 51), recordOf(5, 2, 51, { previous: recordOf(4, 2, 42) })],
+    ["its checksum", recordOf(5, 2, 51, { bodyHash: "" }), recordOf(5, 2, 52, { bodyHash: "" })],
+    [
+      "the entries before it",
+      recordOf(5, 2, 51),
+      recordOf(5, 2, 51, { previous: recordOf(4, 2, 42) }),
+    ],
   ])(
     "reports two entries with the same index and term that differ in %s",
     (difference, ...records) => {
@@ -97,7 +101,8 @@ describe("the known terms invariant", () => {
     expect(fixture.onStateChange(replica)).toBeNull();
     replica.durableIndex = 2;
     expect(fixture.onStateChange(replica)).toBeNull();
-    const violation = "node 1 takes entry 2 for one of term 1; its disk has one of term 2";
+    const violation =
+      "node 1 believes that entry 2 has term 1, but on its disk the entry has term 2";
     expect(fixture.onSample(replica)).toBe(violation);
     const started = new FakeReplica({ durableIndex: 2, checksums: [11, 12], areTermsKnown: false });
     expect(fixture.onStateChange(started)).toBeNull();
@@ -120,7 +125,9 @@ describe("an invariant that reads the log", () => {
       advanceTo(1);
       expect(fixture.onStateChange(replica)).toBeNull();
       advanceTo(2);
-      expect(fixture.onStateChange(replica)).toContain("cannot read it, and knows of no damage");
+      expect(fixture.onStateChange(replica)).toContain(
+        "cannot read it, and knows of no corruption",
+      );
     },
   );
 });
@@ -165,7 +172,7 @@ describe("the first entry invariant", () => {
     replica.firstEntry = 4;
     expect(fixture.onStateChange(replica)).toContain("lowered its first entry from 5 to 4");
     replica.firstEntry = 6;
-    expect(fixture.onStateChange(replica)).toContain("before 6 go; committed is 5");
+    expect(fixture.onStateChange(replica)).toContain("before 6, but committed trims reach only 5");
   });
 });
 
@@ -175,8 +182,8 @@ describe("the session invariant", () => {
     const commitSequence = (index: number, sequence: number) =>
       fixture.onCommit({ newRecords: [recordOf(index, 1, index, { sequence })] });
     expect([commitSequence(1, 1), commitSequence(2, 2)]).toEqual([null, null]);
-    expect(commitSequence(3, 2)).toContain("again: 3 was next");
-    expect(commitSequence(4, 4)).toContain("too early: 3 was next");
+    expect(commitSequence(3, 2)).toContain("is a duplicate (expected 3)");
+    expect(commitSequence(4, 4)).toContain("leaves a gap (expected 3)");
   });
 });
 

@@ -51,11 +51,11 @@ export class CommittedLog {
     const { commitIndex } = core;
     if (commitIndex <= (this.#commitIndexes.get(core) ?? log.baseIndex)) return null;
     this.#commitIndexes.set(core, commitIndex);
-    const cursor = log.checksumAt(commitIndex);
+    const position = log.checksumAt(commitIndex);
     const term = core.termAt(commitIndex);
     // The node itself cannot identify the committed entry, because that part of its log is corrupt.
-    if (cursor === undefined || term === undefined) return null;
-    const { checksum, lastIndex: recordEnd } = cursor;
+    if (position === undefined || term === undefined) return null;
+    const { checksum, lastIndex: recordEnd } = position;
     const record = this.#disks.tree.find(recordEnd, term, checksum);
     const isNew = commitIndex > this.lastIndex && record !== null;
     const newRecords = isNew ? this.#extend(record) : [];

@@ -55,12 +55,13 @@ export async function runDisasterRecovery(
   const scenario = new DisasterRecovery(cluster, violations)
     .run(options)
     .catch((error: unknown) => {
-      violations.push(`the worst day: ${String(error)}`);
+      violations.push(`disaster recovery threw an error: ${String(error)}`);
     });
   void scenario.then(() => (isDone = true));
   const untilMs = cluster.nowMs + TIMEOUT_ELECTIONS * cluster.electionTimeoutMs;
   await cluster.run(untilMs, () => isDone || violations.length > 0);
-  if (!isDone && violations.length === 0) violations.push("the worst day does not end");
+  if (!isDone && violations.length === 0)
+    violations.push("disaster recovery did not finish in time");
 }
 
 class DisasterRecovery {
@@ -90,18 +91,23 @@ class DisasterRecovery {
     const members = machines.filter((machine) => replicaOf(machine) !== null);
     const source = machines.find(({ id }) => id === from) ?? pick(this.#random, members);
     this.#oldMachines = machines.filter((machine) => machine !== source);
-    this.#cluster.recordFault(`majority lost: ${loss}`, `all but node ${source.id} are ${loss}`);
+    this.#cluster.recordFault(
+      `majority lost: ${loss}`,
+      `all nodes except node ${source.id} are lost (${loss})`,
+    );
     this.#cluster.partition([source], this.#oldMachines);
     if (loss === "apart") this.#cluster.partition(this.#oldMachines, this.#oldMachines);
     if (loss === "off") for (const machine of this.#oldMachines) this.#cutPower(machine);
     // Append on both sides of the partition, so that each side may have entries that the other
     // lacks.
-    await Promise.all([source, pick(this.#random, this.#oldMachines)].map((at) => this.#send(at)));
+    await Promise.all(
+      [source, pick(this.#random, this.#oldMachines)].map((machine) => this.#send(machine)),
+    );
     const newMachine = this.#recover(source);
     await this.#waitUntil(() => hasLeader(this.#newMachines));
     await this.#send(newMachine);
-    const member = replicaOf(newMachine);
-    if (member !== null && this.#random() < 0.5) appendTrim(member, member.core.commitIndex);
+    const replica = replicaOf(newMachine);
+    if (replica !== null && this.#random() < 0.5) appendTrim(replica, replica.core.commitIndex);
     // Add no nodes if the plan has only one initial member, because such a node bootstraps its own
     // cluster without contacting any other node.
     const ids =
@@ -122,7 +128,9 @@ class DisasterRecovery {
         STARTUP_LISTEN_MS / 2 / this.#newMachines.length,
       );
     }
-    await this.#waitUntil(() => members.every((at) => at === source || knowsSuccessor(at)));
+    await this.#waitUntil(() =>
+      members.every((machine) => machine === source || knowsSuccessor(machine)),
+    );
     await this.#checkBothClusters(oldClusterSurvives);
     for (let round = 0; round < RESTART_ROUNDS; round++) {
       const all = [...this.#oldMachines, ...this.#newMachines];
@@ -155,8 +163,8 @@ class DisasterRecovery {
   #addNewMachine(id: NodeId): FaultyMachine {
     const { key } = this.#cluster;
     const newMachine = this.#cluster.addOutsider(id, `10.3.0.${id}`, key, (machine) => {
-      const member = replicaOf(machine);
-      if (member !== null) this.#safetyChecker?.check(id, member);
+      const replica = replicaOf(machine);
+      if (replica !== null) this.#safetyChecker?.check(id, replica);
     });
     this.#cluster.partition([newMachine], [...this.#cluster.machines.values()]);
     this.#newMachines.push(newMachine);
@@ -179,9 +187,9 @@ class DisasterRecovery {
         client.addMember(id, { timeoutMs }),
       );
       await this.#timer.sleep(this.#cluster.electionTimeoutMs * this.#random() * 4);
-      const targets = pick(this.#random, this.#newMachines);
-      this.#cutPower(targets);
-      targets.start();
+      const target = pick(this.#random, this.#newMachines);
+      this.#cutPower(target);
+      target.start();
       await request;
     }
   }
@@ -220,17 +228,17 @@ class DisasterRecovery {
     const down = this.#newMachines.find(({ running }) => !running);
     if (down !== undefined)
       this.#violations.push(
-        `node ${down.id} of the new cluster ended: ${JSON.stringify(down.lastExit)}`,
+        `node ${down.id} of the new cluster exited: ${JSON.stringify(down.lastExit)}`,
       );
     if (!hasLeader(this.#newMachines)) this.#violations.push("the new cluster has no leader");
     if (hasLeader(this.#oldMachines) !== oldClusterSurvives)
       this.#violations.push(
-        `the old cluster ${oldClusterSurvives ? "lived, and was ended" : "has come back"}`,
+        `the old cluster ${oldClusterSurvives ? "had a leader but lost it" : "elected a leader after it was superseded"}`,
       );
     // Append only if the old cluster has stopped, because a client cannot choose between two live
     // clusters.
     if (!oldClusterSurvives && !(await this.#send(pick(this.#random, this.#newMachines))))
-      this.#violations.push("nothing can be sent to the new cluster");
+      this.#violations.push("the new cluster does not accept appends");
   }
 
   #settle(): Promise<void> {

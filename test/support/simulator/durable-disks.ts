@@ -153,6 +153,6 @@ function readIncarnation(
 ): Incarnation | null {
   const bytes = disk.durableBytes(IDENTITY_FILE);
   if (bytes === null) return null;
-  const handleDirectorySync = new RegExp(`"${field}":"([0-9a-f]{32})"`);
-  return handleDirectorySync.exec(new TextDecoder().decode(bytes))?.[1] ?? null;
+  const pattern = new RegExp(`"${field}":"([0-9a-f]{32})"`);
+  return pattern.exec(new TextDecoder().decode(bytes))?.[1] ?? null;
 }

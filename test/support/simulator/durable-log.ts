@@ -132,7 +132,7 @@ export class DurableLog {
       if (typeof header === "string" || header.firstIndex !== index) return false;
       assert(
         !startsSuccessorCluster(header),
-        "nothing of a cluster's child comes to its own disks",
+        "a record of a successor cluster is never written to its predecessor's disks",
       );
       if (offset + header.bytes > end) return false;
       if (computeChecksum(bytes, offset, header.bytes, checksum) !== header.checksum) return false;

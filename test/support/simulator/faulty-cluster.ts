@@ -21,7 +21,7 @@ export function isEstablishedLeader({ node }: FaultyMachine): boolean {
 /** Optional callbacks that report what happens in a `FaultyCluster`. */
 interface FaultyClusterObserver extends ClusterObserver {
   onEvent?(machine: FaultyMachine, event: NodeEvent): void;
-  onExit?(machine: FaultyMachine, end: ProcessExit): void;
+  onExit?(machine: FaultyMachine, exit: ProcessExit): void;
   onStep?(machine: FaultyMachine): void;
   /** Called after a sync has made a file on `machine` durable. The path "." means the directory. */
   onSync?(machine: FaultyMachine, path: string): void;
@@ -74,10 +74,11 @@ export class FaultyCluster extends SimCluster {
   describe(): string {
     const nodes = [...this.machines.values()].map(({ id, running, node, lastExit }) => {
       const core = node?.replica?.core;
-      const end = lastExit === null ? "" : ` ended: ${JSON.stringify(lastExit)}`;
-      if (core === undefined) return `node ${id} ${running ? "is no member" : "is down"}${end}`;
+      const exit = lastExit === null ? "" : ` exited: ${JSON.stringify(lastExit)}`;
+      if (core === undefined) return `node ${id} ${running ? "is not a member" : "is down"}${exit}`;
       const { role, term, leader, commitIndex, lastIndex, votingDisabledReason } = core.status();
-      const votingNote = votingDisabledReason === null ? "" : ` mute: ${votingDisabledReason}`;
+      const votingNote =
+        votingDisabledReason === null ? "" : ` voting disabled: ${votingDisabledReason}`;
       return `node ${id} ${role} term ${term} leader ${leader} commit ${commitIndex}/${lastIndex}${votingNote}`;
     });
     return nodes.join("; ");
@@ -94,13 +95,13 @@ export class FaultyCluster extends SimCluster {
    */
   partition(
     groupA: readonly Host[],
-    others: readonly Host[],
+    groupB: readonly Host[],
     change: "cut" | "heal" = "cut",
   ): void {
     for (const { host: from } of groupA)
-      for (const { host: other } of others) {
-        this.network[change](from, other);
-        this.network[change](other, from);
+      for (const { host: to } of groupB) {
+        this.network[change](from, to);
+        this.network[change](to, from);
       }
   }
 
@@ -122,8 +123,8 @@ export class FaultyCluster extends SimCluster {
     const outsider = this.createMachine({
       ...options,
       observer: {
-        onExit(from, end) {
-          if (end.type === "bug") options.observer.onExit?.(from, end);
+        onExit(machine, exit) {
+          if (exit.type === "bug") options.observer.onExit?.(machine, exit);
         },
         onStep,
       },

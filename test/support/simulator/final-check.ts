@@ -26,7 +26,7 @@ export function checkClientHistory(
       (count === 0 || (to <= log.length && digestOfRange(prefixes, from, to) === digest));
     if (!isPrefix)
       violations.push(
-        `${client} read ${from}..${to} at node ${node ?? "any"}: no prefix of the log`,
+        `${client} read ${from}..${to} at node ${node ?? "any"}, but saw entries that do not match the final log`,
       );
   }
   return violations;

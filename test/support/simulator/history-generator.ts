@@ -97,7 +97,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
         "refused",
         "refused",
       ),
-      ifLast: fc.integer({ min: 0, max: 7 }).map((entropy) => entropy === 0),
+      ifLast: fc.integer({ min: 0, max: 7 }).map((roll) => roll === 0),
       reportsLastUser: fc.boolean(),
     }),
   },

@@ -109,7 +109,7 @@ function requestsOf(sends: readonly Send[], violations: string[]): readonly Appe
     requests.set(id, request);
     if (request.payloads.join() !== payloads.join())
       violations.push(
-        `lines ${request.line} and ${line} send different entries under one request id`,
+        `lines ${request.line} and ${line} send different entries with the same request ID`,
       );
     else if (outcome !== "refused") {
       request.callNs = Math.min(request.callNs, send.callNs);
@@ -144,7 +144,7 @@ function locateRequests(
     const index = at + 1;
     const owner = owners.get(payload);
     if (owner === undefined) {
-      violations.push(`the final log holds at ${index} what nobody sent`);
+      violations.push(`the final log has an entry at ${index} that no client sent`);
       continue;
     }
     const { request, offset } = owner;
@@ -156,7 +156,7 @@ function locateRequests(
     seenAt.set(payload, previous ?? index);
     if (request.callNs === Infinity)
       violations.push(
-        `line ${request.line} was refused, but its entry is in the final log at ${index}`,
+        `line ${request.line} was rejected, but its entry is in the final log at ${index}`,
       );
     request.finalIndex ??= index - offset;
   }
@@ -176,13 +176,15 @@ function checkRequest(request: AppendRequest, finalLog: FinalLog, violations: st
   if (finalIndex === null) return;
   if (payloads.some((payload, offset) => finalLog[finalIndex - 1 + offset] !== payload))
     violations.push(
-      `line ${line} sent ${payloads.length} entries as one; ` +
-        `they do not all stand in their order from ${finalIndex} on`,
+      `line ${line} sent ${payloads.length} entries atomically, but ` +
+        `the log does not contain them consecutively from index ${finalIndex}`,
     );
   let previous = finalIndex - 1;
   while (previous > 0 && finalLog[previous - 1] === null) previous--;
   if (ifLast !== null && previous !== ifLast)
-    violations.push(`line ${line} was to follow entry ${ifLast} and follows entry ${previous}`);
+    violations.push(
+      `line ${line} required the last entry to be ${ifLast}, but was appended after entry ${previous}`,
+    );
 }
 
 /**
@@ -215,7 +217,9 @@ function checkReads(
     else if (index > finalLog.length || digestOfRange(prefixes, from, index) !== digest)
       violations.push(`${where} and saw other entries than the final log holds`);
     else if (partialEnds.has(index))
-      violations.push(`${where}, only a part of what line ${partialEnds.get(index)} sent as one`);
+      violations.push(
+        `${where}, which includes only a part of the atomic send on line ${partialEnds.get(index)}`,
+      );
   }
 }
 
@@ -234,7 +238,7 @@ function checkRejection(
   if (outcome !== "refused" || ifLast === null || lastUser === null) return [];
   if (lastUser === ifLast)
     violations.push(
-      `line ${line} was refused because of entry ${lastUser}, which it was to follow`,
+      `line ${line} was rejected although the last entry was ${lastUser}, as it required`,
     );
   const text = `was told that entry ${lastUser} is the last one`;
   if ((lastUser > 0 && (finalLog[lastUser - 1] ?? null) === null) || partialEnds.has(lastUser)) {
@@ -334,7 +338,7 @@ function eventOfRequest(request: AppendRequest): readonly OrderedEvent[] {
   return [
     {
       line,
-      text: `added ${entries} ${finalIndex}`,
+      text: `appended ${entries} ${finalIndex}`,
       callNs,
       returnNs,
       upperBound: 2 * finalIndex,
@@ -347,7 +351,7 @@ function eventOfRead({ line, callNs, count, ...read }: Read): OrderedEvent {
   const index = read.index ?? 0;
   const position = 2 * index + 1;
   const returnNs = read.returnNs ?? Infinity;
-  const text = count > 0 ? `read up to ${index}` : `saw nothing behind ${index}`;
+  const text = count > 0 ? `read up to ${index}` : `saw no entries after ${index}`;
   // A read that saw no entries proves only that the log was not longer, so it has no lower bound.
   return {
     line,

@@ -201,12 +201,12 @@ export class LivenessChecker {
    */
   #isolate(machine: FaultyMachine, quorum: readonly FaultyMachine[]): void {
     const { network } = this.#cluster;
-    const mode = pick(this.#random, ["dead", "deaf", "mute"]);
+    const mode = pick(this.#random, ["dead", "cannot receive", "cannot send"]);
     this.keptDown.add(machine);
     if (mode === "dead") machine.kill();
     for (const { host } of quorum) {
-      if (mode !== "mute") network.cut(host, machine.host);
-      if (mode !== "deaf") network.cut(machine.host, host);
+      if (mode !== "cannot send") network.cut(host, machine.host);
+      if (mode !== "cannot receive") network.cut(machine.host, host);
     }
   }
 
@@ -223,24 +223,25 @@ export class LivenessChecker {
     const hasLeader = (): boolean => this.#runningMembers().some(isEstablishedLeader);
     const haveConverged = (): boolean =>
       areAllPresent() && hasLeader() && this.#haveConverged(this.#runningMembers());
-    const requirements: readonly (readonly [demand: string, meets: () => Promise<boolean>])[] = [
-      ["all are members", () => this.#eventually(areAllPresent)],
-      ["one leads", () => this.#eventually(hasLeader)],
-      ["a send succeeds", () => this.#sendsSucceed()],
-      ["whoever is joining has a vote", () => this.#eventually(() => this.#haveJoined())],
-      ["what rotted is healed", () => this.#repairsCorruption()],
-      ["their logs are equal", () => this.#eventually(haveConverged)],
-      ["a leader whose disk hangs is followed by another", () => this.#replacesHungLeader()],
-      ["their logs are equal again", () => this.#eventually(haveConverged)],
-    ];
+    const requirements: readonly (readonly [requirement: string, check: () => Promise<boolean>])[] =
+      [
+        ["every member is running", () => this.#eventually(areAllPresent)],
+        ["a leader is elected", () => this.#eventually(hasLeader)],
+        ["a send succeeds", () => this.#sendsSucceed()],
+        ["every joining member becomes a voter", () => this.#eventually(() => this.#haveJoined())],
+        ["all corruption is repaired", () => this.#repairsCorruption()],
+        ["the logs are equal", () => this.#eventually(haveConverged)],
+        ["a leader whose disk hangs is replaced", () => this.#replacesHungLeader()],
+        ["the logs are equal again", () => this.#eventually(haveConverged)],
+      ];
     for (const [requirement, check] of requirements) {
       const isMet = await check();
       if (this.#shouldStop()) return;
       if (isMet) continue;
       const missing = this.#missingMembers().map(({ id }) => id);
       const context = missing.length === 0 ? "" : ` (missing: ${missing.join(", ")})`;
-      const all = `all are healed; it does not come about that ${requirement}${context}`;
-      violations.push(`liveness: ${all}: ${cluster.describe()}`);
+      const failure = `all nodes are healed, but timed out waiting until ${requirement}${context}`;
+      violations.push(`liveness: ${failure}: ${cluster.describe()}`);
       return;
     }
   }
@@ -379,12 +380,12 @@ export class LivenessChecker {
     const tips = new Set<DurableRecord | null>();
     const firstEntries = new Set<LogIndex>();
     for (const machine of machines) {
-      const member = machine.node?.replica;
+      const replica = machine.node?.replica;
       const { tip } = disks.of(machine).log;
-      if (member === null || member === undefined) return false;
-      if (member.core.commitIndex !== (tip?.header.lastIndex ?? 0)) return false;
+      if (replica === null || replica === undefined) return false;
+      if (replica.core.commitIndex !== (tip?.header.lastIndex ?? 0)) return false;
       tips.add(tip);
-      firstEntries.add(member.log.firstEntry);
+      firstEntries.add(replica.log.firstEntry);
     }
     return tips.size <= 1 && firstEntries.size <= 1;
   }

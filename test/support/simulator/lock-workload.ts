@@ -97,7 +97,7 @@ export class LockWorkload {
         const lock = this.#entries.get(payload ?? "");
         if (lock === undefined || table.isHeld(lock)) continue;
         violations.push(
-          `entry ${header.firstIndex} was added under ${lock.name} ${lock.token}, too late`,
+          `entry ${header.firstIndex} was appended under lock ${lock.name} after token ${lock.token} had lost it`,
         );
       }
     }
@@ -209,10 +209,12 @@ export class LockWorkload {
     const other = this.#commands.get(name);
     if (other !== undefined && other.untilMs > this.#cluster.nowMs)
       this.#violations.push(
-        `${command.host} (${command.token}) and ${other.host} (${other.token}) both run ${name}`,
+        `${command.host} (${command.token}) and ${other.host} (${other.token}) both run a command under lock ${name}`,
       );
     if (other !== undefined && other.token >= command.token)
-      this.#violations.push(`${name} was held by ${other.token}, then by ${command.token}`);
+      this.#violations.push(
+        `the fencing token of lock ${name} did not increase: ${other.token}, then ${command.token}`,
+      );
     this.#commands.set(name, command);
     this.tasksStarted += 1;
     return command;
@@ -240,7 +242,7 @@ export class LockWorkload {
     if (result?.acquired !== true || this.#jobs.get(job) === simClient.host) return;
     const other = this.#jobs.get(job);
     if (other !== undefined)
-      this.#violations.push(`${job} was run by ${other}, and by ${simClient.host}`);
+      this.#violations.push(`${job} was run by both ${other} and ${simClient.host}`);
     this.#jobs.set(job, simClient.host);
     this.tasksStarted += 1;
     await simClient.sleep(this.#ttlMs * this.#random() * 0.5);

@@ -97,6 +97,6 @@ function formatVerdict(
   const seedRange =
     seeds === 1 ? `seed ${first}` : `${seeds} seeds, ${first} to ${first + seeds - 1}`;
   const totals = `${simulatedHours.toFixed(simulatedHours < 0.1 ? 4 : 2)} cluster-hours, ${grouped(minorFaults)} faults, ${grouped(operations)} operations`;
-  if (failures.length === 0) return `ok: every promise held (${seedRange}: ${totals})`;
+  if (failures.length === 0) return `ok: no violations (${seedRange}: ${totals})`;
   return `BROKEN in ${failures.length} of ${seedRange} (${totals}): ${failures.map(({ seed }) => seed).join(", ")}`;
 }

@@ -103,7 +103,7 @@ export class ScenarioFixture {
     for (const machine of fixture.cluster.machines.values()) machine.start();
     await fixture.runUntil("a leader", () => fixture.leader() !== null);
     await fixture.runUntil(
-      "members",
+      "all initial members",
       () => fixture.replicas().length === fixture.cluster.plan.nodes,
     );
     return fixture;
@@ -119,7 +119,7 @@ export class ScenarioFixture {
   /** Returns the replica of node `id`. Throws if that node is not running as a member. */
   replica(id: NodeId): Replica {
     const replica = this.machine(id).node?.replica ?? null;
-    if (replica === null) throw new Error(`node ${id} is no member`);
+    if (replica === null) throw new Error(`node ${id} is not running as a member`);
     return replica;
   }
 
@@ -138,8 +138,10 @@ export class ScenarioFixture {
   /** Returns a running machine other than the leader. Throws if there is none. */
   follower(): FaultyMachine {
     const leader = this.leader();
-    const other = [...this.cluster.machines.values()].find((at) => at !== leader && at.running);
-    if (other === undefined) throw new Error("nobody follows");
+    const other = [...this.cluster.machines.values()].find(
+      (machine) => machine !== leader && machine.running,
+    );
+    if (other === undefined) throw new Error("no follower is running");
     return other;
   }
 
@@ -147,7 +149,7 @@ export class ScenarioFixture {
   async replaceLeader(): Promise<void> {
     const oldLeader = this.leader();
     oldLeader?.kill();
-    await this.runUntil("another leads", () => this.leader() !== null);
+    await this.runUntil("a new leader", () => this.leader() !== null);
     oldLeader?.start();
   }
 
@@ -167,7 +169,7 @@ export class ScenarioFixture {
     if (this.violations.length > 0) throw new Error(this.violations.join("\n"));
     if (!isDone()) {
       throw new Error(
-        `not within ${elections} election timeouts: ${description}. ${this.cluster.describe()}`,
+        `timed out after ${elections} election timeouts while waiting for: ${description}. ${this.cluster.describe()}`,
       );
     }
   }
@@ -181,12 +183,12 @@ export class ScenarioFixture {
 
   /** Runs the cluster until `promise` settles, and returns the result of the promise. */
   async waitFor<T>(description: string, promise: Promise<T>): Promise<T> {
-    const state = { over: false };
+    const state = { isSettled: false };
     const markSettled = (): void => {
-      state.over = true;
+      state.isSettled = true;
     };
     promise.then(markSettled, markSettled);
-    await this.runUntil(description, () => state.over);
+    await this.runUntil(description, () => state.isSettled);
     return promise;
   }
 
@@ -231,7 +233,8 @@ export class ScenarioFixture {
   #handleExit(machine: FaultyMachine, exit: ProcessExit): void {
     const text = "text" in exit ? exit.text : "";
     this.exits.push(`${machine.id} ${exit.type} ${text}`);
-    if (exit.type === "bug") this.violations.push(`node ${machine.id} ended by a bug: ${text}`);
+    if (exit.type === "bug")
+      this.violations.push(`node ${machine.id} exited because of a bug: ${text}`);
     if (this.keptDown.has(machine)) return;
     this.cluster.scheduler.at(this.cluster.nowMs + this.cluster.electionTimeoutMs, () =>
       machine.start(),

@@ -59,7 +59,7 @@ export async function simulate(plan: RunPlan, observer: RunObserver = {}): Promi
     onExit: (machine, exit) => {
       const text = "text" in exit ? exit.text : "";
       if (exit.type === "bug" || text.includes(CONTRADICTION_REASON))
-        violations.push(`node ${machine.id} ended by a bug: ${text}`);
+        violations.push(`node ${machine.id} exited because of a bug: ${text}`);
       cluster.scheduler.at(cluster.nowMs + cluster.electionTimeoutMs, () => {
         if (!livenessChecker.keptDown.has(machine)) machine.start();
       });

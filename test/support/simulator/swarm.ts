@@ -44,7 +44,7 @@ export async function runSeed(
   options: SeedOptions = {},
   observer: RunObserver = {},
 ): Promise<SeedOutcome> {
-  const { elections, intensity: intensity = 1, verbose = false, quiet = false } = options;
+  const { elections, intensity = 1, verbose = false, quiet = false } = options;
   const nodes = options.nodes ?? clusterSizeOf(seed);
   const drawn = swarmPlan(seed, nodes, NEMESIS_NAMES, { verbose, intensity });
   const { heartbeatMs, electionMaxMs } = drawn.timings;

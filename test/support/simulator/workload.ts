@@ -263,7 +263,9 @@ export class Workload {
       error.isRetryable &&
       error.requestId !== customRequestId
     )
-      this.violations.push(`of a call under an id: ${error.message}`);
+      this.violations.push(
+        `a retryable error did not report the request ID of its call: ${error.message}`,
+      );
     return { outcome: outcomeOf(error), requestId: error.requestId };
   }
 
@@ -324,7 +326,9 @@ export class Workload {
       return;
     }
     if (isTrimmed && count > 0 && target?.disk === disk)
-      this.violations.push(`${host} read entry ${from} at node ${node}, where it was gone`);
+      this.violations.push(
+        `${host} read entry ${from} at node ${node}, although that node had trimmed it`,
+      );
     const read: ReadOperation = {
       kind: "read",
       client: host,
@@ -361,18 +365,23 @@ export async function recordSend(
 ): Promise<RaftError | null> {
   const nowNs = (): number => Math.round(cluster.nowMs * 1_000_000);
   const unknown = { node: null, callNs: nowNs(), index: null, term: null };
-  const target = { kind: "send", ...request, ...unknown, count: request.payloads.length } as const;
+  const operation = {
+    kind: "send",
+    ...request,
+    ...unknown,
+    count: request.payloads.length,
+  } as const;
   const at = operations.length;
-  operations.push({ ...target, returnNs: null, outcome: "unknown" });
+  operations.push({ ...operation, returnNs: null, outcome: "unknown" });
   try {
     const { index, term } = await call();
-    operations[at] = { ...target, index, term, returnNs: nowNs(), outcome: "ok" };
+    operations[at] = { ...operation, index, term, returnNs: nowNs(), outcome: "ok" };
     return null;
   } catch (error) {
     if (!(error instanceof RaftError)) throw error;
     const lastUser = error.code === "LAST_INDEX_MISMATCH" ? error.details.lastIndex : null;
     const result = { outcome: outcomeOf(error), lastUser };
-    operations[at] = { ...target, ...result, returnNs: nowNs() };
+    operations[at] = { ...operation, ...result, returnNs: nowNs() };
     return error;
   }
 }

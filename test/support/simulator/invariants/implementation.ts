@@ -34,7 +34,7 @@ export const knownTerms: Invariant = {
         const termOnDisk = disk.at(index)?.header.term;
         const termInCore = core.termAt(index);
         if (termOnDisk !== undefined && termInCore !== termOnDisk)
-          return `node ${machine.id} takes entry ${index} for one of term ${termInCore}; its disk has one of term ${termOnDisk}`;
+          return `node ${machine.id} believes that entry ${index} has term ${termInCore}, but on its disk the entry has term ${termOnDisk}`;
       }
       return null;
     };
@@ -68,7 +68,7 @@ export const firstEntry: Invariant = {
         if (current < previous)
           return `node ${machine.id} lowered its first entry from ${previous} to ${current}`;
         if (current <= trimmedTo && baseIndex < trimmedTo) return null;
-        return `node ${machine.id} has let entries before ${Math.max(current, baseIndex + 1)} go; committed is ${trimmedTo}`;
+        return `node ${machine.id} trimmed the entries before ${Math.max(current, baseIndex + 1)}, but committed trims reach only ${trimmedTo}`;
       },
     };
   },
@@ -87,7 +87,7 @@ export const boundedMemory: Invariant = {
     const maxInFlight = plan.clients * plan.concurrency + 2;
     return {
       onSample({ id }, { core, sizes }) {
-        const limits: readonly (readonly [what: string, is: number, most: number])[] = [
+        const limits: readonly (readonly [label: string, actual: number, limit: number])[] = [
           ["requests held", sizes.held, MAX_HELD_REQUESTS],
           ["records waiting", sizes.waiting, MAX_PENDING_RECORDS],
           ["sessions", sizes.sessions, maxSessions],
@@ -101,8 +101,8 @@ export const boundedMemory: Invariant = {
         ];
         const exceeded = limits.find(([, actual, limit]) => actual > limit);
         if (exceeded === undefined) return null;
-        const [label, is, most] = exceeded;
-        return `node ${id} holds ${is} ${label}, at most ${most} are allowed`;
+        const [label, actual, limit] = exceeded;
+        return `node ${id} holds ${actual} ${label}, at most ${limit} are allowed`;
       },
     };
   },
@@ -179,7 +179,7 @@ export const boundedTraffic: Invariant = {
         const sent = datagramsOut - window.datagramsOut;
         if (sent <= limit) return null;
         const label = isIdle ? "idle" : "busy";
-        return `node ${id}, ${label}, sent ${sent} datagrams in ${Math.round(elapsedMs)} ms, at most ${Math.round(limit)} are explained`;
+        return `node ${id}, ${label}, sent ${sent} datagrams in ${Math.round(elapsedMs)} ms, at most ${Math.round(limit)} are allowed`;
       },
     };
   },
@@ -191,7 +191,7 @@ export const boundedTraffic: Invariant = {
  * both.
  */
 export const attackerHasNoEffect: Invariant = {
-  name: "No key, no effect",
+  name: "Attacker has no effect",
   createCheck({ cluster }) {
     const getBreach = (): string | null => cluster.securityBreach;
     return { onSample: getBreach, onRunEnd: getBreach };

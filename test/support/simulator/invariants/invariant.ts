@@ -54,5 +54,5 @@ export function checkUnreadableEntry(
   index: LogIndex,
 ): string | null {
   if (corruptRanges.length > 0 || index <= baseIndex) return null;
-  return `node ${id} counts on entry ${index}, cannot read it, and knows of no damage`;
+  return `node ${id} relies on entry ${index} but cannot read it, and knows of no corruption`;
 }

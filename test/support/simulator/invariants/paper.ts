@@ -61,7 +61,7 @@ export const durableVotes: Invariant = {
         );
         if (granted.length >= majorityOf(voters.length)) return null;
         return (
-          `node ${machine.id} leads in term ${term} by ${granted.length} durable votes ` +
+          `node ${machine.id} is the leader of term ${term} with only ${granted.length} durable votes ` +
           `of ${voters.length} voters`
         );
       },
@@ -76,7 +76,7 @@ export const durableVotes: Invariant = {
  * TLA+: VotesGrantedInv.
  */
 export const oneVotePerTerm: Invariant = {
-  name: "One vote a term",
+  name: "One vote per term",
   createCheck({ disks }) {
     return {
       onSync(machine) {
@@ -88,9 +88,9 @@ export const oneVotePerTerm: Invariant = {
           .map(({ id, bootId }) => `${id} (${bootId.slice(0, 8)})`)
           .join(" and ");
         if (candidates.length > 1)
-          return `the disk of node ${machine.id} named ${names} in term ${term}`;
+          return `the disk of node ${machine.id} recorded votes for ${names} in term ${term}`;
         if (candidates.length === 1 && votedFor === null)
-          return `the disk of node ${machine.id} named ${names} in term ${term} and forgot it`;
+          return `the disk of node ${machine.id} recorded a vote for ${names} in term ${term} and forgot it`;
         return null;
       },
     };
@@ -116,7 +116,7 @@ export const monotonic: Invariant = {
         if (commitIndex < previous.commitIndex)
           return `node ${id} lowered its commit index from ${previous.commitIndex} to ${commitIndex}`;
         return term < previous.term
-          ? `node ${id} fell from term ${previous.term} to ${term}`
+          ? `node ${id} went back from term ${previous.term} to ${term}`
           : null;
       },
       onSync(machine) {
@@ -125,7 +125,7 @@ export const monotonic: Invariant = {
         const term = durable.hardState?.hardState.term ?? 0;
         onDisk.set(durable, Math.max(term, previous));
         if (term >= previous) return null;
-        return `the disk of node ${machine.id} fell from term ${previous} to ${term}`;
+        return `the disk of node ${machine.id} went back from term ${previous} to ${term}`;
       },
     };
   },
@@ -163,8 +163,8 @@ function formatConflict(a: DurableRecord, b: DurableRecord): string {
   const difference = !isSame
     ? "its contents"
     : a.previous === b.previous
-      ? "its chain"
-      : "what is before it";
+      ? "its checksum"
+      : "the entries before it";
   return `two disks hold entry ${index} of term ${term} and differ in ${difference}`;
 }
 
@@ -324,8 +324,8 @@ export const sessions: Invariant = {
           const { clientId, firstSequence, count, firstIndex } = header;
           const expected = (last.get(clientId) ?? 0) + 1;
           if (firstSequence !== expected) {
-            const problem = firstSequence < expected ? "again" : "too early";
-            return `entry ${firstIndex} is sequence ${firstSequence} of client ${clientId.slice(0, 16)} ${problem}: ${expected} was next`;
+            const problem = firstSequence < expected ? "is a duplicate" : "leaves a gap";
+            return `entry ${firstIndex} has sequence number ${firstSequence} of client ${clientId.slice(0, 16)}, which ${problem} (expected ${expected})`;
           }
           last.delete(clientId);
           last.set(clientId, firstSequence + count - 1);

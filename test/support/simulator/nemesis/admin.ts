@@ -23,7 +23,7 @@ export const learner: Nemesis = {
     const machine = cluster.machines.get(id) ?? cluster.addMachine(id);
     machine.start();
     const action = pick(random, ["add", "add as learner", "promote", "remove"] as const);
-    cluster.recordFault(`operator: ${action}`, `an operator types: ${action} ${id}`);
+    cluster.recordFault(`operator: ${action}`, `an operator runs: ${action} ${id}`);
     void runAdminCommand(cluster, random, id, (client, timeoutMs) => {
       if (action === "promote") return client.promoteMember(id, { timeoutMs });
       if (action === "remove") return client.removeMember(id, { timeoutMs });
@@ -40,7 +40,7 @@ export const removal: Nemesis = {
     const { id } = pick(random, [...cluster.machines.values()]);
     if (id > cluster.plan.nodes || !isBootstrapped(cluster)) return;
     if (!faultBudgetOf(cluster).tryAcquire(id, "removed")) return;
-    cluster.recordFault("operator: remove a founder", `an operator types: remove ${id}`);
+    cluster.recordFault("operator: remove an initial member", `an operator runs: remove ${id}`);
     const { electionTimeoutMs } = cluster;
     void runAdminCommand(cluster, random, id, (client, timeoutMs) =>
       client.removeMember(id, { timeoutMs }),
@@ -57,7 +57,7 @@ export const transfer: Nemesis = {
   meanIntervalElections: 15,
   inject(cluster, random) {
     const to = random() < 0.3 ? null : pick(random, [...cluster.machines.keys()]);
-    cluster.recordFault("operator: transfer", `an operator types: transfer ${to ?? ""}`);
+    cluster.recordFault("operator: transfer", `an operator runs: transfer ${to ?? ""}`);
     void runAdminCommand(cluster, random, 0, (client, timeoutMs) =>
       client.transferLeadership(to, { timeoutMs }),
     );
@@ -71,7 +71,7 @@ export const operatorStop: Nemesis = {
   inject(cluster, random) {
     const id = pick(random, [...cluster.machines.keys()]);
     const kill = random() < 0.5;
-    cluster.recordFault("operator: stop", `an operator types: stop ${id}${kill ? " --kill" : ""}`);
+    cluster.recordFault("operator: stop", `an operator runs: stop ${id}${kill ? " --kill" : ""}`);
     void runAdminCommand(cluster, random, 0, (client, timeoutMs) =>
       random() < 0.3
         ? client.stopLeader({ kill, timeoutMs })
@@ -93,7 +93,7 @@ export const trim: Nemesis = {
     if (commitIndex <= firstEntry) return;
     const to = random() < 0.2 ? commitIndex : between(random, firstEntry, commitIndex);
     if (appendTrim(replica, to))
-      cluster.recordFault("trim", `leader ${leader.id} lets all entries before ${to} go`);
+      cluster.recordFault("trim", `leader ${leader.id} trims all entries before ${to}`);
   },
 };
 

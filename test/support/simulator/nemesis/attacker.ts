@@ -49,7 +49,7 @@ export const attacker: Nemesis = {
   inject(cluster, random) {
     if (cluster.network.recorder !== null) return;
     new Attack(cluster, random).start();
-    cluster.recordFault("attacker", "somebody without a key is on the network");
+    cluster.recordFault("attacker", "an attacker without the key is on the network");
   },
   heal(cluster) {
     cluster.network.recorder = null;
@@ -108,11 +108,11 @@ class Attack {
     const relay = this.#relays.get(at);
     if (allowedBytes !== undefined) {
       if (allowedBytes < datagram.length)
-        this.#reportBreach(`${at} was sent more than was said in its name`);
+        this.#reportBreach(`${at} was sent more bytes than the attacker spoofed from that address`);
       this.#spoofedBytes.set(at, allowedBytes - datagram.length);
     } else if (relay !== undefined) {
       const label = datagram[3] === MESSAGE_TYPE.data ? "data" : "handshake";
-      this.#cluster.recordFault(`${label} by way of a stranger`);
+      this.#cluster.recordFault(`${label} relayed by the attacker`);
       if (datagram.length <= relay.maxBytes)
         this.#cluster.network.inject(relay.from, relay.to, datagram);
     } else this.#maybeCapture(packet);
@@ -180,7 +180,7 @@ class Attack {
     scheduler.at(nowMs, () => {
       if (peerStateOf(node) === before) return;
       this.#reportBreach(
-        `${formatAddress(to)} believed a stranger's datagram of kind ${datagram[3]}`,
+        `${formatAddress(to)} accepted an attacker's datagram of type ${datagram[3]}`,
       );
     });
   }

@@ -4,14 +4,13 @@ import type { Random } from "../../../../src/base/random.ts";
 import type { LinkQuality } from "../../../../src/sim/network.ts";
 import { between, pick } from "../../../../src/sim/random-streams.ts";
 import { scheduleInFaultPhase, type Nemesis } from "./nemesis.ts";
-import { heal } from "./network.ts";
 
 /**
  * The ways to degrade a link, each with a name and a function that returns the degraded quality.
  */
 const LINK_DEGRADATIONS: readonly (readonly [
   name: string,
-  ail: (quality: LinkQuality, heartbeatMs: number, random: Random) => LinkQuality,
+  degrade: (quality: LinkQuality, heartbeatMs: number, random: Random) => LinkQuality,
 ])[] = [
   ["loss", (quality, _, random) => ({ ...quality, loss: 0.2 + random() * 0.7 })],
   [
@@ -23,7 +22,7 @@ const LINK_DEGRADATIONS: readonly (readonly [
   ],
   ["duplication", (quality, _, random) => ({ ...quality, duplicate: random(), reorder: random() })],
   [
-    "damage",
+    "corruption",
     (quality, _, random) => ({ ...quality, corrupt: random() * 0.5, truncate: random() * 0.3 }),
   ],
   ["capacity", (quality, _, random) => ({ ...quality, bytesPerMs: between(random, 20, 400) })],

@@ -33,7 +33,7 @@ export const wallClockJump: Nemesis = {
     machine.process?.jumpWallClock(byMs);
     cluster.recordFault(
       "wall jump",
-      `node ${machine.id}'s wall clock is set by ${byMs.toFixed(0)} ms`,
+      `node ${machine.id}'s wall clock jumps by ${byMs.toFixed(0)} ms`,
     );
   }),
 };

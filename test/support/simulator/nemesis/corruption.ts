@@ -31,7 +31,7 @@ import { restoreVoter, runAdminCommand, isBootstrapped } from "./operator.ts";
 const FULL_READ_INTERVAL_ELECTIONS = 10;
 
 /** The reason under which the fault budget lists a machine that has a corrupt log record. */
-export const BIT_ROT_REASON = "rot";
+export const BIT_ROT_REASON = "bit rot";
 
 /** The size of one slot in the hard state file, which stores the term and the vote twice. */
 const SLOT_BYTES = 60;
@@ -73,7 +73,10 @@ export const slotCorruption: Nemesis = {
       machine.disk.flipBit(HARD_STATE_FILE, bit);
       for (const name of machine.disk.withoutFaults(() => segmentsWithHeaderCopy(machine.disk)))
         machine.disk.flipBit(name, bit % (SLOT_BYTES * 8));
-      cluster.recordFault("slot rot", `a slot of node ${machine.id}'s hard state rots`);
+      cluster.recordFault(
+        "slot corruption",
+        `a slot of node ${machine.id}'s hard state is corrupted`,
+      );
     }
     // Restart immediately, so that the node rewrites both slots before another fault can occur.
     machine.start();
@@ -90,7 +93,7 @@ export const headerCorruption: Nemesis = {
   inject: onRandomMachine((cluster, random, machine) => {
     const { id } = machine;
     if (id > cluster.plan.nodes || !isBootstrapped(cluster)) return;
-    if (!faultBudgetOf(cluster).tryAcquire(id, "head rot")) return;
+    if (!faultBudgetOf(cluster).tryAcquire(id, "header corruption")) return;
     machine.cutPower(random, 1);
     const [segment] = machine.disk.list().filter((name) => name.endsWith(".log"));
     const file = segment === undefined || random() < 0.3 ? "identity" : segment;
@@ -98,14 +101,14 @@ export const headerCorruption: Nemesis = {
     // An intact copy would repair the header.
     const copy = headerCopyName(parseSegmentName(file) ?? 0);
     for (const name of [file, copy]) if (machine.disk.exists(name)) machine.disk.flipBit(name, bit);
-    cluster.recordFault("head rot", `${file} of node ${id} rots`);
+    cluster.recordFault("header corruption", `${file} of node ${id} is corrupted`);
     machine.start();
     // Wipe the node no later than the end of the fault phase, because after that only the liveness
     // checker may start machines.
     const atMs = cluster.nowMs + cluster.electionTimeoutMs * (1 + random() * 4);
     cluster.scheduler.at(Math.min(atMs, cluster.plan.faultPhaseMs), () => {
       machine.wipe();
-      cluster.log(`node ${id} is wiped by hand`);
+      cluster.log(`node ${id} is wiped by an operator`);
       machine.start();
       restoreVoter(cluster, random, id);
     });

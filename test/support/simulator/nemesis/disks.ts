@@ -42,7 +42,7 @@ export const killThenPowerCut: Nemesis = {
     machine.start();
     cluster.recordFault(
       "kill, then power",
-      `node ${machine.id} is killed, and its power goes soon`,
+      `node ${machine.id} is killed, and will lose power soon`,
     );
     const keptFraction = pick(random, [0, 0, 0.5]);
     scheduleInFaultPhase(cluster, cluster.electionTimeoutMs * random() * 0.5, () => {

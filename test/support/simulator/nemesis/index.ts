@@ -100,7 +100,7 @@ function enableBuggify(cluster: FaultyCluster): void {
     // Do not count a site that is always active as a fault.
     if (probability === 1) return true;
     if (random() >= probability) return false;
-    cluster.recordFault(`nasty: ${site}`);
+    cluster.recordFault(`buggify: ${site}`);
     return true;
   });
 }

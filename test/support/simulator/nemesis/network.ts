@@ -84,10 +84,10 @@ export const isolatedLeader: Nemesis = {
     cut(cluster, links);
     const isPaused = random() < 0.5;
     if (isPaused) process.pause();
-    const suffix = isPaused ? " and stands still" : "";
+    const suffix = isPaused ? " and paused" : "";
     cluster.recordFault(
-      `leader aside${suffix}`,
-      `leader ${leader.id} is cut off${suffix}; programs hear it`,
+      `leader isolated${suffix}`,
+      `leader ${leader.id} is isolated${suffix}, but clients can still reach it`,
     );
     const durationMs = cluster.electionTimeoutMs * (1 + random() * 5);
     if (isPaused) scheduleInFaultPhase(cluster, durationMs, () => process.resume("sockets first"));
@@ -111,12 +111,12 @@ export const partition: Nemesis = {
     cut(cluster, links);
     cluster.recordFault(
       `partition: ${name}`,
-      `the network is cut (${name}): ${links.length} links`,
+      `the network is partitioned (${name}): ${links.length} links are cut`,
     );
     const durationMs = cluster.electionTimeoutMs * (0.5 + random() * 12);
     scheduleInFaultPhase(cluster, durationMs, () => {
       heal(cluster, links);
-      cluster.log(`the cut (${name}) is mended`);
+      cluster.log(`the partition (${name}) is healed`);
     });
   },
   heal: (cluster) => cluster.network.healAll(),
@@ -147,7 +147,7 @@ function cut(cluster: FaultyCluster, links: readonly Link[]): void {
   for (const [from, to] of links) cluster.network.cut(from, to);
 }
 
-export function heal(cluster: FaultyCluster, links: readonly Link[]): void {
+function heal(cluster: FaultyCluster, links: readonly Link[]): void {
   for (const [from, to] of links) cluster.network.heal(from, to);
 }
 

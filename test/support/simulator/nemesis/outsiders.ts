@@ -31,7 +31,7 @@ export const foreignCluster: Nemesis = {
     const outsiders = [1, 2, 3].map((id) => cluster.addOutsider(id, `${subnet}.${id}`, key));
     cluster.recordFault(
       hasSameName ? "same name, other key" : "foreign cluster",
-      "others share the network",
+      "another cluster starts on the same network",
     );
     for (const outsider of outsiders) outsider.start();
     killLater(cluster, random, outsiders);
@@ -55,7 +55,7 @@ export const duplicateId: Nemesis = {
     if (
       id > cluster.plan.nodes ||
       !isBootstrapped(cluster) ||
-      !faultBudgetOf(cluster).tryAcquire(id, "doubled")
+      !faultBudgetOf(cluster).tryAcquire(id, "duplicate ID")
     )
       return;
     const duplicate = cluster.addOutsider(
@@ -66,8 +66,8 @@ export const duplicateId: Nemesis = {
     const copied = random() < 0.5;
     if (copied) duplicate.copyDisk(machine);
     cluster.recordFault(
-      copied ? "copied directory" : "doubled id",
-      `a second machine claims id ${id}`,
+      copied ? "copied directory" : "duplicate ID",
+      `a second machine starts with ID ${id}`,
     );
     duplicate.start();
     killLater(cluster, random, [duplicate], () => faultBudgetOf(cluster).release(id));
@@ -95,7 +95,7 @@ export const garbage: Nemesis = {
       if (random() < 0.5 && bytes.length > 2) bytes.set(pick(random, MAGIC_PREFIXES));
       network.inject(from, pick(random, targets), bytes);
     }
-    cluster.recordFault("garbage", `garbage for ${host}`);
+    cluster.recordFault("garbage", `random datagrams are sent to ${host}`);
   },
 };
 

@@ -52,7 +52,10 @@ export const crashAtDiskOperation: Nemesis = {
     machine.onCrashPoint = () => {
       if (losesPower) machine.cutPower(random, keptFraction);
       else machine.kill();
-      cluster.recordFault("end within a turn", `node ${machine.id} ends within a turn`);
+      cluster.recordFault(
+        "crash at a disk operation",
+        `node ${machine.id} crashes at a disk operation`,
+      );
       const downMs = cluster.electionTimeoutMs * random() * 4;
       scheduleInFaultPhase(cluster, downMs, () => machine.start());
     };
@@ -78,7 +81,7 @@ export const pause: Nemesis = {
     const { process } = machine;
     if (process === null || process.paused) return;
     process.pause();
-    cluster.recordFault("pause", `node ${machine.id} stands still`);
+    cluster.recordFault("pause", `node ${machine.id} is paused`);
     const elections = random() < 0.3 ? random() : 2 + random() * 18;
     const order = random() < 0.5 ? "arrival order" : "sockets first";
     scheduleInFaultPhase(cluster, elections * cluster.electionTimeoutMs, () =>
@@ -100,7 +103,7 @@ export const gracefulShutdown: Nemesis = {
   inject: onRandomMachine((cluster, random, machine) => {
     if (!machine.running) return;
     machine.stop();
-    cluster.recordFault("stop", `node ${machine.id} is told to stop`);
+    cluster.recordFault("stop", `node ${machine.id} receives SIGTERM`);
     scheduleInFaultPhase(cluster, cluster.electionTimeoutMs * random() * 6, () => machine.start());
   }),
 };
