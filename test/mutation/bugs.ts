@@ -235,7 +235,7 @@ export const BUGS: readonly Bug[] = [
     find: "    this.#deps.reads.handleRequest(\n",
     replace:
       '    ((_: null, respond: Respond, _nowMs: number) => respond({ type: "readIndex", index: 0, term: 0 }))(\n',
-    detectedBy: ["test/unit/node/names.test.ts"],
+    detectedBy: ["test/unit/node/replica/lease-manager.test.ts"],
   },
   {
     name: "lease-ttl-starts-before-election",
@@ -243,7 +243,10 @@ export const BUGS: readonly Bug[] = [
     file: "src/node/replica/lease-manager.ts",
     find: "Math.max(this.#renewedMs.get(token) ?? 0, this.#leaderSinceMs)",
     replace: "(this.#renewedMs.get(token) ?? 0)",
-    detectedBy: ["test/unit/node/names.test.ts", "test/unit/node/lock-leaders.test.ts"],
+    detectedBy: [
+      "test/unit/node/replica/lease-manager.test.ts",
+      "test/unit/node/replica/lease-failover.test.ts",
+    ],
   },
   {
     name: "append-after-lock-release",
@@ -251,7 +254,7 @@ export const BUGS: readonly Bug[] = [
     file: "src/node/replica/append-queue.ts",
     find: 'if (log.state.leases.isHeld(lock)) return "append";',
     replace: 'if (log.state.leases.isHeld(lock, core.commitIndex)) return "append";',
-    detectedBy: ["test/unit/node/locked-append.test.ts"],
+    detectedBy: ["test/unit/node/replica/locked-append.test.ts"],
   },
 ];
 

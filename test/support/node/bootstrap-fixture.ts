@@ -1,31 +1,36 @@
-/** What processes say of themselves while a cluster is founded. */
+/** Builds and delivers hellos, the messages in which nodes describe themselves to their peers. */
 
 import type { BootstrapState } from "../../../src/node/bootstrap/bootstrap-state.ts";
 import { DEFAULT_TIMINGS } from "../../../src/node/types.ts";
 import type { NodeHello } from "../../../src/protocol/hello.ts";
 import { helloOf as helloOfNode } from "../transport/sample-hellos.ts";
 
+/** The cluster name in the bootstrap tests. */
 export const CLUSTER = "raft";
 
-/** Of each process only the last hello counts. */
-export function hear(formation: BootstrapState, ...hellos: readonly NodeHello[]): void {
+/** Passes hellos to `state` in order. Each hello replaces the last one from the same process. */
+export function receiveHellos(state: BootstrapState, ...hellos: readonly NodeHello[]): void {
   for (const hello of hellos) {
-    const others = formation.hellos.filter(({ bootId }) => bootId !== hello.bootId);
-    formation.update([...others, hello]);
+    const others = state.hellos.filter(({ bootId }) => bootId !== hello.bootId);
+    state.update([...others, hello]);
   }
 }
 
-/** A hello with everything that formation does not look at filled in. */
-export function helloOf(parts: Partial<NodeHello> & Pick<NodeHello, "id">): NodeHello {
-  const identity = { id: parts.id, incarnation: `${parts.id}a`, bootId: `${parts.id}a.1` };
+/** Returns the hello of a node that is not a member. For node 2, the default incarnation is "2a". */
+export function helloOf(overrides: Partial<NodeHello> & Pick<NodeHello, "id">): NodeHello {
+  const identity = {
+    id: overrides.id,
+    incarnation: `${overrides.id}a`,
+    bootId: `${overrides.id}a.1`,
+  };
   return {
     ...helloOfNode(identity, { clusterId: null }),
     isMember: false,
     timings: DEFAULT_TIMINGS,
     addresses: [],
-    userHost: `ana@lab-0${parts.id}`,
+    userHost: `ana@lab-0${overrides.id}`,
     uptimeMs: 0,
     dataDir: null,
-    ...parts,
+    ...overrides,
   };
 }

@@ -1,4 +1,4 @@
-/** The core and the log of a leader, as lists in memory. */
+/** Provides an in-memory substitute for the Raft core and the log store of a leader. */
 
 import type { AppendQueueDependencies } from "../../../src/node/replica/append-queue.ts";
 import type { ReadQueueDependencies } from "../../../src/node/replica/read-queue.ts";
@@ -18,39 +18,48 @@ import type { LogRead } from "../../../src/storage/types.ts";
 import type { Connection } from "../../../src/transport/types.ts";
 import { stub } from "../stub.ts";
 
-/** So many entries that are all alike. */
+/** Returns the encoded payloads of `count` entries, each of which is a single zero byte. */
 export function dummyPayloads(count: number): Uint8Array {
   return encodePayloads(Array.from({ length: count }, () => new Uint8Array(1)));
 }
 
-/** A log of heads, as the real one derives sessions and the last user entry from its prefix. */
+/**
+ * Acts as both the Raft core and the log store for an `AppendQueue` or a `ReadQueue`.
+ *
+ * Like the real log store, it derives the client sessions and the last client entry from its
+ * records. Nothing commits until a test sets `commitIndex`.
+ */
 export class FakeLeader {
+  /** The headers of the records in the log, in index order. */
   headers: RecordHeader[] = [];
   commitIndex = 0;
   evictedUpTo = 0;
   acceptsEntries = true;
+  /** Whether too few voters have free disk space to form a quorum. */
   isQuorumFull = false;
   term = 1;
+  /** The reason with which `propose` rejects entries, or null if it accepts them. */
   proposeRejection: Extract<ReturnType<Core["propose"]>, { ok: false }>["reason"] | null = null;
-  /** Rounds that nobody has answered. */
+  /** The callbacks of the requests that are waiting for a quorum to confirm this leader. */
   readonly pendingReadIndexes: Respond[] = [];
   role: Role = "leader";
   leader: number | null = 1;
-  /** Reads whose index was asked for, here or of another leader. */
+  /** The IDs of the reads for which a `ReadQueue` has called `readIndex`. */
   readonly localReadIds: number[] = [];
+  /** The number of times that a `ReadQueue` has requested a read index from the leader. */
   forwardedReadCount = 0;
   firstEntry = 1;
-  /** Sessions that are. */
+  /** The IDs of the clients whose sessions count as evicted. */
   readonly evictedSessions = new Set<string>();
   nowMs = 0;
-  /** `[i]`: of the record that begins with entry i. */
+  /** The encoded payloads of each record, stored at the index of the record's first entry. */
   readonly payloads: Uint8Array[] = [];
   readonly baseIndex = 0;
   readonly unflushedBytes = 0;
   uncommittedBytes = 0;
   readonly leases = new LeaseTable(NO_LEASES);
 
-  /** What a queue before it is given. */
+  /** The dependencies for an `AppendQueue` or a `ReadQueue` that uses this fake. */
   get deps(): AppendQueueDependencies & ReadQueueDependencies {
     return {
       core: this,
@@ -68,6 +77,7 @@ export class FakeLeader {
   get lastIndex(): number {
     return this.headers.at(-1)?.lastIndex ?? 0;
   }
+
   readonly state = {
     summary: this,
     leases: this.leases,
@@ -78,6 +88,8 @@ export class FakeLeader {
   get lastClientIndex(): number {
     return this.lastClientIndexAt(Infinity);
   }
+
+  /** Returns the last index of the newest client record that ends at or before `index`, or 0. */
   lastClientIndexAt(index: number): number {
     return (
       this.headers.findLast(
@@ -85,6 +97,10 @@ export class FakeLeader {
       )?.lastIndex ?? 0
     );
   }
+
+  /**
+   * Returns a client's session, or undefined if it has been evicted or the client has no entries.
+   */
   session(clientId: string): ClientSession | undefined {
     if (this.evictedSessions.has(clientId)) return undefined;
     const last = this.headers.findLast(
@@ -94,21 +110,28 @@ export class FakeLeader {
       ? undefined
       : { lastSequence: last.firstSequence + last.count - 1, lastIndex: last.lastIndex };
   }
+
+  /** Returns the header of the record that contains `index`, or undefined if there is none. */
   recordAt(index: number): RecordHeader | undefined {
     return this.headers.find((header) => header.firstIndex <= index && index <= header.lastIndex);
   }
+
+  /**
+   * Reads records from `index` up to `maxBytes`, but at least one. Returns null after the end of
+   * the log.
+   */
   read(index: number, maxBytes: number): LogRead | null {
     const from = this.headers.findIndex((header) => index <= header.lastIndex);
     if (from < 0) return null;
     const records: Uint8Array[] = [];
     let remainingBytes = maxBytes;
     let lastIndex = 0;
-    for (const head of this.headers.slice(from)) {
-      const record = encodeRecord(head, this.payloads[head.firstIndex]!, 0);
+    for (const header of this.headers.slice(from)) {
+      const record = encodeRecord(header, this.payloads[header.firstIndex]!, 0);
       if (records.length > 0) remainingBytes -= record.length;
       if (remainingBytes < 0) break;
       records.push(record);
-      ({ lastIndex } = head);
+      ({ lastIndex } = header);
     }
     const firstIndex = this.headers[from]?.firstIndex ?? 0;
     return {
@@ -118,29 +141,41 @@ export class FakeLeader {
       prevChecksum: 0,
     };
   }
+
   termAt(index: number): number | undefined {
     return this.recordAt(index)?.term;
   }
+
   readIndex(readId: number): boolean {
     return this.localReadIds.push(readId) > 0;
   }
+
   isReadPending(): boolean {
     return false;
   }
+
   persistedOn(): readonly number[] {
     return [1, 2];
   }
-  /** A majority confirms this leader, or (null) nobody does. */
+
+  /**
+   * Completes all pending leadership confirmations (ReadIndex, thesis §6.4).
+   *
+   * @param index - The commit index that a quorum confirms, or null if the confirmation fails.
+   * @param nowMs - The time to which the fake clock is set first.
+   */
   respondToReadIndexes(index: number | null = this.commitIndex, nowMs = 0): void {
     this.nowMs = nowMs;
     const { term } = this;
     for (const respond of this.pendingReadIndexes.splice(0))
       respond(index === null ? rejection("busy") : { type: "readIndex", index, term });
   }
+
   propose(): ReturnType<Core["propose"]> {
     if (this.proposeRejection !== null) return { ok: false, reason: this.proposeRejection };
     return { ok: true, firstIndex: this.lastIndex + 1, term: this.term };
   }
+
   appendNew(
     { clientId, firstSequence }: { readonly clientId: string; readonly firstSequence: number },
     payloads: Uint8Array,
@@ -148,6 +183,8 @@ export class FakeLeader {
     const { firstIndex } = this.appendRecord(clientId, firstSequence, readU32(payloads, 1));
     this.payloads[firstIndex] = new Uint8Array(payloads);
   }
+
+  /** Appends a record of `count` dummy entries in the current term, and returns its header. */
   appendRecord(
     clientId: string,
     firstSequence: number,
@@ -174,9 +211,13 @@ export class FakeLeader {
       : encodePayloads([new Uint8Array(0)]);
     return header;
   }
+
+  /** Appends a no-op entry, as a newly elected leader does. */
   appendNoop(): void {
     this.appendRecord("0".repeat(32), 0, 1, RECORD_KIND.noop);
   }
+
+  /** Removes the record that contains the index `from`, and all later records. */
   truncate(from: number): void {
     this.headers = this.headers.filter((header) => header.lastIndex < from);
   }

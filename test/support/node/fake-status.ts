@@ -1,9 +1,10 @@
-/** What the core of a leader of three says of itself, for tests of what is made of that. */
+/** Provides a fixed Raft status for tests of code that reports on the status. */
 
 import type { CoreStatus } from "../../../src/raft/status.ts";
 
 const members = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a`, role: "voter" as const }));
 
+/** The status of node 1 as the leader of three voters in term 2, with nine committed entries. */
 export const leaderOfThree: CoreStatus = {
   role: "leader",
   term: 2,

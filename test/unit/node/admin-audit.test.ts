@@ -1,4 +1,4 @@
-/** Which administrative requests a node reports, and to whom it attributes them. */
+/** Tests which administrative requests a node reports, and to which caller it attributes them. */
 
 import { describe, expect, it } from "vitest";
 import { AdminAudit } from "../../../src/node/admin-audit.ts";
@@ -21,9 +21,14 @@ function done(index: number): Response {
   return { type: "done", text: "", configuration: { index, members: [] } };
 }
 
-/** Returns the outcomes that are reported if copies of one request get these responses, one
- *  per second, and the client then stops. */
-function outcomesOf(request: AdminRequest, ...responses: readonly Response[]): readonly string[] {
+/**
+ * Returns the outcomes that the audit reports for a request whose attempts receive `responses`, one
+ * per second. The client then stops retrying.
+ */
+function reportedOutcomes(
+  request: AdminRequest,
+  ...responses: readonly Response[]
+): readonly string[] {
   const events: NodeEvent[] = [];
   let nowMs = 0;
   const audit = new AdminAudit(
@@ -32,7 +37,9 @@ function outcomesOf(request: AdminRequest, ...responses: readonly Response[]): r
   );
   const sent: Response[] = [];
   for (const response of responses) {
-    audit.observe(client, audit.callerOf(client, 1), request, (one) => sent.push(one))(response);
+    audit.observe(client, audit.callerOf(client, 1), request, (reply) => sent.push(reply))(
+      response,
+    );
     nowMs += 1_000;
     audit.tick();
   }
@@ -44,33 +51,33 @@ function outcomesOf(request: AdminRequest, ...responses: readonly Response[]): r
 
 describe("AdminAudit", () => {
   it("reports each outcome of a retransmitted request once", () => {
-    const [busy, late] = [rejection("busy"), rejection("bad request")];
-    const responses = [rejection("not leader"), busy, busy, done(9), done(9), late];
-    expect(outcomesOf(REMOVE, ...responses)).toEqual(["done"]);
-    expect(outcomesOf(REMOVE, late, late)).toEqual(["rejected"]);
+    const [busy, invalid] = [rejection("busy"), rejection("bad request")];
+    const responses = [rejection("not leader"), busy, busy, done(9), done(9), invalid];
+    expect(reportedOutcomes(REMOVE, ...responses)).toEqual(["done"]);
+    expect(reportedOutcomes(REMOVE, invalid, invalid)).toEqual(["rejected"]);
   });
 
   it("reports a rejection that the client retries only if the client gives up", () => {
     const retries = Array.from({ length: 5 }, () => rejection("busy"));
-    expect(outcomesOf(REMOVE, ...retries, done(9))).toEqual(["done"]);
-    expect(outcomesOf(REMOVE, ...retries)).toEqual(["rejected"]);
+    expect(reportedOutcomes(REMOVE, ...retries, done(9))).toEqual(["done"]);
+    expect(reportedOutcomes(REMOVE, ...retries)).toEqual(["rejected"]);
   });
 
   it("distinguishes an unknown outcome from a rejection", () => {
-    expect(outcomesOf(REMOVE, rejection("unknown"))).toEqual(["unknown"]);
+    expect(reportedOutcomes(REMOVE, rejection("unknown"))).toEqual(["unknown"]);
   });
 
   it("does not report a request that changed nothing", () => {
-    expect(outcomesOf(REMOVE, done(4))).toEqual([]);
+    expect(reportedOutcomes(REMOVE, done(4))).toEqual([]);
     const dryRun = {
       type: "retention",
       replacesIndex: null,
       policy: { bytes: 1e9, ageMs: null },
     } as const;
-    expect(outcomesOf(dryRun, { type: "retained", firstEntry: 5 })).toEqual([]);
+    expect(reportedOutcomes(dryRun, { type: "retained", firstEntry: 5 })).toEqual([]);
   });
 
-  it("uses a name only for its request, and a stated address only from a node", () => {
+  it("applies a caller's name only to its own request, and trusts a stated address only from a node", () => {
     const audit = new AdminAudit(
       () => {},
       () => 0,

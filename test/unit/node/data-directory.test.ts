@@ -1,4 +1,4 @@
-/** Why a data directory cannot be used, as a sentence whatever refuses. */
+/** Tests how a node opens and monitors its data directory, and the errors that it reports. */
 
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -26,6 +26,7 @@ import {
 } from "../../support/storage/log-fixture.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";
 
+/** Opens the data directory of node 1 on `disk`. Queries for free disk space return `space`. */
 function open(disk: Disk, limits = LOG_LIMITS, space: DiskSpace | null = null): DataDirectory {
   return openDataDirectory({
     path: "/data",
@@ -49,6 +50,7 @@ function open(disk: Disk, limits = LOG_LIMITS, space: DiskSpace | null = null): 
   });
 }
 
+/** Returns the error that `run` throws, or its result if it does not throw. */
 function thrownBy(run: () => unknown): unknown {
   try {
     return run();
@@ -57,20 +59,23 @@ function thrownBy(run: () => unknown): unknown {
   }
 }
 
-describe("the data of a running node", () => {
-  /** A member's directory on either disk. */
-  function running(disk: Disk): DataDirectory {
-    const directory = open(disk);
-    directory.writeBootstrapRecord(BOOTSTRAP_RECORD, 0);
-    directory.becomeMember(BOOTSTRAP_RECORD);
-    directory.openStore(BOOTSTRAP_RECORD, () => {});
-    directory.tick(1_000);
-    directory.rememberAddress(2, { host: "10.0.0.8", port: 7_402 });
-    directory.tick(2_000);
-    return directory;
-  }
+/** Opens a data directory on `disk` and brings it into the state of a running member. */
+function openAsMember(disk: Disk): DataDirectory {
+  const directory = open(disk);
+  directory.writeBootstrapRecord(BOOTSTRAP_RECORD, 0);
+  directory.becomeMember(BOOTSTRAP_RECORD);
+  directory.openStore(BOOTSTRAP_RECORD, () => {});
+  directory.tick(1_000);
+  directory.rememberAddress(2, { host: "10.0.0.8", port: 7_402 });
+  directory.tick(2_000);
+  return directory;
+}
 
-  it("has room for what is free, less what stays free and what came since", async () => {
+const segmentNameOf = (disk: Disk): string =>
+  disk.list().find((name) => name.endsWith("log")) ?? "";
+
+describe("DataDirectory", () => {
+  it("computes the available space as the free space minus the reserve and the bytes written since", async () => {
     const space = { freeBytes: 1_000_000, diskBytes: 4_000_000 };
     const directory = open(new FakeDisk(), SMALL_LIMITS, space);
     directory.writeBootstrapRecord(BOOTSTRAP_RECORD, 0);
@@ -82,7 +87,8 @@ describe("the data of a running node", () => {
     appendText(log, 1, ["x".repeat(1_000)]);
     expect(directory.availableBytes).toBe(800_000 - log.recordBytes);
     expect(log.recordBytes).toBeGreaterThan(1_000);
-    // Whoever catches up fills many segments between two looks: they and their records count once.
+    // A follower that catches up fills many segments between two checks of the free space. The
+    // new segments and the records in them must not both be subtracted.
     while (log.recordBytes < 500_000) {
       appendText(log, 1, ["x".repeat(5_000)]);
       await flushAll(log);
@@ -94,70 +100,73 @@ describe("the data of a running node", () => {
     expect(directory.availableBytes).toBe(0);
   });
 
-  const segmentOf = (disk: Disk): string => disk.list().find((name) => name.endsWith("log")) ?? "";
+  it.each(["identity", "segment"])(
+    "stops a running node if its %s file is deleted, on both the fake and the real disk",
+    (file) => {
+      const path = temporaryFolder("directory");
+      for (const disk of [new FakeDisk(), openRealDisk(path, true)]) {
+        const directory = openAsMember(disk);
+        const name = file === "identity" ? file : segmentNameOf(disk);
+        const bytes = disk.open(name, false).readSync(0, 100);
+        disk.remove(name);
+        // A segment file that is replaced by a copy must also count as deleted.
+        if (file === "segment") disk.open(name, true).writeSync(0, bytes);
+        expect(thrownBy(() => directory.tick(2_999))).toBeUndefined();
+        const error = thrownBy(() => directory.tick(3_000));
+        expect(error).toMatchObject({
+          code: "DATA_CORRUPT",
+          message:
+            `/data/${name} was deleted or replaced while the node was running\n` +
+            "The node has stopped, because it can no longer store entries safely. Start it again:\n    ./raft up --id 1 --data-dir data\n" +
+            'Then, to add it to cluster "raft" again, ' +
+            "run this on the machine of any other member:\n" +
+            "    ./raft members replace 1",
+        });
+        directory.abandon();
+      }
+    },
+  );
 
-  it.each(["identity", "segment"])("that lacks its %s ends it, on either disk", (what) => {
-    const path = temporaryFolder("directory");
-    for (const disk of [new FakeDisk(), openRealDisk(path, true)]) {
-      const directory = running(disk);
-      const name = what === "identity" ? what : segmentOf(disk);
-      const bytes = disk.open(name, false).readSync(0, 100);
-      disk.remove(name);
-      // A copy of it is another file.
-      if (what === "segment") disk.open(name, true).writeSync(0, bytes);
-      expect(thrownBy(() => directory.tick(2_999))).toBeUndefined();
-      const error = thrownBy(() => directory.tick(3_000));
-      expect(error).toMatchObject({
-        code: "DATA_CORRUPT",
-        message:
-          `/data/${name} was deleted or replaced while the node was running\n` +
-          "The node has stopped, because it can no longer store entries safely. Start it again:\n    ./raft up --id 1 --data-dir data\n" +
-          'Then, to add it to cluster "raft" again, ' +
-          "run this on the machine of any other member:\n" +
-          "    ./raft members replace 1",
-      });
-      directory.abandon();
-    }
-  });
-
-  it("may get new numbers for files that nobody holds open, as on FAT", () => {
+  it("tolerates a new inode number for a file that is not open, as happens on FAT", () => {
     const disk = new FakeDisk();
-    const directory = running(disk);
+    const directory = openAsMember(disk);
     const bytes = disk.open("identity", false).readSync(0, disk.open("identity", false).size());
     disk.remove("identity");
     disk.open("identity", true).writeSync(0, bytes);
     expect(thrownBy(() => directory.tick(3_000))).toBeUndefined();
     directory.abandon();
   });
-});
 
-it("a changed address is written without a sync in the loop", async () => {
-  const disk = new FakeDisk();
-  const directory = open(disk);
-  directory.rememberAddress(2, { host: "10.0.0.8", port: 7_402 });
-  const blocking = { syncDirectory: { value: () => expect.unreachable("a sync in the loop") } };
-  Object.defineProperties(disk, blocking);
-  directory.tick(2_000);
-  directory.rememberAddress(2, { host: "10.0.0.9", port: 7_402 });
-  await drainMicrotasks();
-  directory.tick(3_000);
-  await drainMicrotasks();
-  disk.powerCut(() => 0.99);
-  const read = readIdentity(disk);
-  expect(read).toMatchObject({ ok: true, identity: { addresses: { 2: "10.0.0.9:7402" } } });
-});
+  it("saves a changed peer address without blocking the event loop on a sync", async () => {
+    const disk = new FakeDisk();
+    const directory = open(disk);
+    directory.rememberAddress(2, { host: "10.0.0.8", port: 7_402 });
+    const blocking = {
+      syncDirectory: { value: () => expect.unreachable("a sync blocked the event loop") },
+    };
+    Object.defineProperties(disk, blocking);
+    directory.tick(2_000);
+    directory.rememberAddress(2, { host: "10.0.0.9", port: 7_402 });
+    await drainMicrotasks();
+    directory.tick(3_000);
+    await drainMicrotasks();
+    disk.powerCut(() => 0.99);
+    const read = readIdentity(disk);
+    expect(read).toMatchObject({ ok: true, identity: { addresses: { 2: "10.0.0.9:7402" } } });
+  });
 
-it("where the system refuses a new log, the reason comes with what to type afterwards", () => {
-  const disk = new FakeDisk();
-  const directory = open(disk);
-  disk.faults.push({ operation: "write", path: "", code: "ENOSPC", after: 0 });
-  expect(() => directory.becomeMember(BOOTSTRAP_RECORD)).toThrow(
-    /^cannot open the data directory \/data: .*ENOSPC[^]*start the node again:\n {4}\.\/raft up --id 1 --data-dir data$/,
-  );
-});
+  it("reports the cause and the restart command if the log cannot be created", () => {
+    const disk = new FakeDisk();
+    const directory = open(disk);
+    disk.faults.push({ operation: "write", path: "", code: "ENOSPC", after: 0 });
+    expect(() => directory.becomeMember(BOOTSTRAP_RECORD)).toThrow(
+      /^cannot open the data directory \/data: .*ENOSPC[^]*start the node again:\n {4}\.\/raft up --id 1 --data-dir data$/,
+    );
+  });
 
-describe("a start on a disk of whatever size", () => {
-  /** What a member's first start writes, as far as an earlier one has not. */
+  /**
+   * Performs the writes of a member's first start, skipping those that an earlier start completed.
+   */
   function start(disk: FakeDisk): void {
     const directory = open(disk, SMALL_LIMITS);
     if (directory.identity.bootstrapRecord === null)
@@ -167,49 +176,48 @@ describe("a start on a disk of whatever size", () => {
     directory.abandon();
   }
 
-  it.each(["process ends", "power goes"])(
-    "succeeds, or says that it is full, and succeeds when there is room, also when the %s",
-    (how) => {
-      let refused = 0;
-      for (let bytes = 0, isEnough = false; !isEnough; bytes += 250) {
+  it.each(["crash", "power cut"])(
+    "reports a full disk at any point of the first start, and starts once there is space after a %s",
+    (failure) => {
+      let failures = 0;
+      for (let bytes = 0, hasSucceeded = false; !hasSucceeded; bytes += 250) {
         const disk = new FakeDisk({ capacityBytes: bytes });
         const error = thrownBy(() => start(disk));
-        isEnough = error === undefined;
-        if (!isEnough) {
+        hasSucceeded = error === undefined;
+        if (!hasSucceeded) {
           const end = { type: "disk", text: expect.stringContaining("ENOSPC") };
           expect(errorToNodeEnd(error, "/data"), `${bytes} bytes`).toEqual(end);
-          refused += 1;
+          failures += 1;
         }
-        if (how === "power goes") disk.powerCut(seededRandom(bytes));
+        if (failure === "power cut") disk.powerCut(seededRandom(bytes));
         else disk.crash();
         disk.capacityBytes = Number.MAX_SAFE_INTEGER;
-        expect(() => start(disk), `${bytes} bytes, then enough`).not.toThrow();
+        expect(() => start(disk), `${bytes} bytes, then unlimited`).not.toThrow();
       }
-      expect(refused).toBeGreaterThan(60);
+      expect(failures).toBeGreaterThan(60);
     },
   );
 });
 
-// ---------------------------------------------------------------------------------------------
-// A start that is refused before anybody met the node.
-
-it("leaves nothing behind, and what was there before as it was", async () => {
-  const folder = temporaryFolder("refused");
-  const other = await boundSocket("127.0.0.1");
-  onTestFinished(() => void other.close());
-  const { port } = other.address();
-  const dataDir = join(folder, "4");
-  const start = { key: unauthenticatedKey("raft"), id: 4, loopbackOnly: true, port, dataDir };
-  await expect(startNode(start)).rejects.toThrow(`cannot listen on UDP port ${port}`);
-  expect(existsSync(dataDir)).toBe(false);
-  writeIdentity(openRealDisk(dataDir, true), { ...FRESH_IDENTITY, cluster: "raft", id: 4 });
-  await expect(startNode(start)).rejects.toThrow(`cannot listen on UDP port ${port}`);
-  expect(readdirSync(dataDir)).toContain("identity");
-  const theirs = join(folder, "theirs");
-  mkdirSync(theirs);
-  writeFileSync(join(theirs, "notes.txt"), "");
-  await expect(startNode({ ...start, dataDir: theirs })).rejects.toThrow(
-    "theirs: it contains unrelated files, such as notes.txt",
-  );
-  expect(readdirSync(theirs)).toEqual(["notes.txt"]);
+describe("startNode", () => {
+  it("removes a new data directory but leaves existing files unchanged if the start fails", async () => {
+    const folder = temporaryFolder("refused");
+    const other = await boundSocket("127.0.0.1");
+    onTestFinished(() => void other.close());
+    const { port } = other.address();
+    const dataDir = join(folder, "4");
+    const start = { key: unauthenticatedKey("raft"), id: 4, loopbackOnly: true, port, dataDir };
+    await expect(startNode(start)).rejects.toThrow(`cannot listen on UDP port ${port}`);
+    expect(existsSync(dataDir)).toBe(false);
+    writeIdentity(openRealDisk(dataDir, true), { ...FRESH_IDENTITY, cluster: "raft", id: 4 });
+    await expect(startNode(start)).rejects.toThrow(`cannot listen on UDP port ${port}`);
+    expect(readdirSync(dataDir)).toContain("identity");
+    const foreignDir = join(folder, "theirs");
+    mkdirSync(foreignDir);
+    writeFileSync(join(foreignDir, "notes.txt"), "");
+    await expect(startNode({ ...start, dataDir: foreignDir })).rejects.toThrow(
+      "theirs: it contains unrelated files, such as notes.txt",
+    );
+    expect(readdirSync(foreignDir)).toEqual(["notes.txt"]);
+  });
 });

@@ -1,35 +1,38 @@
-/** The lines of `raft up --verbose` and `raft simulate --trace`. */
+/** Tests the lines that `raft up --verbose` and `raft simulate --trace` print. */
 
 import { describe, expect, it } from "vitest";
 import { formatCoreEvent, formatMessage, MessageTrace } from "../../../src/node/trace.ts";
 import type { RaftMessage } from "../../../src/raft/messages.ts";
 
-const at = { term: 3, round: 1 } as const;
-const heartbeat = { type: "heartbeat", ...at, leaderCommit: 39 } as const;
+const common = { term: 3, round: 1 } as const;
+const heartbeat = { type: "heartbeat", ...common, leaderCommit: 39 } as const;
 
 describe("formatMessage", () => {
   const last = { lastLogIndex: 7, lastLogTerm: 2 };
   const indexes = { prevLogIndex: 9, matchIndex: 8, hintIndex: 4, hintTerm: 1, durableIndex: 5 };
-  const reply = { type: "appendReply", ...at, ...indexes } as const;
+  const reply = { type: "appendReply", ...common, ...indexes } as const;
 
   it.each<[string, RaftMessage]>([
-    ["PreVote  term=3 lastLogIndex=7 lastLogTerm=2", { type: "preVote", ...at, ...last }],
+    ["PreVote  term=3 lastLogIndex=7 lastLogTerm=2", { type: "preVote", ...common, ...last }],
     [
       "RequestVote  term=3 lastLogIndex=7 lastLogTerm=2",
-      { type: "vote", ...at, ...last, isLeadershipTransfer: false },
+      { type: "vote", ...common, ...last, isLeadershipTransfer: false },
     ],
-    ["RequestVote reply  term=3 voteGranted=true", { type: "voteReply", ...at, result: "granted" }],
+    [
+      "RequestVote reply  term=3 voteGranted=true",
+      { type: "voteReply", ...common, result: "granted" },
+    ],
     [
       "RequestVote reply  term=3 voteGranted=false",
-      { type: "voteReply", ...at, result: "rejected" },
+      { type: "voteReply", ...common, result: "rejected" },
     ],
     [
       "PreVote reply  term=3 voteGranted=false (the voter still has a leader, or is abstaining)",
-      { type: "preVoteReply", ...at, result: "deferred", requestTerm: 3 },
+      { type: "preVoteReply", ...common, result: "deferred", requestTerm: 3 },
     ],
     [
       "AppendEntries  term=3 prevLogIndex=7 prevLogTerm=2 entries=[] leaderCommit=6",
-      { type: "append", ...at, prevLogIndex: 7, prevLogTerm: 2, leaderCommit: 6, records: [] },
+      { type: "append", ...common, prevLogIndex: 7, prevLogTerm: 2, leaderCommit: 6, records: [] },
     ],
     ["AppendEntries reply  term=3 success=true matchIndex=8", { ...reply, result: "matched" }],
     [
@@ -40,14 +43,14 @@ describe("formatMessage", () => {
       "InstallSnapshot  term=3 lastIncludedIndex=7 lastIncludedTerm=2",
       {
         type: "installSnapshot",
-        ...at,
+        ...common,
         lastIncludedIndex: 7,
         lastIncludedTerm: 2,
         configuration: { index: 0, members: [] },
       },
     ],
-    ["TimeoutNow  term=3", { type: "timeoutNow", ...at }],
-  ])("uses the names of the paper: %s", (line, message) => {
+    ["TimeoutNow  term=3", { type: "timeoutNow", ...common }],
+  ])("formats a message with the names from the Raft paper: %s", (line, message) => {
     expect(formatMessage(message)).toBe(line);
   });
 });
@@ -76,8 +79,8 @@ describe("MessageTrace", () => {
   });
 });
 
-describe("coreEventLine", () => {
-  it("names the term that a pre-candidate asks about, not its current term", () => {
+describe("formatCoreEvent", () => {
+  it("shows the term of the proposed election for a pre-candidate, not its current term", () => {
     const role = { type: "role", votes: [], reason: "timeout" } as const;
     expect(formatCoreEvent({ ...role, role: "pre-candidate", term: 3 })).toContain("for term 4");
     expect(formatCoreEvent({ ...role, role: "leader", term: 3 })).toContain("in term 3");

@@ -1,0 +1,290 @@
+/** Tests the rules of the bootstrap protocol, and the diagnostics for conflicts between nodes. */
+
+import { describe, expect, it } from "vitest";
+import type { BootstrapRecord, NodeId } from "../../../../src/base/types.ts";
+import type { Diagnostic } from "../../../../src/diagnostics/diagnostics.ts";
+import {
+  nameOf,
+  diagnosePeers,
+  type ObservedCluster,
+} from "../../../../src/node/bootstrap/bootstrap-diagnostics.ts";
+import { createBootstrapRecord } from "../../../../src/node/bootstrap/bootstrap-record.ts";
+import { BootstrapState } from "../../../../src/node/bootstrap/bootstrap-state.ts";
+import type { NodeHello } from "../../../../src/protocol/hello.ts";
+import { CLUSTER, receiveHellos, helloOf } from "../../../support/node/bootstrap-fixture.ts";
+
+/** Returns a bootstrap record. Each incarnation starts with its node's ID, for example "2a". */
+function recordOf(...incarnations: string[]): BootstrapRecord {
+  return createBootstrapRecord(
+    CLUSTER,
+    incarnations.map((incarnation) => ({ id: Number.parseInt(incarnation, 10), incarnation })),
+  );
+}
+
+const RECORD = recordOf("1a", "2a", "3a");
+
+/** Returns the bootstrap state of a node whose initial voters are 1, 2 and 3. */
+function nodeOf(
+  id: NodeId,
+  record: BootstrapRecord | null = null,
+  { incarnation = `${id}a`, isMember = false } = {},
+): BootstrapState {
+  const options = { cluster: CLUSTER, id, incarnation, initialVoters: [1, 2, 3] };
+  const state = new BootstrapState({ ...options, record, isMember });
+  state.update([]);
+  return state;
+}
+
+/** Returns the state of node 1 as a member of a bootstrapped cluster. */
+const memberNode1 = (): BootstrapState => nodeOf(1, RECORD, { isMember: true });
+
+/** Returns the state of node 2 after a wipe, which has given it a new incarnation. */
+const wipedNode2 = (): BootstrapState => nodeOf(2, null, { incarnation: "2b" });
+
+/** Returns the hello of a node that is connected to node 1. */
+const helloConnectedToNode1: typeof helloOf = (overrides) =>
+  helloOf({ connectedMembers: [{ id: 1, incarnation: "1a" }], ...overrides });
+
+/** Returns the hello of a node that has accepted `RECORD` but is not a member yet. */
+const acceptedHello = (id: NodeId): NodeHello => helloOf({ id, bootstrapRecord: RECORD });
+const memberHello = (id: NodeId): NodeHello =>
+  helloOf({ id, bootstrapRecord: RECORD, isMember: true });
+
+/**
+ * Passes `hellos` to a node's bootstrap state, and returns the diagnostics that the node reports.
+ */
+function diagnoseAfter(
+  state: BootstrapState,
+  hellos: readonly NodeHello[],
+  cluster: ObservedCluster | null = null,
+): readonly Diagnostic[] {
+  receiveHellos(state, ...hellos);
+  return diagnosePeers(state, cluster);
+}
+
+describe("BootstrapState", () => {
+  it("does not count a wiped node's new data directory as having accepted the bootstrap record", () => {
+    const node1 = nodeOf(1, RECORD);
+    receiveHellos(node1, acceptedHello(3));
+    receiveHellos(
+      node1,
+      helloOf({ id: 2, incarnation: "2b", bootId: "2b.1", bootstrapRecord: RECORD }),
+    );
+    expect(node1.isMember).toBe(false);
+    receiveHellos(node1, acceptedHello(2));
+    expect(node1.isMember).toBe(true);
+  });
+
+  it("creates a record only when all initial members are connected to it and none sees a duplicate ID", () => {
+    const node1 = nodeOf(1);
+    const [self, node2, duplicate] = ["1a", "2a", "2b"].map((incarnation) => {
+      return { id: Number.parseInt(incarnation, 10), incarnation };
+    });
+    receiveHellos(node1, helloOf({ id: 2 }));
+    receiveHellos(node1, helloConnectedToNode1({ id: 3 }));
+    receiveHellos(node1, helloOf({ id: 3, connectedMembers: [self!, node2!, duplicate!] }));
+    receiveHellos(node1, helloConnectedToNode1({ id: 2 }));
+    receiveHellos(node1, helloOf({ id: 3, connectedMembers: [self!, duplicate!] }));
+    expect(node1.record).toBeNull();
+    receiveHellos(node1, helloOf({ id: 3, connectedMembers: [self!, node2!] }));
+    expect(node1.record).toEqual(RECORD);
+  });
+
+  it("creates no record, and reports both lists, if the nodes disagree about the initial voters", () => {
+    const node1 = nodeOf(1);
+    const groups = [
+      { initialVoters: [1, 2, 3], nodeIds: [1, 3] },
+      { initialVoters: [1, 2], nodeIds: [2] },
+    ];
+    const hellos = [
+      helloConnectedToNode1({ id: 2, initialVoters: [1, 2] }),
+      helloConnectedToNode1({ id: 3 }),
+    ];
+    expect(diagnoseAfter(node1, hellos)).toContainEqual({
+      type: "initial members mismatch",
+      groups,
+    });
+    expect(node1.record).toBeNull();
+  });
+
+  it("neither adopts nor creates a record if a peer has a record for another incarnation or cluster", () => {
+    const node3 = nodeOf(3);
+    const other = helloOf({ id: 1, bootstrapRecord: recordOf("1a", "2a", "3b") });
+    expect(diagnoseAfter(node3, [helloOf({ id: 2 }), other])).toMatchObject([
+      { type: "bootstrap conflict" },
+    ]);
+    receiveHellos(node3, helloOf({ id: 1, bootstrapRecord: { ...RECORD, cluster: "g4" } }));
+    expect(node3.record).toBeNull();
+  });
+
+  it("never accepts a record if the node is not one of the initial voters", () => {
+    const node4 = nodeOf(4);
+    const hellos = [1, 2, 3].map((id) => helloOf({ id }));
+    const diagnostic = { type: "not initial member", id: 4, initialVoters: [1, 2, 3] };
+    expect([diagnoseAfter(node4, hellos), node4.record, node4.phase]).toEqual([
+      [diagnostic],
+      null,
+      "non-member",
+    ]);
+  });
+
+  it("joins a cluster only if it has no record of another cluster, and can finish joining after a crash", () => {
+    expect(nodeOf(4).canJoin(RECORD)).toBe(true);
+    // Node 4 crashed after writing the bootstrap record, but before creating its log.
+    const node4 = nodeOf(4, RECORD);
+    receiveHellos(node4, memberHello(2));
+    expect([node4.phase, node4.canJoin(RECORD)]).toEqual(["copy", true]);
+    expect(node4.canJoin(recordOf("1a", "2b", "3a"))).toBe(false);
+    node4.join(RECORD);
+    expect([node4.phase, node4.canJoin(RECORD)]).toEqual(["member", false]);
+  });
+});
+
+describe("diagnosePeers", () => {
+  const olderCluster = { type: "older cluster", lost: [] };
+  const node2 = helloOf({ id: 2, incarnation: "2b" });
+  const currentMembers = [1, 2, 3].map(
+    (id) => ({ id, incarnation: `${id}a`, role: "voter" }) as const,
+  );
+  const activeCluster = { clusterId: null, members: currentMembers, isActive: true };
+
+  it.each<[string, BootstrapState, readonly NodeHello[], readonly object[], ObservedCluster?]>([
+    [
+      "reports an initial member that a peer can reach but this node cannot",
+      nodeOf(1),
+      [helloOf({ id: 2, connectedMembers: [{ id: 3, incarnation: "3a" }] })],
+      [{ type: "peer blocked", reachableFrom: 2, blockedId: 3 }],
+    ],
+    [
+      "tells a wiped node about the older cluster if it is connected to only one member",
+      wipedNode2(),
+      [memberHello(1)],
+      [{ ...olderCluster, peer: nameOf(memberHello(1)), selfIsOlder: false, otherMembers: [3] }],
+    ],
+    [
+      "tells a wiped node that its data does not match if it is connected to a quorum of members",
+      wipedNode2(),
+      [memberHello(1), memberHello(3)],
+      [{ type: "data mismatch", id: 2, createdAtMs: null }],
+    ],
+    [
+      "tells a wiped node which members have lost their data if too few remain for a quorum",
+      wipedNode2(),
+      [memberHello(1), helloOf({ id: 3, incarnation: "3b" })],
+      [{ ...olderCluster, peer: nameOf(memberHello(1)), otherMembers: [], lost: [2, 3] }],
+    ],
+    [
+      "reports a conflict to a wiped node if a peer has accepted a record for its old data directory",
+      wipedNode2(),
+      [acceptedHello(1)],
+      [{ type: "bootstrap conflict" }],
+    ],
+    [
+      "reports a conflict if an initial member is wiped after this node has accepted the record",
+      nodeOf(1, RECORD),
+      [node2],
+      [{ type: "bootstrap conflict" }],
+    ],
+    [
+      "tells a member without a quorum that another initial member has been wiped",
+      memberNode1(),
+      [node2],
+      [{ ...olderCluster, peer: nameOf(node2), selfIsOlder: true, otherMembers: [3] }],
+    ],
+    [
+      "reports nothing to a member about a wiped node if the other members form a quorum",
+      memberNode1(),
+      [memberHello(3), node2],
+      [],
+    ],
+    [
+      "reports nothing to a member about a wiped node if the cluster has had a leader",
+      memberNode1(),
+      [node2],
+      [],
+      activeCluster,
+    ],
+    [
+      "tells a wiped node that its data does not match if the cluster has had a leader",
+      wipedNode2(),
+      [memberHello(1)],
+      [{ type: "data mismatch" }],
+      activeCluster,
+    ],
+    [
+      "tells a node whose ID is not in an existing cluster that it is a non-member",
+      nodeOf(22),
+      [memberHello(1)],
+      [{ type: "non-member", id: 22, members: [1, 2, 3] }],
+    ],
+    [
+      "tells a node that runs on a copy of a member's data directory that the data was copied",
+      nodeOf(3, RECORD, { incarnation: "3b" }),
+      [memberHello(1)],
+      [{ type: "data copied", id: 3, lost: [] }],
+    ],
+    [
+      "lists the lost members if two of three nodes run on copied data directories",
+      nodeOf(3, RECORD, { incarnation: "3b" }),
+      [memberHello(1), helloOf({ id: 2, incarnation: "2b", bootstrapRecord: RECORD })],
+      [{ type: "data copied", id: 3, lost: [2, 3] }],
+    ],
+    [
+      "tells a wiped node about the older cluster if a peer runs on a copy of a member's data",
+      wipedNode2(),
+      [helloOf({ id: 3, incarnation: "3b", bootstrapRecord: RECORD })],
+      [olderCluster],
+    ],
+  ])("%s", (_, state, hellos, diagnostics, cluster) => {
+    expect(diagnoseAfter(state, hellos, cluster)).toMatchObject(diagnostics);
+  });
+
+  it("reports nothing about a wiped node's old process once its new process has accepted the record", () => {
+    const bootstrapRecord = recordOf("1a", "2b", "3a");
+    const replacement = helloOf({
+      id: 2,
+      incarnation: "2b",
+      bootId: "2b.1",
+      bootstrapRecord,
+    });
+    const node1 = nodeOf(1);
+    expect([diagnoseAfter(node1, [helloOf({ id: 2 }), replacement]), node1.record]).toEqual([
+      [],
+      bootstrapRecord,
+    ]);
+    expect([diagnoseAfter(node1, [helloOf({ id: 3, bootstrapRecord })]), node1.isMember]).toEqual([
+      [],
+      true,
+    ]);
+  });
+
+  it("uses the current members of the cluster instead of its initial members", () => {
+    const members = currentMembers.map((row) =>
+      row.id === 2 ? { ...row, incarnation: "2b" } : row,
+    );
+    const cluster = { clusterId: null, members, isActive: false };
+    const node1 = memberNode1();
+    const replacement = helloOf({
+      id: 2,
+      incarnation: "2b",
+      bootstrapRecord: RECORD,
+      isMember: true,
+    });
+    expect(
+      diagnoseAfter(node1, [replacement, helloOf({ id: 3, incarnation: "3b" })], cluster),
+    ).toEqual([]);
+    node1.update(node1.hellos.filter((hello) => hello !== replacement));
+    expect(diagnoseAfter(node1, [], cluster)).toMatchObject([
+      { ...olderCluster, otherMembers: [2] },
+    ]);
+    // Only two of the five initial members remain, but they are a quorum of the three current
+    // members.
+    const recordOfFive = recordOf("1a", "2a", "3a", "4a", "5a");
+    const wiped = wipedNode2();
+    const memberHellos = [1, 3].map((id) =>
+      helloOf({ id, bootstrapRecord: recordOfFive, isMember: true }),
+    );
+    expect(diagnoseAfter(wiped, memberHellos)).toMatchObject([{ type: "older cluster" }]);
+    expect(diagnoseAfter(wiped, [], cluster)).toMatchObject([{ type: "data mismatch" }]);
+  });
+});

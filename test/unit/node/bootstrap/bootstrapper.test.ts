@@ -1,0 +1,192 @@
+/** Tests how a node reacts to the hellos of its peers and to membership notices. */
+
+import { describe, expect, it } from "vitest";
+import type { DiscoveredNode } from "../../../../src/discovery/discovered-nodes.ts";
+import { createBootstrapRecord } from "../../../../src/node/bootstrap/bootstrap-record.ts";
+import { BootstrapState } from "../../../../src/node/bootstrap/bootstrap-state.ts";
+import {
+  Bootstrapper,
+  type BootstrapperDependencies,
+} from "../../../../src/node/bootstrap/bootstrapper.ts";
+import { DEFAULT_TIMINGS } from "../../../../src/node/types.ts";
+import type { NodeHello } from "../../../../src/protocol/hello.ts";
+import type { Configuration } from "../../../../src/raft/types.ts";
+import { keyTagOf, unauthenticatedKey } from "../../../../src/transport/key.ts";
+import { beaconOf } from "../../../support/discovery/discovery-fixture.ts";
+import { CLUSTER, helloOf } from "../../../support/node/bootstrap-fixture.ts";
+import { stub } from "../../../support/stub.ts";
+
+const KEY = unauthenticatedKey(CLUSTER);
+const INITIAL_MEMBERS = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a` }));
+const RECORD = createBootstrapRecord(CLUSTER, INITIAL_MEMBERS);
+
+function configuration(index: number, ids: readonly number[]): Configuration {
+  return { index, members: ids.map((id) => ({ id, incarnation: `${id}a`, role: "voter" })) };
+}
+
+/**
+ * Creates a `Bootstrapper` with fake dependencies.
+ *
+ * @param localConfiguration - The configuration in the node's log if the node is a member of
+ * cluster A, or null if it is not a member.
+ */
+function setUp(
+  id: number,
+  localConfiguration: Configuration | null = null,
+  incarnation = `${id}a`,
+) {
+  /** The types of the emitted events, with "hello" for each change of the node's own hello. */
+  const events: string[] = [];
+  /** The latest hello of each connected peer. */
+  const connected: NodeHello[] = [];
+  const isMember = localConfiguration !== null;
+  const self = { cluster: CLUSTER, id, incarnation, initialVoters: [1, 2, 3] };
+  const bootstrapState = new BootstrapState({
+    ...self,
+    record: isMember ? RECORD : null,
+    isMember,
+  });
+  const identity = { bootstrapRecord: null, createdAtMs: 0, member: isMember, successors: [] };
+  const core = {
+    configuration: localConfiguration ?? configuration(0, []),
+    reportRemoved: () => {},
+  };
+  const deps = stub<BootstrapperDependencies>({
+    options: { key: KEY, timings: DEFAULT_TIMINGS },
+    self,
+    clock: { monotonicMs: () => 0, wallMs: () => 5_000 },
+    bootstrapState,
+    directory: {
+      clusterId: "A",
+      identity,
+      writeBootstrapRecord: (bootstrapRecord: object, createdAtMs: number) =>
+        void Object.assign(identity, { bootstrapRecord, createdAtMs }),
+      becomeMember: () => {},
+    },
+    endpoint: {
+      nodes: () => connected.map((hello) => ({ remote: { kind: "node", hello } })),
+      helloChanged: () => void events.push("hello"),
+    },
+    peers: {
+      known: new Map(),
+      localAddress: () => ({ host: "10.0.0.4", port: 7_404 }),
+      nameOf: (peerId: number) => ({ id: peerId, userHost: null }),
+    },
+    core: () => (isMember ? core : undefined),
+    emit: ({ type }: { type: string }) => void events.push(type),
+  });
+  const bootstrapper = new Bootstrapper(deps);
+  const receiveNotice = (clusterId: string, committed: Configuration) => {
+    const hello = helloOf({
+      id: 1,
+      clusterId,
+      bootstrapRecord: RECORD,
+      isMember: true,
+      createdAtMs: 42,
+    });
+    return bootstrapper.handleMembershipNotice(hello, {
+      type: "membershipNotice",
+      clusterId,
+      term: 1,
+      configuration: committed,
+    });
+  };
+  const receiveHello = (hello: NodeHello) => {
+    connected.splice(
+      0,
+      Infinity,
+      ...connected.filter(({ bootId }) => bootId !== hello.bootId),
+      hello,
+    );
+    bootstrapper.handleHello(hello);
+  };
+  const diagnose = (...discovered: readonly DiscoveredNode[]) =>
+    bootstrapper.diagnose({
+      interfaces: [],
+      methods: [],
+      discovered,
+      multicastBlocked: [],
+      problems: [],
+    });
+  return {
+    bootstrapper,
+    bootstrapState,
+    identity,
+    core,
+    events,
+    connected,
+    receiveHello,
+    receiveNotice,
+    diagnose,
+  };
+}
+
+describe("Bootstrapper", () => {
+  it("sends a new hello immediately when a peer disconnects", () => {
+    const { bootstrapper, bootstrapState, events, connected, receiveHello } = setUp(1);
+    const peers = [2, 3].map((id) => helloOf({ id }));
+    for (const trigger of [() => bootstrapper.advance(), () => receiveHello(peers[0]!)]) {
+      peers.forEach(receiveHello);
+      events.length = connected.length = 0;
+      trigger();
+      expect(bootstrapState.hellos.length).toBeLessThan(2);
+      expect(events).toEqual(["hello"]);
+    }
+  });
+
+  it("reports the connected peers before it reports the bootstrap, even if both happen at once", () => {
+    const { events, receiveHello } = setUp(1);
+    for (const record of [null, RECORD])
+      for (const id of [2, 3])
+        receiveHello(
+          helloOf({ id, bootstrapRecord: record, connectedMembers: INITIAL_MEMBERS.slice(0, 1) }),
+        );
+    expect(events.filter((event) => event !== "hello")).toEqual([
+      "peer connected",
+      "peer connected",
+      "bootstrapped",
+    ]);
+  });
+
+  it("joins through one cluster's membership notice even if another cluster sent a higher index", () => {
+    const { identity, receiveNotice } = setUp(4);
+    receiveNotice("A", configuration(50, [1, 2, 3]));
+    receiveNotice("B", configuration(7, [1, 2, 3]));
+    expect(receiveNotice("B", configuration(3, [1, 2, 3, 4]))).toBeNull();
+    expect(receiveNotice("B", configuration(8, [1, 2, 3, 4]))).toEqual(RECORD);
+    expect(identity.createdAtMs).toBe(42);
+  });
+
+  it("considers a cluster active once a connected member of that cluster has announced a leader", () => {
+    const { receiveHello, receiveNotice, diagnose } = setUp(2, null, "2b");
+    const diagnoseBeacon = (bootId: string, leader: number | null): string | undefined => {
+      const state = { type: "member", term: 1, leader } as const;
+      const beacon = beaconOf(1, { keyTag: keyTagOf(KEY), clusterId: "A", bootId, state });
+      return diagnose({ beacon, address: { host: "10.0.0.1", port: 7_401 }, receivedMs: 0 })[0]
+        ?.type;
+    };
+    receiveHello(helloOf({ id: 1, clusterId: "A", bootstrapRecord: RECORD, isMember: true }));
+    const before = diagnoseBeacon("1a.1", 1);
+    receiveNotice("A", configuration(5, [1, 2, 3]));
+    const types = [
+      before,
+      diagnoseBeacon("1a.1", null),
+      diagnoseBeacon("gone", 1),
+      diagnoseBeacon("1a.1", 1),
+      diagnoseBeacon("1a.1", null),
+    ];
+    const older = "older cluster";
+    expect(types).toEqual([older, older, older, "data mismatch", "data mismatch"]);
+  });
+
+  it("clears the non-member diagnostic when a node is added again, and reports a second removal", () => {
+    const { receiveNotice, diagnose, core } = setUp(4, configuration(0, [1, 2, 3, 4]));
+    const removed = { type: "non-member", id: 4, members: [1, 2, 3] };
+    receiveNotice("A", configuration(5, [1, 2, 3]));
+    expect(diagnose()).toEqual([removed]);
+    core.configuration = configuration(6, [1, 2, 3, 4]);
+    expect(diagnose()).toEqual([]);
+    receiveNotice("A", configuration(7, [1, 2, 3]));
+    expect(diagnose()).toEqual([removed]);
+  });
+});

@@ -1,0 +1,145 @@
+/**
+ * Tests the diagnostics for network, key and timing problems that separate a node from its cluster.
+ */
+
+import { describe, expect, it } from "vitest";
+import type { Diagnostic } from "../../../../src/diagnostics/diagnostics.ts";
+import type { DiscoveredNode } from "../../../../src/discovery/discovered-nodes.ts";
+import type { DiscoveryReport } from "../../../../src/discovery/discovery.ts";
+import {
+  diagnoseBootstrap,
+  diagnoseTimings,
+} from "../../../../src/node/bootstrap/bootstrap-diagnostics.ts";
+import { createBootstrapRecord } from "../../../../src/node/bootstrap/bootstrap-record.ts";
+import { BootstrapState } from "../../../../src/node/bootstrap/bootstrap-state.ts";
+import { keyTagOf, unauthenticatedKey } from "../../../../src/transport/key.ts";
+import { beaconOf } from "../../../support/discovery/discovery-fixture.ts";
+import { CLUSTER, receiveHellos, helloOf } from "../../../support/node/bootstrap-fixture.ts";
+
+const KEY = unauthenticatedKey(CLUSTER);
+
+const EMPTY_REPORT: DiscoveryReport = {
+  interfaces: ["10.0.0.7", "127.0.0.1"],
+  methods: ["multicast"],
+  discovered: [],
+  multicastBlocked: [],
+  problems: [],
+};
+
+function reportOf(...discovered: readonly DiscoveredNode[]): DiscoveryReport {
+  return { ...EMPTY_REPORT, discovered };
+}
+
+/** Returns a discovery result for node 2 at `host`. By default it has the same key as this node. */
+function discoveredAt(
+  host: string,
+  overrides: Parameters<typeof beaconOf>[1] = {},
+): DiscoveredNode {
+  const beacon = beaconOf(2, { keyTag: keyTagOf(KEY), ...overrides });
+  return { beacon, address: { host, port: 7_402 }, receivedMs: 0 };
+}
+
+/**
+ * Returns the state of a node with an empty data directory, whose initial voters are 1, 2 and 3.
+ */
+function newNode(id: number): BootstrapState {
+  const options = { cluster: CLUSTER, id, incarnation: `${id}a`, initialVoters: [1, 2, 3] };
+  return new BootstrapState({ ...options, record: null, isMember: false });
+}
+
+function diagnose(
+  state: BootstrapState,
+  discovery: DiscoveryReport,
+  unconnected: readonly DiscoveredNode[] = [],
+): readonly Diagnostic[] {
+  const context = { discovery, key: KEY, localHost: "10.0.0.7", cluster: null, unconnected };
+  return diagnoseBootstrap(state, context);
+}
+
+const UNDISCOVERED = { type: "undiscovered", ids: [2, 3], localHost: "10.0.0.7" };
+
+describe("diagnoseBootstrap", () => {
+  it("reports undiscovered nodes only if discovery has found no more specific problem", () => {
+    const text = "no IPv4 address is known for nosuchhost (--peers)";
+    expect(diagnose(newNode(1), EMPTY_REPORT)).toEqual([UNDISCOVERED]);
+    expect(diagnose(newNode(1), { ...EMPTY_REPORT, problems: [text] })).toEqual([
+      { type: "discovery failed", text },
+    ]);
+  });
+
+  it("suggests the address of another machine, never a local address, if multicast is blocked", () => {
+    const diagnoseBlocked = (...discovered: readonly DiscoveredNode[]): unknown =>
+      diagnose(newNode(1), { ...reportOf(...discovered), multicastBlocked: ["10.0.0.7"] });
+    const local = [discoveredAt("127.0.0.1"), discoveredAt("10.0.0.7")];
+    const blocked = { type: "multicast blocked", interface: "10.0.0.7" };
+    expect(diagnoseBlocked(...local)).toEqual([{ ...blocked, suggestedHost: null }]);
+    expect(diagnoseBlocked(...local, discoveredAt("10.0.0.8"))).toEqual([
+      { ...blocked, suggestedHost: "10.0.0.8" },
+    ]);
+  });
+
+  it("reports an initial member that disconnected before accepting the bootstrap record as undiscovered", () => {
+    const initialMembers = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a` }));
+    const state = newNode(1);
+    receiveHellos(
+      state,
+      helloOf({ id: 2, bootstrapRecord: createBootstrapRecord(CLUSTER, initialMembers) }),
+    );
+    expect(diagnose(state, EMPTY_REPORT)).toEqual([{ ...UNDISCOVERED, ids: [3] }]);
+  });
+
+  it("reports that a node is not an initial member, unless it has discovered an existing cluster", () => {
+    const discovered = discoveredAt("10.0.0.8", { clusterId: "5f".repeat(16) });
+    expect(diagnose(newNode(5), EMPTY_REPORT)).toEqual([
+      { type: "not initial member", id: 5, initialVoters: [1, 2, 3] },
+    ]);
+    expect(diagnose(newNode(5), reportOf(discovered))).toEqual([]);
+  });
+
+  it("reports a key mismatch to a member only if it has no peers or the mismatched node is in its cluster", () => {
+    const initialMembers = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a` }));
+    const record = createBootstrapRecord(CLUSTER, initialMembers);
+    const options = { cluster: CLUSTER, id: 1, incarnation: "1a", initialVoters: [1, 2, 3] };
+    const member = new BootstrapState({ ...options, record, isMember: true });
+    const other = reportOf(discoveredAt("10.0.0.8", { keyTag: 8 }));
+    const diagnostic = { type: "key mismatch", host: "10.0.0.8", cause: "different keys" };
+    expect(diagnose(member, other)).toEqual([diagnostic]);
+    receiveHellos(
+      member,
+      helloOf({ id: 2, incarnation: "2a", bootstrapRecord: record, isMember: true }),
+    );
+    expect(diagnose(member, other)).toEqual([]);
+    expect(diagnose(member, other, other.discovered)).toEqual([diagnostic]);
+  });
+
+  it("does not suggest creating a new cluster while a cluster of the same name has a different key", () => {
+    const key = { keyTag: 8, auth: "key" } as const;
+    const missing = { type: "key mismatch", host: "10.0.0.8", cause: "no local key" };
+    expect(diagnose(newNode(5), reportOf(discoveredAt("10.0.0.8", key)))).toEqual([missing]);
+    const initialMembers = [1, 2, 3].map((id) => ({
+      id,
+      incarnation: id === 1 ? "old" : `${id}a`,
+    }));
+    const wiped = newNode(1);
+    const bootstrapRecord = createBootstrapRecord(CLUSTER, initialMembers);
+    receiveHellos(wiped, helloOf({ id: 2, incarnation: "2a", bootstrapRecord, isMember: true }));
+    const types = (overrides: Parameters<typeof beaconOf>[1]): readonly string[] =>
+      diagnose(wiped, reportOf(discoveredAt("10.0.0.8", overrides))).map(({ type }) => type);
+    expect(types({ ...key, cluster: "g4" })).toContain("older cluster");
+    expect(types(key)).toContain("key mismatch");
+    expect(types(key)).not.toContain("older cluster");
+  });
+});
+
+describe("diagnoseTimings", () => {
+  it("reports only the peers whose timing settings differ from the local settings", () => {
+    const { timings } = helloOf({ id: 1 });
+    const hellos = [
+      helloOf({ id: 2 }),
+      { ...helloOf({ id: 3 }), timings: { ...timings, heartbeatMs: 500 } },
+    ];
+    expect(diagnoseTimings(hellos, timings)).toMatchObject([
+      { type: "timing mismatch", peer: { id: 3 } },
+    ]);
+  });
+});

@@ -1,0 +1,78 @@
+/** Tests when a node reports a diagnostic: after a short delay, and then at growing intervals. */
+
+import { describe, expect, it } from "vitest";
+import type { Diagnostic } from "../../../src/diagnostics/diagnostics.ts";
+import { DiagnosticTracker } from "../../../src/node/diagnostic-tracker.ts";
+
+/**
+ * Updates a tracker twice a second, and returns the times in seconds at which it reports a
+ * diagnostic.
+ *
+ * @param diagnosticAt - Returns the diagnostic that applies at a given time, or null if none does.
+ */
+function reportTimes(
+  seconds: number,
+  diagnosticAt: (second: number) => Diagnostic | null,
+): readonly number[] {
+  const tracker = new DiagnosticTracker();
+  const reported: number[] = [];
+  for (let nowMs = 0; nowMs <= seconds * 1_000; nowMs += 500) {
+    const diagnostic = diagnosticAt(nowMs / 1_000);
+    const events = tracker.update(diagnostic === null ? [] : [diagnostic], nowMs);
+    if (events.some(({ type }) => type === "diagnostic")) reported.push(nowMs / 1_000);
+  }
+  return reported;
+}
+
+const NON_MEMBER: Diagnostic = { type: "non-member", id: 4, members: [1, 2, 3] };
+
+describe("DiagnosticTracker", () => {
+  it("reports a lasting problem after 2 s, 10 s and 1 min, and then every 10 min", () => {
+    expect(reportTimes(1_900, () => NON_MEMBER)).toEqual([2, 10, 60, 600, 1_200, 1_800]);
+  });
+
+  it("first reports undiscovered nodes after 10 s, because they may be about to start", () => {
+    const undiscovered: Diagnostic = { type: "undiscovered", ids: [3], localHost: "10.0.0.7" };
+    expect(reportTimes(61, () => undiscovered)).toEqual([10, 60]);
+  });
+
+  it("restarts the delay if a problem disappears, and never reports a problem that lasts under 2 s", () => {
+    expect(reportTimes(13, (second) => (second === 5 ? null : NON_MEMBER))).toEqual([2, 7.5]);
+    expect(reportTimes(13, (second) => (second % 2 === 0 ? null : NON_MEMBER))).toEqual([]);
+  });
+
+  it("does not report a problem as resolved if only its details change", () => {
+    const tracker = new DiagnosticTracker();
+    const changed: Diagnostic = { type: "non-member", id: 4, members: [1, 2] };
+    for (const nowMs of [0, 2_000]) tracker.update([NON_MEMBER], nowMs);
+    expect(tracker.update([changed], 2_100)).toEqual([]);
+    expect(tracker.update([], 2_200)).toEqual([
+      { type: "diagnostic resolved", diagnostic: changed },
+    ]);
+  });
+
+  it("lists a problem from its first report until it is resolved", () => {
+    const tracker = new DiagnosticTracker();
+    const reported = [0, 1_900, 2_000].map((nowMs) => {
+      tracker.update([NON_MEMBER], nowMs);
+      return tracker.reported.length;
+    });
+    expect([reported, tracker.update([], 2_100), tracker.reported]).toEqual([
+      [0, 0, 1],
+      [{ type: "diagnostic resolved", diagnostic: NON_MEMBER }],
+      [],
+    ]);
+  });
+
+  it("reports a changed diagnostic again only if it concerns different nodes", () => {
+    const dataMismatch = (createdAtMs: number): Diagnostic => ({
+      type: "data mismatch",
+      id: 2,
+      createdAtMs,
+    });
+    expect(reportTimes(9, dataMismatch)).toEqual([2]);
+    expect(reportTimes(9, (second) => ({ ...NON_MEMBER, members: [second < 5 ? 1 : 2] }))).toEqual([
+      2, 7,
+    ]);
+  });
+});

@@ -1,0 +1,309 @@
+/** Tests how the leader orders, deduplicates, holds and rejects append requests. */
+
+import { describe, expect, it, vi } from "vitest";
+import {
+  AppendQueue,
+  type AppendQueueDependencies,
+} from "../../../../src/node/replica/append-queue.ts";
+import { encodePayloads, NO_CLIENT } from "../../../../src/protocol/record.ts";
+import type { Response } from "../../../../src/protocol/responses.ts";
+import { LOG_LIMITS } from "../../../../src/storage/types.ts";
+import {
+  CLIENT_A,
+  CLIENT_B,
+  AppendQueueFixture,
+} from "../../../support/node/append-queue-fixture.ts";
+import { dummyPayloads } from "../../../support/node/fake-leader.ts";
+import { FakeDisk } from "../../../support/storage/fake-disk.ts";
+import {
+  appendText,
+  createTestStore,
+  flushAll,
+  openTestStore,
+  appendAndFlush,
+} from "../../../support/storage/log-fixture.ts";
+import { stub } from "../../../support/stub.ts";
+
+const MIB = 1_048_576;
+
+describe("AppendQueue", () => {
+  it("responds once to each append and bounds its memory, even if an entry is always uncommitted", () => {
+    const { queue, send, commit, takeResponses } = new AppendQueueFixture();
+    send(CLIENT_A, 1);
+    for (let sequence = 2; sequence <= 3_000; sequence++) {
+      send(CLIENT_A, sequence);
+      commit(sequence - 1);
+      expect(takeResponses()).toEqual([`a${sequence - 1} at ${sequence - 1} t1`]);
+      expect(queue.sizes.waiting).toBeLessThanOrEqual(1_025);
+    }
+  });
+
+  it("responds to a retry of part of a record with the index of that part", () => {
+    const { leader, send, commit, takeResponses } = new AppendQueueFixture();
+    const encode = (...texts: string[]) => encodePayloads(texts.map((text) => Buffer.from(text)));
+    send(CLIENT_A, 1, { count: 3, payloads: encode("", "b", "c") });
+    commit();
+    takeResponses();
+    send(CLIENT_A, 2, { count: 2, label: "part", payloads: encode("b", "c") });
+    send(CLIENT_A, 1, { count: 2, label: "other", payloads: encode("b", "c") });
+    expect(takeResponses()).toEqual(["part at 2+2 t1 duplicate", "other bad request 1"]);
+    expect(leader.lastIndex).toBe(3);
+  });
+
+  it("rejects a request ID that is reused for different content, and reports the original index", () => {
+    const { responses, send, commit, takeResponses } = new AppendQueueFixture();
+    send(CLIENT_A, 1, { sessionStartIndex: 0 });
+    send(CLIENT_A, 1, {
+      sessionStartIndex: 0,
+      label: "other",
+      payloads: encodePayloads([Buffer.from("x")]),
+    });
+    expect(takeResponses()).toEqual(["other bad request 1"]);
+    commit();
+    expect(takeResponses()).toEqual(["a1 at 1 t1"]);
+    send(CLIENT_A, 1, { sessionStartIndex: 0, label: "more", count: 2 });
+    expect(responses[0]?.response).toMatchObject({
+      code: "bad request",
+      text: "this request ID was already used for a request with fewer entries, which ended at index 1; choose a different request ID",
+    });
+  });
+
+  it("reports an unknown outcome for a duplicate that is too old to find, until the client's last entry commits", () => {
+    const { leader, send, commit, takeResponses } = new AppendQueueFixture();
+    leader.appendRecord(CLIENT_A, 1, 1);
+    for (let other = 1; other <= 4_200; other++) leader.appendRecord(CLIENT_B, other, 1);
+    leader.appendRecord(CLIENT_A, 2, 1);
+    leader.term = 2;
+    leader.appendNoop();
+    send(CLIENT_A, 1, { label: "early" });
+    expect(takeResponses()).toEqual(["early unknown"]);
+    commit();
+    send(CLIENT_A, 1, { label: "late" });
+    expect(takeResponses()).toEqual(["late session expired 2"]);
+  });
+
+  it("finds the original of a duplicate among the large requests of many concurrent clients", () => {
+    const { leader, send, commit, takeResponses } = new AppendQueueFixture();
+    const others = Array.from({ length: 39 }, (_, i) => String(i + 10).repeat(16));
+    for (let round = 0; round < 16; round++)
+      for (const client of [CLIENT_A, ...others])
+        leader.appendRecord(client, 1 + round * 1_000, 1_000);
+    commit();
+    send(CLIENT_A, 1, { count: 1_000, label: "oldest" });
+    expect(takeResponses()).toEqual(["oldest at 1+1000 t1 duplicate"]);
+  });
+
+  it("finds the original of an old duplicate in a few reads if only one client has written", () => {
+    const { leader, send, commit, takeResponses } = new AppendQueueFixture();
+    for (let sequence = 1; sequence <= 1_000; sequence++)
+      leader.appendRecord(CLIENT_A, sequence, 1);
+    commit();
+    const read = vi.spyOn(leader, "read");
+    send(CLIENT_A, 17);
+    expect(takeResponses()).toEqual(["a17 at 17 t1 duplicate"]);
+    expect(read.mock.calls.length).toBeLessThan(4);
+  });
+
+  it("responds to a duplicate of an entry from an earlier term once that entry commits", () => {
+    const { leader, send, commit, takeResponses } = new AppendQueueFixture();
+    leader.appendRecord(CLIENT_A, 1, 2);
+    leader.term = 2;
+    leader.appendNoop();
+    send(CLIENT_A, 1, { count: 2, label: "retry" });
+    send(CLIENT_B, 1);
+    expect(takeResponses()).toEqual([]);
+    commit();
+    expect(takeResponses()).toEqual(["retry at 1+2 t1 duplicate", "b1 at 4 t2"]);
+  });
+
+  it("appends a client's requests in sequence order if they arrive out of order", () => {
+    const { send, commit, takeResponses } = new AppendQueueFixture();
+    for (const sequence of [4, 2, 3, 1]) send(CLIENT_A, sequence);
+    commit();
+    expect(takeResponses()).toEqual(
+      [1, 2, 3, 4].map((sequence) => `a${sequence} at ${sequence} t1`),
+    );
+  });
+
+  it("rejects a request with the expected sequence number if an earlier request is still missing after 200 ms", () => {
+    const { leader, queue, send, takeResponses } = new AppendQueueFixture();
+    send(CLIENT_A, 1);
+    send(CLIENT_A, 3, { nowMs: 10 });
+    expect(queue.nextDeadlineMs()).toBe(210);
+    queue.tick(209);
+    expect(takeResponses()).toEqual([]);
+    queue.tick(210);
+    expect(takeResponses()).toEqual(["a3 out of order 2"]);
+    expect(queue.nextDeadlineMs()).toBe(Infinity);
+    expect(leader.lastIndex).toBe(1);
+  });
+
+  it("holds at most 16 out-of-order requests of one client and rejects the rest", () => {
+    const { queue, send, takeResponses } = new AppendQueueFixture();
+    for (let sequence = 2; sequence <= 40; sequence++) send(CLIENT_A, sequence);
+    expect(queue.sizes.held).toBe(16);
+    expect(takeResponses()).toHaveLength(23);
+  });
+
+  const large = { payloads: encodePayloads([new Uint8Array(MIB)]) };
+
+  it("holds a large request until the backlog is small, and appends small requests of other clients first", () => {
+    const { leader, queue, send, commit } = new AppendQueueFixture();
+    leader.uncommittedBytes = MIB;
+    for (let attempt = 0; attempt < 3; attempt++) send(CLIENT_A, 1, large);
+    expect(queue.sizes.held).toBe(1);
+    send(CLIENT_B, 1);
+    const appendedClients = (): string =>
+      leader.headers.map(({ clientId }) => clientId[0]).join("");
+    commit();
+    expect(appendedClients()).toBe("b");
+    leader.uncommittedBytes = 0;
+    commit();
+    expect(appendedClients()).toBe("ba");
+  });
+
+  it("appends one held large request every 100 ms even if the backlog never shrinks", () => {
+    const { leader, queue, send } = new AppendQueueFixture();
+    leader.uncommittedBytes = MIB;
+    for (const client of [CLIENT_A, CLIENT_B]) send(client, 1, large);
+    const lastIndexes = [99, 100, 199, 200].map((nowMs) => {
+      queue.tick(nowMs);
+      return leader.lastIndex;
+    });
+    expect(lastIndexes).toEqual([0, 1, 1, 2]);
+  });
+
+  it("rejects a request whose payloads are malformed or do not match its entry count", () => {
+    const { leader, send, takeResponses } = new AppendQueueFixture();
+    send(CLIENT_A, 1, { count: 2, payloads: dummyPayloads(1) });
+    send(CLIENT_A, 1, { payloads: new Uint8Array(9) });
+    expect([takeResponses(), leader.lastIndex]).toEqual([["a1 bad request", "a1 bad request"], 0]);
+  });
+
+  it("copies the payloads of a held request, because the receive buffer is reused", () => {
+    const { leader, send } = new AppendQueueFixture();
+    const shared = Buffer.from(dummyPayloads(1));
+    shared[shared.length - 1] = 7;
+    send(CLIENT_A, 2, { payloads: shared });
+    shared[shared.length - 1] = 9;
+    send(CLIENT_A, 1, { payloads: shared });
+    expect([1, 2].map((index) => leader.payloads[index]?.at(-1))).toEqual([9, 7]);
+  });
+
+  it("rejects the requests of an evicted session instead of appending them again", () => {
+    const { leader, send, takeResponses } = new AppendQueueFixture();
+    for (let i = 0; i < 10; i++) leader.appendNoop();
+    leader.evictedUpTo = 5;
+    leader.commitIndex = 5;
+    send(CLIENT_A, 1, { sessionStartIndex: 4, label: "old" });
+    send(CLIENT_A, 3, { sessionStartIndex: 4, label: "old too" });
+    send(CLIENT_B, 1, { sessionStartIndex: 5, label: "new" });
+    expect(takeResponses()).toEqual(["old session expired", "old too session expired"]);
+    expect(leader.lastIndex).toBe(11);
+  });
+
+  it("responds with busy instead of session expired while the last session eviction is uncommitted", () => {
+    const { leader, send, takeResponses } = new AppendQueueFixture();
+    for (let i = 0; i < 10; i++) leader.appendNoop();
+    leader.evictedUpTo = 5;
+    leader.commitIndex = 4;
+    send(CLIENT_A, 1, { sessionStartIndex: 4, label: "newest session" });
+    expect(takeResponses()).toEqual(["newest session busy"]);
+    expect(leader.lastIndex).toBe(10);
+  });
+
+  it("tells the client why an append failed if the Raft core rejects it or disks are full", () => {
+    const { leader, send, takeResponses } = new AppendQueueFixture();
+    for (const reason of ["busy", "transferring", "not leader"] as const) {
+      leader.proposeRejection = reason;
+      send(CLIENT_A, 1, { label: "x" });
+      expect(takeResponses()).toEqual([`x ${reason}`]);
+    }
+    leader.proposeRejection = null;
+    for (const full of [{ acceptsEntries: false }, { acceptsEntries: true, isQuorumFull: true }]) {
+      Object.assign(leader, full);
+      send(CLIENT_A, 1, { label: "x" });
+      expect(takeResponses()).toEqual(["x disk full"]);
+    }
+  });
+
+  it("rejects held requests and reports uncommitted appends as unknown when leadership is lost", () => {
+    const { leader, queue, send, commit, takeResponses } = new AppendQueueFixture();
+    for (const sequence of [1, 2]) send(CLIENT_A, sequence);
+    send(CLIENT_B, 2);
+    commit(1);
+    queue.handleLeadershipLost();
+    expect(takeResponses()).toEqual(["a1 at 1 t1", "b2 not leader", "a2 unknown"]);
+    expect(queue.nextDeadlineMs()).toBe(Infinity);
+    leader.truncate(2);
+    leader.term = 2;
+    leader.appendNoop();
+    commit(2);
+    expect(takeResponses()).toEqual([]);
+  });
+});
+
+/**
+ * Creates an append queue on a real log store, which it creates on `disk` if the disk is empty. The
+ * fake Raft core reports every entry as committed, as if the followers were very fast.
+ */
+function createLeader(disk = new FakeDisk(), firstIndex = 1) {
+  if (disk.list().length === 0) createTestStore(disk, { ...LOG_LIMITS, firstIndex });
+  const { log } = openTestStore(disk, LOG_LIMITS);
+  const core = {
+    commitIndex: Infinity,
+    persistedOn: () => [],
+    propose: (entries: number) => ({
+      ok: true as const,
+      firstIndex: log.lastIndex + 1,
+      term: 1,
+      entries,
+    }),
+  };
+  const diskQuorum = { isFull: () => false };
+  const clusterClock = { timeMs: () => 1 };
+  const queue = new AppendQueue(
+    stub<AppendQueueDependencies>({ core, log, diskQuorum, clusterClock }),
+  );
+  /** Sends an append request. Returns the immediate response, or null if the request is pending. */
+  const send = (clientId: string, firstSequence: number, payload: Uint8Array): Response | null => {
+    const fields = { clientId, firstSequence, sessionStartIndex: 1, count: 1, ifLast: null };
+    const responses: Response[] = [];
+    const request = { type: "append", ...fields, payloads: encodePayloads([payload]) } as const;
+    queue.handleRequest(request, (response) => void responses.push(response), 1);
+    return responses[0] ?? null;
+  };
+  return { log, send };
+}
+
+describe("AppendQueue with a real log store", () => {
+  it("stops accepting entries while its own disk lags, even if the followers commit them quickly", async () => {
+    const { log, send } = createLeader();
+    const payload = new Uint8Array(MIB);
+    let accepted = 0;
+    while (accepted < 200 && send(NO_CLIENT, accepted + 1, payload) === null) accepted++;
+    expect(accepted).toBeGreaterThan(16);
+    expect(accepted).toBeLessThan(48);
+    await flushAll(log);
+    expect(send(NO_CLIENT, accepted + 1, payload)).toBeNull();
+    log.close();
+  });
+
+  it.each([1, 1_001])(
+    "finds an old duplicate in a few reads after a restart, in a log that starts at index %i",
+    async (firstIndex) => {
+      const disk = new FakeDisk();
+      const before = createLeader(disk, firstIndex).log;
+      appendText(before, 1, ["first"], { clientId: CLIENT_A });
+      for (let i = 0; i < 3_000; i++) appendText(before, 1, ["between"], { clientId: CLIENT_B });
+      await appendAndFlush(before, 1, ["second"], { clientId: CLIENT_A });
+      before.close();
+      const { log, send } = createLeader(disk);
+      const read = vi.spyOn(log, "read");
+      const response = send(CLIENT_A, 1, new TextEncoder().encode("first"));
+      expect(response).toMatchObject({ index: firstIndex, duplicate: true });
+      expect(read.mock.calls.length).toBeLessThan(100);
+      log.close();
+    },
+  );
+});

@@ -1,0 +1,112 @@
+/**
+ * Tests appends with an `ifLast` condition, which succeed only if the last client entry has a given
+ * index (compare-and-set).
+ */
+
+import { describe, expect, it } from "vitest";
+import {
+  CLIENT_A,
+  CLIENT_B,
+  AppendQueueFixture,
+} from "../../../support/node/append-queue-fixture.ts";
+
+describe("AppendQueue with an ifLast condition", () => {
+  it("appends if ifLast matches the last client entry, even if it is uncommitted or followed by no-ops", () => {
+    const { leader, send } = new AppendQueueFixture();
+    leader.appendNoop();
+    send(CLIENT_A, 1, { ifLast: 0 });
+    leader.appendNoop();
+    send(CLIENT_B, 1, { ifLast: 2 });
+    expect(leader.lastIndex).toBe(4);
+  });
+
+  it.each([0, 9])(
+    "rejects ifLast=%i if the last entry is committed at index 1, once a quorum confirms the leader",
+    (ifLast) => {
+      const { leader, send, commit, takeResponses } = new AppendQueueFixture();
+      send(CLIENT_A, 1);
+      commit();
+      takeResponses();
+      send(CLIENT_B, 1, { ifLast });
+      expect(takeResponses()).toEqual([]);
+      leader.respondToReadIndexes();
+      expect(takeResponses()).toEqual(["b1 last index mismatch 1"]);
+    },
+  );
+
+  it.each([0, 9])(
+    "reports no mismatch for ifLast=%i if the leader cannot confirm its leadership",
+    (ifLast) => {
+      const { leader, queue, send, commit, takeResponses } = new AppendQueueFixture();
+      send(CLIENT_A, 1);
+      commit();
+      takeResponses();
+      send(CLIENT_B, 1, { ifLast, label: "expired" });
+      queue.tick(200);
+      expect(takeResponses()).toEqual(["expired busy"]);
+      leader.respondToReadIndexes();
+      send(CLIENT_B, 1, { ifLast, label: "unconfirmed" });
+      leader.respondToReadIndexes(null);
+      expect(takeResponses()).toEqual(["unconfirmed busy"]);
+      send(CLIENT_B, 1, { ifLast, label: "deposed" });
+      queue.handleLeadershipLost();
+      leader.respondToReadIndexes();
+      expect(takeResponses()).toEqual(["deposed not leader"]);
+      expect(queue.sizes).toEqual({ held: 0, waiting: 0 });
+    },
+  );
+
+  it("evaluates the condition again after a quorum has confirmed the leader for that request", () => {
+    const { leader, send, commit, takeResponses } = new AppendQueueFixture();
+    send(CLIENT_A, 1);
+    commit();
+    takeResponses();
+    send(CLIENT_B, 1, { ifLast: 2, label: "first" });
+    send(CLIENT_A, 2);
+    leader.respondToReadIndexes();
+    expect(leader.lastIndex).toBe(3);
+    send(CLIENT_B, 1, { ifLast: 2, label: "retry" });
+    commit();
+    expect(takeResponses()).toEqual(["a2 at 2 t1", "first at 3 t1", "retry at 3 t1 duplicate"]);
+    send("c".repeat(32), 1, { ifLast: 2 });
+    leader.respondToReadIndexes(4);
+    expect(takeResponses()).toEqual([]);
+    leader.appendNoop();
+    commit();
+    expect(takeResponses()).toEqual(["c1 last index mismatch 3"]);
+  });
+
+  it("rejects a request only after the conflicting entry has been committed", () => {
+    const { leader, send, commit, takeResponses } = new AppendQueueFixture();
+    send(CLIENT_A, 1);
+    send(CLIENT_B, 1, { ifLast: 0 });
+    leader.respondToReadIndexes();
+    expect(takeResponses()).toEqual([]);
+    commit();
+    expect(takeResponses()).toEqual(["a1 at 1 t1", "b1 last index mismatch 1"]);
+  });
+
+  it("rejects a request after a restart only when the entries in the log's snapshot are known to be committed", () => {
+    const { leader, send, commit, takeResponses } = new AppendQueueFixture();
+    for (const sequence of [1, 2, 3]) leader.appendRecord(CLIENT_A, sequence, 1);
+    // Simulate a restart. The snapshot in the segment header names entry 2 as the last client
+    // entry and has no older history. The new leader does not know the commit index yet.
+    const lastClientIndexAt = leader.lastClientIndexAt.bind(leader);
+    leader.lastClientIndexAt = (index) => Math.max(2, lastClientIndexAt(index));
+    send(CLIENT_B, 1, { ifLast: 1 });
+    leader.respondToReadIndexes();
+    expect(takeResponses()).toEqual([]);
+    commit(2);
+    expect(takeResponses()).toEqual(["b1 last index mismatch 2"]);
+  });
+
+  it("recognizes a retry as a duplicate even though its condition no longer holds", () => {
+    const { send, commit, takeResponses } = new AppendQueueFixture();
+    send(CLIENT_A, 1, { ifLast: 0 });
+    send(CLIENT_B, 1);
+    commit();
+    takeResponses();
+    send(CLIENT_A, 1, { ifLast: 0, label: "retry" });
+    expect(takeResponses()).toEqual(["retry at 1 t1 duplicate"]);
+  });
+});

@@ -1,0 +1,64 @@
+/** Tests how the leader decides from the members' reports whether a quorum has free disk space. */
+
+import { describe, expect, it } from "vitest";
+import {
+  DiskQuorum,
+  type DiskQuorumDependencies,
+} from "../../../../src/node/replica/disk-quorum.ts";
+import { stub } from "../../../support/stub.ts";
+
+/** Creates the `DiskQuorum` of node 1, which leads the cluster and has a log of 1,000 bytes. */
+function createLeader(voterCount: number, availableBytes = Infinity) {
+  const members = Array.from({ length: voterCount }, (_, i) => {
+    return { id: i + 1, role: "voter" as const, incarnation: String(i + 1) };
+  });
+  const log = { state: { summary: { recordBytes: 1_000 } } };
+  const disks = new DiskQuorum(
+    stub<DiskQuorumDependencies>({
+      core: { configuration: { index: 1, members } },
+      log,
+      directory: { availableBytes },
+      self: { id: 1, incarnation: "1" },
+    }),
+  );
+  /** Delivers a member's report that its disk is full when the log reaches `fullAtBytes`. */
+  const receiveReport = (id: number, fullAtBytes: number, nowMs = 0): void =>
+    disks.handleReport(String(id), fullAtBytes, nowMs);
+  return { disks, log, receiveReport };
+}
+
+describe("DiskQuorum", () => {
+  it("reports full disks only when the log has reached the size limits of a majority of the voters", () => {
+    const { disks, log, receiveReport } = createLeader(3);
+    disks.update(0);
+    expect(disks.isFull()).toBe(false);
+    receiveReport(2, 1_500);
+    receiveReport(3, 2_000);
+    expect([disks.isFull(), disks.votersWithSpace(0)]).toEqual([false, [2, 3]]);
+    log.state.summary.recordBytes = 1_999;
+    expect([disks.isFull(), disks.votersWithSpace(0)]).toEqual([false, [3]]);
+    log.state.summary.recordBytes = 2_000;
+    expect([disks.isFull(), disks.votersWithSpace(0)]).toEqual([true, []]);
+    receiveReport(2, 9_000);
+    expect(disks.isFull()).toBe(false);
+  });
+
+  it("counts an unresponsive voter as having no space, but does not report full disks if no quorum responds", () => {
+    const { disks, receiveReport } = createLeader(3);
+    receiveReport(2, 0);
+    receiveReport(3, 5_000);
+    expect(disks.isFull()).toBe(false);
+    receiveReport(2, 0, 4_000);
+    expect([disks.isFull(), disks.votersWithSpace(4_000)]).toEqual([true, []]);
+    disks.update(9_000);
+    expect(disks.isFull()).toBe(false);
+  });
+
+  it("accepts entries if a quorum has free space, even if the leader's own disk is full", () => {
+    const { disks, receiveReport } = createLeader(3, 0);
+    receiveReport(2, 5_000);
+    expect(disks.isFull()).toBe(true);
+    receiveReport(3, 5_000);
+    expect(disks.isFull()).toBe(false);
+  });
+});

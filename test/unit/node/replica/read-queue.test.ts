@@ -1,0 +1,88 @@
+/** Tests linearizable reads, stale reads and long polls, using a fake Raft core and log. */
+
+import { describe, expect, it } from "vitest";
+import { ReadQueue } from "../../../../src/node/replica/read-queue.ts";
+import type { ReadRequest } from "../../../../src/protocol/requests.ts";
+import type { Response } from "../../../../src/protocol/responses.ts";
+import { FakeLeader } from "../../../support/node/fake-leader.ts";
+
+/**
+ * Creates a read queue on a fully committed log. Each argument is the entry count of one record.
+ */
+function setUp(...sizes: readonly number[]) {
+  const leader = new FakeLeader();
+  for (const size of sizes) leader.appendRecord("a".repeat(32), 1, size);
+  leader.commitIndex = leader.lastIndex;
+  const reads = new ReadQueue(leader.deps);
+  const responses: Response[] = [];
+  const send = (overrides: Partial<ReadRequest> = {}): void => {
+    const defaults = { from: 1, maxBytes: 1 << 20, waitMs: 0 };
+    const request = {
+      type: "read",
+      consistency: "linearizable",
+      ...defaults,
+      ...overrides,
+    } as const;
+    reads.handleRequest(request, (response) => void responses.push(response), 0);
+  };
+  return { leader, reads, responses, send };
+}
+
+describe("ReadQueue with linearizable reads", () => {
+  it("rejects a read of trimmed entries with the first available index, even if they are still stored", () => {
+    const { leader, reads, responses, send } = setUp(2, 3, 1);
+    leader.firstEntry = 6;
+    for (let from = 1; from <= 6; from++) send({ from });
+    for (const readId of leader.localReadIds) reads.handleReadIndex(readId, 6, 1);
+    const rejections = responses.slice(0, -1);
+    expect(rejections).toHaveLength(5);
+    for (const rejection of rejections)
+      expect(rejection).toMatchObject({ code: "trimmed", number: 6 });
+    expect(responses.at(-1)).toMatchObject({ type: "records", firstIndex: 6, lastIndex: 6 });
+  });
+
+  it("spreads many large reads over several iterations of the event loop", () => {
+    const { leader, reads, responses, send } = setUp(...Array.from({ length: 50 }, () => 1_000));
+    for (let reader = 0; reader < 30; reader++) send();
+    for (const readId of leader.localReadIds) reads.handleReadIndex(readId, 50_000, 1);
+    expect(responses.length).toBeGreaterThan(0);
+    expect(responses.length).toBeLessThan(15);
+    for (let iteration = 1; iteration < 5; iteration++) {
+      const nowMs = iteration * 1_000;
+      reads.beginIteration();
+      reads.processPending(nowMs);
+      if (responses.length < 30) expect(reads.nextDeadlineMs()).toBe(nowMs + 1);
+    }
+    expect(responses.filter(({ type }) => type === "records")).toHaveLength(30);
+  });
+});
+
+describe("ReadQueue with stale reads", () => {
+  const consistency = "stale";
+
+  it("responds immediately with the entries that this node knows to be committed", () => {
+    const { leader, responses, send } = setUp(2, 3);
+    leader.commitIndex = 2;
+    send({ consistency });
+    expect(responses[0]).toMatchObject({ type: "records", lastIndex: 2, commitIndex: 2 });
+  });
+
+  it("returns no entries and the commit index for a read after the end of the log", () => {
+    const { responses, send } = setUp(2, 3, 1);
+    send({ consistency, from: Number.MAX_SAFE_INTEGER });
+    expect(responses[0]).toMatchObject({ type: "records", commitIndex: 6 });
+    expect(responses[0]).toHaveProperty("bytes.length", 0);
+  });
+
+  it("responds to a long poll when the requested entry commits or the wait times out", () => {
+    const { leader, reads, responses, send } = setUp(2, 3);
+    leader.commitIndex = 2;
+    for (const from of [3, 6]) send({ consistency, from, waitMs: 1_000 });
+    expect([responses, reads.nextDeadlineMs()]).toEqual([[], 1_000]);
+    leader.commitIndex = 5;
+    reads.processPending(10);
+    expect(responses).toMatchObject([{ firstIndex: 3, lastIndex: 5 }]);
+    reads.processPending(1_000);
+    expect(responses[1]).toMatchObject({ type: "records", firstIndex: 6, lastIndex: 5 });
+  });
+});

@@ -1,0 +1,266 @@
+/**
+ * Tests how a node checks, forwards and responds to client requests, and announces a new leader.
+ */
+
+import { describe, expect, it } from "vitest";
+import type { BootstrapRecord } from "../../../src/base/types.ts";
+import { OutgoingRequests } from "../../../src/node/outgoing-requests.ts";
+import type { Peers } from "../../../src/node/peers.ts";
+import type { Replica } from "../../../src/node/replica/replica.ts";
+import { RequestRouter, type RequestRouterDependencies } from "../../../src/node/request-router.ts";
+import type { OutgoingFrame } from "../../../src/protocol/frames.ts";
+import {
+  decodeRequest,
+  decodeResponse,
+  encodeRequest,
+} from "../../../src/protocol/request-codec.ts";
+import type { Request } from "../../../src/protocol/requests.ts";
+import type { Response } from "../../../src/protocol/responses.ts";
+import type { Endpoint } from "../../../src/transport/endpoint.ts";
+import type { Connection } from "../../../src/transport/types.ts";
+import { stub, type Stub } from "../../support/stub.ts";
+
+const incarnationOf = (id: number): string => String(id).repeat(32);
+const leader = { id: 3, term: 7, address: { host: "127.0.0.1", port: 7403 } };
+const TRANSFER = { type: "transfer", term: 7, to: null } as const;
+
+interface RouterOptions {
+  readonly replica?: Exclude<Stub<Replica>, Replica>;
+  readonly peers?: Exclude<Stub<Peers>, Peers>;
+  readonly outgoing?: OutgoingRequests;
+  readonly hops?: number;
+  readonly hasNodeKey?: boolean;
+  readonly bootstrapRecord?: Stub<BootstrapRecord>;
+}
+
+/**
+ * Sends a client request to node 2, which is the leader unless `options` overrides its role.
+ *
+ * @returns The immediate response, a decoding error, or null if the node has not responded yet.
+ */
+function responseTo(request: Request, options: RouterOptions): Response | string | null {
+  const frames: OutgoingFrame[] = [];
+  const deps = stub<RequestRouterDependencies>({
+    endpoint: {
+      send: (_: Connection, frame: OutgoingFrame) => void frames.push(frame),
+      helloChanged: () => {},
+    },
+    peers: { isAdmin: () => true, leaderHint: () => null, ...options.peers },
+    replica: () => ({ core: { role: "leader" }, ...options.replica }),
+    shutdown: { isShuttingDown: false },
+    emit: () => {},
+    clock: { monotonicMs: () => 0 },
+    outgoing: options.outgoing ?? {},
+    directory: { identity: { bootstrapRecord: options.bootstrapRecord ?? null } },
+    self: { id: 2, incarnation: incarnationOf(2) },
+    userHost: "ana@lab-a",
+  });
+  const from = {
+    remote: { kind: "client", hasNodeKey: options.hasNodeKey, address: leader.address },
+  } as Connection;
+  const frame = { requestId: 1, hops: options.hops ?? 0, body: encodeRequest(request) };
+  new RequestRouter(deps).handleRequest(from, { type: "request", ...frame }, 0);
+  const [response] = frames;
+  return response?.type === "response" ? decodeResponse(response.body as Uint8Array) : null;
+}
+
+describe("RequestRouter", () => {
+  it("sends an unsolicited response with the new leader to every client, but not to other nodes", () => {
+    const sent: { readonly to: Connection; readonly frame: OutgoingFrame }[] = [];
+    const clients = [1, 2].map((connection) => ({
+      remote: { kind: "client" as const, connection },
+    }));
+    const connections = [{ remote: { kind: "node" as const } }, ...clients];
+    const deps = stub<RequestRouterDependencies>({
+      endpoint: {
+        connections: () => connections,
+        send: (to: Connection, frame: OutgoingFrame) => void sent.push({ to, frame }),
+      },
+      replica: () => ({ core: { commitIndex: 9, configuration: { index: 1 } } }),
+      peers: { leaderHint: () => leader },
+      self: { bootId: "b".repeat(32) },
+    });
+    new RequestRouter(deps).notifyClientsOfLeader();
+    expect(sent.map(({ to }) => to)).toEqual(clients);
+    for (const { frame } of sent) {
+      if (frame.type !== "response") throw new Error(frame.type);
+      expect(frame.requestId).toBe(0);
+      expect(decodeResponse(frame.body as Uint8Array)).toMatchObject({
+        type: "leader",
+        leader,
+        commitIndex: 9,
+      });
+    }
+  });
+
+  it.each([
+    [1, "forwarded"],
+    [0, "rejected"],
+  ])(
+    "forwards a request to the leader only if it has a hop left (hops: %i, %s)",
+    (hops, outcome) => {
+      const sent: unknown[] = [];
+      const endpoint = {
+        send(_: Connection, frame: OutgoingFrame) {
+          if (frame.type === "request") sent.push([frame.hops, decodeRequest(frame.body)]);
+        },
+      };
+      const peers = { leaderHint: () => leader, leaderConnection: () => ({}) as Connection };
+      const response = responseTo(TRANSFER, {
+        hops,
+        replica: { core: { role: "follower" } },
+        peers,
+        outgoing: new OutgoingRequests(endpoint as unknown as Endpoint),
+      });
+      // The follower also sends the client's address, so that the leader can log it.
+      const caller = { type: "caller", requestId: 1, userHost: null, address: leader.address };
+      expect(sent).toEqual(
+        hops === 0
+          ? []
+          : [
+              [0, caller],
+              [0, TRANSFER],
+            ],
+      );
+      if (outcome !== "rejected") expect(response).toBeNull();
+      else expect(response).toMatchObject({ code: "not leader", leader: { id: 3 } });
+    },
+  );
+
+  it("accepts lease requests and locked appends from a client without admin rights", () => {
+    const handled: string[] = [];
+    const replica = {
+      handleLeaseRequest: ({ type }: { type: string }) => void handled.push(type),
+      appends: { handleRequest: ({ type }: { type: string }) => void handled.push(type) },
+    };
+    const lock = { name: "vip", token: 4 };
+    const append = {
+      clientId: "c1".repeat(16),
+      firstSequence: 1,
+      count: 1,
+      sessionStartIndex: 0,
+      ifLast: null,
+    };
+    const payloads = new Uint8Array(7);
+    const requests: readonly Request[] = [
+      { type: "leases", operation: { type: "get", ...lock } },
+      { type: "lockedAppend", ...append, payloads, lock },
+    ];
+    const peers = { isAdmin: () => false };
+    for (const request of requests) expect(responseTo(request, { replica, peers })).toBeNull();
+    expect(handled).toEqual(["get", "lockedAppend"]);
+  });
+
+  it.each([
+    [null, "done"],
+    [2, "done"],
+    [3, "rejected"],
+  ])(
+    "responds to a leadership transfer to %s with %s while a transfer to node 2 is in progress",
+    (to, type) => {
+      const inProgress = {
+        ok: false,
+        reason: "a leadership transfer to node 2 is already in progress",
+        to: 2,
+      };
+      const core = { role: "leader" as const, term: 7, transferLeadership: () => inProgress };
+      expect(responseTo({ ...TRANSFER, to }, { replica: { core } })).toMatchObject({ type });
+    },
+  );
+
+  it.each([
+    [
+      "from an untrusted machine, and names a machine that may send it",
+      true,
+      "a cluster without authentication accepts this operation only from a machine that runs one of its members; run the command on lab-a, or set up a cluster key",
+    ],
+    [
+      "with a client key, and explains that the cluster key is required",
+      false,
+      "a client key only allows appending and reading; this operation requires the cluster key (the raft.key that the nodes use)",
+    ],
+  ])("rejects an admin request %s", (_, hasNodeKey, text) => {
+    const response = responseTo(TRANSFER, { hasNodeKey, peers: { isAdmin: () => false } });
+    expect(response).toMatchObject({ code: "forbidden", text });
+  });
+});
+
+describe("RequestRouter with a membership change", () => {
+  const members = (["voter", "voter", "voter", "joining", "learner"] as const).map((role, i) => {
+    return { id: i + 1, incarnation: incarnationOf(i + 1), role };
+  });
+
+  /**
+   * Sends a membership change to the leader and returns the response. Nodes 2 to 5 are running, and
+   * node 1 is not. The current configuration has index 1.
+   */
+  function requestChange(
+    type: "add" | "promote" | "replace",
+    id: number,
+    configurationIndex = 1,
+    { initialIds = [1, 2, 3], hasJustResponded = true } = {},
+  ): Response | string | null {
+    const requested = type === "promote" ? { type, id } : { type, id, incarnation: "" };
+    const liveIncarnation = (nodeId: number): string | null =>
+      nodeId >= 3 ? incarnationOf(nodeId) : null;
+    return responseTo(
+      { type: "members", configurationIndex, change: requested },
+      {
+        peers: {
+          liveIncarnation,
+          connectionTo: () => undefined,
+          hasJustResponded: () => hasJustResponded,
+        },
+        bootstrapRecord: {
+          initialMembers: initialIds.map((nodeId) => ({
+            id: nodeId,
+            incarnation: incarnationOf(nodeId),
+          })),
+        },
+        replica: {
+          core: { role: "leader", configuration: { index: 1, members } },
+          handleMembershipChange: (
+            _: unknown,
+            index: number,
+            respond: (response: Response) => void,
+          ) => respond({ type: "done", text: `compared with ${index}`, configuration: null }),
+        },
+      },
+    );
+  }
+
+  it.each([2, 3])(
+    "responds with busy to a request to replace node %i, which still has its original data",
+    (id) => {
+      const text = `there is nothing to replace: node ${id} is already a member with its current data directory`;
+      expect(requestChange("replace", id)).toMatchObject({ code: "busy", text });
+    },
+  );
+
+  it("reports success for a member that was already replaced, unless that member is unresponsive", () => {
+    const initialIds = [1, 2];
+    expect(requestChange("replace", 3, 1, { initialIds })).toMatchObject({ type: "done" });
+    const unresponsive = { initialIds, hasJustResponded: false };
+    expect(requestChange("replace", 3, 1, unresponsive)).toMatchObject({ code: "busy" });
+  });
+
+  it("passes a replacement that refers to an older configuration on to the replica's index check", () => {
+    expect(requestChange("replace", 3, 0)).toMatchObject({ text: "compared with 0" });
+  });
+
+  it("responds with busy and tells the user to start the node if the replacement is not connected", () => {
+    const text =
+      "node 1 is not connected to the leader; start the node first. If it is already running, it needs the same key and cluster name as the other nodes; its log output says more";
+    expect(requestChange("replace", 1)).toMatchObject({ code: "busy", text });
+  });
+
+  it("reports success without a change if the member is already a voter or is joining as a voter", () => {
+    const done = { type: "done", text: "", configuration: { index: 1 } };
+    for (const type of ["add", "promote", "replace"] as const)
+      expect(requestChange(type, 4, 0)).toMatchObject(done);
+    for (const type of ["add", "promote"] as const)
+      expect(requestChange(type, 3, 0)).toMatchObject(done);
+    for (const type of ["add", "promote"] as const)
+      expect(requestChange(type, 5)).toMatchObject({ text: "compared with 1" });
+  });
+});
