@@ -11,7 +11,8 @@
  */
 
 import type { LogIndex } from "../base/types.ts";
-import { RaftError, isRaftError } from "../client/errors.ts";
+import type { RaftError } from "../client/errors.ts";
+import { isRaftError } from "../client/errors.ts";
 import type { Semaphore } from "./concurrency.ts";
 import {
   type EntryBatch,

@@ -17,7 +17,7 @@ import {
 import { Problem } from "./problem.ts";
 import { MAX_INDEX } from "./query.ts";
 import { jsonResponse, bytesResponse } from "./responses.ts";
-import type { RouteDependencies, Router } from "./route-context.ts";
+import type { RouteDependencies, HttpRouter } from "./route-context.ts";
 
 /**
  * The time within which the cluster must confirm a read for `/readyz` to succeed. Health checks
@@ -29,7 +29,7 @@ const SNAPSHOT_TIMEOUT_MS = 2_000;
 
 /** Registers the handlers of the monitoring paths on `app`. */
 export function addMonitoringRoutes(
-  app: Router,
+  app: HttpRouter,
   { client, node, version, clock }: RouteDependencies,
 ): void {
   const getSnapshot = coalesce(clock, async () => node && requestSnapshot(node, "snapshot", clock));

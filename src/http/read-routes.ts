@@ -2,9 +2,9 @@
 
 import { parseTimeout } from "../base/parse.ts";
 import type { Clock } from "../os/clock.ts";
-import { Semaphore } from "./concurrency.ts";
+import type { Semaphore } from "./concurrency.ts";
 import { createFollowStream } from "./follow-stream.ts";
-import { LogFeed } from "./log-feed.ts";
+import type { LogFeed } from "./log-feed.ts";
 import { STREAM_PAGE_LIMITS, type EncodedPage, readPage } from "./log-pages.ts";
 import { Problem } from "./problem.ts";
 import { parseQuery, indexParser, parseFlag } from "./query.ts";

@@ -17,6 +17,6 @@ export interface RouteDependencies {
 }
 
 /** The Hono application that routes requests. Each request carries its `HttpExchange` in `env`. */
-export type Router = Hono<{ Bindings: HttpExchange }>;
+export type HttpRouter = Hono<{ Bindings: HttpExchange }>;
 /** The argument of a route handler. `req` is the request, and `env` controls its connection. */
 export type RouteContext = Context<{ Bindings: HttpExchange }>;

@@ -10,7 +10,7 @@ import { addMonitoringRoutes } from "./monitoring-routes.ts";
 import { Problem, toProblem } from "./problem.ts";
 import { handleReadLog, handleReadEntry } from "./read-routes.ts";
 import { jsonResponse } from "./responses.ts";
-import type { RouteDependencies, Router } from "./route-context.ts";
+import type { RouteDependencies, HttpRouter } from "./route-context.ts";
 import type { TransferBudget } from "./transfer-budget.ts";
 
 /**
@@ -28,9 +28,9 @@ export function createRouter(
   deps: RouteDependencies,
   budget: TransferBudget,
   stopping: AbortSignal,
-): Router {
+): HttpRouter {
   const { client, clock } = deps;
-  const app: Router = new Hono({ getPath: pathOf });
+  const app: HttpRouter = new Hono({ getPath: pathOf });
   const rangeReads = new Semaphore(MAX_RANGE_READS);
   const pointReads = new Semaphore(MAX_POINT_READS);
   const feed = new LogFeed(client, rangeReads);

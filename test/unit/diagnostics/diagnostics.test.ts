@@ -54,8 +54,8 @@ const older = { type: "older cluster", otherMembers: [3], lost: [] } as const;
 function otherClusters(
   count: number,
 ): Extract<Diagnostic, { type: "cluster name mismatch" }>["discovered"] {
-  return Array.from({ length: count }, (_, at) => {
-    return { id: 3, host, cluster: `g${at + 1}`, userHost: "bob@lab-09", missingKey: null };
+  return Array.from({ length: count }, (_, index) => {
+    return { id: 3, host, cluster: `g${index + 1}`, userHost: "bob@lab-09", missingKey: null };
   });
 }
 
@@ -227,10 +227,10 @@ describe("formatDiagnostic", () => {
     for (const diagnostic of EXAMPLES) {
       const lines = format(diagnostic).split("\n");
       expect(lines[0]).not.toMatch(/^[A-Z]|\.$/);
-      for (const [at, line] of lines.entries()) {
+      for (const [index, line] of lines.entries()) {
         if (!line.includes("./raft ")) continue;
         expect(line).toMatch(/^ {4}\.\/raft /);
-        expect(lines[at - 1]).toMatch(/:$|^ {4}\.\/raft /);
+        expect(lines[index - 1]).toMatch(/:$|^ {4}\.\/raft /);
       }
     }
   });
