@@ -213,7 +213,8 @@ describe("a node with a corrupt metadata file or segment header", () => {
     async (name, offset, expected) => {
       const fixture = await createStoppedCluster(1);
       const file = join(fixture.dataDirOf(1), name);
-      // Delete the copy of the segment header, from which the node would otherwise repair the header.
+      // Delete the copy of the segment header, from which the node would otherwise repair the
+      // header.
       rmSync(join(fixture.dataDirOf(1), ".0000000001.header"));
       flipBit(file, offset);
       const corrupted = readFileSync(file);

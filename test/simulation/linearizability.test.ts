@@ -72,8 +72,14 @@ describe("checkHistory, for valid histories", () => {
     const unknown = send({ ...request, outcome: "unknown", index: null, callNs: 0, returnNs: 5 });
     const finished = send({ ...request, index: 1, callNs: 60, returnNs: 70 });
     const retried = send({ ...request, index: 1, callNs: 80, returnNs: 90 });
-    const refused = send({ ...request, outcome: "refused", index: null, callNs: 95, returnNs: 96 });
-    expect(checkHistory([unknown, b, c, finished, retried, refused], log)).toEqual([]);
+    const rejected = send({
+      ...request,
+      outcome: "refused",
+      index: null,
+      callNs: 95,
+      returnNs: 96,
+    });
+    expect(checkHistory([unknown, b, c, finished, retried, rejected], log)).toEqual([]);
     // Without the first attempt, entry 1 would have been sent after entries 2 and 4 were committed.
     expect(checkHistory([b, c, finished], log)).toHaveLength(1);
   });

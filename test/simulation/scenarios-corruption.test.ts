@@ -64,8 +64,8 @@ describe("a node with corrupt log entries", () => {
       await fixture.runFor(0.6);
       const lastIndex = fixture.replica(leader.id).log.lastIndex;
       cutPowerAndCorrupt(roles);
-      // The isolated leader steps down, but still knows its commit index. The third node then elects
-      // it again, and is cut off before it receives any entries.
+      // The isolated leader steps down, but still knows its commit index. The third node then
+      // elects it again, and is cut off before it receives any entries.
       await fixture.runUntil(
         "the leader steps down",
         () => fixture.replica(leader.id).core.role !== "leader",
