@@ -16,7 +16,7 @@ export function receiveHellos(state: BootstrapState, ...hellos: readonly NodeHel
   }
 }
 
-/** Returns the hello of a node that is not a member. For node 2, the default incarnation is "2a". */
+/** Returns the hello of a node without a cluster. For node 2, the default incarnation is "2a". */
 export function helloOf(overrides: Partial<NodeHello> & Pick<NodeHello, "id">): NodeHello {
   const identity = {
     id: overrides.id,

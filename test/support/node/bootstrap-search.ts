@@ -46,7 +46,7 @@ export interface SearchOptions {
   readonly wipes: number;
   /** The maximum number of process restarts in one execution. */
   readonly crashes: number;
-  /** Called periodically with the number of states visited so far. Return true to end the search. */
+  /** Called periodically with the number of states visited. Return true to end the search. */
   readonly shouldStop?: (states: number) => boolean;
 }
 

@@ -75,7 +75,7 @@ const segmentNameOf = (disk: Disk): string =>
   disk.list().find((name) => name.endsWith("log")) ?? "";
 
 describe("DataDirectory", () => {
-  it("computes the available space as the free space minus the reserve and the bytes written since", async () => {
+  it("computes the available space as the free space minus the reserve and recent writes", async () => {
     const space = { freeBytes: 1_000_000, diskBytes: 4_000_000 };
     const directory = open(new FakeDisk(), SMALL_LIMITS, space);
     directory.writeBootstrapRecord(BOOTSTRAP_RECORD, 0);

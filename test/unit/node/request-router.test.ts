@@ -156,7 +156,7 @@ describe("RequestRouter", () => {
     [2, "done"],
     [3, "rejected"],
   ])(
-    "responds to a leadership transfer to %s with %s while a transfer to node 2 is in progress",
+    "treats a transfer request as a retry only if it matches the running transfer to node 2 (target: %s, response: %s)",
     (to, type) => {
       const inProgress = {
         ok: false,

@@ -28,7 +28,7 @@ function configuration(index: number, ids: readonly number[]): Configuration {
  * Creates a `Bootstrapper` with fake dependencies.
  *
  * @param localConfiguration - The configuration in the node's log if the node is a member of
- * cluster A, or null if it is not a member.
+ *   cluster A, or null if it is not a member.
  */
 function setUp(
   id: number,

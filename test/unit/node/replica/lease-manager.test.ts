@@ -87,7 +87,7 @@ class LeaderFixture {
    * Requests the lease "vip" for `holder`.
    *
    * @returns The fencing token if the leader appended an entry, 0 if it rejected the request, or
-   * null if the request changed nothing.
+   *   null if the request changed nothing.
    */
   acquire(holder: typeof ANA, kind?: LeaseKind): number | null {
     return (
@@ -99,7 +99,7 @@ class LeaderFixture {
    * Sends a request that appends nothing, and returns the response if there is one.
    *
    * @param isConfirmed - Whether a quorum confirms the leader. If false, the leader has been
-   * deposed.
+   *   deposed.
    */
   query(request: LeaseRequest, isConfirmed = true): Response | undefined {
     const responses: Response[] = [];

@@ -47,7 +47,7 @@ function runFor(cluster: ReplicaFixture, ms: number): void {
  * Sends a random read, membership change or append to a random replica.
  *
  * @returns False if nothing was sent, because the request needs the leader and the chosen replica
- * is not the leader.
+ *   is not the leader.
  */
 function sendRandomRequest(cluster: ReplicaFixture, step: number, respond: Respond): boolean {
   const { random, nowMs } = cluster;
