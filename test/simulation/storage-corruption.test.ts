@@ -12,20 +12,20 @@ import { CLUSTER_ID, contentsOf, openTestStore } from "../support/storage/log-fi
 import { type ModelRecord, LogModel } from "../support/storage/log-model.ts";
 
 const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 500);
-const LIVES = 8;
+const RESTARTS = 8;
 
 /** A log model that also corrupts records and repairs them. */
-class RottingModel extends LogModel {
-  rots = 0;
+class CorruptingLogModel extends LogModel {
+  corruptions = 0;
   /** The first index of the most recently corrupted record. */
-  private rotten = 1;
+  private lastCorruptIndex = 1;
   private readonly flipped = new Set<string>();
 
   /**
    * Flushes the log and then corrupts one record or two consecutive records, with a bias toward the
    * last record. Valid data always follows, so the corruption cannot be mistaken for a torn write.
    */
-  rot(): void {
+  corrupt(): void {
     for (let pass = 0; pass < 6; pass += 1) {
       this.flush();
       this.runAllTasks();
@@ -36,9 +36,9 @@ class RottingModel extends LogModel {
     // A truncation reaches the disk only with the next append, so the disk may still differ from
     // the model.
     if (this.earlierLogs.length > 0) return;
-    const long = this.records.filter(({ header: head }) => head.bytes > 100);
-    const at = this.random() < 0.4 ? long.length - 1 : this.pick(long.length);
-    for (const record of long.slice(at, at + 1 + this.pick(2))) this.flip(record);
+    const largeRecords = this.records.filter(({ header }) => header.bytes > 100);
+    const at = this.random() < 0.4 ? largeRecords.length - 1 : this.pick(largeRecords.length);
+    for (const record of largeRecords.slice(at, at + 1 + this.pick(2))) this.flip(record);
   }
 
   private flip(record: ModelRecord): void {
@@ -47,8 +47,8 @@ class RottingModel extends LogModel {
       if (at < 0) continue;
       this.disk.flipBit(name, (at + 90) * 8);
       this.flipped.add(record.hex);
-      this.rots += 1;
-      this.rotten = record.header.firstIndex;
+      this.corruptions += 1;
+      this.lastCorruptIndex = record.header.firstIndex;
       return;
     }
   }
@@ -61,41 +61,49 @@ class RottingModel extends LogModel {
    * - A record that was never committed, but whose checksum continues the intact part of the log.
    * - A snapshot, because the member has trimmed the corrupt entries.
    */
-  heal(): void {
+  sendRepairData(): void {
     const from = this.log.repair.corruptRanges[0]?.from ?? 0;
     const at = this.records.findIndex(
-      ({ header: head }) => head.firstIndex <= from && from <= head.lastIndex,
+      ({ header }) => header.firstIndex <= from && from <= header.lastIndex,
     );
-    const right = this.records[at];
-    if (right === undefined) return;
-    const gone = this.records[at + this.pick(8)]?.header;
-    if (this.pick(3) === 0 && gone !== undefined && gone.lastIndex <= this.commitIndex)
-      return this.log.repair.handleData(this.snapshotAfter(gone), () => {});
-    const before = this.records[at - 1]?.header.checksum ?? checksumSeed(CLUSTER_ID);
-    const other = encodeRecord(right.header, encodePayloads([new Uint8Array(9)]), before);
+    const original = this.records[at];
+    if (original === undefined) return;
+    const lastTrimmed = this.records[at + this.pick(8)]?.header;
+    if (
+      this.pick(3) === 0 &&
+      lastTrimmed !== undefined &&
+      lastTrimmed.lastIndex <= this.commitIndex
+    )
+      return this.log.repair.handleData(this.snapshotAfter(lastTrimmed), () => {});
+    const previousChecksum = this.records[at - 1]?.header.checksum ?? checksumSeed(CLUSTER_ID);
+    const neverCommitted = encodeRecord(
+      original.header,
+      encodePayloads([new Uint8Array(9)]),
+      previousChecksum,
+    );
     const records = bytesOf(this.records.slice(at, at + 1 + this.pick(5)));
-    this.log.repair.handleData(this.pick(5) === 0 ? other : records, () => {});
+    this.log.repair.handleData(this.pick(5) === 0 ? neverCommitted : records, () => {});
   }
 
   /** Reads an entry from the disk and bypasses the cache, as the scrubber does. */
   override read(): void {
-    const index = this.pick(2) === 0 ? this.rotten : 1 + this.pick(this.log.lastIndex);
+    const index = this.pick(2) === 0 ? this.lastCorruptIndex : 1 + this.pick(this.log.lastIndex);
     this.log.readFromDisk(Math.min(index, this.log.lastIndex), 1);
     this.log.releaseReadBuffers();
   }
 
   /** Performs one random operation while corruption may be being detected or repaired. */
-  rottenStep(): void {
+  stepWithCorruption(): void {
     const runs = this.log.state.termRuns;
-    const { baseIndex, isStateKnown: derivedKnown, lastIndex } = this.log;
-    if (derivedKnown && lastIndex > baseIndex) expect(runs[0]?.firstIndex).toBe(baseIndex + 1);
+    const { baseIndex, isStateKnown, lastIndex } = this.log;
+    if (isStateKnown && lastIndex > baseIndex) expect(runs[0]?.firstIndex).toBe(baseIndex + 1);
     if (this.random() < 0.15) this.commit();
     if (this.random() < 0.3) this.tick();
     if (this.random() < 0.03) this.log.trimBefore(1 + this.pick(this.commitIndex));
-    const turn = this.random();
-    if (turn < 0.2) this.heal();
-    else if (turn < 0.4) this.read();
-    else if (turn < 0.5) {
+    const choice = this.random();
+    if (choice < 0.2) this.sendRepairData();
+    else if (choice < 0.4) this.read();
+    else if (choice < 0.5) {
       this.truncate();
       const next = this.pick(4);
       if (next === 0) this.installSnapshot();
@@ -113,27 +121,27 @@ class RottingModel extends LogModel {
    */
   override recover(): void {
     this.store = openTestStore(this.disk);
-    const { lastIndex, lastChecksum: lastChain } = this.log;
+    const { lastIndex, lastChecksum } = this.log;
     expect(lastIndex).toBeGreaterThanOrEqual(this.ackedIndex);
-    const origin = [this.records, ...this.earlierLogs].find((kept) => {
-      const ends = kept.some(
-        ({ header: head }) => head.lastIndex === lastIndex && head.checksum === lastChain,
+    const origin = [this.records, ...this.earlierLogs].find((history) => {
+      const hasSameEnd = history.some(
+        ({ header }) => header.lastIndex === lastIndex && header.checksum === lastChecksum,
       );
-      return ends || lastIndex === 0;
+      return hasSameEnd || lastIndex === 0;
     });
     expect(origin).toBeDefined();
-    this.records = (origin ?? []).filter(({ header: head }) => head.lastIndex <= lastIndex);
+    this.records = (origin ?? []).filter(({ header }) => header.lastIndex <= lastIndex);
     // A repair must not create corruption, so each corrupt range must contain a record that the
     // test corrupted. A range at the start of the log is exempt, because that record may have been
     // trimmed.
     for (const { from, to } of this.log.repair.corruptRanges.filter(
-      (gap) => gap.from > this.log.baseIndex + 1,
+      (range) => range.from > this.log.baseIndex + 1,
     )) {
-      const lost = this.records.filter(
-        ({ header: head }) => head.lastIndex >= from && head.firstIndex <= to,
+      const affected = this.records.filter(
+        ({ header }) => header.lastIndex >= from && header.firstIndex <= to,
       );
       expect(
-        lost.some(({ hex }) => this.flipped.has(hex)),
+        affected.some(({ hex }) => this.flipped.has(hex)),
         `${from} to ${to}`,
       ).toBe(true);
     }
@@ -145,19 +153,23 @@ class RottingModel extends LogModel {
   }
 
   /** Reads every entry to detect all corruption, repairs the corruption, and checks the log. */
-  becomeWhole(): void {
+  repairAllAndCheck(): void {
     setBuggify(null);
     for (let pass = 0; pass < 4; pass += 1) {
       for (let index = 1; index <= this.log.lastIndex; index += 1) this.log.read(index, 1);
-      for (let tries = 1; tries < 400 && this.log.repair.corruptRanges.length > 0; tries += 1) {
-        this.heal();
+      for (
+        let attempt = 1;
+        attempt < 400 && this.log.repair.corruptRanges.length > 0;
+        attempt += 1
+      ) {
+        this.sendRepairData();
         // Truncated records, corrupt or not, remain on the disk until the next append.
-        if (tries % 20 === 0) this.append();
+        if (attempt % 20 === 0) this.append();
         this.flush();
         this.tick();
         this.runAllTasks();
       }
-      for (let turn = 0; turn < 20; turn += 1) this.tick();
+      for (let choice = 0; choice < 20; choice += 1) this.tick();
       this.runAllTasks();
     }
     expect([this.log.repair.corruptRanges, this.log.isStateKnown]).toEqual([[], true]);
@@ -173,28 +185,28 @@ afterEach(() => setBuggify(null));
 
 describe("LogStore under random corruption", () => {
   it("has the correct entries and replicated state after random corruption is repaired", () => {
-    let rots = 0;
+    let corruptions = 0;
     for (let seed = 1; seed <= SEEDS; seed += 1) {
-      const model = new RottingModel(seededRandom(seed));
+      const model = new CorruptingLogModel(seededRandom(seed));
       const random = seededRandom(seed);
-      for (let life = 0; life < LIVES; life += 1) {
+      for (let restart = 0; restart < RESTARTS; restart += 1) {
         // The segments are so small that a scan would finish in one step. Force shorter steps.
-        setBuggify((place) => place === "short step" && random() < 0.95);
+        setBuggify((point) => point === "short step" && random() < 0.95);
         for (let steps = 25; steps > 0; steps -= 1) model.step();
-        if (model.random() < 0.6) model.rot();
+        if (model.random() < 0.6) model.corrupt();
         // Restart, because corruption that is found at startup can leave the replicated state
         // unknown.
         if (model.random() < 0.3) model.crash(false);
-        for (let steps = model.pick(60); steps > 0; steps -= 1) model.rottenStep();
-        const end = model.random();
-        if (end < 0.7) model.crash(end < 0.35);
-        else if (end < 0.85) model.becomeWhole();
+        for (let steps = model.pick(60); steps > 0; steps -= 1) model.stepWithCorruption();
+        const outcome = model.random();
+        if (outcome < 0.7) model.crash(outcome < 0.35);
+        else if (outcome < 0.85) model.repairAllAndCheck();
       }
-      model.becomeWhole();
+      model.repairAllAndCheck();
       model.crash(false);
-      model.becomeWhole();
-      rots += model.rots;
+      model.repairAllAndCheck();
+      corruptions += model.corruptions;
     }
-    expect(rots).toBeGreaterThan(SEEDS);
+    expect(corruptions).toBeGreaterThan(SEEDS);
   }, 120_000);
 });

@@ -31,7 +31,7 @@ import {
 
 const LIMITS = { ...SMALL_LIMITS, minSegmentBytes: 1_024, maxSegmentBytes: 1_024 };
 const ENTRIES = Array.from({ length: 14 }, (_, at) => `entry ${at + 1}`);
-const FOUNDER = { cluster: "raft", id: 7, incarnation: "7".repeat(32), nowMs: 5 };
+const NEW_MEMBER = { cluster: "raft", id: 7, incarnation: "7".repeat(32), nowMs: 5 };
 
 /** Returns the directory of a stopped member with several segments. */
 async function stoppedNode(): Promise<FakeDisk> {
@@ -69,7 +69,7 @@ function readAll(disk: FakeDisk): readonly string[] {
 
 function restoreFrom(disk: FakeDisk): FakeDisk {
   const target = new FakeDisk();
-  runToCompletion(restore(OfflineLog.open(disk, undefined, LIMITS)!, target, FOUNDER));
+  runToCompletion(restore(OfflineLog.open(disk, undefined, LIMITS)!, target, NEW_MEMBER));
   return target;
 }
 
@@ -91,19 +91,19 @@ function outcomeOf(read: () => readonly string[]): string {
  *
  * @returns True if the disk is intact.
  */
-function expectAgreement(disk: FakeDisk, where: string): boolean {
+function expectAgreement(disk: FakeDisk, label: string): boolean {
   const { ok } = verifyDisk(disk, LIMITS);
   const expected = ok ? ENTRIES.join() : "corrupt";
   const read = outcomeOf(() => readAll(disk));
   const restored = outcomeOf(() => readAll(restoreFrom(disk)));
-  expect({ read, restored }, where).toEqual({ read: expected, restored: expected });
+  expect({ read, restored }, label).toEqual({ read: expected, restored: expected });
   // `raft recover` runs the same check as `raft verify` before it changes anything.
   if (ok && disk.exists("identity")) {
     const copy = disk.copy();
-    expect(recover(copy, MEMBER_IDENTITY, FOUNDER, LIMITS), where).toHaveProperty(
+    expect(recover(copy, MEMBER_IDENTITY, NEW_MEMBER, LIMITS), label).toHaveProperty(
       "bootstrapRecord",
     );
-    expect(readAll(copy), where).toEqual(ENTRIES);
+    expect(readAll(copy), label).toEqual(ENTRIES);
   }
   return ok;
 }
@@ -164,7 +164,7 @@ describe("backup and restore of a log that was trimmed in the middle of a record
     await appendAndFlush(log, 1, ["deleted", "deleted too", "retained"]);
     log.markCommitted(3);
     log.trimBefore(3);
-    for (let turn = 0; turn < 50 && log.firstEntry < 3; turn += 1) await drainMicrotasks();
+    for (let step = 0; step < 50 && log.firstEntry < 3; step += 1) await drainMicrotasks();
     log.close();
     expect(OfflineLog.open(restoreFrom(disk))?.firstIndex).toBe(3);
     const copied = new FakeDisk();

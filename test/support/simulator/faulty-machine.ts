@@ -100,8 +100,8 @@ export class FaultyMachine extends SimMachine {
 
   protected override openDisk(process: SimProcess): Disk {
     return observeDisk(this.disk, {
-      before: () => this.#beforeDiskOperation(process),
-      synced: this.#observer.onSync,
+      beforeOperation: () => this.#beforeDiskOperation(process),
+      onSynced: this.#observer.onSync,
     });
   }
 

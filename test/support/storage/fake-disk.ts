@@ -77,12 +77,12 @@ export interface DiskObserver {
    * Called before each modification and each sync. Returns false if the process has died, in which
    * case the operation is skipped.
    */
-  readonly before: (path: string, isFileSync: boolean) => boolean;
+  readonly beforeOperation: (path: string, isFileSync: boolean) => boolean;
   /** Called after a file has been synced. The path "." stands for the directory. */
-  readonly synced: (path: string) => void;
+  readonly onSynced: (path: string) => void;
 }
 
-const NO_OBSERVER: DiskObserver = { before: () => true, synced: () => {} };
+const NO_OBSERVER: DiskObserver = { beforeOperation: () => true, onSynced: () => {} };
 
 /** An in-memory directory that can crash, lose power, fill up and corrupt its files. */
 export class FakeDisk implements Disk {
@@ -211,9 +211,9 @@ export class FakeDisk implements Disk {
 
   /** Flips one bit of a file, both on the physical disk and in the page cache. */
   flipBit(path: string, bit: number): void {
-    const at = bit >>> 3;
+    const offset = bit >>> 3;
     const { cached } = this.inodeOf(path);
-    this.overwrite(path, at, new Uint8Array([(cached[at] ?? 0) ^ (1 << (bit & 7))]));
+    this.overwrite(path, offset, new Uint8Array([(cached[offset] ?? 0) ^ (1 << (bit & 7))]));
   }
 
   /**
@@ -317,28 +317,28 @@ export class FakeDisk implements Disk {
  * Returns a view of `disk` that reports each modification and sync to an observer. The observer can
  * discard the operations of a process that has died.
  */
-export function observeDisk(disk: FakeDisk, { before, synced }: DiskObserver): Disk {
+export function observeDisk(disk: FakeDisk, { beforeOperation, onSynced }: DiskObserver): Disk {
   const overrides: Partial<Disk> = {
     open: (path, create) => {
-      const isAllowed = !create || disk.exists(path) || before(path, false);
+      const isAllowed = !create || disk.exists(path) || beforeOperation(path, false);
       const found = isAllowed ? disk : new FakeDisk({ schedule: () => {} });
-      return found.open(path, create, { before, synced });
+      return found.open(path, create, { beforeOperation, onSynced });
     },
     remove: (path) => {
-      if (before(path, false)) disk.remove(path);
+      if (beforeOperation(path, false)) disk.remove(path);
     },
     rename: (from, to) => {
-      if (before(from, false)) disk.rename(from, to);
+      if (beforeOperation(from, false)) disk.rename(from, to);
     },
     syncDirectory: () => {
-      if (!before(".", false)) return;
+      if (!beforeOperation(".", false)) return;
       disk.syncDirectory();
-      synced(".");
+      onSynced(".");
     },
     syncDirectoryAsync: (done) => {
-      if (!before(".", false)) return;
+      if (!beforeOperation(".", false)) return;
       disk.syncDirectoryAsync((error) => {
-        if (error === null) synced(".");
+        if (error === null) onSynced(".");
         done(error);
       });
     },
@@ -355,7 +355,7 @@ export function withCrashPoints(
   disk: FakeDisk,
   onCrashPoint: (crashedDisk: FakeDisk) => void,
 ): Disk {
-  const before = (path: string, isFileSync: boolean): boolean => {
+  const beforeOperation = (path: string, isFileSync: boolean): boolean => {
     onCrashPoint(disk.fork());
     // `path` is the name under which the file was opened. A preallocated segment may have been
     // renamed since.
@@ -363,7 +363,7 @@ export function withCrashPoints(
     if (isFileSync) onCrashPoint(withFailedSync(disk.fork(), name));
     return true;
   };
-  return observeDisk(disk, { before, synced: () => {} });
+  return observeDisk(disk, { beforeOperation, onSynced: () => {} });
 }
 
 /** Makes a sync of the file fail. The unsynced writes then exist only in the page cache. */
@@ -443,7 +443,7 @@ class FakeFile implements DiskFile {
     if (!this.beginOperation(true)) return;
     const error = this.completeSync([...this.inode.pending]);
     if (error !== null) throw error;
-    this.observer.synced(this.path);
+    this.observer.onSynced(this.path);
   }
 
   truncateAsync(size: number): void {
@@ -464,7 +464,7 @@ class FakeFile implements DiskFile {
     this.scheduleOperation(
       () => this.completeSync(pendingAtStart),
       (error) => {
-        if (error === null) this.observer.synced(this.path);
+        if (error === null) this.observer.onSynced(this.path);
         done(error);
       },
     );
@@ -494,10 +494,10 @@ class FakeFile implements DiskFile {
     const fault = disk.takeFault("write", path);
     const size = inode.cached.length;
     const grows = position + bytes.length > size;
-    const free = grows ? disk.capacityBytes - disk.usedBytes() : 0;
-    const isFull = grows && position + bytes.length > size + free;
-    const fits = isFull ? Math.max(0, size + free - position) : bytes.length;
-    const length = fault === null ? fits : fits >> 1;
+    const freeBytes = grows ? disk.capacityBytes - disk.usedBytes() : 0;
+    const isFull = grows && position + bytes.length > size + freeBytes;
+    const fittingBytes = isFull ? Math.max(0, size + freeBytes - position) : bytes.length;
+    const length = fault === null ? fittingBytes : fittingBytes >> 1;
     if (length > 0) {
       const written = new Uint8Array(bytes.subarray(0, length));
       inode.cached = put(inode.cached, position, written);
@@ -537,7 +537,7 @@ class FakeFile implements DiskFile {
 
   /** Notifies the observer of an operation, and returns false if the operation must be skipped. */
   private beginOperation(isSync = false): boolean {
-    if (!this.observer.before(this.path, isSync)) return false;
+    if (!this.observer.beforeOperation(this.path, isSync)) return false;
     if (this.generation !== this.disk.generation)
       throw new DiskFailure("EIO", this.path, "the file was opened before the crash");
     this.checkOpen();
@@ -601,7 +601,7 @@ function put(contents: Uint8Array, position: number, bytes: Uint8Array): Uint8Ar
     buffer = new Uint8Array(Math.max(size, 2 * contents.length));
     buffer.set(contents);
   }
-  const longer = new Uint8Array(buffer.buffer, 0, size);
-  longer.set(bytes, position);
-  return longer;
+  const result = new Uint8Array(buffer.buffer, 0, size);
+  result.set(bytes, position);
+  return result;
 }

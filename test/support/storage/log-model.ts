@@ -93,7 +93,7 @@ export class LogModel {
    * The value of `truncations` when the last snapshot was installed. Null once that snapshot is
    * durable.
    */
-  private installedAt: number | null = null;
+  private truncationsAtSnapshot: number | null = null;
 
   private readonly limits: LogLimits;
   /** The view of the disk that the log uses. It reports crash points if the test asks for them. */
@@ -186,9 +186,9 @@ export class LogModel {
       return { kind: RECORD_KIND.configuration, payload: encodeMembers(members) };
     }
     if (choice > 3) return this.leaseRecord();
-    const number = 1 + this.pick(this.commitIndex);
-    if (choice === 2) return { kind: RECORD_KIND.trim, payload: encodeTrim(number) };
-    const policy = { bytes: this.pick(2) === 0 ? null : number, ageMs: null };
+    const index = 1 + this.pick(this.commitIndex);
+    if (choice === 2) return { kind: RECORD_KIND.trim, payload: encodeTrim(index) };
+    const policy = { bytes: this.pick(2) === 0 ? null : index, ageMs: null };
     return { kind: RECORD_KIND.retention, payload: encodeRetention(policy) };
   }
 
@@ -207,24 +207,26 @@ export class LogModel {
   }
 
   private addToModel(record: Uint8Array): void {
-    const head = readRecordHeader(record, 0);
-    if (typeof head === "string") throw new Error(head);
-    this.records.push({ header: head, hex: Buffer.from(record).toString("hex") });
+    const header = readRecordHeader(record, 0);
+    if (typeof header === "string") throw new Error(header);
+    this.records.push({ header, hex: Buffer.from(record).toString("hex") });
   }
 
   /** Starts a flush, and updates `ackedIndex` when the flush completes. */
   flush(): void {
     const lastIndex = this.log.lastIndex;
-    const kept = [...this.records];
+    const records = [...this.records];
     const truncations = this.truncations;
     this.log.flush(
       () => (this.writeId += 1),
       () => {
-        if (this.installedAt !== null && this.installedAt > truncations) return;
-        this.installedAt = null;
+        if (this.truncationsAtSnapshot !== null && this.truncationsAtSnapshot > truncations) return;
+        this.truncationsAtSnapshot = null;
         // A completed flush acknowledges only the records that it wrote and that have not been
         // truncated since.
-        const unchanged = this.records.filter((record, at) => record.hex === kept[at]?.hex);
+        const unchanged = this.records.filter(
+          (record, position) => record.hex === records[position]?.hex,
+        );
         const acked = Math.min(lastIndex, unchanged.at(-1)?.header.lastIndex ?? 0);
         this.ackedIndex = Math.max(this.ackedIndex, acked);
         // A truncation becomes durable with the first write that starts after the truncation.
@@ -286,8 +288,8 @@ export class LogModel {
     if (before === undefined) return;
     this.earlierLogs.push([...this.records]);
     this.truncations += 1;
-    this.installedAt = this.truncations;
-    this.records = this.records.filter(({ header: head }) => head.lastIndex <= before.lastIndex);
+    this.truncationsAtSnapshot = this.truncations;
+    this.records = this.records.filter(({ header }) => header.lastIndex <= before.lastIndex);
     this.log.installSnapshot(this.snapshotAfter(before));
     this.trimmedTo = Math.max(this.trimmedTo, before.lastIndex + 1);
     this.commitIndex = before.lastIndex;
@@ -346,7 +348,7 @@ export class LogModel {
     const { log } = this.store;
     expect(() => log.truncate(log.baseIndex, 0)).toThrow("above the commit index");
     this.records = expectRecovered(this.store, expectation);
-    this.installedAt = null;
+    this.truncationsAtSnapshot = null;
     this.earlierLogs = [];
     this.ackedIndex = log.lastIndex;
     this.commitIndex = Math.min(this.commitIndex, log.lastIndex);
@@ -357,32 +359,32 @@ export class LogModel {
 
   /** Checks the log's records, replicated state and snapshot against the model. */
   check(): void {
-    const { log, records: kept } = this;
+    const { log, records } = this;
     const { baseIndex } = log;
-    const isBeforeLog = ({ header: head }: ModelRecord): boolean => head.lastIndex <= baseIndex;
+    const isBeforeLog = ({ header }: ModelRecord): boolean => header.lastIndex <= baseIndex;
     expect(recordsOf(log).map((record) => record.hex)).toEqual(
-      kept.filter((record) => !isBeforeLog(record)).map((record) => record.hex),
+      records.filter((record) => !isBeforeLog(record)).map((record) => record.hex),
     );
     expect(log.read(baseIndex, 1)).toBeNull();
-    expectSessions(log.state, kept);
+    expectSessions(log.state, records);
     expect([log.state.termRuns, log.state.configurations]).toEqual([
-      termRunsOf(kept.filter((record) => !isBeforeLog(record))),
-      configurationsOf(kept, baseIndex),
+      termRunsOf(records.filter((record) => !isBeforeLog(record))),
+      configurationsOf(records, baseIndex),
     ]);
-    expect(log.state.summary.retention).toEqual(summaryOf(kept).retention);
-    expect(activeLeasesIn(log.state.leases)).toEqual(activeLeasesOf(kept));
+    expect(log.state.summary.retention).toEqual(summaryOf(records).retention);
+    expect(activeLeasesIn(log.state.leases)).toEqual(activeLeasesOf(records));
     expect(log.firstEntry).toBeGreaterThanOrEqual(this.firstEntry);
     this.firstEntry = log.firstEntry;
-    if (this.installedAt !== null) return;
+    if (this.truncationsAtSnapshot !== null) return;
     expect(log.firstEntry).toBeGreaterThan(baseIndex);
     const snapshot = decodeSegmentHeader(log.readSnapshot()!);
     if (typeof snapshot === "string" || snapshot.snapshot === null) throw new Error("no snapshot");
     expect(snapshot.firstIndex).toBe(baseIndex + 1);
     const { summary } = snapshot.snapshot;
     const state = new ReplicatedState(snapshot.snapshot, SMALL_LIMITS.maxSessions);
-    expectSessions({ sessions: state.sessions, summary }, kept.filter(isBeforeLog));
-    expect(summary).toMatchObject(summaryOf(kept.filter(isBeforeLog)));
-    expect(activeLeasesIn(state.leases)).toEqual(activeLeasesOf(kept.filter(isBeforeLog)));
+    expectSessions({ sessions: state.sessions, summary }, records.filter(isBeforeLog));
+    expect(summary).toMatchObject(summaryOf(records.filter(isBeforeLog)));
+    expect(activeLeasesIn(state.leases)).toEqual(activeLeasesOf(records.filter(isBeforeLog)));
   }
 }
 
@@ -401,9 +403,9 @@ export function expectRecovered(
   expect(log.firstEntry).toBeGreaterThanOrEqual(gone[0]);
   expect(log.firstEntry).toBeLessThanOrEqual(gone[1]);
   const found = recordsOf(log);
-  for (const kept of logs) {
-    const trimmed = kept.filter(({ header: head }) => head.lastIndex <= log.baseIndex);
-    if (found.every(({ hex }, at) => hex === kept[trimmed.length + at]?.hex))
+  for (const records of logs) {
+    const trimmed = records.filter(({ header }) => header.lastIndex <= log.baseIndex);
+    if (found.every(({ hex }, position) => hex === records[trimmed.length + position]?.hex))
       return [...trimmed, ...found];
   }
   throw new Error("the recovered log matches none of the expected histories");
@@ -424,16 +426,16 @@ function activeLeasesOf(records: readonly ModelRecord[]): ReadonlyMap<string, Le
   return activeLeasesIn(table);
 }
 
-function commandOf({ header: head, hex }: ModelRecord): ControlCommand {
-  const command = readControlCommand(head.kind, new Uint8Array(Buffer.from(hex, "hex")), 0);
-  if (typeof command === "string") throw new Error(`entry ${head.firstIndex}: ${command}`);
+function commandOf({ header, hex }: ModelRecord): ControlCommand {
+  const command = readControlCommand(header.kind, new Uint8Array(Buffer.from(hex, "hex")), 0);
+  if (typeof command === "string") throw new Error(`entry ${header.firstIndex}: ${command}`);
   return command;
 }
 
 /** Returns the first index of each term that occurs in `records`. */
 function termRunsOf(records: readonly ModelRecord[]): readonly TermRun[] {
   const starts = records.map(({ header: { firstIndex, term } }) => ({ firstIndex, term }));
-  return starts.filter(({ term }, at) => term !== starts[at - 1]?.term);
+  return starts.filter(({ term }, position) => term !== starts[position - 1]?.term);
 }
 
 /** Returns the configuration that is active at `baseIndex`, and all later configurations. */
@@ -453,18 +455,18 @@ function configurationsOf(
 function summaryOf(
   records: readonly ModelRecord[],
 ): Omit<LogSummary, "lastClientIndex" | "evictedUpTo"> {
-  let { trim, retention: keep, format } = initialStateOf(BOOTSTRAP_RECORD).summary;
+  let { trim, retention, format } = initialStateOf(BOOTSTRAP_RECORD).summary;
   for (const record of records) {
     const { firstIndex: index } = record.header;
     const { firstEntry, retention: policy, format: newFormat = format } = commandOf(record);
     format = newFormat;
-    if (policy !== undefined) keep = { index, policy };
+    if (policy !== undefined) retention = { index, policy };
     if (firstEntry !== undefined)
       trim = { index, firstEntry: Math.max(firstEntry, trim.firstEntry) };
   }
-  const recordBytes = records.reduce((sum, { header: head }) => sum + head.bytes, 0);
-  const newestTimeMs = Math.max(0, ...records.map(({ header: head }) => head.timeMs));
-  return { trim, retention: keep, recordBytes, newestTimeMs, format };
+  const recordBytes = records.reduce((sum, { header }) => sum + header.bytes, 0);
+  const newestTimeMs = Math.max(0, ...records.map(({ header }) => header.timeMs));
+  return { trim, retention, recordBytes, newestTimeMs, format };
 }
 
 /** Checks that the client sessions in `state` are those that result from `records`. */
@@ -472,8 +474,8 @@ function expectSessions(
   state: Pick<ReplicatedState, "sessions" | "summary">,
   records: readonly ModelRecord[],
 ): void {
-  const clientHeaders = records.flatMap(({ header: head }) =>
-    head.kind === RECORD_KIND.user ? [head] : [],
+  const clientHeaders = records.flatMap(({ header }) =>
+    header.kind === RECORD_KIND.user ? [header] : [],
   );
   const sessions = new Map<string, ClientSession>();
   let evictedUpTo = 0;
@@ -497,8 +499,8 @@ export function recordsOf(log: LogStore): ModelRecord[] {
   for (let index = log.baseIndex + 1; index <= log.lastIndex;) {
     const read = log.read(index, 5_000);
     if (read === null) throw new Error(`entry ${index} of ${log.lastIndex} cannot be read`);
-    for (const { header: head, bytes } of recordsIn(read.bytes))
-      found.push({ header: head, hex: Buffer.from(bytes).toString("hex") });
+    for (const { header, bytes } of recordsIn(read.bytes))
+      found.push({ header, hex: Buffer.from(bytes).toString("hex") });
     index = read.lastIndex + 1;
   }
   return found;

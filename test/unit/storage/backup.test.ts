@@ -34,10 +34,10 @@ import {
 } from "../../support/storage/log-fixture.ts";
 
 /** The maximum number of bytes per read. */
-const PAGE = 700;
+const PAGE_BYTES = 700;
 
 /** Returns an open log with the given number of client entries and a no-op for each new term. */
-async function running(entries: number, limits = SMALL_LIMITS): Promise<LogStore> {
+async function createLog(entries: number, limits = SMALL_LIMITS): Promise<LogStore> {
   const { log } = createLogFixture(limits);
   await grow(log, entries);
   return log;
@@ -52,36 +52,36 @@ async function grow(log: LogStore, entries: number): Promise<void> {
   }
 }
 
-function opened(disk: Disk, runId?: string): BackupWriter {
-  const copy = BackupWriter.open(disk, BOOTSTRAP_RECORD, runId);
-  if (typeof copy === "string") throw new Error(copy);
-  return copy;
+function openWriter(disk: Disk, runId?: string): BackupWriter {
+  const writer = BackupWriter.open(disk, BOOTSTRAP_RECORD, runId);
+  if (typeof writer === "string") throw new Error(writer);
+  return writer;
 }
 
 /** Adds the entries that the backup lacks, up to index `to`. Does not close the backup. */
-function add(log: LogStore, copy: BackupWriter, to = log.lastIndex): void {
-  const isNew = copy.lastIndex < copy.firstIndex;
-  for (let next = isNew ? log.baseIndex + 1 : copy.lastIndex + 1; next <= to;) {
-    const page = readWithSeek(log, next, PAGE);
+function add(log: LogStore, writer: BackupWriter, to = log.lastIndex): void {
+  const isNew = writer.lastIndex < writer.firstIndex;
+  for (let next = isNew ? log.baseIndex + 1 : writer.lastIndex + 1; next <= to;) {
+    const page = readWithSeek(log, next, PAGE_BYTES);
     if (page === null) throw new Error(`entry ${next} cannot be read`);
-    expect(copy.add(page)).toBeNull();
+    expect(writer.add(page)).toBeNull();
     next = page.lastIndex + 1;
   }
 }
 
 function backUp(log: LogStore, disk: Disk): void {
-  const copy = opened(disk);
-  add(log, copy);
-  copy.close();
+  const writer = openWriter(disk);
+  add(log, writer);
+  writer.close();
 }
 
 /** Returns the text of every entry on `disk`, read through `OfflineLog`. */
-function heldTexts(disk: Disk, from?: number): readonly string[] {
+function readOfflineTexts(disk: Disk, from?: number): readonly string[] {
   const log = OfflineLog.open(disk, from, SMALL_LIMITS);
   if (log === null) return [];
   const entries: string[] = [];
   for (let next = log.firstIndex; next <= log.lastIndex;) {
-    const { bytes, lastIndex } = log.read(next, PAGE);
+    const { bytes, lastIndex } = log.read(next, PAGE_BYTES);
     entries.push(...textsIn(bytes));
     next = lastIndex + 1;
   }
@@ -96,12 +96,12 @@ function filesOf(disk: Disk): ReadonlyMap<string, string> {
 
 describe("BackupWriter", () => {
   it("copies the whole log incrementally, adding one file per run and changing none", async () => {
-    const log = await running(25);
+    const log = await createLog(25);
     const disk = new FakeDisk();
     for (let run = 1; run <= 3; run++) {
       const before = filesOf(disk);
       backUp(log, disk);
-      expect(heldTexts(disk)).toEqual(readTexts(log));
+      expect(readOfflineTexts(disk)).toEqual(readTexts(log));
       expect(verifyDisk(disk)).toMatchObject({ ok: true, isBackup: true });
       expect([...filesOf(disk)].slice(0, before.size)).toEqual([...before]);
       expect(disk.list()).toHaveLength(run);
@@ -109,122 +109,126 @@ describe("BackupWriter", () => {
       await grow(log, 15);
     }
     // A segment header must not repeat the terms that earlier headers list.
-    const told = disk.list().flatMap((name) => {
-      const head = readSegmentHeader(disk.open(name, false), true);
-      return typeof head === "string"
+    const terms = disk.list().flatMap((name) => {
+      const header = readSegmentHeader(disk.open(name, false), true);
+      return typeof header === "string"
         ? []
-        : (head.snapshot?.termRuns.map(({ term }) => term) ?? []);
+        : (header.snapshot?.termRuns.map(({ term }) => term) ?? []);
     });
-    expect(told).toEqual([...new Set(told)]);
+    expect(terms).toEqual([...new Set(terms)]);
     const before = filesOf(disk);
-    opened(disk).close();
+    openWriter(disk).close();
     expect(filesOf(disk)).toEqual(before);
   });
 
   it("keeps all closed segments after a power cut, and continues in the next run", async () => {
-    const log = await running(40);
+    const log = await createLog(40);
     for (let seed = 1; seed <= 30; seed++) {
       const random = seededRandom(seed);
       const disk = new FakeDisk();
       // The targets do not always increase, because an interrupted run may have written more than
       // the next run writes.
       for (const to of [10, 25, 20, 30]) {
-        const copy = opened(disk);
-        add(log, copy, to);
-        if (random() < 0.5) copy.close();
-        const closed = heldTexts(disk);
+        const writer = openWriter(disk);
+        add(log, writer, to);
+        if (random() < 0.5) writer.close();
+        const closed = readOfflineTexts(disk);
         disk.powerCut(random);
-        expect(heldTexts(disk), `seed ${seed}`).toEqual(closed);
+        expect(readOfflineTexts(disk), `seed ${seed}`).toEqual(closed);
         expect(verifyDisk(disk).ok).toBe(true);
       }
       backUp(log, disk);
-      expect(heldTexts(disk)).toEqual(readTexts(log));
+      expect(readOfflineTexts(disk)).toEqual(readTexts(log));
     }
   });
 
   it("frees the unfinished file if the disk is full, and continues once there is space", async () => {
-    const log = await running(40);
+    const log = await createLog(40);
     const disk = new FakeDisk();
-    const first = opened(disk);
+    const first = openWriter(disk);
     add(log, first, 10);
     first.close();
     const used = disk.usedBytes();
     disk.capacityBytes = used + 1_500;
-    const copy = opened(disk);
-    expect(() => add(log, copy)).toThrow(/ENOSPC/);
-    copy.discard();
+    const writer = openWriter(disk);
+    expect(() => add(log, writer)).toThrow(/ENOSPC/);
+    writer.discard();
     expect(disk.usedBytes()).toBe(used);
     disk.capacityBytes = Infinity;
     backUp(log, disk);
-    expect(heldTexts(disk)).toEqual(readTexts(log));
+    expect(readOfflineTexts(disk)).toEqual(readTexts(log));
   });
 
   it("starts at the oldest segment present, as old segments are removed and put back", async () => {
-    const log = await running(30, { ...SMALL_LIMITS, firstIndex: 100 });
+    const log = await createLog(30, { ...SMALL_LIMITS, firstIndex: 100 });
     const disk = new FakeDisk();
     backUp(log, disk);
-    expect(opened(disk).firstIndex).toBe(100);
+    expect(openWriter(disk).firstIndex).toBe(100);
     const old = readTexts(log).length;
     await grow(log, 10);
     backUp(log, disk);
-    expect(heldTexts(disk)).toEqual(readTexts(log));
+    expect(readOfflineTexts(disk)).toEqual(readTexts(log));
     disk.rename("0000000001.log", "on tape");
     expect(verifyDisk(disk).ok).toBe(true);
-    expect(heldTexts(disk)).toEqual(readTexts(log).slice(old));
+    expect(readOfflineTexts(disk)).toEqual(readTexts(log).slice(old));
     await grow(log, 10);
     backUp(log, disk);
-    expect(heldTexts(disk)).toEqual(readTexts(log).slice(old));
+    expect(readOfflineTexts(disk)).toEqual(readTexts(log).slice(old));
     disk.rename("on tape", "0000000001.log");
-    expect(heldTexts(disk)).toEqual(readTexts(log));
-    expect(opened(disk).firstIndex).toBe(100);
+    expect(readOfflineTexts(disk)).toEqual(readTexts(log));
+    expect(openWriter(disk).firstIndex).toBe(100);
   });
 
   it("splits a log of 35 MB into two files", async () => {
-    const log = await running(0, LOG_LIMITS);
+    const log = await createLog(0, LOG_LIMITS);
     for (let at = 0; at < 35; at++) appendText(log, 1, ["x".repeat(1_000_000)]);
     const disk = new FakeDisk();
-    const copy = opened(disk);
-    for (let next = 1; next <= log.lastIndex; next = copy.lastIndex + 1)
-      expect(copy.add(readWithSeek(log, next)!)).toBeNull();
-    copy.close();
+    const writer = openWriter(disk);
+    for (let next = 1; next <= log.lastIndex; next = writer.lastIndex + 1)
+      expect(writer.add(readWithSeek(log, next)!)).toBeNull();
+    writer.close();
     expect(disk.list()).toHaveLength(2);
   });
 
   it("rejects records with a wrong index, a wrong checksum or an invalid internal entry", async () => {
-    const log = await running(10);
-    const other = await running(12);
+    const log = await createLog(10);
+    const other = await createLog(12);
     const disk = new FakeDisk();
     backUp(log, disk);
-    const copy = opened(disk);
-    const next = readWithSeek(other, log.lastIndex + 1, PAGE);
+    const writer = openWriter(disk);
+    const next = readWithSeek(other, log.lastIndex + 1, PAGE_BYTES);
     if (next === null) throw new Error("expected the other log to be longer");
-    expect(copy.add(next)).toBeNull();
-    expect(copy.add(next)).toMatch(/^expected index \d+, but found \d+$/);
+    expect(writer.add(next)).toBeNull();
+    expect(writer.add(next)).toMatch(/^expected index \d+, but found \d+$/);
     const bytes = new Uint8Array(next.bytes);
     bytes[75] = (bytes[75] ?? 0) ^ 1;
-    expect(opened(disk).add({ ...next, bytes })).toBe("checksum mismatch");
+    expect(openWriter(disk).add({ ...next, bytes })).toBe("checksum mismatch");
     const trim = nextRecord(log, 9, [Uint8Array.of(1)], { kind: RECORD_KIND.trim });
-    expect(opened(disk).add({ ...next, bytes: trim })).toMatch(/internal entry cannot be decoded/);
+    expect(openWriter(disk).add({ ...next, bytes: trim })).toMatch(
+      /internal entry cannot be decoded/,
+    );
   });
 
   it("rejects a directory with another cluster's backup, a node's data or only unrelated files", async () => {
-    const log = await running(5);
-    const why = (disk: Disk, founding = BOOTSTRAP_RECORD): unknown =>
-      BackupWriter.open(disk, founding);
+    const log = await createLog(5);
+    const tryOpenWriter = (disk: Disk, bootstrapRecord = BOOTSTRAP_RECORD): unknown =>
+      BackupWriter.open(disk, bootstrapRecord);
     const disk = new FakeDisk();
     disk.open("lost+found", true).close();
     backUp(log, disk);
-    expect(why(disk, { ...BOOTSTRAP_RECORD, cluster: "other" })).toBe(
+    expect(tryOpenWriter(disk, { ...BOOTSTRAP_RECORD, cluster: "other" })).toBe(
       "the directory contains a backup of another cluster",
     );
     disk.open("notes.txt", true).close();
-    expect(why(disk)).toBeInstanceOf(BackupWriter);
-    const home = new FakeDisk();
-    home.open("notes.txt", true).close();
-    expect(why(home)).toBe('the directory contains unrelated files, such as "notes.txt"');
+    expect(tryOpenWriter(disk)).toBeInstanceOf(BackupWriter);
+    const homeDirectory = new FakeDisk();
+    homeDirectory.open("notes.txt", true).close();
+    expect(tryOpenWriter(homeDirectory)).toBe(
+      'the directory contains unrelated files, such as "notes.txt"',
+    );
     const node = new FakeDisk();
     createTestStore(node);
-    expect(why(node)).toBe("it is the data directory of a node");
+    expect(tryOpenWriter(node)).toBe("it is the data directory of a node");
   });
 });
 
@@ -233,7 +237,7 @@ describe("two concurrent backup runs", () => {
   const orders = "aaabbb aababb aabbab aabbba abaabb ababab ababba abbaab abbaba abbbaa".split(" ");
 
   it.each(orders)("leave an intact backup if their steps interleave as %s", async (order) => {
-    const log = await running(20);
+    const log = await createLog(20);
     for (const ids of [
       { a: "1", b: "2" },
       { a: "2", b: "1" },
@@ -241,22 +245,22 @@ describe("two concurrent backup runs", () => {
       const disk = new FakeDisk();
       const finishedAt: number[] = [];
       function* run(runId: string, to: number): Generator<void> {
-        const copy = opened(disk, runId);
+        const writer = openWriter(disk, runId);
         try {
           yield;
-          add(log, copy, to);
+          add(log, writer, to);
           yield;
-          copy.close();
-          finishedAt.push(copy.lastIndex);
+          writer.close();
+          finishedAt.push(writer.lastIndex);
         } catch (error) {
           expect(error).toBeInstanceOf(ConcurrentBackupError);
-          copy.discard();
+          writer.discard();
         }
       }
       const runs = { a: run(ids.a, 20), b: run(ids.b, 5) };
       for (const name of order) runs[name as "a" | "b"].next();
       expect(finishedAt).not.toEqual([]);
-      expect(opened(disk).lastIndex).toBe(Math.max(...finishedAt));
+      expect(openWriter(disk).lastIndex).toBe(Math.max(...finishedAt));
       expect(disk.list()).toEqual(listSegmentNames(disk));
       expect(verifyDisk(disk).ok).toBe(true);
     }
@@ -267,12 +271,12 @@ describe("BackupWriter.open", () => {
   it.each([0, 1])(
     "accepts a segment that a concurrent run finishes during the open (%i existing segments)",
     async (count) => {
-      const log = await running(10);
+      const log = await createLog(10);
       for (let listings = 1; listings <= 6; listings++) {
         const disk = new FakeDisk();
         if (count > 0) backUp(log, disk);
         await grow(log, 1);
-        const other = opened(disk, "1");
+        const other = openWriter(disk, "1");
         add(log, other);
         const list = disk.list.bind(disk);
         let calls = 0;
@@ -288,8 +292,8 @@ describe("BackupWriter.open", () => {
 });
 
 describe("a corrupt backup", () => {
-  async function threeFiles(): Promise<{ disk: FakeDisk; names: readonly string[] }> {
-    const log = await running(8);
+  async function createThreeFileBackup(): Promise<{ disk: FakeDisk; names: readonly string[] }> {
+    const log = await createLog(8);
     const disk = new FakeDisk();
     for (let run = 1; run <= 3; run++) {
       backUp(log, disk);
@@ -299,14 +303,14 @@ describe("a corrupt backup", () => {
   }
 
   it("fails verification, which names the corrupt file, if a bit is flipped", async () => {
-    const { disk, names } = await threeFiles();
+    const { disk, names } = await createThreeFileBackup();
     for (const name of names) {
       // The 32-byte sync marker at the end of a file matters only in the newest file.
       const end = (disk.durableBytes(name)?.length ?? 0) - (name === names.at(-1) ? 0 : 32);
       for (let at = 0; at < end; at += 3) {
         disk.flipBit(name, at * 8 + (at % 8));
-        const found = verifyDisk(disk).files.find(({ file }) => file === name);
-        expect(found, `${name} ${at}`).toMatchObject({ state: "corrupt" });
+        const report = verifyDisk(disk).files.find(({ file }) => file === name);
+        expect(report, `${name} ${at}`).toMatchObject({ state: "corrupt" });
         disk.flipBit(name, at * 8 + (at % 8));
       }
     }
@@ -314,23 +318,27 @@ describe("a corrupt backup", () => {
   });
 
   it("fails verification and cannot be extended if a file is truncated or missing", async () => {
-    const { disk, names } = await threeFiles();
+    const { disk, names } = await createThreeFileBackup();
     const [, middle = "", last = ""] = names;
     const bytes = disk.durableBytes(last)?.length ?? 0;
     for (let size = 0; size < bytes; size += 7) {
-      const cut = disk.copy();
-      cut.truncateFile(last, size);
-      expect(verifyDisk(cut).ok, `${size} of ${bytes}`).toBe(false);
-      expect(() => opened(cut)).toThrow();
-      expect(OfflineLog.open(cut)?.corruption, `${size} of ${bytes}`).toMatchObject({ file: last });
+      const truncated = disk.copy();
+      truncated.truncateFile(last, size);
+      expect(verifyDisk(truncated).ok, `${size} of ${bytes}`).toBe(false);
+      expect(() => openWriter(truncated)).toThrow();
+      expect(OfflineLog.open(truncated)?.corruption, `${size} of ${bytes}`).toMatchObject({
+        file: last,
+      });
       // Simulate an interrupted copy by a tool that allocates the whole file first.
-      cut.overwrite(last, size, new Uint8Array(bytes - size));
-      expect(OfflineLog.open(cut)?.corruption, `zeros from ${size}`).toMatchObject({ file: last });
+      truncated.overwrite(last, size, new Uint8Array(bytes - size));
+      expect(OfflineLog.open(truncated)?.corruption, `zeros from ${size}`).toMatchObject({
+        file: last,
+      });
     }
     disk.remove(middle);
-    const damaged = verifyDisk(disk).files.filter(({ state: verdict }) => verdict === "corrupt");
-    expect(damaged).toMatchObject([{ file: middle }]);
-    expect(() => opened(disk)).toThrow(/the file is missing/);
+    const corruptFiles = verifyDisk(disk).files.filter(({ state }) => state === "corrupt");
+    expect(corruptFiles).toMatchObject([{ file: middle }]);
+    expect(() => openWriter(disk)).toThrow(/the file is missing/);
   });
 });
 
@@ -339,7 +347,11 @@ describe("OfflineLog", () => {
    * Returns a stopped member's disk with several segments, the text of all entries, and the record
    * of entry 20.
    */
-  async function stopped(): Promise<{ disk: FakeDisk; all: readonly string[]; old: Uint8Array }> {
+  async function createStoppedNode(): Promise<{
+    disk: FakeDisk;
+    all: readonly string[];
+    old: Uint8Array;
+  }> {
     const { disk, log, hardStateStore } = createMemberLogFixture();
     let old: Uint8Array = new Uint8Array(0);
     for (let at = 1; at <= 60; at++) {
@@ -354,16 +366,16 @@ describe("OfflineLog", () => {
   }
 
   it("reads a stopped node's log, or a copy of it, without changing any file", async () => {
-    const { disk, all } = await stopped();
+    const { disk, all } = await createStoppedNode();
     expect(listSegmentNames(disk).length).toBeGreaterThan(3);
     const before = filesOf(disk);
-    expect(heldTexts(disk)).toEqual(all);
-    expect(heldTexts(disk.copy())).toEqual(all);
+    expect(readOfflineTexts(disk)).toEqual(all);
+    expect(readOfflineTexts(disk.copy())).toEqual(all);
     expect(filesOf(disk)).toEqual(before);
   });
 
   it("reports the index of a corrupt entry, and reads the entries before and after it", async () => {
-    const { disk, all, old } = await stopped();
+    const { disk, all, old } = await createStoppedNode();
     corruptRecord(disk, old);
     const log = OfflineLog.open(disk, undefined, SMALL_LIMITS);
     expect(log?.read(19, 0).lastIndex).toBe(19);
@@ -373,21 +385,21 @@ describe("OfflineLog", () => {
     // A segment with a corrupt header is unusable, but a read that starts in a later segment still
     // works.
     disk.overwrite(listSegmentNames(disk)[0] ?? "", 20, new Uint8Array(8));
-    expect(() => heldTexts(disk)).toThrow(CorruptionError);
-    const rest = heldTexts(disk, 50);
+    expect(() => readOfflineTexts(disk)).toThrow(CorruptionError);
+    const rest = readOfflineTexts(disk, 50);
     expect(rest.length).toBeGreaterThan(10);
     expect(all.slice(-rest.length)).toEqual(rest);
   });
 
   it("reads all earlier segments if the header of the last segment is corrupt", async () => {
-    const { disk, all } = await stopped();
+    const { disk, all } = await createStoppedNode();
     const isUsed = (name: string): boolean => /[1-9a-f]/.test(filesOf(disk).get(name) ?? "");
     const newest = listSegmentNames(disk).findLast(isUsed) ?? "";
     disk.overwrite(newest, 20, new Uint8Array(8));
     expect(OfflineLog.open(disk, undefined, SMALL_LIMITS)?.corruption).toMatchObject({
       file: newest,
     });
-    const rest = heldTexts(disk);
+    const rest = readOfflineTexts(disk);
     expect(rest.length).toBeGreaterThan(30);
     expect(all.slice(0, rest.length)).toEqual(rest);
   });

@@ -8,7 +8,7 @@ import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import type * as Fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { setTimeout as passed } from "node:timers/promises";
+import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
 import type { Disk, DiskError, DiskFile } from "../../../src/os/disk.ts";
@@ -18,17 +18,17 @@ import { FakeDisk } from "../../support/storage/fake-disk.ts";
 import { drainMicrotasks } from "../../support/storage/log-fixture.ts";
 
 /** The parent of the test directories. Shared memory is preferred because its syncs are fast. */
-const FAST = existsSync("/dev/shm") ? "/dev/shm" : tmpdir();
-const LIVES = Number(process.env["RAFT_SEEDS"] ?? 8);
+const FAST_DIRECTORY = existsSync("/dev/shm") ? "/dev/shm" : tmpdir();
+const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 8);
 
 const system = vi.hoisted(() => ({ openFiles: 0 }));
 
 vi.mock("node:fs", async (load) => {
   const fs = await load<typeof Fs>();
-  const some = (length: number): number => Math.min(Math.ceil(length / 3), 5_000);
-  const changed = {
-    openSync: (...how: Parameters<typeof fs.openSync>) => {
-      const fd = fs.openSync(...how);
+  const partialLength = (length: number): number => Math.min(Math.ceil(length / 3), 5_000);
+  const overrides = {
+    openSync: (...args: Parameters<typeof fs.openSync>) => {
+      const fd = fs.openSync(...args);
       system.openFiles += 1;
       return fd;
     },
@@ -39,23 +39,23 @@ vi.mock("node:fs", async (load) => {
     ftruncate: (fd: number, size: number, done: (error: Error | null) => void) =>
       setTimeout(() => fs.ftruncate(fd, size, done), 1),
     readSync: (fd: number, into: Uint8Array, offset: number, length: number, position: number) =>
-      fs.readSync(fd, into, offset, some(length), position),
+      fs.readSync(fd, into, offset, partialLength(length), position),
     writeSync: (fd: number, bytes: Uint8Array, offset: number, length: number, position: number) =>
-      fs.writeSync(fd, bytes, offset, some(length), position),
+      fs.writeSync(fd, bytes, offset, partialLength(length), position),
     write: (
       fd: number,
       bytes: Uint8Array,
       offset: number,
       length: number,
       position: number,
-      done: (error: Error | null, put: number) => void,
-    ) => setTimeout(() => fs.write(fd, bytes, offset, some(length), position, done), 1),
+      done: (error: Error | null, writtenBytes: number) => void,
+    ) => setTimeout(() => fs.write(fd, bytes, offset, partialLength(length), position, done), 1),
   };
-  return { ...fs, ...changed, default: { ...fs, ...changed } };
+  return { ...fs, ...overrides, default: { ...fs, ...overrides } };
 });
 
 /** Waits until at most `openFiles` file descriptors are open. */
-async function closed(openFiles: number): Promise<void> {
+async function waitForRealClose(openFiles: number): Promise<void> {
   while (system.openFiles > openFiles) await drainMicrotasks();
 }
 
@@ -76,42 +76,42 @@ type Done = (error: DiskError | null) => void;
  * @param waitForClose - Waits until only the given number of files are open. A closed file keeps
  *   its descriptor until its pending operations finish.
  */
-async function lifeOf(
+async function runRandomOperations(
   disk: Disk,
   seed: number,
-  settled: (openFiles: number) => Promise<void>,
+  waitForClose: (openFiles: number) => Promise<void>,
 ): Promise<string[]> {
   const random = seededRandom(seed);
   const pick = <T>(from: readonly T[]): T => from[Math.floor(random() * from.length)] as T;
   const files: DiskFile[] = [];
   const openFiles = new Set<DiskFile>();
-  const told: string[] = [];
-  const tell = (what: string, result: () => unknown): void => {
+  const transcript: string[] = [];
+  const record = (label: string, result: () => unknown): void => {
     try {
-      told.push(`${what}: ${String(result())}`);
+      transcript.push(`${label}: ${String(result())}`);
     } catch (thrown) {
-      told.push(`${what}: ${(thrown as DiskError).code}`);
+      transcript.push(`${label}: ${(thrown as DiskError).code}`);
     }
   };
   /** Starts an asynchronous operation three times concurrently, and records the results. */
-  const together = async (what: string, begin: (done: Done) => void): Promise<void> => {
+  const runConcurrently = async (label: string, begin: (done: Done) => void): Promise<void> => {
     const reports: string[] = [];
-    let waiting = 0;
+    let pending = 0;
     await new Promise<void>((resolve) => {
       for (const at of [1, 2, 3]) {
         const done: Done = (error) => {
           reports.push(`${at} ${error?.code ?? "durable"}`);
-          waiting -= 1;
-          if (waiting === 0) resolve();
+          pending -= 1;
+          if (pending === 0) resolve();
         };
-        tell(`${what} ${at}`, () => {
+        record(`${label} ${at}`, () => {
           begin(done);
-          waiting += 1;
+          pending += 1;
         });
       }
-      if (waiting === 0) resolve();
+      if (pending === 0) resolve();
     });
-    told.push(reports.sort().join(", "));
+    transcript.push(reports.sort().join(", "));
   };
   for (let step = 0; step < STEPS; step++) {
     const name = pick(NAMES);
@@ -120,85 +120,88 @@ async function lifeOf(
     const isOpen = file !== undefined && openFiles.has(file);
     const position = isOpen ? Math.min(wanted, file.size()) : 0;
     const bytes = new Uint8Array(PAGE_BYTES * pick([1, 2, 3])).fill(1 + step);
-    const turn = random();
-    if (file === undefined || turn < 0.15) {
+    const choice = random();
+    if (file === undefined || choice < 0.15) {
       const create = random() < 0.7;
-      tell(`open ${name}`, () => {
+      record(`open ${name}`, () => {
         const opened = disk.open(name, create);
         files.push(opened);
         openFiles.add(opened);
       });
-    } else if (turn < 0.35) {
-      tell(`write ${file.path}`, () => file.writeSync(position, bytes));
-    } else if (turn < 0.5) {
-      await together(`write ${file.path} async`, (done) =>
+    } else if (choice < 0.35) {
+      record(`write ${file.path}`, () => file.writeSync(position, bytes));
+    } else if (choice < 0.5) {
+      await runConcurrently(`write ${file.path} async`, (done) =>
         file.writeDurablyAsync(position, bytes, done),
       );
-    } else if (turn < 0.6) {
-      await together(`sync ${file.path}`, (done) => file.fsyncAsync(done));
-    } else if (turn < 0.65) {
-      tell(`sync ${file.path} blocking`, () => file.fsyncSync());
+    } else if (choice < 0.6) {
+      await runConcurrently(`sync ${file.path}`, (done) => file.fsyncAsync(done));
+    } else if (choice < 0.65) {
+      record(`sync ${file.path} blocking`, () => file.fsyncSync());
       // If the file system cannot allocate space, write zeros instead.
-      const had = isOpen ? file.size() : 0;
-      const room = new Uint8Array(Math.max(0, position + PAGE_BYTES - had));
-      tell(`allocate ${file.path}`, () => {
-        if (!file.allocate(had + room.length)) file.writeSync(had, room);
+      const oldSize = isOpen ? file.size() : 0;
+      const zeros = new Uint8Array(Math.max(0, position + PAGE_BYTES - oldSize));
+      record(`allocate ${file.path}`, () => {
+        if (!file.allocate(oldSize + zeros.length)) file.writeSync(oldSize, zeros);
       });
-    } else if (turn < 0.7) {
+    } else if (choice < 0.7) {
       // Skip a truncation that would not change the size, because the test could not detect its
       // completion.
-      tell(`truncate ${file.path}`, () => position < file.size() && file.truncateAsync(position));
-      if (isOpen) await cutTo(file, position);
-    } else if (turn < 0.78) {
-      const reports = (): unknown => told.push("a closed file invoked a callback");
+      record(`truncate ${file.path}`, () => position < file.size() && file.truncateAsync(position));
+      if (isOpen) await waitForTruncation(file, position);
+    } else if (choice < 0.78) {
+      const reports = (): unknown => transcript.push("a closed file invoked a callback");
       // Closing the file may interrupt a write partway. Write the existing bytes again, so that the
       // outcome is the same either way.
-      const same = isOpen ? file.readSync(PAGE_BYTES, PAGE_BYTES) : bytes;
+      const existing = isOpen ? file.readSync(PAGE_BYTES, PAGE_BYTES) : bytes;
       const work = pick([
         () => file.fsyncAsync(reports),
-        () => file.writeDurablyAsync(PAGE_BYTES, same, reports),
+        () => file.writeDurablyAsync(PAGE_BYTES, existing, reports),
         () => file.truncateAsync(position),
       ]);
-      tell(`close ${file.path} with a pending operation`, () => {
+      record(`close ${file.path} with a pending operation`, () => {
         work();
         file.close();
       });
       openFiles.delete(file);
       // Open another file. If the closed file's descriptor was released too early, the new file
       // reuses it and receives the pending operation.
-      tell(`open ${name}`, () => {
+      record(`open ${name}`, () => {
         const opened = disk.open(name, true);
         opened.writeSync(0, bytes);
         files.push(opened);
         openFiles.add(opened);
       });
-      await settled(openFiles.size);
-    } else if (turn < 0.83) {
-      tell(`close ${file.path}`, () => file.close());
+      await waitForClose(openFiles.size);
+    } else if (choice < 0.83) {
+      record(`close ${file.path}`, () => file.close());
       openFiles.delete(file);
-    } else if (turn < 0.88) {
-      tell(`remove ${name}`, () => disk.remove(name));
-    } else if (turn < 0.94) {
+    } else if (choice < 0.88) {
+      record(`remove ${name}`, () => disk.remove(name));
+    } else if (choice < 0.94) {
       const to = pick(NAMES);
-      tell(`rename ${name} ${to}`, () => disk.rename(name, to));
+      record(`rename ${name} ${to}`, () => disk.rename(name, to));
     } else {
-      await together("sync the directory", (done) => disk.syncDirectoryAsync(done));
+      await runConcurrently("sync the directory", (done) => disk.syncDirectoryAsync(done));
     }
-    tell("files", () => disk.list().join(" "));
+    record("files", () => disk.list().join(" "));
     for (const open of files) {
-      tell(open.path, () => `${open.size()} ${contents(open.readSync(PAGE_BYTES, 1 << 16))}`);
+      record(
+        open.path,
+        () => `${open.size()} ${formatContents(open.readSync(PAGE_BYTES, 1 << 16))}`,
+      );
     }
   }
   for (const file of files) file.close();
-  return told;
+  return transcript;
 }
 
-async function cutTo(file: DiskFile, size: number): Promise<void> {
-  while (file.size() > size) await passed(1);
+async function waitForTruncation(file: DiskFile, size: number): Promise<void> {
+  while (file.size() > size) await sleep(1);
 }
 
 /** Summarizes file contents as the first byte of each page. */
-function contents(bytes: Uint8Array): string {
+function formatContents(bytes: Uint8Array): string {
   return Array.from({ length: Math.ceil(bytes.length / PAGE_BYTES) }, (_, page) => {
     return bytes[page * PAGE_BYTES];
   }).join(" ");
@@ -208,15 +211,23 @@ describe("the real disk, FakeDisk and SimDisk", () => {
   it.each(["linux", "darwin"])(
     "return the same results for random operations, with the sync method of %s",
     async (platform) => {
-      const own = process.platform;
-      onTestFinished(() => void Object.defineProperty(process, "platform", { value: own }));
+      const realPlatform = process.platform;
+      onTestFinished(
+        () => void Object.defineProperty(process, "platform", { value: realPlatform }),
+      );
       Object.defineProperty(process, "platform", { value: platform });
-      for (let seed = 1; seed <= LIVES; seed++) {
-        const directory = mkdtempSync(join(FAST, "raft-disk-"));
+      for (let seed = 1; seed <= SEEDS; seed++) {
+        const directory = mkdtempSync(join(FAST_DIRECTORY, "raft-disk-"));
         onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
-        const real = await lifeOf(openRealDisk(directory, false), seed, closed);
+        const real = await runRandomOperations(
+          openRealDisk(directory, false),
+          seed,
+          waitForRealClose,
+        );
         for (const disk of [new FakeDisk(), new SimDisk(queueMicrotask)])
-          expect(await lifeOf(disk, seed, drainMicrotasks), `seed ${seed}`).toEqual(real);
+          expect(await runRandomOperations(disk, seed, drainMicrotasks), `seed ${seed}`).toEqual(
+            real,
+          );
       }
     },
   );

@@ -66,14 +66,14 @@ describe("a log with unrepaired corruption", () => {
 describe("a log on a failed disk", () => {
   it("reports a fatal error, not corruption, if every read from the disk fails", async () => {
     const disk = await createClosedLog(Array.from({ length: 40 }, () => "x".repeat(1_000)));
-    const failed: DiskError[] = [];
+    const errors: DiskError[] = [];
     const { log } = openTestStore(disk, SMALL_LIMITS, {
-      onFatal: (error) => void failed.push(error),
+      onFatal: (error) => void errors.push(error),
     });
     for (let again = 0; again < 99; again++)
       disk.faults.push({ operation: "read", path: ".log", code: "EIO", after: 0 });
     expect(log.read(1, 1)).toBeNull();
-    expect(failed.map(({ code }) => code)).toEqual(["EIO"]);
+    expect(errors.map(({ code }) => code)).toEqual(["EIO"]);
     expect(log.isReadPending(1)).toBe(true);
     expect(log.repair.corruptRanges).toEqual([]);
   });
@@ -102,17 +102,17 @@ describe("a corrupt batch that is followed by a torn batch", () => {
     ["segment that was started by a restart", ["a", "b"], true],
     ["segment that was started by that batch", [FILLS_A_SEGMENT], false],
   ])("is reported as corrupt and repaired in the %s", async (_, before, restarts) => {
-    const { disk, ...made } = createLogFixture();
-    let { log } = made;
+    const { disk, ...initial } = createLogFixture();
+    let { log } = initial;
     for (const text of before) await appendAndFlush(log, 1, [text]);
     if (restarts) {
       disk.crash();
       ({ log } = openTestStore(disk));
     }
-    const rotten = await appendAndFlush(log, 1, ["rotten".repeat(300)]);
+    const corrupt = await appendAndFlush(log, 1, ["rotten".repeat(300)]);
     const torn = await appendAndFlush(log, 1, ["torn".repeat(300)]);
     disk.crash();
-    corruptRecord(disk, rotten);
+    corruptRecord(disk, corrupt);
     corruptRecord(disk, torn);
 
     const store = openTestStore(disk);
@@ -124,33 +124,33 @@ describe("a corrupt batch that is followed by a torn batch", () => {
     ({ log } = openTestStore(disk));
     expect(log.lastIndex).toBe(index + 1);
     expect(log.repair.corruptRanges).toMatchObject([{ from: index, to: index }]);
-    expect(await offerRepair(log, rotten)).toBe(true);
+    expect(await offerRepair(log, corrupt)).toBe(true);
     expect(readTexts(log)).toEqual([...before, "rotten".repeat(300), "acknowledged"]);
     log.close();
   });
 });
 
 /** The name of the oldest segment. */
-const OLD = "0000000001.log";
+const OLD_SEGMENT = "0000000001.log";
 
 /**
  * Returns a view of `disk` on which one block of the oldest segment fails with EIO, until a repair
  * replaces the file.
  */
-function spoilt(disk: FakeDisk, block: number): Disk {
+function withUnreadableBlock(disk: FakeDisk, block: number): Disk {
   const from = block * BLOCK_BYTES;
   const to = from + BLOCK_BYTES;
-  const error = new DiskFailure("EIO", OLD, "input/output error");
-  let isSpoilt = true;
+  const error = new DiskFailure("EIO", OLD_SEGMENT, "input/output error");
+  let isUnreadable = true;
   const rename = (path: string, name: string): void => {
-    isSpoilt &&= name !== OLD;
+    isUnreadable &&= name !== OLD_SEGMENT;
     disk.rename(path, name);
   };
   const other = withFileOverrides(disk, (file) => {
-    if (file.path !== OLD) return {};
+    if (file.path !== OLD_SEGMENT) return {};
     return {
       readSync: (position, length, into) => {
-        if (isSpoilt && position < to && position + length > from) throw error;
+        if (isUnreadable && position < to && position + length > from) throw error;
         return file.readSync(position, length, into);
       },
     };
@@ -160,35 +160,37 @@ function spoilt(disk: FakeDisk, block: number): Disk {
 
 describe("log repair", () => {
   it("repairs an unreadable block at any position in an old segment", async () => {
-    const whole = openTestStore(await createClosedLog(ENTRIES)).log;
-    let healed = 0;
+    const intactLog = openTestStore(await createClosedLog(ENTRIES)).log;
+    let repairs = 0;
     for (let block = 1; ; block++) {
       const disk = await createClosedLog(ENTRIES);
-      if (block * BLOCK_BYTES >= disk.open(OLD, false).size()) break;
-      const failed: DiskError[] = [];
-      const { log } = openTestStore(spoilt(disk, block), SMALL_LIMITS, {
-        onFatal: (error) => void failed.push(error),
+      if (block * BLOCK_BYTES >= disk.open(OLD_SEGMENT, false).size()) break;
+      const errors: DiskError[] = [];
+      const { log } = openTestStore(withUnreadableBlock(disk, block), SMALL_LIMITS, {
+        onFatal: (error) => void errors.push(error),
       });
       for (let index = 1; index <= ENTRIES.length; index++) readWithSeek(log, index);
-      for (; log.repair.corruptRanges.length > 0 && healed < 100; healed++) {
-        const copy = whole.readFromDisk(log.repair.corruptRanges[0]!.from, 1 << 20)!.bytes.slice();
+      for (; log.repair.corruptRanges.length > 0 && repairs < 100; repairs++) {
+        const copy = intactLog
+          .readFromDisk(log.repair.corruptRanges[0]!.from, 1 << 20)!
+          .bytes.slice();
         await offerRepair(log, copy);
       }
-      expect(failed, `block ${block}`).toEqual([]);
+      expect(errors, `block ${block}`).toEqual([]);
       expect(readTexts(log)).toEqual(ENTRIES);
       log.close();
     }
-    expect(healed).toBeGreaterThan(2);
-    expect(healed).toBeLessThan(100);
+    expect(repairs).toBeGreaterThan(2);
+    expect(repairs).toBeLessThan(100);
   });
 
   it("repairs an unreadable block from several responses, even if each is duplicated late", async () => {
-    const { log: whole } = openTestStore(await createClosedLog(ENTRIES));
-    const { log } = openTestStore(spoilt(await createClosedLog(ENTRIES), 1));
+    const { log: intactLog } = openTestStore(await createClosedLog(ENTRIES));
+    const { log } = openTestStore(withUnreadableBlock(await createClosedLog(ENTRIES), 1));
     for (let index = 1; index <= ENTRIES.length; index++) readWithSeek(log, index);
     let late: Uint8Array | null = null;
-    for (let answers = 0; answers < 10 && log.repair.corruptRanges.length > 0; answers++) {
-      const next = whole.readFromDisk(log.repair.corruptRanges[0]!.from, 1)!.bytes.slice();
+    for (let responses = 0; responses < 10 && log.repair.corruptRanges.length > 0; responses++) {
+      const next = intactLog.readFromDisk(log.repair.corruptRanges[0]!.from, 1)!.bytes.slice();
       await offerRepair(log, next);
       if (late !== null) await offerRepair(log, late);
       late = next;
@@ -198,57 +200,58 @@ describe("log repair", () => {
 
   it("repairs a record in the active segment even if nothing more is appended", async () => {
     const { disk, log } = createLogFixture();
-    const right = await appendAndFlush(log, 1, ["x".repeat(200)]);
+    const intact = await appendAndFlush(log, 1, ["x".repeat(200)]);
     await appendAndFlush(log, 1, ["two"]);
-    corruptRecord(disk, right);
+    corruptRecord(disk, intact);
     expect(log.readFromDisk(1, 1)).toBeNull();
     // The first response only makes the log close the active segment.
-    await offerRepair(log, right);
-    expect(await offerRepair(log, right)).toBe(true);
+    await offerRepair(log, intact);
+    expect(await offerRepair(log, intact)).toBe(true);
     disk.powerCut(() => 1);
     expect(readTexts(openTestStore(disk).log)).toEqual(["x".repeat(200), "two"]);
   });
 
   it("does not restore a segment that was trimmed while it was being rewritten", async () => {
     const disk = await createClosedLog(ENTRIES);
-    let goOn = (): void => {};
+    let resumeWrite = (): void => {};
     const slow = withFileOverrides(disk, (file) => {
       if (!file.path.endsWith(".healing")) return {};
       return {
-        writeDurablyAsync: (...what) => void (goOn = () => file.writeDurablyAsync(...what)),
+        writeDurablyAsync: (...args) => void (resumeWrite = () => file.writeDurablyAsync(...args)),
       };
     });
     const { log } = openTestStore(slow);
-    const right = readWithSeek(log, 2)!.bytes.slice();
-    corruptRecord(disk, right);
+    const intact = readWithSeek(log, 2)!.bytes.slice();
+    corruptRecord(disk, intact);
     expect(readWithSeek(log, 2)).toBeNull();
-    await offerRepair(log, right);
+    await offerRepair(log, intact);
     log.markCommitted(ENTRIES.length);
     log.trimBefore(ENTRIES.length);
     await drainMicrotasks();
-    const left = (): readonly string[] => disk.list().filter((name) => name.startsWith(OLD));
-    expect(left()).toEqual([`${OLD}.healing`]);
-    goOn();
+    const remainingFiles = (): readonly string[] =>
+      disk.list().filter((name) => name.startsWith(OLD_SEGMENT));
+    expect(remainingFiles()).toEqual([`${OLD_SEGMENT}.healing`]);
+    resumeWrite();
     await drainMicrotasks();
-    expect(left()).toEqual([]);
+    expect(remainingFiles()).toEqual([]);
   });
 
   it("rejects a record that was never committed, even if the next record is corrupt too", async () => {
     const padded = (text: string): string[] => [text.padEnd(200, ".")];
     const [deposed, { disk, log: first }] = [createLogFixture().log, createLogFixture()];
     for (const log of [deposed, first]) await appendAndFlush(log, 1, ["one"]);
-    const wrong = await appendAndFlush(deposed, 1, padded("never committed"));
-    const right = [
+    const uncommitted = await appendAndFlush(deposed, 1, padded("never committed"));
+    const intact = [
       await appendAndFlush(first, 2, padded("two")),
       await appendAndFlush(first, 2, padded("three")),
     ];
     await appendAndFlush(first, 2, ["four"]);
     first.close();
-    for (const record of right) corruptRecord(disk, record);
+    for (const record of intact) corruptRecord(disk, record);
     const { log } = openTestStore(disk);
     expect(log.repair.corruptRanges.map(({ from }) => from)).toEqual([2, 3]);
-    expect(await offerRepair(log, wrong)).toBe(false);
-    for (const record of right) await offerRepair(log, record);
+    expect(await offerRepair(log, uncommitted)).toBe(false);
+    for (const record of intact) await offerRepair(log, record);
     expect(readTexts(log)).toEqual(["one", ...padded("two"), ...padded("three"), "four"]);
   });
 });
@@ -259,12 +262,12 @@ describe("LogStore.truncate", () => {
   it("corrupts no other entries if it interrupts a repair and the power then fails", async () => {
     const { disk, log } = createLogFixture();
     for (let at = 0; at < 40; at++) await appendAndFlush(log, 1, ["x".repeat(1_000)]);
-    const right = readWithSeek(log, 2)!.bytes.slice();
-    corruptRecord(disk, right);
+    const intact = readWithSeek(log, 2)!.bytes.slice();
+    corruptRecord(disk, intact);
     expect(readWithSeek(log, 2)).toBeNull();
-    log.repair.handleData(right, () => {});
+    log.repair.handleData(intact, () => {});
     log.truncate(8);
-    for (let turn = 0; turn < 50; turn++) {
+    for (let tick = 0; tick < 50; tick++) {
       log.tick(0);
       await drainMicrotasks();
     }
@@ -278,11 +281,11 @@ describe("LogStore.truncate", () => {
     const long = "x".repeat(200);
     const { disk, log: first } = createLogFixture();
     for (let at = 1; at <= 6; at += 1) await appendAndFlush(first, 1, [`${at} ${long}`]);
-    const right = first.read(3, 1)?.bytes.slice() ?? new Uint8Array();
+    const intact = first.read(3, 1)?.bytes.slice() ?? new Uint8Array();
     disk.crash();
     // This restart begins a new segment with a copy of entry 6.
     openTestStore(disk).log.close();
-    corruptRecord(disk, right);
+    corruptRecord(disk, intact);
     const { log, minCommitIndexToVote } = openTestStore(disk);
     expect([log.isStateKnown, minCommitIndexToVote, log.repair.corruptRanges]).toEqual([
       true,
@@ -294,7 +297,7 @@ describe("LogStore.truncate", () => {
     await appendAndFlush(log, 2, ["new"], { sequence: 5 });
     expect(log.isStateKnown).toBe(false);
     expect(log.repair.corruptRanges).toMatchObject([{ from: 3 }]);
-    expect(await offerRepair(log, right)).toBe(true);
+    expect(await offerRepair(log, intact)).toBe(true);
     expect([log.isStateKnown, log.lostUpTo]).toEqual([true, 0]);
     expect(log.state.sessions.get(CLIENT_ID)).toMatchObject({ lastSequence: 5, lastIndex: 5 });
     log.close();
@@ -303,26 +306,26 @@ describe("LogStore.truncate", () => {
   it("finishes rebuilding the state even if each tick appends more than one step reads", async () => {
     const entries = Array.from({ length: 60 }, () => "x".repeat(1_000));
     const { disk, log: first } = createLogFixture(LOG_LIMITS);
-    let keptBytes = 0;
+    let expectedBytes = 0;
     for (let at = 1; at <= 20; at += 1) {
       const record = appendText(first, 1, entries);
-      if (at <= 17) keptBytes += record.length;
+      if (at <= 17) expectedBytes += record.length;
       await flushAll(first);
     }
     disk.crash();
     // This restart begins a new segment with a copy of the last batch.
     openTestStore(disk, LOG_LIMITS).log.close();
     const { log } = openTestStore(disk, LOG_LIMITS);
-    const chain = readWithSeek(log, 18 * 60)?.prevChecksum;
-    log.truncate(17 * 60 + 1, chain);
+    const checksum = readWithSeek(log, 18 * 60)?.prevChecksum;
+    log.truncate(17 * 60 + 1, checksum);
     expect(log.isStateKnown).toBe(false);
-    for (let turn = 1; turn <= 30; turn += 1) {
-      log.tick(turn);
-      for (let at = 0; at < 2; at += 1) keptBytes += appendText(log, 2, entries).length;
+    for (let tick = 1; tick <= 30; tick += 1) {
+      log.tick(tick);
+      for (let at = 0; at < 2; at += 1) expectedBytes += appendText(log, 2, entries).length;
       await flushAll(log);
       log.releaseReadBuffers();
     }
-    expect([log.isStateKnown, log.state.summary.recordBytes]).toEqual([true, keptBytes]);
+    expect([log.isStateKnown, log.state.summary.recordBytes]).toEqual([true, expectedBytes]);
     log.close();
   });
 
@@ -331,9 +334,9 @@ describe("LogStore.truncate", () => {
     const entries = Array.from({ length: 40 }, (_, at) => `${at} ${"x".repeat(3_000)}`);
     const { log } = openTestStore(await createClosedLog(entries, limits), limits);
     const empty = openTestStore(await createClosedLog([])).log.readSnapshot()!;
-    const chain = readWithSeek(log, 17)?.prevChecksum;
-    setBuggify((place) => place === "short step");
-    log.truncate(17, chain);
+    const checksum = readWithSeek(log, 17)?.prevChecksum;
+    setBuggify((point) => point === "short step");
+    log.truncate(17, checksum);
     expect(log.isStateKnown).toBe(false);
     log.installSnapshot(empty);
     setBuggify(null);
@@ -349,31 +352,31 @@ describe("LogStore.truncate", () => {
   it("leaves only repairable corruption if it interrupts a corruption scan at any step", async () => {
     const entries = Array.from({ length: 4 }, (_, at) => `${at + 1} ${"x".repeat(200)}`);
     const disk = await createClosedLog(entries);
-    for (let rotten = 1; rotten <= 4; rotten += 1)
+    for (let corrupt = 1; corrupt <= 4; corrupt += 1)
       for (let from = 2; from <= 4; from += 1)
         for (let steps = 0; steps <= 8; steps += 1) {
           const copy = disk.copy();
           const { log } = openTestStore(copy);
-          const turns = (count: number): void => {
-            for (let turn = 1; turn <= count; turn += 1) log.tick(turn);
+          const runTicks = (count: number): void => {
+            for (let tick = 1; tick <= count; tick += 1) log.tick(tick);
           };
-          const right = readWithSeek(log, rotten)?.bytes.slice() ?? new Uint8Array();
-          const chain = readWithSeek(log, from)?.prevChecksum;
-          corruptRecord(copy, right);
-          setBuggify((place) => place === "short step");
-          log.read(rotten, 1);
-          turns(steps);
-          log.truncate(from, chain);
+          const intact = readWithSeek(log, corrupt)?.bytes.slice() ?? new Uint8Array();
+          const checksum = readWithSeek(log, from)?.prevChecksum;
+          corruptRecord(copy, intact);
+          setBuggify((point) => point === "short step");
+          log.read(corrupt, 1);
+          runTicks(steps);
+          log.truncate(from, checksum);
           await appendAndFlush(log, 2, ["new"], { sequence: from });
-          turns(20);
+          runTicks(20);
           setBuggify(null);
-          const when = `${rotten} ${from} ${steps}`;
-          const kept = [...entries.slice(0, from - 1), "new"];
-          if (rotten < from) {
-            expect(readWithSeek(log, rotten), when).toBe(null);
-            expect(await offerRepair(log, right), when).toBe(true);
+          const label = `${corrupt} ${from} ${steps}`;
+          const expected = [...entries.slice(0, from - 1), "new"];
+          if (corrupt < from) {
+            expect(readWithSeek(log, corrupt), label).toBe(null);
+            expect(await offerRepair(log, intact), label).toBe(true);
           }
-          expect([when, readTexts(log), log.repair.corruptRanges]).toEqual([when, kept, []]);
+          expect([label, readTexts(log), log.repair.corruptRanges]).toEqual([label, expected, []]);
           log.close();
         }
   });

@@ -22,14 +22,14 @@ describe("FakeDisk truncation", () => {
 });
 
 describe("FakeDisk writeDurablyAsync", () => {
-  const told = (file: DiskFile, bytes: Uint8Array): Promise<DiskError | null> =>
+  const writeDurably = (file: DiskFile, bytes: Uint8Array): Promise<DiskError | null> =>
     new Promise((resolve) => file.writeDurablyAsync(2, bytes, resolve));
 
   it("makes the data survive a power cut once the callback has run", async () => {
     const disk = new FakeDisk();
     const file = disk.open("a", true);
     disk.syncDirectory();
-    expect(await told(file, new Uint8Array([7]))).toBeNull();
+    expect(await writeDurably(file, new Uint8Array([7]))).toBeNull();
     disk.powerCut(() => 0.99, 0);
     expect(disk.open("a", false).readSync(0, 9)).toEqual(new Uint8Array([0, 0, 7]));
   });
@@ -39,16 +39,18 @@ describe("FakeDisk writeDurablyAsync", () => {
     async (operation) => {
       const disk = new FakeDisk();
       disk.faults.push({ operation, path: "a", code: "EIO", after: 0 });
-      expect(await told(disk.open("a", true), new Uint8Array([7]))).toMatchObject({ code: "EIO" });
+      expect(await writeDurably(disk.open("a", true), new Uint8Array([7]))).toMatchObject({
+        code: "EIO",
+      });
     },
   );
 });
 
 describe("FakeDisk asynchronous sync", () => {
   /** Returns a disk whose syncs complete only when the test calls the queued functions. */
-  function slow(): { disk: FakeDisk; ends: (() => void)[] } {
-    const ends: (() => void)[] = [];
-    return { disk: new FakeDisk({ schedule: (run) => ends.push(run) }), ends };
+  function createManualDisk(): { disk: FakeDisk; completions: (() => void)[] } {
+    const completions: (() => void)[] = [];
+    return { disk: new FakeDisk({ schedule: (run) => completions.push(run) }), completions };
   }
   const byte = (value: number): Uint8Array => new Uint8Array([value]);
 
@@ -57,7 +59,7 @@ describe("FakeDisk asynchronous sync", () => {
       [0, 1],
       [1, 0],
     ]) {
-      const { disk, ends } = slow();
+      const { disk, completions } = createManualDisk();
       const file = disk.open("a", true);
       disk.syncDirectory();
       file.writeSync(0, byte(1));
@@ -65,18 +67,18 @@ describe("FakeDisk asynchronous sync", () => {
       file.writeSync(0, byte(2));
       file.fsyncAsync(() => {});
       file.writeSync(0, byte(3));
-      for (const at of order) ends[at]?.();
+      for (const at of order) completions[at]?.();
       expect(disk.durableBytes("a")).toEqual(byte(2));
     }
   });
 
   it("persists only the file names that existed when the directory sync began", () => {
-    const { disk, ends } = slow();
+    const { disk, completions } = createManualDisk();
     disk.open("a", true);
     disk.syncDirectoryAsync(() => {});
     disk.rename("a", "b");
     disk.open("c", true);
-    ends[0]?.();
+    completions[0]?.();
     expect(disk.durableList()).toEqual(["a"]);
   });
 });

@@ -25,30 +25,30 @@ import {
 } from "../../support/storage/log-fixture.ts";
 import type { FakeDisk } from "../../support/storage/fake-disk.ts";
 
-const LATER = CURRENT_FORMAT + 100;
-const BIG = "x".repeat(6_000);
+const NEWER_FORMAT = CURRENT_FORMAT + 100;
+const LARGE_ENTRY = "x".repeat(6_000);
 
 /** The newest format that the simulated release supports. Tests change it to switch releases. */
-const release = vi.hoisted(() => ({ knows: 0 }));
+const release = vi.hoisted(() => ({ maxFormat: 0 }));
 
 vi.mock("../../../src/protocol/format.ts", async (load) => ({
   ...(await load<typeof Format>()),
-  isSupportedFormat: (format: number) => format <= release.knows,
+  isSupportedFormat: (format: number) => format <= release.maxFormat,
 }));
 
-function newLog(): { disk: FakeDisk; log: LogStore } {
-  release.knows = LATER;
+function createLogInNewerRelease(): { disk: FakeDisk; log: LogStore } {
+  release.maxFormat = NEWER_FORMAT;
   return createLogFixture();
 }
 
 /** Appends the `format` entry that a leader writes once all members support the newer format. */
-async function raise(log: LogStore): Promise<void> {
-  log.append(nextRecord(log, 1, [encodeFormat(LATER)], { kind: RECORD_KIND.format }));
+async function raiseFormat(log: LogStore): Promise<void> {
+  log.append(nextRecord(log, 1, [encodeFormat(NEWER_FORMAT)], { kind: RECORD_KIND.format }));
   await flushAll(log);
 }
 
 async function append(log: LogStore, count: number): Promise<void> {
-  for (let at = 0; at < count; at++) await appendAndFlush(log, 1, [BIG]);
+  for (let at = 0; at < count; at++) await appendAndFlush(log, 1, [LARGE_ENTRY]);
 }
 
 function contents(disk: FakeDisk): readonly string[] {
@@ -59,66 +59,66 @@ function contents(disk: FakeDisk): readonly string[] {
  * Checks that the older release refuses to open the log, names the required release, and changes no
  * file.
  */
-function expectRefused(disk: FakeDisk): void {
-  release.knows = CURRENT_FORMAT;
+function expectRejectedByOlderRelease(disk: FakeDisk): void {
+  release.maxFormat = CURRENT_FORMAT;
   const before = contents(disk);
   expect(tryOpenTestStore(disk)).toMatchObject({
     problem: "refused",
-    reason: unsupportedFormatReason(LATER),
+    reason: unsupportedFormatReason(NEWER_FORMAT),
   });
   expect(contents(disk)).toEqual(before);
-  release.knows = LATER;
+  release.maxFormat = NEWER_FORMAT;
 }
 
 describe("a log in a newer format", () => {
   it("is rejected unchanged by an older release, which names the required release", async () => {
-    const { disk, log } = newLog();
+    const { disk, log } = createLogInNewerRelease();
     appendText(log, 1, ["one"]);
-    await raise(log);
+    await raiseFormat(log);
     await appendAndFlush(log, 1, ["two"]);
     log.close();
-    expectRefused(disk);
+    expectRejectedByOlderRelease(disk);
     expect(readTexts(openTestStore(disk).log)).toHaveLength(3);
   });
 
   it("is still rejected by an older release after new segments and restarts", async () => {
-    const { disk, log } = newLog();
+    const { disk, log } = createLogInNewerRelease();
     await append(log, 1);
-    await raise(log);
+    await raiseFormat(log);
     await append(log, 9);
     log.close();
     for (let start = 0; start < 3; start++) {
-      const again = openTestStore(disk).log;
-      expect(again.state.summary.format).toBe(LATER);
-      await appendAndFlush(again, 1, ["more"]);
+      const reopened = openTestStore(disk).log;
+      expect(reopened.state.summary.format).toBe(NEWER_FORMAT);
+      await appendAndFlush(reopened, 1, ["more"]);
       disk.crash();
-      expectRefused(disk);
+      expectRejectedByOlderRelease(disk);
     }
   });
 
   it("is rejected as too new, not as corrupt, if the preallocated segment is missing", async () => {
-    const { disk, log } = newLog();
-    await raise(log);
+    const { disk, log } = createLogInNewerRelease();
+    await raiseFormat(log);
     await append(log, 10);
     disk.crash();
     for (const name of disk.list().filter((path) => /\.(log|preparing)$/.test(path))) {
       if (segmentHeaderBytes(contentsOf(disk, name)) === 0) disk.remove(name);
     }
-    expectRefused(disk);
+    expectRejectedByOlderRelease(disk);
     expect(readTexts(openTestStore(disk).log)).toHaveLength(11);
   });
 
   it("opens in an older release again after the format entry is truncated", async () => {
-    const { disk, log } = newLog();
+    const { disk, log } = createLogInNewerRelease();
     await append(log, 2);
-    appendText(log, 1, [BIG]);
-    await raise(log);
+    appendText(log, 1, [LARGE_ENTRY]);
+    await raiseFormat(log);
     await append(log, 5);
     log.truncate(4);
     expect(log.state.summary.format).toBe(CURRENT_FORMAT);
     await append(log, 1);
     log.close();
-    release.knows = CURRENT_FORMAT;
+    release.maxFormat = CURRENT_FORMAT;
     expect(readTexts(openTestStore(disk).log)).toHaveLength(4);
   });
 });

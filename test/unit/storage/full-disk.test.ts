@@ -29,32 +29,35 @@ import {
 } from "../../support/storage/log-fixture.ts";
 
 /** Store options for a disk on which only the reserve is free. Client entries may not use it. */
-const KEPT_FREE: Partial<StoreOptions> = { canAllocate: (_, purpose) => purpose !== "entries" };
+const ONLY_RESERVE_FREE: Partial<StoreOptions> = {
+  canAllocate: (_, purpose) => purpose !== "entries",
+};
 
 describe("log repair on a full disk", () => {
   it("waits until there is free space, and then succeeds", async () => {
-    const { disk, intactRecord: right } = await createCorruptLog();
+    const { disk, intactRecord } = await createCorruptLog();
     const { log } = openTestStore(disk);
-    for (let turn = 0; turn < 50; turn += 1) {
-      log.tick(turn * 10);
+    for (let tick = 0; tick < 50; tick += 1) {
+      log.tick(tick * 10);
       await drainMicrotasks();
     }
     const files = disk.list();
     disk.capacityBytes = disk.usedBytes() + 100;
-    for (let tries = 0; tries < 2; tries += 1) expect(await offerRepair(log, right)).toBe(false);
+    for (let attempt = 0; attempt < 2; attempt += 1)
+      expect(await offerRepair(log, intactRecord)).toBe(false);
     expect(log.repair.corruptRanges).toMatchObject([{ from: 2, to: 2 }]);
     expect(disk.list()).toEqual(files);
     disk.capacityBytes = Number.MAX_SAFE_INTEGER;
-    expect(await offerRepair(log, right)).toBe(true);
+    expect(await offerRepair(log, intactRecord)).toBe(true);
     expect(readTexts(log)).toEqual(["one", "x".repeat(200)]);
     log.close();
   });
 
   it("uses the reserved space, because the node cannot vote until the repair is done", async () => {
-    const { disk, intactRecord: right } = await createCorruptLog();
-    const { log } = openTestStore(disk, SMALL_LIMITS, KEPT_FREE);
+    const { disk, intactRecord } = await createCorruptLog();
+    const { log } = openTestStore(disk, SMALL_LIMITS, ONLY_RESERVE_FREE);
     expect([log.isStateKnown, log.acceptsEntries]).toEqual([false, false]);
-    expect(await offerRepair(log, right)).toBe(true);
+    expect(await offerRepair(log, intactRecord)).toBe(true);
     expect([log.isStateKnown, log.acceptsEntries]).toEqual([true, false]);
     log.close();
   });
@@ -62,12 +65,12 @@ describe("log repair on a full disk", () => {
   it("does not delay entries that fit into the active segment", async () => {
     const { disk, log } = createLogFixture();
     disk.capacityBytes = disk.usedBytes();
-    const right = await appendAndFlush(log, 1, ["x".repeat(200)]);
+    const intactRecord = await appendAndFlush(log, 1, ["x".repeat(200)]);
     // Append enough entries to evict the first entry from the cache.
     for (let at = 0; at < 6; at += 1) await appendAndFlush(log, 1, ["x".repeat(1_000)]);
-    corruptRecord(disk, right);
+    corruptRecord(disk, intactRecord);
     expect([readWithSeek(log, 1), log.acceptsEntries]).toEqual([null, false]);
-    expect(await offerRepair(log, right)).toBe(false);
+    expect(await offerRepair(log, intactRecord)).toBe(false);
     appendText(log, 1, ["more"]);
     startFlush(log);
     await drainMicrotasks();
@@ -79,14 +82,14 @@ describe("log repair on a full disk", () => {
     const { disk, log } = createLogFixture(SMALL_LIMITS, {
       canAllocate: (_, purpose) => purpose === "deletion",
     });
-    const right = await appendAndFlush(log, 1, ["x".repeat(200)]);
+    const intactRecord = await appendAndFlush(log, 1, ["x".repeat(200)]);
     for (let at = 0; at < 6; at += 1) await appendAndFlush(log, 1, ["x".repeat(1_000)]);
-    corruptRecord(disk, right);
+    corruptRecord(disk, intactRecord);
     const files = disk.list();
     expect(readWithSeek(log, 1)).toBe(null);
-    for (let turn = 0; turn < 30; turn += 1) {
-      log.repair.handleData(right, () => {});
-      log.tick(turn * 100);
+    for (let tick = 0; tick < 30; tick += 1) {
+      log.repair.handleData(intactRecord, () => {});
+      log.tick(tick * 100);
       await drainMicrotasks();
     }
     expect([disk.list(), log.repair.corruptRanges.length]).toEqual([files, 1]);
@@ -109,23 +112,23 @@ describe("LogStore on a full disk", () => {
     const { disk, ...first } = createLogFixture();
     let { log } = first;
     let nowMs = 0;
-    const pass = async (ms: number): Promise<void> => {
+    const advance = async (ms: number): Promise<void> => {
       for (const endMs = nowMs + ms; nowMs < endMs; nowMs += 10) {
         log.tick(nowMs);
         await drainMicrotasks();
       }
     };
-    await pass(500);
+    await advance(500);
     disk.capacityBytes = disk.usedBytes() + 100;
     let acknowledged = 0;
     // Keep appending, as a leader keeps sending entries to a follower whose disk is full.
     for (let at = 1; !log.isFlushing; at += 1) {
       appendText(log, 1, [`${at} ${"x".repeat(1_000)}`]);
       startFlush(log, (id) => (acknowledged = id), at);
-      await pass(20);
+      await advance(20);
     }
     expect(log.acceptsEntries).toBe(false);
-    await pass(200);
+    await advance(200);
     disk.crash();
     ({ log } = openTestStore(disk));
     expect(readTexts(log)).toHaveLength(acknowledged);
@@ -133,12 +136,12 @@ describe("LogStore on a full disk", () => {
   });
 
   it("uses the reserved space only to write a retention entry and the entries before it", async () => {
-    const { log } = createLogFixture(SMALL_LIMITS, KEPT_FREE);
+    const { log } = createLogFixture(SMALL_LIMITS, ONLY_RESERVE_FREE);
     let nowMs = 0;
-    const written: number[] = [];
-    const pass = async (): Promise<void> => {
-      for (let turn = 0; turn < 30; turn += 1) {
-        startFlush(log, (index) => written.push(index), log.lastIndex);
+    const flushedIndexes: number[] = [];
+    const advance = async (): Promise<void> => {
+      for (let tick = 0; tick < 30; tick += 1) {
+        startFlush(log, (index) => flushedIndexes.push(index), log.lastIndex);
         nowMs += 100;
         log.tick(nowMs);
         await drainMicrotasks();
@@ -147,25 +150,25 @@ describe("LogStore on a full disk", () => {
     // Append more data than the existing segment can hold.
     for (let at = 1; at <= 20; at += 1) {
       appendText(log, 1, ["x".repeat(1_000)]);
-      await pass();
+      await advance();
     }
     // A lock acquisition may not use the reserve either.
     const holder = { process: "a1".repeat(16), userHost: "ana@lab-07" };
     const times = { ttlMs: 5_000, offset: null, afterIndex: 20 };
-    const claim = encode(leaseChange, {
+    const acquisition = encode(leaseChange, {
       type: "acquire",
       name: "vip",
       kind: "lock",
       holder,
       ...times,
     });
-    log.append(nextRecord(log, 1, [claim], { kind: RECORD_KIND.acquire }));
-    await pass();
+    log.append(nextRecord(log, 1, [acquisition], { kind: RECORD_KIND.acquire }));
+    await advance();
     expect([log.acceptsEntries, log.isFlushing]).toEqual([false, true]);
-    const rule = encodeRetention({ bytes: 5, ageMs: null });
-    log.append(nextRecord(log, 1, [rule], { kind: RECORD_KIND.retention }));
-    await pass();
-    expect([log.isFlushing, written.at(-1)]).toEqual([false, 22]);
+    const policy = encodeRetention({ bytes: 5, ageMs: null });
+    log.append(nextRecord(log, 1, [policy], { kind: RECORD_KIND.retention }));
+    await advance();
+    expect([log.isFlushing, flushedIndexes.at(-1)]).toEqual([false, 22]);
     log.close();
   });
 });
@@ -177,7 +180,7 @@ describe("the disk usage of a log", () => {
   it("stays below 9 MiB after 20 crashes that each force a new segment", async () => {
     const disk = new FakeDisk();
     createTestStore(disk, LOG_LIMITS);
-    for (let stops = 0; stops < 20; stops++) {
+    for (let crashes = 0; crashes < 20; crashes++) {
       const { log } = openTestStore(disk, LOG_LIMITS);
       // Crash after two batches without a sync marker, so that the next start begins a new segment.
       for (const text of ["one", "two"]) await appendAndFlush(log, 1, [text]);
@@ -202,7 +205,7 @@ describe("the disk usage of a log", () => {
     for (let entries = 0; entries < 100 * MIB; entries += ENTRY.length) {
       await appendAndFlush(log, 1, [ENTRY]);
       log.markCommitted(log.lastIndex);
-      for (let turn = 0; turn < 10; turn++) log.tick((nowMs += 10));
+      for (let tick = 0; tick < 10; tick++) log.tick((nowMs += 10));
       expect(disk.usedBytes() / MIB).toBeLessThan(9 + (entries / MIB) * (4 / 3));
     }
   });

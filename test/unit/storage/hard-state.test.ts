@@ -27,38 +27,38 @@ const vote = (id: number) => ({ id, incarnation: "a".repeat(32), bootId: "b".rep
  * Writes a series of terms and votes across four restarts. At every crash point, checks that the
  * disk has a consistent term and vote that are at least as new as the last acknowledged ones.
  */
-function live(random: () => number): void {
+function runRandomRestarts(random: () => number): void {
   const tasks: (() => void)[] = [];
   const disk = new FakeDisk({ schedule: (run) => tasks.push(run) });
   createHardState(disk, { term: 0, votedFor: null });
   let acked = 0;
-  const expectKept = (left: FakeDisk): void => {
-    const { term = -1, votedFor } = loadSlots(left)[0]?.hardState ?? {};
+  const expectAcknowledgedState = (crashedDisk: FakeDisk): void => {
+    const { term = -1, votedFor } = loadSlots(crashedDisk)[0]?.hardState ?? {};
     expect(term).toBeGreaterThanOrEqual(acked);
     expect(votedFor).toEqual(term === 0 ? null : vote(1 + (term % 3)));
   };
-  for (let life = 0; life < 4; life += 1) {
-    const stopped = withCrashPoints(disk, (left) => {
-      left.powerCut(random);
-      expectKept(left);
+  for (let restart = 0; restart < 4; restart += 1) {
+    const observed = withCrashPoints(disk, (crashedDisk) => {
+      crashedDisk.powerCut(random);
+      expectAcknowledgedState(crashedDisk);
     });
-    const store = openHardState(stopped, 0, ({ message }) => expect.unreachable(message));
+    const store = openHardState(observed, 0, ({ message }) => expect.unreachable(message));
     if (store === null) throw new Error("the hard state was lost");
-    for (let step = 0, isFree = true; step < random() * 12; step += 1) {
-      if (isFree && random() < 0.6) {
-        isFree = false;
+    for (let step = 0, isIdle = true; step < random() * 12; step += 1) {
+      if (isIdle && random() < 0.6) {
+        isIdle = false;
         const term = store.current.term + 1;
         store.write({ term, votedFor: vote(1 + (term % 3)) }, () => {
           acked = term;
-          isFree = true;
+          isIdle = true;
         });
       } else tasks.shift()?.();
     }
     if (tasks.length === 0) {
-      const rotten = disk.copy();
+      const corrupt = disk.copy();
       const slot = random() < 0.5 ? 0 : 4_096;
-      rotten.flipBit("hardstate", slot * 8 + Math.floor(random() * 60 * 8));
-      expect(loadSlots(rotten)[0]?.hardState).toEqual(store.current);
+      corrupt.flipBit("hardstate", slot * 8 + Math.floor(random() * 60 * 8));
+      expect(loadSlots(corrupt)[0]?.hardState).toEqual(store.current);
     }
     if (random() < 0.3) disk.crash();
     disk.powerCut(random);
@@ -68,7 +68,7 @@ function live(random: () => number): void {
 
 describe("the hard state", () => {
   it("keeps the acknowledged term and vote after any crash, or if one of its two slots is corrupt", () => {
-    for (let seed = 0; seed < 150; seed += 1) live(seededRandom(seed));
+    for (let seed = 0; seed < 150; seed += 1) runRandomRestarts(seededRandom(seed));
   });
 
   it("makes the node count as wiped if both slots are corrupt", () => {
@@ -88,7 +88,7 @@ describe("the hard state", () => {
 });
 
 /** A replacement for random numbers that makes a power cut discard all unsynced data. */
-const noneKept = (): number => 1;
+const discardUnsynced = (): number => 1;
 
 describe("CorruptionMarker", () => {
   it("survives power cuts until the log is intact up to the marked index", () => {
@@ -96,11 +96,11 @@ describe("CorruptionMarker", () => {
     expect(CorruptionMarker.open(disk, false, 9).index).toBe(0);
     expect(disk.exists(CORRUPTION_MARKER_FILE)).toBe(false);
     expect(CorruptionMarker.open(disk, true, 8).index).toBe(8);
-    disk.powerCut(noneKept);
+    disk.powerCut(discardUnsynced);
     expect(CorruptionMarker.open(disk, false, 5).index).toBe(8);
     expect(CorruptionMarker.open(disk, true, 6).index).toBe(8);
     expect(CorruptionMarker.open(disk, true, 12).index).toBe(12);
-    disk.powerCut(noneKept);
+    disk.powerCut(discardUnsynced);
     expect(CorruptionMarker.open(disk, false, 11).index).toBe(12);
     expect(CorruptionMarker.open(disk, false, 12).index).toBe(0);
     expect(disk.exists(CORRUPTION_MARKER_FILE)).toBe(false);

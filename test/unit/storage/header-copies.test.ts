@@ -98,11 +98,13 @@ describe("a corrupt segment header", () => {
     const corrupt = disk.copy();
     for (const name of names) corrupt.overwrite(name, 10, new Uint8Array(100).fill(0xaa));
     const interrupted: FakeDisk[] = [];
-    scrub(openTestStore(withCrashPoints(corrupt, (left) => interrupted.push(left))).log);
+    scrub(
+      openTestStore(withCrashPoints(corrupt, (crashedDisk) => interrupted.push(crashedDisk))).log,
+    );
     expect(interrupted.length).toBeGreaterThan(names.length * 2);
-    for (const [at, left] of interrupted.entries()) {
+    for (const [at, crashedDisk] of interrupted.entries()) {
       for (let seed = 0; seed < 5; seed += 1) {
-        const after = left.fork();
+        const after = crashedDisk.fork();
         after.powerCut(seededRandom(at * 5 + seed));
         expect(readTexts(openTestStore(after).log)).toEqual(ENTRIES);
       }
@@ -174,7 +176,7 @@ describe("the copy of a segment header", () => {
     const { disk, log, names } = await scrubbedLog();
     log.markCommitted(log.lastIndex);
     log.trimBefore(log.lastIndex);
-    for (let turn = 0; turn < 50 && disk.exists(names[0]!); turn += 1) await drainMicrotasks();
+    for (let step = 0; step < 50 && disk.exists(names[0]!); step += 1) await drainMicrotasks();
     expect(names.map((name) => disk.exists(copyOf(name)))).toEqual([false, false, true]);
     log.close();
     wipeDisk(disk);

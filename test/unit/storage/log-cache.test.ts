@@ -21,20 +21,20 @@ function fieldsAt(firstIndex: number) {
 
 describe("LogCache", () => {
   it("stores the same bytes whether a record is encoded in place or copied in", () => {
-    const made = new LogCache(0, 5, LIMITS);
+    const inPlace = new LogCache(0, 5, LIMITS);
     const copied = new LogCache(0, 5, LIMITS);
-    let chain = 5;
+    let checksum = 5;
     for (const index of [1, 2, 3]) {
-      const record = encodeRecord(fieldsAt(index), PAYLOADS, chain);
-      const head = readRecordHeader(record, 0);
-      if (typeof head === "string") throw new Error(head);
-      copied.append(record, [head]);
-      expect(made.appendNew(fieldsAt(index), PAYLOADS)).toEqual(head);
-      chain = head.checksum;
-      expect(made.read(index, 0)).toEqual(copied.read(index, 0));
+      const record = encodeRecord(fieldsAt(index), PAYLOADS, checksum);
+      const header = readRecordHeader(record, 0);
+      if (typeof header === "string") throw new Error(header);
+      copied.append(record, [header]);
+      expect(inPlace.appendNew(fieldsAt(index), PAYLOADS)).toEqual(header);
+      checksum = header.checksum;
+      expect(inPlace.read(index, 0)).toEqual(copied.read(index, 0));
     }
-    expect(made.collect(1, 3, Infinity)).toEqual(copied.collect(1, 3, Infinity));
-    expect(made.bytes).toBe(copied.bytes);
+    expect(inPlace.collect(1, 3, Infinity)).toEqual(copied.collect(1, 3, Infinity));
+    expect(inPlace.bytes).toBe(copied.bytes);
   });
 
   it("leaves previously returned views unchanged when truncated records are replaced", () => {

@@ -26,22 +26,22 @@ const LIMITS = { ...SMALL_LIMITS, minSegmentBytes: 65_536, maxSessions: SESSIONS
 /** The maximum number of bytes that a start may read from each closed segment. */
 const PAGE_BYTES = 4_096;
 /** The maximum memory per segment, in bytes. The sessions in a header alone take 32,000 bytes. */
-const SEGMENT_BYTES_HELD = 2_048;
+const MAX_MEMORY_PER_SEGMENT_BYTES = 2_048;
 
 /** Estimates the bytes of memory reachable from `log`, without its disk. An object counts as 50. */
 function heldBytes(log: LogStore, disk: Disk): number {
   const seen = new Set<unknown>([disk, Object.getPrototypeOf(disk)]);
-  const left: unknown[] = [log];
+  const unvisited: unknown[] = [log];
   let sum = 0;
-  while (left.length > 0) {
-    const value = left.pop();
+  while (unvisited.length > 0) {
+    const value = unvisited.pop();
     if (typeof value === "string") sum += value.length;
     if (typeof value !== "object" || value === null || seen.has(value)) continue;
     seen.add(value);
-    if (ArrayBuffer.isView(value)) left.push(value.buffer);
+    if (ArrayBuffer.isView(value)) unvisited.push(value.buffer);
     else if (value instanceof ArrayBuffer) sum += value.byteLength;
-    else if (value instanceof Map) left.push(...value.keys(), ...value.values());
-    else left.push(...Object.values(value));
+    else if (value instanceof Map) unvisited.push(...value.keys(), ...value.values());
+    else unvisited.push(...Object.values(value));
     sum += 50;
   }
   return sum;
@@ -49,8 +49,8 @@ function heldBytes(log: LogStore, disk: Disk): number {
 
 /** Appends entries until the log has `count` more segments. */
 async function grow(log: LogStore, disk: FakeDisk, count: number): Promise<void> {
-  const wanted = listSegmentNames(disk).length + count;
-  while (listSegmentNames(disk).length < wanted) {
+  const targetCount = listSegmentNames(disk).length + count;
+  while (listSegmentNames(disk).length < targetCount) {
     for (let at = 0; at < 15; at++) appendText(log, 1, ["x".repeat(900)]);
     await flushAll(log);
     log.markCommitted(log.lastIndex);
@@ -58,11 +58,11 @@ async function grow(log: LogStore, disk: FakeDisk, count: number): Promise<void>
 }
 
 /** Opens a copy of the log, and returns the bytes read, the open files and the memory used. */
-function started(disk: FakeDisk) {
+function measureStart(disk: FakeDisk) {
   const copy = new CountingDisk(disk.copy());
   const { log } = openTestStore(copy.disk, LIMITS);
-  const { readBytes, maxOpenFiles: openFilesMax } = copy;
-  return { readBytes, openFilesMax, heldBytes: heldBytes(log, copy.disk) };
+  const { readBytes, maxOpenFiles } = copy;
+  return { readBytes, maxOpenFiles, heldBytes: heldBytes(log, copy.disk) };
 }
 
 describe("LogStore with a long log", () => {
@@ -74,14 +74,16 @@ describe("LogStore with a long log", () => {
     for (let client = 0; client < SESSIONS; client++)
       appendText(log, 1, ["x"], { clientId: client.toString(16).padStart(32, "0") });
     await grow(log, disk, 10);
-    const short = started(disk);
-    const heldBefore = heldBytes(log, counted.disk);
+    const short = measureStart(disk);
+    const memoryBefore = heldBytes(log, counted.disk);
     await grow(log, disk, 90);
-    const long = started(disk);
+    const long = measureStart(disk);
     expect(long.readBytes - short.readBytes).toBeLessThanOrEqual(90 * PAGE_BYTES);
-    expect(long.openFilesMax).toBe(short.openFilesMax);
-    expect(long.heldBytes - short.heldBytes).toBeLessThan(90 * SEGMENT_BYTES_HELD);
-    expect(heldBytes(log, counted.disk) - heldBefore).toBeLessThan(90 * SEGMENT_BYTES_HELD);
+    expect(long.maxOpenFiles).toBe(short.maxOpenFiles);
+    expect(long.heldBytes - short.heldBytes).toBeLessThan(90 * MAX_MEMORY_PER_SEGMENT_BYTES);
+    expect(heldBytes(log, counted.disk) - memoryBefore).toBeLessThan(
+      90 * MAX_MEMORY_PER_SEGMENT_BYTES,
+    );
     expect(counted.maxOpenFiles).toBeLessThan(20);
   });
 
@@ -89,8 +91,8 @@ describe("LogStore with a long log", () => {
     const { disk, log } = createLogFixture(LIMITS);
     for (let term = 1; term <= 300; term++) appendText(log, term, ["x"]);
     for (
-      const wanted = listSegmentNames(disk).length + 3;
-      listSegmentNames(disk).length < wanted;
+      const targetCount = listSegmentNames(disk).length + 3;
+      listSegmentNames(disk).length < targetCount;
     ) {
       await appendAndFlush(log, 300, ["x".repeat(15_000)]);
       log.markCommitted(log.lastIndex);
@@ -103,14 +105,14 @@ describe("LogStore with a long log", () => {
   it("writes a backlog of 12 MB in batches of less than 5 MiB", async () => {
     const memory = new FakeDisk();
     createTestStore(memory, LOG_LIMITS);
-    let [written, most] = [0, 0];
+    let [written, largestBatchBytes] = [0, 0];
     const disk = withFileOverrides(memory, (file) => ({
       writeSync: (position, bytes) => {
         written += bytes.length;
         file.writeSync(position, bytes);
       },
       fsyncAsync: (done) => {
-        most = Math.max(most, written);
+        largestBatchBytes = Math.max(largestBatchBytes, written);
         written = 0;
         file.fsyncAsync(done);
       },
@@ -123,8 +125,8 @@ describe("LogStore with a long log", () => {
     for (let at = 0; at < 12; at += 1) appendText(log, 1, entries);
     await flushAll(log);
     expect(log.unflushedBytes).toBe(0);
-    expect(most).toBeGreaterThan(2 << 20);
-    expect(most).toBeLessThan(5 << 20);
+    expect(largestBatchBytes).toBeGreaterThan(2 << 20);
+    expect(largestBatchBytes).toBeLessThan(5 << 20);
     log.close();
   });
 });

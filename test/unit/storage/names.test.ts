@@ -21,31 +21,31 @@ import { CLUSTER_ID, BOOTSTRAP_RECORD } from "../../support/storage/log-fixture.
 const ANA = { process: "a1".repeat(16), userHost: "ana@lab-07" };
 const BEN = { process: "b2".repeat(16), userHost: "ben@lab-08" };
 
-type Claim = Extract<LeaseChange, { type: "acquire" }>;
+type Acquisition = Extract<LeaseChange, { type: "acquire" }>;
 
-function claim(kind: LeaseKind, holder = ANA, more: Partial<Claim> = {}): Claim {
-  const usual = { name: "vip", ttlMs: 5_000, offset: null, afterIndex: 1_000 };
-  return { type: "acquire", kind, holder, ...usual, ...more };
+function acquire(kind: LeaseKind, holder = ANA, overrides: Partial<Acquisition> = {}): Acquisition {
+  const defaults = { name: "vip", ttlMs: 5_000, offset: null, afterIndex: 1_000 };
+  return { type: "acquire", kind, holder, ...defaults, ...overrides };
 }
 
 const release = { type: "release", name: "vip", deletes: false } as const;
-const forget = { ...release, deletes: true } as const;
+const deletion = { ...release, deletes: true } as const;
 const done = { type: "done", name: "vip", exit: 3, tookMs: 41_000 } as const;
-const position = { type: "offset", name: "vip" } as const;
+const saveOffset = { type: "offset", name: "vip" } as const;
 
 /**
  * Parses a change such as "ana lock", "ben consumer from 5", "release" or "offset 7". Changes other
  * than acquisitions use token 11, which belongs to the first acquisition of each test.
  */
-function changeOf(text: string): LeaseChange {
-  const [what = "", kind = "", how = "", number] = text.split(" ");
-  if (what === "ana" || what === "ben") {
-    const more = { ...(how === "from" && { offset: Number(number) }) };
-    const late = { ...(how === "after" && { afterIndex: Number(number) }) };
-    return claim(kind as LeaseKind, what === "ana" ? ANA : BEN, { ...more, ...late });
+function parseChange(text: string): LeaseChange {
+  const [action = "", kind = "", modifier = "", number] = text.split(" ");
+  if (action === "ana" || action === "ben") {
+    const overrides = { ...(modifier === "from" && { offset: Number(number) }) };
+    const late = { ...(modifier === "after" && { afterIndex: Number(number) }) };
+    return acquire(kind as LeaseKind, action === "ana" ? ANA : BEN, { ...overrides, ...late });
   }
-  if (what === "offset") return { ...position, token: 11, offset: Number(kind) };
-  return { ...{ release, forget, done }[what as "done"], token: 11 };
+  if (action === "offset") return { ...saveOffset, token: 11, offset: Number(kind) };
+  return { ...{ release, forget: deletion, done }[action as "done"], token: 11 };
 }
 
 describe("LeaseTable.apply", () => {
@@ -122,7 +122,7 @@ describe("LeaseTable.apply", () => {
   ])("%s", (_, changes, expected) => {
     const table = new LeaseTable(NO_LEASES);
     for (const [at, text] of changes.split(", ").entries())
-      table.apply(changeOf(text), 11 + at, 100 + at);
+      table.apply(parseChange(text), 11 + at, 100 + at);
     const row = table.get("vip");
     if (expected === undefined) expect(row).toBeUndefined();
     else expect(row).toMatchObject(expected);
@@ -130,10 +130,10 @@ describe("LeaseTable.apply", () => {
 });
 
 /** Returns an acquisition with a lease name of the maximum length and a long holder name. */
-function longClaim(kind: LeaseKind, at: number, index: number): Claim {
+function longAcquisition(kind: LeaseKind, at: number, index: number): Acquisition {
   const name = `${kind} ${at} `.padEnd(64, "x");
   const userHost = "username@a-machine-with-a-long-name.local".slice(0, 40);
-  return claim(kind, { ...ANA, userHost }, { name, ttlMs: 600_000, afterIndex: index });
+  return acquire(kind, { ...ANA, userHost }, { name, ttlMs: 600_000, afterIndex: index });
 }
 
 /** Returns a table with 1,024 consumers, 1,024 running jobs and 10,000 finished jobs. */
@@ -141,7 +141,7 @@ function fullTable(): { readonly table: LeaseTable; readonly next: number } {
   const table = new LeaseTable(NO_LEASES);
   let index = 2 ** 40;
   const add = (kind: LeaseKind, at: number): void => {
-    const change = longClaim(kind, at, index);
+    const change = longAcquisition(kind, at, index);
     table.apply(change, ++index, 1_700_000_000_000);
     if (at >= 10_000) return;
     const { name } = change;
@@ -158,7 +158,7 @@ describe("a full LeaseTable", () => {
 
   it("rejects a new lease instead of evicting an active one", () => {
     for (const kind of ["once", "consumer", "lock"] as const)
-      expect(table.preview(longClaim(kind, 99_999, next), next, 1)).toBeUndefined();
+      expect(table.preview(longAcquisition(kind, 99_999, next), next, 1)).toBeUndefined();
     expect([...table.active]).toHaveLength(2_048);
   });
 
@@ -177,9 +177,9 @@ describe("a full LeaseTable", () => {
   });
 
   it("fits into a segment header with a full session table, and the header fits into a frame", () => {
-    const names = table.snapshotAt(next);
+    const leases = table.snapshotAt(next);
     const sessions = new Uint8Array(LOG_LIMITS.maxSessions * 32);
-    const head = {
+    const header = {
       segmentBytes: 33_554_432,
       segmentNumber: 7,
       clusterId: CLUSTER_ID,
@@ -190,47 +190,47 @@ describe("a full LeaseTable", () => {
       logStart: 1,
       firstEntry: 1,
       previousSegment: 6,
-      snapshot: { ...initialStateOf(BOOTSTRAP_RECORD), sessions, leases: names },
+      snapshot: { ...initialStateOf(BOOTSTRAP_RECORD), sessions, leases },
     };
-    const bytes = encodeSegmentHeader(head);
+    const bytes = encodeSegmentHeader(header);
     const read = decodeSegmentHeader(bytes);
-    expect(typeof read === "string" ? read : read.snapshot?.leases).toEqual(names);
-    const at = { term: 1, round: 1, lastIncludedIndex: next, lastIncludedTerm: 1 };
-    const [configuration] = head.snapshot.configurations;
-    const message = { type: "installSnapshot", ...at, configuration: configuration! } as const;
+    expect(typeof read === "string" ? read : read.snapshot?.leases).toEqual(leases);
+    const fields = { term: 1, round: 1, lastIncludedIndex: next, lastIncludedTerm: 1 };
+    const [configuration] = header.snapshot.configurations;
+    const message = { type: "installSnapshot", ...fields, configuration: configuration! } as const;
     const frame = encodeFrame({ type: "raft", message, bytes });
     expect(packedBytes(frame)).toBeLessThan(MAX_FRAME_BYTES);
   });
 });
 
 /** Returns a random change to one of three leases. */
-function anyChange(rolls: FuzzRandom, index: number): LeaseChange {
+function randomChange(rolls: FuzzRandom, index: number): LeaseChange {
   const name = rolls.pick(["a", "b", "c"]);
   const kind = rolls.pick(["lock", "consumer", "once"] as const);
   const after = index - 1 - rolls.below(8);
   const token = Math.max(1, index - 1 - rolls.below(8));
   return rolls.pick<LeaseChange>([
-    claim(kind, rolls.pick([ANA, BEN]), { name, afterIndex: after }),
+    acquire(kind, rolls.pick([ANA, BEN]), { name, afterIndex: after }),
     { ...release, name, token },
-    { ...forget, name, token },
+    { ...deletion, name, token },
     { ...done, name, token },
-    { ...position, name, token, offset: index - rolls.below(4) },
+    { ...saveOffset, name, token, offset: index - rolls.below(4) },
   ]);
 }
 
 /** Sorts the leases of a snapshot by name, because only finished jobs have a defined order. */
-function sorted({ rows, maxReleasedToken: freed }: LeaseSnapshot): LeaseSnapshot {
-  return { maxReleasedToken: freed, rows: rows.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
+function sorted({ rows, maxReleasedToken }: LeaseSnapshot): LeaseSnapshot {
+  return { maxReleasedToken, rows: rows.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
 }
 
 describe("LeaseTable history", () => {
   it("applies 300,000 uncommitted offset changes, as a restart may, within the test timeout", () => {
     const table = new LeaseTable(NO_LEASES);
-    table.apply(claim("consumer", ANA, { offset: 0 }), 1, 1);
+    table.apply(acquire("consumer", ANA, { offset: 0 }), 1, 1);
     // With this many changes, scanning all earlier changes for each new one would take minutes.
     const count = 300_000;
     for (let index = 2; index <= count; index++)
-      table.apply({ ...position, token: 1, offset: index - 1 }, index, 1);
+      table.apply({ ...saveOffset, token: 1, offset: index - 1 }, index, 1);
     expect(table.get("vip", count - 1)?.offset).toBe(count - 2);
     table.settle(count);
     expect(table.get("vip")?.offset).toBe(count - 1);
@@ -243,16 +243,16 @@ describe("LeaseTable history", () => {
       let log: LeaseChange[] = [];
       let settled = 0;
       for (let step = 0; step < 200; step++) {
-        const turn = rolls.below(20);
-        if (turn === 0) {
-          const left = settled + rolls.below(log.length - settled + 1);
-          log = log.slice(0, left);
-          table.rollback(left + 1);
-        } else if (turn === 1) {
+        const choice = rolls.below(20);
+        if (choice === 0) {
+          const remaining = settled + rolls.below(log.length - settled + 1);
+          log = log.slice(0, remaining);
+          table.rollback(remaining + 1);
+        } else if (choice === 1) {
           settled += rolls.below(log.length - settled + 1);
           table.settle(settled);
         } else {
-          const change = anyChange(rolls, log.length + 1);
+          const change = randomChange(rolls, log.length + 1);
           log.push(change);
           table.apply(change, log.length, 1);
         }

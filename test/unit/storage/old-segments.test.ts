@@ -30,7 +30,7 @@ const LIMITS = {
   cachePageBytes: 16_384,
   maxSessions: 8,
 };
-const PIECE = 57_000;
+const READ_BYTES = 57_000;
 
 /**
  * Returns a closed log of three full segments and part of a fourth. `middle` is a record in the
@@ -59,9 +59,9 @@ describe("reading closed segments", () => {
     const { log } = openTestStore(counted.disk, LIMITS);
     const before = counted.readBytes;
     for (let next = 1; next <= log.lastIndex;) {
-      const found = log.read(next, PIECE);
-      expect(found?.firstIndex).toBe(next);
-      next = (found?.lastIndex ?? log.lastIndex) + 1;
+      const page = log.read(next, READ_BYTES);
+      expect(page?.firstIndex).toBe(next);
+      next = (page?.lastIndex ?? log.lastIndex) + 1;
     }
     expect((counted.readBytes - before) / bytes).toBeLessThan(1.6);
     log.close();
@@ -69,13 +69,13 @@ describe("reading closed segments", () => {
 
   it("reuses a read buffer only after releaseReadBuffers is called", async () => {
     const { log } = openTestStore((await fullSegments()).disk, LIMITS);
-    const first = log.read(1, PIECE)?.bytes ?? new Uint8Array(0);
+    const first = log.read(1, READ_BYTES)?.bytes ?? new Uint8Array(0);
     const copy = new Uint8Array(first);
-    const second = log.read(100, PIECE)?.bytes;
+    const second = log.read(100, READ_BYTES)?.bytes;
     expect(second?.buffer).not.toBe(first.buffer);
     expect(first).toEqual(copy);
     log.releaseReadBuffers();
-    const again = [1, 50].map((index) => log.read(index, PIECE)?.bytes.buffer);
+    const again = [1, 50].map((index) => log.read(index, READ_BYTES)?.bytes.buffer);
     expect(new Set(again)).toEqual(new Set([first.buffer, second?.buffer]));
     log.close();
   });
@@ -83,7 +83,7 @@ describe("reading closed segments", () => {
   it("retains at most 4 MiB of read buffers for reuse", async () => {
     const { log } = openTestStore((await fullSegments()).disk, LIMITS);
     const readAll = (): Set<ArrayBufferLike | undefined> =>
-      new Set(Array.from({ length: 100 }, (_, at) => log.read(1 + at, PIECE)?.bytes.buffer));
+      new Set(Array.from({ length: 100 }, (_, at) => log.read(1 + at, READ_BYTES)?.bytes.buffer));
     const before = readAll();
     expect(before.size).toBe(100);
     log.releaseReadBuffers();
@@ -99,50 +99,50 @@ describe("reading closed segments", () => {
     const { log } = openTestStore(disk, LIMITS);
     // The corrupt range extends to the end of the batch, because later checksums depend on the
     // corrupt record.
-    expect(readWithSeek(log, 156, PIECE)?.firstIndex).toBe(156);
+    expect(readWithSeek(log, 156, READ_BYTES)?.firstIndex).toBe(156);
     expect(log.repair.corruptRanges.map(({ from, to }) => [from, to])).toEqual([[151, 155]]);
-    expect(log.read(151, PIECE)).toBeNull();
-    expect(log.read(150, PIECE)?.lastIndex).toBe(150);
+    expect(log.read(151, READ_BYTES)).toBeNull();
+    expect(log.read(150, READ_BYTES)?.lastIndex).toBe(150);
     expect(readTexts(log).length).toBe(150);
     log.close();
   });
 
   it("continues past a corrupt sync marker without reporting corruption", async () => {
-    const { disk, log: made } = createLogFixture(LIMITS);
-    const appendTen = async (what: string): Promise<void> => {
-      for (let at = 0; at < 10; at++) await appendAndFlush(made, 1, [`${what} ${at}`]);
+    const { disk, log: original } = createLogFixture(LIMITS);
+    const appendTen = async (prefix: string): Promise<void> => {
+      for (let at = 0; at < 10; at++) await appendAndFlush(original, 1, [`${prefix} ${at}`]);
     };
     await appendTen("before");
-    for (const nowMs of [200, 400]) made.tick(nowMs);
+    for (const nowMs of [200, 400]) original.tick(nowMs);
     await appendTen("after");
     disk.crash();
-    spoilFirstSeal(disk);
+    corruptFirstSyncMarker(disk);
     const { log } = openTestStore(disk, LIMITS);
     expect(log.repair.corruptRanges).toEqual([]);
     // Read as a leader does for a follower: a page of entries, then the checksum that precedes the
     // next page.
-    expect(log.read(1, PIECE)?.lastIndex).toBe(10);
+    expect(log.read(1, READ_BYTES)?.lastIndex).toBe(10);
     expect(log.checksumAt(10)?.lastIndex).toBe(10);
-    expect(readWithSeek(log, 11, PIECE)?.firstIndex).toBe(11);
+    expect(readWithSeek(log, 11, READ_BYTES)?.firstIndex).toBe(11);
     log.close();
   });
 });
 
 /** Limits with which every segment has the maximum size, as in a busy log. */
-const FULL = { ...LOG_LIMITS, minSegmentBytes: LOG_LIMITS.maxSegmentBytes };
+const MAX_SEGMENT_LIMITS = { ...LOG_LIMITS, minSegmentBytes: LOG_LIMITS.maxSegmentBytes };
 
 /**
  * Returns a closed log of one full segment and part of another. `middle` is a record near the
  * middle of the full segment, and `index` is its last index.
  */
 async function fullSegment(): Promise<{ disk: FakeDisk; middle: Uint8Array; index: number }> {
-  const { disk, log } = createLogFixture(FULL);
+  const { disk, log } = createLogFixture(MAX_SEGMENT_LIMITS);
   const entries = Array.from({ length: 64 }, (_, at) => `${at} ${"x".repeat(1_000)}`);
   let middle: Uint8Array = new Uint8Array(0);
   let index = 0;
-  for (let bytes = 0; bytes < 1.05 * FULL.maxSegmentBytes; bytes += middle.length) {
+  for (let bytes = 0; bytes < 1.05 * MAX_SEGMENT_LIMITS.maxSegmentBytes; bytes += middle.length) {
     const record = appendText(log, 1, entries);
-    if (bytes < 0.6 * FULL.maxSegmentBytes) [middle, index] = [record, log.lastIndex];
+    if (bytes < 0.6 * MAX_SEGMENT_LIMITS.maxSegmentBytes) [middle, index] = [record, log.lastIndex];
     await flushAll(log);
   }
   log.close();
@@ -151,50 +151,56 @@ async function fullSegment(): Promise<{ disk: FakeDisk; middle: Uint8Array; inde
 
 describe("seeking in a closed segment of 32 MiB", () => {
   /** Seeks to `index`, and returns the largest number of bytes read in one loop iteration. */
-  function mostInOneTurn(disk: FakeDisk, index: number, wanted: Uint8Array | null): number {
+  function maxBytesPerIteration(
+    disk: FakeDisk,
+    index: number,
+    expected: Uint8Array | null,
+  ): number {
     const counted = new CountingDisk(disk);
-    const { log } = openTestStore(counted.disk, FULL);
-    let most = 0;
+    const { log } = openTestStore(counted.disk, MAX_SEGMENT_LIMITS);
+    let maxBytes = 0;
     let read: LogRead | null = null;
-    for (let turn = 1; turn === 1 || log.isReadPending(index); turn += 1) {
+    for (let iteration = 1; iteration === 1 || log.isReadPending(index); iteration += 1) {
       const before = counted.readBytes;
-      log.tick(turn);
+      log.tick(iteration);
       read = log.read(index, 1);
       log.releaseReadBuffers();
-      most = Math.max(most, counted.readBytes - before);
+      maxBytes = Math.max(maxBytes, counted.readBytes - before);
     }
-    expect(read?.bytes ?? null).toEqual(wanted);
+    expect(read?.bytes ?? null).toEqual(expected);
     log.close();
-    return most;
+    return maxBytes;
   }
 
   it("reads less than 2 MiB per loop iteration, even if the record is corrupt", async () => {
     const { disk, middle, index } = await fullSegment();
-    expect(mostInOneTurn(disk, index, middle)).toBeLessThan(1 << 20);
+    expect(maxBytesPerIteration(disk, index, middle)).toBeLessThan(1 << 20);
     corruptRecord(disk, middle);
-    expect(mostInOneTurn(disk, index, null)).toBeLessThan(2 << 20);
+    expect(maxBytesPerIteration(disk, index, null)).toBeLessThan(2 << 20);
   });
 });
 
 describe("reading from ten segments", () => {
-  const TEN = { ...LIMITS, minSegmentBytes: 2_500_000, maxSegmentBytes: 2_500_000 };
+  const TEN_SEGMENT_LIMITS = { ...LIMITS, minSegmentBytes: 2_500_000, maxSegmentBytes: 2_500_000 };
   /** The number of records per segment. */
-  const EACH = 41;
+  const RECORDS_PER_SEGMENT = 41;
 
   async function tenSegments(): Promise<LogStore> {
-    const { log } = createLogFixture(TEN);
-    for (let at = 0; at < 10.5 * EACH; at++) await appendAndFlush(log, 1, ["x".repeat(60_000)]);
+    const { log } = createLogFixture(TEN_SEGMENT_LIMITS);
+    for (let at = 0; at < 10.5 * RECORDS_PER_SEGMENT; at++)
+      await appendAndFlush(log, 1, ["x".repeat(60_000)]);
     return log;
   }
 
   function readEach(log: LogStore): void {
-    for (let index = EACH - 1; index < log.lastIndex; index += EACH) readWithSeek(log, index);
+    for (let index = RECORDS_PER_SEGMENT - 1; index < log.lastIndex; index += RECORDS_PER_SEGMENT)
+      readWithSeek(log, index);
   }
 
   it("finds a previously read entry without a new seek after its file was closed", async () => {
     const log = await tenSegments();
     readEach(log);
-    for (const index of [15, EACH - 1]) readWithSeek(log, index);
+    for (const index of [15, RECORDS_PER_SEGMENT - 1]) readWithSeek(log, index);
     expect(log.read(15, 1)).not.toBeNull();
     log.close();
   });
@@ -204,7 +210,7 @@ describe("reading from ten segments", () => {
     appendText(log, 1, ["another"]);
     let isDurable = false;
     startFlush(log, () => (isDurable = true));
-    readWithSeek(log, 10 * EACH + 1);
+    readWithSeek(log, 10 * RECORDS_PER_SEGMENT + 1);
     readEach(log);
     await drainMicrotasks();
     expect(isDurable).toBe(true);
@@ -213,7 +219,7 @@ describe("reading from ten segments", () => {
 });
 
 /** Corrupts the first sync marker, which is a batch without records. */
-function spoilFirstSeal(disk: FakeDisk): void {
+function corruptFirstSyncMarker(disk: FakeDisk): void {
   const name = disk.list().find((path) => path.endsWith(".log")) ?? "";
   const bytes = contentsOf(disk, name);
   for (let at = bytes.indexOf(BATCH_MAGIC); at >= 0; at = bytes.indexOf(BATCH_MAGIC, at + 1)) {

@@ -11,12 +11,12 @@ import { drainMicrotasks } from "../../support/storage/log-fixture.ts";
 import { FakeDisk } from "../../support/storage/fake-disk.ts";
 
 const MIB = 1_048_576;
-const CHUNK = MIB / 4;
+const CHUNK_BYTES = MIB / 4;
 
 /**
  * Starts to preallocate a segment of 4 MiB. `usedFraction` is the used part of the active segment.
  */
-async function prepared(usedShare = 0) {
+async function startPreallocation(usedFraction = 0) {
   let steps = 0;
   const schedule = (step: () => void): void => {
     steps += 1;
@@ -28,34 +28,34 @@ async function prepared(usedShare = 0) {
   const events = { canAllocate: () => true, onChange: () => ready++, onFatal: fatal };
   const preallocator = new Preallocator(disk, 1, null, events);
   const filled = async (): Promise<number> => {
-    for (let turn = 0; turn < 100; turn++) await drainMicrotasks();
+    for (let round = 0; round < 100; round++) await drainMicrotasks();
     if (!disk.exists(preparingName(1))) return ready > 0 ? 4 * MIB : 0;
     const file = disk.open(preparingName(1), false);
     return file.size();
   };
-  preallocator.request(4 * MIB, usedShare);
+  preallocator.request(4 * MIB, usedFraction);
   return { preallocator, filled, ready: () => ready, steps: () => steps };
 }
 
 describe("Preallocator", () => {
   it("pauses 4 ms between chunks of zeros while the active segment has space", async () => {
-    const { preallocator, filled } = await prepared();
-    const begun = await filled();
-    expect(begun).toBe(MIB);
-    expect(await filled()).toBe(begun);
+    const { preallocator, filled } = await startPreallocation();
+    const initialBytes = await filled();
+    expect(initialBytes).toBe(MIB);
+    expect(await filled()).toBe(initialBytes);
     preallocator.tick(100);
     expect(preallocator.nextDeadlineMs()).toBe(104);
     preallocator.tick(103);
-    expect(await filled()).toBe(begun);
+    expect(await filled()).toBe(initialBytes);
     preallocator.tick(104);
-    expect(await filled()).toBe(begun + CHUNK);
+    expect(await filled()).toBe(initialBytes + CHUNK_BYTES);
   });
 
   it("stays ahead of the use of the active segment, and does not pause once it is full", async () => {
-    const { preallocator, filled, ready } = await prepared();
+    const { preallocator, filled, ready } = await startPreallocation();
     await filled();
     preallocator.request(4 * MIB, 0.2);
-    expect(await filled()).toBe(8 * CHUNK);
+    expect(await filled()).toBe(8 * CHUNK_BYTES);
     expect(ready()).toBe(0);
     preallocator.request(4 * MIB, 1);
     expect(await filled()).toBe(4 * MIB);
@@ -63,7 +63,7 @@ describe("Preallocator", () => {
   });
 
   it("allocates the rest of the file without writing zeros if the active segment is full", async () => {
-    const { preallocator, filled, ready, steps } = await prepared();
+    const { preallocator, filled, ready, steps } = await startPreallocation();
     await filled();
     const before = steps();
     preallocator.request(4 * MIB, 1);
@@ -74,7 +74,7 @@ describe("Preallocator", () => {
   });
 
   it("writes zeros, which make later syncs cheaper, if the active segment is nearly empty", async () => {
-    const { filled, ready } = await prepared(0.01);
+    const { filled, ready } = await startPreallocation(0.01);
     expect([await filled(), ready()]).toEqual([2 * MIB, 0]);
   });
 });

@@ -4,18 +4,18 @@ import { describe, expect, it } from "vitest";
 import { retryWhileFileBusy } from "../../../src/os/file-system.ts";
 
 /** Returns an operation that fails with `code` the given number of times and then succeeds. */
-function heldFor(refusals: number, code: string) {
+function failingOperation(failures: number, code: string) {
   const tried = { times: 0 };
   const change = (): void => {
     tried.times += 1;
-    if (tried.times <= refusals) throw Object.assign(new Error(code), { code });
+    if (tried.times <= failures) throw Object.assign(new Error(code), { code });
   };
   return { tried, change };
 }
 
 describe("retryWhileFileBusy", () => {
   it("retries on Windows until another program, such as a virus scanner, releases the file", () => {
-    const { tried, change } = heldFor(3, "EBUSY");
+    const { tried, change } = failingOperation(3, "EBUSY");
     retryWhileFileBusy(change, "win32");
     expect(tried.times).toBe(4);
   });
@@ -24,7 +24,7 @@ describe("retryWhileFileBusy", () => {
     ["ENOSPC", "win32"],
     ["EPERM", "linux"],
   ])("throws %s on %s without a retry", (code, platform) => {
-    const { tried, change } = heldFor(1, code);
+    const { tried, change } = failingOperation(1, code);
     expect(() => retryWhileFileBusy(change, platform)).toThrow(code);
     expect(tried.times).toBe(1);
   });

@@ -60,11 +60,11 @@ describe("the record encoding", () => {
         const array = encodePayloads(payloads);
         expect(checkPayloads(array, MAX_ENTRY_BYTES)).toBe(lengths.length);
         const record = encodeRecord(FIELDS, array, 9);
-        const head = readRecordHeader(record, 0);
-        expect(head).toMatchObject({ ...FIELDS, count: lengths.length, bytes: record.length });
+        const header = readRecordHeader(record, 0);
+        expect(header).toMatchObject({ ...FIELDS, count: lengths.length, bytes: record.length });
         expect(payloadsOf(record, 0)?.map((payload) => payload.length)).toEqual(lengths);
         expect(verifyRecords(record, 9, FIELDS.firstIndex)).toMatchObject({
-          lastChecksum: typeof head === "string" ? 0 : head.checksum,
+          lastChecksum: typeof header === "string" ? 0 : header.checksum,
         });
       }),
       { numRuns: 60 },
@@ -72,17 +72,17 @@ describe("the record encoding", () => {
   });
 
   it("fails verification if any bit is flipped or an index is skipped", () => {
-    const record = (firstIndex: number, entry: string, chain: number): Uint8Array =>
-      encodeRecord({ ...FIELDS, firstIndex }, encodePayloads([text(entry)]), chain);
+    const record = (firstIndex: number, entry: string, checksum: number): Uint8Array =>
+      encodeRecord({ ...FIELDS, firstIndex }, encodePayloads([text(entry)]), checksum);
     const first = record(1, "one", 1);
     for (let bit = 0; bit < first.length * 8; bit += 1) {
       const bad = first.slice();
       bad[bit >> 3] = (bad[bit >> 3] ?? 0) ^ (1 << (bit & 7));
       expect(verifyRecords(bad, 1, 1)).toHaveProperty("reason");
     }
-    const head = readRecordHeader(first, 0);
-    const chain = typeof head === "string" ? 0 : head.checksum;
-    const third = record(3, "three", chain);
+    const header = readRecordHeader(first, 0);
+    const checksum = typeof header === "string" ? 0 : header.checksum;
+    const third = record(3, "three", checksum);
     expect(verifyRecords(Buffer.concat([first, third]), 1, 1)).toMatchObject({
       offset: first.length,
     });
@@ -137,11 +137,11 @@ describe("encodeMembers and decodeMembers", () => {
 
 describe("clusterIdOf", () => {
   it("depends on the cluster name, but not on the order of the initial members", () => {
-    const turned = {
+    const reversed = {
       ...BOOTSTRAP_RECORD,
       initialMembers: [...BOOTSTRAP_RECORD.initialMembers].reverse(),
     };
-    expect(clusterIdOf(turned)).toBe(CLUSTER_ID);
+    expect(clusterIdOf(reversed)).toBe(CLUSTER_ID);
     expect(clusterIdOf({ ...BOOTSTRAP_RECORD, cluster: "g4" })).not.toBe(CLUSTER_ID);
     expect(canonicalBootstrapText(BOOTSTRAP_RECORD).split("\n")[0]).toBe("raft founding 1");
     expect(checksumSeed(CLUSTER_ID)).not.toBe(checksumSeed("0".repeat(32)));

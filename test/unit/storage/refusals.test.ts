@@ -20,14 +20,14 @@ import { FakeDisk } from "../../support/storage/fake-disk.ts";
 
 const ENTRIES = 40;
 /** The simulated time per loop iteration. It exceeds the retry delay for a full disk. */
-const TURN_MS = 1_100;
+const ITERATION_MS = 1_100;
 /** The distance between the operations at which a fault is injected in successive runs. */
 const STRIDE = 3;
 /** The number of loop iterations for which the disk stays full. */
-const FULL_TURNS = 8;
+const DISK_FULL_ITERATIONS = 8;
 
 /** Runs a fixed workload on a log, and collects the disk errors that the log reports. */
-class Life {
+class WorkloadFixture {
   readonly disk: FakeDisk;
   /** The messages of the errors that the log reported or threw. */
   readonly errors: string[] = [];
@@ -48,29 +48,29 @@ class Life {
    *   of the repair also finds the disk full.
    * @returns The log, or null if the workload threw.
    */
-  play(fullAt = Infinity): LogStore | null {
+  run(fullAt = Infinity): LogStore | null {
     try {
       const onFatal = ({ message }: DiskError): void => void this.errors.push(message);
       const { log, hardStateStore } = openTestStore(this.disk, undefined, { onFatal });
-      let old: Uint8Array = new Uint8Array(0);
+      let oldRecord: Uint8Array = new Uint8Array(0);
       for (let at = 1; at <= ENTRIES && this.errors.length === 0; at++) {
         const record = appendText(log, 1, ["x".repeat(this.entryBytes)]);
-        if (at === 5) old = record;
+        if (at === 5) oldRecord = record;
         if (at === 30) log.truncate(30);
         if (at === fullAt) this.disk.capacityBytes = this.disk.usedBytes();
-        if (at === fullAt + FULL_TURNS) this.disk.capacityBytes = Infinity;
+        if (at === fullAt + DISK_FULL_ITERATIONS) this.disk.capacityBytes = Infinity;
         hardStateStore.write({ term: at, votedFor: null }, () => {});
-        this.turn(log);
+        this.iterate(log);
         log.read(1 + (at >> 1), 1);
       }
       this.disk.capacityBytes = Infinity;
-      for (let turn = 0; turn < 5; turn++) this.turn(log);
-      this.disk.withoutFaults(() => corruptRecord(this.disk, old));
+      for (let i = 0; i < 5; i++) this.iterate(log);
+      this.disk.withoutFaults(() => corruptRecord(this.disk, oldRecord));
       readWithSeek(log, 5);
-      if (fullAt < Infinity) this.refuseOnce("write", ".log", this.disk.diskFullCode);
-      for (let turn = 0; turn < 20 && this.errors.length === 0; turn++) {
-        log.repair.handleData(old, () => {});
-        this.turn(log);
+      if (fullAt < Infinity) this.failOnce("write", ".log", this.disk.diskFullCode);
+      for (let i = 0; i < 20 && this.errors.length === 0; i++) {
+        log.repair.handleData(oldRecord, () => {});
+        this.iterate(log);
       }
       return log;
     } catch (thrown) {
@@ -79,7 +79,7 @@ class Life {
     }
   }
 
-  refuseOnce(
+  failOnce(
     operation: FakeDisk["faults"][number]["operation"],
     path: string,
     code: string,
@@ -88,16 +88,16 @@ class Life {
     this.disk.faults.push({ operation, path, code, after });
   }
 
-  private turn(log: LogStore): void {
+  private iterate(log: LogStore): void {
     startFlush(log);
-    this.settle();
-    log.tick((this.nowMs += TURN_MS));
-    this.settle();
+    this.runAllTasks();
+    log.tick((this.nowMs += ITERATION_MS));
+    this.runAllTasks();
     log.releaseReadBuffers();
     this.disk.withoutFaults(() => expect(oversizedSegments(this.disk)).toEqual([]));
   }
 
-  private settle(): void {
+  private runAllTasks(): void {
     while (this.tasks.length > 0) this.tasks.shift()?.();
   }
 }
@@ -107,23 +107,23 @@ describe("LogStore with disk errors", () => {
     "stops with a fatal error if a %s fails at any point",
     (operation) => {
       for (let after = 0; ; after += STRIDE) {
-        const life = new Life();
-        life.refuseOnce(operation, "", "EIO", after);
-        life.play();
-        const isRefused = life.disk.faults.length === 0;
-        expect(life.errors.join(), `after ${after}`).toMatch(isRefused ? /EIO/ : /^$/);
-        if (!isRefused) return;
+        const fixture = new WorkloadFixture();
+        fixture.failOnce(operation, "", "EIO", after);
+        fixture.run();
+        const hasFailed = fixture.disk.faults.length === 0;
+        expect(fixture.errors.join(), `after ${after}`).toMatch(hasFailed ? /EIO/ : /^$/);
+        if (!hasFailed) return;
       }
     },
   );
 
   it("either loses no entries or stops with a fatal error if one read fails", () => {
     for (let after = 0; ; after++) {
-      const life = new Life();
-      life.refuseOnce("read", "", "EIO", after);
-      const log = life.play();
-      if (life.disk.faults.length > 0) return;
-      if (life.errors.length > 0) expect(life.errors.join(), `after ${after}`).toMatch(/EIO/);
+      const fixture = new WorkloadFixture();
+      fixture.failOnce("read", "", "EIO", after);
+      const log = fixture.run();
+      if (fixture.disk.faults.length > 0) return;
+      if (fixture.errors.length > 0) expect(fixture.errors.join(), `after ${after}`).toMatch(/EIO/);
       else expect(log === null ? [] : readTexts(log)).toHaveLength(ENTRIES - 1);
     }
   });
@@ -132,10 +132,10 @@ describe("LogStore with disk errors", () => {
     "continues without an error after a temporary %s at any point",
     (code) => {
       for (let fullAt = 1; fullAt <= ENTRIES; fullAt++) {
-        const life = new Life(1_000 + 7 * fullAt);
-        life.disk.diskFullCode = code;
-        const log = life.play(fullAt);
-        expect(life.errors, `full at ${fullAt}`).toEqual([]);
+        const fixture = new WorkloadFixture(1_000 + 7 * fullAt);
+        fixture.disk.diskFullCode = code;
+        const log = fixture.run(fullAt);
+        expect(fixture.errors, `full at ${fullAt}`).toEqual([]);
         expect([log?.acceptsEntries, log?.unflushedBytes, log?.repair.corruptRanges]).toEqual([
           true,
           0,

@@ -47,7 +47,7 @@ import {
   appendAndFlush,
 } from "../../support/storage/log-fixture.ts";
 
-const CHILD = { cluster: "raft", id: 7, incarnation: "7".repeat(32), nowMs: 5 };
+const NEW_MEMBER = { cluster: "raft", id: 7, incarnation: "7".repeat(32), nowMs: 5 };
 /** The last index of the gap that separates a successor's entries from the inherited ones. */
 const GAP_END = 1_000_000_000;
 const START = { cluster: "raft", nowMs: 9, freshIncarnation: "9".repeat(32) };
@@ -56,13 +56,13 @@ const START = { cluster: "raft", nowMs: 9, freshIncarnation: "9".repeat(32) };
  * Returns a stopped member with 31 entries. The last two are a trim before index 10 and a retention
  * policy of one byte.
  */
-async function parent(): Promise<{ disk: FakeDisk; entries: readonly string[] }> {
+async function createPredecessor(): Promise<{ disk: FakeDisk; entries: readonly string[] }> {
   const { disk, log, hardStateStore } = createMemberLogFixture();
   appendText(log, 3, [""], { kind: RECORD_KIND.noop });
   for (let at = 2; at <= 29; at++) appendText(log, 3, [`entry ${at}`]);
   log.append(nextRecord(log, 3, [encodeTrim(10)], { kind: RECORD_KIND.trim }));
-  const rule = encodeRetention({ bytes: 1, ageMs: null });
-  log.append(nextRecord(log, 3, [rule], { kind: RECORD_KIND.retention }));
+  const policy = encodeRetention({ bytes: 1, ageMs: null });
+  log.append(nextRecord(log, 3, [policy], { kind: RECORD_KIND.retention }));
   await flushAll(log);
   const entries = readTexts(log);
   log.close();
@@ -73,71 +73,71 @@ async function parent(): Promise<{ disk: FakeDisk; entries: readonly string[] }>
 /** Returns a backup of the predecessor's log, as a disk and as an open `OfflineLog`. */
 async function backup(): Promise<{
   copied: FakeDisk;
-  held: OfflineLog;
+  offlineLog: OfflineLog;
   entries: readonly string[];
 }> {
-  const { disk, entries } = await parent();
-  const source = offline(disk);
+  const { disk, entries } = await createPredecessor();
+  const source = openOffline(disk);
   const copied = new FakeDisk();
-  const copy = BackupWriter.open(copied, BOOTSTRAP_RECORD);
-  if (typeof copy === "string") throw new Error(copy);
-  for (let next = 1; next <= source.lastIndex; next = copy.lastIndex + 1)
-    copy.add(source.read(next, 1_000));
-  copy.close();
-  return { copied, held: offline(copied), entries };
+  const writer = BackupWriter.open(copied, BOOTSTRAP_RECORD);
+  if (typeof writer === "string") throw new Error(writer);
+  for (let next = 1; next <= source.lastIndex; next = writer.lastIndex + 1)
+    writer.add(source.read(next, 1_000));
+  writer.close();
+  return { copied, offlineLog: openOffline(copied), entries };
 }
 
-function offline(disk: Disk): OfflineLog {
-  const held = OfflineLog.open(disk, undefined, SMALL_LIMITS);
-  if (held === null) throw new Error("the disk has no log");
-  return held;
+function openOffline(disk: Disk): OfflineLog {
+  const offlineLog = OfflineLog.open(disk, undefined, SMALL_LIMITS);
+  if (offlineLog === null) throw new Error("the disk has no log");
+  return offlineLog;
 }
 
-function recovered(disk: Disk, before: Identity, digit = "7"): Identity {
-  const made = recover(disk, before, { incarnation: digit.repeat(32), nowMs: 5 }, SMALL_LIMITS);
-  if ("ok" in made) throw new Error(made.reason);
-  return made;
+function mustRecover(disk: Disk, before: Identity, digit = "7"): Identity {
+  const result = recover(disk, before, { incarnation: digit.repeat(32), nowMs: 5 }, SMALL_LIMITS);
+  if ("ok" in result) throw new Error(result.reason);
+  return result;
 }
 
-function foundingOf({ bootstrapRecord: founding }: Identity): BootstrapRecord {
-  if (founding === null) throw new Error("the identity has no bootstrap record");
-  return founding;
+function bootstrapRecordOf({ bootstrapRecord }: Identity): BootstrapRecord {
+  if (bootstrapRecord === null) throw new Error("the identity has no bootstrap record");
+  return bootstrapRecord;
 }
 
 /** Returns the store options that a node with the given identity would use. */
 function optionsOf(disk: Disk, identity: Identity): StoreOptions {
-  const founding = foundingOf(identity);
+  const bootstrapRecord = bootstrapRecordOf(identity);
   return {
     ...storeOptions(disk),
-    clusterId: logIdOf(founding),
+    clusterId: logIdOf(bootstrapRecord),
     incarnation: identity.logIncarnation,
-    bootstrapRecord: founding,
-    isInitialMember: founding.initialMembers.some(
+    bootstrapRecord,
+    isInitialMember: bootstrapRecord.initialMembers.some(
       ({ incarnation }) => incarnation === identity.incarnation,
     ),
   };
 }
 
-const opened = (options: StoreOptions): LogStore =>
+const openLog = (options: StoreOptions): LogStore =>
   openTestStore(options.disk, SMALL_LIMITS, options).log;
 
 describe.each([
   [
     "restored",
     async () => {
-      const { held, entries } = await backup();
+      const { offlineLog, entries } = await backup();
       const disk = new FakeDisk();
-      return { disk, entries, identity: runToCompletion(restore(held, disk, CHILD)) };
+      return { disk, entries, identity: runToCompletion(restore(offlineLog, disk, NEW_MEMBER)) };
     },
   ],
   [
     "recovered",
     async () => {
-      const { disk, entries } = await parent();
-      return { disk, entries, identity: recovered(disk, MEMBER_IDENTITY) };
+      const { disk, entries } = await createPredecessor();
+      return { disk, entries, identity: mustRecover(disk, MEMBER_IDENTITY) };
     },
   ],
-] as const)("a %s log", (_how, make) => {
+] as const)("a %s log", (_label, make) => {
   it("keeps the old entries, makes this node the only voter, and continues after an index gap", async () => {
     const { disk, entries, identity } = await make();
     expect(identity).toMatchObject({
@@ -148,7 +148,7 @@ describe.each([
     const started = openIdentity(disk, { ...START, id: identity.id });
     expect(started).toMatchObject({ ok: true, fresh: false });
     for (let start = 1; start <= 3; start++) {
-      const log = opened(optionsOf(disk, identity));
+      const log = openLog(optionsOf(disk, identity));
       expect(log.state.configurations.at(-1)).toEqual({
         index: 32,
         members: [{ id: identity.id, incarnation: "7".repeat(32), role: "voter" }],
@@ -174,20 +174,20 @@ describe.each([
 
   it("can be replicated to a new member from the first entry", async () => {
     const { disk, identity } = await make();
-    const log = opened(optionsOf(disk, identity));
+    const log = openLog(optionsOf(disk, identity));
     const fresh = { incarnation: "8".repeat(32), logIncarnation: "8".repeat(32) };
     const other = optionsOf(new FakeDisk(), { ...identity, ...fresh });
     expect(createStore(other)).toEqual({ ok: true });
-    const newcomer = opened(other);
-    for (let next = 1; next <= log.lastIndex; next = newcomer.lastIndex + 1) {
+    const newMember = openLog(other);
+    for (let next = 1; next <= log.lastIndex; next = newMember.lastIndex + 1) {
       const page = readWithSeek(log, next, 1_000);
-      expect(page?.prevChecksum).toBe(newcomer.lastChecksum);
-      newcomer.append(page?.bytes ?? new Uint8Array(0));
-      newcomer.markCommitted(newcomer.lastIndex);
-      await flushAll(newcomer);
+      expect(page?.prevChecksum).toBe(newMember.lastChecksum);
+      newMember.append(page?.bytes ?? new Uint8Array(0));
+      newMember.markCommitted(newMember.lastIndex);
+      await flushAll(newMember);
     }
-    newcomer.close();
-    const again = opened(other);
+    newMember.close();
+    const again = openLog(other);
     expect(readTexts(again)).toEqual(readTexts(log));
     expect([again.lastIndex, again.firstEntry]).toEqual([GAP_END, 1]);
     again.close();
@@ -196,10 +196,10 @@ describe.each([
 
 describe("restore", () => {
   it("writes nothing if the end of the source log is corrupt", () => {
-    const damage = new CorruptionError("the file is incomplete", "0000000002.log", 7);
+    const corruption = new CorruptionError("the file is incomplete", "0000000002.log", 7);
     const disk = new FakeDisk();
-    const held = { corruption: damage } as unknown as OfflineLog;
-    expect(() => runToCompletion(restore(held, disk, CHILD))).toThrow(damage);
+    const offlineLog = { corruption } as unknown as OfflineLog;
+    expect(() => runToCompletion(restore(offlineLog, disk, NEW_MEMBER))).toThrow(corruption);
     expect(disk.list()).toEqual([]);
   });
 
@@ -211,49 +211,56 @@ describe("restore", () => {
   });
 
   it("preserves the consumers and client sessions that trimmed entries created", async () => {
-    const { disk } = await parent();
+    const { disk } = await createPredecessor();
     const { log } = openTestStore(disk);
     const holder = { process: "a1".repeat(16), userHost: "ana@lab-07" };
-    const wish = { name: "list", holder, ttlMs: 5_000, offset: 20, afterIndex: 31 };
-    const claim = encode(leaseChange, { type: "acquire", kind: "consumer", ...wish });
-    log.append(nextRecord(log, 3, [claim], { kind: RECORD_KIND.acquire }));
+    const fields = { name: "list", holder, ttlMs: 5_000, offset: 20, afterIndex: 31 };
+    const acquisition = encode(leaseChange, { type: "acquire", kind: "consumer", ...fields });
+    log.append(nextRecord(log, 3, [acquisition], { kind: RECORD_KIND.acquire }));
     await appendAndFlush(log, 3, ["another client's"], { clientId: "5".repeat(32) });
     await appendAndFlush(log, 3, ["stays"], { clientId: "6".repeat(32) });
     log.markCommitted(34);
     log.trimBefore(34);
     await appendAndFlush(log, 3, ["stays too"]);
     const target = new FakeDisk();
-    const child = opened(optionsOf(target, runToCompletion(restore(offline(disk), target, CHILD))));
-    expect([child.firstEntry, child.state.leases.get("list")?.offset]).toEqual([34, 20]);
-    expect(child.state.sessions.get("5".repeat(32))).toMatchObject({ lastIndex: 33 });
+    const successor = openLog(
+      optionsOf(target, runToCompletion(restore(openOffline(disk), target, NEW_MEMBER))),
+    );
+    expect([successor.firstEntry, successor.state.leases.get("list")?.offset]).toEqual([34, 20]);
+    expect(successor.state.sessions.get("5".repeat(32))).toMatchObject({ lastIndex: 33 });
   });
 
   it("lowers consumer offsets and tokens that lie beyond the end of an incomplete backup", async () => {
-    const source = offline((await parent()).disk);
+    const source = openOffline((await createPredecessor()).disk);
     const [copied, target] = [new FakeDisk(), new FakeDisk()];
-    const copy = BackupWriter.open(copied, BOOTSTRAP_RECORD) as BackupWriter;
-    const reader = { name: "list", kind: "consumer", ttlMs: 5_000, sinceMs: 0 } as const;
+    const writer = BackupWriter.open(copied, BOOTSTRAP_RECORD) as BackupWriter;
+    const consumer = { name: "list", kind: "consumer", ttlMs: 5_000, sinceMs: 0 } as const;
     const far = { token: GAP_END + 5, offset: GAP_END + 500 };
-    copy.add(source.read(20, 0), [{ ...reader, ...far, holder: null, done: null, live: null }]);
-    copy.close();
-    const child = opened(
-      optionsOf(target, runToCompletion(restore(offline(copied), target, CHILD))),
+    writer.add(source.read(20, 0), [{ ...consumer, ...far, holder: null, done: null, live: null }]);
+    writer.close();
+    const successor = openLog(
+      optionsOf(target, runToCompletion(restore(openOffline(copied), target, NEW_MEMBER))),
     );
-    expect(child.state.leases.get("list")).toMatchObject({ token: 19, offset: copy.lastIndex });
+    expect(successor.state.leases.get("list")).toMatchObject({
+      token: 19,
+      offset: writer.lastIndex,
+    });
   });
 
   it("rejects a log that has lost entries to corruption, as recover does", async () => {
-    const { disk } = await parent();
+    const { disk } = await createPredecessor();
     CorruptionMarker.open(disk, true, 40);
     const missing = "the log lost entries to corruption and has not been repaired yet";
-    expect(() => runToCompletion(restore(offline(disk), new FakeDisk(), CHILD))).toThrow(missing);
-    expect(() => recovered(disk, MEMBER_IDENTITY)).toThrow(missing);
+    expect(() => runToCompletion(restore(openOffline(disk), new FakeDisk(), NEW_MEMBER))).toThrow(
+      missing,
+    );
+    expect(() => mustRecover(disk, MEMBER_IDENTITY)).toThrow(missing);
   });
 
   it("leaves a directory that starts as a new node if it is interrupted", async () => {
-    const { held } = await backup();
+    const { offlineLog } = await backup();
     const disk = new FakeDisk();
-    const steps = restore(held, disk, CHILD);
+    const steps = restore(offlineLog, disk, NEW_MEMBER);
     steps.next();
     disk.crash();
     expect(openIdentity(disk, { ...START, id: 7 })).toMatchObject({ ok: true, fresh: true });
@@ -263,51 +270,53 @@ describe("restore", () => {
 
 describe("recover", () => {
   it("leaves the entries of the old log unchanged", async () => {
-    const { disk, entries } = await parent();
-    recovered(disk, MEMBER_IDENTITY);
+    const { disk, entries } = await createPredecessor();
+    mustRecover(disk, MEMBER_IDENTITY);
     const { log } = openTestStore(disk);
     expect([log.lastIndex, readTexts(log)]).toEqual([31, entries]);
     log.close();
   });
 
   it("does not change the identity until every file has been synced", async () => {
-    const { disk } = await parent();
+    const { disk } = await createPredecessor();
     for (const path of disk.list()) {
-      const copy = disk.copy();
-      copy.faults.push({ operation: "sync", path, code: "EIO", after: 0 });
-      expect(() => recovered(copy, MEMBER_IDENTITY)).toThrow("EIO");
-      expect(readIdentity(copy)).toMatchObject({ identity: { bootstrapRecord: BOOTSTRAP_RECORD } });
+      const writer = disk.copy();
+      writer.faults.push({ operation: "sync", path, code: "EIO", after: 0 });
+      expect(() => mustRecover(writer, MEMBER_IDENTITY)).toThrow("EIO");
+      expect(readIdentity(writer)).toMatchObject({
+        identity: { bootstrapRecord: BOOTSTRAP_RECORD },
+      });
     }
   });
 
   it("creates a cluster that cannot extend the backup of its predecessor", async () => {
     const { copied } = await backup();
-    const identity = recovered((await parent()).disk, MEMBER_IDENTITY);
-    expect(BackupWriter.open(copied, foundingOf(identity))).toBe(PREDECESSOR_REASON);
+    const identity = mustRecover((await createPredecessor()).disk, MEMBER_IDENTITY);
+    expect(BackupWriter.open(copied, bootstrapRecordOf(identity))).toBe(PREDECESSOR_REASON);
     expect(BackupWriter.open(copied, BOOTSTRAP_RECORD)).toBeInstanceOf(BackupWriter);
   });
 
   it("creates a cluster whose own backup can resume within the inherited entries", async () => {
-    const { disk } = await parent();
-    const identity = recovered(disk, MEMBER_IDENTITY);
-    const log = opened(optionsOf(disk, identity));
+    const { disk } = await createPredecessor();
+    const identity = mustRecover(disk, MEMBER_IDENTITY);
+    const log = openLog(optionsOf(disk, identity));
     const copied = new FakeDisk();
     for (let next = 1; next <= log.lastIndex;) {
-      const copy = BackupWriter.open(copied, foundingOf(identity)) as BackupWriter;
-      expect(copy.add(readWithSeek(log, next, 0)!)).toBeNull();
-      copy.close();
-      next = copy.lastIndex + 1;
+      const writer = BackupWriter.open(copied, bootstrapRecordOf(identity)) as BackupWriter;
+      expect(writer.add(readWithSeek(log, next, 0)!)).toBeNull();
+      writer.close();
+      next = writer.lastIndex + 1;
     }
     log.close();
   });
 
   it("creates a log that is reported as corrupt if inherited entries are missing", async () => {
-    const { disk } = await parent();
-    const identity = recovered(disk, MEMBER_IDENTITY);
-    const founding = foundingOf(identity);
+    const { disk } = await createPredecessor();
+    const identity = mustRecover(disk, MEMBER_IDENTITY);
+    const bootstrapRecord = bootstrapRecordOf(identity);
     const longer = {
-      ...founding,
-      predecessor: { ...founding.predecessor!, index: 32, checksum: 1 },
+      ...bootstrapRecord,
+      predecessor: { ...bootstrapRecord.predecessor!, index: 32, checksum: 1 },
     };
     expect(openStore({ ...optionsOf(disk, identity), bootstrapRecord: longer })).toMatchObject({
       problem: "corrupt",
@@ -316,19 +325,19 @@ describe("recover", () => {
   });
 
   it("can be repeated, and tracks the index gaps and the order of the successor clusters", async () => {
-    const { disk, entries } = await parent();
-    const first = recovered(disk, MEMBER_IDENTITY);
-    const second = recovered(disk, first, "8");
-    expect(foundingOf(second).predecessor).toMatchObject({ index: 31, earlierIndexes: [] });
-    const log = opened(optionsOf(disk, second));
+    const { disk, entries } = await createPredecessor();
+    const first = mustRecover(disk, MEMBER_IDENTITY);
+    const second = mustRecover(disk, first, "8");
+    expect(bootstrapRecordOf(second).predecessor).toMatchObject({ index: 31, earlierIndexes: [] });
+    const log = openLog(optionsOf(disk, second));
     await appendAndFlush(log, 2_000, ["one more"]);
     log.close();
-    const third = recovered(disk, second, "9");
-    expect(foundingOf(third).predecessor).toMatchObject({
+    const third = mustRecover(disk, second, "9");
+    expect(bootstrapRecordOf(third).predecessor).toMatchObject({
       index: GAP_END + 1,
       earlierIndexes: [31],
     });
-    const again = opened(optionsOf(disk, third));
+    const again = openLog(optionsOf(disk, third));
     expect(again.lastIndex).toBe(2 * GAP_END);
     expect(readTexts(again).filter((text) => text.startsWith("entry "))).toEqual(
       entries.slice(1, 29),
@@ -336,10 +345,10 @@ describe("recover", () => {
     await flushAll(again);
     again.close();
     expect(inspectDisk(disk)?.entries).toBe(32);
-    const copied = runToCompletion(restore(offline(disk), new FakeDisk(), CHILD));
-    expect(foundingOf(copied).predecessor?.earlierIndexes).toEqual([31, GAP_END + 1]);
+    const copied = runToCompletion(restore(openOffline(disk), new FakeDisk(), NEW_MEMBER));
+    expect(bootstrapRecordOf(copied).predecessor?.earlierIndexes).toEqual([31, GAP_END + 1]);
 
-    const [one, two, three] = [first, second, third].map(foundingOf);
+    const [one, two, three] = [first, second, third].map(bootstrapRecordOf);
     expect([one, two, three].map((record) => isSuccessorOf(record!, BOOTSTRAP_RECORD))).toEqual([
       true,
       true,
@@ -369,8 +378,8 @@ describe("countEntriesBetween", () => {
   ])(
     "counts the entries after index %i up to index %i as %i, skipping index gaps",
     (after, to, entries) => {
-      const at = { clusterId: "", term: 0, checksum: 0 };
-      const twice = { ...at, index: GAP_END + 1, earlierIndexes: [31] };
+      const fields = { clusterId: "", term: 0, checksum: 0 };
+      const twice = { ...fields, index: GAP_END + 1, earlierIndexes: [31] };
       expect(countEntriesBetween(twice, after, to)).toBe(entries);
     },
   );

@@ -30,21 +30,26 @@ import {
 } from "../../support/storage/log-fixture.ts";
 import { FakeDisk, withCrashPoints } from "../../support/storage/fake-disk.ts";
 
-const LATER = "although a later log segment exists";
+const LATER_SEGMENT_REASON = "although a later log segment exists";
 
 /**
  * Returns a crashed log with two used segments and a preallocated one. The second segment is active
  * and has one batch of two records. The result also has the name of the active segment, the offset
  * of its first batch, and its number of used bytes.
  */
-async function inUse(): Promise<{ disk: FakeDisk; name: string; first: number; used: number }> {
+async function createCrashedLog(): Promise<{
+  disk: FakeDisk;
+  name: string;
+  first: number;
+  used: number;
+}> {
   const { disk, log } = createLogFixture();
   await drainMicrotasks();
   await appendAndFlush(log, 1, ["a".repeat(SMALL_LIMITS.minSegmentBytes - 2_000)]);
   await drainMicrotasks();
   appendText(log, 1, ["b".repeat(3_000)]);
   await appendAndFlush(log, 1, ["c".repeat(3_000)]);
-  for (let turn = 0; turn < 20; turn++) await drainMicrotasks();
+  for (let step = 0; step < 20; step++) await drainMicrotasks();
   disk.crash();
   const logs = disk.list().filter((file) => parseSegmentName(file) !== null);
   expect(logs).toHaveLength(3);
@@ -56,36 +61,38 @@ async function inUse(): Promise<{ disk: FakeDisk; name: string; first: number; u
 }
 
 /** The name of the preallocated segment. */
-const BEHIND = "0000000003.log";
+const PREALLOCATED_SEGMENT = "0000000003.log";
 
-type InUse = Awaited<ReturnType<typeof inUse>>;
+type CrashedLog = Awaited<ReturnType<typeof createCrashedLog>>;
 
-const zero = ({ disk, name, used }: InUse): void => disk.overwrite(name, 0, new Uint8Array(used));
-const remove = ({ disk, name }: InUse): void => disk.remove(name);
+const zero = ({ disk, name, used }: CrashedLog): void =>
+  disk.overwrite(name, 0, new Uint8Array(used));
+const remove = ({ disk, name }: CrashedLog): void => disk.remove(name);
 /** Writes one byte to the preallocated segment, as if the log had just started to use it. */
-const begin = ({ disk }: InUse): void => disk.overwrite(BEHIND, 600, new Uint8Array([1]));
+const startNextSegment = ({ disk }: CrashedLog): void =>
+  disk.overwrite(PREALLOCATED_SEGMENT, 600, new Uint8Array([1]));
 const flip =
   (byte: number) =>
-  ({ disk, name, first }: InUse): void =>
+  ({ disk, name, first }: CrashedLog): void =>
     disk.flipBit(name, (first + byte) * 8);
 
 describe("log recovery when a preallocated segment follows the active segment", () => {
-  it.each<[string, string, readonly ((log: InUse) => void)[]]>([
-    ["contains only zeros", `${ONLY_ZEROS_REASON}, ${LATER}`, [zero]],
+  it.each<[string, string, readonly ((log: CrashedLog) => void)[]]>([
+    ["contains only zeros", `${ONLY_ZEROS_REASON}, ${LATER_SEGMENT_REASON}`, [zero]],
     [
       "contains only zeros and the next segment is partly written",
-      `${ONLY_ZEROS_REASON}, ${LATER}`,
-      [zero, begin],
+      `${ONLY_ZEROS_REASON}, ${LATER_SEGMENT_REASON}`,
+      [zero, startNextSegment],
     ],
-    ["is missing", `the file is missing, ${LATER}`, [remove]],
+    ["is missing", `the file is missing, ${LATER_SEGMENT_REASON}`, [remove]],
     [
       "is missing and the next segment is partly written",
-      `the file is missing, ${LATER}`,
-      [remove, begin],
+      `the file is missing, ${LATER_SEGMENT_REASON}`,
+      [remove, startNextSegment],
     ],
     [
       "has zeros in place of its header",
-      `the segment header is missing, ${LATER}`,
+      `the segment header is missing, ${LATER_SEGMENT_REASON}`,
       [(log) => zero({ ...log, used: 4_096 })],
     ],
     [
@@ -98,10 +105,10 @@ describe("log recovery when a preallocated segment follows the active segment", 
       "there is no valid data after the segment header",
       [flip(BATCH_HEADER_BYTES + 200)],
     ],
-  ])("reports corruption if the active segment %s", async (_, reason, spoil) => {
-    const log = await inUse();
+  ])("reports corruption if the active segment %s", async (_, reason, changes) => {
+    const log = await createCrashedLog();
     expect(tryOpenTestStore(log.disk.copy())).toMatchObject({ ok: true, minCommitIndexToVote: 0 });
-    for (const change of spoil) change(log);
+    for (const change of changes) change(log);
     expect(tryOpenTestStore(log.disk)).toMatchObject({
       problem: "corrupt",
       file: log.name,
@@ -118,13 +125,16 @@ describe("log recovery", () => {
     openTestStore(disk).log.close();
     const name = disk.list().findLast((file) => file.endsWith(".log")) ?? "";
     const file = disk.open(name, false);
-    const head = decodeSegmentHeader(file.readSync(0, 4_096));
-    if (typeof head === "string" || head.snapshot === null)
+    const header = decodeSegmentHeader(file.readSync(0, 4_096));
+    if (typeof header === "string" || header.snapshot === null)
       throw new Error("the header has no snapshot");
-    expect([head.termBefore, head.snapshot.termRuns.length]).toEqual([2, 2]);
-    const told = head.snapshot;
-    const rewrite = (runs: typeof told.termRuns): void => {
-      file.writeSync(0, encodeSegmentHeader({ ...head, snapshot: { ...told, termRuns: runs } }));
+    expect([header.termBefore, header.snapshot.termRuns.length]).toEqual([2, 2]);
+    const snapshot = header.snapshot;
+    const rewrite = (runs: typeof snapshot.termRuns): void => {
+      file.writeSync(
+        0,
+        encodeSegmentHeader({ ...header, snapshot: { ...snapshot, termRuns: runs } }),
+      );
       file.fsyncSync();
     };
     const reasonNow = (): unknown => {
@@ -132,20 +142,23 @@ describe("log recovery", () => {
       return opened.ok ? "none" : [opened.problem, opened.reason];
     };
     // First make the header claim that entry 2 has term 1, and then that term 1 starts at entry 2.
-    rewrite(told.termRuns.map((run, at) => (at === 1 ? { ...run, term: 1 } : run)));
-    const both = "entry 2 has term 2 in this header, but term 1 in earlier ones";
-    expect(reasonNow()).toEqual(["corrupt", `segment headers contradict each other: ${both}`]);
-    rewrite(told.termRuns.map((run, at) => (at === 0 ? { ...run, firstIndex: 2 } : run)));
+    rewrite(snapshot.termRuns.map((run, at) => (at === 1 ? { ...run, term: 1 } : run)));
+    const contradiction = "entry 2 has term 2 in this header, but term 1 in earlier ones";
+    expect(reasonNow()).toEqual([
+      "corrupt",
+      `segment headers contradict each other: ${contradiction}`,
+    ]);
+    rewrite(snapshot.termRuns.map((run, at) => (at === 0 ? { ...run, firstIndex: 2 } : run)));
     const none = "none records the term of entry 1";
     expect(reasonNow()).toEqual(["corrupt", `segment headers contradict each other: ${none}`]);
-    rewrite(told.termRuns);
+    rewrite(snapshot.termRuns);
     expect(reasonNow()).toBe("none");
   });
 });
 
 it("does not append to a segment whose only sync failed, so later entries survive a power cut", async () => {
-  const { disk, ...made } = createLogFixture();
-  let { log } = made;
+  const { disk, ...initial } = createLogFixture();
+  let { log } = initial;
   for (const text of ["one", "two"]) await appendAndFlush(log, 1, [text]);
   const first = disk.list().find((name) => name.endsWith(".log")) ?? "";
   log.close();
@@ -169,40 +182,40 @@ it.each([
   ["corrupt", true],
 ])(
   "keeps the earlier entries if a %s entry contains a copy of the start of its own segment",
-  async (_, isSealed) => {
-    const { disk, ...made } = createLogFixture();
-    let { log } = made;
+  async (_, hasSyncMarker) => {
+    const { disk, ...initial } = createLogFixture();
+    let { log } = initial;
     const entries = ["one", "two", "three"];
     for (const text of entries) await appendAndFlush(log, 1, [text]);
     const copy = disk.open("0000000001.log", false).readSync(0, 400);
     const record = nextRecord(log, 1, [copy]);
     log.append(record);
     await flushAll(log);
-    if (isSealed) log.close();
+    if (hasSyncMarker) log.close();
     disk.crash();
     corruptRecord(disk, record);
     ({ log } = openTestStore(disk));
     expect(readTexts(log)).toEqual(entries);
-    expect(log.repair.corruptRanges).toMatchObject(isSealed ? [{ from: 4, to: 4 }] : []);
+    expect(log.repair.corruptRanges).toMatchObject(hasSyncMarker ? [{ from: 4, to: 4 }] : []);
     log.close();
   },
 );
 
 describe("createStore", () => {
   it("succeeds after a power cut at any point of an earlier attempt", () => {
-    let ends = 0;
-    const made = new FakeDisk();
-    const stopped = withCrashPoints(made, (left) => {
-      for (const keep of [0, 1]) {
-        const disk = left.fork();
-        disk.powerCut(() => 0.5, keep);
+    let crashPoints = 0;
+    const initial = new FakeDisk();
+    const observed = withCrashPoints(initial, (crashedDisk) => {
+      for (const survivalProbability of [0, 1]) {
+        const disk = crashedDisk.fork();
+        disk.powerCut(() => 0.5, survivalProbability);
         expect(createStore(storeOptions(disk))).toEqual({ ok: true });
         expect(openTestStore(disk).log.lastIndex).toBe(0);
-        ends += 1;
+        crashPoints += 1;
       }
     });
-    createTestStore(stopped);
-    expect(ends).toBeGreaterThan(10);
+    createTestStore(observed);
+    expect(crashPoints).toBeGreaterThan(10);
   });
 
   it("reports corruption if the log has entries but the hard state file is missing", async () => {

@@ -27,13 +27,13 @@ import {
   appendAndFlush,
 } from "../../support/storage/log-fixture.ts";
 
-const BIG = "x".repeat(6_000);
+const LARGE_ENTRY = "x".repeat(6_000);
 
 /** Appends the entries `from` to `to`, which are identical in every log, with `batch` per flush. */
 async function fill(log: LogStore, from: number, to: number, batch = 1): Promise<void> {
   for (let at = from; at <= to; at++) {
     const timeMs = at === 5 ? 9_000 : 1_000 + at;
-    appendText(log, 1, [`${at} ${BIG}`], { timeMs, sequence: at });
+    appendText(log, 1, [`${at} ${LARGE_ENTRY}`], { timeMs, sequence: at });
     if (at % batch === 0) await flushAll(log);
   }
 }
@@ -55,14 +55,14 @@ async function trim(log: LogStore, firstEntry: number): Promise<void> {
 
 async function commit(log: LogStore): Promise<void> {
   log.markCommitted(log.lastIndex);
-  await durable(log);
+  await runBackgroundWork(log);
 }
 
 /** Ticks the log often enough for it to start a new segment and preallocate the next one. */
-async function durable(log: LogStore): Promise<void> {
-  for (let turn = 0; turn < 20; turn++) {
+async function runBackgroundWork(log: LogStore): Promise<void> {
+  for (let tick = 0; tick < 20; tick++) {
     await drainMicrotasks();
-    log.tick(turn);
+    log.tick(tick);
   }
 }
 
@@ -71,7 +71,7 @@ describe("a trim entry", () => {
     const { disk, log } = await tenEntries();
     const before = listSegmentNames(disk).length;
     await trim(log, 6);
-    await durable(log);
+    await runBackgroundWork(log);
     expect([log.firstEntry, log.baseIndex, listSegmentNames(disk).length]).toEqual([1, 0, before]);
     await commit(log);
     // Entries 5 and 6 share a segment.
@@ -87,30 +87,30 @@ describe("a trim entry", () => {
     await trim(log, 6);
     log.markCommitted(11);
     await drainMicrotasks();
-    const begun: string[] = [];
+    const activeSegments: string[] = [];
     for (let start = 0; start < 3; start++) {
       disk.crash();
-      const again = openTestStore(disk).log;
-      begun.push(again.activeSegmentName);
-      again.tick(200);
+      const reopened = openTestStore(disk).log;
+      activeSegments.push(reopened.activeSegmentName);
+      reopened.tick(200);
       await drainMicrotasks();
     }
-    expect(begun[2]).toBe(begun[1]);
+    expect(activeSegments[2]).toBe(activeSegments[1]);
   });
 
   it("takes effect after a restart only once it is known to be committed", async () => {
     const { disk, log } = await tenEntries();
     await trim(log, 6);
-    for (let at = 0; at < 3; at++) appendText(log, 1, [BIG]);
+    for (let at = 0; at < 3; at++) appendText(log, 1, [LARGE_ENTRY]);
     await flushAll(log);
     disk.crash();
-    const again = openTestStore(disk).log;
-    again.markCommitted(10);
-    await durable(again);
-    expect(again.firstEntry).toBe(1);
-    await commit(again);
-    expect(again.firstEntry).toBe(6);
-    again.close();
+    const reopened = openTestStore(disk).log;
+    reopened.markCommitted(10);
+    await runBackgroundWork(reopened);
+    expect(reopened.firstEntry).toBe(1);
+    await commit(reopened);
+    expect(reopened.firstEntry).toBe(6);
+    reopened.close();
   });
 
   it("never deletes itself or later entries", async () => {
@@ -147,11 +147,11 @@ describe("a trim entry", () => {
     appendText(log, 1, ["eleven"]);
     log.markCommitted(11);
     log.trimBefore(100);
-    await durable(log);
+    await runBackgroundWork(log);
     expect(log.firstEntry).toBe(10);
     await appendAndFlush(log, 1, ["twelve"]);
     log.trimBefore(100);
-    await durable(log);
+    await runBackgroundWork(log);
     expect(log.firstEntry).toBe(11);
     log.close();
   });
@@ -167,7 +167,7 @@ describe("a trim entry", () => {
       await trim(log, firstEntry);
       await commit(log);
       log.tick(firstEntry * 1_000);
-      await durable(log);
+      await runBackgroundWork(log);
       expect(log.firstEntry).toBe(firstEntry);
     }
     log.close();
@@ -175,7 +175,7 @@ describe("a trim entry", () => {
 
   it("frees space on a full disk by using the preallocated segment", async () => {
     const { disk, log } = await tenEntries();
-    await durable(log);
+    await runBackgroundWork(log);
     disk.capacityBytes = disk.usedBytes();
     await trim(log, 9);
     await commit(log);
@@ -200,19 +200,19 @@ describe("repair of corrupt entries that another member has trimmed", () => {
    * Repairs `log` with the records or the snapshot of `other`, and checks that no corruption
    * remains.
    */
-  async function ask(log: LogStore, other: LogStore): Promise<void> {
-    for (let turn = 1; turn < 50 && log.repair.corruptRanges.length > 0; turn++) {
+  async function repairFrom(log: LogStore, other: LogStore): Promise<void> {
+    for (let tick = 1; tick < 50 && log.repair.corruptRanges.length > 0; tick++) {
       const from = log.repair.corruptRanges[0]?.from ?? 0;
-      const answer = from <= other.baseIndex ? null : readWithSeek(other, from);
-      log.repair.handleData((answer?.bytes ?? other.readSnapshot()!).slice(), () => {});
-      await durable(log);
+      const response = from <= other.baseIndex ? null : readWithSeek(other, from);
+      log.repair.handleData((response?.bytes ?? other.readSnapshot()!).slice(), () => {});
+      await runBackgroundWork(log);
       log.releaseReadBuffers();
     }
     expect(log.repair.corruptRanges).toEqual([]);
   }
 
   /** Returns a disk with a log of ten entries in which the entry at `index` is corrupt. */
-  async function rottenAt(index: number, batch = 1): Promise<FakeDisk> {
+  async function createLogCorruptAt(index: number, batch = 1): Promise<FakeDisk> {
     const { disk, log } = await tenEntries(batch);
     const record = log.read(index, 1)?.bytes.slice() ?? new Uint8Array();
     log.close();
@@ -221,49 +221,56 @@ describe("repair of corrupt entries that another member has trimmed", () => {
   }
 
   it.each([
-    { where: "ends before the snapshot's last index", rotten: 3, to: 3, batch: 1 },
-    { where: "ends at the snapshot's last index", rotten: 5, to: 5, batch: 1 },
-    { where: "extends past the snapshot's last index", rotten: 5, to: 6, batch: 2 },
-  ])("adopts the member's snapshot if the corrupt range $where", async ({ rotten, to, batch }) => {
-    const disk = await rottenAt(rotten, batch);
-    const { log } = openTestStore(disk);
-    readWithSeek(log, rotten);
-    expect(log.repair.corruptRanges).toMatchObject([{ from: rotten, to }]);
-    const other = await donor(10, 7);
-    expect(other.baseIndex).toBe(5);
-    // The snapshot must be ignored, because the entries that it replaces are not known to be
-    // committed.
-    log.repair.handleData(other.readSnapshot()!, () => {});
-    await durable(log);
-    expect([log.baseIndex, log.repair.corruptRanges.length]).toEqual([0, 1]);
-    log.markCommitted(10);
-    await ask(log, other);
-    const whole = readTexts(other).slice(0, 5);
-    expect([log.baseIndex, log.firstEntry, readTexts(log)]).toEqual([5, 6, whole]);
-    log.close();
-    expect(unclosedFiles(disk)).toEqual([]);
-    disk.crash();
-    const again = openTestStore(disk).log;
-    expect([again.baseIndex, again.firstEntry, readTexts(again)]).toEqual([5, 6, whole]);
-    again.close();
-  });
+    { where: "ends before the snapshot's last index", corruptIndex: 3, to: 3, batch: 1 },
+    { where: "ends at the snapshot's last index", corruptIndex: 5, to: 5, batch: 1 },
+    { where: "extends past the snapshot's last index", corruptIndex: 5, to: 6, batch: 2 },
+  ])(
+    "adopts the member's snapshot if the corrupt range $where",
+    async ({ corruptIndex, to, batch }) => {
+      const disk = await createLogCorruptAt(corruptIndex, batch);
+      const { log } = openTestStore(disk);
+      readWithSeek(log, corruptIndex);
+      expect(log.repair.corruptRanges).toMatchObject([{ from: corruptIndex, to }]);
+      const other = await donor(10, 7);
+      expect(other.baseIndex).toBe(5);
+      // The snapshot must be ignored, because the entries that it replaces are not known to be
+      // committed.
+      log.repair.handleData(other.readSnapshot()!, () => {});
+      await runBackgroundWork(log);
+      expect([log.baseIndex, log.repair.corruptRanges.length]).toEqual([0, 1]);
+      log.markCommitted(10);
+      await repairFrom(log, other);
+      const intact = readTexts(other).slice(0, 5);
+      expect([log.baseIndex, log.firstEntry, readTexts(log)]).toEqual([5, 6, intact]);
+      log.close();
+      expect(unclosedFiles(disk)).toEqual([]);
+      disk.crash();
+      const reopened = openTestStore(disk).log;
+      expect([reopened.baseIndex, reopened.firstEntry, readTexts(reopened)]).toEqual([
+        5,
+        6,
+        intact,
+      ]);
+      reopened.close();
+    },
+  );
 
   it("keeps the latest configuration after a restart, although the next header has an older one", async () => {
     const large = { ...SMALL_LIMITS, minSegmentBytes: 65_536 };
     const [{ disk, log }, other] = [createLogFixture(large), createLogFixture().log];
     const members = [{ id: 9, incarnation: INCARNATION, role: "voter" }] as const;
-    for (const each of [log, other]) {
-      each.append(
-        nextRecord(each, 1, [encodeMembers(members)], { kind: RECORD_KIND.configuration }),
+    for (const eachLog of [log, other]) {
+      eachLog.append(
+        nextRecord(eachLog, 1, [encodeMembers(members)], { kind: RECORD_KIND.configuration }),
       );
-      await fill(each, 2, 16);
-      each.markCommitted(16);
+      await fill(eachLog, 2, 16);
+      eachLog.markCommitted(16);
     }
     other.trimBefore(6);
-    await durable(other);
+    await runBackgroundWork(other);
     corruptRecord(disk, readWithSeek(log, 3)!.bytes.slice());
     expect(readWithSeek(log, 3)).toBeNull();
-    await ask(log, other);
+    await repairFrom(log, other);
     log.close();
     expect(openTestStore(disk, large).log.state.configurations).toEqual([{ index: 1, members }]);
   });
@@ -275,11 +282,11 @@ describe("repair of corrupt entries that another member has trimmed", () => {
     corruptRecord(disk, readWithSeek(first, 3)!.bytes.slice());
     first.close();
     const { log } = openTestStore(disk, large);
-    await durable(log);
+    await runBackgroundWork(log);
     log.markCommitted(5);
     log.repair.handleData((await donor(10, 7)).readSnapshot()!, () => {});
     // Let the repair start to write the new segment, but do not let the write complete.
-    for (let turn = 0; turn < 20; turn++) log.tick(0);
+    for (let tick = 0; tick < 20; tick++) log.tick(0);
     log.truncate(6);
     await drainMicrotasks();
     disk.crash();
@@ -287,36 +294,36 @@ describe("repair of corrupt entries that another member has trimmed", () => {
   });
 
   it("uses the records of a third member if no entry is known to be committed", async () => {
-    const { log } = openTestStore(await rottenAt(3));
+    const { log } = openTestStore(await createLogCorruptAt(3));
     readWithSeek(log, 3);
     log.repair.handleData((await donor(10, 7)).readSnapshot()!, () => {});
-    await ask(log, (await tenEntries()).log);
+    await repairFrom(log, (await tenEntries()).log);
   });
 
   it("completes even if the log is truncated while the rewritten segment is being scanned", async () => {
     const large = { ...SMALL_LIMITS, minSegmentBytes: 262_144 };
-    const [{ disk, log }, whole] = [createLogFixture(large), createLogFixture().log];
-    for (const each of [log, whole]) await fill(each, 1, 50);
+    const [{ disk, log }, intact] = [createLogFixture(large), createLogFixture().log];
+    for (const eachLog of [log, intact]) await fill(eachLog, 1, 50);
     log.markCommitted(49);
     corruptRecord(disk, readWithSeek(log, 3)!.bytes.slice());
     expect(readWithSeek(log, 3)).toBeNull();
     log.repair.handleData((await donor(10, 7)).readSnapshot()!, () => {});
-    for (let turn = 0; turn < 60; turn++) log.tick(0);
+    for (let tick = 0; tick < 60; tick++) log.tick(0);
     await drainMicrotasks();
     log.truncate(50);
     await appendAndFlush(log, 2, ["fifty"]);
-    await ask(log, whole);
+    await repairFrom(log, intact);
   });
 
   it("restores the client sessions and terms from the member's snapshot", async () => {
-    const disk = await rottenAt(9);
+    const disk = await createLogCorruptAt(9);
     const { log } = openTestStore(disk);
     expect([log.isStateKnown, log.repair.corruptRanges.length]).toEqual([false, 1]);
     await fill(log, 11, 14);
     log.markCommitted(14);
     const other = await donor(14, 12);
     expect(other.baseIndex).toBe(10);
-    await ask(log, other);
+    await repairFrom(log, other);
     expect([log.isStateKnown, log.baseIndex]).toEqual([true, 10]);
     expect(log.state.sessions.get(CLIENT_ID)).toEqual({ lastSequence: 14, lastIndex: 14 });
     expect(log.state.termRuns).toEqual([{ firstIndex: 11, term: 1 }]);
@@ -328,42 +335,44 @@ describe("repair of corrupt entries that another member has trimmed", () => {
 describe("LogStore.closedSegments", () => {
   it("lists each segment's indexes, size and newest timestamp so far, also after a restart", async () => {
     const { disk, log } = await tenEntries();
-    const told = log.closedSegments;
-    expect(told.map(({ firstIndex, lastIndex }) => [firstIndex, lastIndex])).toEqual([
+    const segments = log.closedSegments;
+    expect(segments.map(({ firstIndex, lastIndex }) => [firstIndex, lastIndex])).toEqual([
       [1, 2],
       [3, 4],
       [5, 6],
       [7, 8],
     ]);
-    const times = told.map(({ newestTimeMs }) => newestTimeMs);
+    const times = segments.map(({ newestTimeMs }) => newestTimeMs);
     expect(times).toEqual([1_002, 1_004, 9_000, 9_000]);
     const bytes = log.read(1, 1)?.bytes.length ?? 0;
-    expect(told.map(({ recordBytes }) => recordBytes)).toEqual([1, 2, 3, 4].map(() => 2 * bytes));
+    expect(segments.map(({ recordBytes }) => recordBytes)).toEqual(
+      [1, 2, 3, 4].map(() => 2 * bytes),
+    );
     disk.crash();
-    expect(openTestStore(disk).log.closedSegments.slice(0, 4)).toEqual(told);
+    expect(openTestStore(disk).log.closedSegments.slice(0, 4)).toEqual(segments);
   });
 });
 
 describe("LogStore.installSnapshot", () => {
   it("needs a second flush for a snapshot that is installed while the first one is being flushed", async () => {
     const { log: donor } = await tenEntries();
-    const heads: Uint8Array[] = [];
+    const snapshots: Uint8Array[] = [];
     for (const firstEntry of [5, 9]) {
       await trim(donor, firstEntry);
       await commit(donor);
-      heads.push(donor.readSnapshot()!.slice());
+      snapshots.push(donor.readSnapshot()!.slice());
     }
     donor.close();
     const { log } = createLogFixture();
     const done: number[] = [];
-    const begin = (id: number): boolean => startFlush(log, (ended) => done.push(ended), id);
-    log.installSnapshot(heads[0]!);
+    const begin = (id: number): boolean => startFlush(log, (flushId) => done.push(flushId), id);
+    log.installSnapshot(snapshots[0]!);
     expect(begin(1)).toBe(true);
-    log.installSnapshot(heads[1]!);
-    await durable(log);
+    log.installSnapshot(snapshots[1]!);
+    await runBackgroundWork(log);
     expect(done).toEqual([1]);
     expect(begin(2)).toBe(true);
-    await durable(log);
+    await runBackgroundWork(log);
     expect([done, begin(3), log.baseIndex]).toEqual([[1, 2], false, 8]);
     log.close();
   });

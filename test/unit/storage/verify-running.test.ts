@@ -24,7 +24,7 @@ import {
 
 const verifyRunning = (disk: Disk): DirectoryReport => verifyDisk(disk, SMALL_LIMITS, true);
 
-interface Running {
+interface RunningNode {
   readonly disk: FakeDisk;
   readonly log: LogStore;
   /** A record in the second segment. */
@@ -34,14 +34,14 @@ interface Running {
 }
 
 /** Returns an open log with three full segments and part of a fourth. */
-async function running(): Promise<Running> {
+async function createRunningNode(): Promise<RunningNode> {
   const { disk, log } = createMemberLogFixture();
   const records: Uint8Array[] = [];
-  while (headed(disk).length < 4) {
+  while (usedSegments(disk).length < 4) {
     records.push(appendText(log, 1, [`entry ${log.lastIndex} `.padEnd(1_000, ".")]).slice());
     await flushAll(log);
   }
-  const second = contentsOf(disk, headed(disk)[1] ?? "");
+  const second = contentsOf(disk, usedSegments(disk)[1] ?? "");
   const old = records.find((record) => second.includes(record));
   const last = records.at(-1);
   if (old === undefined || last === undefined) throw new Error("expected records in four segments");
@@ -49,23 +49,23 @@ async function running(): Promise<Running> {
 }
 
 /** Returns the names of the segments that contain data, which excludes the preallocated one. */
-function headed(disk: FakeDisk): readonly string[] {
+function usedSegments(disk: FakeDisk): readonly string[] {
   return disk
     .list()
     .filter((name) => name.endsWith(".log") && contentsOf(disk, name).some((byte) => byte !== 0));
 }
 
 /** Returns the state that the report assigns to each of the files in `names`. */
-function verdicts({ files }: DirectoryReport, names: readonly string[]): readonly string[] {
-  return files.filter(({ file }) => names.includes(file)).map(({ state: verdict }) => verdict);
+function statesOf({ files }: DirectoryReport, names: readonly string[]): readonly string[] {
+  return files.filter(({ file }) => names.includes(file)).map(({ state }) => state);
 }
 
 describe("verifyDisk on a running node", () => {
   it("checks every segment except the active one", async () => {
-    const { disk, log, last } = await running();
+    const { disk, log, last } = await createRunningNode();
     const report = verifyRunning(disk);
     expect(report.ok).toBe(true);
-    expect(verdicts(report, headed(disk))).toEqual(["intact", "intact", "intact", "in use"]);
+    expect(statesOf(report, usedSegments(disk))).toEqual(["intact", "intact", "intact", "in use"]);
     const sum = report.files.reduce((entries, file) => entries + file.entries, 0);
     expect(sum).toBeGreaterThan(0);
     expect(sum).toBeLessThan(log.lastIndex);
@@ -76,27 +76,27 @@ describe("verifyDisk on a running node", () => {
   });
 
   it("reports a corrupt record in a closed segment", async () => {
-    const { disk, log, old } = await running();
+    const { disk, log, old } = await createRunningNode();
     corruptRecord(disk, old);
     const report = verifyRunning(disk);
     expect(report.ok).toBe(false);
-    expect(verdicts(report, headed(disk))).toEqual(["intact", "corrupt", "intact", "in use"]);
+    expect(statesOf(report, usedSegments(disk))).toEqual(["intact", "corrupt", "intact", "in use"]);
     log.close();
   });
 
   it("reports a closed or active segment that contains only zeros if a later segment exists", async () => {
-    const { disk, log } = await running();
-    for (let turn = 0; turn < 20; turn++) await drainMicrotasks();
-    const [first = "", , , newest = ""] = headed(disk);
-    const names = headed(disk);
-    for (const [name, found] of [
+    const { disk, log } = await createRunningNode();
+    for (let step = 0; step < 20; step++) await drainMicrotasks();
+    const [first = "", , , newest = ""] = usedSegments(disk);
+    const names = usedSegments(disk);
+    for (const [name, expected] of [
       [first, ["corrupt", "intact", "intact", "in use"]],
       [newest, ["corrupt", "intact", "in use", "corrupt"]],
     ] as const) {
       disk.overwrite(name, 0, new Uint8Array(65_536));
       const report = verifyRunning(disk);
       expect(report.ok).toBe(false);
-      expect(verdicts(report, names)).toEqual(found);
+      expect(statesOf(report, names)).toEqual(expected);
       expect(report.files.find(({ file }) => file === name)?.reason).toBe(
         "the file contains only zeros",
       );
@@ -105,51 +105,51 @@ describe("verifyDisk on a running node", () => {
   });
 
   it("reports a corrupt identity file, which would prevent a restart", async () => {
-    const { disk, log } = await running();
+    const { disk, log } = await createRunningNode();
     disk.flipBit(IDENTITY_FILE, 200);
     const report = verifyRunning(disk);
     expect(report).toMatchObject({ ok: false, problem: "unreadable" });
-    expect(verdicts(report, [IDENTITY_FILE])).toEqual(["corrupt"]);
+    expect(statesOf(report, [IDENTITY_FILE])).toEqual(["corrupt"]);
     log.close();
   });
 
   it("does not report a copied directory if the node replaces its identity file during the check", async () => {
-    const { disk, log } = await running();
-    const whole = verifyRunning(disk);
-    let left = 1;
-    const seen = withFileOverrides(disk, ({ path }) => {
-      if (path === IDENTITY_FILE && whole.identity !== null && left-- > 0)
-        writeIdentity(disk, whole.identity);
+    const { disk, log } = await createRunningNode();
+    const baseline = verifyRunning(disk);
+    let replacementsLeft = 1;
+    const view = withFileOverrides(disk, ({ path }) => {
+      if (path === IDENTITY_FILE && baseline.identity !== null && replacementsLeft-- > 0)
+        writeIdentity(disk, baseline.identity);
       return {};
     });
-    expect(verifyRunning(seen)).toEqual(whole);
-    expect(left).toBeLessThan(1);
+    expect(verifyRunning(view)).toEqual(baseline);
+    expect(replacementsLeft).toBeLessThan(1);
     log.close();
   });
 
   it("retries if a truncation deletes a segment after the files were listed", async () => {
-    const { disk, log } = await running();
+    const { disk, log } = await createRunningNode();
     const before = disk.list();
     log.truncate(2);
     await appendAndFlush(log, 2, ["another"], { sequence: 2 });
     await drainMicrotasks();
     expect(before.filter((name) => !disk.exists(name))).not.toEqual([]);
     const lists = [before];
-    const seen = Object.create(disk, {
+    const view = Object.create(disk, {
       list: { value: () => lists.shift() ?? disk.list() },
     }) as Disk;
-    const report = verifyRunning(seen);
+    const report = verifyRunning(view);
     expect(lists).toEqual([]);
     expect(report.ok).toBe(true);
-    expect(verdicts(report, headed(disk)).at(-1)).toBe("in use");
+    expect(statesOf(report, usedSegments(disk)).at(-1)).toBe("in use");
     log.close();
   });
 
   it("throws an error that names the file if a listed file is missing on every attempt", async () => {
-    const { disk, log } = await running();
+    const { disk, log } = await createRunningNode();
     const listed = [...disk.list(), "0000009999.log"];
-    const seen = Object.create(disk, { list: { value: () => listed } }) as Disk;
-    expect(() => verifyRunning(seen)).toThrow(/\.log: no such file/);
+    const view = Object.create(disk, { list: { value: () => listed } }) as Disk;
+    expect(() => verifyRunning(view)).toThrow(/\.log: no such file/);
     log.close();
   });
 });
