@@ -24,7 +24,7 @@ import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { executable } from "../support/e2e/process-fixture.ts";
-import { answer, lengthOf, namesOf, UsageError, wholeOf } from "../chaos/command-line.ts";
+import { answer, lengthOf, namesOf, UsageError, wholeOf } from "../support/command-line.ts";
 import { ONLY_AGAINST, sideBySide } from "./against/side-by-side.ts";
 import { fileSystemOf, settingOf } from "./machine.ts";
 import { noProcReason } from "./process-use.ts";

@@ -13,7 +13,7 @@
 import { createHash } from "node:crypto";
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { answer, UsageError, wordsOf } from "./command-line.ts";
+import { answer, UsageError, wordsOf } from "../support/command-line.ts";
 
 /** One line of a history file. Each `kind` of line has only some of these fields. */
 interface Line {

@@ -26,8 +26,8 @@ import { parseArgs } from "node:util";
 import { commitHere } from "../bench/machine.ts";
 import { GATE_SEED } from "../runner/seeds.ts";
 import { type Figure, mayRetry, type Measure } from "./measure.ts";
-import { ALONE, BESIDE, MEASURES } from "./campaigns.ts";
-import { OwnProcess, progressFile } from "./own-process.ts";
+import { ALONE, BESIDE, MEASURES } from "./schedule.ts";
+import { OwnProcess, progressFile } from "./campaign-process.ts";
 import {
   figureText,
   renderScoreboard,
@@ -36,7 +36,7 @@ import {
   withLinesAgain,
   type Line,
 } from "./scoreboard.ts";
-import { answer, lengthOf, namesOf, wholeOf } from "./command-line.ts";
+import { answer, lengthOf, namesOf, wholeOf } from "../support/command-line.ts";
 
 const HOUR_MINUTES = 60;
 /** The time after which a campaign without a time limit is considered to hang. */

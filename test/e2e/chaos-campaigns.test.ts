@@ -13,15 +13,15 @@ import { seededRandom } from "../../src/base/random.ts";
 import { noLanReason } from "../support/e2e/lan-fixture.ts";
 import { temporaryFolder } from "../support/temporary-directory.ts";
 import { startCluster, until } from "../support/e2e/cluster-fixture.ts";
-import { suffer } from "../chaos/identity.ts";
+import { suffer } from "../chaos/campaigns/identity.ts";
 import {
   keepSomeSectors,
   LoopDisk,
   loopDisksUnavailable,
   recentFiles,
 } from "../chaos/loop-disk.ts";
-import { MEASURES } from "../chaos/campaigns.ts";
-import { hold, partialLan } from "../chaos/partial.ts";
+import { MEASURES } from "../chaos/schedule.ts";
+import { hold, partialLan } from "../chaos/campaigns/partial.ts";
 
 /** Runs a campaign for `target` trials or for `seconds`, and asserts that it finds no violation. */
 async function expectNoViolation(name: string, target: number, seconds = Infinity): Promise<void> {

@@ -1,5 +1,5 @@
 /**
- * Tests I/O errors while a node starts. The campaign in test/chaos/disk-faults.ts covers errors in
+ * Tests I/O errors while a node starts. The campaign in test/chaos/campaigns/disk-faults.ts covers errors in
  * nodes that are already running.
  */
 import { readFileSync } from "node:fs";

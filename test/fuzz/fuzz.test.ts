@@ -1,4 +1,4 @@
-/** A small share of each fuzzing, of which the measure in test/chaos/fuzz.ts gives more, and the
+/** A small share of each fuzzing, of which the measure in test/chaos/campaigns/fuzz.ts gives more, and the
  *  structure of what decoders accept. */
 
 import { describe, expect, it } from "vitest";

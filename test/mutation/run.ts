@@ -9,8 +9,8 @@
  * The exit code is 1 if a suite fails to detect a bug that it must detect.
  */
 import { parseArgs } from "node:util";
-import { rowText } from "../chaos/mutations.ts";
-import { answer, namesOf } from "../chaos/command-line.ts";
+import { rowText } from "../chaos/campaigns/mutation.ts";
+import { answer, namesOf } from "../support/command-line.ts";
 import { BUGS } from "./bugs.ts";
 import { isFound, showAll } from "./suites.ts";
 

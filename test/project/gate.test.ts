@@ -9,7 +9,7 @@ import * as fc from "fast-check";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { temporaryFolder } from "../support/temporary-directory.ts";
 import { mayRetry } from "../chaos/measure.ts";
-import { MEASURES } from "../chaos/campaigns.ts";
+import { MEASURES } from "../chaos/schedule.ts";
 import { formatClosingLines, outcomesOfCampaigns } from "../runner/results.ts";
 import { PROPERTY_SEED_VARIABLE, REGRESSION_SEEDS } from "../runner/seeds.ts";
 import { regressionStage, runStage, testStage } from "../runner/stages.ts";

@@ -11,8 +11,8 @@
  */
 import { randomInt } from "node:crypto";
 import { parseArgs } from "node:util";
-import { MEASURES } from "../chaos/campaigns.ts";
-import { answer, wholeOf } from "../chaos/command-line.ts";
+import { MEASURES } from "../chaos/schedule.ts";
+import { answer, wholeOf } from "../support/command-line.ts";
 import { formatClosingLines } from "./results.ts";
 import { PROPERTY_SEED_VARIABLE } from "./seeds.ts";
 import { campaignStage, runStage, testStage, vitestCommand } from "./stages.ts";

@@ -8,7 +8,7 @@
  * reported as flaky if it then passes.
  */
 import { parseArgs } from "node:util";
-import { answer } from "../chaos/command-line.ts";
+import { answer } from "../support/command-line.ts";
 import { formatClosingLines } from "./results.ts";
 import { REGRESSION_SEEDS } from "./seeds.ts";
 import { campaignStage, regressionStage, runStage, testStage, vitestCommand } from "./stages.ts";

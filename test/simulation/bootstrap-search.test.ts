@@ -3,7 +3,7 @@
  * members. At most one cluster may ever be bootstrapped, and without a wipe all three nodes must
  * join it.
  *
- * This file runs the smaller searches. test/chaos/bootstrap.ts runs the full search.
+ * This file runs the smaller searches. test/chaos/campaigns/bootstrap.ts runs the full search.
  */
 
 import { describe, expect, it } from "vitest";

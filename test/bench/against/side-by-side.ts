@@ -29,7 +29,7 @@ import { MAX_ENTRY_BYTES } from "../../../src/base/limits.ts";
 import { ENTRY_BYTES_LEAST } from "../../../src/bench/entries.ts";
 import { BENCH } from "../../../src/cli/args/options.ts";
 import { executable } from "../../support/e2e/process-fixture.ts";
-import { lengthOf, namesOf, UsageError, wholeOf } from "../../chaos/command-line.ts";
+import { lengthOf, namesOf, UsageError, wholeOf } from "../../support/command-line.ts";
 import { headLines, type Setting, settingOf } from "../machine.ts";
 import { counted, quietLines } from "../report.ts";
 import { type Run, runAll } from "../runner.ts";

@@ -21,7 +21,7 @@
 
 import { parseArgs } from "node:util";
 import { grouped } from "../../chaos/measure.ts";
-import { answer, lengthOf, wholeOf } from "../../chaos/command-line.ts";
+import { answer, lengthOf, wholeOf } from "../command-line.ts";
 import type { RunObserver } from "./simulation.ts";
 import { runSeed, SwarmStats } from "./swarm.ts";
 

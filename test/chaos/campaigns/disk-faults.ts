@@ -5,13 +5,13 @@
  * A node whose write or sync fails must exit with code 7 and an explanation. A node with a slow
  * disk must keep running. Afterwards, every log must contain each acknowledged entry exactly once.
  */
-import { between, pick } from "../../src/sim/random-streams.ts";
-import { injectSyscallFault, canTrace } from "../support/e2e/strace.ts";
-import { sleep } from "../support/e2e/wait.ts";
-import { campaign } from "./campaign.ts";
-import { grouped } from "./measure.ts";
-import { nowNs } from "./recorder.ts";
-import { DISK_FAILED, mustGoOn } from "./round.ts";
+import { between, pick } from "../../../src/sim/random-streams.ts";
+import { injectSyscallFault, canTrace } from "../../support/e2e/strace.ts";
+import { sleep } from "../../support/e2e/wait.ts";
+import { campaign } from "../cluster-campaign.ts";
+import { grouped } from "../measure.ts";
+import { nowNs } from "../recorder.ts";
+import { DISK_FAILED, mustGoOn } from "../round.ts";
 
 /** The upper bound for the number of the first system call that fails, counted per thread. */
 const CALL_MAX = 12;

@@ -13,8 +13,8 @@
  *   never become members.
  */
 
-import { type SearchResult, searchBootstrapStates } from "../support/node/bootstrap-search.ts";
-import { type Budget, type Figure, grouped, counted, type Measure, replay } from "./measure.ts";
+import { type SearchResult, searchBootstrapStates } from "../../support/node/bootstrap-search.ts";
+import { type Budget, type Figure, grouped, counted, type Measure, replay } from "../measure.ts";
 
 /**
  * The numbers of wiped disks and crashes that each stage of the search combines with every order of

@@ -7,9 +7,14 @@
  * throughput just before and after it, because the speed of disks and CPUs varies. The result is
  * the median of these ratios, with the interquartile range.
  */
-import { buildLan, bootstrapLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
-import { median, quantile } from "../support/quantile.ts";
-import { type Figure, grouped, type Measure, trySeeds } from "./measure.ts";
+import {
+  buildLan,
+  bootstrapLan,
+  type LanHost,
+  noLanReason,
+} from "../../support/e2e/lan-fixture.ts";
+import { median, quantile } from "../../support/quantile.ts";
+import { type Figure, grouped, type Measure, trySeeds } from "../measure.ts";
 
 const OUTSTANDING = [64, 1_000] as const;
 /** The maximum duration of one benchmark run. */

@@ -7,13 +7,13 @@
  * The campaign does not need root.
  */
 import { join } from "node:path";
-import { type Random, seededRandom } from "../../src/base/random.ts";
-import type { NodeId } from "../../src/index.ts";
-import { between, pick } from "../../src/sim/random-streams.ts";
-import type { RunningProcess } from "../support/e2e/running-process.ts";
-import { sleep, until } from "../support/e2e/wait.ts";
-import { checkRefused, checkSaid, Stage } from "./identity-fixture.ts";
-import { type Measure, SafetyViolation, trySeeds } from "./measure.ts";
+import { type Random, seededRandom } from "../../../src/base/random.ts";
+import type { NodeId } from "../../../src/index.ts";
+import { between, pick } from "../../../src/sim/random-streams.ts";
+import type { RunningProcess } from "../../support/e2e/running-process.ts";
+import { sleep, until } from "../../support/e2e/wait.ts";
+import { checkRefused, checkSaid, Stage } from "../identity-fixture.ts";
+import { type Measure, SafetyViolation, trySeeds } from "../measure.ts";
 
 const SAY_MS = 40_000;
 const LOOK_AGAIN_MS = 3_000;

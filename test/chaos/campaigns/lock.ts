@@ -5,15 +5,15 @@
  * writers. Meanwhile a client appends entries with the fencing token that wrote last, as a stalled
  * holder would. The log may accept such an entry only while that token holds the lock.
  */
-import { pick } from "../../src/sim/random-streams.ts";
-import { signalProcessChain, startWriter, readTokens } from "../support/e2e/lock-writer.ts";
-import { lastReportedLeader } from "../support/e2e/process-fixture.ts";
-import type { RunningProcess } from "../support/e2e/running-process.ts";
-import { sleep, until } from "../support/e2e/wait.ts";
-import { campaign } from "./campaign.ts";
-import { grouped, SafetyViolation } from "./measure.ts";
-import { nowNs } from "./recorder.ts";
-import { GOES_ON_MS_MAX, mustGoOn, repeat } from "./round.ts";
+import { pick } from "../../../src/sim/random-streams.ts";
+import { signalProcessChain, startWriter, readTokens } from "../../support/e2e/lock-writer.ts";
+import { lastReportedLeader } from "../../support/e2e/process-fixture.ts";
+import type { RunningProcess } from "../../support/e2e/running-process.ts";
+import { sleep, until } from "../../support/e2e/wait.ts";
+import { campaign } from "../cluster-campaign.ts";
+import { grouped, SafetyViolation } from "../measure.ts";
+import { nowNs } from "../recorder.ts";
+import { GOES_ON_MS_MAX, mustGoOn, repeat } from "../round.ts";
 
 const LOCK = "writer";
 const WANTING = 3;

@@ -4,9 +4,9 @@
  * The campaign exposes a suite that no longer detects its bugs. A suite that fails even without a
  * bug is exposed by the ordinary test run instead.
  */
-import { BUGS } from "../mutation/bugs.ts";
-import { type Finding, isFound, type Row, showAll } from "../mutation/suites.ts";
-import type { Figure, Measure } from "./measure.ts";
+import { BUGS } from "../../mutation/bugs.ts";
+import { type Finding, isFound, type Row, showAll } from "../../mutation/suites.ts";
+import type { Figure, Measure } from "../measure.ts";
 
 /** The campaign that checks whether the tests detect known bugs. */
 export const measure: Measure = {

@@ -5,11 +5,11 @@
  * node. The next kill follows soon after an entry has been acknowledged again. Afterwards, every
  * log must contain each acknowledged entry exactly once, at its acknowledged index.
  */
-import { pick } from "../../src/sim/random-streams.ts";
-import { sleep } from "../support/e2e/wait.ts";
-import { campaign } from "./campaign.ts";
-import { nowNs } from "./recorder.ts";
-import { mustGoOn } from "./round.ts";
+import { pick } from "../../../src/sim/random-streams.ts";
+import { sleep } from "../../support/e2e/wait.ts";
+import { campaign } from "../cluster-campaign.ts";
+import { nowNs } from "../recorder.ts";
+import { mustGoOn } from "../round.ts";
 
 const CALM_MS_MAX = 250;
 

@@ -8,13 +8,13 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { pick } from "../../src/sim/random-streams.ts";
-import { sleep, until } from "../support/e2e/wait.ts";
-import { campaign } from "./campaign.ts";
-import { keepSomeSectors, LoopDisk, loopDisksUnavailable, recentFiles } from "./loop-disk.ts";
-import { grouped } from "./measure.ts";
-import { nowNs } from "./recorder.ts";
-import { DISK_FAILED, mustGoOn } from "./round.ts";
+import { pick } from "../../../src/sim/random-streams.ts";
+import { sleep, until } from "../../support/e2e/wait.ts";
+import { campaign } from "../cluster-campaign.ts";
+import { keepSomeSectors, LoopDisk, loopDisksUnavailable, recentFiles } from "../loop-disk.ts";
+import { grouped } from "../measure.ts";
+import { nowNs } from "../recorder.ts";
+import { DISK_FAILED, mustGoOn } from "../round.ts";
 
 /**
  * The number of power cuts after which the cluster is replaced. Every unclean shutdown leaves a 4

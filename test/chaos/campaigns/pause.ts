@@ -12,12 +12,12 @@
  *   the election, and the first valid datagrams that it receives come from readers.
  */
 import { createSocket } from "node:dgram";
-import type { Address } from "../../src/index.ts";
-import { sleep } from "../support/e2e/wait.ts";
-import { campaign } from "./campaign.ts";
-import { grouped } from "./measure.ts";
-import { nowNs } from "./recorder.ts";
-import { GOES_ON_MS_MAX, mustGoOn, QUICK_ELECTION_MAX_MS, repeat } from "./round.ts";
+import type { Address } from "../../../src/index.ts";
+import { sleep } from "../../support/e2e/wait.ts";
+import { campaign } from "../cluster-campaign.ts";
+import { grouped } from "../measure.ts";
+import { nowNs } from "../recorder.ts";
+import { GOES_ON_MS_MAX, mustGoOn, QUICK_ELECTION_MAX_MS, repeat } from "../round.ts";
 
 const TIMEOUTS_MIN = 2;
 const TIMEOUTS_MAX = 20;

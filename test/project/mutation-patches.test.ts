@@ -5,8 +5,8 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { plantedFigure } from "../chaos/mutations.ts";
-import { MEASURES } from "../chaos/campaigns.ts";
+import { plantedFigure } from "../chaos/campaigns/mutation.ts";
+import { MEASURES } from "../chaos/schedule.ts";
 import { BUGS, editsOf } from "../mutation/bugs.ts";
 import { planted, root } from "../mutation/suites.ts";
 

@@ -6,11 +6,11 @@
  * acknowledgment of an entry from a later term, so late acknowledgments from the old leader do not
  * count. The killed node is restarted only then, and must be ready before the next kill.
  */
-import { sleep } from "../support/e2e/wait.ts";
-import { quantile } from "../support/quantile.ts";
-import { campaign } from "./campaign.ts";
-import { nowNs } from "./recorder.ts";
-import { GOES_ON_MS_MAX, repeat } from "./round.ts";
+import { sleep } from "../../support/e2e/wait.ts";
+import { quantile } from "../../support/quantile.ts";
+import { campaign } from "../cluster-campaign.ts";
+import { nowNs } from "../recorder.ts";
+import { GOES_ON_MS_MAX, repeat } from "../round.ts";
 
 const OUTSTANDING_MAX = 8;
 /** The delay before a kill. Its random part keeps kills from being synchronized with heartbeats. */

@@ -7,19 +7,19 @@
  * After each topology has had time to settle, no node in the majority may see a new leader or term
  * for ten election timeouts, and appends on any of those nodes must succeed.
  */
-import { type Random, seededRandom } from "../../src/base/random.ts";
-import { pick, shuffled } from "../../src/sim/random-streams.ts";
+import { type Random, seededRandom } from "../../../src/base/random.ts";
+import { pick, shuffled } from "../../../src/sim/random-streams.ts";
 import {
   buildLan,
   bootstrapLan,
   type LanFixture,
   type LanHost,
   noLanReason,
-} from "../support/e2e/lan-fixture.ts";
-import { sleep } from "../support/e2e/wait.ts";
-import { noteIfSlow } from "../support/speed.ts";
-import { type Measure, trySeeds } from "./measure.ts";
-import { electionMaxMs } from "./round.ts";
+} from "../../support/e2e/lan-fixture.ts";
+import { sleep } from "../../support/e2e/wait.ts";
+import { noteIfSlow } from "../../support/speed.ts";
+import { type Measure, trySeeds } from "../measure.ts";
+import { electionMaxMs } from "../round.ts";
 
 /**
  * The election timeout. It is more than twice the default, because several clusters share this

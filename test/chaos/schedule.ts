@@ -5,22 +5,22 @@
  * because the time that they do not use goes to the later campaigns.
  */
 
-import { measure as determinism } from "./determinism.ts";
-import { measure as diskFaults } from "./disk-faults.ts";
-import { measure as failover } from "./failover.ts";
-import { measure as founding } from "./bootstrap.ts";
-import { measure as fuzz } from "./fuzz.ts";
-import { measure as kill } from "./kill.ts";
-import { measure as linearizable } from "./linearizable.ts";
-import { measure as identity } from "./identity.ts";
-import { measure as lock } from "./lock.ts";
-import { measure as loss } from "./loss.ts";
+import { measure as determinism } from "./campaigns/determinism.ts";
+import { measure as diskFaults } from "./campaigns/disk-faults.ts";
+import { measure as failover } from "./campaigns/failover.ts";
+import { measure as founding } from "./campaigns/bootstrap.ts";
+import { measure as fuzz } from "./campaigns/fuzz.ts";
+import { measure as kill } from "./campaigns/kill.ts";
+import { measure as linearizable } from "./campaigns/linearizable.ts";
+import { measure as identity } from "./campaigns/identity.ts";
+import { measure as lock } from "./campaigns/lock.ts";
+import { measure as loss } from "./campaigns/loss.ts";
 import type { Measure } from "./measure.ts";
-import { measure as partial } from "./partial.ts";
-import { measure as pause } from "./pause.ts";
-import { measure as planted } from "./mutations.ts";
-import { measure as powerCuts } from "./power-cuts.ts";
-import { liveness, simulated } from "./simulated.ts";
+import { measure as partial } from "./campaigns/partial.ts";
+import { measure as pause } from "./campaigns/pause.ts";
+import { measure as planted } from "./campaigns/mutation.ts";
+import { measure as powerCuts } from "./campaigns/power-cuts.ts";
+import { liveness, simulated } from "./campaigns/simulated.ts";
 
 /**
  * The campaigns that run first, one at a time, because they measure speed or keep two CPU cores

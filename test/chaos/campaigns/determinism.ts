@@ -8,9 +8,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import type { Budget, Figure, Measure } from "./measure.ts";
+import type { Budget, Figure, Measure } from "../measure.ts";
 
-const SCRIPT = fileURLToPath(new URL("fingerprints.ts", import.meta.url));
+const SCRIPT = fileURLToPath(new URL("../fingerprints.ts", import.meta.url));
 /**
  * The maximum number of seeds in a batch. The first batch has one seed, and the time limit is
  * checked only between batches.

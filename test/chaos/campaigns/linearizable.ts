@@ -2,12 +2,12 @@
  * The `linearizable` campaign: records client operations while real nodes are killed, shut down,
  * paused and restarted at random. Two independent checkers then verify the history.
  */
-import { pick } from "../../src/sim/random-streams.ts";
-import { lastReportedLeader } from "../support/e2e/process-fixture.ts";
-import { sleep } from "../support/e2e/wait.ts";
-import { campaign } from "./campaign.ts";
-import { grouped } from "./measure.ts";
-import type { Troubled } from "./round.ts";
+import { pick } from "../../../src/sim/random-streams.ts";
+import { lastReportedLeader } from "../../support/e2e/process-fixture.ts";
+import { sleep } from "../../support/e2e/wait.ts";
+import { campaign } from "../cluster-campaign.ts";
+import { grouped } from "../measure.ts";
+import type { Troubled } from "../round.ts";
 
 /** The maximum time for which a node is paused. */
 const PAUSE_MS_MAX = 1_200;

@@ -5,8 +5,8 @@
  * `simulated` counts simulated hours without a violation. `liveness` repairs only a random majority
  * after the faults. That majority must elect a leader, accept entries and end up with equal logs.
  */
-import { runSeed, type SeedOptions, SwarmStats } from "../support/simulator/swarm.ts";
-import { type Budget, grouped, type Measure } from "./measure.ts";
+import { runSeed, type SeedOptions, SwarmStats } from "../../support/simulator/swarm.ts";
+import { type Budget, grouped, type Measure } from "../measure.ts";
 
 /**
  * The settings of the safety campaign. Faults last for only 40 election timeouts per seed, because
