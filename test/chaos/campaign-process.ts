@@ -10,7 +10,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { sleep } from "../support/e2e/wait.ts";
-import type { Figure } from "./measure.ts";
+import type { Figure } from "./campaign.ts";
 
 /** The name prefix of the directories in which failed rounds save their data (see round.ts). */
 const EVIDENCE = "raft-broken-";

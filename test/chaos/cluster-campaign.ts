@@ -4,7 +4,7 @@
  * Such a campaign runs several rounds (round.ts) concurrently until it reaches its target or runs
  * out of time. Each campaign injects its own faults, but all rounds are checked in the same way.
  */
-import { type Budget, type Figure, grouped, type Measure, replay } from "./measure.ts";
+import { type Budget, type Figure, grouped, type Measure, replay } from "./campaign.ts";
 import { type Home, QUICK_FLAGS, type RoundPlan, runRound, type Troubled } from "./round.ts";
 
 /** The part of the time budget that is reserved for the final reads and checks of a round. */

@@ -3,7 +3,7 @@ import { rmSync } from "node:fs";
 import type { NodeId } from "../../src/index.ts";
 import { ProcessFixture } from "../support/e2e/process-fixture.ts";
 import type { RunningProcess } from "../support/e2e/running-process.ts";
-import { SafetyViolation } from "./measure.ts";
+import { SafetyViolation } from "./campaign.ts";
 
 const SEND_TIMEOUT = "20s";
 /** Matches the line that a node logs after bootstrap, and captures the start of the cluster ID. */

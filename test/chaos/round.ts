@@ -14,7 +14,7 @@ import { ProcessFixture } from "../support/e2e/process-fixture.ts";
 import { sleep } from "../support/e2e/wait.ts";
 import { checkHistoryText } from "../support/simulator/linearizability.ts";
 import { independentVerdict } from "./check-history.ts";
-import { SafetyViolation } from "./measure.ts";
+import { SafetyViolation } from "./campaign.ts";
 import { Recorder } from "./recorder.ts";
 import { type Load, Workload } from "./workload.ts";
 

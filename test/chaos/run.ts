@@ -25,7 +25,7 @@ import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { commitHere } from "../bench/machine.ts";
 import { GATE_SEED } from "../runner/seeds.ts";
-import { type Figure, mayRetry, type Measure } from "./measure.ts";
+import { type Figure, mayRetry, type Measure } from "./campaign.ts";
 import { ALONE, BESIDE, MEASURES } from "./schedule.ts";
 import { OwnProcess, progressFile } from "./campaign-process.ts";
 import {

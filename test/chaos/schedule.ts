@@ -15,7 +15,7 @@ import { measure as linearizable } from "./campaigns/linearizable.ts";
 import { measure as identity } from "./campaigns/identity.ts";
 import { measure as lock } from "./campaigns/lock.ts";
 import { measure as loss } from "./campaigns/loss.ts";
-import type { Measure } from "./measure.ts";
+import type { Measure } from "./campaign.ts";
 import { measure as partial } from "./campaigns/partial.ts";
 import { measure as pause } from "./campaigns/pause.ts";
 import { measure as planted } from "./campaigns/mutation.ts";

@@ -1,7 +1,7 @@
 /** Formats the results of the fault campaigns for test/SCOREBOARD.md and for the console. */
 
 import { machineText } from "../bench/machine.ts";
-import type { Figure, Measure } from "./measure.ts";
+import type { Figure, Measure } from "./campaign.ts";
 
 /** A campaign together with the budget and the result of one run. */
 export interface Line {

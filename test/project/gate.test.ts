@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url";
 import * as fc from "fast-check";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { temporaryFolder } from "../support/temporary-directory.ts";
-import { mayRetry } from "../chaos/measure.ts";
+import { mayRetry } from "../chaos/campaign.ts";
 import { MEASURES } from "../chaos/schedule.ts";
 import { formatClosingLines, outcomesOfCampaigns } from "../runner/results.ts";
 import { PROPERTY_SEED_VARIABLE, REGRESSION_SEEDS } from "../runner/seeds.ts";

@@ -14,7 +14,7 @@
  */
 
 import { type SearchResult, searchBootstrapStates } from "../../support/node/bootstrap-search.ts";
-import { type Budget, type Figure, grouped, counted, type Measure, replay } from "../measure.ts";
+import { type Budget, type Figure, grouped, counted, type Measure, replay } from "../campaign.ts";
 
 /**
  * The numbers of wiped disks and crashes that each stage of the search combines with every order of

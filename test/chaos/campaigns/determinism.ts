@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import type { Budget, Figure, Measure } from "../measure.ts";
+import type { Budget, Figure, Measure } from "../campaign.ts";
 
 const SCRIPT = fileURLToPath(new URL("../fingerprints.ts", import.meta.url));
 /**

@@ -9,7 +9,7 @@ import { between, pick } from "../../../src/sim/random-streams.ts";
 import { injectSyscallFault, canTrace } from "../../support/e2e/strace.ts";
 import { sleep } from "../../support/e2e/wait.ts";
 import { campaign } from "../cluster-campaign.ts";
-import { grouped } from "../measure.ts";
+import { grouped } from "../campaign.ts";
 import { nowNs } from "../recorder.ts";
 import { DISK_FAILED, mustGoOn } from "../round.ts";
 

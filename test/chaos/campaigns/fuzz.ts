@@ -20,7 +20,7 @@ import { fuzzClient } from "../../support/fuzz/malformed-responses.ts";
 import { fuzzRecovery } from "../../support/fuzz/recovery.ts";
 import { DatagramFuzzer } from "../../support/fuzz/datagram-fuzzer.ts";
 import { noteIfSlow } from "../../support/speed.ts";
-import { type Budget, type Figure, grouped, type Measure, replay } from "../measure.ts";
+import { type Budget, type Figure, grouped, type Measure, replay } from "../campaign.ts";
 
 /** The number of fuzzer rounds between two checks of the time limit. */
 const ROUNDS_AT_ONCE = 64;

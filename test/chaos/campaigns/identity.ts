@@ -13,7 +13,7 @@ import { between, pick } from "../../../src/sim/random-streams.ts";
 import type { RunningProcess } from "../../support/e2e/running-process.ts";
 import { sleep, until } from "../../support/e2e/wait.ts";
 import { checkRefused, checkSaid, Stage } from "../identity-fixture.ts";
-import { type Measure, SafetyViolation, trySeeds } from "../measure.ts";
+import { type Measure, SafetyViolation, trySeeds } from "../campaign.ts";
 
 const SAY_MS = 40_000;
 const LOOK_AGAIN_MS = 3_000;

@@ -6,7 +6,7 @@ import { pick } from "../../../src/sim/random-streams.ts";
 import { lastReportedLeader } from "../../support/e2e/process-fixture.ts";
 import { sleep } from "../../support/e2e/wait.ts";
 import { campaign } from "../cluster-campaign.ts";
-import { grouped } from "../measure.ts";
+import { grouped } from "../campaign.ts";
 import type { Troubled } from "../round.ts";
 
 /** The maximum time for which a node is paused. */

@@ -11,7 +11,7 @@ import { lastReportedLeader } from "../../support/e2e/process-fixture.ts";
 import type { RunningProcess } from "../../support/e2e/running-process.ts";
 import { sleep, until } from "../../support/e2e/wait.ts";
 import { campaign } from "../cluster-campaign.ts";
-import { grouped, SafetyViolation } from "../measure.ts";
+import { grouped, SafetyViolation } from "../campaign.ts";
 import { nowNs } from "../recorder.ts";
 import { GOES_ON_MS_MAX, mustGoOn, repeat } from "../round.ts";
 

@@ -14,7 +14,7 @@ import {
   noLanReason,
 } from "../../support/e2e/lan-fixture.ts";
 import { median, quantile } from "../../support/quantile.ts";
-import { type Figure, grouped, type Measure, trySeeds } from "../measure.ts";
+import { type Figure, grouped, type Measure, trySeeds } from "../campaign.ts";
 
 const OUTSTANDING = [64, 1_000] as const;
 /** The maximum duration of one benchmark run. */

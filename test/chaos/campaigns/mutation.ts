@@ -6,7 +6,7 @@
  */
 import { BUGS } from "../../mutation/bugs.ts";
 import { type Finding, isFound, type Row, showAll } from "../../mutation/suites.ts";
-import type { Figure, Measure } from "../measure.ts";
+import type { Figure, Measure } from "../campaign.ts";
 
 /** The campaign that checks whether the tests detect known bugs. */
 export const measure: Measure = {

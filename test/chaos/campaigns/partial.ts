@@ -18,7 +18,7 @@ import {
 } from "../../support/e2e/lan-fixture.ts";
 import { sleep } from "../../support/e2e/wait.ts";
 import { noteIfSlow } from "../../support/speed.ts";
-import { type Measure, trySeeds } from "../measure.ts";
+import { type Measure, trySeeds } from "../campaign.ts";
 import { electionMaxMs } from "../round.ts";
 
 /**

@@ -15,7 +15,7 @@ import { createSocket } from "node:dgram";
 import type { Address } from "../../../src/index.ts";
 import { sleep } from "../../support/e2e/wait.ts";
 import { campaign } from "../cluster-campaign.ts";
-import { grouped } from "../measure.ts";
+import { grouped } from "../campaign.ts";
 import { nowNs } from "../recorder.ts";
 import { GOES_ON_MS_MAX, mustGoOn, QUICK_ELECTION_MAX_MS, repeat } from "../round.ts";
 

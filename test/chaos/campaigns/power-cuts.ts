@@ -12,7 +12,7 @@ import { pick } from "../../../src/sim/random-streams.ts";
 import { sleep, until } from "../../support/e2e/wait.ts";
 import { campaign } from "../cluster-campaign.ts";
 import { keepSomeSectors, LoopDisk, loopDisksUnavailable, recentFiles } from "../loop-disk.ts";
-import { grouped } from "../measure.ts";
+import { grouped } from "../campaign.ts";
 import { nowNs } from "../recorder.ts";
 import { DISK_FAILED, mustGoOn } from "../round.ts";
 

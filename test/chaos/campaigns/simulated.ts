@@ -6,7 +6,7 @@
  * after the faults. That majority must elect a leader, accept entries and end up with equal logs.
  */
 import { runSeed, type SeedOptions, SwarmStats } from "../../support/simulator/swarm.ts";
-import { type Budget, grouped, type Measure } from "../measure.ts";
+import { type Budget, grouped, type Measure } from "../campaign.ts";
 
 /**
  * The settings of the safety campaign. Faults last for only 40 election timeouts per seed, because

@@ -20,7 +20,7 @@
  */
 
 import { parseArgs } from "node:util";
-import { grouped } from "../../chaos/measure.ts";
+import { grouped } from "../../chaos/campaign.ts";
 import { answer, lengthOf, wholeOf } from "../command-line.ts";
 import type { RunObserver } from "./simulation.ts";
 import { runSeed, SwarmStats } from "./swarm.ts";
