@@ -37,15 +37,15 @@ class CorruptingLogModel extends LogModel {
     // the model.
     if (this.earlierLogs.length > 0) return;
     const largeRecords = this.records.filter(({ header }) => header.bytes > 100);
-    const at = this.random() < 0.4 ? largeRecords.length - 1 : this.pick(largeRecords.length);
-    for (const record of largeRecords.slice(at, at + 1 + this.pick(2))) this.flip(record);
+    const i = this.random() < 0.4 ? largeRecords.length - 1 : this.pick(largeRecords.length);
+    for (const record of largeRecords.slice(i, i + 1 + this.pick(2))) this.flip(record);
   }
 
   private flip(record: ModelRecord): void {
     for (const name of this.disk.list().toReversed()) {
-      const at = contentsOf(this.disk, name).indexOf(record.hex, "hex");
-      if (at < 0) continue;
-      this.disk.flipBit(name, (at + 90) * 8);
+      const i = contentsOf(this.disk, name).indexOf(record.hex, "hex");
+      if (i < 0) continue;
+      this.disk.flipBit(name, (i + 90) * 8);
       this.flipped.add(record.hex);
       this.corruptions += 1;
       this.lastCorruptIndex = record.header.firstIndex;
@@ -63,25 +63,25 @@ class CorruptingLogModel extends LogModel {
    */
   sendRepairData(): void {
     const from = this.log.repair.corruptRanges[0]?.from ?? 0;
-    const at = this.records.findIndex(
+    const i = this.records.findIndex(
       ({ header }) => header.firstIndex <= from && from <= header.lastIndex,
     );
-    const original = this.records[at];
+    const original = this.records[i];
     if (original === undefined) return;
-    const lastTrimmed = this.records[at + this.pick(8)]?.header;
+    const lastTrimmed = this.records[i + this.pick(8)]?.header;
     if (
       this.pick(3) === 0 &&
       lastTrimmed !== undefined &&
       lastTrimmed.lastIndex <= this.commitIndex
     )
       return this.log.repair.handleData(this.snapshotAfter(lastTrimmed), () => {});
-    const previousChecksum = this.records[at - 1]?.header.checksum ?? checksumSeed(CLUSTER_ID);
+    const previousChecksum = this.records[i - 1]?.header.checksum ?? checksumSeed(CLUSTER_ID);
     const neverCommitted = encodeRecord(
       original.header,
       encodePayloads([new Uint8Array(9)]),
       previousChecksum,
     );
-    const records = bytesOf(this.records.slice(at, at + 1 + this.pick(5)));
+    const records = bytesOf(this.records.slice(i, i + 1 + this.pick(5)));
     this.log.repair.handleData(this.pick(5) === 0 ? neverCommitted : records, () => {});
   }
 

@@ -59,10 +59,10 @@ function crashPointsOf(seed: number): readonly CrashPoint[] {
  * operations come first.
  */
 function scriptedRandom(mask: number, rest: boolean): () => number {
-  let at = 0;
+  let i = 0;
   return () => {
-    const survives = at < 3 ? ((mask >>> at) & 1) === 1 : rest;
-    at += 1;
+    const survives = i < 3 ? ((mask >>> i) & 1) === 1 : rest;
+    i += 1;
     return survives ? 0.25 : 0.99;
   };
 }
@@ -149,8 +149,8 @@ describe("LogStore under a random workload", () => {
     () => {
       let count = 0;
       for (let seed = 1; seed <= SEEDS; seed++) {
-        for (const [at, crashed] of crashPointsOf(seed).entries()) {
-          const label = `seed ${seed}, crash point ${at}, ${crashed.disk.list().join(" ")}`;
+        for (const [i, crashed] of crashPointsOf(seed).entries()) {
+          const label = `seed ${seed}, crash point ${i}, ${crashed.disk.list().join(" ")}`;
           count += naming(label, () => checkCrashPoint(crashed, RECOVERY_DEPTH));
         }
       }

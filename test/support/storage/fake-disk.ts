@@ -300,13 +300,13 @@ export class FakeDisk implements Disk {
   /** Removes and returns the injected fault that is due for this operation, or returns null. */
   takeFault(operation: DiskFault["operation"], path: string): DiskFailure | null {
     if (this.areFaultsSuspended) return null;
-    for (const [at, fault] of this.faults.entries()) {
+    for (const [i, fault] of this.faults.entries()) {
       if (fault.operation !== operation || !path.includes(fault.path)) continue;
       if (fault.after > 0) {
         fault.after -= 1;
         continue;
       }
-      this.faults.splice(at, 1);
+      this.faults.splice(i, 1);
       return new DiskFailure(fault.code, path, `${fault.operation} failed (${fault.code})`);
     }
     return null;

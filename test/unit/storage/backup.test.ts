@@ -44,10 +44,10 @@ async function createLog(entries: number, limits = SMALL_LIMITS): Promise<LogSto
 }
 
 async function grow(log: LogStore, entries: number): Promise<void> {
-  for (let at = 0; at < entries; at++) {
+  for (let i = 0; i < entries; i++) {
     const term = 1 + Math.floor(log.lastIndex / 10);
     if (term > log.lastTerm) appendText(log, term, [""], { kind: RECORD_KIND.noop });
-    const clientId = String(1 + (at % 3)).repeat(32);
+    const clientId = String(1 + (i % 3)).repeat(32);
     await appendAndFlush(log, term, [`entry ${log.lastIndex + 1}`], { clientId });
   }
 }
@@ -181,7 +181,7 @@ describe("BackupWriter", () => {
 
   it("splits a log of 35 MB into two files", async () => {
     const log = await createLog(0, LOG_LIMITS);
-    for (let at = 0; at < 35; at++) appendText(log, 1, ["x".repeat(1_000_000)]);
+    for (let i = 0; i < 35; i++) appendText(log, 1, ["x".repeat(1_000_000)]);
     const disk = new FakeDisk();
     const writer = openWriter(disk);
     for (let next = 1; next <= log.lastIndex; next = writer.lastIndex + 1)
@@ -307,11 +307,11 @@ describe("a corrupt backup", () => {
     for (const name of names) {
       // The 32-byte sync marker at the end of a file matters only in the newest file.
       const end = (disk.durableBytes(name)?.length ?? 0) - (name === names.at(-1) ? 0 : 32);
-      for (let at = 0; at < end; at += 3) {
-        disk.flipBit(name, at * 8 + (at % 8));
+      for (let i = 0; i < end; i += 3) {
+        disk.flipBit(name, i * 8 + (i % 8));
         const report = verifyDisk(disk).files.find(({ file }) => file === name);
-        expect(report, `${name} ${at}`).toMatchObject({ state: "corrupt" });
-        disk.flipBit(name, at * 8 + (at % 8));
+        expect(report, `${name} ${i}`).toMatchObject({ state: "corrupt" });
+        disk.flipBit(name, i * 8 + (i % 8));
       }
     }
     expect(verifyDisk(disk).ok).toBe(true);
@@ -354,9 +354,9 @@ describe("OfflineLog", () => {
   }> {
     const { disk, log, hardStateStore } = createMemberLogFixture();
     let old: Uint8Array = new Uint8Array(0);
-    for (let at = 1; at <= 60; at++) {
-      const record = appendText(log, 1, [`entry ${at} `.padEnd(1_000, ".")]);
-      if (at === 20) old = record.slice();
+    for (let i = 1; i <= 60; i++) {
+      const record = appendText(log, 1, [`entry ${i} `.padEnd(1_000, ".")]);
+      if (i === 20) old = record.slice();
       await flushAll(log);
     }
     const all = readTexts(log);

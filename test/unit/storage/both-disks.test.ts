@@ -98,13 +98,13 @@ async function runRandomOperations(
     const reports: string[] = [];
     let pending = 0;
     await new Promise<void>((resolve) => {
-      for (const at of [1, 2, 3]) {
+      for (const i of [1, 2, 3]) {
         const done: Done = (error) => {
-          reports.push(`${at} ${error?.code ?? "durable"}`);
+          reports.push(`${i} ${error?.code ?? "durable"}`);
           pending -= 1;
           if (pending === 0) resolve();
         };
-        record(`${label} ${at}`, () => {
+        record(`${label} ${i}`, () => {
           begin(done);
           pending += 1;
         });

@@ -30,11 +30,11 @@ import {
 } from "../../support/storage/log-fixture.ts";
 import type { FakeDisk } from "../../support/storage/fake-disk.ts";
 
-const ENTRIES = Array.from({ length: 40 }, (_, at) => `${at} ${"x".repeat(1_000)}`);
+const ENTRIES = Array.from({ length: 40 }, (_, i) => `${i} ${"x".repeat(1_000)}`);
 
 describe("openStore with a missing segment", () => {
   it("reports corruption and leaves the other files in place", async () => {
-    const entries = Array.from({ length: 30 }, (_, at) => `${at} ${"x".repeat(2_000)}`);
+    const entries = Array.from({ length: 30 }, (_, i) => `${i} ${"x".repeat(2_000)}`);
     const origin = await createClosedLog(entries);
     const used = listSegmentNames(origin);
     expect(used.length).toBeGreaterThan(3);
@@ -261,7 +261,7 @@ describe("LogStore.truncate", () => {
 
   it("corrupts no other entries if it interrupts a repair and the power then fails", async () => {
     const { disk, log } = createLogFixture();
-    for (let at = 0; at < 40; at++) await appendAndFlush(log, 1, ["x".repeat(1_000)]);
+    for (let i = 0; i < 40; i++) await appendAndFlush(log, 1, ["x".repeat(1_000)]);
     const intact = readWithSeek(log, 2)!.bytes.slice();
     corruptRecord(disk, intact);
     expect(readWithSeek(log, 2)).toBeNull();
@@ -280,7 +280,7 @@ describe("LogStore.truncate", () => {
   it("leaves the state unknown until a repair if rebuilding the state finds a corrupt entry", async () => {
     const long = "x".repeat(200);
     const { disk, log: first } = createLogFixture();
-    for (let at = 1; at <= 6; at += 1) await appendAndFlush(first, 1, [`${at} ${long}`]);
+    for (let i = 1; i <= 6; i += 1) await appendAndFlush(first, 1, [`${i} ${long}`]);
     const intact = first.read(3, 1)?.bytes.slice() ?? new Uint8Array();
     disk.crash();
     // This restart begins a new segment with a copy of entry 6.
@@ -307,9 +307,9 @@ describe("LogStore.truncate", () => {
     const entries = Array.from({ length: 60 }, () => "x".repeat(1_000));
     const { disk, log: first } = createLogFixture(LOG_LIMITS);
     let expectedBytes = 0;
-    for (let at = 1; at <= 20; at += 1) {
+    for (let i = 1; i <= 20; i += 1) {
       const record = appendText(first, 1, entries);
-      if (at <= 17) expectedBytes += record.length;
+      if (i <= 17) expectedBytes += record.length;
       await flushAll(first);
     }
     disk.crash();
@@ -331,7 +331,7 @@ describe("LogStore.truncate", () => {
 
   it("stops rebuilding the state when a snapshot replaces the log", async () => {
     const limits = { ...SMALL_LIMITS, minSegmentBytes: 65_536 };
-    const entries = Array.from({ length: 40 }, (_, at) => `${at} ${"x".repeat(3_000)}`);
+    const entries = Array.from({ length: 40 }, (_, i) => `${i} ${"x".repeat(3_000)}`);
     const { log } = openTestStore(await createClosedLog(entries, limits), limits);
     const empty = openTestStore(await createClosedLog([])).log.readSnapshot()!;
     const checksum = readWithSeek(log, 17)?.prevChecksum;
@@ -350,7 +350,7 @@ describe("LogStore.truncate", () => {
   });
 
   it("leaves only repairable corruption if it interrupts a corruption scan at any step", async () => {
-    const entries = Array.from({ length: 4 }, (_, at) => `${at + 1} ${"x".repeat(200)}`);
+    const entries = Array.from({ length: 4 }, (_, i) => `${i + 1} ${"x".repeat(200)}`);
     const disk = await createClosedLog(entries);
     for (let corrupt = 1; corrupt <= 4; corrupt += 1)
       for (let from = 2; from <= 4; from += 1)

@@ -67,7 +67,7 @@ describe("FakeDisk asynchronous sync", () => {
       file.writeSync(0, byte(2));
       file.fsyncAsync(() => {});
       file.writeSync(0, byte(3));
-      for (const at of order) completions[at]?.();
+      for (const i of order) completions[i]?.();
       expect(disk.durableBytes("a")).toEqual(byte(2));
     }
   });

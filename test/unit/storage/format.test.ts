@@ -48,7 +48,7 @@ async function raiseFormat(log: LogStore): Promise<void> {
 }
 
 async function append(log: LogStore, count: number): Promise<void> {
-  for (let at = 0; at < count; at++) await appendAndFlush(log, 1, [LARGE_ENTRY]);
+  for (let i = 0; i < count; i++) await appendAndFlush(log, 1, [LARGE_ENTRY]);
 }
 
 function contents(disk: FakeDisk): readonly string[] {

@@ -67,7 +67,7 @@ describe("log repair on a full disk", () => {
     disk.capacityBytes = disk.usedBytes();
     const intactRecord = await appendAndFlush(log, 1, ["x".repeat(200)]);
     // Append enough entries to evict the first entry from the cache.
-    for (let at = 0; at < 6; at += 1) await appendAndFlush(log, 1, ["x".repeat(1_000)]);
+    for (let i = 0; i < 6; i += 1) await appendAndFlush(log, 1, ["x".repeat(1_000)]);
     corruptRecord(disk, intactRecord);
     expect([readWithSeek(log, 1), log.acceptsEntries]).toEqual([null, false]);
     expect(await offerRepair(log, intactRecord)).toBe(false);
@@ -83,7 +83,7 @@ describe("log repair on a full disk", () => {
       canAllocate: (_, purpose) => purpose === "deletion",
     });
     const intactRecord = await appendAndFlush(log, 1, ["x".repeat(200)]);
-    for (let at = 0; at < 6; at += 1) await appendAndFlush(log, 1, ["x".repeat(1_000)]);
+    for (let i = 0; i < 6; i += 1) await appendAndFlush(log, 1, ["x".repeat(1_000)]);
     corruptRecord(disk, intactRecord);
     const files = disk.list();
     expect(readWithSeek(log, 1)).toBe(null);
@@ -122,9 +122,9 @@ describe("LogStore on a full disk", () => {
     disk.capacityBytes = disk.usedBytes() + 100;
     let acknowledged = 0;
     // Keep appending, as a leader keeps sending entries to a follower whose disk is full.
-    for (let at = 1; !log.isFlushing; at += 1) {
-      appendText(log, 1, [`${at} ${"x".repeat(1_000)}`]);
-      startFlush(log, (id) => (acknowledged = id), at);
+    for (let i = 1; !log.isFlushing; i += 1) {
+      appendText(log, 1, [`${i} ${"x".repeat(1_000)}`]);
+      startFlush(log, (id) => (acknowledged = id), i);
       await advance(20);
     }
     expect(log.acceptsEntries).toBe(false);
@@ -148,7 +148,7 @@ describe("LogStore on a full disk", () => {
       }
     };
     // Append more data than the existing segment can hold.
-    for (let at = 1; at <= 20; at += 1) {
+    for (let i = 1; i <= 20; i += 1) {
       appendText(log, 1, ["x".repeat(1_000)]);
       await advance();
     }

@@ -24,7 +24,7 @@ import {
   appendAndFlush,
 } from "../../support/storage/log-fixture.ts";
 
-const ENTRIES = Array.from({ length: 20 }, (_, at) => `entry ${at}`.padEnd(2_000, "."));
+const ENTRIES = Array.from({ length: 20 }, (_, i) => `entry ${i}`.padEnd(2_000, "."));
 const POSITIONS = [
   ["first", 0],
   ["middle", 1],
@@ -102,10 +102,10 @@ describe("a corrupt segment header", () => {
       openTestStore(withCrashPoints(corrupt, (crashedDisk) => interrupted.push(crashedDisk))).log,
     );
     expect(interrupted.length).toBeGreaterThan(names.length * 2);
-    for (const [at, crashedDisk] of interrupted.entries()) {
+    for (const [i, crashedDisk] of interrupted.entries()) {
       for (let seed = 0; seed < 5; seed += 1) {
         const after = crashedDisk.fork();
-        after.powerCut(seededRandom(at * 5 + seed));
+        after.powerCut(seededRandom(i * 5 + seed));
         expect(readTexts(openTestStore(after).log)).toEqual(ENTRIES);
       }
     }

@@ -51,7 +51,7 @@ function heldBytes(log: LogStore, disk: Disk): number {
 async function grow(log: LogStore, disk: FakeDisk, count: number): Promise<void> {
   const targetCount = listSegmentNames(disk).length + count;
   while (listSegmentNames(disk).length < targetCount) {
-    for (let at = 0; at < 15; at++) appendText(log, 1, ["x".repeat(900)]);
+    for (let i = 0; i < 15; i++) appendText(log, 1, ["x".repeat(900)]);
     await flushAll(log);
     log.markCommitted(log.lastIndex);
   }
@@ -122,7 +122,7 @@ describe("LogStore with a long log", () => {
       minSegmentBytes: LOG_LIMITS.maxSegmentBytes,
     });
     const entries = Array.from({ length: 10 }, () => "x".repeat(100_000));
-    for (let at = 0; at < 12; at += 1) appendText(log, 1, entries);
+    for (let i = 0; i < 12; i += 1) appendText(log, 1, entries);
     await flushAll(log);
     expect(log.unflushedBytes).toBe(0);
     expect(largestBatchBytes).toBeGreaterThan(2 << 20);

@@ -121,8 +121,8 @@ describe("LeaseTable.apply", () => {
     ["ignores an attempt to mark a lock as a finished job", "ana lock, done", { done: null }],
   ])("%s", (_, changes, expected) => {
     const table = new LeaseTable(NO_LEASES);
-    for (const [at, text] of changes.split(", ").entries())
-      table.apply(parseChange(text), 11 + at, 100 + at);
+    for (const [i, text] of changes.split(", ").entries())
+      table.apply(parseChange(text), 11 + i, 100 + i);
     const row = table.get("vip");
     if (expected === undefined) expect(row).toBeUndefined();
     else expect(row).toMatchObject(expected);
@@ -130,8 +130,8 @@ describe("LeaseTable.apply", () => {
 });
 
 /** Returns an acquisition with a lease name of the maximum length and a long holder name. */
-function longAcquisition(kind: LeaseKind, at: number, index: number): Acquisition {
-  const name = `${kind} ${at} `.padEnd(64, "x");
+function longAcquisition(kind: LeaseKind, i: number, index: number): Acquisition {
+  const name = `${kind} ${i} `.padEnd(64, "x");
   const userHost = "username@a-machine-with-a-long-name.local".slice(0, 40);
   return acquire(kind, { ...ANA, userHost }, { name, ttlMs: 600_000, afterIndex: index });
 }
@@ -140,10 +140,10 @@ function longAcquisition(kind: LeaseKind, at: number, index: number): Acquisitio
 function fullTable(): { readonly table: LeaseTable; readonly next: number } {
   const table = new LeaseTable(NO_LEASES);
   let index = 2 ** 40;
-  const add = (kind: LeaseKind, at: number): void => {
-    const change = longAcquisition(kind, at, index);
+  const add = (kind: LeaseKind, i: number): void => {
+    const change = longAcquisition(kind, i, index);
     table.apply(change, ++index, 1_700_000_000_000);
-    if (at >= 10_000) return;
+    if (i >= 10_000) return;
     const { name } = change;
     table.apply({ ...done, exit: 255, tookMs: 2 ** 32 - 1, name, token: index }, ++index, 1);
   };
@@ -259,7 +259,7 @@ describe("LeaseTable history", () => {
         if (!rolls.oneIn(5)) continue;
         const upTo = settled + rolls.below(log.length - settled + 1);
         const fresh = new LeaseTable(NO_LEASES);
-        for (const [at, change] of log.slice(0, upTo).entries()) fresh.apply(change, at + 1, 1);
+        for (const [i, change] of log.slice(0, upTo).entries()) fresh.apply(change, i + 1, 1);
         expect(sorted(table.snapshotAt(upTo))).toEqual(sorted(fresh.snapshotAt(upTo)));
         for (const name of ["a", "b", "c"]) expect(table.get(name, upTo)).toEqual(fresh.get(name));
       }

@@ -40,11 +40,11 @@ async function fullSegments(): Promise<{ disk: FakeDisk; middle: Uint8Array; byt
   const { disk, log, hardStateStore } = createLogFixture(LIMITS);
   let middle: Uint8Array = new Uint8Array(0);
   let bytes = 0;
-  for (let at = 0; bytes < 3.2 * LIMITS.maxSegmentBytes; at++) {
-    const record = appendText(log, 1, [`entry ${at} `.padEnd(9_000, ".")]);
-    if (at === 150) middle = record;
+  for (let i = 0; bytes < 3.2 * LIMITS.maxSegmentBytes; i++) {
+    const record = appendText(log, 1, [`entry ${i} `.padEnd(9_000, ".")]);
+    if (i === 150) middle = record;
     bytes += record.length;
-    if (at % 7 === 0) await flushAll(log);
+    if (i % 7 === 0) await flushAll(log);
   }
   await flushAll(log);
   log.close();
@@ -83,7 +83,7 @@ describe("reading closed segments", () => {
   it("retains at most 4 MiB of read buffers for reuse", async () => {
     const { log } = openTestStore((await fullSegments()).disk, LIMITS);
     const readAll = (): Set<ArrayBufferLike | undefined> =>
-      new Set(Array.from({ length: 100 }, (_, at) => log.read(1 + at, READ_BYTES)?.bytes.buffer));
+      new Set(Array.from({ length: 100 }, (_, i) => log.read(1 + i, READ_BYTES)?.bytes.buffer));
     const before = readAll();
     expect(before.size).toBe(100);
     log.releaseReadBuffers();
@@ -110,7 +110,7 @@ describe("reading closed segments", () => {
   it("continues past a corrupt sync marker without reporting corruption", async () => {
     const { disk, log: original } = createLogFixture(LIMITS);
     const appendTen = async (prefix: string): Promise<void> => {
-      for (let at = 0; at < 10; at++) await appendAndFlush(original, 1, [`${prefix} ${at}`]);
+      for (let i = 0; i < 10; i++) await appendAndFlush(original, 1, [`${prefix} ${i}`]);
     };
     await appendTen("before");
     for (const nowMs of [200, 400]) original.tick(nowMs);
@@ -137,7 +137,7 @@ const MAX_SEGMENT_LIMITS = { ...LOG_LIMITS, minSegmentBytes: LOG_LIMITS.maxSegme
  */
 async function fullSegment(): Promise<{ disk: FakeDisk; middle: Uint8Array; index: number }> {
   const { disk, log } = createLogFixture(MAX_SEGMENT_LIMITS);
-  const entries = Array.from({ length: 64 }, (_, at) => `${at} ${"x".repeat(1_000)}`);
+  const entries = Array.from({ length: 64 }, (_, i) => `${i} ${"x".repeat(1_000)}`);
   let middle: Uint8Array = new Uint8Array(0);
   let index = 0;
   for (let bytes = 0; bytes < 1.05 * MAX_SEGMENT_LIMITS.maxSegmentBytes; bytes += middle.length) {
@@ -187,7 +187,7 @@ describe("reading from ten segments", () => {
 
   async function tenSegments(): Promise<LogStore> {
     const { log } = createLogFixture(TEN_SEGMENT_LIMITS);
-    for (let at = 0; at < 10.5 * RECORDS_PER_SEGMENT; at++)
+    for (let i = 0; i < 10.5 * RECORDS_PER_SEGMENT; i++)
       await appendAndFlush(log, 1, ["x".repeat(60_000)]);
     return log;
   }
@@ -222,8 +222,8 @@ describe("reading from ten segments", () => {
 function corruptFirstSyncMarker(disk: FakeDisk): void {
   const name = disk.list().find((path) => path.endsWith(".log")) ?? "";
   const bytes = contentsOf(disk, name);
-  for (let at = bytes.indexOf(BATCH_MAGIC); at >= 0; at = bytes.indexOf(BATCH_MAGIC, at + 1)) {
-    if (bytes.readUInt32BE(at + 4) === 0) return disk.flipBit(name, (at + 20) * 8);
+  for (let i = bytes.indexOf(BATCH_MAGIC); i >= 0; i = bytes.indexOf(BATCH_MAGIC, i + 1)) {
+    if (bytes.readUInt32BE(i + 4) === 0) return disk.flipBit(name, (i + 20) * 8);
   }
   throw new Error("the segment has no sync marker");
 }

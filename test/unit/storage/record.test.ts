@@ -56,7 +56,7 @@ describe("the record encoding", () => {
     });
     check(
       property(sizes, (lengths) => {
-        const payloads = lengths.map((length, at) => new Uint8Array(length).fill(at + 1));
+        const payloads = lengths.map((length, i) => new Uint8Array(length).fill(i + 1));
         const array = encodePayloads(payloads);
         expect(checkPayloads(array, MAX_ENTRY_BYTES)).toBe(lengths.length);
         const record = encodeRecord(FIELDS, array, 9);
@@ -126,8 +126,8 @@ describe("the record encoding", () => {
 
 describe("encodeMembers and decodeMembers", () => {
   it("round-trip a sorted list of members, and reject an unsorted list", () => {
-    const members = (["voter", "learner", "joining"] as const).map((role, at) => {
-      return { id: 1 + 499 * at, incarnation: "ab".repeat(16), role };
+    const members = (["voter", "learner", "joining"] as const).map((role, i) => {
+      return { id: 1 + 499 * i, incarnation: "ab".repeat(16), role };
     });
     expect(decodeMembers(encodeMembers(members))).toEqual(members);
     expect(decodeMembers(encodeMembers([...members].reverse()))).toBeNull();

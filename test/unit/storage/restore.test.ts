@@ -59,7 +59,7 @@ const START = { cluster: "raft", nowMs: 9, freshIncarnation: "9".repeat(32) };
 async function createPredecessor(): Promise<{ disk: FakeDisk; entries: readonly string[] }> {
   const { disk, log, hardStateStore } = createMemberLogFixture();
   appendText(log, 3, [""], { kind: RECORD_KIND.noop });
-  for (let at = 2; at <= 29; at++) appendText(log, 3, [`entry ${at}`]);
+  for (let i = 2; i <= 29; i++) appendText(log, 3, [`entry ${i}`]);
   log.append(nextRecord(log, 3, [encodeTrim(10)], { kind: RECORD_KIND.trim }));
   const policy = encodeRetention({ bytes: 1, ageMs: null });
   log.append(nextRecord(log, 3, [policy], { kind: RECORD_KIND.retention }));

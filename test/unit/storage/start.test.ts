@@ -142,13 +142,13 @@ describe("log recovery", () => {
       return opened.ok ? "none" : [opened.problem, opened.reason];
     };
     // First make the header claim that entry 2 has term 1, and then that term 1 starts at entry 2.
-    rewrite(snapshot.termRuns.map((run, at) => (at === 1 ? { ...run, term: 1 } : run)));
+    rewrite(snapshot.termRuns.map((run, i) => (i === 1 ? { ...run, term: 1 } : run)));
     const contradiction = "entry 2 has term 2 in this header, but term 1 in earlier ones";
     expect(reasonNow()).toEqual([
       "corrupt",
       `segment headers contradict each other: ${contradiction}`,
     ]);
-    rewrite(snapshot.termRuns.map((run, at) => (at === 0 ? { ...run, firstIndex: 2 } : run)));
+    rewrite(snapshot.termRuns.map((run, i) => (i === 0 ? { ...run, firstIndex: 2 } : run)));
     const none = "none records the term of entry 1";
     expect(reasonNow()).toEqual(["corrupt", `segment headers contradict each other: ${none}`]);
     rewrite(snapshot.termRuns);

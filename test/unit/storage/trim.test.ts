@@ -31,10 +31,10 @@ const LARGE_ENTRY = "x".repeat(6_000);
 
 /** Appends the entries `from` to `to`, which are identical in every log, with `batch` per flush. */
 async function fill(log: LogStore, from: number, to: number, batch = 1): Promise<void> {
-  for (let at = from; at <= to; at++) {
-    const timeMs = at === 5 ? 9_000 : 1_000 + at;
-    appendText(log, 1, [`${at} ${LARGE_ENTRY}`], { timeMs, sequence: at });
-    if (at % batch === 0) await flushAll(log);
+  for (let i = from; i <= to; i++) {
+    const timeMs = i === 5 ? 9_000 : 1_000 + i;
+    appendText(log, 1, [`${i} ${LARGE_ENTRY}`], { timeMs, sequence: i });
+    if (i % batch === 0) await flushAll(log);
   }
 }
 
@@ -101,7 +101,7 @@ describe("a trim entry", () => {
   it("takes effect after a restart only once it is known to be committed", async () => {
     const { disk, log } = await tenEntries();
     await trim(log, 6);
-    for (let at = 0; at < 3; at++) appendText(log, 1, [LARGE_ENTRY]);
+    for (let i = 0; i < 3; i++) appendText(log, 1, [LARGE_ENTRY]);
     await flushAll(log);
     disk.crash();
     const reopened = openTestStore(disk).log;
