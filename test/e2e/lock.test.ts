@@ -104,9 +104,9 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
       return fixture.start(["lock", outerLock, "--", "sh", "-c", script, goFile, ...inner]);
     };
     const [left, right] = [startNestedLocks("left", "right"), startNestedLocks("right", "left")];
-    await Promise.all([left, right].map((each) => each.waitForLine(/^Acquired lock/)));
+    await Promise.all([left, right].map((holder) => holder.waitForLine(/^Acquired lock/)));
     writeFileSync(goFile, "");
-    await Promise.all([left, right].map((each) => each.waitForLine(/^Waiting for lock/)));
+    await Promise.all([left, right].map((holder) => holder.waitForLine(/^Waiting for lock/)));
     await until("both locks are listed with a waiter", async () => {
       const listed = (await fixture.mustRun(["lock"])).match(/^(left|right) .* 1$/gm);
       return listed?.length === 2;
@@ -198,7 +198,7 @@ describe.skipIf(Bun.which("python3") === null)("the example programs in raft hel
     await fixture.mustRun(["send", "-"], { stdin: entry });
     const from = String(parseLog(await fixture.mustRun(["log", "--json", "-n", "1"]))[0]?.index);
     const script = extractExample(manual, "#!/bin/sh");
-    const each = fixture.start(["consume", "files", "--from", from, "--", "sh", "-c", script], {
+    const reader = fixture.start(["consume", "files", "--from", from, "--", "sh", "-c", script], {
       env,
     });
     const file = join(fixture.directory, "entries", from);
@@ -208,7 +208,7 @@ describe.skipIf(Bun.which("python3") === null)("the example programs in raft hel
     await until("the consumer has caught up", async () =>
       /^unread .* 0$/m.test(await fixture.mustRun(["consume"])),
     );
-    await Promise.all([each.kill(), nonReader.kill()]);
+    await Promise.all([reader.kill(), nonReader.kill()]);
   });
 });
 
@@ -245,13 +245,13 @@ describe.skipIf(process.platform !== "linux")("raft consume", () => {
     const entries = Array.from({ length: 6 }, (_, i) => `entry ${i + 1}`);
     const file = join(fixture.directory, "each");
     const appendEntry = 'echo "$RAFT_INDEX $(cat)" >>"$0"';
-    const each = ["consume", "list", "--from", "1", "--", "sh", "-c", appendEntry, file];
+    const consume = ["consume", "list", "--from", "1", "--", "sh", "-c", appendEntry, file];
     await fixture.mustRun(["send", ...entries.slice(0, 3)]);
-    const first = fixture.start(each);
+    const first = fixture.start(consume);
     await until("three entries are processed", () => readLines(file).at(-1)?.endsWith("entry 3"));
     await first.kill();
     await fixture.mustRun(["send", ...entries.slice(3)]);
-    const second = fixture.start(each);
+    const second = fixture.start(consume);
     await until("all entries are processed", () => readLines(file).at(-1)?.endsWith("entry 6"));
     // Remove duplicates, because an entry is delivered again if its command was killed.
     const done = [...new Set(readLines(file).filter((line) => line.includes("entry ")))];
