@@ -1,8 +1,6 @@
 /**
  * Tests locks across leader changes. The tests use real replicas, and control when messages arrive
  * and when disk writes complete.
- *
- * "Pitfall N" refers to the numbered list of lock implementation mistakes in test/README.md.
  */
 
 import { describe, expect, it } from "vitest";
@@ -64,7 +62,6 @@ class LockFixture {
 }
 
 describe("LeaseManager in a three-node cluster", () => {
-  // Pitfall 1.
   it("confirms no lock until the new leader has committed an entry in its own term", () => {
     const fixture = new LockFixture();
     fixture.isolateLeader();
@@ -82,7 +79,6 @@ describe("LeaseManager in a three-node cluster", () => {
     expect(responses).toMatchObject([{ type: "leases", rows: [{ token: fixture.token, holder }] }]);
   });
 
-  // Pitfall 6.
   it("measures the TTL from the new leader's election, not from the start of its candidacy", () => {
     const fixture = new LockFixture();
     fixture.isolateLeader();
@@ -104,7 +100,6 @@ describe("LeaseManager in a three-node cluster", () => {
     expect(cluster.nowMs - sinceMs).toBeLessThan(TTL_MS + 50);
   });
 
-  // Pitfall 2.
   it("does not confirm an expired lock even if its release entry has been trimmed", () => {
     const fixture = new LockFixture();
     fixture.runUntil(() => fixture.tokenAt(fixture.leader!) === undefined);

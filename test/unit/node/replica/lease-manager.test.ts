@@ -1,8 +1,4 @@
-/**
- * Tests how the leader grants, renews and expires leases, using a fake log.
- *
- * "Pitfall N" refers to the numbered list of lock implementation mistakes in test/README.md.
- */
+/** Tests how the leader grants, renews and expires leases, using a fake log. */
 
 import { describe, expect, it, vi } from "vitest";
 import { encode } from "../../../../src/base/schema.ts";
@@ -170,7 +166,6 @@ describe("LeaseManager.expireLeases", () => {
     expect(leader.holder).toBeUndefined();
   });
 
-  // Pitfall 14.
   it("measures the TTL from the grant of the lock, even if the leader was elected an hour earlier", () => {
     const leader = new LeaderFixture();
     leader.advanceTo(HOUR_MS);
@@ -197,7 +192,6 @@ describe("LeaseManager.expireLeases", () => {
     expectExpiryAt(leader, 1.8 * TTL_MS);
   });
 
-  // Pitfall 15.
   it("expires a lock even if other clients keep waiting for it and querying it", () => {
     const { leader, token } = leaderWithLock();
     for (let atMs = 1_000; atMs < TTL_MS; atMs += 1_000) {
@@ -235,7 +229,6 @@ describe("LeaseManager.expireLeases", () => {
 });
 
 describe("LeaseManager.handleRequest", () => {
-  // Pitfall 7.
   it("does not confirm a renewal if the lock expires before a quorum has confirmed the leader", () => {
     const { leader, token } = leaderWithLock();
     const responses: Response[] = [];
@@ -251,7 +244,6 @@ describe("LeaseManager.handleRequest", () => {
     expect(leader.query(getRequest(token))).toMatchObject({ type: "leases", rows: [] });
   });
 
-  // Pitfall 17.
   it("does not report a lock as lost if the leader is deposed or the release is uncommitted", () => {
     const leader = new LeaderFixture();
     const token = leader.acquire(ANA)!;
@@ -261,7 +253,6 @@ describe("LeaseManager.handleRequest", () => {
     expect(leader.query(getRequest(token))).toBeUndefined();
   });
 
-  // Pitfall 21.
   it("reports the current holder to a competing client only after the grant is committed", () => {
     const leader = new LeaderFixture();
     const token = leader.acquire(ANA);

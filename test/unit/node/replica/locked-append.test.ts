@@ -1,8 +1,4 @@
-/**
- * Tests appends that succeed only while the client holds a lock.
- *
- * "Pitfall N" refers to the numbered list of lock implementation mistakes in test/README.md.
- */
+/** Tests appends that succeed only while the client holds a lock. */
 
 import { describe, expect, it } from "vitest";
 import type { LeaseChange } from "../../../../src/protocol/leases.ts";
@@ -38,7 +34,6 @@ class ReleasedLockFixture extends AppendQueueFixture {
 const lock = { name: "vip", token: 1 };
 
 describe("AppendQueue with a lock condition", () => {
-  // Pitfall 12.
   it("does not append an entry after an uncommitted release of the lock", () => {
     const { leader, send, takeResponses } = new ReleasedLockFixture();
     send(CLIENT_A, 1, { lock });
@@ -46,7 +41,6 @@ describe("AppendQueue with a lock condition", () => {
     expect([leader.lastIndex, takeResponses()]).toEqual([2, []]);
   });
 
-  // Pitfall 13.
   it("does not report the lock as lost for an uncommitted release, and accepts a retry if the release is discarded", () => {
     const { leader, queue, send, commit, takeResponses } = new ReleasedLockFixture();
     send(CLIENT_A, 1, { lock });
