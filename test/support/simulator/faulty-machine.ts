@@ -76,11 +76,11 @@ export class FaultyMachine extends SimMachine {
   /**
    * Kills the process and discards a random part of the unsynced writes, as a power cut does.
    *
-   * @param keptFraction - The fraction of the unsynced data that survives, from 0 to 1.
+   * @param survivalProbability - The probability that each unsynced sector survives.
    */
-  cutPower(random: Random, keptFraction: number): void {
+  cutPower(random: Random, survivalProbability: number): void {
     this.kill();
-    this.disk.powerCut(random, keptFraction);
+    this.disk.powerCut(random, survivalProbability);
   }
 
   /** Kills the process and replaces the disk with an empty one. */

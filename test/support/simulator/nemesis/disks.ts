@@ -44,9 +44,9 @@ export const killThenPowerCut: Nemesis = {
       "kill, then power",
       `node ${machine.id} is killed, and will lose power soon`,
     );
-    const keptFraction = pick(random, [0, 0, 0.5]);
+    const survivalProbability = pick(random, [0, 0, 0.5]);
     scheduleInFaultPhase(cluster, cluster.electionTimeoutMs * random() * 0.5, () => {
-      machine.cutPower(random, keptFraction);
+      machine.cutPower(random, survivalProbability);
       machine.start();
     });
   }),

@@ -48,9 +48,9 @@ export const crashAtDiskOperation: Nemesis = {
   inject: onRandomMachine((cluster, random, machine) => {
     if (!machine.running) return;
     const losesPower = random() < 0.5;
-    const keptFraction = pick(random, [0, 0.5, 1]);
+    const survivalProbability = pick(random, [0, 0.5, 1]);
     machine.onCrashPoint = () => {
-      if (losesPower) machine.cutPower(random, keptFraction);
+      if (losesPower) machine.cutPower(random, survivalProbability);
       else machine.kill();
       cluster.recordFault(
         "crash at a disk operation",
