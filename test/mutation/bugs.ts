@@ -209,7 +209,7 @@ export const BUGS: readonly Bug[] = [
     replace:
       "      else\n        file.fsyncAsync((again) => {\n          if (again === null) this.handleSynced(inflight, startedMs);\n" +
       "          else this.fail(again);\n        });\n    });\n",
-    detectedBy: ["test/unit/storage/refusals.test.ts"],
+    detectedBy: ["test/unit/storage/log/disk-errors.test.ts"],
   },
   {
     name: "corruption-marker-cleared-early",

@@ -3,8 +3,9 @@
  */
 
 import { describe, expect, it } from "vitest";
-import type { LogStore } from "../../../src/storage/log/store.ts";
-import { LOG_LIMITS, type LogRead } from "../../../src/storage/types.ts";
+import type { LogStore } from "../../../../src/storage/log/store.ts";
+import { LOG_LIMITS, type LogRead } from "../../../../src/storage/types.ts";
+import type { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {
   appendText,
   createLogFixture,
@@ -18,8 +19,7 @@ import {
   drainMicrotasks,
   readTexts,
   appendAndFlush,
-} from "../../support/storage/log-fixture.ts";
-import type { FakeDisk } from "../../support/storage/fake-disk.ts";
+} from "../../../support/storage/log-fixture.ts";
 
 const BATCH_MAGIC = "RFB2";
 

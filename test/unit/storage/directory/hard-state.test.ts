@@ -1,25 +1,21 @@
 /** Tests that the hard state (the current term and vote) survives crashes and corruption. */
 
 import { describe, expect, it } from "vitest";
-import { seededRandom } from "../../../src/base/random.ts";
-import {
-  CORRUPTION_MARKER_FILE,
-  CorruptionMarker,
-} from "../../../src/storage/directory/corruption-marker.ts";
+import { seededRandom } from "../../../../src/base/random.ts";
 import {
   createHardState,
+  HARD_STATE_FILE,
   openHardState,
   loadSlots,
-} from "../../../src/storage/directory/hard-state.ts";
-import { wipeDisk } from "../../../src/storage/directory/wipe.ts";
-import { FakeDisk, withCrashPoints } from "../../support/storage/fake-disk.ts";
+} from "../../../../src/storage/directory/hard-state.ts";
+import { FakeDisk, withCrashPoints } from "../../../support/storage/fake-disk.ts";
 import {
   createLogFixture,
   createTestStore,
   openTestStore,
   tryOpenTestStore,
   appendAndFlush,
-} from "../../support/storage/log-fixture.ts";
+} from "../../../support/storage/log-fixture.ts";
 
 const vote = (id: number) => ({ id, incarnation: "a".repeat(32), bootId: "b".repeat(32) });
 
@@ -87,44 +83,16 @@ describe("the hard state", () => {
   });
 });
 
-/** A replacement for random numbers that makes a power cut discard all unsynced data. */
-const discardUnsynced = (): number => 1;
-
-describe("CorruptionMarker", () => {
-  it("survives power cuts until the log is intact up to the marked index", () => {
-    const disk = new FakeDisk();
-    expect(CorruptionMarker.open(disk, false, 9).index).toBe(0);
-    expect(disk.exists(CORRUPTION_MARKER_FILE)).toBe(false);
-    expect(CorruptionMarker.open(disk, true, 8).index).toBe(8);
-    disk.powerCut(discardUnsynced);
-    expect(CorruptionMarker.open(disk, false, 5).index).toBe(8);
-    expect(CorruptionMarker.open(disk, true, 6).index).toBe(8);
-    expect(CorruptionMarker.open(disk, true, 12).index).toBe(12);
-    disk.powerCut(discardUnsynced);
-    expect(CorruptionMarker.open(disk, false, 11).index).toBe(12);
-    expect(CorruptionMarker.open(disk, false, 12).index).toBe(0);
-    expect(disk.exists(CORRUPTION_MARKER_FILE)).toBe(false);
-  });
-
-  it("falls back to the last index of the log if the marker file is corrupt", () => {
-    const disk = new FakeDisk();
-    CorruptionMarker.open(disk, true, 8);
-    disk.flipBit(CORRUPTION_MARKER_FILE, 3);
-    expect(CorruptionMarker.open(disk, false, 5).index).toBe(5);
-  });
-
-  it("throws if the marker file cannot be synced", () => {
-    const disk = new FakeDisk();
-    disk.faults.push({ operation: "sync", path: CORRUPTION_MARKER_FILE, code: "EIO", after: 0 });
-    expect(() => CorruptionMarker.open(disk, true, 8)).toThrow(
-      expect.objectContaining({ code: "EIO" }),
-    );
-  });
-
-  it("is deleted when the directory is wiped", () => {
-    const disk = new FakeDisk();
-    CorruptionMarker.open(disk, true, 8);
-    wipeDisk(disk);
-    expect(disk.list()).toEqual([]);
-  });
+describe("HardStateStore.scrub", () => {
+  it.each([[[0]], [[4_096]], [[0, 4_096]]])(
+    "rewrites the corrupt slots at file offsets %j",
+    (offsets) => {
+      const { disk, hardStateStore } = createLogFixture();
+      const before = loadSlots(disk);
+      for (const offset of offsets) disk.flipBit(HARD_STATE_FILE, (offset + 20) * 8);
+      hardStateStore.scrub();
+      disk.powerCut(seededRandom(1), 0);
+      expect(loadSlots(disk)).toEqual(before);
+    },
+  );
 });

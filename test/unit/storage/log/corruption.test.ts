@@ -6,11 +6,12 @@
  */
 
 import { afterEach, describe, expect, it } from "vitest";
-import { setBuggify } from "../../../src/base/buggify.ts";
-import { type Disk, type DiskError, DiskFailure } from "../../../src/os/disk.ts";
-import { listSegmentNames } from "../../../src/storage/log/file-names.ts";
-import { BLOCK_BYTES } from "../../../src/storage/log/segment-file.ts";
-import { LOG_LIMITS } from "../../../src/storage/types.ts";
+import { setBuggify } from "../../../../src/base/buggify.ts";
+import { type Disk, type DiskError, DiskFailure } from "../../../../src/os/disk.ts";
+import { listSegmentNames } from "../../../../src/storage/log/file-names.ts";
+import { BLOCK_BYTES } from "../../../../src/storage/log/segment-file.ts";
+import { LOG_LIMITS } from "../../../../src/storage/types.ts";
+import type { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {
   withFileOverrides,
   appendText,
@@ -27,8 +28,7 @@ import {
   readTexts,
   tryOpenTestStore,
   appendAndFlush,
-} from "../../support/storage/log-fixture.ts";
-import type { FakeDisk } from "../../support/storage/fake-disk.ts";
+} from "../../../support/storage/log-fixture.ts";
 
 const ENTRIES = Array.from({ length: 40 }, (_, i) => `${i} ${"x".repeat(1_000)}`);
 

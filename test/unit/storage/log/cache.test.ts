@@ -7,8 +7,8 @@ import {
   NO_CLIENT,
   readRecordHeader,
   RECORD_KIND,
-} from "../../../src/protocol/record.ts";
-import { LogCache } from "../../../src/storage/log/cache.ts";
+} from "../../../../src/protocol/record.ts";
+import { LogCache } from "../../../../src/storage/log/cache.ts";
 
 const LIMITS = { maxCacheBytes: 1_048_576, cachePageBytes: 4_096 };
 /** The payloads of a record that is so large that two such records do not fit into one page. */

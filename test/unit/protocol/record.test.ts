@@ -4,10 +4,8 @@ import { array, assert as check, constantFrom, nat, oneof, property, uint8Array 
 import { unpack } from "msgpackr/unpack";
 import { describe, expect, it } from "vitest";
 import { MAX_ENTRY_BYTES } from "../../../src/base/limits.ts";
-import { endOfNonZeroBytes } from "../../../src/protocol/bytes.ts";
-import { decodeMembers, encodeMembers } from "../../../src/protocol/control-command.ts";
+import { decodeMembers } from "../../../src/protocol/control-command.ts";
 import {
-  checksumSeed,
   checkPayloads,
   encodePayloads,
   encodeRecord,
@@ -16,8 +14,7 @@ import {
   readRecordHeader,
   verifyRecords,
 } from "../../../src/protocol/record.ts";
-import { clusterIdOf, canonicalBootstrapText } from "../../../src/storage/directory/cluster-id.ts";
-import { CLIENT_ID, CLUSTER_ID, BOOTSTRAP_RECORD } from "../../support/storage/log-fixture.ts";
+import { CLIENT_ID } from "../../support/storage/log-fixture.ts";
 
 const FIELDS = {
   firstIndex: 2 ** 40,
@@ -121,41 +118,5 @@ describe("the record encoding", () => {
     expect(encodeRecord(FIELDS, encodePayloads([text("x")]), 0).length).toBe(
       PAYLOADS_OFFSET + 5 + 3,
     );
-  });
-});
-
-describe("encodeMembers and decodeMembers", () => {
-  it("round-trip a sorted list of members, and reject an unsorted list", () => {
-    const members = (["voter", "learner", "joining"] as const).map((role, i) => {
-      return { id: 1 + 499 * i, incarnation: "ab".repeat(16), role };
-    });
-    expect(decodeMembers(encodeMembers(members))).toEqual(members);
-    expect(decodeMembers(encodeMembers([...members].reverse()))).toBeNull();
-    expect(unpack(encodeMembers(members.slice(0, 1)))).toMatchObject([[1, expect.anything(), 0]]);
-  });
-});
-
-describe("clusterIdOf", () => {
-  it("depends on the cluster name, but not on the order of the initial members", () => {
-    const reversed = {
-      ...BOOTSTRAP_RECORD,
-      initialMembers: [...BOOTSTRAP_RECORD.initialMembers].reverse(),
-    };
-    expect(clusterIdOf(reversed)).toBe(CLUSTER_ID);
-    expect(clusterIdOf({ ...BOOTSTRAP_RECORD, cluster: "g4" })).not.toBe(CLUSTER_ID);
-    expect(canonicalBootstrapText(BOOTSTRAP_RECORD).split("\n")[0]).toBe("raft founding 1");
-    expect(checksumSeed(CLUSTER_ID)).not.toBe(checksumSeed("0".repeat(32)));
-  });
-});
-
-describe("endOfNonZeroBytes", () => {
-  it("returns the offset after the last nonzero byte, or the start offset if there is none", () => {
-    const bytes = new Uint8Array(300_000);
-    expect(endOfNonZeroBytes(bytes, 100)).toBe(100);
-    for (const last of [100, 65_535, 65_536, 131_071, 168_928, 299_999]) {
-      bytes.fill(0);
-      bytes[last] = 1;
-      expect(endOfNonZeroBytes(bytes, 100)).toBe(last + 1);
-    }
   });
 });

@@ -4,8 +4,9 @@
  */
 
 import { describe, expect, it } from "vitest";
-import type { DiskError } from "../../../src/os/disk.ts";
-import type { LogStore } from "../../../src/storage/log/store.ts";
+import type { DiskError } from "../../../../src/os/disk.ts";
+import type { LogStore } from "../../../../src/storage/log/store.ts";
+import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {
   appendText,
   createTestStore,
@@ -15,8 +16,7 @@ import {
   openTestStore,
   oversizedSegments,
   readTexts,
-} from "../../support/storage/log-fixture.ts";
-import { FakeDisk } from "../../support/storage/fake-disk.ts";
+} from "../../../support/storage/log-fixture.ts";
 
 const ENTRIES = 40;
 /** The simulated time per loop iteration. It exceeds the retry delay for a full disk. */

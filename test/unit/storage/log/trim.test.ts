@@ -4,11 +4,11 @@
  */
 
 import { describe, expect, it } from "vitest";
-import { encodeMembers, encodeTrim } from "../../../src/protocol/control-command.ts";
-import { RECORD_KIND } from "../../../src/protocol/record.ts";
-import { listSegmentNames } from "../../../src/storage/log/file-names.ts";
-import type { LogStore } from "../../../src/storage/log/store.ts";
-import type { FakeDisk } from "../../support/storage/fake-disk.ts";
+import { encodeMembers, encodeTrim } from "../../../../src/protocol/control-command.ts";
+import { RECORD_KIND } from "../../../../src/protocol/record.ts";
+import { listSegmentNames } from "../../../../src/storage/log/file-names.ts";
+import type { LogStore } from "../../../../src/storage/log/store.ts";
+import type { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {
   createLogFixture,
   appendText,
@@ -25,7 +25,7 @@ import {
   SMALL_LIMITS,
   readTexts,
   appendAndFlush,
-} from "../../support/storage/log-fixture.ts";
+} from "../../../support/storage/log-fixture.ts";
 
 const LARGE_ENTRY = "x".repeat(6_000);
 

@@ -4,12 +4,12 @@
  */
 
 import { describe, expect, it } from "vitest";
-import type { Disk } from "../../../src/os/disk.ts";
-import { IDENTITY_FILE } from "../../../src/storage/directory/files.ts";
-import { writeIdentity } from "../../../src/storage/directory/identity.ts";
-import type { LogStore } from "../../../src/storage/log/store.ts";
-import { type DirectoryReport, verifyDisk } from "../../../src/storage/offline/verify.ts";
-import type { FakeDisk } from "../../support/storage/fake-disk.ts";
+import type { Disk } from "../../../../src/os/disk.ts";
+import { IDENTITY_FILE } from "../../../../src/storage/directory/files.ts";
+import { writeIdentity } from "../../../../src/storage/directory/identity.ts";
+import type { LogStore } from "../../../../src/storage/log/store.ts";
+import { type DirectoryReport, verifyDisk } from "../../../../src/storage/offline/verify.ts";
+import type { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {
   withFileOverrides,
   appendText,
@@ -20,7 +20,7 @@ import {
   drainMicrotasks,
   SMALL_LIMITS,
   appendAndFlush,
-} from "../../support/storage/log-fixture.ts";
+} from "../../../support/storage/log-fixture.ts";
 
 const verifyRunning = (disk: Disk): DirectoryReport => verifyDisk(disk, SMALL_LIMITS, true);
 

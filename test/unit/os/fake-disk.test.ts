@@ -4,8 +4,8 @@
 
 import { describe, expect, it } from "vitest";
 import type { DiskError, DiskFile } from "../../../src/os/disk.ts";
-import { drainMicrotasks } from "../../support/storage/log-fixture.ts";
 import { FakeDisk } from "../../support/storage/fake-disk.ts";
+import { drainMicrotasks } from "../../support/storage/log-fixture.ts";
 
 describe("FakeDisk truncation", () => {
   it("discards unsynced data beyond the new end of the file", async () => {

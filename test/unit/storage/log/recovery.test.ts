@@ -1,16 +1,17 @@
 /** Tests how a starting node handles the files that a crash or corruption has left. */
 
 import { describe, expect, it } from "vitest";
-import { HARD_STATE_FILE } from "../../../src/storage/directory/hard-state.ts";
-import { BATCH_HEADER_BYTES } from "../../../src/storage/log/batch-header.ts";
-import { parseSegmentName } from "../../../src/storage/log/file-names.ts";
-import { ONLY_ZEROS_REASON } from "../../../src/storage/log/find-segments.ts";
+import { HARD_STATE_FILE } from "../../../../src/storage/directory/hard-state.ts";
+import { BATCH_HEADER_BYTES } from "../../../../src/storage/log/batch-header.ts";
+import { parseSegmentName } from "../../../../src/storage/log/file-names.ts";
+import { ONLY_ZEROS_REASON } from "../../../../src/storage/log/find-segments.ts";
 import {
   decodeSegmentHeader,
   encodeSegmentHeader,
   segmentHeaderBytes,
-} from "../../../src/storage/log/segment-header.ts";
-import { createStore } from "../../../src/storage/open.ts";
+} from "../../../../src/storage/log/segment-header.ts";
+import { createStore } from "../../../../src/storage/open.ts";
+import { FakeDisk, withCrashPoints } from "../../../support/storage/fake-disk.ts";
 import {
   appendText,
   createLogFixture,
@@ -27,8 +28,7 @@ import {
   readTexts,
   tryOpenTestStore,
   appendAndFlush,
-} from "../../support/storage/log-fixture.ts";
-import { FakeDisk, withCrashPoints } from "../../support/storage/fake-disk.ts";
+} from "../../../support/storage/log-fixture.ts";
 
 const LATER_SEGMENT_REASON = "although a later log segment exists";
 

@@ -4,10 +4,11 @@
  */
 
 import { describe, expect, it } from "vitest";
-import type { Disk } from "../../../src/os/disk.ts";
-import { listSegmentNames } from "../../../src/storage/log/file-names.ts";
-import type { LogStore } from "../../../src/storage/log/store.ts";
-import { LOG_LIMITS } from "../../../src/storage/types.ts";
+import type { Disk } from "../../../../src/os/disk.ts";
+import { listSegmentNames } from "../../../../src/storage/log/file-names.ts";
+import type { LogStore } from "../../../../src/storage/log/store.ts";
+import { LOG_LIMITS } from "../../../../src/storage/types.ts";
+import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {
   withFileOverrides,
   appendText,
@@ -18,8 +19,7 @@ import {
   openTestStore,
   SMALL_LIMITS,
   appendAndFlush,
-} from "../../support/storage/log-fixture.ts";
-import { FakeDisk } from "../../support/storage/fake-disk.ts";
+} from "../../../support/storage/log-fixture.ts";
 
 const SESSIONS = 1_000;
 const LIMITS = { ...SMALL_LIMITS, minSegmentBytes: 65_536, maxSessions: SESSIONS };

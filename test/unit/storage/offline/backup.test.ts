@@ -4,17 +4,17 @@
  */
 
 import { describe, expect, it } from "vitest";
-import { seededRandom } from "../../../src/base/random.ts";
-import { type Disk, CorruptionError } from "../../../src/os/disk.ts";
-import { RECORD_KIND } from "../../../src/protocol/record.ts";
-import { listSegmentNames } from "../../../src/storage/log/file-names.ts";
-import { readSegmentHeader } from "../../../src/storage/log/segment-file.ts";
-import type { LogStore } from "../../../src/storage/log/store.ts";
-import { BackupWriter, ConcurrentBackupError } from "../../../src/storage/offline/backup.ts";
-import { OfflineLog } from "../../../src/storage/offline/offline-log.ts";
-import { verifyDisk } from "../../../src/storage/offline/verify.ts";
-import { LOG_LIMITS } from "../../../src/storage/types.ts";
-import { FakeDisk } from "../../support/storage/fake-disk.ts";
+import { seededRandom } from "../../../../src/base/random.ts";
+import { type Disk, CorruptionError } from "../../../../src/os/disk.ts";
+import { RECORD_KIND } from "../../../../src/protocol/record.ts";
+import { listSegmentNames } from "../../../../src/storage/log/file-names.ts";
+import { readSegmentHeader } from "../../../../src/storage/log/segment-file.ts";
+import type { LogStore } from "../../../../src/storage/log/store.ts";
+import { BackupWriter, ConcurrentBackupError } from "../../../../src/storage/offline/backup.ts";
+import { OfflineLog } from "../../../../src/storage/offline/offline-log.ts";
+import { verifyDisk } from "../../../../src/storage/offline/verify.ts";
+import { LOG_LIMITS } from "../../../../src/storage/types.ts";
+import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {
   appendText,
   createLogFixture,
@@ -31,7 +31,7 @@ import {
   readTexts,
   textsIn,
   appendAndFlush,
-} from "../../support/storage/log-fixture.ts";
+} from "../../../support/storage/log-fixture.ts";
 
 /** The maximum number of bytes per read. */
 const PAGE_BYTES = 700;

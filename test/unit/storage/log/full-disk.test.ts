@@ -4,13 +4,13 @@
  */
 
 import { describe, expect, it } from "vitest";
-import { encode } from "../../../src/base/schema.ts";
-import { encodeRetention } from "../../../src/protocol/control-command.ts";
-import { leaseChange } from "../../../src/protocol/leases.ts";
-import { RECORD_KIND } from "../../../src/protocol/record.ts";
-import type { StoreOptions } from "../../../src/storage/open.ts";
-import { LOG_LIMITS } from "../../../src/storage/types.ts";
-import { FakeDisk } from "../../support/storage/fake-disk.ts";
+import { encode } from "../../../../src/base/schema.ts";
+import { encodeRetention } from "../../../../src/protocol/control-command.ts";
+import { leaseChange } from "../../../../src/protocol/leases.ts";
+import { RECORD_KIND } from "../../../../src/protocol/record.ts";
+import type { StoreOptions } from "../../../../src/storage/open.ts";
+import { LOG_LIMITS } from "../../../../src/storage/types.ts";
+import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {
   appendText,
   createLogFixture,
@@ -26,7 +26,7 @@ import {
   SMALL_LIMITS,
   readTexts,
   appendAndFlush,
-} from "../../support/storage/log-fixture.ts";
+} from "../../../support/storage/log-fixture.ts";
 
 /** Store options for a disk on which only the reserve is free. Client entries may not use it. */
 const ONLY_RESERVE_FREE: Partial<StoreOptions> = {

@@ -3,17 +3,16 @@
  */
 
 import { describe, expect, it } from "vitest";
-import { seededRandom } from "../../../src/base/random.ts";
-import { HARD_STATE_FILE, loadSlots } from "../../../src/storage/directory/hard-state.ts";
-import { wipeDisk } from "../../../src/storage/directory/wipe.ts";
+import { seededRandom } from "../../../../src/base/random.ts";
+import { wipeDisk } from "../../../../src/storage/directory/wipe.ts";
 import {
   listSegmentNames,
   parseSegmentName,
   headerCopyName,
-} from "../../../src/storage/log/file-names.ts";
-import { segmentHeaderBytes } from "../../../src/storage/log/segment-header.ts";
-import type { LogStore } from "../../../src/storage/log/store.ts";
-import { type FakeDisk, withCrashPoints } from "../../support/storage/fake-disk.ts";
+} from "../../../../src/storage/log/file-names.ts";
+import { segmentHeaderBytes } from "../../../../src/storage/log/segment-header.ts";
+import type { LogStore } from "../../../../src/storage/log/store.ts";
+import { type FakeDisk, withCrashPoints } from "../../../support/storage/fake-disk.ts";
 import {
   createLogFixture,
   contentsOf,
@@ -22,7 +21,7 @@ import {
   readTexts,
   tryOpenTestStore,
   appendAndFlush,
-} from "../../support/storage/log-fixture.ts";
+} from "../../../support/storage/log-fixture.ts";
 
 const ENTRIES = Array.from({ length: 20 }, (_, i) => `entry ${i}`.padEnd(2_000, "."));
 const POSITIONS = [
@@ -182,18 +181,4 @@ describe("the copy of a segment header", () => {
     wipeDisk(disk);
     expect(disk.list()).toEqual([]);
   });
-});
-
-describe("HardStateStore.scrub", () => {
-  it.each([[[0]], [[4_096]], [[0, 4_096]]])(
-    "rewrites the corrupt slots at file offsets %j",
-    (offsets) => {
-      const { disk, hardStateStore } = createLogFixture();
-      const before = loadSlots(disk);
-      for (const offset of offsets) disk.flipBit(HARD_STATE_FILE, (offset + 20) * 8);
-      hardStateStore.scrub();
-      disk.powerCut(seededRandom(1), 0);
-      expect(loadSlots(disk)).toEqual(before);
-    },
-  );
 });

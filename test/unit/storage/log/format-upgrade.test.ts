@@ -1,17 +1,13 @@
 /** Tests upgrades and downgrades between releases that support different data formats. */
 
 import { describe, expect, it, vi } from "vitest";
-import { version } from "../../../package.json";
-import type * as Format from "../../../src/protocol/format.ts";
-import {
-  CURRENT_FORMAT,
-  versionToFormat,
-  unsupportedFormatReason,
-} from "../../../src/protocol/format.ts";
-import { encodeFormat } from "../../../src/protocol/control-command.ts";
-import { segmentHeaderBytes } from "../../../src/storage/log/segment-header.ts";
-import { type LogStore } from "../../../src/storage/log/store.ts";
-import { RECORD_KIND } from "../../../src/protocol/record.ts";
+import type * as Format from "../../../../src/protocol/format.ts";
+import { encodeFormat } from "../../../../src/protocol/control-command.ts";
+import { CURRENT_FORMAT, unsupportedFormatReason } from "../../../../src/protocol/format.ts";
+import { RECORD_KIND } from "../../../../src/protocol/record.ts";
+import { segmentHeaderBytes } from "../../../../src/storage/log/segment-header.ts";
+import type { LogStore } from "../../../../src/storage/log/store.ts";
+import type { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {
   appendText,
   createLogFixture,
@@ -22,8 +18,7 @@ import {
   readTexts,
   tryOpenTestStore,
   appendAndFlush,
-} from "../../support/storage/log-fixture.ts";
-import type { FakeDisk } from "../../support/storage/fake-disk.ts";
+} from "../../../support/storage/log-fixture.ts";
 
 const NEWER_FORMAT = CURRENT_FORMAT + 100;
 const LARGE_ENTRY = "x".repeat(6_000);
@@ -31,7 +26,7 @@ const LARGE_ENTRY = "x".repeat(6_000);
 /** The newest format that the simulated release supports. Tests change it to switch releases. */
 const release = vi.hoisted(() => ({ maxFormat: 0 }));
 
-vi.mock("../../../src/protocol/format.ts", async (load) => ({
+vi.mock("../../../../src/protocol/format.ts", async (load) => ({
   ...(await load<typeof Format>()),
   isSupportedFormat: (format: number) => format <= release.maxFormat,
 }));
@@ -120,16 +115,5 @@ describe("a log in a newer format", () => {
     log.close();
     release.maxFormat = CURRENT_FORMAT;
     expect(readTexts(openTestStore(disk).log)).toHaveLength(4);
-  });
-});
-
-describe("format numbers", () => {
-  it("convert to and from release versions, and do not exceed the package version", () => {
-    expect(["1.2.3", "0.9.12-beta", "1.2", "simulated"].map(versionToFormat)).toEqual([
-      10_203, 912, 0, 0,
-    ]);
-    expect(unsupportedFormatReason(10_203)).toBe("the data requires raft 1.2.3 or later");
-    expect(unsupportedFormatReason(1)).toBe("the data requires a pre-release version of raft");
-    expect(versionToFormat(version)).toBeGreaterThanOrEqual(CURRENT_FORMAT);
   });
 });

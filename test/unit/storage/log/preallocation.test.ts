@@ -4,11 +4,11 @@
  */
 
 import { describe, expect, it } from "vitest";
-import type { DiskError } from "../../../src/os/disk.ts";
-import { preparingName } from "../../../src/storage/log/file-names.ts";
-import { Preallocator } from "../../../src/storage/log/preallocation.ts";
-import { drainMicrotasks } from "../../support/storage/log-fixture.ts";
-import { FakeDisk } from "../../support/storage/fake-disk.ts";
+import type { DiskError } from "../../../../src/os/disk.ts";
+import { preparingName } from "../../../../src/storage/log/file-names.ts";
+import { Preallocator } from "../../../../src/storage/log/preallocation.ts";
+import { FakeDisk } from "../../../support/storage/fake-disk.ts";
+import { drainMicrotasks } from "../../../support/storage/log-fixture.ts";
 
 const MIB = 1_048_576;
 const CHUNK_BYTES = MIB / 4;

@@ -4,33 +4,33 @@
  */
 
 import { describe, expect, it } from "vitest";
-import { encode } from "../../../src/base/schema.ts";
-import type { BootstrapRecord } from "../../../src/base/types.ts";
-import { type Disk, CorruptionError } from "../../../src/os/disk.ts";
-import { encodeRetention, encodeTrim } from "../../../src/protocol/control-command.ts";
-import { leaseChange } from "../../../src/protocol/leases.ts";
-import { RECORD_KIND } from "../../../src/protocol/record.ts";
-import { logIdOf } from "../../../src/storage/directory/cluster-id.ts";
-import { CorruptionMarker } from "../../../src/storage/directory/corruption-marker.ts";
+import { encode } from "../../../../src/base/schema.ts";
+import type { BootstrapRecord } from "../../../../src/base/types.ts";
+import { type Disk, CorruptionError } from "../../../../src/os/disk.ts";
+import { encodeRetention, encodeTrim } from "../../../../src/protocol/control-command.ts";
+import { leaseChange } from "../../../../src/protocol/leases.ts";
+import { RECORD_KIND } from "../../../../src/protocol/record.ts";
+import { logIdOf } from "../../../../src/storage/directory/cluster-id.ts";
+import { CorruptionMarker } from "../../../../src/storage/directory/corruption-marker.ts";
 import {
   openIdentity,
   readIdentity,
   writeIdentity,
   type Identity,
-} from "../../../src/storage/directory/identity.ts";
+} from "../../../../src/storage/directory/identity.ts";
 import {
   countEntriesBetween,
   isSuccessorOf,
   whichIsSuccessor,
-} from "../../../src/storage/directory/successor.ts";
-import { runToCompletion } from "../../../src/storage/log/steps.ts";
-import type { LogStore } from "../../../src/storage/log/store.ts";
-import { BackupWriter, PREDECESSOR_REASON } from "../../../src/storage/offline/backup.ts";
-import { inspectDisk } from "../../../src/storage/offline/inspect.ts";
-import { OfflineLog } from "../../../src/storage/offline/offline-log.ts";
-import { recover, restore } from "../../../src/storage/offline/restore.ts";
-import { createStore, openStore, type StoreOptions } from "../../../src/storage/open.ts";
-import { FakeDisk } from "../../support/storage/fake-disk.ts";
+} from "../../../../src/storage/directory/successor.ts";
+import { runToCompletion } from "../../../../src/storage/log/steps.ts";
+import type { LogStore } from "../../../../src/storage/log/store.ts";
+import { BackupWriter, PREDECESSOR_REASON } from "../../../../src/storage/offline/backup.ts";
+import { inspectDisk } from "../../../../src/storage/offline/inspect.ts";
+import { OfflineLog } from "../../../../src/storage/offline/offline-log.ts";
+import { recover, restore } from "../../../../src/storage/offline/restore.ts";
+import { createStore, openStore, type StoreOptions } from "../../../../src/storage/open.ts";
+import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {
   appendText,
   createMemberLogFixture,
@@ -45,7 +45,7 @@ import {
   SMALL_LIMITS,
   readTexts,
   appendAndFlush,
-} from "../../support/storage/log-fixture.ts";
+} from "../../../support/storage/log-fixture.ts";
 
 const NEW_MEMBER = { cluster: "raft", id: 7, incarnation: "7".repeat(32), nowMs: 5 };
 /** The last index of the gap that separates a successor's entries from the inherited ones. */

@@ -1,0 +1,21 @@
+/** Tests the mapping between release versions and data format numbers. */
+
+import { describe, expect, it } from "vitest";
+import { version } from "../../../package.json";
+import type * as Format from "../../../src/protocol/format.ts";
+import {
+  CURRENT_FORMAT,
+  versionToFormat,
+  unsupportedFormatReason,
+} from "../../../src/protocol/format.ts";
+
+describe("format numbers", () => {
+  it("convert to and from release versions, and do not exceed the package version", () => {
+    expect(["1.2.3", "0.9.12-beta", "1.2", "simulated"].map(versionToFormat)).toEqual([
+      10_203, 912, 0, 0,
+    ]);
+    expect(unsupportedFormatReason(10_203)).toBe("the data requires raft 1.2.3 or later");
+    expect(unsupportedFormatReason(1)).toBe("the data requires a pre-release version of raft");
+    expect(versionToFormat(version)).toBeGreaterThanOrEqual(CURRENT_FORMAT);
+  });
+});

@@ -1,0 +1,171 @@
+/** Tests the lock that allows only one process to use a data directory. */
+
+import { spawn } from "node:child_process";
+import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { openRealDisk } from "../../../../src/os/real-disk.ts";
+import {
+  acquireLock,
+  type DirectoryLock,
+  lockHolder,
+  type LockHolder,
+} from "../../../../src/storage/directory/lock.ts";
+import { temporaryFolder } from "../../../support/temporary-directory.ts";
+
+const HOLDER: LockHolder = {
+  user: "ana",
+  host: "lab-07",
+  pid: process.pid,
+  address: "",
+  machineBootId: null,
+  sinceMs: 5,
+};
+
+const LOCK_MODULE = new URL("../../../../src/storage/directory/lock.ts", import.meta.url).pathname;
+
+const POLL_OPTIONS = { timeout: 20_000, interval: 5 };
+
+/** Acquires the lock on `directory`, and throws if the directory is already locked. */
+function mustAcquireLock(directory: string, holder = HOLDER): DirectoryLock {
+  const result = acquireLock(directory, holder);
+  if (!result.ok) throw new Error("the directory is already locked");
+  return result.lock;
+}
+
+/**
+ * Runs `script` in a child process in which `directory`, `acquireLock`, `lockHolder` and `Database`
+ * are defined.
+ *
+ * @returns A live view of the child's output and of whether the child has exited.
+ */
+function runInChildProcess(
+  directory: string,
+  script: string,
+): { readonly output: string; hasExited: boolean } {
+  const file = join(temporaryFolder("identity"), "script.ts");
+  const preamble = [
+    `import { acquireLock, lockHolder } from ${JSON.stringify(LOCK_MODULE)};`,
+    `import { Database } from "bun:sqlite";`,
+    `const directory = ${JSON.stringify(directory)};`,
+  ];
+  writeFileSync(file, [...preamble, script].join("\n"));
+  const child = spawn(process.execPath, [file], { stdio: ["ignore", "pipe", "inherit"] });
+  onTestFinished(() => void child.kill("SIGKILL"));
+  const state = { output: "", hasExited: false };
+  child.stdout.on("data", (chunk: Buffer) => (state.output += chunk.toString()));
+  child.once("close", () => (state.hasExited = true));
+  return state;
+}
+
+describe("acquireLock", () => {
+  it("rejects a second holder and names the first, until the lock is released", () => {
+    const directory = temporaryFolder("identity");
+    expect(lockHolder(directory)).toBeNull();
+    const lock = mustAcquireLock(directory);
+    expect(acquireLock(directory, { ...HOLDER, user: "bob" })).toEqual({
+      ok: false,
+      holder: HOLDER,
+    });
+    expect(lockHolder(directory)).toEqual({ holder: HOLDER });
+    const holder = { ...HOLDER, address: "10.0.0.7:7401" };
+    lock.updateHolder(holder);
+    expect(lockHolder(directory)).toEqual({ holder });
+    lock.release();
+    expect(lockHolder(directory)).toBeNull();
+    mustAcquireLock(directory).release();
+  });
+
+  it("escapes terminal control characters in the description of the holder", () => {
+    const directory = temporaryFolder("identity");
+    const evil = "a\u001b[8m\n\u202e";
+    const lock = mustAcquireLock(directory, { ...HOLDER, user: evil, host: evil, address: evil });
+    const shown = "a\\x1b[8m\\n\\u202e";
+    const holder = { ...HOLDER, user: shown, host: shown, address: shown };
+    expect(lockHolder(directory)).toEqual({ holder });
+    lock.release();
+  });
+
+  it("removes its files on request at release, and the directory only if it created it", () => {
+    const directory = join(temporaryFolder("identity"), "4");
+    mustAcquireLock(directory).release(true);
+    expect(existsSync(directory)).toBe(false);
+    mkdirSync(directory);
+    mustAcquireLock(directory).release(true);
+    expect(openRealDisk(directory, false).list()).toEqual([]);
+  });
+
+  it("admits only one holder if the lock file is deleted while another process waits", async () => {
+    const directory = temporaryFolder("identity");
+    const first = mustAcquireLock(directory);
+    const other = runInChildProcess(
+      directory,
+      `console.log("waiting");
+      console.log(acquireLock(directory, ${JSON.stringify(HOLDER)}).ok);
+      setTimeout(() => {}, 10_000);`,
+    );
+    await expect.poll(() => other.output, POLL_OPTIONS).toContain("waiting");
+    await new Promise((resolve) => setTimeout(resolve, 50));
+    first.release(true);
+    const second = acquireLock(directory, HOLDER);
+    await expect.poll(() => other.output, POLL_OPTIONS).toMatch(/true|false/);
+    if (second.ok) second.lock.release();
+    expect(other.output.includes("true")).toBe(!second.ok);
+  });
+
+  it("releases the lock even if the holder file cannot be deleted", () => {
+    const directory = temporaryFolder("identity");
+    const lock = mustAcquireLock(directory);
+    // Replace the file with a directory, which not even root can unlink.
+    rmSync(join(directory, "lock.holder"));
+    mkdirSync(join(directory, "lock.holder"));
+    lock.release();
+    expect(lockHolder(directory)).toBeNull();
+  });
+});
+
+describe("lockHolder", () => {
+  /** Returns a script that calls `lockHolder` repeatedly and prints how often it found a holder. */
+  const checkingScript = (count: number): string =>
+    `let held = 0;
+    for (let at = 0; at < ${count}; at++) if (lockHolder(directory) !== null) held++;
+    console.log(held);`;
+
+  it("does not mistake a concurrent lockHolder call for a running node", async () => {
+    const directory = temporaryFolder("identity");
+    mustAcquireLock(directory).release();
+    const checkers = [1, 2, 3].map(() => runInChildProcess(directory, checkingScript(2_000)));
+    await expect.poll(() => checkers.every(({ hasExited }) => hasExited), POLL_OPTIONS).toBe(true);
+    expect(checkers.map(({ output }) => output)).toEqual(["0\n", "0\n", "0\n"]);
+  });
+
+  it("only delays a starting node, even if the check stalls for a second", async () => {
+    const directory = temporaryFolder("identity");
+    mustAcquireLock(directory).release();
+    const other = runInChildProcess(
+      directory,
+      `const database = new Database(directory + "/lock", { readonly: true });
+      database.run("BEGIN");
+      database.query("SELECT count(*) FROM sqlite_master").get();
+      console.log("checking");
+      setTimeout(() => database.run("COMMIT"), 1_000);`,
+    );
+    await expect.poll(() => other.output, POLL_OPTIONS).toContain("checking");
+    mustAcquireLock(directory).release();
+  });
+
+  it("does not prevent a node from acquiring the lock if it is called continuously", async () => {
+    const directory = temporaryFolder("identity");
+    mustAcquireLock(directory).release();
+    const checker = runInChildProcess(
+      directory,
+      `console.log("checking"); for (;;) lockHolder(directory);`,
+    );
+    await expect.poll(() => checker.output, POLL_OPTIONS).toContain("checking");
+    for (let start = 0; start < 50; start++) {
+      mustAcquireLock(directory).release();
+      await new Promise((resolve) => setTimeout(resolve, 1));
+    }
+    expect(checker.hasExited).toBe(false);
+  });
+});

@@ -1,0 +1,34 @@
+/** Tests the reports on the directory of a stopped node. */
+
+import { describe, expect, it } from "vitest";
+import { inspectDisk } from "../../../../src/storage/offline/inspect.ts";
+import { verifyDisk } from "../../../../src/storage/offline/verify.ts";
+import { createMemberDisk, FIRST_START } from "../../../support/storage/identity-tools.ts";
+import { SMALL_LIMITS, tryOpenTestStore } from "../../../support/storage/log-fixture.ts";
+
+describe("inspectDisk and verifyDisk", () => {
+  it("report the identity, the number of entries and the intact files of a stopped member", async () => {
+    const disk = await createMemberDisk();
+    expect(inspectDisk(disk)).toMatchObject({
+      identity: { createdAtMs: 7, lastUsedMs: FIRST_START.nowMs },
+      entries: 2,
+      lastIndex: 2,
+    });
+    const { ok, files } = verifyDisk(disk, SMALL_LIMITS);
+    expect(ok).toBe(true);
+    expect(files).toContainEqual(expect.objectContaining({ state: "intact", entries: 2 }));
+  });
+
+  it("report a directory as intact only if a node can open it, after a bit flip in a header", async () => {
+    const intact = await createMemberDisk();
+    const counts = { intact: 0, corrupt: 0 };
+    for (let bit = 0; bit < 120 * 8; bit += 3) {
+      const disk = intact.copy();
+      disk.flipBit("0000000001.log", bit);
+      const { ok } = verifyDisk(disk, SMALL_LIMITS);
+      expect(tryOpenTestStore(disk).ok, `bit ${bit}`).toBe(ok);
+      counts[ok ? "intact" : "corrupt"] += 1;
+    }
+    expect(counts.corrupt).toBeGreaterThan(300);
+  });
+});
