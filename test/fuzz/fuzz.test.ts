@@ -1,5 +1,7 @@
-/** A small share of each fuzzing, of which the measure in test/chaos/campaigns/fuzz.ts gives more, and the
- *  structure of what decoders accept. */
+/**
+ * Runs each fuzzer briefly, and checks two edge cases of the storage decoders. test/chaos/fuzz.ts
+ * runs the same fuzzers for longer.
+ */
 
 import { describe, expect, it } from "vitest";
 import { decode } from "../../src/base/schema.ts";
@@ -22,11 +24,11 @@ const decoders = {
   decodeRequest,
   decodeResponse,
   decodeDiscovery,
-  decodeIntroduction: (bytes: Uint8Array) => decode(peerInfoSchema, bytes),
+  decodePeerInfo: (bytes: Uint8Array) => decode(peerInfoSchema, bytes),
 };
 
-describe("datagrams from an enemy", () => {
-  it("are dropped and counted, and honest ones go on", () => {
+describe("Endpoint under DatagramFuzzer", () => {
+  it("drops and counts hostile datagrams while honest traffic continues", () => {
     const fuzz = new DatagramFuzzer(1);
     while (fuzz.total < 16_000 && fuzz.next());
     expect(fuzz.failures).toEqual([]);
@@ -34,7 +36,7 @@ describe("datagrams from an enemy", () => {
     expect(fuzz.fixture.decoded).toBeGreaterThan(100);
   });
 
-  it("are missed where they are not counted", () => {
+  it("fails the fuzzer's checks if it is modified to drop datagrams without counting them", () => {
     const fuzz = new DatagramFuzzer(1);
     const { endpoint } = fuzz.fixture.node;
     const receive = endpoint.receive.bind(endpoint);
@@ -46,33 +48,42 @@ describe("datagrams from an enemy", () => {
   });
 });
 
-it.each(Object.entries(decoders))(
-  "%s gives a value or a reason for any bytes, and for any MessagePack",
-  (_, decode) => {
-    const rolls = new FuzzRandom(1);
-    for (let round = 0; round < 1_000; round++) {
-      decode(rolls.bytes(rolls.below(400)));
-      decode(packHostile(Array.from({ length: rolls.below(30) }, () => hostileValue(rolls))));
-    }
-  },
-);
-
-it("a client ends every call in time with a result or a refusal, whatever nodes answer", () =>
-  fuzzClient(20));
-
-it("a start recovers, reports or refuses whatever is on the disk, and loses nothing without saying so", () =>
-  fuzzRecovery(100));
-
-it("an identity is unreadable that has a checksum and nothing else", () => {
-  const disk = new FakeDisk();
-  const file = disk.open("identity", true);
-  file.writeSync(0, new TextEncoder().encode("\n00000000\n"));
-  expect(readIdentity(disk)).toMatchObject({ ok: false, problem: "unreadable" });
+describe("message decoders", () => {
+  it.each(Object.entries(decoders))(
+    "%s does not throw on random bytes or on arbitrary MessagePack",
+    (_, decode) => {
+      const rolls = new FuzzRandom(1);
+      for (let round = 0; round < 1_000; round++) {
+        decode(rolls.bytes(rolls.below(400)));
+        decode(packHostile(Array.from({ length: rolls.below(30) }, () => hostileValue(rolls))));
+      }
+    },
+  );
 });
 
-it("a batch of entries before the first one is none, whatever its checksum says", () => {
-  const head = { isFirst: false, length: 0, number: 1, checksumBefore: 0 };
-  const readAt = (firstIndex: number) =>
-    readBatchHeader(encodeBatchHeader({ ...head, firstIndex }, 7), 0, 7)?.firstIndex;
-  expect([readAt(1), readAt(0)]).toEqual([1, undefined]);
+describe("RaftClient with malformed responses", () => {
+  it("ends every call in time with a result or a RaftError", () => fuzzClient(20));
+});
+
+describe("startup with a randomly corrupted data directory", () => {
+  it("recovers or rejects the directory, and never loses an acknowledged entry silently", () =>
+    fuzzRecovery(100));
+});
+
+describe("readIdentity", () => {
+  it("reports an identity file that contains only a checksum as unreadable", () => {
+    const disk = new FakeDisk();
+    const file = disk.open("identity", true);
+    file.writeSync(0, new TextEncoder().encode("\n00000000\n"));
+    expect(readIdentity(disk)).toMatchObject({ ok: false, problem: "unreadable" });
+  });
+});
+
+describe("readBatchHeader", () => {
+  it("rejects a header whose first index is 0, even if its checksum is valid", () => {
+    const head = { isFirst: false, length: 0, number: 1, checksumBefore: 0 };
+    const readAt = (firstIndex: number) =>
+      readBatchHeader(encodeBatchHeader({ ...head, firstIndex }, 7), 0, 7)?.firstIndex;
+    expect([readAt(1), readAt(0)]).toEqual([1, undefined]);
+  });
 });

@@ -1,5 +1,4 @@
-/** Beacons, and discoveries on a discovery port of their own, for tests with real sockets on
- *  loopback. */
+/** Builds sample beacons, and opens `Discovery` instances with real sockets on loopback. */
 
 import { createCipheriv, createHash } from "node:crypto";
 import { pack, type MsgpackValue } from "../../../src/base/msgpack.ts";
@@ -14,10 +13,12 @@ import {
 import { systemClock } from "../../../src/os/clock.ts";
 import { WIRE_VERSION } from "../../../src/transport/datagram.ts";
 
+/** Returns the boot ID whose numeric value is `seed`, as 32 hexadecimal digits. */
 export function bootId(seed: number): string {
   return seed.toString(16).padStart(32, "0");
 }
 
+/** Returns the beacon of a node that is waiting to bootstrap the cluster `raft`. */
 export function beaconOf(id: number, overrides: Partial<Beacon> = {}): Beacon {
   return {
     cluster: "raft",
@@ -35,7 +36,13 @@ export function beaconOf(id: number, overrides: Partial<Beacon> = {}): Beacon {
   };
 }
 
-/** Bytes as a stranger who has read the source can make them. */
+/**
+ * Encrypts arbitrary content as a discovery datagram. Any attacker can do this, because the
+ * discovery key is public.
+ *
+ * @param fields - The values to encode as MessagePack, or bytes that are already encoded.
+ * @param messageType - The type byte of the header: 1 for a query, 2 for a beacon.
+ */
 export function forgeDiscoveryDatagram(
   fields: readonly MsgpackValue[] | Uint8Array,
   messageType: number,
@@ -52,12 +59,20 @@ export function forgeDiscoveryDatagram(
   return Buffer.concat([header, body, cipher.final(), cipher.getAuthTag()]);
 }
 
+/** A running `Discovery` instance and the nodes that it has reported. */
 export interface DiscoveryFixture {
   readonly discovery: Discovery;
+  /** The argument of every `onDiscovered` call, oldest first. */
   readonly discovered: DiscoveredNode[];
 }
 
-/** A node (with a beacon) or a client (null). */
+/**
+ * Opens a `Discovery` instance on loopback. The caller must close it.
+ *
+ * @param multicastPort - The discovery port. Each test uses its own, so that tests do not
+ *   interfere.
+ * @param beacon - The beacon to announce as a node, or null to act as a client.
+ */
 export async function openDiscoveryFixture(
   multicastPort: number,
   beacon: Beacon | null,

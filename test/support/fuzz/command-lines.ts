@@ -1,4 +1,6 @@
-/** Command lines from a grammar of the real commands, flags and words, mistyped in every way. */
+/**
+ * Generates random command lines from the real commands and flags, with typos and unusual values.
+ */
 
 import * as fc from "fast-check";
 import type { RaftCommand } from "../../../src/cli/command.ts";
@@ -20,6 +22,7 @@ const argumentValue = fc.oneof(
 );
 
 const loaded = await Promise.all(COMMAND_NAMES.map(loadCommand));
+/** Every command of the `raft` executable. */
 export const commands = loaded.filter((command) => command !== null);
 
 interface CommandLine {
@@ -27,7 +30,9 @@ interface CommandLine {
   readonly argv: readonly string[];
 }
 
-/** Of one of these commands. */
+/**
+ * Returns a generator of command lines, each with up to eight arguments for one of `candidates`.
+ */
 export function commandLines(candidates: readonly RaftCommand[]): fc.Arbitrary<CommandLine> {
   return fc.constantFrom(...candidates).chain((command) => {
     const declaredFlags = Object.entries(command.args).flatMap(([name, { alias }]) => {
@@ -51,7 +56,10 @@ export function commandLines(candidates: readonly RaftCommand[]): fc.Arbitrary<C
   });
 }
 
-/** One letter dropped, doubled, changed, or swapped with its neighbour. */
+/**
+ * Adds a typo to each generated flag: one character is dropped, repeated, replaced or swapped with
+ * the next.
+ */
 function mistyped(flags: fc.Arbitrary<string>): fc.Arbitrary<string> {
   return fc.tuple(flags, fc.nat(), fc.nat(3)).map(([argument, position, typo]) => {
     const at = position % argument.length;

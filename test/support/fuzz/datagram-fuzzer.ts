@@ -1,9 +1,11 @@
-/** Millions of hostile datagrams against the endpoint of a node and of a client, and against the
- *  decoder of the discovery port. One seed, one run.
+/**
+ * Sends hostile datagrams to the endpoints of a node and a client, and to the discovery decoder. A
+ * seed determines the whole run.
  *
- *  They come in rounds of one kind. After each round the honest turn passes, and what must hold is
- *  looked at: nothing was thrown, every altered datagram was counted as dropped exactly once, the
- *  tables keep to their limits, the honest conversations go on. */
+ * The datagrams are sent in rounds of one kind, and the network runs briefly after each round. The
+ * fuzzer checks that nothing throws, that every altered datagram is counted as dropped exactly
+ * once, that tables stay within their limits, and that honest traffic continues.
+ */
 
 import { pack } from "../../../src/base/msgpack.ts";
 import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../../src/discovery/beacon.ts";
@@ -19,32 +21,51 @@ import { beacons, rpcFrames, frames, query, randomHello } from "./sample-frames.
 import { mutateStructure, hostileValue, packHostile, type RawBytes } from "./malformed-msgpack.ts";
 import { type AttackerSession, EndpointFixture } from "./endpoint-fixture.ts";
 
+/** The number of datagrams that one call of `DatagramFuzzer.next` sends. */
 export const DATAGRAMS_PER_ROUND = 64;
 
-/** What a round is made of, and how often it comes. `altered`: overheard ones; `random`: half of
- *  them behind a header that passes the cheap checks; `sealed`: the seal holds; `parts`: the same
- *  in several of them. */
-const ROUND_WEIGHTS = { altered: 11, random: 4, sealed: 14, parts: 1, discovery: 4 } as const;
+/**
+ * The relative frequency of each kind of fuzzing round:
+ *
+ * - `altered`: captured datagrams that are mutated or truncated.
+ * - `random`: random bytes, half of them after a header that passes the checks before decryption.
+ * - `encrypted`: malformed bodies that are encrypted with valid session keys.
+ * - `chunked`: malformed frames that are split into chunks and encrypted with valid session keys.
+ * - `discovery`: malformed beacons and queries.
+ */
+const ROUND_WEIGHTS = { altered: 11, random: 4, encrypted: 14, chunked: 1, discovery: 4 } as const;
 type RoundKind = keyof typeof ROUND_WEIGHTS;
 const WEIGHTED_KINDS = (Object.keys(ROUND_WEIGHTS) as RoundKind[]).flatMap((kind) =>
   Array<RoundKind>(ROUND_WEIGHTS[kind]).fill(kind),
 );
 
-/** One in so many goes to the client. */
+/** The client receives one in this many random datagrams, and the node receives the rest. */
 const CLIENT_ONE_IN = 5;
-/** Bytes sent at once for each byte that came in: questions for an address are the worst. */
+/**
+ * The most bytes that an endpoint may send immediately for each byte that it receives. The worst
+ * case is a datagram that makes the endpoint send cookie requests.
+ */
 const MAX_AMPLIFICATION = 16;
-/** A few for each field of the schema. */
+/**
+ * The maximum number of distinct drop reasons that an endpoint may count. Each schema field has a
+ * few. More would mean that the reasons contain text from the network.
+ */
 const MAX_DROP_REASONS = 250;
 
+/**
+ * Attacks the endpoints of an `EndpointFixture`, one round at a time, and collects the failures.
+ */
 export class DatagramFuzzer {
   readonly random: FuzzRandom;
   readonly fixture: EndpointFixture;
-  /** Empty until something has failed; the last one says how to repeat it. */
+  /**
+   * The checks that have failed. The last element gives the seed and position for reproducing the
+   * run.
+   */
   readonly failures: string[] = [];
-  /** Datagrams so far. */
+  /** The number of hostile datagrams sent so far. */
   total = 0;
-  /** The longest round of ROUND datagrams and one turn. */
+  /** The real time that the slowest fuzzing round took. */
   slowestMs = 0;
   readonly #seed: number;
   readonly #fields = [...frames, ...rpcFrames].map(encodeFrame);
@@ -56,8 +77,8 @@ export class DatagramFuzzer {
   readonly #senders: Readonly<Record<RoundKind, () => void>> = {
     altered: () => this.#sendAltered(),
     random: () => this.#sendRandom(),
-    sealed: () => this.#sendEncrypted(),
-    parts: () => this.#sendChunked(),
+    encrypted: () => this.#sendEncrypted(),
+    chunked: () => this.#sendChunked(),
     discovery: () => this.#fuzzDiscovery(),
   };
   #attackerSessions: AttackerSession[] = [];
@@ -67,10 +88,11 @@ export class DatagramFuzzer {
     this.random = new FuzzRandom(seed);
     this.fixture = new EndpointFixture(this.random);
     this.#reconnectAttacker();
-    if (!this.fixture.checkHonestTraffic()) this.failures.push("the honest parties never met");
+    if (!this.fixture.checkHonestTraffic())
+      this.failures.push("the honest processes did not connect");
   }
 
-  /** A round of one kind; false after a failure. */
+  /** Runs one round of a randomly chosen kind. Returns false if any check has failed. */
   next(): boolean {
     const kind = this.random.pick(WEIGHTED_KINDS);
     const startedMs = performance.now();
@@ -109,8 +131,10 @@ export class DatagramFuzzer {
     party.endpoint.receive(bytes, SPOOFED_ADDRESS, world.nowMs);
   }
 
-  /** Something overheard, changed or cut, to whom it was for. It keeps the address it came from,
-   *  and often a counter that was never used, so that it gets as far as the seal. */
+  /**
+   * Mutates or truncates a captured datagram and delivers it with its original addresses. The copy
+   * often gets an unused counter, so that it passes the replay check and reaches decryption.
+   */
   #sendAltered(): void {
     const { random: rolls, fixture: world } = this;
     const { datagram, from, to } = rolls.pick(world.captured);
@@ -122,7 +146,10 @@ export class DatagramFuzzer {
     party.endpoint.receive(made, from, world.nowMs);
   }
 
-  /** Some frames, or now and then one as often as a datagram holds it. */
+  /**
+   * Returns a datagram body with a few sample frames, usually with mutated bytes. Rarely, the body
+   * instead repeats one frame until the datagram is full.
+   */
   #mutatedBody(): Uint8Array {
     const { random: rolls } = this;
     const frame = rolls.pick(this.#frames);
@@ -168,10 +195,15 @@ export class DatagramFuzzer {
     const sentBefore = world.bytesToAttacker;
     party.endpoint.receive(datagram, rolls.oneIn(64) ? SPOOFED_ADDRESS : from, world.nowMs);
     if (world.bytesToAttacker - sentBefore > MAX_AMPLIFICATION * (datagram.length + 100))
-      this.failures.push(`${datagram.length} bytes made ${MAX_AMPLIFICATION} times as many`);
+      this.failures.push(
+        `${datagram.length} bytes caused more than ${MAX_AMPLIFICATION} times as many bytes to be sent`,
+      );
   }
 
-  /** A hostile frame in two or three parts; sometimes one is missing or does not fit. */
+  /**
+   * Sends a malformed frame in up to three chunks. Sometimes a chunk is omitted or states the wrong
+   * total size.
+   */
   #sendChunked(): void {
     const { random: rolls, fixture: world } = this;
     const { session, target: party, from } = rolls.pick(this.#attackerSessions);
@@ -195,7 +227,7 @@ export class DatagramFuzzer {
     if (choice === 0) {
       mutate(rolls, made, 0, made.length);
       if (typeof decodeDiscovery(made) !== "string")
-        this.failures.push("a changed beacon was read");
+        this.failures.push("a mutated discovery datagram was accepted");
     } else if (choice === 1) {
       made.set(rolls.bytes(made.length - 4), 4);
       decodeDiscovery(made);
@@ -205,7 +237,10 @@ export class DatagramFuzzer {
     }
   }
 
-  /** New conversations; old ones are forgotten by their owners in time. */
+  /**
+   * Opens new attacker sessions to the node and the client. The endpoints eventually expire the
+   * attacker's old sessions.
+   */
   #reconnectAttacker(): void {
     const { fixture: world, random: rolls } = this;
     world.network.listeners.clear();
@@ -224,13 +259,13 @@ export class DatagramFuzzer {
     const { fixture: world } = this;
     for (const { endpoint } of world.processes) {
       if (endpoint.connections().length > MAX_NODE_CONNECTIONS + MAX_CLIENT_CONNECTIONS)
-        this.failures.push("more connections than there may be");
+        this.failures.push("the connection limit was exceeded");
       if (!Number.isFinite(endpoint.nextDeadlineMs()) && endpoint.nextDeadlineMs() !== Infinity)
-        this.failures.push("a deadline that is no time");
+        this.failures.push("the next deadline is not a valid time");
       if (Object.keys(endpoint.counters.dropped).length > MAX_DROP_REASONS)
-        this.failures.push("reasons come from the wire");
+        this.failures.push("too many distinct drop reasons");
     }
-    if (!world.checkHonestTraffic()) this.failures.push("an honest conversation stopped");
+    if (!world.checkHonestTraffic()) this.failures.push("honest traffic stopped");
   }
 }
 

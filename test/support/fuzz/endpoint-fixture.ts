@@ -1,5 +1,8 @@
-/** What fuzzed datagrams are thrown at: a node and a client, each talking to an honest node all the
- *  while, and an enemy who holds the key, meets both, and seals what he likes. */
+/**
+ * Sets up the targets of the datagram fuzzer: a node and a client that are both connected to an
+ * honest second node. An attacker who has the cluster key can connect to both targets and encrypt
+ * arbitrary bytes.
+ */
 
 import type { Address } from "../../../src/base/hosts.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
@@ -18,13 +21,15 @@ import { randomHello } from "./sample-frames.ts";
 
 const MAX_CAPTURED_DATAGRAMS = 256;
 
-/** An enemy's conversation with one party. */
+/** A session that the attacker has established with one target process. */
 export interface AttackerSession {
   readonly session: SecureSession;
   readonly target: TestProcess;
+  /** The attacker's address on this session. */
   readonly from: Address;
 }
 
+/** Two nodes and a client on a fake network, with counters for the effects of an attack. */
 export class EndpointFixture {
   readonly random: FuzzRandom;
   readonly network = new FakeNetwork({ delayMs: [0.1, 0.1] });
@@ -32,13 +37,13 @@ export class EndpointFixture {
   readonly honestNode = this.network.node({ id: 2, boot: 2 });
   readonly client = this.network.client({ boot: 3 });
   readonly processes: readonly TestProcess[] = [this.node, this.honestNode, this.client];
-  /** Bytes that the parties sent to the enemy's addresses. */
+  /** The number of bytes that the endpoints have sent to the attacker's addresses. */
   bytesToAttacker = 0;
-  /** Frames of the enemy that came through, and requests and responses in them that could be
-   *  read. */
+  /** The number of the attacker's frames that an endpoint passed to its application. */
   delivered = 0;
+  /** The number of the attacker's requests and responses that decoded successfully. */
   decoded = 0;
-  /** Datagrams of honest parties, kept to be mutated: to whom, and where from. */
+  /** A random sample of the honest datagrams, which the fuzzer mutates and resends. */
   readonly captured: AddressedDatagram[] = [];
   #responseCount = 0;
 
@@ -56,12 +61,15 @@ export class EndpointFixture {
     return this.network.nowMs;
   }
 
-  /** The enemy meets a node as `hello` (null: a client) and has a conversation with it. */
+  /**
+   * Connects the attacker to the target node, as a node with the given hello, or as a client if
+   * `hello` is null.
+   */
   connectAttackerToNode(hello: NodeHello | null): AttackerSession {
     return attackerSessionOf(this.network.fakePeer(this.node.address, hello), this.node);
   }
 
-  /** The client asks the enemy, who answers as a node. */
+  /** Makes the target client dial the attacker, which responds as a node. */
   connectClientToAttacker(): AttackerSession {
     const hello = randomHello(this.random, 3 + this.random.below(5));
     const attacker = this.network.fakePeer(this.client.address, hello);
@@ -70,8 +78,12 @@ export class EndpointFixture {
     return attackerSessionOf(attacker, this.client);
   }
 
-  /** True when a request of the honest node reaches the node and its answer comes back, and the
-   *  same for the client at the honest node. */
+  /**
+   * Sends one request from the honest node to the target node, and one from the client to the
+   * honest node.
+   *
+   * @returns True if both requests received a response.
+   */
   checkHonestTraffic(): boolean {
     this.#responseCount = 0;
     const body = new Uint8Array(20);
@@ -95,7 +107,7 @@ export class EndpointFixture {
     process.endpoint.send(connection, { type: "response", requestId: frame.requestId, body });
   }
 
-  /** As the node's service and the client's calls do with what comes in. */
+  /** Decodes the request or response in an attacker's frame, as a real node or client would. */
   #handleAttackerFrame(frame: Frame): void {
     this.delivered++;
     if (frame.type !== "request" && frame.type !== "response") return;
@@ -118,6 +130,6 @@ function attackerSessionOf(
   { sessions: [session], address }: FakePeer,
   party: TestProcess,
 ): AttackerSession {
-  if (session === undefined) throw new Error("the enemy met nobody");
+  if (session === undefined) throw new Error("the attacker did not establish a session");
   return { session, target: party, from: address };
 }

@@ -1,21 +1,27 @@
-/** MessagePack as an enemy writes it: every type there is, false lengths, deep nesting, numbers at
- *  every limit. */
+/**
+ * Generates malicious MessagePack: unexpected types, false lengths, deep nesting and boundary
+ * numbers.
+ */
 
 import { pack, type MsgpackValue } from "../../../src/base/msgpack.ts";
 import { MAX_DATAGRAM_BYTES } from "../../../src/protocol/frames.ts";
 import type { FuzzRandom } from "./bytes.ts";
 
-/** A value that is already bytes. */
+/**
+ * Bytes that `packHostile` copies to its output as they are, even if they are not valid
+ * MessagePack.
+ */
 export interface RawBytes {
   readonly raw: Uint8Array;
 }
 
+/** A MessagePack value that may contain raw bytes at any depth. */
 export type HostileValue =
   | Exclude<MsgpackValue, readonly MsgpackValue[]>
   | RawBytes
   | readonly HostileValue[];
 
-/** Numbers at the edges of every width that is written or checked anywhere. */
+/** Numbers at the boundaries of every integer width and size limit that the protocol uses. */
 export const BOUNDARY_NUMBERS: readonly number[] = [
   ...[0, 1, 2, 7, 8, 15, 16, 17, 31, 32, 127, 128, 255, 256, 999, 1_000, 1_024, 4_096],
   ...[65_507, 65_535, 65_536, 1_048_576, 1_048_577, 2_621_440, 2_621_441, 16_777_216],
@@ -25,7 +31,10 @@ export const BOUNDARY_NUMBERS: readonly number[] = [
 
 const TEXTS = ["", "a", "raft", "10.0.0.1", "999.1.1.1", "\u0000\u001b[31m", "é".repeat(20)];
 
-/** One value in place of another: at an edge, of another type, or no value of ours at all. */
+/**
+ * Returns a random value to substitute for a valid field: a boundary number, a value of another
+ * type, or invalid MessagePack.
+ */
 export function hostileValue(random: FuzzRandom, depth = 0): HostileValue {
   switch (random.u32() & 7) {
     case 0:
@@ -46,7 +55,10 @@ export function hostileValue(random: FuzzRandom, depth = 0): HostileValue {
   }
 }
 
-/** What no frame of ours holds: numbers beyond all edges, any type with any length, deep nests. */
+/**
+ * Returns a value that no valid frame contains: an out-of-range number, random bytes after a type
+ * marker, or deeply nested containers.
+ */
 function invalidValue(random: FuzzRandom): HostileValue {
   const nested = new Uint8Array(random.below(4_000)).fill(random.pick([0x81, 0x91, 0x9f]));
   const numbers = [2 ** 53, 2 ** 63, 1e308, -1, 0.1, 1.5, Number.NaN, Infinity];
@@ -55,7 +67,10 @@ function invalidValue(random: FuzzRandom): HostileValue {
   return random.pick([garbage, garbage, garbage, random.pick(numbers), { raw: nested }]);
 }
 
-/** A valid array with 1 to 3 of its values, at any depth, replaced, removed or doubled. */
+/**
+ * Returns a copy of an array in which 1 to 3 elements, at any depth, are replaced, inserted,
+ * removed or repeated.
+ */
 export function mutateStructure(
   random: FuzzRandom,
   value: readonly MsgpackValue[],
@@ -96,7 +111,7 @@ function mutateStructureOnce(
   }
 }
 
-/** The bytes of it, as many as a datagram holds. */
+/** Encodes a value as MessagePack, and truncates the result to the maximum datagram size. */
 export function packHostile(value: HostileValue): Uint8Array {
   return new Uint8Array(Buffer.concat(encodePieces(value))).subarray(0, MAX_DATAGRAM_BYTES);
 }

@@ -1,6 +1,8 @@
-/** Hostile responses to the client library, on virtual time: bodies with bytes changed, fields
- *  replaced, other answers than were asked for. Every call ends in time with a result or a
- *  RaftError. */
+/**
+ * Fuzzes the client library with malformed responses, on a virtual clock. Responses have mutated
+ * bytes, replaced fields or the wrong type. Every call must still end in time with a result or a
+ * `RaftError`.
+ */
 
 import * as fc from "fast-check";
 import { unpack } from "msgpackr/unpack";
@@ -17,7 +19,10 @@ import { BOUNDARY_NUMBERS, mutateStructure, packHostile } from "./malformed-msgp
 import { allResponses } from "./sample-frames.ts";
 
 const timeoutMs = 400;
-/** Virtual time that a call may take beyond its timeout: the last words of others. */
+/**
+ * The virtual time that a client call may take beyond its timeout, to wait for final responses from
+ * the nodes.
+ */
 const GRACE_MS = 2_000;
 const CALLS_PER_CLUSTER = 12;
 
@@ -32,7 +37,12 @@ const CALLS: readonly ((client: RaftClient) => Promise<unknown>)[] = [
   },
 ];
 
-/** So many clusters, each with a client of its own. */
+/**
+ * Runs random client calls against fake clusters whose responses are corrupted.
+ *
+ * @param clusters - The number of clusters to test. Each has its own client.
+ * @throws If a call overruns its timeout or fails with an error other than `RaftError`.
+ */
 export async function fuzzClient(clusters: number, seed?: number): Promise<void> {
   const property = fc.asyncProperty(fc.nat(), async (runSeed) => {
     const random = new FuzzRandom(runSeed);
@@ -53,7 +63,9 @@ export async function fuzzClient(clusters: number, seed?: number): Promise<void>
   await fc.assert(property, { numRuns: clusters, ...(seed === undefined ? {} : { seed }) });
 }
 
-/** The cluster's world, with half of its answers spoilt on the way. */
+/**
+ * Returns a client environment for the fake cluster that corrupts half of the responses in transit.
+ */
 function corruptingEnvironment({ world }: FakeCluster, random: FuzzRandom): ClientEnvironment {
   return {
     ...world,

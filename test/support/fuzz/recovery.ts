@@ -1,5 +1,8 @@
-/** Damaged data directories given to recovery. It opens or refuses them and never fails otherwise;
- *  what was acknowledged is there, or is named as damage, or a note says what was cut off. */
+/**
+ * Fuzzes crash recovery with corrupt data directories. Recovery must either open or reject each
+ * directory, and must never throw. Every acknowledged entry must be intact, lie in a reported
+ * corrupt range, or be covered by a note that the log was truncated.
+ */
 
 import * as fc from "fast-check";
 import { expect } from "vitest";
@@ -21,11 +24,13 @@ import {
 } from "../storage/log-fixture.ts";
 import { CONFIGURATION } from "./sample-frames.ts";
 
-/** Of the vote, above all in the log. */
+/** The current term in the hard state. It is higher than the term of every entry in the log. */
 const TERM = 90;
 
-/** A directory at rest with several segments, terms and configurations, and the chain behind each
- *  acknowledged entry. */
+/**
+ * Creates a cleanly closed data directory with several segments, terms and configurations. Also
+ * returns the checksum of each acknowledged entry, by index.
+ */
 async function createDataDirectory() {
   const { disk, log, hardStateStore: hardStates } = createMemberLogFixture();
   hardStates.write({ term: TERM, votedFor: null }, () => {});
@@ -44,13 +49,13 @@ async function createDataDirectory() {
     .findLast((name) => name.endsWith("log") && usedBytesOf(disk, name).length > 0)!;
   return {
     disk,
-    chains: checksums,
-    inUse: activeSegment,
-    seal: usedBytesOf(disk, activeSegment).subarray(-BATCH_HEADER_BYTES),
+    checksums,
+    activeSegment,
+    syncMarker: usedBytesOf(disk, activeSegment).subarray(-BATCH_HEADER_BYTES),
   };
 }
 
-/** What there is in front of prepared zeros. */
+/** Returns the contents of a file without the preallocated zeros at its end. */
 function usedBytesOf(disk: FakeDisk, name: string): Uint8Array {
   const bytes = contentsOf(disk, name);
   return bytes.subarray(0, endOfNonZeroBytes(bytes, 0));
@@ -60,13 +65,21 @@ const original = await createDataDirectory();
 
 const corruption = fc.record({
   file: fc.constantFrom(...original.disk.list()),
-  /** An offset, wrapped to the used length of the file; negative ones count from its end. */
+  /**
+   * The offset of the corruption, modulo the used length of the file. A negative offset counts from
+   * the end.
+   */
   at: fc.oneof(fc.nat(), fc.integer({ min: -9, max: 9 }), fc.constantFrom(511, 512, 4_095, 4_096)),
-  /** Null: the file ends there. */
+  /** The bytes to write at the offset, or null to truncate the file there. */
   bytes: fc.option(fc.uint8Array({ minLength: 1, maxLength: 600 })),
 });
 
-/** Of so many damaged directories. */
+/**
+ * Corrupts copies of a data directory at random, and checks the recovery of each copy.
+ *
+ * @param directories - The number of corrupt copies to test.
+ * @throws If recovery throws or silently loses an acknowledged entry.
+ */
 export async function fuzzRecovery(directories: number, seed?: number): Promise<void> {
   const property = fc.asyncProperty(
     fc.array(corruption, { minLength: 1, maxLength: 3 }),
@@ -88,10 +101,11 @@ export async function fuzzRecovery(directories: number, seed?: number): Promise<
       const isLost = ([index, checksum]: readonly [number, number]): boolean =>
         log.checksumAt(index)?.checksum !== checksum &&
         !log.repair.corruptRanges.some(({ from, to }) => from <= index && index <= to);
-      // Without the last seal the end looks torn: then it is cut, and that is said.
-      const hasSyncMarker = contentsOf(disk, original.inUse).includes(original.seal);
+      // If the last sync marker is destroyed, the end of the log looks like a torn write. Recovery
+      // may then truncate the log, provided that it reports this in a note.
+      const hasSyncMarker = contentsOf(disk, original.activeSegment).includes(original.syncMarker);
       if (hasSyncMarker || notes.length === 0)
-        expect([...original.chains].filter(isLost)).toEqual([]);
+        expect([...original.checksums].filter(isLost)).toEqual([]);
       readTexts(log);
       await appendAndFlush(log, 2 ** 40, ["more"]);
       log.close();

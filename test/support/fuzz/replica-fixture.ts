@@ -1,5 +1,7 @@
-/** Three production members (loop, core, log, codec) in one process, whose frames the test hands
- *  on, late, in any order, or not at all. */
+/**
+ * Runs three real replicas, each with its event loop, Raft core and log, in one process. The test
+ * decides when and in which order their frames are delivered, and which frames are lost.
+ */
 
 import { pack } from "../../../src/base/msgpack.ts";
 import type { NodeIdentity } from "../../../src/base/types.ts";
@@ -21,32 +23,35 @@ import { stub } from "../stub.ts";
 import { helloOf } from "../transport/sample-hellos.ts";
 import type { FuzzRandom } from "./bytes.ts";
 
-/** A frame on its way, as the codec reads it. */
+/** A frame in flight between two node IDs, after a round trip through the real codec. */
 export interface SentFrame {
   readonly from: number;
   readonly to: number;
   readonly frame: Frame;
 }
 
-/** One of the three. */
+/** One of the three nodes of a `ReplicaFixture`. */
 export interface ReplicaNode {
   readonly self: NodeIdentity;
   readonly loop: EventLoop;
   readonly replica: Replica;
+  /** This node's connections to the other two nodes, by node ID. */
   readonly connections: ReadonlyMap<number, Connection>;
 }
 
 const NODE_IDS = [1, 2, 3] as const;
 const RUN_TIMEOUT_MS = 100_000;
 
+/** A cluster of three replicas with fake disks, a virtual clock and manual frame delivery. */
 export class ReplicaFixture {
   readonly nodes: readonly ReplicaNode[];
   readonly random: FuzzRandom;
   nowMs = 1_000;
-  /** Whose links are cut; 0: nobody's. */
+  /** The ID of the node that is partitioned from the other two, or 0 if there is no partition. */
   isolatedId = 0;
-  /** Under way, oldest first. */
+  /** The frames that have been sent but not yet delivered, oldest first. */
   inFlight: SentFrame[] = [];
+  /** The disk operations and read index responses that have yet to complete. */
   readonly #tasks: (() => void)[] = [];
   readonly #timings: RaftTimings;
 
@@ -56,11 +61,15 @@ export class ReplicaFixture {
     this.nodes = NODE_IDS.map((id) => this.#createNode(id));
   }
 
+  /** Returns the node with the given ID, from 1 to 3. */
   node(id: number): ReplicaNode {
     return this.nodes[id - 1]!;
   }
 
-  /** Time passes, disks finish some of their work, everybody takes a turn. */
+  /**
+   * Advances the clock, completes some pending disk operations, and runs one event loop iteration
+   * on each node.
+   */
   step(elapsedMs: number): void {
     this.nowMs += elapsedMs;
     const tasks = this.#tasks.splice(0, 1 + this.random.below(this.#tasks.length + 1));
@@ -68,7 +77,11 @@ export class ReplicaFixture {
     for (const { loop } of this.nodes) loop.runIteration();
   }
 
-  /** What is under way arrives, but for what is cut off, and for one of `loseOneIn`. */
+  /**
+   * Delivers all frames in flight, except those to or from the isolated node.
+   *
+   * @param loseOneIn - Each frame is lost with a probability of 1 in this number.
+   */
   deliverAll(loseOneIn = Infinity): void {
     for (const sent of this.inFlight.splice(0)) {
       const isPartitioned = sent.from === this.isolatedId || sent.to === this.isolatedId;
@@ -76,27 +89,33 @@ export class ReplicaFixture {
     }
   }
 
-  /** Time passes until that holds, and whatever can arrive does. */
+  /**
+   * Delivers frames and advances the clock until `condition` returns true.
+   *
+   * @throws If the condition is still false after 100 s of virtual time.
+   */
   runUntil(condition: () => boolean, stepMs = 10): void {
     for (const endMs = this.nowMs + RUN_TIMEOUT_MS; !condition();) {
-      if (this.nowMs > endMs) throw new Error("that never held");
+      if (this.nowMs > endMs)
+        throw new Error(`the condition was still false after ${RUN_TIMEOUT_MS} ms`);
       this.deliverAll();
       this.step(stepMs);
     }
   }
 
-  /** Who leads those that are not cut off. */
+  /** The leader among the nodes that are not isolated, or undefined if they have no leader. */
   get leader(): ReplicaNode | undefined {
     const reachable = this.nodes.filter(({ self }) => self.id !== this.isolatedId);
     return reachable.find(({ replica: member }) => member.core.role === "leader");
   }
 
+  /** Delivers one frame to its destination, even if that node is isolated. */
   deliver({ from, to, frame }: SentFrame): void {
     const { replica: member, connections } = this.node(to);
     member.handleFrame(connections.get(from)!, identityOf(from), frame, this.nowMs);
   }
 
-  /** A client's next entry, at whoever leads. */
+  /** Submits a client's next entry to the leader. Does nothing if there is no leader. */
   append(payload = this.random.bytes(this.random.below(80)), clientId = "c1".repeat(16)): void {
     const member = this.leader?.replica;
     if (member === undefined) return;
@@ -152,7 +171,10 @@ export class ReplicaFixture {
     return { self, loop: createEventLoop(member, deps, connections), replica: member, connections };
   }
 
-  /** At whom `from` takes for the leader. */
+  /**
+   * Passes a read index request from node `from` directly to the node that it believes to be the
+   * leader.
+   */
   #requestReadIndex(from: number, { remote }: Connection, onResponse: ResponseHandler): boolean {
     const leader = remote.kind === "node" ? remote.identity.id : 0;
     const isLost = (): boolean => this.isolatedId === from || this.isolatedId === leader;
@@ -165,7 +187,8 @@ export class ReplicaFixture {
 
   #send(from: number, connection: Connection, frame: OutgoingFrame): void {
     if (connection.remote.kind !== "node") return;
-    // Frames alias the log's memory; these are bytes that nobody else has.
+    // Encode and decode the frame to get a private copy, because the original refers to the log's
+    // memory.
     const decoded = decodeLargeFrame(pack(encodeFrame(frame)));
     if (typeof decoded === "string") throw new Error(decoded);
     this.inFlight.push({ from, to: connection.remote.identity.id, frame: decoded });

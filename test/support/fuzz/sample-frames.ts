@@ -1,5 +1,9 @@
-/** One of everything that processes say to each other: frames, requests, answers, beacons. Their
- *  bytes stand in transport/golden.txt, and mutations start from them. */
+/**
+ * Provides a sample of every frame, request, response and beacon. The fuzzers mutate these samples.
+ *
+ * Their encodings are recorded in test/unit/transport/golden.txt, so the values must not change.
+ * The fields of a sample have distinct values, so that swapping two fields changes the encoding.
+ */
 
 import type { BootstrapRecord } from "../../../src/base/types.ts";
 import type { Beacon, Query } from "../../../src/discovery/beacon.ts";
@@ -14,10 +18,12 @@ import type { Configuration } from "../../../src/raft/types.ts";
 import { helloOf, hex16, peerInfoOf } from "../transport/sample-hellos.ts";
 import type { FuzzRandom } from "./bytes.ts";
 
-/** No two fields of one frame hold the same. */
+/** The content of every byte string field in the samples. */
 export const bytes = Uint8Array.of(0xb1, 0xb2, 0xb3);
 const termAndRound = { term: 2 ** 33, round: 200 };
+/** The log index that the samples use. It needs more than 16 bits. */
 export const index = 70_000;
+/** A cluster configuration with one member in each role. */
 export const configuration: Configuration = {
   index: 3,
   members: [
@@ -49,6 +55,7 @@ const messages: readonly RaftMessage[] = [
   { type: "timeoutNow", ...termAndRound },
   { type: "lostData", ...termAndRound, matchIndex: 5 },
 ];
+/** The bootstrap record of a cluster that was recovered from a predecessor cluster. */
 export const bootstrapRecord: BootstrapRecord = {
   cluster: "g4",
   initialMembers: [
@@ -85,6 +92,7 @@ const hello: NodeHello = {
   successors: [{ clusterId: hex16(0xdd), resumed: true }],
 };
 
+/** At least one sample of every frame type and of every Raft message type. */
 export const frames: readonly WireFrame[] = [
   ...messages.map((message) => ({ type: "raft", message }) as const),
   {
@@ -147,8 +155,10 @@ const append = {
   ifLast: 4,
   payloads: bytes,
 } as const;
+/** The lease holder in the sample requests and responses. */
 export const holder = { process: hex16(0xa1), userHost: "zoë@lab-07" };
 const row = { name: "vip", holder, ttlMs: 5_000, token: index, sinceMs: 1_700_000_000_000 };
+/** At least one sample of every request type. The first sample is an append. */
 export const requests: readonly Request[] = [
   append,
   { type: "read", from: index, maxBytes: 65_536, consistency: "stale", waitMs: 100 },
@@ -196,6 +206,10 @@ export const requests: readonly Request[] = [
   { type: "resume", successors: [hex16(0xdd)] },
 ];
 
+/**
+ * At least one sample of every response type except `status`. The first sample acknowledges an
+ * append.
+ */
 export const responses: readonly Response[] = [
   {
     type: "appended",
@@ -246,6 +260,7 @@ export const responses: readonly Response[] = [
   },
 ];
 
+/** The beacon of a follower in a cluster that has a key. */
 export const beacon: Beacon = {
   cluster: "g4",
   auth: "key",
@@ -259,6 +274,7 @@ export const beacon: Beacon = {
   state: { type: "member", term: 4, leader: 7 },
   isShuttingDown: false,
 };
+/** At least one sample beacon for every node state. */
 export const beacons: readonly Beacon[] = [
   beacon,
   { ...beacon, state: { type: "member", term: 4, leader: null }, clusterId: null },
@@ -266,6 +282,7 @@ export const beacons: readonly Beacon[] = [
   { ...beacon, state: { type: "waiting", for: [1, 3] } },
   { ...beacon, state: { type: "nonMember" }, auth: "open" },
 ];
+/** A client's discovery query, which contains no beacon. */
 export const query: Query = {
   senderId: hex16(0xdd),
   interface: "10.0.0.7",
@@ -273,11 +290,13 @@ export const query: Query = {
   beacon: null,
 };
 
+/** A cluster configuration in which nodes 1, 2 and 3 are voters. */
 export const CONFIGURATION: Configuration = {
   index: 3,
   members: [1, 2, 3].map((id) => ({ id, incarnation: hex16(id), role: "voter" as const })),
 };
 
+/** The status report of the leader of a three-node cluster. */
 export const REPORT: NodeReport = {
   cluster: "test",
   auth: "open",
@@ -337,9 +356,13 @@ export const REPORT: NodeReport = {
   ],
 };
 
+/** Every sample response, including a status report. */
 export const allResponses: readonly Response[] = [...responses, { type: "status", report: REPORT }];
 
-/** Those of them that hold a request or an answer which can be read. */
+/**
+ * One frame for each sample request and response. Unlike those in `frames`, these frames have valid
+ * bodies.
+ */
 export const rpcFrames: readonly WireFrame[] = [
   ...requests.map((request) => {
     return { type: "request", requestId: 5, hops: 1, body: encodeRequest(request) } as const;
@@ -349,7 +372,9 @@ export const rpcFrames: readonly WireFrame[] = [
   }),
 ];
 
-/** A node's hello that is nobody's in particular. */
+/**
+ * Returns the hello of a node with the given ID and a random incarnation, boot ID and boot count.
+ */
 export function randomHello(random: FuzzRandom, id: number): ReturnType<typeof helloOf> {
   const identity = {
     id,

@@ -1,4 +1,4 @@
-/** Beacons and questions as bytes: what is sent, and what strangers may send instead. */
+/** Tests the encoding of discovery beacons and queries, and the rejection of forged ones. */
 
 import { describe, expect, it } from "vitest";
 import {
@@ -14,7 +14,7 @@ import {
   forgeDiscoveryDatagram,
 } from "../../support/discovery/discovery-fixture.ts";
 
-/** The fields of a good beacon, as packed. */
+/** Returns the fields of a valid beacon, in their order on the wire. */
 function fieldsOf(): MsgpackValue[] {
   return ["raft", 0, 7, null, 1, 1, new Uint8Array(16), "ana@lab-07", 7_401, [1], false];
 }
@@ -44,8 +44,8 @@ describe("the amplification of a discovery query", () => {
   });
 });
 
-describe("beacons and questions", () => {
-  it("fit into one small datagram, however much a node has to say", () => {
+describe("encoding of discovery beacons and queries", () => {
+  it("round-trips a query that contains a beacon with the longest names and ID list", () => {
     const ids = Array.from({ length: 16 }, (_, at) => 984 + at);
     const names = { cluster: "x".repeat(32), userHost: "x".repeat(64), clusterId: bootId(1) };
     const beacon = beaconOf(999, { ...names, state: { type: "waiting", for: ids } });
@@ -58,14 +58,14 @@ describe("beacons and questions", () => {
     expect(decodeDiscovery(bytes)).toEqual({ type: "query", query: { ...query, beacon } });
   });
 
-  it("are told apart from data datagrams by their first bytes", () => {
+  it("distinguishes discovery datagrams from transport datagrams by their first bytes", () => {
     expect(isDiscoveryDatagram(encodeBeacon(beaconOf(1)))).toBe(true);
     expect(isDiscoveryDatagram(Buffer.from("rF\u0001\u0001"))).toBe(false);
     expect(isDiscoveryDatagram(new Uint8Array(0))).toBe(false);
     expect(decodeDiscovery(Buffer.from("rF\u0001\u0001"))).toBe("not discovery");
   });
 
-  it("are refused when a well sealed field is wrong", () => {
+  it("rejects a correctly encrypted beacon with an invalid field, but ignores extra fields", () => {
     expect(decodeDiscovery(forgeDiscoveryDatagram(fieldsOf(), 2))).toMatchObject({
       type: "beacon",
     });
@@ -94,7 +94,7 @@ describe("beacons and questions", () => {
     expect(decodeDiscovery(forgeDiscoveryDatagram(fieldsOf().slice(0, -1), 2))).toBeTypeOf(
       "string",
     );
-    // What a newer version says more is passed over.
+    // The decoder ignores extra fields at the end, because a newer version may add fields.
     expect(decodeDiscovery(forgeDiscoveryDatagram([...fieldsOf(), 1], 2))).toEqual(
       decodeDiscovery(forgeDiscoveryDatagram(fieldsOf(), 2)),
     );

@@ -1,4 +1,4 @@
-/** The tables and limits of discovery, with time as an argument. */
+/** Tests the table of recently discovered nodes. */
 
 import { describe, expect, it } from "vitest";
 import type { Beacon } from "../../../src/discovery/beacon.ts";
@@ -15,8 +15,8 @@ function hint(beacon: Beacon, receivedMs: number) {
   return { beacon, address: { host: "10.0.0.8", port: beacon.port }, receivedMs };
 }
 
-describe("what was heard", () => {
-  it("is the latest of each process, and two claims of one id stand side by side", () => {
+describe("DiscoveredNodes", () => {
+  it("stores the latest beacon of each process, even if two processes use the same node ID", () => {
     const table = new DiscoveredNodes();
     table.add(hint(beaconOf(1), 1));
     table.add(hint(beaconOf(1, { bootId: bootId(77) }), 2));
@@ -24,7 +24,7 @@ describe("what was heard", () => {
     expect(table.list(4).map(({ receivedMs }) => receivedMs)).toEqual([2, 3]);
   });
 
-  it("keeps the address that others than this machine reach, however the voice comes", () => {
+  it("does not replace a node's external address with a loopback address", () => {
     const table = new DiscoveredNodes();
     const hosts = ["127.0.0.1", "10.0.0.8", "127.0.0.1", "10.0.0.9", "127.0.0.1"].map(
       (host, at) => {
@@ -35,7 +35,7 @@ describe("what was heard", () => {
     expect(hosts).toEqual(["127.0.0.1", "10.0.0.8", "10.0.0.8", "10.0.0.9", "10.0.0.9"]);
   });
 
-  it("is forgotten after a BYE and after two minutes of silence", () => {
+  it("removes a node when it announces its shutdown, or two minutes after its last beacon", () => {
     const table = new DiscoveredNodes();
     table.add(hint(beaconOf(1), 0));
     table.add(hint(beaconOf(2), 0));
@@ -44,7 +44,7 @@ describe("what was heard", () => {
     expect(table.list(DISCOVERED_NODE_TTL_MS + 1)).toEqual([]);
   });
 
-  it("is bounded: the one heard longest ago makes room", () => {
+  it("evicts the node with the oldest beacon when the table is full", () => {
     const table = new DiscoveredNodes();
     for (let at = 0; at < 1_000; at++) table.add(hint(beaconOf(1, { bootId: bootId(at) }), at));
     expect(table.list(1_000)).toHaveLength(MAX_DISCOVERED_NODES);
@@ -52,11 +52,11 @@ describe("what was heard", () => {
   });
 });
 
-describe("answers", () => {
+describe("HostRateLimiter", () => {
   const answered = (limit: HostRateLimiter, host: string, asked: number, nowMs: number): number =>
     Array.from({ length: asked }, () => limit.tryConsume(host, nowMs)).filter(Boolean).length;
 
-  it("to one host are limited, and others are not held up by it", () => {
+  it("limits the rate of one host without affecting other hosts", () => {
     const limit = new HostRateLimiter();
     expect(answered(limit, "10.0.0.8", 1_000, 0)).toBe(64);
     expect(answered(limit, "10.0.0.9", 10, 0)).toBe(10);
@@ -64,7 +64,7 @@ describe("answers", () => {
     expect(answered(limit, "10.0.0.8", 1_000, 400)).toBe(0);
   });
 
-  it("to all hosts together are limited, so that forged sources gain nothing", () => {
+  it("limits the total rate of all hosts, so that forged source addresses cannot bypass the limit", () => {
     const limit = new HostRateLimiter();
     let sum = 0;
     for (let host = 0; host < 10_000; host++)
@@ -73,8 +73,8 @@ describe("answers", () => {
   });
 });
 
-describe("a machine that does not hear itself", () => {
-  it("is reported after two tries, each with time to come back", () => {
+describe("MulticastProbe", () => {
+  it("reports an interface as blocked after two multicast datagrams have failed to echo back", () => {
     const hearing = new MulticastProbe();
     hearing.recordSent("10.0.0.7", 0);
     expect(hearing.blockedInterfaces(["10.0.0.7"], 10_000)).toEqual([]);
@@ -84,13 +84,13 @@ describe("a machine that does not hear itself", () => {
     expect(hearing.blockedInterfaces(["127.0.0.1"], 1_250)).toEqual([]);
   });
 
-  it("counts tries in quick succession as one", () => {
+  it("counts datagrams that are sent in quick succession as one attempt", () => {
     const hearing = new MulticastProbe();
     for (let at = 0; at < 100; at++) hearing.recordSent("10.0.0.7", at);
     expect(hearing.blockedInterfaces(["10.0.0.7"], 1_000)).toEqual([]);
   });
 
-  it("is not reported any more once it heard itself, nor when its interface is gone", () => {
+  it("stops reporting an interface once an echo arrives or the interface disappears", () => {
     const hearing = new MulticastProbe();
     for (const atMs of [0, 1_000, 2_000])
       for (const address of ["10.0.0.7", "10.1.0.7"]) hearing.recordSent(address, atMs);

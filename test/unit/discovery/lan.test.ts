@@ -1,4 +1,4 @@
-/** Discovery with real sockets on this machine's loopback, on a port of its own. */
+/** Tests `Discovery` with real sockets on loopback. Each test uses its own discovery port. */
 
 import { Socket } from "node:dgram";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
@@ -23,7 +23,7 @@ async function voice(...how: Parameters<typeof openDiscoveryFixture>): Promise<D
   return opened;
 }
 
-/** Asks until it holds. */
+/** Sends a discovery query every 20 ms until `condition` returns true. Fails after 5 s. */
 async function asking({ discovery }: DiscoveryFixture, holds: () => boolean): Promise<void> {
   const asked = (): boolean => {
     discovery.query();
@@ -32,7 +32,7 @@ async function asking({ discovery }: DiscoveryFixture, holds: () => boolean): Pr
   await expect.poll(asked, { timeout: 5_000, interval: 20 }).toBe(true);
 }
 
-/** By which a node says who it is. */
+/** Returns an encoded discovery query that contains the beacon of node `id`. */
 function questionOf(id: number): Uint8Array {
   const query = { senderId: bootId(99), interface: "10.0.0.9", method: "unicast" } as const;
   return encodeQuery({ ...query, beacon: beaconOf(id) });
@@ -41,8 +41,8 @@ function questionOf(id: number): Uint8Array {
 const idsHeard = ({ discovered: hints }: DiscoveryFixture): number[] =>
   [...new Set(hints.map(({ beacon }) => beacon.id))].sort((a, b) => a - b);
 
-describe("on one machine", () => {
-  it("a node is heard by its question alone, and does not hear itself", async () => {
+describe("Discovery over loopback multicast", () => {
+  it("lets two nodes discover each other when only one sends queries, and ignores a node's own query", async () => {
     const port = await freePort();
     const one = await voice(port, beaconOf(1));
     const two = await voice(port, beaconOf(2));
@@ -51,8 +51,8 @@ describe("on one machine", () => {
   });
 });
 
-describe("without multicast", () => {
-  it("a typed address is asked at its data port, and at its host's discovery port", async () => {
+describe("Discovery by unicast", () => {
+  it("queries a --peers address on both its data port and the discovery port", async () => {
     const asked = new Set<Socket>();
     const sockets = [await boundSocket("127.0.0.1"), await boundSocket("127.0.0.1")];
     for (const socket of sockets)
@@ -68,7 +68,7 @@ describe("without multicast", () => {
     for (const socket of sockets) socket.close();
   });
 
-  it("a question at a data socket is answered from there, and the asker becomes a hint", async () => {
+  it("returns a beacon for a query that arrives on the data socket, and discovers the sender", async () => {
     const node = await voice(await freePort(), beaconOf(2));
     const from = { host: "10.0.0.7", port: 40_000 };
     const answer = node.discovery.receive(questionOf(1), from);
@@ -82,7 +82,7 @@ describe("without multicast", () => {
     expect(node.discovery.receive(Buffer.from("rB nonsense"), from)).toBeNull();
   });
 
-  it("a node's own beacon that comes back leads nowhere", async () => {
+  it("ignores a node's own beacon", async () => {
     const node = await voice(await freePort(), beaconOf(2));
     for (const id of [2, 3])
       node.discovery.receive(encodeBeacon(beaconOf(id)), { host: "10.0.0.7", port: 1 });
@@ -90,7 +90,7 @@ describe("without multicast", () => {
     expect(node.discovery.report().discovered).toHaveLength(1);
   });
 
-  it("a node is looked for where its beacon came from, whatever that says", async () => {
+  it("combines the datagram's source host with the beacon's port to form a node's address", async () => {
     const client = await voice(await freePort(), null);
     client.discovery.receive(questionOf(2), { host: "10.0.0.8", port: 1 });
     expect(client.discovered.map(({ address }) => address)).toEqual([
@@ -99,14 +99,14 @@ describe("without multicast", () => {
   });
 });
 
-describe("addresses to dial", () => {
+describe("Discovery with --peers and remembered addresses", () => {
   const remembered = [{ host: "10.0.0.9", port: 7_450 }];
   const atOnce = (delayMs: number, run: () => void) => {
     if (delayMs === 0) run();
     return () => {};
   };
 
-  it("are the typed and the remembered ones, and names' as soon as they are known", async () => {
+  it("reports IP addresses immediately, and host names each time they resolve to a new address", async () => {
     let nowMs = 0;
     const told: Address[] = [];
     const answers = new Map<string, (host: string | null) => void>();
@@ -141,7 +141,7 @@ describe("addresses to dial", () => {
       { host: "10.0.0.8", port: 7_401 },
       { host: "10.0.0.8", port: 7_402 },
     ]);
-    // That machine got another address meanwhile.
+    // Ten seconds later, the host name lab-08 resolves to a different address.
     nowMs += 10_000;
     discovery.query();
     await answer("lab-08", "10.0.0.18");
@@ -149,7 +149,7 @@ describe("addresses to dial", () => {
     expect(told.slice(12).map(({ host }) => host)).toEqual(["10.0.0.18", "10.0.0.18"]);
   });
 
-  it("are looked up a few at a time where many names were typed", async () => {
+  it("resolves at most eight host names at a time", async () => {
     const asked: string[] = [];
     let answer = (): void => {};
     const { discovery } = await voice(await freePort(), null, {
@@ -171,8 +171,8 @@ describe("addresses to dial", () => {
   });
 });
 
-describe("over time", () => {
-  it("the group is left and joined again, and questions are still heard", async () => {
+describe("Discovery timers and rate limits", () => {
+  it("still receives queries after it has periodically rejoined the multicast group", async () => {
     const port = await freePort();
     let nowMs = 0;
     let scan = (): void => {};
@@ -193,7 +193,7 @@ describe("over time", () => {
     expect(node.discovery.report().interfaces).toEqual(["127.0.0.1"]);
   });
 
-  it("of a flood only so much is opened", async () => {
+  it("decodes only a limited number of datagrams per second during a flood", async () => {
     let nowMs = 0;
     const node = await voice(await freePort(), beaconOf(1), { now: () => nowMs });
     const question = questionOf(2);
@@ -206,8 +206,8 @@ describe("over time", () => {
   });
 });
 
-describe("where the network refuses", () => {
-  it("a discovery port held by another program is a sentence, and asking still works", async () => {
+describe("Discovery with socket errors", () => {
+  it("reports a problem but still sends queries if another program holds the discovery port", async () => {
     const other = await boundSocket();
     const { port } = other.address();
     const client = await voice(port, null);
@@ -223,7 +223,7 @@ describe("where the network refuses", () => {
     other.close();
   });
 
-  it("multicast, an interface is used all the same: broadcast may get through", async () => {
+  it("uses an interface that rejects multicast, because broadcast may still work", async () => {
     const refused = vi.spyOn(Socket.prototype, "setMulticastInterface");
     refused.mockImplementation(() => {
       throw new Error("EINVAL");
@@ -235,9 +235,11 @@ describe("where the network refuses", () => {
   });
 });
 
-it("the broadcast address ends in ones, and a network of two hosts has none", () => {
-  expect(broadcastOf("10.1.2.3", "255.255.255.0")).toBe("10.1.2.255");
-  expect(broadcastOf("172.16.5.9", "255.255.240.0")).toBe("172.16.15.255");
-  expect(broadcastOf("10.1.2.3", "255.255.255.254")).toBeNull();
-  expect(broadcastOf("10.1.2.3", "255.255.255.255")).toBeNull();
+describe("broadcastOf", () => {
+  it("returns the broadcast address of a subnet, or null for a /31 or /32 subnet", () => {
+    expect(broadcastOf("10.1.2.3", "255.255.255.0")).toBe("10.1.2.255");
+    expect(broadcastOf("172.16.5.9", "255.255.240.0")).toBe("172.16.15.255");
+    expect(broadcastOf("10.1.2.3", "255.255.255.254")).toBeNull();
+    expect(broadcastOf("10.1.2.3", "255.255.255.255")).toBeNull();
+  });
 });

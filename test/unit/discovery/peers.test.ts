@@ -1,29 +1,29 @@
-/** What a person may type after --peers. */
+/** Tests how the values of `--peers` are parsed and expanded into addresses. */
 
 import { describe, expect, it } from "vitest";
 import { parsePeer } from "../../../src/base/peer-spec.ts";
 import { expandPeer, parsePeers, MAX_PEERS } from "../../../src/discovery/peer-addresses.ts";
 import { systemResolve } from "../../../src/discovery/resolver.ts";
 
-describe("--peers", () => {
+describe("parsing of --peers", () => {
   it.each([
     ["10.0.0.8", { id: null, host: "10.0.0.8", port: null }],
     ["lab-08", { id: null, host: "lab-08", port: null }],
     [" lab-08.example.org:7402 ", { id: null, host: "lab-08.example.org", port: 7402 }],
     ["2=10.0.0.8:7500", { id: 2, host: "10.0.0.8", port: 7500 }],
     ["2=lab-08", { id: 2, host: "lab-08", port: 7402 }],
-  ])("reads %s", (text, spec) => {
+  ])("accepts %s", (text, spec) => {
     expect(parsePeer(text)).toEqual(spec);
   });
 
   it.each([
     ...["", "lab 08", "-lab", "fe80::1", "10.0.0", "10.0.0.256:7401", "lab:0", "lab:65536", "lab:"],
     ...["0=lab:1", "1000=lab:1", "=lab:1", "1=2=lab:1"],
-  ])("refuses %j", (text) => {
+  ])("rejects %j", (text) => {
     expect(parsePeer(text)).toBeNull();
   });
 
-  it("asks a bare host on the ports of the ids 1 to 9, any other on its port", () => {
+  it("expands a host without a port to the default ports of nodes 1 to 9", () => {
     const bare = expandPeer({ id: null, host: "lab", port: null }, "10.0.0.8");
     expect(bare.map(({ port }) => port)).toEqual([
       7401, 7402, 7403, 7404, 7405, 7406, 7407, 7408, 7409,
@@ -34,7 +34,7 @@ describe("--peers", () => {
     ]);
   });
 
-  it("keeps what is right beside what is wrong, and has a limit", () => {
+  it("returns the valid peers, and reports invalid or excess values as problems", () => {
     expect(parsePeers(["lab", "0=lab:1"])).toMatchObject({
       peers: [{ host: "lab" }],
       problems: [expect.any(String)],
@@ -45,7 +45,9 @@ describe("--peers", () => {
   });
 });
 
-it("the system is asked for the address of a name", async () => {
-  expect(await systemResolve("localhost")).toBe("127.0.0.1");
-  expect(await systemResolve("nobody.invalid")).toBeNull();
+describe("systemResolve", () => {
+  it("resolves localhost, and returns null for an unknown host name", async () => {
+    expect(await systemResolve("localhost")).toBe("127.0.0.1");
+    expect(await systemResolve("unknown.invalid")).toBeNull();
+  });
 });

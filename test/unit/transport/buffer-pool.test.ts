@@ -1,10 +1,10 @@
-/** Memory that the socket gives back is lent again, and no other. */
+/** Tests the reuse of pooled buffers and the explicit freeing of other memory. */
 
 import { describe, expect, it } from "vitest";
 import { acquireBuffer, freeMemory, releaseBuffer } from "../../../src/transport/buffer-pool.ts";
 
-describe("memory of datagrams", () => {
-  it("is used again after it was given back, and not before", () => {
+describe("buffer pool", () => {
+  it("reuses a buffer only after it has been released", () => {
     const first = acquireBuffer(60_000);
     const second = acquireBuffer(60_000);
     expect(second.buffer).not.toBe(first.buffer);
@@ -12,7 +12,7 @@ describe("memory of datagrams", () => {
     expect(acquireBuffer(50_000).buffer).toBe(first.buffer);
   });
 
-  it("is lent to one at a time, even if it is given back twice", () => {
+  it("does not hand out a buffer to two callers if it was released twice", () => {
     const lent = acquireBuffer(100);
     releaseBuffer(lent);
     releaseBuffer(lent);
@@ -20,7 +20,7 @@ describe("memory of datagrams", () => {
     expect(other.buffer).not.toBe(one.buffer);
   });
 
-  it("is kept up to a bound, for large frames in bytes", () => {
+  it("retains at most 4 MiB of free buffers of one size", () => {
     const lent = Array.from({ length: 5 }, () => acquireBuffer(1_000_000));
     for (const one of lent) releaseBuffer(one);
     const again = Array.from({ length: 5 }, () => acquireBuffer(1_000_000));
@@ -28,39 +28,39 @@ describe("memory of datagrams", () => {
     expect(again.filter(({ buffer }) => known.has(buffer))).toHaveLength(4);
   });
 
-  it("does not take in memory of others", () => {
+  it("ignores a released buffer that did not come from the pool", () => {
     const foreign = new Uint8Array(65_536);
     releaseBuffer(foreign);
     expect(acquireBuffer(65_536).buffer).not.toBe(foreign.buffer);
   });
 
-  it("is no Buffer, whose slice() is a view: whoever copies a datagram so has a copy", () => {
+  it("returns arrays whose slice() makes a copy, unlike that of a Buffer", () => {
     for (const bytes of [100, 2_600_000]) {
       const lent = acquireBuffer(bytes);
       expect(lent.slice().buffer).not.toBe(lent.buffer);
     }
   });
 
-  it("has the length that was asked for, whatever that is", () => {
+  it("returns an array of exactly the requested length", () => {
     for (const bytes of [1, 2_048, 2_049, 65_507, 100_000, 2_600_000])
       expect(acquireBuffer(bytes)).toHaveLength(bytes);
   });
 });
 
-describe("memory that the runtime allocated", () => {
-  it("is gone once it is freed", () => {
+describe("freeMemory", () => {
+  it("frees a large array immediately, leaving it empty", () => {
     const own = new Uint8Array(60_000);
     freeMemory(own);
     expect(own).toHaveLength(0);
   });
 
-  it("stays where something else lies in it, too", () => {
+  it("does not free an array that shares its memory with other data", () => {
     const whole = new Uint8Array(60_000);
     freeMemory(whole.subarray(0, 50_000));
     expect(whole).toHaveLength(60_000);
   });
 
-  it("is left to the collector where it is small", () => {
+  it("leaves a small array to the garbage collector", () => {
     const own = new Uint8Array(100);
     freeMemory(own);
     expect(own).toHaveLength(100);

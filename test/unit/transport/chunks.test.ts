@@ -1,4 +1,4 @@
-/** Frames in parts: sender and receiver alone, over a wire that the test holds in its hands. */
+/** Tests how frames larger than a datagram are split into chunks, retransmitted and reassembled. */
 
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -13,7 +13,11 @@ import { appendFrame, connectedPair } from "../../support/transport/transport-fi
 const WINDOW_BYTES = 20_000;
 type Chunk = Extract<LinkFrame, { type: "chunk" }>;
 
-/** `pendingRequestBytes`: of clients; without it streams need no turn. */
+/**
+ * Creates the flow control for a receiver.
+ *
+ * @param pendingRequestBytes - Non-null if the senders are clients, whose streams may be queued.
+ */
 function flow(bytesMax = 64 * 1_048_576, heldBytes: (() => number) | null = null): FlowControl {
   return new FlowControl({
     windowBytes: WINDOW_BYTES,
@@ -26,11 +30,13 @@ function receiverFor(shared: FlowControl): ChunkReceiver {
   return new ChunkReceiver(shared, () => {});
 }
 
-/** A sender, and a receiver at which arrives at once what leaves, unless it `isLost`. */
+/**
+ * Creates a sender and a receiver, with helpers that move chunks and acknowledgments between them.
+ */
 function stage(unaskedBytes?: number, shared = flow()) {
   const sender = new ChunkSender(unaskedBytes);
   const receiver = receiverFor(shared);
-  const whole: Uint8Array[] = [];
+  const reassembled: Uint8Array[] = [];
   const leave = (nowMs: number, windowBytes = WINDOW_BYTES, backgroundParts = 0): Chunk[] => {
     const chunks: Chunk[] = [];
     sender.emitChunks(nowMs, 20, windowBytes, (chunk) => chunks.push(chunk), backgroundParts);
@@ -38,36 +44,48 @@ function stage(unaskedBytes?: number, shared = flow()) {
   };
   return {
     sender,
-    whole,
-    /** What leaves, as "stream:part". */
-    sent: (...how: Parameters<typeof leave>) =>
+    reassembled,
+    /** Returns the chunks that the sender emits now, each formatted as "stream:index". */
+    emit: (...how: Parameters<typeof leave>) =>
       leave(...how).map(({ stream, index }) => `${stream}:${index}`),
+    /**
+     * Delivers the chunks that the sender emits now to the receiver, except those that `isLost`
+     * selects.
+     */
     exchange: (nowMs: number, isLost: (chunk: Chunk) => boolean = () => false): Chunk[] => {
       const chunks = leave(nowMs);
       for (const chunk of chunks) {
         const result = isLost(chunk) ? null : receiver.handleChunk(chunk, nowMs);
-        if (result instanceof Uint8Array) whole.push(result);
+        if (result instanceof Uint8Array) reassembled.push(result);
       }
       return chunks;
     },
+    /** Delivers the receiver's pending acknowledgments to the sender. */
     acknowledge: (nowMs: number) => receiver.takeAcks((ack) => sender.handleAck(ack, nowMs, 0.2)),
-    hears: (nowMs: number, stream: number, base: number, bits: number[] = [], windowBytes = 0) => {
+    /** Gives the sender an acknowledgment with the given fields, bypassing the receiver. */
+    injectAck: (
+      nowMs: number,
+      stream: number,
+      base: number,
+      bits: number[] = [],
+      windowBytes = 0,
+    ) => {
       const ack = { type: "chunkAck", stream, base, windowBytes } as const;
       sender.handleAck({ ...ack, bits: Uint8Array.from(bits) }, nowMs, 1);
     },
   };
 }
 
-describe("a chunk stream", () => {
-  it("hands on exactly what was sent, once, whatever is lost, doubled or reordered", () => {
+describe("ChunkSender and ChunkReceiver", () => {
+  it("deliver each frame intact and exactly once despite loss, duplication and reordering", () => {
     const offset = fc.integer({ min: -1, max: 1 });
     const anySize = fc.record({
-      parts: fc.constant(0),
+      chunkCount: fc.constant(0),
       bytes: fc.integer({ min: 1, max: 60_000 }),
     });
-    const nearWindow = offset.map((bytes) => ({ parts: 0, bytes: WINDOW_BYTES + bytes }));
-    // Acknowledgements have one bit for each part.
-    const nearParts = fc.record({ parts: fc.constantFrom(1, 2, 8, 9, 16, 64), bytes: offset });
+    const nearWindow = offset.map((bytes) => ({ chunkCount: 0, bytes: WINDOW_BYTES + bytes }));
+    // Favor chunk counts near a multiple of 8, because an acknowledgment has one bit per chunk.
+    const nearParts = fc.record({ chunkCount: fc.constantFrom(1, 2, 8, 9, 16, 64), bytes: offset });
     const faults = fc.record({
       seed: fc.nat(1_000_000),
       sizes: fc.array(fc.oneof(anySize, nearWindow, nearParts), { minLength: 1, maxLength: 4 }),
@@ -78,14 +96,14 @@ describe("a chunk stream", () => {
     fc.assert(
       fc.property(faults, ({ seed, sizes, chunkBytes, loss, copies }) => {
         const random = seededRandom(seed);
-        const frames = sizes.map(({ parts, bytes }, i) =>
-          Uint8Array.from({ length: parts * chunkBytes + bytes }, (_, k) => k * 7 + i),
+        const frames = sizes.map(({ chunkCount, bytes }, i) =>
+          Uint8Array.from({ length: chunkCount * chunkBytes + bytes }, (_, k) => k * 7 + i),
         );
         const shared = flow();
         const [sender, receiver] = [new ChunkSender(), receiverFor(shared)];
         for (const frame of frames)
           expect(sender.add(new Uint8Array(frame), null, chunkBytes, 0)).toBe(true);
-        const whole: Uint8Array[] = [];
+        const reassembled: Uint8Array[] = [];
         let wire: Chunk[] = [];
         let nowMs = 0;
         while (sender.isBusy && nowMs < 100_000) {
@@ -98,7 +116,7 @@ describe("a chunk stream", () => {
           wire = wire.filter((chunk) => !arriving.includes(chunk));
           for (const chunk of arriving) {
             const result = receiver.handleChunk(chunk, nowMs);
-            if (result instanceof Uint8Array) whole.push(result);
+            if (result instanceof Uint8Array) reassembled.push(result);
           }
           receiver.takeAcks((ack) => {
             if (random() >= loss) sender.handleAck(ack, nowMs, 3);
@@ -107,14 +125,14 @@ describe("a chunk stream", () => {
         expect(sender.isBusy).toBe(false);
         const inOrder = (all: readonly Uint8Array[]) =>
           all.map((bytes) => Buffer.from(bytes).toString("hex")).toSorted();
-        expect(inOrder(whole)).toEqual(inOrder(frames));
+        expect(inOrder(reassembled)).toEqual(inOrder(frames));
         expect(shared.bytes).toBe(0);
       }),
       { numRuns: 60 },
     );
   });
 
-  it("shares one bound with all others, and gives back what it held", () => {
+  it("share one memory limit among all receivers, and free the memory of stalled streams", () => {
     const shared = flow(3_000_000);
     const [first, second] = [receiverFor(shared), receiverFor(shared)];
     const size = { totalBytes: 2_000_000, chunkBytes: 1_000 };
@@ -128,38 +146,38 @@ describe("a chunk stream", () => {
     expect(shared.bytes).toBe(0);
   });
 
-  it("gives the memory of a frame back when all of it has arrived, or when it is not taken", () => {
-    const { sender, sent, hears } = stage();
+  it("return a frame's buffer to the pool once the frame is fully acknowledged or is a duplicate", () => {
+    const { sender, emit, injectAck } = stage();
     const [bytes, same] = [acquireBuffer(200_000), acquireBuffer(200_000)];
     for (const one of [bytes, same]) expect(sender.add(one, "one", 60_000, 0)).toBe(true);
     expect(acquireBuffer(200_000).buffer).toBe(same.buffer);
-    sent(1, 1_000_000);
+    emit(1, 1_000_000);
     expect(acquireBuffer(200_000).buffer).not.toBe(bytes.buffer);
-    hears(2, 1, 0, [0b0111]);
+    injectAck(2, 1, 0, [0b0111]);
     expect(acquireBuffer(200_000).buffer).not.toBe(bytes.buffer);
-    hears(3, 1, 4);
+    injectAck(3, 1, 4);
     expect(acquireBuffer(200_000).buffer).toBe(bytes.buffer);
   });
 
-  it("that has to wait asks with one part now and then, and those behind it wait with it", () => {
-    const { sender, sent, hears } = stage(5_000);
+  it("send one probe chunk after 250 ms and hold back later streams while the window is zero", () => {
+    const { sender, emit, injectAck } = stage(5_000);
     sender.add(new Uint8Array(40_000), "first", 1_000, 0);
     sender.add(new Uint8Array(40_000), null, 1_000, 0);
-    expect(sent(1)).toEqual(["1:0", "1:1", "1:2", "1:3", "1:4"]);
-    hears(2, 1, 0);
-    expect(sent(2)).toEqual([]);
+    expect(emit(1)).toEqual(["1:0", "1:1", "1:2", "1:3", "1:4"]);
+    injectAck(2, 1, 0);
+    expect(emit(2)).toEqual([]);
     expect(sender.nextDeadlineMs()).toBeLessThanOrEqual(252);
-    expect(sent(251)).toEqual([]);
-    expect(sent(252)).toEqual(["1:0"]);
-    hears(253, 1, 0);
+    expect(emit(251)).toEqual([]);
+    expect(emit(252)).toEqual(["1:0"]);
+    injectAck(253, 1, 0);
     expect(sender.has("first")).toBe(true);
-    // The answer that says go came before the next question.
-    hears(300, 1, 0, [], 3_000);
-    expect(sent(300)).toEqual(["1:0", "1:1", "1:2"]);
+    // The receiver grants a window before the next probe is due, so the sender resumes immediately.
+    injectAck(300, 1, 0, [], 3_000);
+    expect(emit(300)).toEqual(["1:0", "1:1", "1:2"]);
   });
 
-  it("is neither refused nor taken for finished, however many are behind it, when its parts are lost", () => {
-    const { sender, whole, exchange, acknowledge } = stage();
+  it("deliver all 100 queued frames even if the chunks of the first frame are lost for a while", () => {
+    const { sender, reassembled, exchange, acknowledge } = stage();
     const all = Array.from({ length: 100 }, (_, i) => i + 1);
     for (const i of all) sender.add(new Uint8Array(150).fill(i), null, 100, 0);
     for (let nowMs = 0; nowMs <= 200 && sender.isBusy; nowMs += 0.2) {
@@ -167,87 +185,91 @@ describe("a chunk stream", () => {
       expect(new Set(chunks.map(({ stream }) => stream)).size).toBeLessThanOrEqual(16);
       acknowledge(nowMs);
     }
-    expect(whole.map(([first]) => first!).toSorted((a, b) => a - b)).toEqual(all);
+    expect(reassembled.map(([first]) => first!).toSorted((a, b) => a - b)).toEqual(all);
   });
 
-  it("that is small leaves in two copies after a loss, and a large one in one", () => {
-    const { sender, sent, hears } = stage();
+  it("send each chunk of a small frame twice after a loss, but each chunk of a large frame once", () => {
+    const { sender, emit, injectAck } = stage();
     const wide = 1_000_000;
     sender.add(new Uint8Array(3_000), null, 1_000, 0);
-    expect(sent(0, wide)).toEqual(["1:0", "1:1", "1:2"]);
-    hears(2, 1, 0, [0b100]);
-    expect(sent(4, wide)).toEqual(["1:0", "1:1", "1:0", "1:1"]);
-    hears(6, 1, 3);
+    expect(emit(0, wide)).toEqual(["1:0", "1:1", "1:2"]);
+    injectAck(2, 1, 0, [0b100]);
+    expect(emit(4, wide)).toEqual(["1:0", "1:1", "1:0", "1:1"]);
+    injectAck(6, 1, 3);
     sender.add(new Uint8Array(2_000), null, 1_000, 6);
-    expect(sent(6, wide)).toEqual(["2:0", "2:1", "2:0", "2:1"]);
-    hears(8, 2, 2);
+    expect(emit(6, wide)).toEqual(["2:0", "2:1", "2:0", "2:1"]);
+    injectAck(8, 2, 2);
     sender.add(new Uint8Array(40_000), null, 20_000, 8);
-    expect(sent(8, wide)).toEqual(["3:0", "3:1"]);
+    expect(emit(8, wide)).toEqual(["3:0", "3:1"]);
   });
 
   it.each([
     ["a node", 9_600, null, false],
     ["a node", 9_601, null, true],
     ["a client", 9_600, () => 0, true],
-  ])("of %s and %d bytes: is its first part answered?", (_, totalBytes, held, isAnswered) => {
-    const receiver = receiverFor(flow(undefined, held));
-    const bytes = new Uint8Array(1_000);
-    receiver.handleChunk(
-      { type: "chunk", stream: 1, totalBytes, chunkBytes: 1_000, index: 0, bytes },
-      0,
-    );
-    expect(receiver.hasPendingAcks).toBe(isAnswered);
-  });
+  ])(
+    "acknowledge the first chunk unless a node emit a small frame (from %s, %d bytes)",
+    (_, totalBytes, held, isAnswered) => {
+      const receiver = receiverFor(flow(undefined, held));
+      const bytes = new Uint8Array(1_000);
+      receiver.handleChunk(
+        { type: "chunk", stream: 1, totalBytes, chunkBytes: 1_000, index: 0, bytes },
+        0,
+      );
+      expect(receiver.hasPendingAcks).toBe(isAnswered);
+    },
+  );
 
-  it("leaves in one copy where the one before it met mere silence", () => {
-    const { sender, sent, hears } = stage();
+  it("do not duplicate the chunks of the next frame after a timeout with no confirmed loss", () => {
+    const { sender, emit, injectAck } = stage();
     sender.add(new Uint8Array(3_000), null, 1_000, 0);
-    sent(0);
-    expect(sent(20)).toEqual(["1:1", "1:2", "1:1", "1:2"]);
-    hears(21, 1, 3);
+    emit(0);
+    expect(emit(20)).toEqual(["1:1", "1:2", "1:1", "1:2"]);
+    injectAck(21, 1, 3);
     sender.add(new Uint8Array(2_000), null, 1_000, 21);
-    expect(sent(21)).toEqual(["2:0", "2:1"]);
+    expect(emit(21)).toEqual(["2:0", "2:1"]);
   });
 
-  it("survives acknowledgements that make no sense", () => {
-    const { sender, sent, hears } = stage();
+  it("tolerate acknowledgments with unknown streams and out-of-range values", () => {
+    const { sender, emit, injectAck } = stage();
     sender.add(new Uint8Array(50_000), null, 1_000, 0);
-    sent(1);
+    emit(1);
     for (let i = 0; i < 2_000; i++) {
-      hears(2, i % 5, 0, Array<number>(i % 20).fill(0), i % 2);
-      hears(2, 2 + i, 0xffff_ffff);
+      injectAck(2, i % 5, 0, Array<number>(i % 20).fill(0), i % 2);
+      injectAck(2, 2 + i, 0xffff_ffff);
     }
     expect(sender.isBusy).toBe(true);
-    hears(2, 1, 0xffff_ffff, Array<number>(9).fill(0));
+    injectAck(2, 1, 0xffff_ffff, Array<number>(9).fill(0));
     expect(sender.isBusy).toBe(false);
     expect(sender.nextDeadlineMs()).toBe(Number.POSITIVE_INFINITY);
   });
 });
 
-// ---------------------------------------------------------------------------------------------
-// Large frames that nobody waits for.
-
-it("leave behind the flush, a few datagrams a turn, and arrive whole", () => {
-  const { network, a, b, toB } = connectedPair({ delayMs: [0.2, 0.2] });
-  const bytes = Uint8Array.from({ length: 60_000 }, (_, i) => (i * 31 + (i >> 8)) & 255);
-  a.endpoint.send(toB, appendFrame(4, bytes), true);
-  const { counters } = a.endpoint;
-  const leftIn = (run: () => void): number => {
-    const before = counters.datagramsOut;
-    run();
-    return counters.datagramsOut - before;
-  };
-  expect(leftIn(() => network.run(5))).toBe(0);
-  const turns: boolean[] = [];
-  const turn = (): void => {
-    turns.push(a.endpoint.flushBackground(network.nowMs));
-  };
-  for (let count = 0; count < 4; count++) {
-    expect(leftIn(turn)).toBeLessThanOrEqual(16);
+describe("Endpoint.flushBackground", () => {
+  it("sends a low-priority frame at most 16 datagrams per call, and never in a normal flush", () => {
+    const { network, a, b, toB } = connectedPair({ delayMs: [0.2, 0.2] });
+    const bytes = Uint8Array.from({ length: 60_000 }, (_, i) => (i * 31 + (i >> 8)) & 255);
+    a.endpoint.send(toB, appendFrame(4, bytes), true);
+    const { counters } = a.endpoint;
+    const leftIn = (run: () => void): number => {
+      const before = counters.datagramsOut;
+      run();
+      return counters.datagramsOut - before;
+    };
     expect(leftIn(() => network.run(5))).toBe(0);
-  }
-  expect(turns).toEqual([true, true, true, false]);
-  expect(a.endpoint.flushBackground(network.nowMs)).toBe(false);
-  const arrived = b.frames.flatMap(({ frame }) => (frame.type === "raft" ? [frame.bytes] : []));
-  expect(arrived.map((whole) => Buffer.compare(whole ?? new Uint8Array(0), bytes))).toEqual([0]);
+    const turns: boolean[] = [];
+    const turn = (): void => {
+      turns.push(a.endpoint.flushBackground(network.nowMs));
+    };
+    for (let count = 0; count < 4; count++) {
+      expect(leftIn(turn)).toBeLessThanOrEqual(16);
+      expect(leftIn(() => network.run(5))).toBe(0);
+    }
+    expect(turns).toEqual([true, true, true, false]);
+    expect(a.endpoint.flushBackground(network.nowMs)).toBe(false);
+    const arrived = b.frames.flatMap(({ frame }) => (frame.type === "raft" ? [frame.bytes] : []));
+    expect(
+      arrived.map((reassembled) => Buffer.compare(reassembled ?? new Uint8Array(0), bytes)),
+    ).toEqual([0]);
+  });
 });

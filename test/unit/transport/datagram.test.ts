@@ -1,4 +1,7 @@
-/** The datagrams: the bytes that WIRE.md promises, the cheap checks, and the replay window. */
+/**
+ * Tests the datagram format against the documented test vectors, and the header checks that precede
+ * decryption.
+ */
 
 import { readFileSync } from "node:fs";
 import * as fc from "fast-check";
@@ -32,7 +35,7 @@ const [fromOpener, fromAsked] = deriveSessionKeys(client, shared, [asked.publicK
 const header = { type: MESSAGE_TYPE.data, sessionIndex: 0x04040404, counter: 2 };
 const sealed = encryptDatagram(fromOpener, header, body);
 
-describe("the test vectors", () => {
+describe("test vectors in the protocol documents", () => {
   const promised = (name: string, file = "WIRE.md"): string => {
     const page = readFileSync(new URL(`../../../src/transport/${file}`, import.meta.url), "utf8");
     const vectors = page.slice(page.indexOf("## Test vectors"));
@@ -73,7 +76,7 @@ describe("the test vectors", () => {
       ),
     ],
     ["data", sealed],
-  ])("of WIRE.md: %s", (name, bytes) => {
+  ])("match the computed value of '%s' in WIRE.md", (name, bytes) => {
     expect(toHex(bytes)).toBe(promised(name));
   });
 
@@ -129,12 +132,12 @@ describe("the test vectors", () => {
         staleMs: 0,
       }),
     ],
-  ])("of CLIENT.md: %s", (name, bytes) => {
+  ])("match the encoded '%s' message in CLIENT.md", (name, bytes) => {
     expect(toHex(bytes)).toBe(promised(name, "CLIENT.md"));
   });
 });
 
-describe("a sealed datagram", () => {
+describe("readHeader", () => {
   it.each([
     ["too short", (d: Uint8Array) => d.slice(0, 31)],
     ["wrong magic number", (d: Uint8Array) => d.with(0, 0)],
@@ -146,15 +149,15 @@ describe("a sealed datagram", () => {
       "too short",
       (d: Uint8Array) => Buffer.concat([d.with(3, MESSAGE_TYPE.initiation), Buffer.alloc(46)]),
     ],
-  ])("is dropped before any crypto: %s", (reason, change) => {
+  ])("rejects a malformed datagram before decryption with the reason '%s'", (reason, change) => {
     expect(readHeader(change(sealed))).toBe(reason);
   });
 });
 
-describe("the replay window", () => {
-  it("lets each counter through once, as a set of all counters would, unless it is older than the window", () => {
-    // Each counter lies at a distance from the highest so far, mostly at the edge of a 32-bit word
-    // of the bitmap or of the window itself.
+describe("ReplayWindow", () => {
+  it("accepts each counter exactly once, unless the counter is older than the window", () => {
+    // Generate each counter at a distance from the highest counter so far. Many distances are near
+    // the boundary of a 32-bit word of the bitmap, or near the end of the window.
     const edge = fc.constantFrom(
       0,
       32,
@@ -191,7 +194,7 @@ describe("the replay window", () => {
     );
   });
 
-  it("never lets counter 0 through", () => {
+  it("rejects counter 0", () => {
     expect(new ReplayWindow().isFresh(0)).toBe(false);
   });
 });

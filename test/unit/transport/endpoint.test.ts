@@ -1,4 +1,4 @@
-/** Sending, batching, large frames, clients and bounds, over the in-memory network. */
+/** Tests the batching, large frames, client handling and limits of `Endpoint` on a fake network. */
 
 import { seededRandom } from "../../../src/base/random.ts";
 import { createHash } from "node:crypto";
@@ -24,14 +24,16 @@ function pattern(length: number, seed: number): Uint8Array {
   return Uint8Array.from({ length }, (_, i) => (i * 31 + (i >> 8) + seed) & 255);
 }
 
-/** The same but for large bytes, whose comparison by `toEqual` is slow. */
+/**
+ * Replaces the bytes of a Raft frame with their hash, because `toEqual` is slow on large arrays.
+ */
 function outlineOf(frame: Frame): unknown {
   if (frame.type !== "raft" || frame.bytes === undefined) return frame;
   return { ...frame, bytes: toHex(createHash("sha256").update(frame.bytes).digest()) };
 }
 
-describe("frames between met nodes", () => {
-  it("leave at the flush, in order, in as few datagrams as possible, and measure the round trip", () => {
+describe("Endpoint with frames that fit into a datagram", () => {
+  it("batches queued frames into one datagram at the flush, and delivers them in order", () => {
     const { network, a, b, toB } = connectedPair({ delayMs: [0.2, 0.2] });
     const before = a.endpoint.counters.datagramsOut;
     for (let round = 0; round < 20; round++) a.endpoint.send(toB, heartbeat(round));
@@ -45,15 +47,16 @@ describe("frames between met nodes", () => {
     expect(toB.rttMs).toBeLessThan(1);
   });
 
-  it("never make a datagram larger than the address allows", () => {
+  it("never sends a datagram that exceeds the size limit of the destination", () => {
     const random = seededRandom(5);
-    for (const datagramBytesMax of [600, 1_200, 8_000, 60_000]) {
+    for (const maxDatagramBytes of [600, 1_200, 8_000, 60_000]) {
       const { network, a, b, toB } = connectedPair({
-        maxDatagramBytes: datagramBytesMax,
+        maxDatagramBytes,
         delayMs: [0.2, 0.2],
       });
-      // Beside header, tag, clocks, and the fields of an append.
-      const most = datagramBytesMax - 119;
+      // Leave 119 bytes for the datagram header, the tag, the timestamps and the fields of the
+      // append.
+      const most = maxDatagramBytes - 119;
       const sent = Array.from({ length: 151 }, (_, round) =>
         appendFrame(round, pattern(round === 150 ? most : Math.floor(random() * most), round)),
       );
@@ -61,15 +64,15 @@ describe("frames between met nodes", () => {
         a.endpoint.send(toB, frame);
         if (round % 50 === 49) network.run(1);
       }
-      network.runUntil("all of them", () => b.frames.length === 151);
+      network.runUntil("all frames arrive", () => b.frames.length === 151);
       expect(
         Math.max(...network.sent.slice(10).map(({ datagram }) => datagram.length)),
-      ).toBeLessThanOrEqual(datagramBytesMax);
+      ).toBeLessThanOrEqual(maxDatagramBytes);
       expect(b.frames.map(({ frame }) => outlineOf(frame))).toEqual(sent.map(outlineOf));
     }
   });
 
-  it("do not wait for the flush when they are many bytes", () => {
+  it("sends datagrams before the flush when many bytes are queued", () => {
     const { a, toB } = connectedPair({ maxDatagramBytes: 60_000 });
     const before = a.endpoint.counters.datagramsOut;
     for (let round = 0; round < 100; round++)
@@ -77,7 +80,7 @@ describe("frames between met nodes", () => {
     expect(a.endpoint.counters.datagramsOut - before).toBe(5);
   });
 
-  it("the round trip follows the network", () => {
+  it("estimates a round-trip time that matches the delay of the network", () => {
     const { network, a, b, toB, toA } = connectedPair({ delayMs: [10, 11] });
     for (let i = 0; i < 60; i++) {
       a.endpoint.send(toB, heartbeat(i));
@@ -90,8 +93,8 @@ describe("frames between met nodes", () => {
   });
 });
 
-describe("a frame larger than a datagram", () => {
-  it("of 2 MiB arrives whole and once, and small ones beside it, at 30% loss", () => {
+describe("Endpoint with frames larger than a datagram", () => {
+  it("delivers a 2 MiB frame exactly once at 30% loss, without blocking small frames", () => {
     const { network, a, b, toB } = connectedPair({ seed: 7, duplication: 0.1, delayMs: [0.3, 3] });
     network.loss = 0.3;
     const bytes = pattern(2 * 1_048_576, 7);
@@ -110,17 +113,17 @@ describe("a frame larger than a datagram", () => {
     expect(large().map((arrived) => Buffer.compare(arrived, bytes))).toEqual([0]);
   });
 
-  it("said again while it is under way is not sent twice", () => {
+  it("does not transmit a second copy of a frame that is still in flight", () => {
     const { network, a, b, toB } = connectedPair({ delayMs: [5, 6] });
     const before = a.endpoint.counters.bytesOut;
     network.repeat(5, 2, () => a.endpoint.send(toB, appendFrame(1, pattern(500_000, 1))));
-    network.runUntil("the append", () => b.frames.length === 1);
+    network.runUntil("the append arrives", () => b.frames.length === 1);
     network.run(200);
     expect(b.frames.length).toBe(1);
     expect(a.endpoint.counters.bytesOut - before).toBeLessThan(700_000);
   });
 
-  it("keeps within the window that the receiver's kernel gave", () => {
+  it("limits the bytes in flight to a share of the receiver's socket buffer", () => {
     const { network, a, toB } = connectedPair({ delayMs: [20, 20], receiveWindowBytes: 212_992 });
     const before = a.endpoint.counters.bytesOut;
     a.endpoint.send(toB, appendFrame(1, pattern(1_000_000, 1)));
@@ -129,7 +132,7 @@ describe("a frame larger than a datagram", () => {
     expect(a.endpoint.counters.bytesOut - before).toBeLessThan(60_000);
   });
 
-  it("to a peer that is gone costs little, is given up, and no more wait than a few", () => {
+  it("abandons a frame to a dead peer after few retransmissions, and limits the send queue", () => {
     const { network, a, b, toB } = connectedPair();
     network.stop(b);
     const before = a.endpoint.counters.bytesOut;
@@ -142,19 +145,22 @@ describe("a frame larger than a datagram", () => {
     expect(a.endpoint.counters.dropped["send queue full"]).toBe(92);
   });
 
-  it("larger than the largest frame is not sent", () => {
+  it("drops a frame that exceeds the maximum frame size", () => {
     const { a, toB } = connectedPair();
     a.endpoint.send(toB, appendFrame(1, new Uint8Array(4_300_000)));
     expect(a.endpoint.counters.dropped["not sent: frame too large"]).toBe(1);
   });
 });
 
-describe("clients", () => {
-  /** A node, and a client that meets it, asks something, and returns as whom the node knows it. */
+describe("Endpoint with clients", () => {
+  /**
+   * Creates a node and a client. The returned `sendRequest` connects the client, sends a request,
+   * and returns the node's connection to the client.
+   */
   function nodeAndClient(delayMs?: readonly [number, number]) {
     const { network, node } = oneNode(delayMs && { delayMs });
     const client = network.client({ boot: 9 });
-    const ask = (): Connection => {
+    const sendRequest = (): Connection => {
       network.connect(client, node);
       const { connection } = client.hellos.at(-1)!;
       const body = Uint8Array.of(1, 2);
@@ -163,13 +169,13 @@ describe("clients", () => {
       network.runUntil("request", () => node.frames.length > before);
       return node.frames.at(-1)!.connection;
     };
-    return { network, node, client, ask };
+    return { network, node, client, sendRequest };
   }
 
-  it("dial a node, ask and are answered within four round trips", () => {
-    const { network, node, client, ask } = nodeAndClient([1, 1]);
+  it("completes a client's handshake, request and response within four round trips", () => {
+    const { network, node, client, sendRequest } = nodeAndClient([1, 1]);
     const startMs = network.nowMs;
-    const connection = ask();
+    const connection = sendRequest();
     expect(connection.remote.kind).toBe("client");
     node.endpoint.send(connection, { type: "response", requestId: 1, body: pattern(5_000, 1) });
     network.runUntil("response", () => client.frames.length === 1);
@@ -178,9 +184,9 @@ describe("clients", () => {
     expect(node.endpoint.nodeConnection(1)).toBeUndefined();
   });
 
-  it("may only ask: their raft frames are dropped (the keys of members are apart)", () => {
-    const { network, node, client, ask } = nodeAndClient();
-    ask();
+  it("drops Raft frames and responses that a client sends", () => {
+    const { network, node, client, sendRequest } = nodeAndClient();
+    sendRequest();
     const { connection } = client.hellos[0]!;
     client.endpoint.send(connection, heartbeat(1));
     client.endpoint.send(connection, { type: "response", requestId: 1, body: new Uint8Array(1) });
@@ -190,22 +196,22 @@ describe("clients", () => {
     expect(node.endpoint.counters.dropped["frame not allowed from a client"]).toBe(1);
   });
 
-  it("that are gone are sent nothing more, forgotten after a minute, and come back by dialing", () => {
-    const { network, node, client, ask } = nodeAndClient();
-    ask();
+  it("closes the connection of an idle client after a minute, and lets the client reconnect", () => {
+    const { network, node, client, sendRequest } = nodeAndClient();
+    sendRequest();
     network.stop(client);
-    // The last thing that it said is answered.
+    // Let the node acknowledge the client's last datagram before counting what the node sends.
     network.run(100);
     const before = node.endpoint.counters.datagramsOut;
     network.run(IDLE_TIMEOUT_MS + 2_000);
     expect(node.endpoint.counters.datagramsOut).toBe(before);
     expect(node.endpoint.connections()).toEqual([]);
     network.move(client, client.address);
-    ask();
+    sendRequest();
     expect(node.endpoint.connections().length).toBe(1);
   });
 
-  it("are at most 4,096 at a node: the longest silent of the machine with the most leaves", () => {
+  it("evicts a client of the host with the most connections when the client limit is reached", () => {
     const { network, node } = oneNode();
     for (let i = 0; i < MAX_CLIENT_CONNECTIONS + 5; i++) {
       const address = { host: i === 0 ? "10.0.1.2" : "10.0.1.1", port: 1_000 + i };
@@ -222,7 +228,7 @@ describe("clients", () => {
     expect(hosts.filter((host) => host === "10.0.1.2").length).toBe(1);
   });
 
-  it("have five connections each at most, whatever they say on them", () => {
+  it("retains at most five sessions per client, even if the client sends data on more", () => {
     const { network, node } = oneNode();
     const strangers = Array.from({ length: 20 }, () => network.fakePeer(node.address, null));
     const sayOnEach = (): void => {
@@ -244,8 +250,11 @@ describe("clients", () => {
   });
 });
 
-describe("datagrams sealed with the right keys", () => {
-  /** Meets that node as node 3, and says any body to it. */
+describe("Endpoint with an attacker who has the cluster key", () => {
+  /**
+   * Connects to the process `to` as node 3, and returns a function that encrypts any bytes and
+   * delivers them as a datagram body.
+   */
   function speakerTo(
     network: FakeNetwork,
     to: TestProcess,
@@ -257,7 +266,7 @@ describe("datagrams sealed with the right keys", () => {
       to.endpoint.receive(sessions[0]!.encrypt(MESSAGE_TYPE.data, body), to.address, network.nowMs);
   }
 
-  it("but raft frames from outside the cluster are dropped", () => {
+  it("drops Raft frames from a node that does not have the same cluster ID", () => {
     const { network, b } = connectedPair();
     const say = speakerTo(network, b);
     const body = Uint8Array.from(pack([1, null, [1, 8, 1, 1]]));
@@ -270,7 +279,7 @@ describe("datagrams sealed with the right keys", () => {
     ]);
   });
 
-  it("but with false chunks take no unbounded memory and build no frame", () => {
+  it("rejects invalid chunks, and limits the memory that incomplete frames can use", () => {
     const { network, b } = connectedPair();
     const say = speakerTo(network, b);
     const chunk = (...fields: MsgpackValue[]) => {
@@ -295,7 +304,7 @@ describe("datagrams sealed with the right keys", () => {
     expect(b.endpoint.counters.dropped["unknown type"]).toBe(1);
   });
 
-  it("but with an introduction of another node, or no body at all, change nothing", () => {
+  it("drops a malformed body, and peer info that changes the sender's identity", () => {
     const { network, b } = connectedPair();
     const say = speakerTo(network, b);
     say(Uint8Array.from(pack([1, null, [9, 99, [new Uint8Array(16), 5, null]]])));
@@ -306,8 +315,8 @@ describe("datagrams sealed with the right keys", () => {
   });
 });
 
-describe("a dropped connection", () => {
-  it("is forgotten on this side, and frames for it are counted", () => {
+describe("Endpoint.disconnect", () => {
+  it("removes the connection, and counts later frames in either direction as dropped", () => {
     const { network, a, b, toB, toA } = connectedPair();
     a.endpoint.disconnect(toB);
     expect(a.endpoint.nodeConnection(2)).toBeUndefined();

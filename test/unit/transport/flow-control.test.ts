@@ -1,5 +1,6 @@
-/** Whose large frames come in: turns, shares of the window, room; and many clients that send to one
- *  node at once. */
+/**
+ * Tests how a receiver admits large frames and divides its window and memory among their senders.
+ */
 
 import { describe, expect, it } from "vitest";
 import { HEADER_BYTES } from "../../../src/transport/datagram.ts";
@@ -15,27 +16,27 @@ const WINDOW_BYTES = 400_000;
 const PART_BYTES = 25_000;
 
 function stage(heldBytes: (() => number) | null = () => 0) {
-  const begun: number[] = [];
-  const forgotten: number[] = [];
+  const admitted: number[] = [];
+  const expired: number[] = [];
   const flow = new FlowControl({
     windowBytes: WINDOW_BYTES,
     maxBytes: 64 * MIB,
     pendingRequestBytes: heldBytes,
   });
-  const incomer = (id: number, totalBytes = MIB): InboundStream => ({
+  const newStream = (id: number, totalBytes = MIB): InboundStream => ({
     totalBytes,
     chunkBytes: PART_BYTES,
     lastChunkMs: 0,
-    onAdmitted: () => void begun.push(id),
-    onExpired: () => void forgotten.push(id),
+    onAdmitted: () => void admitted.push(id),
+    onExpired: () => void expired.push(id),
   });
-  return { flow, incomer, begun, forgotten };
+  return { flow, newStream, admitted, expired };
 }
 
-describe("flow control of large frames", () => {
-  it("lets in as many as have a few parts each in the window, and the others in order", () => {
-    const { flow, incomer, begun } = stage();
-    const all = [1, 2, 3, 4, 5, 6, 7].map((id) => incomer(id));
+describe("FlowControl", () => {
+  it("admits as many streams as the window can serve, and queues the rest in arrival order", () => {
+    const { flow, newStream, admitted } = stage();
+    const all = [1, 2, 3, 4, 5, 6, 7].map((id) => newStream(id));
     const entered = all.map((one) => flow.register(one, 0));
     expect(entered).toEqual([
       "admitted",
@@ -49,17 +50,17 @@ describe("flow control of large frames", () => {
     const windows = all.map((one) => flow.windowBytes(one));
     expect(windows).toEqual([100_000, 100_000, 100_000, 100_000, 0, 0, 0]);
     flow.admitWaiting(1);
-    expect(begun).toEqual([]);
+    expect(admitted).toEqual([]);
     flow.unregister(all[2]!);
     flow.admitWaiting(2);
     flow.unregister(all[0]!);
     flow.admitWaiting(3);
-    expect(begun).toEqual([5, 6]);
+    expect(admitted).toEqual([5, 6]);
   });
 
-  it("gives one alone the whole window, and shares it with each that comes", () => {
-    const { flow, incomer } = stage();
-    const [first, second] = [incomer(1), incomer(2)];
+  it("divides the window equally among the admitted streams", () => {
+    const { flow, newStream } = stage();
+    const [first, second] = [newStream(1), newStream(2)];
     flow.register(first, 0);
     expect(flow.windowBytes(first)).toBe(WINDOW_BYTES);
     flow.register(second, 0);
@@ -68,89 +69,89 @@ describe("flow control of large frames", () => {
     expect(flow.windowBytes(first)).toBe(WINDOW_BYTES);
   });
 
-  it("makes none wait that is no larger than what is sent unasked", () => {
-    const { flow, incomer } = stage(() => 100 * MIB);
-    for (let id = 1; id <= 6; id++) flow.register(incomer(id), 0);
-    expect(flow.register(incomer(7, MAX_INITIAL_WINDOW_BYTES), 0)).toBe("admitted");
+  it("admits a 128 KiB frame immediately, even when the receiver is over its memory budget", () => {
+    const { flow, newStream } = stage(() => 100 * MIB);
+    for (let id = 1; id <= 6; id++) flow.register(newStream(id), 0);
+    expect(flow.register(newStream(7, MAX_INITIAL_WINDOW_BYTES), 0)).toBe("admitted");
   });
 
-  it("lets nothing more in while its owner holds much, but always one when it holds nothing", () => {
+  it("queues a stream that exceeds the memory budget, unless no memory is in use", () => {
     let held = 7.5 * MIB;
-    const { flow, incomer, begun } = stage(() => held);
-    expect(flow.register(incomer(1), 0)).toBe("queued");
+    const { flow, newStream, admitted } = stage(() => held);
+    expect(flow.register(newStream(1), 0)).toBe("queued");
     flow.admitWaiting(1);
-    expect(begun).toEqual([]);
+    expect(admitted).toEqual([]);
     held = 6.5 * MIB;
     flow.admitWaiting(2);
-    expect(begun).toEqual([1]);
+    expect(admitted).toEqual([1]);
     const other = stage(() => 0);
-    expect(other.flow.register(other.incomer(1, 20 * MIB), 0)).toBe("admitted");
+    expect(other.flow.register(other.newStream(1, 20 * MIB), 0)).toBe("admitted");
   });
 
-  it("passes on the turn of one that fell silent, and counts it again when it is heard", () => {
-    const { flow, incomer, begun } = stage();
-    const all = [1, 2, 3, 4].map((id) => incomer(id));
+  it("gives an idle stream's capacity to a new stream, and counts the idle one again if it resumes", () => {
+    const { flow, newStream, admitted } = stage();
+    const all = [1, 2, 3, 4].map((id) => newStream(id));
     for (const one of all) flow.register(one, 0);
     for (const one of all.slice(1)) flow.handleChunk(one, 600);
-    const waiting = incomer(5);
+    const waiting = newStream(5);
     waiting.lastChunkMs = 600;
     expect(flow.register(waiting, 600)).toBe("admitted");
-    expect(begun).toEqual([]);
+    expect(admitted).toEqual([]);
     flow.handleChunk(all[0]!, 700);
     flow.handleChunk(waiting, 700);
-    expect(flow.register(incomer(6), 700)).toBe("queued");
+    expect(flow.register(newStream(6), 700)).toBe("queued");
   });
 
-  it("lets in the first that waits after a while, however much its owner holds", () => {
-    const { flow, incomer, begun } = stage(() => 100 * MIB);
-    for (const id of [1, 2]) expect(flow.register(incomer(id), 0)).toBe("queued");
+  it("admits one queued stream every 250 ms, even when the memory budget is exhausted", () => {
+    const { flow, newStream, admitted } = stage(() => 100 * MIB);
+    for (const id of [1, 2]) expect(flow.register(newStream(id), 0)).toBe("queued");
     flow.admitWaiting(249);
-    expect(begun).toEqual([]);
+    expect(admitted).toEqual([]);
     flow.admitWaiting(250);
-    expect(begun).toEqual([1]);
+    expect(admitted).toEqual([1]);
     flow.admitWaiting(499);
-    expect(begun).toEqual([1]);
+    expect(admitted).toEqual([1]);
     flow.admitWaiting(500);
-    expect(begun).toEqual([1, 2]);
+    expect(admitted).toEqual([1, 2]);
   });
 
-  it("passes on the turn of one that goes on too slowly, for good", () => {
-    const { flow, incomer, begun } = stage();
-    const slow = [1, 2, 3, 4].map((id) => incomer(id));
+  it("permanently stops reserving capacity for a stream that sends too slowly", () => {
+    const { flow, newStream, admitted } = stage();
+    const slow = [1, 2, 3, 4].map((id) => newStream(id));
     for (const one of slow) flow.register(one, 0);
-    const [fifth, sixth] = [incomer(5), incomer(6)];
+    const [fifth, sixth] = [newStream(5), newStream(6)];
     expect(flow.register(fifth, 0)).toBe("queued");
     for (let nowMs = 100; nowMs <= 1_000; nowMs += 100) {
       for (const one of [...slow, fifth]) flow.handleChunk(one, nowMs);
       flow.admitWaiting(nowMs);
     }
-    expect(begun).toEqual([]);
+    expect(admitted).toEqual([]);
     for (const one of [...slow, fifth]) flow.handleChunk(one, 1_100);
     flow.admitWaiting(1_100);
-    expect(begun).toEqual([5]);
+    expect(admitted).toEqual([5]);
     for (const one of slow) flow.handleChunk(one, 1_200);
     expect(flow.register(sixth, 1_200)).toBe("admitted");
     expect(flow.windowBytes(sixth)).toBe(WINDOW_BYTES / 2);
   });
 
-  it("forgets one that waits and asks no more", () => {
-    const { flow, incomer, begun, forgotten } = stage();
-    for (let id = 1; id <= 6; id++) flow.register(incomer(id), 0);
+  it("removes a queued stream whose sender has stopped sending chunks", () => {
+    const { flow, newStream, admitted, expired } = stage();
+    for (let id = 1; id <= 6; id++) flow.register(newStream(id), 0);
     flow.admitWaiting(2_000);
-    expect(forgotten).toEqual([5, 6]);
-    expect(begun).toEqual([]);
+    expect(expired).toEqual([5, 6]);
+    expect(admitted).toEqual([]);
   });
 
-  it("has no turns for nodes, and the whole window for each of their streams", () => {
-    const { flow, incomer } = stage(null);
-    const all = Array.from({ length: 20 }, (_, id) => incomer(id));
+  it("admits every stream from a node immediately, with the whole window", () => {
+    const { flow, newStream } = stage(null);
+    const all = Array.from({ length: 20 }, (_, id) => newStream(id));
     expect(all.map((one) => flow.register(one, 0))).toEqual(all.map(() => "admitted"));
     expect(flow.windowBytes(all[19]!)).toBe(WINDOW_BYTES);
   });
 });
 
-describe("many clients that send large frames to one node", () => {
-  it("never have more in flight than its receive buffer holds, and all of it arrives", () => {
+describe("flow control with 15 clients that send large frames to one node", () => {
+  it("delivers every frame without exceeding the node's receive buffer", () => {
     const receiveWindowBytes = 212_992;
     const clients = 15;
     const frameBytes = 150_000;
@@ -166,7 +167,7 @@ describe("many clients that send large frames to one node", () => {
       expect(endpoint.isSending(connection!, 1)).toBe(true);
     }
     let most = 0;
-    network.runUntil("all arrived", () => {
+    network.runUntil("all frames arrive", () => {
       most = Math.max(most, network.bytesInFlightTo(node.address));
       return node.frames.length === clients;
     });

@@ -1,10 +1,15 @@
-/** The bytes of everything that leaves a process, and of all that lies in a data directory:
- *  `golden.txt` holds them, a line each. Round trips alone would pass two fields that are swapped
- *  in writer and reader. `-u` writes it anew, which is right only together with another version of
- *  the wire. What is on disks is read for ever: of that lines are added, and none is changed. */
+/**
+ * Compares the encoding of every network message and on-disk structure with `golden.txt`.
+ * Round-trip tests are not enough, because they still pass if both the encoder and the decoder swap
+ * two fields.
+ *
+ * `vitest -u` rewrites the file. Do that only together with a new wire protocol version. Never
+ * change an entry for an on-disk format, because existing data must stay readable; add a new entry
+ * instead.
+ */
 
 import { readFileSync } from "node:fs";
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { pack } from "../../../src/base/msgpack.ts";
 import { encode } from "../../../src/base/schema.ts";
 import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../../src/discovery/beacon.ts";
@@ -73,7 +78,7 @@ import { FakeDisk } from "../../support/storage/fake-disk.ts";
 import { hex16 } from "../../support/transport/sample-hellos.ts";
 
 const GOLDEN = new URL("golden.txt", import.meta.url).pathname;
-/** Where the text of a report begins in its answer. */
+/** The offset at which the JSON text starts in an encoded status response. */
 const REPORT_AT = 5;
 
 const identity: Identity = {
@@ -100,7 +105,10 @@ const changes: readonly LeaseChange[] = [
   { type: "offset", name: "mail", token: 9, offset: 7 },
 ];
 
-/** What each kind of record has for payloads, and what that decides. */
+/**
+ * A sample of each record kind: its name, its payloads, and the control command that it decodes to
+ * (or null).
+ */
 const records: readonly (readonly [keyof typeof RECORD_KIND, readonly Uint8Array[], unknown])[] = [
   ["user", [bytes, new Uint8Array(300)], null],
   ["noop", [new Uint8Array(0)], null],
@@ -150,11 +158,12 @@ const vote = { id: 3, incarnation: hex16(0x33), bootId: hex16(0xb3) };
 const hardState = { term: 2 ** 33, votedFor: vote };
 
 interface Sample {
+  /** The label of the sample in `golden.txt`. Labels are frozen, so some use older terms. */
   readonly name: string;
   readonly value: unknown;
   readonly written: Uint8Array;
   readonly read: (bytes: Uint8Array) => unknown;
-  /** These bytes are text. */
+  /** True if `golden.txt` stores the sample as UTF-8 text instead of hexadecimal. */
   readonly isText?: true;
 }
 
@@ -186,9 +195,9 @@ function recordSample([name, payloads, decides]: (typeof records)[number]): Samp
   const written = encodeRecord(fields, encodePayloads(payloads), 0xfedc_ba98);
   const read = (given: Uint8Array): unknown => {
     const verified = verifyRecords(given, 0xfedc_ba98, index);
-    const held = payloadsOf(given, 0) ?? [];
-    const decided = decides === null ? null : decodeControlCommand(kind, held[0]!);
-    return { verified, held: held.map((payload) => new Uint8Array(payload)), decided };
+    const views = payloadsOf(given, 0) ?? [];
+    const command = decides === null ? null : decodeControlCommand(kind, views[0]!);
+    return { verified, payloads: views.map((payload) => new Uint8Array(payload)), command };
   };
   const lastIndex = index + payloads.length - 1;
   const chain = new DataView(written.buffer).getUint32(0);
@@ -201,8 +210,8 @@ function recordSample([name, payloads, decides]: (typeof records)[number]): Samp
   };
   const value = {
     verified: { headers: [whole], lastChecksum: chain },
-    held: payloads,
-    decided: decides,
+    payloads: payloads,
+    command: decides,
   };
   const label = GOLDEN_LABELS[name] ?? name;
   return { name: `record ${label}`, value, written, read };
@@ -274,7 +283,7 @@ const samples: readonly Sample[] = [
   {
     name: "term and vote",
     value: [{ offset: 0, counter: 1, hardState }],
-    // One slot of the two.
+    // The hard state file has two slots, and only the first slot is recorded.
     written: writtenTo(HARD_STATE_FILE, (disk) => createHardState(disk, hardState)).slice(0, 60),
     read: decodeSlots,
   },
@@ -296,7 +305,10 @@ function writtenTo(path: string, write: (disk: Disk) => void): Uint8Array {
   return file.readSync(0, file.size());
 }
 
-/** The same file on another disk, as its first one, so that it is no copy. */
+/**
+ * Returns a new disk that contains only the given file. As the first file on its disk, the file has
+ * the same inode number as the original, so `readIdentity` does not treat it as a copy.
+ */
 function diskWith(path: string, bytes: Uint8Array): FakeDisk {
   const disk = new FakeDisk();
   disk.open(path, true).writeSync(0, bytes);
@@ -309,16 +321,18 @@ function shown({ name, written, isText }: Sample): string {
     .trimEnd()}\n`;
 }
 
-it("what leaves a process is written as ever", async () => {
-  await expect(samples.map(shown).join("\n")).toMatchFileSnapshot(GOLDEN);
-});
+describe("wire and disk formats", () => {
+  it("encode every sample to the bytes in golden.txt", async () => {
+    await expect(samples.map(shown).join("\n")).toMatchFileSnapshot(GOLDEN);
+  });
 
-it("what was written ever is read as it was meant", () => {
-  const blocks = readFileSync(GOLDEN, "utf8").split("\n\n");
-  expect(blocks).toHaveLength(samples.length);
-  for (const [i, { name, value, read, isText }] of samples.entries()) {
-    const bytes = blocks[i]!.slice(name.length + 1);
-    const written = new Uint8Array(Buffer.from(bytes, isText ? "utf8" : "hex"));
-    expect(read(written), name).toEqual(value);
-  }
+  it("decode every entry of golden.txt to the original sample", () => {
+    const blocks = readFileSync(GOLDEN, "utf8").split("\n\n");
+    expect(blocks).toHaveLength(samples.length);
+    for (const [i, { name, value, read, isText }] of samples.entries()) {
+      const bytes = blocks[i]!.slice(name.length + 1);
+      const written = new Uint8Array(Buffer.from(bytes, isText ? "utf8" : "hex"));
+      expect(read(written), name).toEqual(value);
+    }
+  });
 });

@@ -1,4 +1,4 @@
-/** The key file and the keys that are derived from it. */
+/** Tests the derivation of cluster keys and session keys, and the validation of cluster names. */
 
 import { describe, expect, it } from "vitest";
 import { toHex } from "../../../src/transport/bytes.ts";
@@ -18,13 +18,13 @@ import { seededEntropy } from "../../support/transport/seeded-entropy.ts";
 const key = generateKey("lab", seededEntropy(1));
 const text = formatKeyFile(key);
 
-describe("a key file", () => {
-  it("is three readable lines that read back as the same key", () => {
+describe("key file", () => {
+  it("has three lines of text that parse back to the same key", () => {
     expect(text).toMatch(/^raft key 1\ncluster lab\nsecret [0-9a-f]{64}\n$/);
     expect(parseKeyFile(text)).toEqual({ ok: true, key });
   });
 
-  it("for those who only send and read holds nothing that makes a node", () => {
+  it("contains neither the cluster secret nor the node key if it is for a client", () => {
     const clients = formatKeyFile(toClientKey(key));
     expect(clients).toMatch(/^raft key 1\ncluster lab\nclient [0-9a-f]{64}\nnodes [0-9a-f]{64}\n$/);
     expect(parseKeyFile(clients)).toEqual({ ok: true, key: toClientKey(key) });
@@ -32,21 +32,22 @@ describe("a key file", () => {
       expect(clients).not.toContain(toHex(secret));
   });
 
-  it("may hold the key before it, or say that there was none, while a cluster changes", () => {
+  it("stores the previous key, or that the cluster had none, during a key rotation", () => {
     const other = generateKey("lab", seededEntropy(2));
     for (const former of [other, unauthenticatedKey("lab")]) {
       const both = withPreviousKey(key, former);
       expect(parseKeyFile(formatKeyFile(both))).toEqual({ ok: true, key: both });
       expect(both.auth).toBe(former.auth);
-      // Whoever has either key, or both, knows the beacons of those who have both; a client's file
-      // has nothing of the former one.
+      // Beacons carry a tag that identifies the sender's key. During a rotation, processes with the
+      // previous key or with both keys must recognize that tag. A client key file omits the
+      // previous key.
       expect([former, both].map((one) => hasKeyTag(one, keyTagOf(both)))).toEqual([true, true]);
       expect(hasKeyTag(both, keyTagOf(key))).toBe(true);
       expect(formatKeyFile(toClientKey(both))).toBe(formatKeyFile(toClientKey(key)));
     }
   });
 
-  it("may have comments, blank lines and the line ends of Windows", () => {
+  it("may contain comments, blank lines and Windows line endings", () => {
     const edited = `# made by ana\n\n${text}`.replaceAll("\n", "\r\n");
     expect(parseKeyFile(edited)).toEqual({ ok: true, key });
   });
@@ -69,13 +70,13 @@ describe("a key file", () => {
       'only one line may follow the secret: "former" followed by the previous key (64 hexadecimal digits, or "open")',
     ],
     ["x".repeat(5_000), "the file is longer than 4096 characters, so it is not a key file"],
-  ])("that is wrong says why: %j", (wrong, reason) => {
+  ])("is rejected with an explanation if its content is %j", (wrong, reason) => {
     expect(parseKeyFile(wrong)).toEqual({ ok: false, reason });
   });
 });
 
-describe("keys that are made of others", () => {
-  it("of an open cluster depend on its name alone: it says so, and never passes for a secret", () => {
+describe("key derivation", () => {
+  it("derives the key of an unauthenticated cluster from the cluster name alone", () => {
     expect(formatKeyFile(unauthenticatedKey("raft"))).toBe(
       formatKeyFile(unauthenticatedKey("raft")),
     );
@@ -86,7 +87,7 @@ describe("keys that are made of others", () => {
       );
   });
 
-  it("of a connection differ with everything that they mix", () => {
+  it("produces different session keys if any one input changes", () => {
     const parts = [1, 2, 3, 4, 5].map((byte) => new Uint8Array(32).fill(byte));
     const keysOf = ([role, one, other, offered, opening]: readonly Uint8Array[]) =>
       deriveSessionKeys(role!, [one!, other!], [offered!, opening!]);
@@ -95,13 +96,13 @@ describe("keys that are made of others", () => {
     expect(new Set(all).size).toBe(12);
   });
 
-  it("leave no secret with a public key of zeros, or of another point of small order", () => {
+  it("returns no shared secret for an all-zero or other low-order public key", () => {
     const one = new Uint8Array(32).with(0, 1);
     for (const point of [new Uint8Array(32), one])
       expect(sharedSecret(keyPairFrom(new Uint8Array(32).fill(7)), point)).toBeNull();
   });
 
-  it("of a name are checked before use", () => {
+  it("accepts valid cluster names and explains why others are invalid", () => {
     for (const good of ["raft-1.a_B", "x", "x".repeat(32)])
       expect(validateClusterName(good)).toBeNull();
     for (const bad of ["", "-x", "a b", "x".repeat(33), "é", "raft\n"])

@@ -1,4 +1,7 @@
-/** Who was met: what processes say of themselves, several under one id, and strangers. */
+/**
+ * Tests how connections are established and identified: slow handshakes, key rotation, hello
+ * updates, duplicate node IDs and reconnection.
+ */
 
 import { describe, expect, it } from "vitest";
 import { generateKey, withPreviousKey } from "../../../src/transport/key.ts";
@@ -6,42 +9,49 @@ import { appendFrame, connectedPair, sendTo } from "../../support/transport/tran
 import { FakeNetwork, type TestProcess } from "../../support/transport/fake-network.ts";
 import { seededEntropy } from "../../support/transport/seeded-entropy.ts";
 
-describe("nodes", () => {
-  it.each([2, 3])("also where each answer takes %i s", (seconds) => {
-    const delayMs = [500 * seconds, 500 * seconds + 1] as const;
-    for (let second = 0; second < 5; second++) {
-      const network = new FakeNetwork({ delayMs });
-      const a = network.client({ boot: 1 });
-      const b = network.node({ id: 2, boot: 2 });
-      // Its cookies change every five seconds, and that comes at another moment each time.
-      b.endpoint.dial({ host: "10.66.6.6", port: 666 }, network.nowMs, 1);
-      network.run(1_000 * second);
-      network.connect(a, b, 15_000);
-    }
-  });
+describe("handshake on a slow network", () => {
+  it.each([2, 3])(
+    "completes with a round-trip time of %i s, although the responder's cookies change",
+    (seconds) => {
+      const delayMs = [500 * seconds, 500 * seconds + 1] as const;
+      for (let second = 0; second < 5; second++) {
+        const network = new FakeNetwork({ delayMs });
+        const a = network.client({ boot: 1 });
+        const b = network.node({ id: 2, boot: 2 });
+        // Dialing starts the responder's key epoch, which lasts 5 s. Each iteration then begins the
+        // handshake at a different point in that epoch.
+        b.endpoint.dial({ host: "10.66.6.6", port: 666 }, network.nowMs, 1);
+        network.run(1_000 * second);
+        network.connect(a, b, 15_000);
+      }
+    },
+  );
 });
 
-describe("a node that has two keys, while its cluster changes them,", () => {
+describe("handshake during a key rotation", () => {
   const [former, key] = [
     generateKey("test", seededEntropy(5)),
     generateKey("test", seededEntropy(6)),
   ];
 
   it.each([
-    ["the former", former],
+    ["the previous", former],
     ["the new", key],
-  ])("meets those who have %s one only, whoever asks", (_, theirs) => {
-    for (const asks of [0, 1]) {
-      const network = new FakeNetwork();
-      const both = network.node({ id: 1, boot: 1, key: withPreviousKey(key, former) });
-      const other = network.node({ id: 2, boot: 2, key: theirs });
-      network.connect([both, other][asks]!, [other, both][asks]!);
-    }
-  });
+  ])(
+    "connects a node that has both keys with a node that has only %s key, in either direction",
+    (_, theirs) => {
+      for (const asks of [0, 1]) {
+        const network = new FakeNetwork();
+        const both = network.node({ id: 1, boot: 1, key: withPreviousKey(key, former) });
+        const other = network.node({ id: 2, boot: 2, key: theirs });
+        network.connect([both, other][asks]!, [other, both][asks]!);
+      }
+    },
+  );
 });
 
-describe("hellos", () => {
-  it("that change are told to every met node, at 30% loss too, and in the end the last one counts", () => {
+describe("Endpoint.helloChanged", () => {
+  it("delivers the latest hello to a connected node despite 30% packet loss", () => {
     const { network, a, b } = connectedPair({ loss: 0 });
     network.loss = 0.3;
     for (let term = 1; term <= 5; term++) {
@@ -49,7 +59,10 @@ describe("hellos", () => {
       b.endpoint.helloChanged(network.nowMs);
       network.run(20);
     }
-    network.runUntil("the last hello", () => a.hellos.at(-1)?.hello.userHost === "ana@lab-5");
+    network.runUntil(
+      "the latest hello arrives",
+      () => a.hellos.at(-1)?.hello.userHost === "ana@lab-5",
+    );
     network.run(3_000);
     expect(a.hellos.at(-1)).toMatchObject({ isFirst: false, hello: { userHost: "ana@lab-5" } });
     expect(a.endpoint.nodeConnection(2)?.remote).toMatchObject({
@@ -60,14 +73,14 @@ describe("hellos", () => {
 
 const OTHER_MACHINE = { host: "10.0.0.3", port: 7402 };
 
-describe("two processes with one id", () => {
-  it("both hear of each other, and nothing else passes between them", () => {
+describe("two processes with the same node ID", () => {
+  it("each report the duplicate ID once, and do not connect to each other", () => {
     const network = new FakeNetwork();
     const first = network.node({ id: 2, boot: 2, incarnation: 2 });
     const second = network.node({ id: 2, boot: 22, incarnation: 2, address: OTHER_MACHINE });
     second.endpoint.dial(first.address, network.nowMs);
     network.runUntil(
-      "both know",
+      "both report the duplicate ID",
       () => first.duplicateIdHellos.length > 0 && second.duplicateIdHellos.length > 0,
     );
     network.run(3_000);
@@ -79,8 +92,8 @@ describe("two processes with one id", () => {
   });
 });
 
-describe("another directory under a node's id", () => {
-  it("does not take a live connection over, only a silent one", () => {
+describe("a second data directory that claims a connected node's ID", () => {
+  it("becomes the active connection for that ID only after the first node stops responding", () => {
     const { network, a, b, toB } = connectedPair();
     const other = network.node({ id: 2, boot: 33, incarnation: 99, address: OTHER_MACHINE });
     other.endpoint.dial(a.address, network.nowMs);
@@ -92,7 +105,8 @@ describe("another directory under a node's id", () => {
     }
     expect(a.hellos.map(({ hello }) => hello.bootId)).toEqual([b.bootId, other.bootId]);
     expect(a.endpoint.nodeConnection(2)).toBe(toB);
-    // Whoever means the other one, a member that was replaced or its replacement, reaches it.
+    // A caller can still select the inactive process with a predicate. A node needs this to reach a
+    // replaced member or its replacement, which share one ID.
     const toOther = a.endpoint.nodeConnection(2, ({ bootId }) => bootId === other.bootId);
     expect(toOther?.remote.address).toEqual(other.address);
     expect(a.endpoint.nodeConnection(2, ({ incarnation }) => incarnation === "")).toBeUndefined();
@@ -104,11 +118,11 @@ describe("another directory under a node's id", () => {
   });
 });
 
-// ---------------------------------------------------------------------------------------------
-// One of two processes has forgotten the other, which remembers their conversation: a link was
-// broken one way for a minute, or a process was stopped for so long.
-
-/** `b` hears nothing of `a` until it has forgotten it; `a` hears `b` all the time. */
+/**
+ * Drops all datagrams to `b` until `b` closes its connection, while `a` keeps its own connection
+ * open. This happens in practice if a link fails in one direction, or a process is paused, for a
+ * minute.
+ */
 function forget(network: FakeNetwork, a: TestProcess, b: TestProcess): void {
   network.filter = (_datagram, _from, to) => to !== b.address;
   while (b.endpoint.nodeConnection(1) !== undefined) {
@@ -119,10 +133,10 @@ function forget(network: FakeNetwork, a: TestProcess, b: TestProcess): void {
   expect(a.endpoint.nodeConnection(2)).toBeDefined();
 }
 
-describe("a process that has forgotten the other", () => {
-  it("is understood when it speaks again: its large frames arrive, and what it says of itself", () => {
+describe("reconnection after only one side has closed the connection", () => {
+  it("delivers large frames and hello updates from the side that had closed the connection", () => {
     const { network, a, b } = connectedPair();
-    // Than a datagram.
+    // This payload does not fit into one datagram, so each frame becomes a stream of chunks.
     const larger = new Uint8Array(5_000);
     for (let index = 1; index <= 200; index++) {
       sendTo(b, 1, appendFrame(index, larger));
@@ -132,7 +146,7 @@ describe("a process that has forgotten the other", () => {
     expect(a.frames.length).toBe(200);
     forget(network, a, b);
     b.endpoint.dial(a.address, network.nowMs);
-    network.runUntil("met again", () => b.endpoint.nodeConnection(1) !== undefined);
+    network.runUntil("the nodes reconnect", () => b.endpoint.nodeConnection(1) !== undefined);
     a.frames.length = 0;
     b.hello = { ...b.hello!, userHost: "ana@lab-08" };
     b.endpoint.helloChanged(network.nowMs);

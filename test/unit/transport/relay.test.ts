@@ -1,4 +1,7 @@
-/** Somebody without a key who hands on what two nodes say: rules 7 and 9 of WIRE.md. */
+/**
+ * Tests that an attacker who relays datagrams between two nodes cannot capture their connection
+ * (rules 7 and 9 of src/transport/WIRE.md).
+ */
 
 import { describe, expect, it } from "vitest";
 import { type Address, formatAddress } from "../../../src/base/hosts.ts";
@@ -9,7 +12,10 @@ import { type FakeNetwork, type TestProcess } from "../../support/transport/fake
 
 const ELSEWHERE: Address = { host: "10.66.6.6", port: 666 };
 
-/** Hands on at once, at his address, what two nodes send there, but larger data. */
+/**
+ * Installs an attacker at `relayAddress` who immediately forwards datagrams between `a` and `b`.
+ * The attacker drops data messages larger than `maxBytes`.
+ */
 function relay(
   network: FakeNetwork,
   a: TestProcess,
@@ -23,12 +29,12 @@ function relay(
   });
 }
 
-describe("a relay without a key", () => {
+describe("Endpoint with an attacker who relays datagrams but has no key", () => {
   const large: Frame = { type: "response", requestId: 1, body: new Uint8Array(500) };
 
-  it("of ever new addresses keeps nothing back: all arrives", () => {
+  it("loses no frames when the attacker offers relays at 60 different addresses", () => {
     const { network, a, b } = twoNodes({ delayMs: [5, 5] });
-    // Each may come to use the connection that it opened.
+    // Both nodes dial, so each node may end up sending on the session that it initiated.
     b.endpoint.dial(a.address, network.nowMs);
     network.connect(a, b);
     let sent = 0;
@@ -45,10 +51,10 @@ describe("a relay without a key", () => {
     expect([a.frames.length, b.frames.length]).toEqual([sent, sent]);
   });
 
-  it("who answers first when a connection is renewed does not get it", () => {
+  it("stays on the direct route during rekeying, even if only the relay responds", () => {
     const { network, a, b } = connectedPair();
     relay(network, a, b, ELSEWHERE);
-    // He is asked at the same moment, and the direct question is lost.
+    // Drop every direct cookie request, and make its sender dial the relay at the same moment.
     network.filter = (datagram, from, to) => {
       if (datagram[3] !== MESSAGE_TYPE.cookieRequest || to === ELSEWHERE) return true;
       (from === a.address ? a : b).endpoint.dial(ELSEWHERE, network.nowMs, 1);
@@ -62,7 +68,7 @@ describe("a relay without a key", () => {
     }
   });
 
-  it("gets one more question for the copies of a COOKIE, and none for those of the next", () => {
+  it("follows a cookie reply that is replayed from other addresses only once", () => {
     const { network, a, b } = twoNodes();
     relay(network, a, b, ELSEWHERE);
     let port = 0;
@@ -79,11 +85,14 @@ describe("a relay without a key", () => {
     expect(port).toBe(4);
   });
 
-  it("of small datagrams only: who met through him is past him within half a minute", () => {
+  it("finds the direct route in about 30 s after first connecting through the relay", () => {
     const { network, a, b } = twoNodes();
     relay(network, a, b, ELSEWHERE, 200);
     a.endpoint.dial(ELSEWHERE, network.nowMs, 1);
-    network.runUntil("met through him", () => a.hellos.length > 0 && b.hellos.length > 0);
+    network.runUntil(
+      "the nodes connect through the relay",
+      () => a.hellos.length > 0 && b.hellos.length > 0,
+    );
     expect(a.endpoint.nodeConnection(2)!.remote.address).toEqual(ELSEWHERE);
     for (let second = 0; second < 36; second++) {
       a.endpoint.send(a.endpoint.nodeConnection(2)!, large);
@@ -94,7 +103,7 @@ describe("a relay without a key", () => {
     expect(b.frames.length).toBeGreaterThan(3);
   });
 
-  it("of small datagrams only: so is who asked him while a cable was out, half a minute after that", () => {
+  it("returns to the direct route within 31 s after using the relay during a network outage", () => {
     const { network, a, b } = connectedPair();
     relay(network, a, b, ELSEWHERE, 200);
     network.filter = (_, from, to) => from === ELSEWHERE || to === ELSEWHERE;

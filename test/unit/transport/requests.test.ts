@@ -1,4 +1,4 @@
-/** Requests and responses on the wire: hostile bytes, reports. */
+/** Tests the encoding of requests and responses, including malformed input and status reports. */
 
 import { describe, expect, it } from "vitest";
 import { pack } from "../../../src/base/msgpack.ts";
@@ -17,34 +17,34 @@ import { REPORT, requests, responses } from "../../support/fuzz/sample-frames.ts
 /** The sample report with the keys that it has on the wire. */
 const REPORT_JSON = toJsonValue(nodeReport, REPORT) as object;
 
-/** What is read of an answer to `status` with that in the place of its report. */
+/** Decodes a status response whose JSON content is `report`. */
 function readReport(report: object): ReturnType<typeof decodeResponse> {
   const json = new TextEncoder().encode(JSON.stringify(report));
   return decodeResponse(Uint8Array.from(pack([3, json])));
 }
 
-describe("requests and responses as bytes", () => {
+describe("request and response codec", () => {
   const hostile: readonly (readonly [string, Parameters<typeof pack>[0]])[] = [
-    ["a sequence of 0", [0, new Uint8Array(16), 0, 1, 0, null, new Uint8Array(7)]],
+    ["a sequence number of 0", [0, new Uint8Array(16), 0, 1, 0, null, new Uint8Array(7)]],
     ["a count of 0", [0, new Uint8Array(16), 1, 0, 0, null, new Uint8Array(7)]],
     ["too many entries", [0, new Uint8Array(16), 1, 16_385, 0, null, new Uint8Array(7)]],
     ["an incarnation of 5 bytes", [7, 1, [0, 1, new Uint8Array(5)]]],
     ["a promotion with an incarnation", [7, 1, [1, 1, new Uint8Array(16)]]],
   ];
-  it.each(hostile)("a request with %s is refused with a reason", (_, fields) => {
+  it.each(hostile)("rejects a request with %s", (_, fields) => {
     expect(typeof decodeRequest(Uint8Array.from(pack(fields)))).toBe("string");
   });
 
-  it("byte strings alias the input", () => {
+  it("returns payloads as views of the input buffer, without copying", () => {
     const encoded = encodeRequest(requests[0]!);
     const decoded = decodeRequest(encoded);
     if (typeof decoded === "string" || decoded.type !== "append") throw new Error("not an append");
     expect(decoded.payloads.buffer).toBe(encoded.buffer);
   });
 
-  it("a report with any field missing or of another type is refused", () => {
+  it("rejects a status report that lacks a required field or has a field of the wrong type", () => {
     for (const name of Object.keys(REPORT_JSON)) {
-      // Older nodes have no word for it.
+      // These fields are optional, because older nodes do not send them.
       const isLater =
         /^(troubles|keep|disk|parent|parentVoters|lastTerm|health|dataPath|awaitedSuccessor)$/.test(
           name,
@@ -57,26 +57,26 @@ describe("requests and responses as bytes", () => {
     }
   });
 
-  it("a page of the log is packed into its frame as it would be by itself", () => {
+  it("encodes a page of records directly into a frame, with the same result as the usual encoder", () => {
     const page = responses.find((response) => response.type === "records")!;
     const frame = { type: "response", requestId: 7, body: encodeResponse(page) } as const;
     const packed = pack(encodeFrame({ ...frame, body: packedPage(page) }));
     expect(decodeLargeFrame(packed)).toEqual(frame);
   });
 
-  it("what troubles a node keeps its lines, and each is harmless", () => {
+  it("preserves line breaks in the warnings of a status report, but escapes control characters", () => {
     const said = { ...REPORT, warnings: ["two clusters:\n  one\u001b[2J\n  other"] };
     const heard = { ...REPORT, warnings: ["two clusters:\n  one\\x1b[2J\n  other"] };
     const response = { type: "status", report: said } as const;
     expect(decodeResponse(encodeResponse(response))).toEqual({ type: "status", report: heard });
   });
 
-  it("a report of an older node names no troubles", () => {
+  it("returns an empty list of warnings for a status report from an older node", () => {
     const read = { type: "status", report: { ...REPORT, warnings: [] } };
     expect(readReport({ ...REPORT_JSON, troubles: undefined })).toEqual(read);
   });
 
-  it("fields that this version does not know are left out of a report", () => {
+  it("ignores unknown fields in a status report", () => {
     expect(readReport({ ...REPORT_JSON, invented: 1 })).toEqual({ type: "status", report: REPORT });
   });
 });

@@ -1,4 +1,4 @@
-/** The thirteen rules of WIRE.md, one after another, and the limits beside them. */
+/** Tests the thirteen numbered rules of src/transport/WIRE.md, and forward secrecy. */
 
 import { describe, expect, it } from "vitest";
 import type { Address } from "../../../src/base/hosts.ts";
@@ -29,44 +29,46 @@ import { seededEntropy } from "../../support/transport/seeded-entropy.ts";
 const kindOf = (datagram: Uint8Array) => datagram[3];
 const ELSEWHERE: Address = { host: "10.66.6.6", port: 666 };
 
-/** Datagrams of that kind that left for an address. */
+/** Returns the datagrams of one message type that were sent to the address `to`. */
 function sentTo(network: FakeNetwork, to: Address, kind: number): readonly Uint8Array[] {
   return network.sent
     .filter((one) => one.to === to && kindOf(one.datagram) === kind)
     .map(({ datagram }) => datagram);
 }
 
-/** Two nodes, and what the first said to meet the other. */
+/**
+ * Connects two nodes, and returns them with the cookie request and the initiation that `a` sent.
+ */
 function recorded(): {
   network: FakeNetwork;
   a: TestProcess;
   b: TestProcess;
-  ask: Uint8Array;
-  open: Uint8Array;
+  cookieRequest: Uint8Array;
+  initiation: Uint8Array;
 } {
   const { network, a, b } = connectedPair();
-  const [ask] = sentTo(network, b.address, MESSAGE_TYPE.cookieRequest);
-  const [open] = sentTo(network, b.address, MESSAGE_TYPE.initiation);
-  return { network, a, b, ask: ask!, open: open! };
+  const [cookieRequest] = sentTo(network, b.address, MESSAGE_TYPE.cookieRequest);
+  const [initiation] = sentTo(network, b.address, MESSAGE_TYPE.initiation);
+  return { network, a, b, cookieRequest: cookieRequest!, initiation: initiation! };
 }
 
-describe("rule 1: an ASK", () => {
-  it("is answered with as many bytes, and nothing is kept of it", () => {
-    const { network, b, ask } = recorded();
+describe("cookie request (WIRE.md rule 1)", () => {
+  it("gets a cookie reply of the same size, and creates no state on the responder", () => {
+    const { network, b, cookieRequest } = recorded();
     const fresh = network.node({ id: 3, boot: 3 });
-    for (let i = 0; i < 1_000; i++) fresh.endpoint.receive(ask, ELSEWHERE, network.nowMs);
+    for (let i = 0; i < 1_000; i++) fresh.endpoint.receive(cookieRequest, ELSEWHERE, network.nowMs);
     const answers = network.sent.filter(({ to }) => to === ELSEWHERE);
     expect(answers.length).toBe(1_000);
-    expect(answers.every(({ datagram }) => datagram.length === ask.length)).toBe(true);
+    expect(answers.every(({ datagram }) => datagram.length === cookieRequest.length)).toBe(true);
     expect(fresh.endpoint.connections()).toEqual([]);
     expect(fresh.endpoint.nextDeadlineMs()).toBe(Infinity);
     expect(b.endpoint.connections().length).toBe(1);
   });
 
   it.each([
-    ["of another cluster", unauthenticatedKey("other")],
-    ["under another key", generateKey("test", seededEntropy(5))],
-  ])("%s is not answered", (_, key) => {
+    ["the name of another cluster", unauthenticatedKey("other")],
+    ["a different secret key", generateKey("test", seededEntropy(5))],
+  ])("gets no reply if the sender uses %s", (_, key) => {
     const { network, node: a } = oneNode();
     network.node({ id: 2, boot: 2, key }).endpoint.dial(a.address, network.nowMs);
     network.run(1);
@@ -77,39 +79,54 @@ describe("rule 1: an ASK", () => {
   });
 });
 
-describe("rule 2: a COOKIE", () => {
-  it("that comes from another address leads to a question there", () => {
+describe("cookie reply (WIRE.md rule 2)", () => {
+  it("triggers a cookie request to its source address if that is not the dialed address", () => {
     const { network, a, b } = twoNodes();
     network.processes.set("10.0.0.99:7402", b);
     a.endpoint.dial({ host: "10.0.0.99", port: 7402 }, network.nowMs);
-    network.runUntil("both met", () => a.hellos.length > 0 && b.hellos.length > 0);
+    network.runUntil("the nodes connect", () => a.hellos.length > 0 && b.hellos.length > 0);
     expect(a.endpoint.nodeConnection(2)!.remote.address).toEqual(b.address);
   });
 });
 
-describe("rule 3: an OPEN is dropped by the cheapest check that it fails", () => {
+describe("validation of a handshake initiation (WIRE.md rule 3)", () => {
   it.each([
-    ["invalid cookie", ELSEWHERE, (open: Uint8Array) => open],
-    ["invalid cookie", null, (open: Uint8Array) => open.with(4, open[4]! ^ 1)],
-    ["wrong cluster or key", null, (open: Uint8Array) => open.with(30, open[30]! ^ 1)],
-    ["wrong cluster or key", null, (open: Uint8Array) => open.with(60, open[60]! ^ 1)],
-    ["decryption failed", null, (open: Uint8Array) => open.with(70, open[70]! ^ 1)],
-  ])("%s", (reason, from, change) => {
-    const { network, a, b } = twoNodes();
-    network.filter = (datagram) => kindOf(datagram) !== MESSAGE_TYPE.initiation;
-    a.endpoint.dial(b.address, network.nowMs);
-    network.run(1);
-    const [open] = sentTo(network, b.address, MESSAGE_TYPE.initiation);
-    b.endpoint.receive(change(open!), from ?? a.address, network.nowMs);
-    expect(b.endpoint.counters.dropped).toEqual({ [reason]: 1 });
-    // Nothing of that has used the cookie up.
-    b.endpoint.receive(open!, a.address, network.nowMs);
-    expect(b.hellos.length).toBe(1);
-  });
+    ["invalid cookie", ELSEWHERE, (initiation: Uint8Array) => initiation],
+    ["invalid cookie", null, (initiation: Uint8Array) => initiation.with(4, initiation[4]! ^ 1)],
+    [
+      "wrong cluster or key",
+      null,
+      (initiation: Uint8Array) => initiation.with(30, initiation[30]! ^ 1),
+    ],
+    [
+      "wrong cluster or key",
+      null,
+      (initiation: Uint8Array) => initiation.with(60, initiation[60]! ^ 1),
+    ],
+    [
+      "decryption failed",
+      null,
+      (initiation: Uint8Array) => initiation.with(70, initiation[70]! ^ 1),
+    ],
+  ])(
+    "drops a tampered initiation with the reason '%s', and still accepts the original",
+    (reason, from, change) => {
+      const { network, a, b } = twoNodes();
+      network.filter = (datagram) => kindOf(datagram) !== MESSAGE_TYPE.initiation;
+      a.endpoint.dial(b.address, network.nowMs);
+      network.run(1);
+      const [initiation] = sentTo(network, b.address, MESSAGE_TYPE.initiation);
+      b.endpoint.receive(change(initiation!), from ?? a.address, network.nowMs);
+      expect(b.endpoint.counters.dropped).toEqual({ [reason]: 1 });
+      // The tampered initiation must not have used up the cookie, so the original still succeeds.
+      b.endpoint.receive(initiation!, a.address, network.nowMs);
+      expect(b.hellos.length).toBe(1);
+    },
+  );
 });
 
-describe("a changed copy of an OPEN", () => {
-  it("costs the keys of a connection once, however many come", () => {
+describe("cost of a tampered handshake initiation (WIRE.md rule 3)", () => {
+  it("derives the session keys only once for 100 copies with altered ciphertext", () => {
     let made = 0;
     const key = unauthenticatedKey("test");
     const node = {
@@ -124,28 +141,32 @@ describe("a changed copy of an OPEN", () => {
     network.filter = (datagram) => kindOf(datagram) !== MESSAGE_TYPE.initiation;
     a.endpoint.dial(b.address, network.nowMs);
     network.run(1);
-    const [open] = sentTo(network, b.address, MESSAGE_TYPE.initiation);
+    const [initiation] = sentTo(network, b.address, MESSAGE_TYPE.initiation);
     for (let i = 0; i < 100; i++)
-      b.endpoint.receive(open!.with(70, open![70]! ^ (i + 1)), a.address, network.nowMs);
+      b.endpoint.receive(
+        initiation!.with(70, initiation![70]! ^ (i + 1)),
+        a.address,
+        network.nowMs,
+      );
     expect(b.endpoint.counters.dropped).toEqual({ "decryption failed": 100 });
-    b.endpoint.receive(open!, a.address, network.nowMs);
+    b.endpoint.receive(initiation!, a.address, network.nowMs);
     expect(b.hellos.length).toBe(1);
     expect(made).toBe(1);
   });
 });
 
-describe("rule 4: a copy of an OPEN", () => {
-  it("makes no connection, also when the one that it made has ended", () => {
-    const { network, a, b, open } = recorded();
+describe("replayed handshake initiation (WIRE.md rule 4)", () => {
+  it("creates no connection, even after the original connection has closed", () => {
+    const { network, a, b, initiation } = recorded();
     b.endpoint.disconnect(b.endpoint.nodeConnection(1)!);
-    network.repeat(12, 1_000, () => network.inject(open, a.address, b.address));
+    network.repeat(12, 1_000, () => network.inject(initiation, a.address, b.address));
     expect(b.endpoint.connections()).toEqual([]);
     expect(b.hellos.length).toBe(1);
   });
 });
 
-describe("rule 5: ASK and OPEN are repeated until ACCEPT comes", () => {
-  it("when nothing of one kind comes through for two seconds", () => {
+describe("handshake retransmission (WIRE.md rule 5)", () => {
+  it("completes the handshake after all messages of one type were lost for two seconds", () => {
     for (const kind of [
       MESSAGE_TYPE.cookieRequest,
       MESSAGE_TYPE.cookieReply,
@@ -159,7 +180,7 @@ describe("rule 5: ASK and OPEN are repeated until ACCEPT comes", () => {
     }
   });
 
-  it("when the cookie was that of a process that has ended", () => {
+  it("completes the handshake if the responder restarts after it has issued a cookie", () => {
     const { network, a, b } = twoNodes();
     network.filter = (datagram) => kindOf(datagram) !== MESSAGE_TYPE.initiation;
     a.endpoint.dial(b.address, network.nowMs);
@@ -167,10 +188,14 @@ describe("rule 5: ASK and OPEN are repeated until ACCEPT comes", () => {
     network.stop(b);
     network.filter = () => true;
     const again = network.node({ id: 2, boot: 22, bootCount: 2 });
-    network.runUntil("both met", () => a.hellos.length > 0 && again.hellos.length > 0, 1_000);
+    network.runUntil(
+      "the nodes connect",
+      () => a.hellos.length > 0 && again.hellos.length > 0,
+      1_000,
+    );
   });
 
-  it("ten times at most, and nobody else is kept from being asked meanwhile", () => {
+  it("stops after ten attempts, and is not crowded out by thousands of unanswered dials", () => {
     const { network, a, b } = twoNodes();
     a.endpoint.dial(ELSEWHERE, network.nowMs);
     for (let port = 1; port <= 2_000; port++)
@@ -178,12 +203,12 @@ describe("rule 5: ASK and OPEN are repeated until ACCEPT comes", () => {
     a.endpoint.dial(b.address, network.nowMs, 1);
     for (let port = 1; port <= 200; port++)
       a.endpoint.dial({ host: "10.7.7.7", port }, network.nowMs, 1);
-    network.runUntil("b", () => a.hellos.length === 1, 10);
+    network.runUntil("a connects to b", () => a.hellos.length === 1, 10);
     network.run(20_000);
     expect(sentTo(network, ELSEWHERE, MESSAGE_TYPE.cookieRequest).length).toBe(10);
   });
 
-  it("ten times at most, though somebody with a client's key answers with ever new cookies", () => {
+  it("stays within the attempt limit if an attacker with the client key keeps sending new cookies", () => {
     const { network, node: a } = oneNode();
     a.endpoint.dial(ELSEWHERE, network.nowMs, 1);
     const connection = Buffer.from(
@@ -204,25 +229,25 @@ describe("rule 5: ASK and OPEN are repeated until ACCEPT comes", () => {
     expect(sentTo(network, ELSEWHERE, MESSAGE_TYPE.initiation).length).toBeLessThan(12);
   });
 
-  it("with a pair of its own time, however long an address was asked in vain", () => {
+  it("uses a fresh ephemeral key for an address that responds only after 40 s of dialing", () => {
     const { network, a, b } = twoNodes();
     const address = { host: "10.0.0.1", port: 7_403 };
     const pairs = (to: Address) =>
-      sentTo(network, to, MESSAGE_TYPE.initiation).map((open) =>
-        toHex(readInitiationCleartext(open).subarray(4)),
+      sentTo(network, to, MESSAGE_TYPE.initiation).map((initiation) =>
+        toHex(readInitiationCleartext(initiation).subarray(4)),
       );
     a.endpoint.dial(b.address, network.nowMs);
     network.repeat(20, 2_000, () => a.endpoint.dial(address, network.nowMs));
     network.node({ id: 3, boot: 3, address });
     a.endpoint.dial(address, network.nowMs);
-    network.runUntil("the late one", () => a.hellos.length === 2);
+    network.runUntil("the late node connects", () => a.hellos.length === 2);
     expect(pairs(b.address).length).toBeGreaterThan(0);
     expect(pairs(b.address)).not.toContain(pairs(address)[0]);
   });
 });
 
-describe("rule 6: a counter", () => {
-  it("is used once by a process, whatever is lost and repeated", () => {
+describe("nonces and replay protection (WIRE.md rule 6)", () => {
+  it("never reuses a counter across sessions, even if datagrams are lost and duplicated", () => {
     const { network, node: a } = oneNode({ loss: 0.3, duplication: 0.3 });
     const nodes = [2, 3].map((id) => network.node({ id, boot: id }));
     for (const node of nodes) network.connect(a, node);
@@ -239,7 +264,7 @@ describe("rule 6: a counter", () => {
     expect(new Set(counters).size).toBe(counters.length);
   });
 
-  it("opens once, at once or much later, and whoever cannot seal uses up none", () => {
+  it("drops replayed datagrams, and does not let a forged datagram use up a counter", () => {
     const { network, a, b } = connectedPair();
     for (let round = 0; round < 20; round++) sendTo(a, 2, round);
     network.run(10);
@@ -258,8 +283,8 @@ describe("rule 6: a counter", () => {
   });
 });
 
-describe("rule 7: data goes back the way the latest data came", () => {
-  it("so two that ask each other at once come to use one connection", () => {
+describe("choice of the sending session (WIRE.md rule 7)", () => {
+  it("converges on one session when two nodes dial each other simultaneously", () => {
     const { network, a, b } = twoNodes({ delayMs: [0.5, 0.5] });
     a.endpoint.dial(b.address, network.nowMs);
     b.endpoint.dial(a.address, network.nowMs);
@@ -274,24 +299,24 @@ describe("rule 7: data goes back the way the latest data came", () => {
     expect(b.frames.length).toBe(5);
   });
 
-  it("by its counter: what was held back leads to no old address", () => {
+  it("does not return to a peer's old address when a delayed datagram arrives from there", () => {
     const { network, a, b } = connectedPair();
-    const before = a.address;
+    const oldAddress = a.address;
     network.filter = () => false;
     sendTo(a, 2, 1);
     a.endpoint.flush(network.nowMs);
     const held = sentTo(network, b.address, MESSAGE_TYPE.data).at(-1)!;
     network.filter = () => true;
-    network.move(a, { host: "10.0.0.77", port: before.port });
+    network.move(a, { host: "10.0.0.77", port: oldAddress.port });
     const addressOfA = () => b.endpoint.nodeConnection(1)!.remote.address;
-    network.runUntil("the new address", () => addressOfA() === a.address);
-    network.inject(held, before, b.address);
+    network.runUntil("b learns the new address", () => addressOfA() === a.address);
+    network.inject(held, oldAddress, b.address);
     network.run(10);
     expect(b.frames.map(({ frame }) => frame)).toEqual([heartbeat(1)]);
     expect(addressOfA()).toBe(a.address);
   });
 
-  it("by its counter also where nothing came before: what was held back leads nowhere", () => {
+  it("switches to an unused session only if its data has the highest counter so far", () => {
     const { network, node } = oneNode();
     const [first, held, latest] = [1, 2, 3].map(() => network.fakePeer(node.address, null));
     const say = (stranger: typeof first, times: number): void => {
@@ -309,7 +334,7 @@ describe("rule 7: data goes back the way the latest data came", () => {
     expect(node.endpoint.connections()[0]!.remote.address).not.toBe(at);
   });
 
-  it("and never again one that was left: two that talk all the time renew without a dance", () => {
+  it("does not alternate between the old and new session when two busy nodes rekey", () => {
     const { network, a } = connectedPair({ delayMs: [10, 10] });
     let [moves, opens, last] = [0, 0, 0];
     network.filter = (datagram, from) => {
@@ -334,8 +359,8 @@ describe("rule 7: data goes back the way the latest data came", () => {
   });
 });
 
-describe("rule 8: the address of a connection never changes", () => {
-  it("and what comes in is judged by its seal, not by its source", () => {
+describe("remote address of a session (WIRE.md rule 8)", () => {
+  it("stays the same when valid datagrams arrive with a forged source address", () => {
     const { network, a, b } = connectedPair();
     network.filter = (datagram, from, to) => {
       if (from === b.address) network.inject(datagram, ELSEWHERE, to);
@@ -351,20 +376,20 @@ describe("rule 8: the address of a connection never changes", () => {
   });
 });
 
-describe("rule 9: silence", () => {
-  it("is never a node's answer: data that is not empty is answered within 50 ms", () => {
+describe("keepalive and rekeying (WIRE.md rule 9)", () => {
+  it("acknowledges a data message within 50 ms, and does not acknowledge the acknowledgment", () => {
     const { network, a, b } = connectedPair();
     network.run(1_000);
     const before = network.sent.length;
     sendTo(a, 2);
     network.run(52);
-    const said = network.sent.slice(before);
-    expect(said.map(({ to }) => to)).toEqual([b.address, a.address]);
+    const exchanged = network.sent.slice(before);
+    expect(exchanged.map(({ to }) => to)).toEqual([b.address, a.address]);
     network.run(1_000);
     expect(network.sent.length).toBe(before + 2);
   });
 
-  it("is no matter for whoever has answered at once: nothing wakes it for that", () => {
+  it("cancels the acknowledgment timer when the node replies with a frame of its own", () => {
     const { network, a, b } = connectedPair();
     network.run(1_000);
     sendTo(a, 2);
@@ -375,15 +400,15 @@ describe("rule 9: silence", () => {
     expect(b.endpoint.nextDeadlineMs() - network.nowMs).toBeGreaterThan(50);
   });
 
-  it.each(["the one that speaks", "the one that listens"])(
-    "of 200 ms makes a node ask again: %s has another address by now",
+  it.each(["the initiator", "the responder"])(
+    "reconnects within 300 ms after the address of %s changes",
     (who) => {
       const { network, a, b } = connectedPair();
-      const moved = who === "the one that speaks" ? a : b;
+      const moved = who === "the initiator" ? a : b;
       const address = { host: "10.0.0.77", port: moved.address.port };
       network.move(moved, address);
       const startedMs = network.nowMs;
-      network.runUntil("data both ways", () => {
+      network.runUntil("the peer uses the new address", () => {
         sendTo(a, 2);
         sendTo(b, 1);
         network.run(10);
@@ -397,9 +422,9 @@ describe("rule 9: silence", () => {
     },
   );
 
-  it("that began after a beacon had led to where the other is by now ends there at once", () => {
+  it("switches an unresponsive connection to a session that a beacon has already established", () => {
     const { network, a, b } = connectedPair();
-    // Neither finds the other by asking where it was.
+    // Move both nodes, so that neither can reach the other at its old address.
     for (const party of [a, b])
       network.move(party, { host: "10.0.0.77", port: party.address.port });
     sendTo(a, 2);
@@ -409,9 +434,9 @@ describe("rule 9: silence", () => {
     expect(a.endpoint.nodeConnection(2)!.remote.address).toEqual(b.address);
   });
 
-  it("of a node that has only stood still costs it no new connections, and few questions", () => {
+  it("lets clients keep their sessions, with few cookie requests, when a node pauses briefly", () => {
     const { network, node } = oneNode();
-    const clients = Array.from({ length: 20 }, (_, at) => network.client({ boot: 100 + at }));
+    const clients = Array.from({ length: 20 }, (_, i) => network.client({ boot: 100 + i }));
     for (const client of clients) network.connect(client, node);
     const opened = () => sentTo(network, node.address, MESSAGE_TYPE.initiation).length;
     const isHeardSince = (ms: number) =>
@@ -425,29 +450,30 @@ describe("rule 9: silence", () => {
     expect(asks().length - askedBefore).toBeLessThanOrEqual(2 * clients.length);
     network.filter = () => true;
     const goesOnMs = network.nowMs;
-    network.runUntil("all are answered", () => isHeardSince(goesOnMs), 800);
+    network.runUntil("every client gets a response", () => isHeardSince(goesOnMs), 800);
     network.run(1_000);
     const asked = asks();
     network.run(5_000);
     expect([opened(), asks().length]).toEqual([before, asked.length]);
-    // From elsewhere the same question gets a cookie: it moves nobody.
+    // A replay of the cookie request from another address gets only a cookie reply, so it cannot
+    // redirect the client's traffic.
     node.endpoint.receive(asked.at(-1)!, ELSEWHERE, network.nowMs);
     expect(sentTo(network, ELSEWHERE, MESSAGE_TYPE.cookieReply).length).toBe(1);
   });
 
-  it("of a process that answers handshakes and nothing else is asked ever less often", () => {
+  it("backs off if a peer completes handshakes but never sends data", () => {
     const { network, a, b } = connectedPair();
     b.endpoint.disconnect(b.endpoint.nodeConnection(1)!);
     network.filter = (datagram, from) =>
       from !== b.address || kindOf(datagram) !== MESSAGE_TYPE.data;
     const before = sentTo(network, b.address, MESSAGE_TYPE.initiation).length;
     network.repeat(50, 1_000, () => sendTo(a, 2));
-    const opened = sentTo(network, b.address, MESSAGE_TYPE.initiation).length - before;
-    expect(opened).toBeGreaterThan(10);
-    expect(opened).toBeLessThan(17);
+    const initiations = sentTo(network, b.address, MESSAGE_TYPE.initiation).length - before;
+    expect(initiations).toBeGreaterThan(10);
+    expect(initiations).toBeLessThan(17);
   });
 
-  it("is not waited for after two minutes: another connection has other keys", () => {
+  it("replaces each session with a new one within two minutes", () => {
     const { network, a } = connectedPair();
     const spans = new Map<number, { readonly fromMs: number; toMs: number }>();
     network.filter = (datagram, from) => {
@@ -462,12 +488,12 @@ describe("rule 9: silence", () => {
     for (const { fromMs, toMs } of spans.values()) expect(toMs - fromMs).toBeLessThan(121_000);
   });
 
-  it("of questions ends a connection after three minutes, and whoever asks later is met anew", () => {
+  it("closes the connection after three minutes if rekeying fails, and can reconnect later", () => {
     const { network, a, b } = connectedPair();
     network.filter = (datagram) => kindOf(datagram) !== MESSAGE_TYPE.cookieRequest;
     const metMs = network.nowMs;
     network.runUntil(
-      "the end",
+      "the connection closes",
       () => {
         const to = a.endpoint.nodeConnection(2);
         if (to !== undefined) a.endpoint.send(to, heartbeat(1));
@@ -482,8 +508,8 @@ describe("rule 9: silence", () => {
   });
 });
 
-describe("rule 10: a process that starts asks", () => {
-  it("and is back after two round trips", () => {
+describe("reconnection after a restart (WIRE.md rule 10)", () => {
+  it("takes two round trips when the restarted node dials its peer", () => {
     const { network, a, b } = connectedPair({ delayMs: [10, 10] });
     network.stop(b);
     const again = network.node({ id: 2, boot: 22, bootCount: 2 });
@@ -491,12 +517,12 @@ describe("rule 10: a process that starts asks", () => {
     network.connect(again, a);
     expect(network.nowMs - startedMs).toBeLessThan(41);
     sendTo(a, 2);
-    network.runUntil("a frame to it", () => again.frames.length === 1, 11);
+    network.runUntil("the restarted node receives a frame", () => again.frames.length === 1, 11);
   });
 });
 
-describe("rule 11: a later boot of a data directory", () => {
-  it("ends the earlier one, which never comes back", () => {
+describe("peer identity (WIRE.md rule 11)", () => {
+  it("rejects the earlier process of a node once a later boot of that node has connected", () => {
     const { network, a, b } = connectedPair();
     const address = { host: "10.0.0.3", port: 7402 };
     const again = network.node({ id: 2, boot: 22, bootCount: 2, address });
@@ -512,7 +538,7 @@ describe("rule 11: a later boot of a data directory", () => {
     expect(a.endpoint.counters.dropped["earlier boot"]).toBeGreaterThan(0);
   });
 
-  it("is not what a client says of itself", () => {
+  it("rejects a peer that presents a node's hello but has only the client key", () => {
     const { network, a } = connectedPair();
     const identity = { id: 2, incarnation: hex16(2), bootId: hex16(22) };
     const hello = helloOf(identity, { bootCount: 9 });
@@ -524,7 +550,7 @@ describe("rule 11: a later boot of a data directory", () => {
     expect(a.hellos.length).toBe(2);
   });
 
-  it("nor does a client's key lead to what is said under the nodes' one", () => {
+  it("reports whether each client authenticated with the node key or the client key", () => {
     const { network, node: a } = oneNode();
     for (const key of [unauthenticatedKey("test"), toClientKey(unauthenticatedKey("test"))])
       expect(network.fakePeer(a.address, null, key).sessions.length).toBe(1);
@@ -532,7 +558,7 @@ describe("rule 11: a later boot of a data directory", () => {
     expect(clients).toMatchObject([{ hasNodeKey: true }, { hasNodeKey: false }]);
   });
 
-  it("and whoever meets itself drops the connection", () => {
+  it("discards the session when a node dials its own address", () => {
     const { network, node: a } = oneNode();
     a.endpoint.dial(a.address, network.nowMs);
     network.run(1_000);
@@ -542,23 +568,23 @@ describe("rule 11: a later boot of a data directory", () => {
   });
 });
 
-describe("rule 12: raft frames", () => {
-  it("pass only while both hellos name the same cluster id", () => {
+describe("cluster ID check (WIRE.md rule 12)", () => {
+  it("passes Raft frames only while both nodes announce the same cluster ID", () => {
     const network = new FakeNetwork();
     const a = network.node({ id: 1, boot: 1, clusterId: null });
     const b = network.node({ id: 2, boot: 2, clusterId: null });
     network.connect(a, b);
-    const say = (party: TestProcess, clusterId: string): void => {
+    const announceClusterId = (party: TestProcess, clusterId: string): void => {
       party.hello = { ...party.hello!, clusterId };
       party.endpoint.helloChanged(network.nowMs);
       network.run(100);
     };
     sendTo(a, 2, 1);
-    say(a, hex16(7));
+    announceClusterId(a, hex16(7));
     sendTo(a, 2, 2);
-    say(b, hex16(8));
+    announceClusterId(b, hex16(8));
     sendTo(a, 2, 3);
-    say(b, hex16(7));
+    announceClusterId(b, hex16(7));
     sendTo(a, 2, 4);
     network.run(100);
     expect(b.frames.map(({ frame }) => frame)).toEqual([heartbeat(4)]);
@@ -566,19 +592,19 @@ describe("rule 12: raft frames", () => {
   });
 });
 
-describe("whoever recorded everything and gets the key later", () => {
-  it("opens nothing: the pairs that were drawn are gone", () => {
-    const { network, a, b, open } = recorded();
+describe("forward secrecy", () => {
+  it("prevents an attacker who later obtains the cluster key from decrypting recorded data", () => {
+    const { network, a, b, initiation } = recorded();
     sendTo(a, 2);
     network.run(10);
     const key = unauthenticatedKey("test");
     const [cookie] = sentTo(network, a.address, MESSAGE_TYPE.cookieReply).map(readCookieReply);
     const [offered, sealedWith] = cookie!;
-    const said = readInitiationCleartext(open);
+    const said = readInitiationCleartext(initiation);
     const mine = [said.subarray(4), offered].map((other) =>
       sharedSecret(key.node!.staticKeyPair, other)!,
     );
-    const opened = mine.flatMap((first) =>
+    const decrypted = mine.flatMap((first) =>
       mine.flatMap((second) => {
         const transcript = [offered, sealedWith, said];
         const [fromOpener] = deriveSessionKeys(key.node!.key, [first, second], transcript);
@@ -591,18 +617,18 @@ describe("whoever recorded everything and gets the key later", () => {
       }),
     );
     expect(sentTo(network, b.address, MESSAGE_TYPE.data).length).toBeGreaterThan(0);
-    expect(opened).toEqual([]);
+    expect(decrypted).toEqual([]);
   });
 });
 
-describe("rule 13: an address that only a beacon names", () => {
-  it("is asked once, and again when a cookie has come back", () => {
+describe("dialing an address from a beacon (WIRE.md rule 13)", () => {
+  it("sends one cookie request, and retries only if a cookie reply has arrived", () => {
     const { network, a, b } = twoNodes();
     a.endpoint.dial(ELSEWHERE, network.nowMs, 1);
     let lost = 0;
     network.filter = (datagram) => kindOf(datagram) !== MESSAGE_TYPE.initiation || ++lost > 3;
     a.endpoint.dial(b.address, network.nowMs, 1);
-    network.runUntil("both met", () => a.hellos.length > 0 && b.hellos.length > 0);
+    network.runUntil("the nodes connect", () => a.hellos.length > 0 && b.hellos.length > 0);
     network.run(20_000);
     expect(sentTo(network, ELSEWHERE, MESSAGE_TYPE.cookieRequest).length).toBe(1);
   });

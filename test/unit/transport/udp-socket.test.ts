@@ -1,4 +1,7 @@
-/** Real sockets on loopback: what cannot be shown in memory. */
+/**
+ * Tests `openUdpSocket` with real sockets on loopback, for behavior that a fake network cannot
+ * show.
+ */
 
 import { describe, expect, it, onTestFinished } from "vitest";
 import type { Address } from "../../../src/base/hosts.ts";
@@ -17,8 +20,8 @@ async function open(options: Partial<UdpSocketOptions> = {}): Promise<UdpSocket>
   return opened.socket;
 }
 
-describe("a socket", () => {
-  it("says what the kernel gave, and that a port is in use, as values", async () => {
+describe("UdpSocket", () => {
+  it("reports its port and buffer size, and returns an error value if it cannot bind", async () => {
     const socket = await open();
     expect(socket.receiveBufferBytes).toBeGreaterThan(100_000);
     expect(socket.address.port).toBeGreaterThan(0);
@@ -32,7 +35,7 @@ describe("a socket", () => {
     expect(foreign).toMatchObject({ ok: false, code: "EADDRNOTAVAIL" });
   });
 
-  it("still reaches the living when a dead process is named first in the same turn", async () => {
+  it("delivers a datagram that is sent right after a datagram to a closed port", async () => {
     const deadAddress: Address = { host: "127.0.0.1", port: await freePort() };
     const heard = new Set<number>();
     const receiver = await open({ onDatagram: (datagram) => heard.add(datagram[0]!) });
@@ -45,7 +48,7 @@ describe("a socket", () => {
     await expect.poll(() => heard.size, { timeout: 2_000 }).toBe(100);
   });
 
-  it("lets timers run while datagrams come faster than they are taken in", async () => {
+  it("lets timers run while datagrams arrive faster than they are processed", async () => {
     const sender = await open();
     let taken = 0;
     let takenBefore: number | null = null;
@@ -54,7 +57,7 @@ describe("a socket", () => {
         if (taken++ === 0) setTimeout(() => (takenBefore = taken), 0);
         const endMs = performance.now() + 5;
         while (performance.now() < endMs);
-        // One more for each that is taken in: there is no end of them.
+        // Send a new datagram for each datagram received, so that the socket's queue never empties.
         if (takenBefore === null && taken < 100) sender.send(new Uint8Array(1), receiver.address);
       },
     });
@@ -63,7 +66,7 @@ describe("a socket", () => {
     expect(takenBefore).toBeLessThan(50);
   });
 
-  it("counts the datagrams that it drops because they have waited too long", async () => {
+  it("counts the datagrams that it drops because they were queued for too long", async () => {
     const sender = await open();
     let taken = 0;
     const receiver = await open({
@@ -78,7 +81,7 @@ describe("a socket", () => {
     expect(dropped()).toBeGreaterThan(0);
   });
 
-  it("goes on behind a datagram that cannot be sent", async () => {
+  it("continues to send after an oversized datagram has failed", async () => {
     let heard = 0;
     const receiver = await open({ onDatagram: () => heard++ });
     const sender = await open();
