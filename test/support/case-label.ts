@@ -1,6 +1,9 @@
-/** For tests that try many cases in one. */
+/** Identifies the failing case in a test that loops over many cases. */
 
-/** What `run` gives; what it throws begins with `which` case that was. */
+/**
+ * Calls `run` and returns its result. If `run` throws, rethrows the error with `label` at the start
+ * of the message.
+ */
 export function naming<T>(which: string, run: () => T): T {
   try {
     return run();

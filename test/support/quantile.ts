@@ -1,13 +1,19 @@
-/** The middle, and other parts, of what was measured. */
+/** Computes the median and other quantiles of measurements. */
 
-/** The middle of the values: of an even number the mean of the two in the middle. NaN: there are
- *  none. */
+/**
+ * Returns the median of `values`, or NaN if the list is empty. The median of an even number of
+ * values is the mean of the two middle values.
+ */
 export function median(values: readonly number[]): number {
   return quantile(values, 0.5);
 }
 
-/** What `part` of the values, 0 to 1, do not exceed; between two of them on the line from one to
- *  the other. NaN: there are none. */
+/**
+ * Returns a quantile of `values`, or NaN if the list is empty. Interpolates linearly if the
+ * quantile falls between two values.
+ *
+ * @param fraction - The quantile to compute, from 0 (the minimum) to 1 (the maximum).
+ */
 export function quantile(values: readonly number[], part: number): number {
   const sorted = values.toSorted((a, b) => a - b);
   const at = (sorted.length - 1) * part;

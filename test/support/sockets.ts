@@ -1,16 +1,16 @@
-/** UDP sockets and ports that stand for other programs. */
+/** Finds free UDP ports, and occupies ports to simulate other programs. */
 
 import { createSocket, type Socket } from "node:dgram";
 import { once } from "node:events";
 
-/** Holds a port that was free, alone, until it is closed. */
+/** Binds a UDP socket exclusively to a free port. The caller must close the socket. */
 export async function boundSocket(address = "0.0.0.0"): Promise<Socket> {
   const socket = createSocket("udp4");
   await once(socket.bind({ address, port: 0, exclusive: true }), "listening");
   return socket;
 }
 
-/** A UDP port that nobody has now. */
+/** Returns a UDP port that is currently free. The port is not reserved. */
 export async function freePort(): Promise<number> {
   const socket = await boundSocket();
   const { port } = socket.address();

@@ -1,12 +1,12 @@
-/** Reports speed figures that a test measures in passing. */
+/** Reports timings that a test measures but must not assert on. */
 
 /**
- * Prints a note in the test report if `measured` exceeds `aim`.
+ * Prints a warning in the test report if `measured` exceeds `target`.
  *
- * This never fails the test, because a speed figure depends on the machine and on whatever else it
- * is running. Use `npm run bench` to compare the speed of two builds.
+ * This function never fails the test, because timings depend on the machine and its load. Use
+ * `npm run bench` to compare the speed of two builds.
  *
- * @param what - The name of the figure, with its unit.
+ * @param label - The name of the measurement, with its unit.
  */
 export function noteIfSlow(what: string, measured: number, aim: number): void {
   if (measured > aim) console.warn(`slow: ${what} was ${measured.toFixed(1)}; the aim is ${aim}`);

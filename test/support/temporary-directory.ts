@@ -1,4 +1,4 @@
-/** A folder for one test, or for one suite. */
+/** Creates temporary directories that are deleted after a test or a suite. */
 
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -7,8 +7,14 @@ import { onTestFinished } from "vitest";
 
 type AtEnd = (remove: () => void) => void;
 
-/** It goes when the test has finished, or with `afterAll` when the suite has. `what`: a word that
- *  tells whose it was, if it stays. */
+/**
+ * Creates an empty temporary directory and returns its path.
+ *
+ * @param label - A word to include in the directory's name, which identifies the test if the
+ *   directory is ever left over.
+ * @param registerCleanup - The hook that deletes the directory. The default deletes it after the
+ *   current test. Pass `afterAll` to keep the directory for the whole suite.
+ */
 export function temporaryFolder(what: string, atEnd: AtEnd = onTestFinished): string {
   const folder = mkdtempSync(join(tmpdir(), `raft-${what}-`));
   atEnd(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));

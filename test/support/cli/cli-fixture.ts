@@ -18,13 +18,18 @@ import { openRealDisk } from "../../../src/os/real-disk.ts";
 import { writeIdentity, type Identity } from "../../../src/storage/directory/identity.ts";
 import { FRESH_IDENTITY } from "../storage/log-fixture.ts";
 
-/** A moment of 14 November in local time, so that texts are the same in every time zone. */
+/**
+ * Returns the timestamp of a local time on 14 November 2025, in milliseconds. Using local time
+ * makes formatted output the same in every time zone.
+ */
 export function at(hours: number, minutes: number, seconds = 0): number {
   return new Date(2025, 10, 14, hours, minutes, seconds).getTime();
 }
 
+/** Suggested commands for an executable named `./raft`, with no extra options. */
 export const suggestions = new CommandSuggestions("./raft");
 
+/** Returns a fake Linux host whose user is ana, with `changes` applied. */
 export function linuxMachine(changes: Partial<HostEnvironment> = {}): HostEnvironment {
   return {
     platform: "linux",
@@ -36,8 +41,13 @@ export function linuxMachine(changes: Partial<HostEnvironment> = {}): HostEnviro
   };
 }
 
-/** For a command on that machine. `said`: takes what it tells people; `answer` null: there is
- *  nobody to ask. */
+/**
+ * Returns the context for running a command on `machine` with a fake terminal. The terminal has no
+ * input and discards standard output.
+ *
+ * @param messages - Receives every message and prompt that the command shows to the user.
+ * @param answer - The user's answer to every prompt, or null if the command has no terminal.
+ */
 export function commandContext(
   machine: HostEnvironment,
   typed: readonly string[],
@@ -97,7 +107,7 @@ export async function parseLine(
   }
 }
 
-/** Runs a command with these words and flags. */
+/** Runs `command` with arguments that are already parsed, and returns its exit code. */
 export function runTyped(
   command: RaftCommand,
   typed: ParsedArguments,
@@ -106,7 +116,10 @@ export function runTyped(
   return command.run(new ArgumentReader(typed, context.machine.environment), context);
 }
 
-/** The exit code that it ends with, or the text that it fails with. */
+/**
+ * Waits for a command, and returns its exit code. If the command throws, returns a null code and
+ * the text of the error.
+ */
 export function endOf(running: Promise<number>) {
   return running.then(
     (code) => ({ code, error: "" }),
@@ -114,7 +127,11 @@ export function endOf(running: Promise<number>) {
   );
 }
 
-/** Data of a node that was started once, in that directory, which it returns. */
+/**
+ * Creates the data directory of a node, containing only an identity file.
+ *
+ * @returns The path `directory`.
+ */
 export function makeNode(
   directory: string,
   identity: Pick<Identity, "cluster" | "id"> & Partial<Identity>,
@@ -123,6 +140,7 @@ export function makeNode(
   return directory;
 }
 
+/** Returns the description of node `id`. If `host` is given, the node's port is 7400 + `id`. */
 export function peer(
   id: number,
   userHost: string | null = null,
@@ -132,14 +150,17 @@ export function peer(
   return { id, userHost, address, dataDir: null };
 }
 
-/** The nodes of the sessions. */
+/** Three sample nodes on the hosts lab-07 to lab-09, by node ID. */
 export const lab = {
   1: peer(1, "ana@lab-07", "10.0.0.7"),
   2: peer(2, "ana@lab-08", "10.0.0.8"),
   3: peer(3, "ana@lab-09", "10.0.0.9"),
 } as const;
 
-/** All messages that node `self` logs for these events. */
+/**
+ * Returns the messages that node `nodeId` logs for `events`, separated by newlines. Each event is
+ * paired with its wall-clock time in milliseconds.
+ */
 export function told(
   self: number,
   events: readonly (readonly [number, NodeEvent])[],
@@ -152,7 +173,7 @@ export function told(
     .join("\n");
 }
 
-/** Of one entry that two of three hold. */
+/** The result of appending one entry that nodes 1 and 3 have persisted. */
 export const receipt: AppendResult = {
   index: 42,
   count: 1,
@@ -163,7 +184,7 @@ export const receipt: AppendResult = {
   tookMs: 1.42,
 };
 
-/** A voter of three that is well. */
+/** Returns the status of a healthy follower with ID `id`, with `changes` applied. */
 export function row(id: number, changes: Partial<NodeStatus>): NodeStatus {
   return {
     ...emptyRow(id, "voter", "follower"),
@@ -178,7 +199,10 @@ export function row(id: number, changes: Partial<NodeStatus>): NodeStatus {
   };
 }
 
-/** Three voters that are well, of whom node 2 leads. */
+/**
+ * Returns the status of a healthy cluster of three voters whose leader is node 2, with `changes`
+ * applied.
+ */
 export function status(
   rows: readonly NodeStatus[],
   changes: Partial<ClusterStatus> = {},

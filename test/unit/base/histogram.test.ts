@@ -25,7 +25,7 @@ describe("Histogram", () => {
     expect(histogramOf([5, 500]).quantile(1)).toBe(500);
   });
 
-  it("reports 0 for every quantile when it is empty", () => {
+  it("reports 0 as the quantile of an empty histogram", () => {
     expect(histogramOf([]).quantile(0.5)).toBe(0);
   });
 });

@@ -1,4 +1,6 @@
-/** Command-line parsing: strict options, free text, suggestions, and the rules for values. */
+/**
+ * Tests command-line parsing: strict checking of options, free text as arguments, and help flags.
+ */
 
 import { shellQuote } from "../../../src/base/text.ts";
 import { describe, expect, it } from "vitest";
@@ -41,7 +43,7 @@ function notAnEntry(text: string): string {
   return `unknown option ${text}\nTo append an entry that starts with a dash, put "--" before it:\n    ./raft send -- ${text}`;
 }
 
-describe("the command line", () => {
+describe("command-line parser", () => {
   it.each([
     [["--timout", "5s", "x"], "unknown option --timout\nDid you mean '--timeout'?"],
     [["-timeout=5s", "x"], "unknown option -timeout\nDid you mean '--timeout'?"],
@@ -49,7 +51,8 @@ describe("the command line", () => {
     [["-x", "oi"], notAnEntry("-x")],
     [["-q-x", "oi"], notAnEntry("-q-x")],
     [["-hmm"], notAnEntry("-hmm")],
-    // citty would accept these: a negation, another spelling, and the name of its positionals.
+    // The parser library, citty, would accept the next three options: a negated option, a
+    // camel-case spelling, and `_`, which is citty's name for the positional arguments.
     [["--no-quiet", "x"], notAnEntry("--no-quiet")],
     [["--ifLast=1", "x"], "unknown option --ifLast\nDid you mean '--if-last'?"],
     [["-_-"], notAnEntry("-_-")],
@@ -69,11 +72,11 @@ describe("the command line", () => {
         "no entry to append\nUsage:\n    ./raft send ENTRY... | - | --file FILE\n",
       ),
     ],
-  ])("rejects %j with one message", async (typed, problem) => {
+  ])("rejects the arguments %j with exactly one message", async (typed, problem) => {
     expect(await problems(typed)).toEqual([problem]);
   });
 
-  it("reports all problems together", async () => {
+  it("reports all problems of a command line together", async () => {
     expect(await problems(["--timout", "--quiet=1", "x"])).toEqual([
       "unknown option --timout\nDid you mean '--timeout'?",
       "option --quiet does not take a value",
@@ -91,17 +94,17 @@ describe("the command line", () => {
     [["add", "-5"], "unknown option -5"],
     [["ad", "4"], "unknown subcommand \"ad\" for './raft pick'\nDid you mean './raft pick add'?"],
     [["toString"], "unknown subcommand \"toString\" for './raft pick'\nExpected add or remove."],
-  ])("rejects the positional arguments %j", async (typed, problem) => {
+  ])("rejects the invalid positional arguments %j", async (typed, problem) => {
     expect(await problems(typed, choice)).toEqual([problem]);
   });
 
-  it("accepts negative numbers as entries, in order and between options", async () => {
+  it("accepts negative numbers as entries, even between options, and preserves their order", async () => {
     const args = await reader(sendCommand, "-5", "a", "-q", "-.5", "--timeout", "-1", "-3 °C", "-");
     expect(args.positionals).toEqual(["-5", "a", "-.5", "-3 °C", "-"]);
     expect([args.isEnabled("quiet"), args.text("timeout")]).toEqual([true, "-1"]);
   });
 
-  it("takes everything after -- as entries", async () => {
+  it("treats every argument after -- as an entry", async () => {
     const args = await reader(sendCommand, "a", "--", "--json", "--no-x", "--", "-h");
     expect([args.positionals, args.isEnabled("json")]).toEqual([
       ["a", "--json", "--no-x", "--", "-h"],
@@ -109,7 +112,7 @@ describe("the command line", () => {
     ]);
   });
 
-  it("requires a key before a program, and never uses the program's name as the key", async () => {
+  it("rejects `raft once -- PROGRAM` instead of using the program's name as the missing key", async () => {
     const missing = ['missing KEY before "--"\nUsage:\n    ./raft once KEY -- COMMAND...'];
     expect(await problems(["--", "sh", "./job.sh"], onceCommand)).toEqual(missing);
     expect(await problems(["--json", "--", "sh"], onceCommand)).toEqual(missing);
@@ -117,7 +120,7 @@ describe("the command line", () => {
   });
 
   it.each([[[]], [["--"]]])(
-    "leaves a program's options to the program, after %j",
+    "passes the options that follow a program's name to that program (separator: %j)",
     async (dashes) => {
       const program = ["sh", "--no-wait", "--help", "-_", "--ttl", "9s", "--", "-v"];
       const args = await reader(lockCommand, "db", "--ttl", "6s", ...dashes, ...program);
@@ -130,7 +133,7 @@ describe("the command line", () => {
     },
   );
 
-  it("reads --no-wait before and after the lock's name", async () => {
+  it("accepts --no-wait both before and after the name of the lock", async () => {
     expect((await reader(lockCommand, "--no-wait", "db", "sh")).isEnabled("no-wait")).toBe(true);
     expect((await reader(lockCommand, "db", "--no-wait", "--", "sh")).isEnabled("no-wait")).toBe(
       true,
@@ -145,12 +148,12 @@ describe("the command line", () => {
     [["--", "--help"], "ok"],
     [["try --help"], "ok"],
     [["--request-id=--help", "x"], "ok"],
-  ])("treats %j as %s", async (typed, type) => {
+  ])("recognizes a help flag only where it is an option (%j gives %s)", async (typed, type) => {
     expect((await parseLine(sendCommand, typed)).type).toBe(type);
   });
 
   it.each(["-fn5", "-fn 5", "-f -n5", "-n 5 -f", "--tail=5 --follow"])(
-    "reads the value in %s",
+    "parses the combined or separate options in %s",
     async (line) => {
       const args = await reader(logCommand, ...line.split(" "));
       expect([args.text("tail"), args.isEnabled("follow"), args.positionals]).toEqual([
@@ -162,7 +165,7 @@ describe("the command line", () => {
   );
 });
 
-describe("the nearest word", () => {
+describe("nearestWord", () => {
   it.each([
     ["stauts", "status"],
     ["sned", "send"],
@@ -172,10 +175,12 @@ describe("the nearest word", () => {
     ["vers", "version"],
     ["banana", null],
     ["x", null],
-  ])("of %s is %s", (typed, word) => expect(nearestWord(typed, COMMAND_NAMES)).toBe(word));
+  ])("maps the misspelled command %s to %s", (typed, word) =>
+    expect(nearestWord(typed, COMMAND_NAMES)).toBe(word),
+  );
 });
 
-describe("values", () => {
+describe("option values", () => {
   const cases: readonly (readonly [(text: string) => Parsed<unknown>, string, unknown])[] = [
     [parseDuration, "500ms", 500],
     [parseDuration, "5s", 5_000],
@@ -217,12 +222,15 @@ describe("values", () => {
     [parseHttpAddress, ":8080", null],
     [parseHttpAddress, "80x", null],
   ];
-  it.each(cases)("%# %o of %s", (parse, typed, value) => {
-    const parsed = parse(typed);
-    expect(parsed.ok ? parsed.value : null).toEqual(value);
-  });
+  it.each(cases)(
+    "parses a valid value and rejects an invalid one (case %#: %o with %s)",
+    (parse, typed, value) => {
+      const parsed = parse(typed);
+      expect(parsed.ok ? parsed.value : null).toEqual(value);
+    },
+  );
 
-  it("come from the flag, then from the environment, where empty is unset", () => {
+  it("prefers the option to the environment variable, and treats an empty variable as unset", () => {
     const read = (args: object, environment: object): number =>
       new ArgumentReader({ ...args }, { ...environment }).read("timeout", parseDuration, 2_000);
     expect(read({ timeout: "1s" }, { RAFT_TIMEOUT: "9s" })).toBe(1_000);
@@ -231,7 +239,7 @@ describe("values", () => {
     expect(read({}, {})).toBe(2_000);
   });
 
-  it("that wait for less than a tenth of a second say so: a bare 5 was meant as seconds", () => {
+  it("rejects a very short timeout without a unit, because the user probably meant seconds", () => {
     expect(parseTimeout("5")).toEqual({
       ok: false,
       rule: "add a unit, either 5s for seconds or 5ms for milliseconds",
@@ -242,7 +250,7 @@ describe("values", () => {
   });
 });
 
-describe("commands to paste", () => {
+describe("shellQuote", () => {
   it.each<[string, string, string?]>([
     ["oi", "oi"],
     ["-5 graus", '"-5 graus"'],
@@ -254,20 +262,20 @@ describe("commands to paste", () => {
     ["C:\\my lab\\", '"C:\\my lab\\\\"', "win32"],
     ["it's", '"it\'s"', "win32"],
     ['say "hi"', '"say ""hi"""', "win32"],
-    // PowerShell makes three words of it.
+    // PowerShell would split the unquoted text into three arguments.
     ["1,2,3", '"1,2,3"', "win32"],
-  ])("%s is quoted as %s (%s)", (word, quoted, platform) =>
+  ])("quotes %s as %s (platform: %s)", (word, quoted, platform) =>
     expect(shellQuote(word, platform)).toBe(quoted),
   );
 
-  it("show what the background said last, harmless for a terminal", () => {
+  it("returns the last 30 lines of a node's output, with control characters escaped", () => {
     const log = Array.from({ length: 38 }, (_, at) => `line ${at}\n`).join("") + "\u001b[2J\n";
     const words = logTailLines(new TextEncoder().encode(log));
     expect([words.length, words[0], words.at(-1)]).toEqual([30, "line 9", "\\x1b[2J"]);
     expect(logTailLines(new Uint8Array())).toEqual([]);
   });
 
-  it("go to the background without their -d", () => {
+  it("removes -d and --detach from the arguments for the background process", () => {
     expect(withoutDetach(["up", "--id", "1", "-d"])).toEqual(["up", "--id", "1"]);
     expect(withoutDetach(["up", "-vd", "--id=1", "--detach"])).toEqual(["up", "-v", "--id=1"]);
   });

@@ -1,4 +1,4 @@
-/** From whom `raft backup` reads, against scripted nodes on virtual time. */
+/** Tests how `raft backup` reads the log from a cluster, using fake nodes and a fake clock. */
 
 import { describe, expect, it } from "vitest";
 import { readRecordPages } from "../../../src/cli/commands/backup.ts";
@@ -6,11 +6,11 @@ import { connectedWithMany, refusal } from "../../support/client/fake-cluster.ts
 
 const { signal } = new AbortController();
 
-/** Of 31 entries, node 1 being their leader. */
+/** Connects a client to a fake cluster whose log has 31 entries and whose leader is node 1. */
 const filled = () => connectedWithMany(30);
 
-describe("what a backup reads", () => {
-  it("comes from the next node where one falls silent, without a gap, and not from the leader", async () => {
+describe("readRecordPages", () => {
+  it("continues from the next follower without a gap if a node stops responding", async () => {
     const { cluster, client } = await filled();
     const pages = readRecordPages(client, [2, 3, undefined], undefined, signal);
     let next = 1;
@@ -26,7 +26,7 @@ describe("what a backup reads", () => {
     expect(new Set(reads.map(({ node }) => node))).toEqual(new Set([2, 3]));
   });
 
-  it("begins where the log does, unless a place was named that is gone", async () => {
+  it("starts at the first retained entry by default, and fails if the requested index was trimmed", async () => {
     const { cluster, client } = await filled();
     cluster.trim(20);
     const first = await cluster.time.settled(
@@ -37,7 +37,7 @@ describe("what a backup reads", () => {
     await expect(cluster.time.settled(gone)).rejects.toMatchObject({ code: "TRIMMED" });
   });
 
-  it("is refused where the copy has more than the log, which is another history then", async () => {
+  it("fails with BACKUP_MISMATCH if the existing backup is longer than the cluster's log", async () => {
     const { cluster, client } = await filled();
     const after = (last: number) =>
       cluster.time.settled(readRecordPages(client, [2], last + 1, signal).next());
@@ -45,7 +45,7 @@ describe("what a backup reads", () => {
     await expect(after(32)).rejects.toMatchObject({ code: "BACKUP_MISMATCH" });
   });
 
-  it("comes from a single node, too, that has failed once", async () => {
+  it("retries after one failure even if there is only one node to read from", async () => {
     const { cluster, client } = await filled();
     let failures = 1;
     for (const node of cluster.nodes.values())
@@ -54,7 +54,7 @@ describe("what a backup reads", () => {
     expect(page.value).toMatchObject({ firstIndex: 1 });
   });
 
-  it("is an error once every node has failed", async () => {
+  it("fails after the read has failed on every node", async () => {
     const { cluster, client } = await filled();
     cluster.noLeader();
     const none = readRecordPages(client, [2, 3, undefined], 1, signal).next();

@@ -1,4 +1,4 @@
-/** What `raft bench` prints, value by value. */
+/** Tests the text and JSON reports of `raft bench`. */
 import { describe, expect, it } from "vitest";
 import type { LoadFigures } from "../../../src/bench/load.ts";
 import { benchJson, type BenchResult, formatBenchReport } from "../../../src/cli/commands/bench.ts";
@@ -28,8 +28,8 @@ function result(changes: Partial<LoadFigures> = {}, problems: string[] = []): Be
   };
 }
 
-describe("raft bench", () => {
-  it("tells of an open loop that could not be followed", () => {
+describe("raft bench report", () => {
+  it("reports the shortfall if the benchmark did not reach the requested rate", () => {
     const text = formatBenchReport(OPEN, result({ entries: 20_000, timed: 25_000, unsent: 300 }));
     expect(text).toContain("3 clients, 5000 entries per second, 100 bytes per entry");
     expect(text).toContain("from the time at which each entry was scheduled");
@@ -40,7 +40,7 @@ describe("raft bench", () => {
     expect(kept).not.toContain("of the requested rate");
   });
 
-  it("never says verified of a log that is not as it was acknowledged", () => {
+  it("reports a failed verification if acknowledged entries are missing from the log", () => {
     const broken = result({}, ["entry 4 was acknowledged at 7 and is not in the log"]);
     expect(formatBenchReport(WISH, broken)).not.toContain("Verified");
     expect(formatBenchReport(WISH, broken)).toContain(
@@ -51,7 +51,7 @@ describe("raft bench", () => {
     expect(benchJson(WISH, fewer, false)).toMatchObject({ verified: false });
   });
 
-  it("shows the figures of a load that could not be read back, and says that it is not verified", () => {
+  it("shows the statistics but marks them as not verified if the log could not be read back", () => {
     const unread = { ...result({ seconds: 2.2 }), verification: null };
     const text = formatBenchReport(WISH, unread);
     expect(text).toContain("Measured for 2.2 s of the requested 5 s.\n");
@@ -62,7 +62,7 @@ describe("raft bench", () => {
     expect(benchJson(WISH, unread, false)).toMatchObject({ verified: false, seconds: 2.2 });
   });
 
-  it("shows no figures when nothing was measured", () => {
+  it("shows no statistics if nothing was measured", () => {
     const nothing = { ...result({ timed: 0 }), acknowledged: 0, span: null };
     expect(formatBenchReport(WISH, nothing)).toBe(
       [

@@ -34,7 +34,7 @@ describe("formatClientError", () => {
     );
   });
 
-  it("replaces advice that is meant for programmers", () => {
+  it("replaces advice for library users with advice for command-line users", () => {
     const error = new RaftError("CORRUPT_RESPONSE", "corrupt", { advice: "Verify the data." });
     expect(formatClientError(error)).toMatch(/^corrupt\nNothing was changed.*'raft verify'\.$/);
   });
@@ -56,7 +56,7 @@ describe("exitCodeOf", () => {
     ["OUTCOME_UNKNOWN", 5],
     ["CORRUPT_LOG", 7],
     ["TRIMMED", 8],
-  ] as const)("maps %s to %i", (code, exitCode) => {
+  ] as const)("maps the error code %s to exit code %i", (code, exitCode) => {
     expect(exitCodeOf({ code })).toBe(exitCode);
   });
 });

@@ -1,4 +1,4 @@
-/** The default that `--help` shows for an option is the value that the command uses. */
+/** Checks that the default that `--help` shows for an option is the value that the command uses. */
 
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { ArgumentReader } from "../../../src/cli/args/argument-reader.ts";
@@ -12,7 +12,7 @@ import { RaftClient } from "../../../src/client/client.ts";
 import { datagramSizeLimits } from "../../../src/os/host.ts";
 import { commandContext, endOf, linuxMachine, parseLine } from "../../support/cli/cli-fixture.ts";
 
-/** The arguments without which a command does not get as far as connecting. */
+/** The arguments that each command requires before it connects to a cluster, by command name. */
 const REQUIRED: Readonly<Record<string, readonly string[]>> = {
   up: ["--id", "1"],
   send: ["hello"],
@@ -22,9 +22,12 @@ const REQUIRED: Readonly<Record<string, readonly string[]>> = {
   restore: ["/backup", "--id", "1"],
 };
 
-/** Returns a value that depends on what `command` uses for `option`, given these arguments. */
+/**
+ * Parses `argv` for `command`, and returns a value that changes whenever the effective value of
+ * `option` changes.
+ */
 async function effectOf(command: RaftCommand, option: string, typed: readonly string[]) {
-  // `lock` and `consume` read the TTL only if they get a name.
+  // `raft lock` and `raft consume` read the TTL only if the command line includes a name.
   const words = option === "ttl" ? ["name"] : (REQUIRED[command.name] ?? []);
   const parsed = await parseLine(command, [...words, ...typed]);
   if (parsed.type !== "ok") throw new Error(JSON.stringify(parsed));
@@ -56,7 +59,7 @@ const options = (await loadAllCommands()).flatMap((command) =>
 
 afterEach(() => void vi.restoreAllMocks());
 
-describe("the default in --help", () => {
+describe("option defaults in --help", () => {
   const numeric = options.flatMap(({ command, option, text }) => {
     const [, number, unit = ""] = /^(\d+)(ms|s)?(?:$|[,;])/.exec(text) ?? [];
     return number === undefined
@@ -64,21 +67,24 @@ describe("the default in --help", () => {
       : [[command.name, option, Number(number), unit, command] as const];
   });
 
-  it("is a duration for every --timeout", () => {
+  it("shows a numeric default for every --timeout option", () => {
     const timeouts = options.filter(({ option }) => option === "timeout");
     expect(timeouts.length).toBeGreaterThan(10);
     expect(numeric.filter(([, option]) => option === "timeout")).toHaveLength(timeouts.length);
   });
 
-  it.each(numeric)("of %s --%s is %d%s", async (_name, option, number, unit, command) => {
-    const effect = await effectOf(command, option, []);
-    expect(await effectOf(command, option, [`--${option}=${number}${unit}`])).toEqual(effect);
-    expect(await effectOf(command, option, [`--${option}=${number + 1}${unit}`])).not.toEqual(
-      effect,
-    );
-  });
+  it.each(numeric)(
+    "shows the default that the command really uses (%s --%s: %d%s)",
+    async (_name, option, number, unit, command) => {
+      const effect = await effectOf(command, option, []);
+      expect(await effectOf(command, option, [`--${option}=${number}${unit}`])).toEqual(effect);
+      expect(await effectOf(command, option, [`--${option}=${number + 1}${unit}`])).not.toEqual(
+        effect,
+      );
+    },
+  );
 
-  it("says that an option is required only where the command fails without it", async () => {
+  it("marks an option as required only if the command fails without that option", async () => {
     const required = options.filter(({ text }) => text.startsWith("required"));
     const names = required.map(({ command, option }) => `${command.name} --${option}`);
     expect(names).toEqual(["up --id", "trim --before", "restore --id"]);

@@ -1,4 +1,7 @@
-/** The help: it names what exists, all of it, and nothing else. */
+/**
+ * Checks that the `--help` texts are complete, fit the terminal, and mention only commands and
+ * options that exist.
+ */
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -16,14 +19,14 @@ const commands = (await Promise.all(COMMAND_NAMES.map(loadCommand))).filter(
   (command) => command !== null,
 );
 
-/** Words of a command line, without quotes. */
+/** Splits a command line into arguments, and removes the double quotes around them. */
 function words(line: string): string[] {
   return [...line.matchAll(/"([^"]*)"|(\S+)/g)].map((match) => match[1] ?? match[2] ?? "");
 }
 
 describe("raft --help", () => {
   const help = formatMainHelp("./raft", "1.0.0", commands, GUIDES);
-  it("names every command with its summary", () => {
+  it("lists every command", () => {
     for (const { name } of commands) expect(help).toMatch(new RegExp(`^  ${name} `, "m"));
   });
   it("shows the usage first, groups the commands, lists the guides and fits 80 columns", () => {
@@ -42,7 +45,7 @@ describe("raft --help", () => {
     for (const { name } of GUIDES) expect(guides).toMatch(new RegExp(`^  ${name} `, "m"));
     for (const line of help.split("\n")) expect(line.length).toBeLessThanOrEqual(80);
   });
-  it("names every variable and every exit code", () => {
+  it("lists every environment variable and every exit code", () => {
     for (const variable of Object.values(FLAG_VARIABLES)) expect(help).toContain(variable);
     for (const code of [0, 1, 2, 3, 4, 5, 6, 7, 8, 124, 125, 126, 127, 130])
       expect(help).toMatch(new RegExp(`^ +${code}  `, "m"));
@@ -54,7 +57,7 @@ describe.each(commands.map((command) => [command.name, command] as const))(
   (_name, command: RaftCommand) => {
     const help = formatCommandHelp("./raft", command);
 
-    it("fits 80 columns, and breaks no command", () => {
+    it("fits 80 columns and never breaks a quoted command across lines", () => {
       for (const line of help.split("\n")) {
         expect(line.length).toBeLessThanOrEqual(80);
         expect(line.replaceAll(/[^`]/g, "").length % 2, line).toBe(0);
@@ -64,7 +67,7 @@ describe.each(commands.map((command) => [command.name, command] as const))(
       expect(said.replaceAll(/`[^`]*`/g, "")).not.toMatch(name);
     });
 
-    it("names all its flags, their variables, its exit codes, and examples", () => {
+    it("lists all options, environment variables and exit codes of the command, and has an example", () => {
       for (const flag of Object.keys(command.args)) expect(help).toContain(`--${flag}`);
       for (const [flag, variable] of Object.entries(FLAG_VARIABLES))
         expect(help.includes(variable)).toBe(flag in command.args);
@@ -73,7 +76,7 @@ describe.each(commands.map((command) => [command.name, command] as const))(
       expect(command.examples.length).toBeGreaterThan(0);
     });
 
-    it("shows a default, or that it is required, for every option that takes a value", () => {
+    it('shows a default or the word "required" for every option that takes a value', () => {
       const [, options = ""] = /\nOptions:\n(.*?)\n\n/s.exec(help) ?? [];
       const rows = options
         .split(/\n(?= {2}(?:-\w, | {4})--)/)
@@ -85,19 +88,19 @@ describe.each(commands.map((command) => [command.name, command] as const))(
         );
     });
 
-    it("has no flag that is not in the table", () => {
+    it("mentions only options that exist", () => {
       for (const flag of help.match(/(?<=\s)--[a-z-]+/g) ?? [])
         expect(["--help", "--version", ...Object.keys(FLAGS).map((name) => `--${name}`)]).toContain(
           flag,
         );
     });
 
-    it("names only commands that exist", () => {
+    it("mentions only commands that exist", () => {
       for (const [, name] of help.matchAll(/\.\/raft ([a-z-]+)/g))
         expect(NAMES_AND_ALIASES).toContain(name);
     });
 
-    it("has examples that would be accepted", async () => {
+    it("shows only examples that the parser accepts", async () => {
       for (const [line] of command.examples) {
         const [name = "", ...rest] = words(line.split(/ \|\| | < /)[0] ?? "");
         const meant = await loadCommand(name);
@@ -108,14 +111,14 @@ describe.each(commands.map((command) => [command.name, command] as const))(
   },
 );
 
-describe("the commands", () => {
-  it("are known by their names and aliases, and by nothing that every object has", async () => {
+describe("command registry", () => {
+  it("finds a command by its alias, but not by an inherited property name such as toString", async () => {
     expect((await loadCommand("down"))?.name).toBe("stop");
     expect(await loadCommand("toString")).toBe(null);
     expect(await loadCommand("constructor")).toBe(null);
   });
 
-  it("name each letter once", () => {
+  it("uses each short option at most once per command, and reserves -h for help", () => {
     for (const command of commands) {
       const letters = Object.values(command.args).flatMap(({ alias }) => alias ?? []);
       expect(new Set(letters).size).toBe(letters.length);
@@ -125,8 +128,8 @@ describe("the commands", () => {
 });
 
 // ---------------------------------------------------------------------------------------------
-// What a shell makes of Tab, typed to the shell itself.
 
+/** Returns the script that `raft completion` prints for `shell`. */
 async function scriptFor(shell: string): Promise<string> {
   let script = "";
   const terminal = { writeOutput: async (text: string) => void (script += text) };
@@ -135,12 +138,16 @@ async function scriptFor(shell: string): Promise<string> {
   return script;
 }
 
+/**
+ * The shells to test. Each row has the shell's name, the flags that skip its startup files, and
+ * code that defines a fake `raft` command, which prints its arguments.
+ */
 const SHELLS = [
   ["bash", ["--norc"], 'raft() { echo "<$*>"; }'],
   ["zsh", ["-f"], 'autoload -U compinit; compinit -uD; raft() { echo "<$*>"; }'],
   ["fish", ["--no-config"], 'function raft; echo "<$argv>"; end'],
 ] as const;
-/** What is typed before Tab, and what there is after it. */
+/** Pairs of the text before the user presses Tab and the expected text after completion. */
 const LINES = [
   ["tra", "transfer-leader"],
   ["up --loc", "up --local"],
@@ -148,33 +155,35 @@ const LINES = [
   ["help ht", "help http"],
 ] as const;
 
-for (const [shell, flags, setUp] of SHELLS) {
-  const isMissing = Bun.which(shell) === null;
-  if (isMissing) console.warn(`skipped: what ${shell} makes of Tab (there is no ${shell})`);
-  it.skipIf(isMissing)(`${shell} completes commands, flags and words`, async () => {
-    const directory = temporaryFolder("completion");
-    const file = join(directory, "script");
-    writeFileSync(file, `${setUp}\n${await scriptFor(shell)}`);
-    let text = "";
-    const child = Bun.spawn([shell, ...flags, "-i"], {
-      cwd: directory,
-      env: { PATH: process.env["PATH"], HOME: directory, TERM: "dumb" },
-      terminal: { data: (_, chunk) => void (text += new TextDecoder().decode(chunk)) },
+describe("raft completion", () => {
+  for (const [shell, flags, setUp] of SHELLS) {
+    const isMissing = Bun.which(shell) === null;
+    if (isMissing) console.warn(`skipped: what ${shell} makes of Tab (there is no ${shell})`);
+    it.skipIf(isMissing)(`completes commands, options and subcommands in ${shell}`, async () => {
+      const directory = temporaryFolder("completion");
+      const file = join(directory, "script");
+      writeFileSync(file, `${setUp}\n${await scriptFor(shell)}`);
+      let text = "";
+      const child = Bun.spawn([shell, ...flags, "-i"], {
+        cwd: directory,
+        env: { PATH: process.env["PATH"], HOME: directory, TERM: "dumb" },
+        terminal: { data: (_, chunk) => void (text += new TextDecoder().decode(chunk)) },
+      });
+      onTestFinished(async () => {
+        child.kill("SIGKILL");
+        await child.exited;
+      });
+      child.terminal?.write(`source ${file}\n`);
+      for (const [typed, whole] of LINES) {
+        child.terminal?.write(`raft ${typed}\t\n`);
+        await expect.poll(() => text, { timeout: 10_000 }).toContain(`<${whole}>`);
+      }
     });
-    onTestFinished(async () => {
-      child.kill("SIGKILL");
-      await child.exited;
-    });
-    child.terminal?.write(`source ${file}\n`);
-    for (const [typed, whole] of LINES) {
-      child.terminal?.write(`raft ${typed}\t\n`);
-      await expect.poll(() => text, { timeout: 10_000 }).toContain(`<${whole}>`);
-    }
-  });
-}
+  }
 
-it("fish is told what each flag means", async () => {
-  expect(await scriptFor("fish")).toMatch(
-    /^complete -c raft -n '__fish_seen_subcommand_from up' -l detach -s d -d 'Run the node in the background/m,
-  );
+  it("includes the description of each option in the script for fish", async () => {
+    expect(await scriptFor("fish")).toMatch(
+      /^complete -c raft -n '__fish_seen_subcommand_from up' -l detach -s d -d 'Run the node in the background/m,
+    );
+  });
 });

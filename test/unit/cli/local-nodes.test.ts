@@ -1,4 +1,4 @@
-/** The nodes whose data lies on this machine, in the usual place and where people work. */
+/** Tests how commands find the data directories of the nodes on this machine. */
 
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
@@ -19,6 +19,10 @@ const usual = nodeIn(1, "state", "raft", "raft", "1");
 const below = nodeIn(2, "work", "d2");
 const further = nodeIn(3, "work", "ours", "3");
 
+/**
+ * Returns the data directories that `findLocalNodes` finds from `workingDirectory`. Also checks
+ * that the default location contains only node 1.
+ */
 function near(workingDirectory: string): readonly string[] {
   const environment = { XDG_STATE_HOME: join(folder, "state") };
   const machine = linuxMachine({ environment, workingDirectory });
@@ -26,7 +30,7 @@ function near(workingDirectory: string): readonly string[] {
   return findLocalNodes(machine).map(({ directory }) => directory);
 }
 
-describe("stopped nodes that were founded together", () => {
+describe("summarizeLocalNodes", () => {
   const start = (cluster: string, ...path: string[]) => {
     const nodes = [1, 2, 3].map((id) => {
       const founding = { ...BOOTSTRAP_RECORD, cluster };
@@ -38,7 +42,7 @@ describe("stopped nodes that were founded together", () => {
     return summarizeLocalNodes(nodes, suggestions).map((node) => node.startCommand);
   };
 
-  it("by --local are started together, wherever their data is", () => {
+  it("suggests one `up --local` command for all nodes of a local cluster, with --data-dir if needed", () => {
     const usually = start("local", "together", "raft", "local");
     expect(usually).toEqual(Array(3).fill("./raft up --local 3"));
     const elsewhere = start("local", "mine");
@@ -48,18 +52,18 @@ describe("stopped nodes that were founded together", () => {
   });
 });
 
-describe("nodes near a person", () => {
-  it("are none where one was wiped", () => {
+describe("findLocalNodes", () => {
+  it("ignores a data directory that was wiped", () => {
     wipeDirectory(nodeIn(4, "state", "raft", "raft", "4"));
     expect(near(join(folder, "nowhere"))).toEqual([usual]);
   });
 
-  it("are those in the usual place, below the working directory, and one further down", () => {
+  it("finds nodes in the default location and up to two levels below the working directory", () => {
     expect(near(join(folder, "work"))).toEqual([usual, below, further]);
     expect(near(join(folder, "nowhere"))).toEqual([usual]);
   });
 
-  it("are also one whose data is the working directory itself, each once", () => {
+  it("finds a node whose data directory is the working directory, and lists no node twice", () => {
     expect(near(below)).toEqual([usual, below]);
     expect(near(usual)).toEqual([usual]);
   });

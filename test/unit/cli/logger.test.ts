@@ -1,4 +1,4 @@
-/** The formats and levels of the logger, and the guide that lists its events. */
+/** Tests the formats and levels of the logger, and the guide that lists the log events. */
 
 import { readFileSync } from "node:fs";
 import { describe, expect, it, vi } from "vitest";
@@ -34,7 +34,7 @@ function linesOf(
   return said.flatMap((text) => text.split("\n"));
 }
 
-describe("the logger", () => {
+describe("logger", () => {
   it("shows only the time of day and a label on a terminal", () => {
     expect(linesOf([lost], {}, true)).toEqual([
       "14:05:02  error: no quorum",
@@ -58,12 +58,15 @@ describe("the logger", () => {
     [0, "2026-01-01T00:00:00.005Z"],
     [-330, "2026-01-01T05:30:00.005+05:30"],
     [210, "2025-12-31T20:30:00.005-03:30"],
-  ])("states the local time zone if UTC is %i minutes ahead", (minutes, timestamp) => {
-    const zone = vi.spyOn(Date.prototype, "getTimezoneOffset").mockReturnValue(minutes);
-    const [line = ""] = linesOf([{ ...lost, timeMs: Date.UTC(2026, 0, 1) + 5 }], {});
-    zone.mockRestore();
-    expect(line.split(" ")[0]).toBe(timestamp);
-  });
+  ])(
+    "includes the local time zone in timestamps (UTC is %i minutes ahead)",
+    (minutes, timestamp) => {
+      const zone = vi.spyOn(Date.prototype, "getTimezoneOffset").mockReturnValue(minutes);
+      const [line = ""] = linesOf([{ ...lost, timeMs: Date.UTC(2026, 0, 1) + 5 }], {});
+      zone.mockRestore();
+      expect(line.split(" ")[0]).toBe(timestamp);
+    },
+  );
 
   it("writes one JSON object per event, even on a terminal", () => {
     const lines = linesOf([lost], { format: "json" }, true);
@@ -87,7 +90,7 @@ describe("the logger", () => {
     expect(logged.map(({ event }) => event)).toEqual(events.slice(0, count));
   });
 
-  it("logs the line of a child process unchanged", () => {
+  it("logs a JSON line from a child process unchanged", () => {
     const lines = linesOf([lost], { format: "json" });
     expect(linesOf(lines.map(parseChildLine), { format: "json", node: null })).toEqual(lines);
   });
@@ -97,7 +100,7 @@ describe("the logger", () => {
     (message) => expect(parseChildLine(message)).toEqual({ event: "process.output", message }),
   );
 
-  it("reports dropped lines in its own format", () => {
+  it("reports dropped lines in the configured log format", () => {
     const context = commandContext(linuxMachine(), [], []);
     let notice = "";
     context.terminal.neverBlock = (format) => void (notice = format?.(7) ?? "");
@@ -106,7 +109,7 @@ describe("the logger", () => {
   });
 });
 
-describe("the logging guide", () => {
+describe("logging guide", () => {
   it("lists every event once, with its level", () => {
     const guide = readFileSync(new URL("../../../src/docs/logging.md", import.meta.url), "utf8");
     const listed = [...guide.matchAll(/^- `(\w+\.\w+)` \((\w+)\): \S/gm)];

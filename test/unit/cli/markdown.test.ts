@@ -8,7 +8,7 @@ function format(markdown: string, columns = 40): string[] {
 }
 
 describe("formatMarkdown", () => {
-  it("underlines headings and wraps paragraphs again", () => {
+  it("underlines headings and rewraps paragraphs to the terminal width", () => {
     const lines = format("# Title\n## Part\none\ntwo **three** four", 13);
     expect(lines).toEqual(["Title", "=====", "", "Part", "----", "", "one two three", "four"]);
   });
@@ -55,7 +55,7 @@ describe("formatMarkdown", () => {
     ["[Backup](#backup)", '"Backup"'],
     ["[Raft](https://raft.github.io/)", "Raft (https://raft.github.io/)"],
     ["[library](../client/README.md)", "library (src/client/README.md in the source code)"],
-  ])("shows where the link %s leads", (link, expected) => {
+  ])("shows the target of the link %s", (link, expected) => {
     expect(format(link, 80)).toEqual([expected]);
   });
 });

@@ -1,22 +1,27 @@
-/** What a person sees while a member joins. */
+/** Tests the progress line that `raft members` shows while a new member copies the log. */
 
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { formatJoinProgress } from "../../../src/cli/commands/members.ts";
 
-it.each([
-  [0, 0, "Node 4 is joining: copied 25000 of 41000 entries (Ctrl-C only stops waiting)"],
-  [
-    8_000,
-    4_000,
-    "Node 4 is joining: copied 25000 of 41000 entries, 2000/s, 8s left (Ctrl-C only stops waiting)",
-  ],
-])("after %i entries in %i ms: %s", (copied, spentMs, line) => {
-  const fact = {
-    type: "joining",
-    id: 4,
-    entries: 25_000,
-    totalEntries: 41_000,
-    waitingFor: [],
-  } as const;
-  expect(formatJoinProgress(fact, copied, spentMs)).toBe(line);
+describe("formatJoinProgress", () => {
+  it.each([
+    [0, 0, "Node 4 is joining: copied 25000 of 41000 entries (Ctrl-C only stops waiting)"],
+    [
+      8_000,
+      4_000,
+      "Node 4 is joining: copied 25000 of 41000 entries, 2000/s, 8s left (Ctrl-C only stops waiting)",
+    ],
+  ])(
+    "shows the rate and the time left only after entries have been copied (%i entries in %i ms)",
+    (copied, spentMs, line) => {
+      const fact = {
+        type: "joining",
+        id: 4,
+        entries: 25_000,
+        totalEntries: 41_000,
+        waitingFor: [],
+      } as const;
+      expect(formatJoinProgress(fact, copied, spentMs)).toBe(line);
+    },
+  );
 });

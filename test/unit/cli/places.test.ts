@@ -1,4 +1,6 @@
-/** Which cluster is meant, where its data is, and which key is used. */
+/**
+ * Tests the default locations of data directories, and the executable's name in suggested commands.
+ */
 
 import {
   chmodSync,
@@ -33,14 +35,34 @@ const noHome = (): string => {
   throw new Error("no passwd entry");
 };
 
-describe("a hint names the cluster", () => {
+describe("readTarget", () => {
   const machine = linuxMachine({ environment: { XDG_STATE_HOME: "/nowhere" } });
   it.each([
-    ["not where nobody typed one", {}, [], ""],
-    ["where it was typed", { cluster: "raft" }, ["g4"], " --cluster raft"],
-    ["that runs here, for others do not see that", {}, ["g4"], " --cluster g4"],
-    ["not of --local, which all commands find", {}, ["local"], ""],
-    ["of --local where its data is elsewhere", { "data-dir": "d" }, ["local"], " --cluster local"],
+    ["omits --cluster from suggested commands for the default cluster", {}, [], ""],
+    [
+      "includes --cluster in suggested commands if the user specified it",
+      { cluster: "raft" },
+      ["g4"],
+      " --cluster raft",
+    ],
+    [
+      "includes --cluster in suggested commands if the cluster was inferred from the running nodes",
+      {},
+      ["g4"],
+      " --cluster g4",
+    ],
+    [
+      "omits --cluster from suggested commands for a cluster started with --local",
+      {},
+      ["local"],
+      "",
+    ],
+    [
+      "includes --cluster in suggested commands for a --local cluster with a custom data directory",
+      { "data-dir": "d" },
+      ["local"],
+      " --cluster local",
+    ],
   ])("%s", (_, args, running, flag) => {
     const reader = new ArgumentReader(args, {});
     const { suggestions } = readTarget(reader, commandContext(machine, [], []), running);
@@ -50,20 +72,23 @@ describe("a hint names the cluster", () => {
   });
 });
 
-describe("where the data is", () => {
+describe("default data directory", () => {
   it.each([
     ["linux", {}, "/home/ana", "/home/ana/.local/state/raft/raft/1"],
     ["linux", { XDG_STATE_HOME: "/var/state" }, "", "/var/state/raft/raft/1"],
     ["linux", { XDG_STATE_HOME: "relative" }, "/home/ana", "/home/ana/.local/state/raft/raft/1"],
     ["darwin", {}, "/Users/ana", "/Users/ana/Library/Application Support/raft/raft/1"],
     ["win32", { LOCALAPPDATA: "C:\\data" }, "", "C:\\data\\raft\\raft\\1"],
-  ])("on %s, with %j and home %j: %s", (platform, environment, home, directory) => {
-    const machine = linuxMachine({ platform, environment, homeDirectory: () => home });
-    expect(userDataDirectory(machine, "raft", 1)).toBe(directory);
-  });
+  ])(
+    "follows the convention of %s (environment %j, home %j)",
+    (platform, environment, home, directory) => {
+      const machine = linuxMachine({ platform, environment, homeDirectory: () => home });
+      expect(userDataDirectory(machine, "raft", 1)).toBe(directory);
+    },
+  );
 
   it.each([noHome, () => "", () => "nowhere"])(
-    "is asked for when the account has no home (%#)",
+    "asks for --data-dir if the user has no home directory (case %#)",
     (homeDirectory) => {
       expect(() => stateDirectory(linuxMachine({ homeDirectory }))).toThrow(
         "there is no default data directory, because this user has no home directory\nChoose a directory with --data-dir DIR.",
@@ -72,34 +97,41 @@ describe("where the data is", () => {
   );
 });
 
-describe("a hint names the directory", () => {
+describe("CommandSuggestions.up", () => {
   const elsewhere = { id: 2, userHost: "lab-08", dataDir: null };
   const suggestions = new CommandSuggestions("./raft").with({
     directoryOf: (id) => (id === 1 ? "/home/ana/d1" : null),
     usesCustomDirectories: true,
   });
   it.each([
-    ["not of a new node", suggestions.up(4), "./raft up --id 4"],
-    ["not of one in the usual place", suggestions.up(elsewhere), "./raft up --id 2"],
+    ["omits --data-dir for a new node", suggestions.up(4), "./raft up --id 4"],
+    [
+      "omits --data-dir for a node whose data is in the default location",
+      suggestions.up(elsewhere),
+      "./raft up --id 2",
+    ],
   ])("%s", (_, hint, text) => expect(hint).toBe(text));
 });
 
-it.each([
-  // cmd hands over what was typed, PowerShell the whole path.
-  [".\\raft.exe", ".\\raft.exe"],
-  ["C:\\lab\\raft.exe", ".\\raft.exe"],
-  ["C:\\other\\raft.exe", "C:\\other\\raft.exe"],
-  ["raft", "raft"],
-  ["build/out/raft", "build\\out\\raft"],
-])("on Windows %s is shown as %s, which both shells take", (argv0, shown) => {
-  const machine = linuxMachine({ platform: "win32", workingDirectory: "C:\\lab" });
-  expect(formatExecutable(machine, argv0)).toBe(shown);
+describe("formatExecutable", () => {
+  it.each([
+    // On Windows, cmd passes the executable's name as the user entered it, but PowerShell passes the
+    // full path.
+    [".\\raft.exe", ".\\raft.exe"],
+    ["C:\\lab\\raft.exe", ".\\raft.exe"],
+    ["C:\\other\\raft.exe", "C:\\other\\raft.exe"],
+    ["raft", "raft"],
+    ["build/out/raft", "build\\out\\raft"],
+  ])("shows %s as %s on Windows, which both cmd and PowerShell accept", (argv0, shown) => {
+    const machine = linuxMachine({ platform: "win32", workingDirectory: "C:\\lab" });
+    expect(formatExecutable(machine, argv0)).toBe(shown);
+  });
 });
 
-/** No account of this machine. */
+/** A user ID that belongs to no account on this machine. */
 const STRANGER = 60_001;
 
-describe("the key file", () => {
+describe("findKey", () => {
   const folder = temporaryFolder("key", afterAll);
   const machine = linuxMachine({
     environment: { XDG_CONFIG_HOME: folder },
@@ -124,7 +156,7 @@ describe("the key file", () => {
     expect(find).toThrow(sentence);
   }
 
-  it("is looked for beside the executable, then in the configuration folder", () => {
+  it("looks for the key file next to the executable first, and then in the configuration directory", () => {
     expect([beside, own]).toEqual([
       join(folder, "beside", "raft.key"),
       join(folder, "raft", "raft.key"),
@@ -132,19 +164,19 @@ describe("the key file", () => {
     expect(findKey(null, machine)).toBe(null);
     write(own, "g5");
     expect(findKey(null, machine)?.key.cluster).toBe("g5");
-    // A file where the folder would be holds no key.
+    // If the executable's directory is really a file, the search continues with the next location.
     expect(findKey(null, { ...machine, executableDirectory: own })?.key.cluster).toBe("g5");
     write(beside, "g4");
     expect(findKey(null, machine)?.key.cluster).toBe("g4");
   });
 
   it.runIf(process.getuid?.() === 0)(
-    "that a stranger laid beside the executable is refused, unless it is named",
+    "rejects another user's key file in a shared directory, unless --key-file specifies that file",
     () => {
       write(beside, "evil");
       chownSync(beside, STRANGER, STRANGER);
       expect(findKey(null, machine)?.key.cluster).toBe("evil");
-      // From now on others may lay files there.
+      // Make the directory writable by every user, like /tmp.
       chmodSync(join(folder, "beside"), 0o1777);
       expectRefused(/raft\.key: it belongs to user 60001 .*\n.* --key-file \S+raft\.key/);
       expect(findKey(beside, machine)?.key.cluster).toBe("evil");
@@ -160,7 +192,6 @@ describe("the key file", () => {
 });
 
 // ---------------------------------------------------------------------------------------------
-// What `raft up` does when sudo stands before it: root's home is not the user's.
 
 const folder = temporaryFolder("sudo", afterAll);
 
@@ -172,19 +203,24 @@ const machine = linuxMachine({
 const home = join(folder, "ana", ".local", "state", "raft");
 const theirs = makeNode(join(home, "g4", "2"), { cluster: "g4", id: 2 });
 
-it.each([
-  ["--id", "2"],
-  ["--local", "3"],
-])("up %s %s with sudo does not begin anew beside the user's own data", async (flag, value) => {
-  const typed = ["up", flag, value, "--cluster", "g4"];
-  const context = { ...commandContext(machine, typed, []), signal: AbortSignal.abort() };
-  const started = runTyped(upCommand, { [flag.slice(2)]: value, cluster: "g4" }, context);
-  await expect(started).rejects.toMatchObject({
-    exitCode: 8,
-    message:
-      `cannot start node 2 of cluster "g4" with sudo, because its data belongs to user ana\n` +
-      `The data is in ${theirs}. With sudo, the node would start with an empty data directory. ` +
-      `Run it as ana, without sudo:\n    ./raft up ${flag} ${value} --cluster g4`,
-  });
-  expect(existsSync(join(folder, "root"))).toBe(false);
+describe("raft up with sudo", () => {
+  it.each([
+    ["--id", "2"],
+    ["--local", "3"],
+  ])(
+    "rejects %s %s instead of starting with empty data if the invoking user already has data",
+    async (flag, value) => {
+      const typed = ["up", flag, value, "--cluster", "g4"];
+      const context = { ...commandContext(machine, typed, []), signal: AbortSignal.abort() };
+      const started = runTyped(upCommand, { [flag.slice(2)]: value, cluster: "g4" }, context);
+      await expect(started).rejects.toMatchObject({
+        exitCode: 8,
+        message:
+          `cannot start node 2 of cluster "g4" with sudo, because its data belongs to user ana\n` +
+          `The data is in ${theirs}. With sudo, the node would start with an empty data directory. ` +
+          `Run it as ana, without sudo:\n    ./raft up ${flag} ${value} --cluster g4`,
+      });
+      expect(existsSync(join(folder, "root"))).toBe(false);
+    },
+  );
 });

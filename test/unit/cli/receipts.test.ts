@@ -1,4 +1,4 @@
-/** What `send` and `log` print, as golden text. */
+/** Tests the exact text that `raft send` and `raft log` print for entries. */
 
 import { describe, expect, it } from "vitest";
 import {
@@ -16,33 +16,35 @@ function entry(bytes: Uint8Array | string, changes: Partial<LogEntry> = {}): Log
   return { index: 7, term: 2, timeMs: 5, kind: "entry", bytes: payload, ...changes };
 }
 
-describe("a receipt", () => {
-  it("names the only node of a single-node quorum", () => {
+describe("formatAppendResult", () => {
+  it("names the single node that persisted the entry", () => {
     expect(formatAppendResult({ ...receipt, persistedOn: [1], tookMs: 12.6 }, false, ["x"])).toBe(
       "42  term 2, committed in 13ms, stored on node 1\n",
     );
   });
 });
 
-describe("a long input", () => {
+describe("formatAppendSummary", () => {
   it.each([
     [100_000, 45, 100_044, "Appended 100000 entries at indexes 45 to 100044 in 3 ms."],
     [2, 45, 50, "Appended 2 entries at indexes 45 to 50 in 3 ms. Other entries lie between them."],
     [1, 45, 45, "Appended 1 entry at index 45 in 3 ms."],
     [0, 0, 0, "Appended nothing, because the input was empty."],
-  ])("of %i entries, %i to %i", (entries, firstIndex, lastIndex, text) =>
+  ])("summarizes %i entries at indexes %i to %i", (entries, firstIndex, lastIndex, text) =>
     expect(formatAppendSummary({ entries, firstIndex, lastIndex }, 3)).toBe(text),
   );
 });
 
-describe("an entry of raft log", () => {
+describe("raft log output", () => {
   it.each([
     [entry("hello"), "7  hello"],
     [entry(""), "7  "],
     [entry("two\nlines\tand \u001b[31mred"), "7  two\\nlines\\tand \\x1b[31mred"],
     [entry(Uint8Array.of(0x61, 0xff, 0x62)), "7  a\\xffb"],
     [entry("", { kind: "noop" }), "7  (no-op: a new leader started term 2)"],
-  ])("%#", (value, line) => expect(formatEntryLine(value)).toBe(line));
+  ])("prints an entry on one line, with unprintable bytes escaped (case %#)", (value, line) =>
+    expect(formatEntryLine(value)).toBe(line),
+  );
 
   it("lists the members of a configuration", () => {
     const members = [
@@ -123,7 +125,7 @@ describe("an entry of raft log", () => {
     expect(entryJson(value, true)).toMatchObject({ kind: "retention", retention: keep });
   });
 
-  it("keeps a byte order mark, which belongs to the entry", () => {
+  it("preserves a byte order mark at the start of an entry in JSON", () => {
     expect(entryJson(entry("\uFEFFx"), false)["entry"]).toBe("\uFEFFx");
   });
 });

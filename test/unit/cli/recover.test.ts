@@ -1,7 +1,7 @@
-/** `raft recover` asks, and looks again after the answer. */
+/** Tests the checks that `raft recover` makes before the user confirms, and repeats afterward. */
 
 import { join } from "node:path";
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import type { ClientSession } from "../../../src/cli/cluster/with-client.ts";
 import { recoverCluster } from "../../../src/cli/commands/recover.ts";
 import { lockDataDirectory } from "../../../src/cli/host/local-nodes.ts";
@@ -30,19 +30,30 @@ import {
 } from "../../support/storage/log-fixture.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";
 
+/** The circumstances in which a test runs `raft recover`. */
 interface Around {
+  /** True if the user passes `--yes`. */
   readonly isSure?: boolean;
-  /** Of three voters, so many answer at each look; then nobody does. */
+  /**
+   * The number of reachable voters, out of three, for each successive status request. Any further
+   * request gets no response.
+   */
   readonly answering?: readonly number[];
+  /** The successor clusters that are recorded in the identity file of node 1. */
   readonly children?: Identity["successors"];
-  /** What other nodes say at each look. */
+  /** The status reports that the other nodes send in response to every status request. */
   readonly reports?: readonly Partial<NodeReport>[];
-  /** Node 1 runs, with its data not in the usual place. */
+  /** True if node 1 is running, and its data directory is not in the default location. */
   readonly runsElsewhere?: boolean;
 }
 
-/** On the machine of stopped node 1, which holds two entries; `leaders`: who is heard to lead at
- *  each look. */
+/**
+ * Runs `raft recover` on the machine of node 1, whose log has two entries. The node is stopped
+ * unless the scenario says otherwise.
+ *
+ * @param answer - The user's answer to the confirmation prompt, or null if there is no terminal.
+ * @param leaders - The leader that each successive discovery finds, or null if it finds none.
+ */
 async function recover(
   answer: string | null,
   leaders: readonly (number | null)[],
@@ -73,7 +84,7 @@ async function recover(
   const client = {
     clusters: async () => {
       const id = left.shift() ?? null;
-      // Somebody of that name waits with another key.
+      // Discovery also finds a leaderless cluster that has the same name but a different key.
       const other = { cluster: "raft", leader: null };
       return id === null ? [other] : [other, { cluster: "raft", leader: { id } }];
     },
@@ -113,7 +124,7 @@ const HERE = /Node 1 \(on this machine\): last index 2, term 1, last used/;
 const child = { clusterId: "7".repeat(32), resumed: false };
 const other = { id: 2, userHost: "ana@lab-08", dataDir: "/disk/2" };
 
-/** Nobody is asked; so many voters answer at each look, and say this. */
+/** Returns a scenario in which the user passes `--yes` and the other nodes send `reports`. */
 function sure(answering: readonly number[], ...reports: readonly Partial<NodeReport>[]): Around {
   return { isSure: true, answering, reports };
 }
@@ -123,26 +134,65 @@ const longer = sure([0], { ...other, lastIndex: 3 });
 const later = sure([0], { ...other, lastIndex: 1, lastTerm: 2 });
 const less = sure([0, 0], { id: 3, userHost: "ana@lab-09", lastIndex: 9, lastTerm: 0 });
 
-/** What is typed, who leads at each look, and what else is around; the exit code, null: it is
- *  refused, and what is said. */
-it.each<[string, string | null, (number | null)[], Around, number | null, RegExp]>([
-  ["when its name is typed", "raft", [], {}, 0, HERE],
-  ["not when anything else is", "RAFT", [], {}, 4, HERE],
-  ["nor when nothing is", "", [], {}, 4, HERE],
-  ["not while somebody leads", "raft", [2], {}, null, LEADS],
-  ["nor who leads since it asked", "raft", [null, 2], {}, null, LEADS],
-  ["which it looks for where nobody is asked, too", null, [null, 2], sure([]), null, LEADS],
-  ["not while a majority is about to elect", null, [], sure([2]), null, ELECTS],
-  ["nor when it is there since it looked", null, [], sure([1, 2]), null, ELECTS],
-  ["while a minority answers", null, [], sure([1, 1]), 0, HERE],
-  ["while a majority waits for a child", null, [], waiting, 0, HERE],
-  ["not where one that answers has a longer log", null, [], longer, null, MORE],
-  ["nor one of a later term", null, [], later, null, MORE],
-  ["where one that answers holds less", null, [], less, 0, LESS],
-  ["from data elsewhere", "no", [], { answering: [0], runsElsewhere: true }, 4, HERE],
-  ["not where nobody can be asked", null, [], {}, null, /\.\/raft recover --yes/],
-])("founds a new cluster %s", async (_when, answer, leaders, around, code, text) => {
-  const ended = await recover(answer, leaders, around);
-  expect(ended).toMatchObject({ code, isChild: code === 0 });
-  expect(ended.said + ended.error).toMatch(text);
+describe("raft recover", () => {
+  /**
+   * Each row has the title, the user's answer, the leader found by each discovery, the scenario, the
+   * expected exit code (null if the command throws), and the expected message.
+   */
+  it.each<[string, string | null, (number | null)[], Around, number | null, RegExp]>([
+    ["recovers the cluster if the user enters the cluster's name", "raft", [], {}, 0, HERE],
+    ["changes nothing if the user enters a different name", "RAFT", [], {}, 4, HERE],
+    ["changes nothing if the user enters an empty answer", "", [], {}, 4, HERE],
+    ["fails if the cluster has a leader", "raft", [2], {}, null, LEADS],
+    ["fails if a leader is elected while the prompt is shown", "raft", [null, 2], {}, null, LEADS],
+    ["checks for a leader a second time even with --yes", null, [null, 2], sure([]), null, LEADS],
+    ["fails if enough voters are reachable to elect a leader", null, [], sure([2]), null, ELECTS],
+    [
+      "fails if a quorum becomes reachable after the first check",
+      null,
+      [],
+      sure([1, 2]),
+      null,
+      ELECTS,
+    ],
+    [
+      "recovers the cluster if only a minority of the voters is reachable",
+      null,
+      [],
+      sure([1, 1]),
+      0,
+      HERE,
+    ],
+    [
+      "recovers the cluster if the reachable majority is paused because a successor cluster exists",
+      null,
+      [],
+      waiting,
+      0,
+      HERE,
+    ],
+    ["fails if a reachable node has a longer log", null, [], longer, null, MORE],
+    ["fails if the log of a reachable node ends in a later term", null, [], later, null, MORE],
+    ["recovers the cluster if a reachable node has a less up-to-date log", null, [], less, 0, LESS],
+    [
+      "finds the data of a running node outside the default location",
+      "no",
+      [],
+      { answering: [0], runsElsewhere: true },
+      4,
+      HERE,
+    ],
+    [
+      "fails and suggests --yes if there is no terminal for the prompt",
+      null,
+      [],
+      {},
+      null,
+      /\.\/raft recover --yes/,
+    ],
+  ])("%s", async (_when, answer, leaders, around, code, text) => {
+    const ended = await recover(answer, leaders, around);
+    expect(ended).toMatchObject({ code, isChild: code === 0 });
+    expect(ended.said + ended.error).toMatch(text);
+  });
 });

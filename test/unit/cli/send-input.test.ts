@@ -1,4 +1,7 @@
-/** `raft send -`: all in order, a few batches at a time, and an exact account when it fails. */
+/**
+ * Tests `raft send -`, which appends the lines of standard input in order, with a few batches in
+ * flight. After a failure, the command must report exactly which lines are in the log.
+ */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
@@ -25,8 +28,14 @@ interface Sent {
   readonly requestId: string | undefined;
 }
 
-/** A log in memory; the batch with number `failing` (from 1) fails with `failure`. What has an id
- *  is a session of its own: of two that are under way the later one enters first. */
+/**
+ * Creates a session whose client appends to an in-memory log.
+ *
+ * A batch with a request ID has its own client session, so the cluster does not order such batches.
+ * To expose that, the fake appends the later of two concurrent batches first.
+ *
+ * @param failing - The number of the batch, counted from 1, that fails with `failure`.
+ */
 function fakeLog(failing = 0, failure: RaftError | null = null) {
   const sent: Sent[] = [];
   const log: string[] = [];
@@ -59,6 +68,7 @@ function fakeLog(failing = 0, failure: RaftError | null = null) {
   return { session, sent, log, underWayMax: () => underWayMax };
 }
 
+/** Creates a command context whose standard input delivers the chunks of `input`. */
 function contextOf(
   input: Iterable<string | Promise<string>>,
   signal = new AbortController().signal,
@@ -81,24 +91,27 @@ function contextOf(
   return { context, out, said };
 }
 
-/** Some end as on Windows. */
+/** 10,000 numbered input lines. Every third line ends with CRLF, as on Windows. */
 const numbers = Array.from({ length: 10_000 }, (_, at) => `${at + 1}${at % 3 === 0 ? "\r" : ""}\n`);
 
-describe("a long input", () => {
+describe("StdinSender with a long input", () => {
   it.each([
     [undefined, 4],
     ["abc", 1],
-  ])("arrives whole and in order, with a few batches under way (id %s: %i)", async (id, atOnce) => {
-    const { session, log, underWayMax } = fakeLog();
-    const { context, out, said } = contextOf([numbers.join("")]);
-    expect(await sendInput(session, QUIET, context, id)).toBe(0);
-    expect(log).toEqual(numbers.map((line) => line.trim()));
-    expect(underWayMax()).toBe(atOnce);
-    expect(out).toEqual([]);
-    expect(said[0]).toMatch(/^Appended 10000 entries at indexes 1 to 10000 /);
-  });
+  ])(
+    "appends all lines in order and limits the batches in flight (request ID: %s, limit: %i)",
+    async (id, atOnce) => {
+      const { session, log, underWayMax } = fakeLog();
+      const { context, out, said } = contextOf([numbers.join("")]);
+      expect(await sendInput(session, QUIET, context, id)).toBe(0);
+      expect(log).toEqual(numbers.map((line) => line.trim()));
+      expect(underWayMax()).toBe(atOnce);
+      expect(out).toEqual([]);
+      expect(said[0]).toMatch(/^Appended 10000 entries at indexes 1 to 10000 /);
+    },
+  );
 
-  it("is cut in the same places under the same request id, however it comes", async () => {
+  it("forms the same batches for the same request ID, regardless of how the input is chunked", async () => {
     const cuts = [numbers.join(""), numbers.join("").match(/[^]{1,777}/g) ?? []].map((input) =>
       [input].flat(),
     );
@@ -114,15 +127,21 @@ describe("a long input", () => {
   });
 });
 
-it("a slow input under a request id is said to be held back", async () => {
-  const { context, said } = contextOf(["1\n", sleep(1_100, "2\n")]);
-  await sendInput(fakeLog().session, QUIET, context, "abc");
-  expect(said[0]).toMatch(/^note: nothing has been sent yet\n +With --request-id/);
+describe("StdinSender with a slow input", () => {
+  it("tells the user that nothing has been sent yet if --request-id delays the first batch", async () => {
+    const { context, said } = contextOf(["1\n", sleep(1_100, "2\n")]);
+    await sendInput(fakeLog().session, QUIET, context, "abc");
+    expect(said[0]).toMatch(/^note: nothing has been sent yet\n +With --request-id/);
+  });
 });
 
-describe("an input that is interrupted", () => {
-  /** Ctrl-C as soon as the batch with number `at` is handed to the cluster; the batch with number
-   *  `silent` is never answered. */
+describe("StdinSender after Ctrl-C", () => {
+  /**
+   * Sends the numbered lines, simulates Ctrl-C, and returns the messages for the user.
+   *
+   * @param interruptAt - The number of the batch during which the user presses Ctrl-C.
+   * @param unansweredFrom - The number of the first batch that never gets a response.
+   */
   async function interrupted(
     at: number,
     silent: number,
@@ -141,19 +160,19 @@ describe("an input that is interrupted", () => {
     return said;
   }
 
-  it("says what is in the log, and that nothing follows", async () => {
+  it("reports which lines were appended and which are safe to send again", async () => {
     expect(await interrupted(2, Infinity)).toEqual([
       "Interrupted. The first 4096 input lines were appended at indexes 1 to 4096. Line 4097 and later lines were not appended, so it is safe to send them again.",
     ]);
   });
 
-  it("says which lines nobody knows of", async () => {
+  it("warns that unacknowledged lines may be in the log", async () => {
     expect(await interrupted(1, 1)).toEqual([
       "Interrupted. No input line was acknowledged, but some may be in the log. Check before you send them again:\n    ./raft log -n 20",
     ]);
   });
 
-  it("says under an id only what this command did", async () => {
+  it("reports the remaining lines as uncertain if an earlier run may have used the same request ID", async () => {
     const again =
       "may or may not be in the log. To append only the missing lines, run this with the same input:\n    ./raft send - --request-id abc";
     expect(await interrupted(1, Infinity, "abc")).toEqual([
@@ -162,7 +181,7 @@ describe("an input that is interrupted", () => {
   });
 });
 
-describe("an input that fails in the middle", () => {
+describe("StdinSender after a failure", () => {
   async function failureOf(session: SenderSession, requestId?: string): Promise<CommandError> {
     const { context } = contextOf(["a\n", "b\n", "c\n"]);
     const ended = await sendInput(session, QUIET, context, requestId).catch(
@@ -179,7 +198,7 @@ describe("an input that fails in the middle", () => {
     details: { wasAppended: false },
   });
 
-  it("is finished by the same input under the same request id", async () => {
+  it("suggests running again with the same request ID, unless that ID has expired", async () => {
     const again =
       "No input line was acknowledged, but some may be in the log. " +
       `To append only the missing lines, run this with the same input:\n    ./raft send - --request-id "a b"`;
@@ -190,13 +209,14 @@ describe("an input that fails in the middle", () => {
         message: `${error.message}\n${again}`,
       });
     }
-    // It would be refused again.
+    // The cluster would reject an expired request ID again, so the message must not suggest reusing
+    // the ID.
     expect((await failureOf(fakeLog(1, forgotten).session, "a b")).message).toMatch(
       /send them again:\n    \.\/raft log -n 20$/,
     );
   });
 
-  it("passes over lines that were added under its id before, wherever they are now", async () => {
+  it("skips the lines that an earlier run appended with the same request ID", async () => {
     const { session } = fakeLog(
       1,
       new RaftError("REQUEST_ID_EXPIRED", "already added", { details: { wasAppended: true } }),
@@ -209,7 +229,7 @@ describe("an input that fails in the middle", () => {
     expect(out.join("").match(/\n/g)).toHaveLength(2_050);
   });
 
-  it("says what is in the log, and that nobody knows of the rest", async () => {
+  it("reports which lines were appended, and that the outcome of the other lines is unknown", async () => {
     const error = await failureOf(fakeLog(2, silent).session);
     expect(error.exitCode).toBe(5);
     expect(error.message).toContain("The first input line was appended at index 1.");
@@ -218,11 +238,15 @@ describe("an input that fails in the middle", () => {
     );
   });
 
-  describe("without an answer, while more is under way", () => {
+  describe("if the first batch is rejected while later batches are in flight", () => {
     const busy = new RaftError("BUSY", "not added: busy.", { advice: "Safe to send again." });
 
-    /** The first line was not added; of those behind it `behind` is said when they are given up,
-     *  null: they are acknowledged before that. */
+    /**
+     * Makes the cluster reject the first batch, and returns the error of the command.
+     *
+     * @param laterError - The error with which the later batches fail when the sender aborts them,
+     *   or null if the cluster acknowledges the later batches.
+     */
     async function failureBefore(behind: RaftError | null): Promise<CommandError> {
       const { session, log } = fakeLog(1, busy);
       const send: SenderSession["client"]["send"] = (entries, options) => {
@@ -235,7 +259,7 @@ describe("an input that fails in the middle", () => {
       return failureOf({ ...session, client: { send } });
     }
 
-    it("gives up the rest, and says of all that it may be sent again", async () => {
+    it("aborts the later batches and reports that the whole input is safe to send again", async () => {
       const error = await failureBefore(busy);
       expect(error.exitCode).toBe(4);
       expect(error.message).toBe(
@@ -244,10 +268,10 @@ describe("an input that fails in the middle", () => {
     });
 
     it.each([
-      ["nobody knows of the rest", silent],
-      ["the rest was forgotten", forgotten],
-      ["the rest is there", null],
-    ])("never calls it safe to send again when %s", async (_, behind) => {
+      ["the outcome of the later batches is unknown", silent],
+      ["the request ID of the later batches has expired", forgotten],
+      ["the later batches were appended", null],
+    ])("does not report the input as safe to send again if %s", async (_, behind) => {
       const error = await failureBefore(behind);
       expect(error.exitCode).toBe(5);
       expect(error.message).toBe(
@@ -256,7 +280,7 @@ describe("an input that fails in the middle", () => {
     });
   });
 
-  it("says that a line is too long after everything before it was sent", async () => {
+  it("appends all lines before an oversized line, and then reports the oversized line", async () => {
     const { session, sent } = fakeLog();
     const { context } = contextOf(["a\nb\n", "x".repeat(1_048_577), "\nd\n"]);
     const running = sendInput(session, QUIET, context, undefined);
@@ -268,7 +292,7 @@ describe("an input that fails in the middle", () => {
     expect(sent.flatMap(({ entries }) => entries)).toEqual(["a", "b"]);
   });
 
-  it("says that the input cannot be read on, and what of it is in the log", async () => {
+  it("reports a read error on standard input together with the lines that were appended", async () => {
     const { session, log } = fakeLog();
     function* failing() {
       yield "a\nb\nhal";

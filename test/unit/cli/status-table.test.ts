@@ -1,5 +1,9 @@
-/** The table of `raft status` and its verdict. All of its states are in the golden sessions of
- *  test/e2e, the sentences below the table in test/unit/diagnostics. */
+/**
+ * Tests the table and the health summary of `raft status`.
+ *
+ * The recorded sessions in test/e2e show every cluster state. The diagnostics below the table are
+ * tested in test/unit/diagnostics.
+ */
 
 import { stripVTControlCharacters, styleText } from "node:util";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
@@ -40,8 +44,8 @@ describe("statusJson", () => {
   });
 });
 
-describe("raft status", () => {
-  it("tells a leader that was left alone from one that merely does not see all", () => {
+describe("raft status summary", () => {
+  it("reports no quorum if the followers are down, but degraded if one still responds to the client", () => {
     const changes = { healthy: false, leader: 1, reachableVoters: 1, failureTolerance: 0 };
     const with3 = (reachable: boolean): ClusterStatus => {
       const away = { role: "unreachable" } as const;
@@ -70,7 +74,7 @@ describe("raft status", () => {
     [false, true],
     [true, false],
   ])(
-    "warns of a leader elsewhere unless the nodes were stopped (stopped: %s)",
+    "warns that unreachable nodes may have a leader, unless they were stopped (stopped: %s)",
     (stopped, warns) => {
       const away = { role: "unreachable", reachable: false, stopped } as const;
       const changes = { healthy: false, leader: null, reachableVoters: 1, failureTolerance: 0 };
@@ -79,7 +83,7 @@ describe("raft status", () => {
     },
   );
 
-  it("with one that is joining: a voter that is missing", () => {
+  it("counts a joining member as a voter that is not yet available", () => {
     const joins = row(4, { member: "joining", role: "non-member" });
     const shown = rendered(status([...healthy.nodes, joins], { healthy: false }));
     expect(shown).toMatch(/^ 4 {2}joining /m);
@@ -89,7 +93,7 @@ describe("raft status", () => {
   });
 });
 
-describe("the table", () => {
+describe("raft status table", () => {
   it("shows the version of each node, and a dash if the node does not report one", () => {
     const rows = [
       row(1, { version: "1.0.0" }),
@@ -101,7 +105,7 @@ describe("the table", () => {
     expect(versions).toEqual(["1.0.0", "1.1.0", "-"]);
   });
 
-  it("names the place of the data that a new cluster can go on with", () => {
+  it("suggests `raft recover` with the surviving node's data directory if a majority lost its data", () => {
     const away = { role: "unreachable" } as const;
     const reports = [{ ...REPORT, id: 1, dataDir: "/disk/1" }];
     const rows = [row(1, { dataDir: "/disk/1" }), row(2, away), row(3, away)];
@@ -109,7 +113,7 @@ describe("the table", () => {
     expect(shown).toContain("on the machine of node 1:\n      ./raft recover --data-dir /disk/1");
   });
 
-  it("leaves out on a narrow terminal what can be missed, so that no row wraps", () => {
+  it("omits the less important columns on a narrow terminal, so that no row wraps", () => {
     const narrow = (columns: number, value = healthy): readonly string[] =>
       formatStatus(value, suggestions, columns).split("\n").slice(0, 4);
     expect(narrow(80)).toEqual([
@@ -127,7 +131,7 @@ describe("the table", () => {
       expect(Math.max(...narrow(columns, long).map((line) => line.length))).toBe(columns);
   });
 
-  it("counts the columns of wide characters", () => {
+  it("counts a wide character as two columns", () => {
     const wide = healthy.nodes.map((each) => ({ ...each, host: "研究室".repeat(20) }));
     const widths = rendered(status(wide))
       .split("\n")
@@ -136,7 +140,7 @@ describe("the table", () => {
     expect(Math.max(...widths)).toBeLessThanOrEqual(110);
   });
 
-  it("colours only what says the same in words", () => {
+  it("prints the same text with and without color", () => {
     const plain = rendered(healthy);
     vi.stubEnv("FORCE_COLOR", "1");
     onTestFinished(() => void vi.unstubAllEnvs());

@@ -1,6 +1,6 @@
-/** What `raft stop` says of the majority that it leaves. */
+/** Tests how `raft stop` determines whether stopping a node costs the cluster its quorum. */
 
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { computeQuorumImpact } from "../../../src/cli/commands/stop.ts";
 import type { ClusterStatus } from "../../../src/client/types.ts";
 import { row, status } from "../../support/cli/cli-fixture.ts";
@@ -18,25 +18,36 @@ const leftAlone = status([row(2, { role: "leader" }), row(3, { role: "unreachabl
 const others = [row(4, { member: "learner" }), row(9, { member: "none", role: "non-member" })];
 const withOthers = { ...without1, nodes: [...without1.nodes, ...others] };
 
-it.each<[string, ClusterStatus, number, number[], boolean]>([
-  ["one of three", all, 1, [2, 3], false],
-  ["the leader of three", all, 2, [1, 3], false],
-  ["one of two that are left", without1, 3, [2], true],
-  ["the leader of two that are left", without1, 2, [3], true],
-  ["one of two without a leader", { ...without1, leader: null }, 3, [2], false],
-  ["a leader that was left alone", leftAlone, 2, [], false],
-  ["a learner", withOthers, 4, [2, 3], false],
-  ["a stranger", withOthers, 9, [2, 3], false],
-  ["one beside a voter that cannot vote, and helps the leader", withMute, 1, [2, 3], false],
-  ["the leader, where one that cannot vote elects nobody", withMute, 2, [1], true],
-])("stopping %s leaves these voters", (_who, before, id, votersLeft, takesMajority) => {
-  expect(computeQuorumImpact(before, [id])).toEqual({
-    remainingVoters: votersLeft,
-    quorum: 2,
-    quorumLost: takesMajority,
-  });
-});
+describe("computeQuorumImpact", () => {
+  it.each<[string, ClusterStatus, number, number[], boolean]>([
+    ["one of three running voters", all, 1, [2, 3], false],
+    ["the leader of three running voters", all, 2, [1, 3], false],
+    ["the follower among the last two voters", without1, 3, [2], true],
+    ["the leader among the last two voters", without1, 2, [3], true],
+    [
+      "one of the last two voters of a leaderless cluster",
+      { ...without1, leader: null },
+      3,
+      [2],
+      false,
+    ],
+    ["a leader that has already lost its quorum", leftAlone, 2, [], false],
+    ["a learner", withOthers, 4, [2, 3], false],
+    ["a non-member", withOthers, 9, [2, 3], false],
+    ["a follower while the other follower has voting disabled", withMute, 1, [2, 3], false],
+    ["the leader while a follower has voting disabled", withMute, 2, [1], true],
+  ])(
+    "computes the remaining voters and the loss of quorum after stopping %s",
+    (_who, before, id, votersLeft, takesMajority) => {
+      expect(computeQuorumImpact(before, [id])).toEqual({
+        remainingVoters: votersLeft,
+        quorum: 2,
+        quorumLost: takesMajority,
+      });
+    },
+  );
 
-it("stopping a node takes nothing away before founding", () => {
-  expect(computeQuorumImpact({ ...all, bootstrapped: false }, [1]).quorumLost).toBe(null);
+  it("reports no result if the cluster is not bootstrapped yet", () => {
+    expect(computeQuorumImpact({ ...all, bootstrapped: false }, [1]).quorumLost).toBe(null);
+  });
 });

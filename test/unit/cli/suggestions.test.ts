@@ -1,4 +1,7 @@
-/** The tables behind "did you mean" suggest only what exists, and only for what does not. */
+/**
+ * Tests the "Did you mean" suggestions. A suggestion must be valid, and must be offered only for
+ * invalid input.
+ */
 
 import { describe, expect, it } from "vitest";
 import { FLAGS } from "../../../src/cli/args/options.ts";
@@ -18,16 +21,16 @@ async function isAccepted(line: string): Promise<boolean> {
   return command !== null && (await parseLine(command, rest)).type === "ok";
 }
 
-describe("suggestions", () => {
+describe('"Did you mean" suggestions', () => {
   it.each(Object.entries(COMMAND_GUESSES))(
-    "%s is valid, unlike its inputs",
+    "suggests the valid command %s only for inputs that are invalid",
     async (line, inputs) => {
       expect(await isAccepted(line)).toBe(true);
       for (const input of inputs.split(", ")) expect(await isAccepted(input), input).toBe(false);
     },
   );
 
-  it("name only options that exist", () => {
+  it("suggests only options that exist", () => {
     expect(Object.keys(OPTION_GUESSES).filter((name) => !(name in FLAGS))).toEqual([]);
   });
 
@@ -44,7 +47,7 @@ describe("suggestions", () => {
     ["join", "up --id N", "members add ID"],
     ["snapshot restore x", "restore DIR --id N"],
     ["constructor"],
-  ])("for %s are the equivalent commands", (typed, ...meant) => {
+  ])("suggests the equivalent commands for the unknown command %s", (typed, ...meant) => {
     expect(suggestCommand(typed.split(" "), NAMES_AND_ALIASES)).toEqual(meant);
   });
 });

@@ -1,4 +1,4 @@
-/** The unit and the installation commands that `raft up --print-systemd-unit` prints. */
+/** Tests the unit file and the installation commands that `raft up --print-systemd-unit` prints. */
 
 import { spawnSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
@@ -11,8 +11,10 @@ import { generateKey } from "../../../src/transport/key.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";
 import { commandContext, linuxMachine, makeNode, runTyped } from "../../support/cli/cli-fixture.ts";
 
-/** Runs `up --id 2 --print-systemd-unit` as if the executable were /bin/sh, which every user may
- *  run. */
+/**
+ * Runs `raft up --id 2 --print-systemd-unit`, and returns the unit file and the installation steps.
+ * The executable's path is given as /bin/sh, because every user may run that file.
+ */
 async function printUnit(flags: ParsedArguments = {}, environment = {}, serviceRoot?: string) {
   const said: string[] = [];
   const context = commandContext(linuxMachine({ environment, serviceRoot }), [], said);
@@ -44,26 +46,26 @@ describe("raft up --print-systemd-unit", () => {
     );
   });
 
-  it("passes on the log options, also from the environment", async () => {
+  it("copies the log options from the command line and the environment into the unit", async () => {
     const { unit } = await printUnit({ "log-level": "warn" }, { RAFT_LOG_FORMAT: "json" });
     expect(unit).toContain(" --log-level warn --log-format json ");
   });
 
-  it("waits for the mount of a specified directory, and quotes its name", async () => {
+  it("waits for the mount of a custom data directory, and quotes the directory's name", async () => {
     const { unit } = await printUnit({ "data-dir": '/srv/100% $full "it"' });
     expect(unit).toContain(' --data-dir "/srv/100%% $$full \\"it\\""\n');
     expect(unit).toContain('\nRequiresMountsFor="/srv/100%% $full \\"it\\"" ');
     await expect(printUnit({ "data-dir": "/srv/a\nUser=root" })).rejects.toThrow("control");
   });
 
-  it("refuses to give the service a directory with other contents", async () => {
+  it("rejects a data directory that contains unrelated files or another node's data", async () => {
     const directory = temporaryFolder("unit");
     const other = makeNode(join(directory, "other"), { cluster: "raft", id: 3 });
     await expect(printUnit({ "data-dir": directory })).rejects.toThrow("contains other files");
     await expect(printUnit({ "data-dir": other })).rejects.toThrow("belongs to node 3");
   });
 
-  it("copies the user's key, but not over one that is already installed", async () => {
+  it("installs the user's key file only if the service has no key file yet", async () => {
     const root = temporaryFolder("unit");
     const writeKey = (directory: string, byte: number): void => {
       mkdirSync(join(root, directory), { recursive: true });
@@ -84,11 +86,11 @@ describe("raft up --print-systemd-unit", () => {
 const hasAnalyzer = Bun.which("systemd-analyze") !== null;
 if (!hasAnalyzer) console.warn("skipped: checks of the systemd unit (there is no systemd-analyze)");
 
-describe.skipIf(!hasAnalyzer)("systemd-analyze", () => {
+describe.skipIf(!hasAnalyzer)("systemd unit checked by systemd-analyze", () => {
   it.each([
     ["the default unit", {}],
     ["a unit with its own directory and port 80", { "data-dir": "/home/ana/a b%c:d", http: "80" }],
-  ])("accepts %s, and rates its exposure below 4", async (_, flags) => {
+  ])("passes verification with an exposure level below 4 for %s", async (_, flags) => {
     const file = join(temporaryFolder("unit"), "raft.service");
     writeFileSync(file, (await printUnit(flags)).unit);
     const analyze = (...words: string[]) =>

@@ -1,5 +1,7 @@
-/** Results that cannot be written, so that nobody takes what is cut short for whole; long lines;
- *  and days. */
+/**
+ * Tests terminal output: write failures, slow readers and date lines. Output that is lost must
+ * always be reported, so that the user does not mistake partial output for complete output.
+ */
 
 import { spawnSync } from "node:child_process";
 import { closeSync, openSync, readFileSync } from "node:fs";
@@ -17,24 +19,26 @@ import { systemClock } from "../../../src/os/clock.ts";
 import { at, commandContext, linuxMachine } from "../../support/cli/cli-fixture.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";
 
-it("results end at the first that is refused, which is told once with its reason", async () => {
-  const taken: string[] = [];
-  const lost: OutputFailure[] = [];
-  const stream = new Writable({
-    autoDestroy: false,
-    write(chunk: Buffer, _encoding, done) {
-      const isRefused = chunk.toString() === "b";
-      if (!isRefused) taken.push(chunk.toString());
-      done(isRefused ? new Error("ENOSPC: some reason, write") : null);
-    },
+describe("StdoutWriter", () => {
+  it("stops writing after the first failed write, and reports the failure once", async () => {
+    const taken: string[] = [];
+    const lost: OutputFailure[] = [];
+    const stream = new Writable({
+      autoDestroy: false,
+      write(chunk: Buffer, _encoding, done) {
+        const isRefused = chunk.toString() === "b";
+        if (!isRefused) taken.push(chunk.toString());
+        done(isRefused ? new Error("ENOSPC: some reason, write") : null);
+      },
+    });
+    const results = new StdoutWriter(stream, (why) => lost.push(why));
+    for (const text of ["a", "b", "c"]) await results.write(text);
+    expect(taken).toEqual(["a"]);
+    expect(lost).toEqual([{ reason: "ENOSPC: some reason" }]);
   });
-  const results = new StdoutWriter(stream, (why) => lost.push(why));
-  for (const text of ["a", "b", "c"]) await results.write(text);
-  expect(taken).toEqual(["a"]);
-  expect(lost).toEqual([{ reason: "ENOSPC: some reason" }]);
 });
 
-describe("lines of a node that runs for days", () => {
+describe("createDatedPrinter", () => {
   const dayMs = 24 * 3_600_000;
   const told = (answer: string | null): string[] => {
     const said: string[] = [];
@@ -47,16 +51,16 @@ describe("lines of a node that runs for days", () => {
     return said;
   };
 
-  it("have the new day before them when it changes", () => {
+  it("prints the date before the first line of a new day", () => {
     expect(told("a person")).toEqual(["one", "two", "15 Nov 2025", "three", "four"]);
   });
 
-  it("have their first day too in a file, which holds many starts", () => {
+  it("also prints the date before the very first line if the output is a file", () => {
     expect(told(null).slice(0, 2)).toEqual(["14 Nov 2025", "one"]);
   });
 });
 
-describe("a line on a narrow terminal", () => {
+describe("wrapAtWords", () => {
   const rows = (line: string): string[] =>
     (wrapAtWords(line, 40).match(/.{1,40}/g) ?? []).map((row) => row.trimEnd());
 
@@ -66,7 +70,7 @@ describe("a line on a narrow terminal", () => {
     ["  next    ", "          "],
     ["  ", "  "],
     ["", ""],
-  ])("goes on under the text that stands behind %j", (margin, indent) => {
+  ])("aligns continuation lines with the text after the prefix %j", (margin, indent) => {
     const text = "node 3 is unreachable: 2 of 3 voters left";
     const [first = "", ...rest] = rows(margin + text);
     expect(first.startsWith(`${margin}node 3`)).toBe(true);
@@ -76,13 +80,13 @@ describe("a line on a narrow terminal", () => {
     );
   });
 
-  it("is never broken inside quotes, which would change what is sent", () => {
+  it("never breaks a line inside quotes, because that would change a pasted command", () => {
     const typed = `./raft send --request-id a7 "an entry  of several words" 'it is "mine"'`;
     const shown = wrapAtWords(`To finish it without adding it twice: ${typed}`, 40);
     expect(shown.replace(/ {3,}/g, " ")).toContain(typed);
   });
 
-  it("keeps to the columns behind a word that is longer than a line", () => {
+  it("continues at the correct column after a word that is longer than a line", () => {
     const path = `/home/${"x".repeat(50)}`;
     expect(rows(`data in ${path} is new and so is all of this`)).toEqual([
       "data in",
@@ -93,9 +97,8 @@ describe("a line on a narrow terminal", () => {
   });
 });
 
-it.skipIf(process.platform !== "linux")(
-  "a command that shows something says that the disk is full, and does not end with 0",
-  () => {
+describe("a command whose standard output is a full disk", () => {
+  it.skipIf(process.platform !== "linux")("reports the write error and exits with code 4", () => {
     const main = fileURLToPath(new URL("../../../src/cli/main.ts", import.meta.url));
     const line = '"$0" "$1" simulate > /dev/full';
     const ended = spawnSync("bash", ["-c", line, process.execPath, main], { encoding: "utf8" });
@@ -104,21 +107,21 @@ it.skipIf(process.platform !== "linux")(
       stderr:
         "error: cannot write to standard output: ENOSPC: no space left on device\n  The output is incomplete.\n",
     });
-  },
-);
+  });
+});
 
 // ---------------------------------------------------------------------------------------------
-// A reader that sleeps while a node talks, and a disk that is full.
 
 const LINES = 20_000;
 const BOUNDED = { encoding: "utf8", timeout: 30_000 } as const;
 const source = fileURLToPath(new URL("../../../src/cli/output/terminal.ts", import.meta.url));
 
-it("what a full disk refuses is counted, and said as soon as there is room", () => {
+it("counts the messages that could not be written, and reports the count when writing works again", () => {
   const folder = temporaryFolder("output");
   const [awake, log] = [join(folder, "awake"), join(folder, "log")];
-  // A descriptor that is closed refuses as a full disk does. On a busy machine the thread takes a
-  // while to begin.
+  // The program closes standard output to make writes fail, as they do on a full disk. Before that,
+  // the program waits for a first write, because the output thread can be slow to start on a busy
+  // machine.
   const program = `
     import { closeSync, fstatSync, openSync } from "node:fs";
     import { OutputThread } from ${JSON.stringify(source)};
@@ -138,13 +141,14 @@ it("what a full disk refuses is counted, and said as soon as there is room", () 
   });
   closeSync(stdout);
   const written = readFileSync(log, "utf8");
-  // What is counted when the output is flushed is said on stderr, which has room.
+  // A flush reports the messages dropped so far on standard error, so the count is spread over both
+  // outputs.
   expect(countLeftOut(stderr + written)).toBe(5);
   expect(written.endsWith("there\n")).toBe(true);
 });
 
 it.skipIf(process.platform === "win32")(
-  "a reader that slept gets what had room, and how many messages had none; nobody waits for it",
+  "drops messages instead of blocking on a stalled reader, and reports how many it dropped",
   () => {
     const folder = temporaryFolder("output");
     const awake = join(folder, "awake");
@@ -164,6 +168,7 @@ it.skipIf(process.platform === "win32")(
   },
 );
 
+/** Returns the total number of dropped messages that the warnings in `text` report. */
 function countLeftOut(text: string): number {
   const notes = text.matchAll(/^warning: dropped (\d+) messages? here because .*$/gm);
   return notes.reduce((sum, [, count]) => sum + Number(count), 0);

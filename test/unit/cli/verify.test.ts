@@ -1,4 +1,4 @@
-/** `raft verify` on directories of this machine. */
+/** Tests how `raft verify` finds data directories, and which repairs it suggests. */
 
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
@@ -11,8 +11,8 @@ import { temporaryFolder } from "../../support/temporary-directory.ts";
 
 const folder = temporaryFolder("verify", afterAll);
 
-describe("verify", () => {
-  it("finds the node in a directory, and those below that of a cluster or of all", () => {
+describe("raft verify", () => {
+  it("finds the nodes under a node's directory, a cluster's directory or the root of all clusters", () => {
     for (const [cluster, id] of [
       ["g4", 1],
       ["g4", 2],
@@ -31,7 +31,7 @@ describe("verify", () => {
   const running = { ...node, lock: { holder: null } };
   const damaged = { identity: null, isBackup: false, problem: null, ok: false };
 
-  it("says of a running node without a readable identity what mends it", () => {
+  it("suggests stopping a running node whose identity file is corrupt", () => {
     const where = { firstIndex: null, lastIndex: null, entries: 0, offset: 0 };
     const files = [{ file: "identity", state: "corrupt", reason: "rot", ...where } as const];
     const report = { ...damaged, problem: "unreadable", files } as const;
@@ -42,7 +42,7 @@ describe("verify", () => {
     ]);
   });
 
-  it("says of a running node that its newest entries are read from the disk after a restart", () => {
+  it("suggests restarting a running node with corrupt entries, so that it rereads them from disk", () => {
     const where = { firstIndex: 1, lastIndex: 5, entries: 5, offset: 9 };
     const files = [{ file: "0000000001.log", state: "corrupt", reason: "rot", ...where } as const];
     expect(formatDirectoryReport(running, { ...damaged, files }, "./raft")).toMatch(
@@ -50,7 +50,7 @@ describe("verify", () => {
     );
   });
 
-  it("says how damage is mended: entries by reading them, the rest by letting the node in anew", () => {
+  it("suggests reading the log to repair corrupt entries, and replacing a node with corrupt hard state", () => {
     const file = { state: "corrupt", entries: 5, reason: "rot", offset: 9 } as const;
     const inEntries = { ...file, file: "0000000001.log", firstIndex: 1, lastIndex: 5 };
     const inVotes = { ...file, file: "hardstate", firstIndex: null, lastIndex: null };

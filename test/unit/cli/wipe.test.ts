@@ -1,4 +1,4 @@
-/** `raft wipe` asks, and says what it did. */
+/** Tests the confirmation prompt and the messages of `raft wipe`. */
 
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -14,7 +14,11 @@ import {
   runTyped,
 } from "../../support/cli/cli-fixture.ts";
 
-/** A machine with the data of node 7 of cluster g4, a member; `answer` null: nobody to ask. */
+/**
+ * Runs `raft wipe 7` on a host that has the data of node 7, a member of cluster g4.
+ *
+ * @param answer - The user's answer to the confirmation prompt, or null if there is no terminal.
+ */
 async function wipe(answer: string | null) {
   const folder = temporaryFolder("wipe");
   const node = { cluster: "g4", id: 7, ...BOOTSTRAPPED_FIELDS };
@@ -27,7 +31,7 @@ async function wipe(answer: string | null) {
 }
 
 describe("raft wipe", () => {
-  it.each(["yes", "y", "Yes"])("deletes on %s", async (answer) => {
+  it.each(["yes", "y", "Yes"])("deletes the data if the user answers %s", async (answer) => {
     const { code, said, isThere } = await wipe(answer);
     expect([code, isThere]).toEqual([0, false]);
     expect(said).toContain("Delete this data? [y/N] ");
@@ -37,14 +41,14 @@ describe("raft wipe", () => {
   });
 
   it.each(["no", "", "yesterday"])(
-    "deletes nothing on %j, and its exit code says so",
+    "deletes nothing and exits with code 4 if the user answers %j",
     async (answer) => {
       const { code, said, isThere } = await wipe(answer);
       expect([code, isThere, said.at(-1)]).toEqual([4, true, "Nothing was deleted."]);
     },
   );
 
-  it("names the cluster in the commands between which one must choose", () => {
+  it("lists the possible commands, with --cluster where needed, if the node to wipe is ambiguous", () => {
     const nowhere = { directory: "", dataDir: null, lock: null };
     const node = (cluster: string, id: number) => ({ cluster, id, ...nowhere });
     const hand = [node("hand", 1), node("hand", 2)];
@@ -66,7 +70,7 @@ describe("raft wipe", () => {
     expect(choice("hand", [...hand, ...two], "all")()).toEqual(hand);
   });
 
-  it("repeats what was typed where nobody can be asked", async () => {
+  it("deletes nothing and suggests the same command with --yes if there is no terminal", async () => {
     const { error, isThere } = await wipe(null);
     expect(error).toContain("To proceed without a prompt:\n    ./raft wipe 7 --cluster g4 --yes");
     expect(isThere).toBe(true);

@@ -1,4 +1,7 @@
-/** What a command that finds nobody says of the nodes that lie on this machine. */
+/**
+ * Tests the message that a command prints if no node responds. The message lists what the client
+ * tried, which other clusters it discovered, which nodes are on this machine, and what to do next.
+ */
 
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
@@ -18,7 +21,7 @@ import {
 import { BOOTSTRAPPED_FIELDS } from "../../support/storage/log-fixture.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";
 
-/** A home with data of cluster g4. */
+/** Creates a state directory that contains the data directories of `nodes`, all in cluster g4. */
 function homeWith(nodes: readonly (Partial<Identity> & { readonly id: number })[]): string {
   const home = temporaryFolder("home");
   for (const node of nodes)
@@ -26,7 +29,10 @@ function homeWith(nodes: readonly (Partial<Identity> & { readonly id: number })[
   return home;
 }
 
-/** What a command about cluster g4 fails with there. */
+/**
+ * Runs `raft status --cluster g4` with `home` as the state directory, and returns the error
+ * message.
+ */
 async function failure(home: string): Promise<string> {
   const environment = {
     XDG_STATE_HOME: home,
@@ -40,19 +46,19 @@ async function failure(home: string): Promise<string> {
   return error instanceof Error ? error.message : "";
 }
 
-it("a node that was never founded with others is not missed, nor is anybody told to start it", async () => {
-  const text = await failure(homeWith([{ id: 2, ...BOOTSTRAPPED_FIELDS }, { id: 4 }]));
-  expect(text).toContain('Node 2 of cluster "g4" is on this machine, but is not running');
-  expect(text).toContain("To start this node:\n    ./raft up --id 2 --cluster g4");
-  expect(text).not.toMatch(/node 4/i);
-  const alone = await failure(homeWith([{ id: 4 }]));
-  expect(alone).not.toContain("is not running");
-  expect(alone).toContain("start one:\n    ./raft up --id 1 --cluster g4");
+describe("raft status with an unreachable cluster", () => {
+  it("suggests starting the stopped local members, but not a node that never joined the cluster", async () => {
+    const text = await failure(homeWith([{ id: 2, ...BOOTSTRAPPED_FIELDS }, { id: 4 }]));
+    expect(text).toContain('Node 2 of cluster "g4" is on this machine, but is not running');
+    expect(text).toContain("To start this node:\n    ./raft up --id 2 --cluster g4");
+    expect(text).not.toMatch(/node 4/i);
+    const alone = await failure(homeWith([{ id: 4 }]));
+    expect(alone).not.toContain("is not running");
+    expect(alone).toContain("start one:\n    ./raft up --id 1 --cluster g4");
+  });
 });
 
 // ---------------------------------------------------------------------------------------------
-// What is said when nobody answers, the fifth state of `raft status`: what was tried, what was
-// heard, what is here, what to do next.
 
 const other: DiscoveredCluster = {
   cluster: "raft",
@@ -65,7 +71,7 @@ const other: DiscoveredCluster = {
   nodes: [],
 };
 
-describe("what is said", () => {
+describe('"cluster unreachable" message', () => {
   const nobody: UnreachableDetails = {
     cluster: "raft",
     interfaces: ["10.0.0.7", "127.0.0.1"],
@@ -79,7 +85,7 @@ describe("what is said", () => {
     diagnostics: [],
   };
 
-  it("to a program", () => {
+  it("lists the names of the other discovered clusters in JSON", () => {
     const discovered = ["g4", "g5"];
     expect(unreachableJson(nobody)).toEqual({
       error: "cluster unreachable",
@@ -88,13 +94,13 @@ describe("what is said", () => {
     });
   });
 
-  it("without the advice to start a node, where the key is a client's", () => {
+  it("does not suggest starting a node if the user has only a client key", () => {
     const text = formatUnreachable({ ...nobody, hasNodeKey: false }, [], ["status"], suggestions);
     expect(text).toContain("specify the address of one");
     expect(text).not.toContain("raft up");
   });
 
-  it("with three of the clusters that are heard, and where the rest is shown", () => {
+  it("lists at most three discovered clusters, and refers to `raft clusters` for the rest", () => {
     const heard = Array.from({ length: 9 }, () => nobody.discovered).flat();
     const text = formatUnreachable({ ...nobody, discovered: heard }, [], ["status"], suggestions);
     expect(text).toContain(
@@ -102,7 +108,7 @@ describe("what is said", () => {
     );
   });
 
-  it("with the command that was typed, and three dots for its words", () => {
+  it("repeats the user's command in its suggestions, with the arguments abbreviated as ...", () => {
     const next = (seconds: number, typed: readonly string[], with_ = suggestions): string => {
       return formatUnreachable({ ...nobody, seconds }, [], typed, with_);
     };

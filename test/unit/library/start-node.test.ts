@@ -26,7 +26,7 @@ describe("startNode", () => {
     ["port", 65_536],
     ["mtuBytes", 10],
     ["timings", { heartbeatMs: 500, electionMinMs: 250, electionMaxMs: 400 }],
-  ])("rejects an invalid %s", async (name, value) => {
+  ])("rejects an invalid value for the option %s", async (name, value) => {
     await expect(startNode({ id: 1, key, dataDir: "unused", [name]: value })).rejects.toMatchObject(
       {
         code: "INVALID_ARGUMENT",
@@ -35,7 +35,7 @@ describe("startNode", () => {
     );
   });
 
-  it("fails with a code and suggests no command if the directory is in use", async () => {
+  it("fails with DATA_DIR_LOCKED, without suggesting a command, if the data directory is in use", async () => {
     const dataDir = mkdtempSync(join(tmpdir(), "raft-library-"));
     const options = {
       id: 1,
@@ -57,9 +57,9 @@ describe("startNode", () => {
   });
 });
 
-describe("the key functions", () => {
+describe("key functions of the library", () => {
   it.each([generateKey, unauthenticatedKey, parseKeyFile, formatKeyFile])(
-    "reject an argument of the wrong type (%#)",
+    "rejects an argument of the wrong type (function %#)",
     (call) => {
       expect(() => call(7 as never)).toThrow(expect.objectContaining({ code: "INVALID_ARGUMENT" }));
     },

@@ -1,4 +1,4 @@
-/** How `raft simulate --trace` names the contents of a dropped datagram. */
+/** Tests how `raft simulate --trace` describes the contents of a dropped datagram. */
 
 import { describe, expect, it } from "vitest";
 import { pack } from "../../../src/base/msgpack.ts";
@@ -15,7 +15,7 @@ function send(contents: DatagramContents, ...frames: WireFrame[]): readonly stri
   return contents.describe(datagram);
 }
 
-/** Returns fragment `part` of a frame that is cut every 1,000 bytes. */
+/** Splits `frame` into chunks of 1,000 bytes, and returns the chunk at `index`. */
 function fragment(frame: WireFrame, stream: number, part: number): WireFrame {
   const whole = pack(encodeFrame(frame));
   const bytes = whole.subarray(part * 1_000, (part + 1) * 1_000);
@@ -35,7 +35,7 @@ describe("DatagramContents", () => {
     ]);
   });
 
-  it("names AppendEntries in all fragments of such a message, and only in those", () => {
+  it("labels every fragment of a large AppendEntries message, but not the fragments of other messages", () => {
     const contents = new DatagramContents();
     const bytes = new Uint8Array(2_500);
     const place = { prevLogIndex: 1, prevLogTerm: 1, leaderCommit: 1, records: [] };

@@ -1,12 +1,17 @@
-/** Tests when a command under a lock must stop. Times are fractions of the TTL, T. */
+/** Tests when a command that runs under a lease may start, and when it must stop. */
 
 import { describe, expect, it } from "vitest";
 import { LeaseDeadlines } from "../../../src/supervisor/lease-deadlines.ts";
 
 const T = 5_000;
 
-/** What a command is told at which part of T, looked at every hundredth of it up to 3T.
- *  `confirmed`: when questions were asked, and when their answers came. */
+/**
+ * Polls a `LeaseDeadlines` every hundredth of the TTL for three TTLs, and returns each action with
+ * its time. All times are fractions of the TTL.
+ *
+ * @param renewals - The time at which each renewal was sent, and the time at which it was
+ *   confirmed.
+ */
 function orders(...confirmed: readonly (readonly [asked: number, answered: number])[]) {
   const deadlines = new LeaseDeadlines(T);
   const told: [at: number, order: string][] = [];
@@ -24,13 +29,13 @@ function orders(...confirmed: readonly (readonly [asked: number, answered: numbe
   return told;
 }
 
-describe("a command under a lock", () => {
-  it("runs as long as a majority confirms its lock", () => {
+describe("LeaseDeadlines", () => {
+  it("lets the command run as long as renewals are confirmed", () => {
     const steady = Array.from({ length: 30 }, (_, at) => [at / 10, at / 10 + 0.01] as const);
     expect(orders(...steady)).toEqual([[0.01, "start"]]);
   });
 
-  it("gets SIGTERM half a T after its last confirmed question was sent, and SIGKILL at 4T/5", () => {
+  it("terminates the command 50% of the TTL after the last confirmed renewal was sent, and kills it at 80%", () => {
     expect(orders([0, 0.3])).toEqual([
       [0.3, "start"],
       [0.5, "terminate"],
@@ -38,13 +43,13 @@ describe("a command under a lock", () => {
     ]);
   });
 
-  it("does not begin by an answer that comes late (schedule 3)", () => {
+  it("does not start the command if the confirmation arrives so late that the lease may expire", () => {
     expect(orders([0, 0.5])).toEqual([]);
     expect(orders([0, 1])).toEqual([]);
     expect(orders([0, 1], [1.2, 1.3])[0]).toEqual([1.3, "start"]);
   });
 
-  it("gets no more time when the lock is confirmed after its SIGTERM", () => {
+  it("does not postpone the kill if a renewal is confirmed after the command was told to terminate", () => {
     expect(orders([0, 0.01], [0.45, 0.55])).toEqual([
       [0.01, "start"],
       [0.5, "terminate"],
@@ -52,7 +57,7 @@ describe("a command under a lock", () => {
     ]);
   });
 
-  it("is ended at once by a machine that has slept through it", () => {
+  it("terminates and kills the command immediately if the machine slept past both deadlines", () => {
     const deadlines = new LeaseDeadlines(T);
     deadlines.recordRenewal(0);
     expect(deadlines.takeAction(10)).toBe("start");
@@ -64,7 +69,7 @@ describe("a command under a lock", () => {
     ]).toEqual(["terminate", "kill", null]);
   });
 
-  it("leaves what it has started the rest of the time", () => {
+  it("kills the command at the original deadline after markStopping, despite later renewals", () => {
     const deadlines = new LeaseDeadlines(T);
     deadlines.recordRenewal(0);
     deadlines.takeAction(0);
@@ -74,7 +79,7 @@ describe("a command under a lock", () => {
     expect(deadlines.takeAction(0.8 * T)).toBe("kill");
   });
 
-  it("has no end of its own where nobody else can have the key", () => {
+  it("never stops the command if the TTL is infinite", () => {
     const deadlines = new LeaseDeadlines(Infinity);
     deadlines.recordRenewal(0);
     expect(deadlines.takeAction(1e12)).toBe("start");

@@ -3,11 +3,12 @@
 import { describe, expect, it } from "vitest";
 import { OffsetTracker } from "../../../src/supervisor/offset-tracker.ts";
 
-describe("a reader", () => {
-  it("begins nothing while an entry that ended 2 s ago is in no position (schedule 25)", () => {
+describe("OffsetTracker", () => {
+  it("blocks the next entry while an entry that finished 2 s ago is not covered by a saved offset", () => {
     const tracker = new OffsetTracker(10);
     tracker.markProcessed(11, 0);
-    // A position that went out since says nothing before it is written.
+    // The 2 s limit counts from the end of the oldest unsaved entry. Sending an offset must not
+    // restart the limit, because the cluster may never commit that offset.
     expect([
       tracker.offsetToSave,
       tracker.canStartEntry(1_999),
@@ -20,13 +21,13 @@ describe("a reader", () => {
     expect([tracker.offsetToSave, tracker.canStartEntry(1e9)]).toEqual([null, true]);
   });
 
-  it("does not wait for an entry that took an hour and has just ended", () => {
+  it("allows the next entry directly after an entry that took an hour to process", () => {
     const tracker = new OffsetTracker(0);
     tracker.markProcessed(1, 3_600_000);
     expect(tracker.canStartEntry(3_600_001)).toBe(true);
   });
 
-  it("writes no position for the cluster's own entries alone, unless they are many", () => {
+  it("saves an offset for skipped internal entries only if there are many of them", () => {
     const tracker = new OffsetTracker(10);
     tracker.skipTo(1_000);
     expect(tracker.offsetToSave).toBe(null);

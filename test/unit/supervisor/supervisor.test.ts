@@ -1,6 +1,4 @@
-/** What `lock`, `once` and `consume` ask of the cluster, and when, on virtual time; and their
- *  lists. The numbered schedules are those by which two commands would run, or none, if it were
- *  done otherwise. */
+/** Sets up a `Supervisor` with a fake client, fake commands and a fake clock. */
 
 import { constants } from "node:os";
 import { describe, expect, it } from "vitest";
@@ -26,23 +24,36 @@ import { at } from "../../support/cli/cli-fixture.ts";
 import { VirtualTime } from "../../support/client/fake-clock.ts";
 import { pageOf } from "../../support/http/fake-log-client.ts";
 
+/** The TTL of the leases in the supervisor tests. */
 const T = 5_000;
 const LOCK = { ttlMs: T, shouldWait: true, shouldRestart: false };
+/** The result of a command that ran and exited with code 0. */
 const DONE: RunResult = { wasStarted: true, exitCode: 0, isLost: false, startError: null };
 const NOT_BEGUN: RunResult = { ...DONE, wasStarted: false };
 
-/** A command that runs until a test ends it. */
+/** A fake command that runs until the test finishes it. */
 interface FakeRun {
+  /** The options with which the supervisor started the command. */
   readonly run: RunOptions;
-  /** What it was told: "confirmed 500", "lost", "signal 15". */
+  /**
+   * The notifications that the supervisor sent to the command, such as "confirmed 500", "lost" and
+   * "signal 15".
+   */
   readonly told: string[];
+  /** Tells the supervisor that the command got SIGTERM because its lease is about to expire. */
   readonly giveUp: () => void;
+  /** Makes the command exit. The default result is exit code 0. */
   readonly end: (ended?: Partial<RunResult>) => void;
 }
 
 const SUGGESTIONS = new CommandSuggestions("./raft", "");
 
-/** A holder whose client answers as a test says, else as if all were well. */
+/**
+ * Creates a supervisor whose client records every call, with its time, in `calls`.
+ *
+ * @param overrides - Replacements for methods of the client. By default, every request succeeds.
+ * @param entries - The log entries that the client returns to a consumer.
+ */
 function stage(answers: Partial<LeaseClient> = {}, entries: readonly LogEntry[] = []) {
   const time = new VirtualTime();
   const calls: string[] = [];
@@ -110,6 +121,7 @@ function stage(answers: Partial<LeaseClient> = {}, entries: readonly LogEntry[] 
   return { time, calls, count, said, runs, claimants, holder, signal };
 }
 
+/** Returns a lease with `changes` applied. The default is the lock "vip", held by ben@lab-08. */
 function row(changes: Partial<Lease> = {}): Lease {
   return {
     name: "vip",
@@ -127,17 +139,21 @@ function row(changes: Partial<Lease> = {}): Lease {
 
 const anas = row({ token: 4711, holder: { process: "1".repeat(32), userHost: "ana@lab-07" } });
 
+/** Returns the error of a request that was not applied because the cluster has no leader. */
 function noResponse(): RaftError {
   return new RaftError("NO_RESPONSE", "no leader");
 }
 
+/** Returns the error that the client reports if two clusters have the same name. */
 function nameConflict(): RaftError {
   const peer = { id: 1, userHost: null, address: null, dataDir: null };
   const details = { peers: [peer, peer], newer: 1 } as const;
   return new RaftError("AMBIGUOUS_CLUSTER", "two clusters", { details });
 }
 
-/** The exit code that a command ends with. */
+/**
+ * Waits for a supervised run, and returns the exit code that the executable would report for it.
+ */
 async function codeOf(running: Promise<SupervisorOutcome>): Promise<number> {
   return running
     .then((outcome) => reportOutcome(outcome, "./hold.sh", SUGGESTIONS, () => {}))
@@ -146,11 +162,12 @@ async function codeOf(running: Promise<SupervisorOutcome>): Promise<number> {
     );
 }
 
-describe("raft lock", () => {
-  it("only claims while another has the lock: to ask for it would keep a dead one's (schedule 15)", async () => {
+describe("runWithLock", () => {
+  it("sends no renewals while it waits for the lock, because they would keep a dead holder's lock alive", async () => {
     const { time, calls, said, runs, holder } = stage({
       async acquire(_name, _kind, { waitForToken: waitFor }) {
-        // As the leader has it: for a second, as long as that token has the name.
+        // Like the real leader, delay the response for one second if the awaited token still holds
+        // the lock.
         if (waitFor === 4711) await new Promise<void>((resolve) => void time.after(1_000, resolve));
         return time.nowMs < 6_000
           ? { acquired: false, lease: { ...anas, live: { lastContactMs: time.nowMs, waiting: 0 } } }
@@ -171,7 +188,7 @@ describe("raft lock", () => {
     expect(calls.at(-1)).toMatch(/release/);
   });
 
-  it("counts an answer from the moment at which its question was sent, and asks ten times a T", async () => {
+  it("renews ten times per TTL, and dates each confirmation from when the renewal was sent", async () => {
     const { time, runs, count, holder } = stage({
       renew: () => new Promise((resolve) => void time.after(100, () => resolve(true))),
     });
@@ -181,7 +198,7 @@ describe("raft lock", () => {
     expect(runs[0]?.told.slice(0, 3)).toEqual(["confirmed 0", "confirmed 500", "confirmed 1000"]);
   });
 
-  it("keeps to the period that the leader has made of it", async () => {
+  it("uses the TTL that the leader granted instead of the requested TTL", async () => {
     const longer = row({ ttlMs: 4 * T });
     const { time, runs, count, holder } = stage({
       acquire: async () => ({ acquired: true, lease: longer }),
@@ -191,7 +208,7 @@ describe("raft lock", () => {
     expect([runs[0]?.run.ttlMs, count("renew")]).toEqual([4 * T, 10]);
   });
 
-  it("asks on after a signal that it has passed on: the command may need its time (schedule 9)", async () => {
+  it("keeps renewing the lock after it forwards a signal, until the command exits", async () => {
     const { time, runs, count, holder, signal } = stage();
     const code = codeOf(runWithLock(holder, "vip", LOCK));
     await time.run(1_000);
@@ -206,7 +223,7 @@ describe("raft lock", () => {
     expect(count("release")).toBe(1);
   });
 
-  it("claims again when the lock was lost before the command began (schedule 16)", async () => {
+  it("acquires the lock again instead of failing if the lock was lost before the command started", async () => {
     let isHeld = false;
     const { time, runs, count, holder } = stage({ renew: async () => isHeld });
     const code = codeOf(runWithLock(holder, "vip", LOCK));
@@ -220,7 +237,7 @@ describe("raft lock", () => {
     expect(await time.settled(code)).toBe(0);
   });
 
-  it("asks no more once the command got SIGTERM for it, and gives it back when nothing is left", async () => {
+  it("stops renewing when the lease is about to expire, and releases the lock only after the command exits", async () => {
     const { time, runs, count, holder } = stage();
     const code = codeOf(runWithLock(holder, "vip", LOCK));
     await time.run(1_000);
@@ -238,19 +255,22 @@ describe("raft lock", () => {
     ["SIGHUP", 2, 3],
     ["SIGUSR1", 2, 3],
     ["SIGTERM", 1, 125],
-  ])("with --restart, after %s and a lost lock, has run %i times", async (name, count, exit) => {
-    const { time, runs, claimants, holder, signal } = stage();
-    const code = codeOf(runWithLock(holder, "vip", { ...LOCK, shouldRestart: true }));
-    await time.run(10);
-    signal(name);
-    runs[0]?.end({ exitCode: 143, isLost: true });
-    await time.run(10);
-    runs[1]?.end({ exitCode: 3 });
-    expect(await time.settled(code)).toBe(exit);
-    expect([runs.length, claimants.size]).toEqual([count, count]);
-  });
+  ])(
+    "restarts a command that lost its lock unless a signal asked it to stop (%s, runs: %i)",
+    async (name, count, exit) => {
+      const { time, runs, claimants, holder, signal } = stage();
+      const code = codeOf(runWithLock(holder, "vip", { ...LOCK, shouldRestart: true }));
+      await time.run(10);
+      signal(name);
+      runs[0]?.end({ exitCode: 143, isLost: true });
+      await time.run(10);
+      runs[1]?.end({ exitCode: 3 });
+      expect(await time.settled(code)).toBe(exit);
+      expect([runs.length, claimants.size]).toEqual([count, count]);
+    },
+  );
 
-  it("keeps waiting while two clusters have the name, but not once its own is replaced", async () => {
+  it("keeps retrying while two clusters have the same name, but fails if its cluster was replaced", async () => {
     const conflict = nameConflict();
     const replaced = new RaftError("CLUSTER_REPLACED", "replaced");
     const errors = [null, conflict, replaced, conflict, null, conflict];
@@ -272,7 +292,7 @@ describe("raft lock", () => {
     expect(runs).toHaveLength(2);
   });
 
-  it("that is not to wait asks once: for who has it, and when nobody can tell", async () => {
+  it("makes only one attempt with --no-wait, whether the lock is held or the outcome is unknown", async () => {
     const wish = { ...LOCK, shouldWait: false };
     const answers: [LeaseClient["acquire"], number][] = [
       [async () => ({ acquired: false, lease: anas }), 124],
@@ -286,17 +306,17 @@ describe("raft lock", () => {
   });
 });
 
-describe("raft once", () => {
+describe("runOnce", () => {
   const minutes = 60_000;
 
-  it("ends after ten minutes without a leader", async () => {
+  it("gives up after ten minutes without a leader", async () => {
     const { time, runs, holder } = stage({ acquire: () => Promise.reject(noResponse()) });
     const code = codeOf(runOnce(holder, "backup"));
     expect(await time.settled(code, 11 * minutes)).toBe(4);
     expect([runs.length, Math.floor(time.nowMs / minutes)]).toEqual([0, 10]);
   });
 
-  it("asks on, as the same process, when its claim may have counted (schedules 18 and 19)", async () => {
+  it("retries beyond the time limit, with the same holder ID, if an earlier attempt may have acquired the key", async () => {
     const { time, runs, claimants, holder } = stage({
       acquire: async () => {
         if (time.nowMs > 11 * minutes) return { acquired: true, lease: row({ kind: "once" }) };
@@ -311,18 +331,19 @@ describe("raft once", () => {
   });
 
   it.each([
-    ["while it claims", 1_000, "its own", 1],
-    ["before it asks again", 2_500, "its own", 1],
-    ["while it claims", 1_000, "another's", 0],
+    ["during a request", 1_000, "its own", 1],
+    ["between two attempts", 2_500, "its own", 1],
+    ["during a request", 1_000, "another's", 0],
   ])(
-    "gives back what it may have got when a signal comes %s (%i ms) and the key is %s",
+    "deletes the key of an unstarted job only if it holds the key (signal %s at %i ms, holder: %s)",
     async (_when, signalMs, whose, forgotten) => {
       const { time, runs, count, claimants, holder, signal } = stage({
         async acquire() {
           await new Promise<void>((resolve) => void time.after(2_000, resolve));
           throw outcomeUnknownError("unknown");
         },
-        // The next leader is elected, and then what the one before has left is committed.
+        // A new leader is elected at 3 s. At 3.5 s, the new leader commits the acquisition that the
+        // previous leader had appended.
         async leases() {
           if (time.nowMs < 3_000) throw noResponse();
           const [process = ""] = whose === "its own" ? claimants : [];
@@ -339,7 +360,7 @@ describe("raft once", () => {
     },
   );
 
-  it("shows by its questions that it is at work, is for nobody to end, and notes how it ended", async () => {
+  it("renews while the job runs, lets the job continue after a failed renewal, and records the result", async () => {
     const noted: unknown[] = [];
     const { time, runs, count, holder } = stage({
       renew: async () => time.nowMs < 40_000,
@@ -356,7 +377,7 @@ describe("raft once", () => {
   });
 });
 
-describe("raft consume", () => {
+describe("runConsumer", () => {
   const entries = [4_801, 4_803, 4_804, 4_805].map((index): LogEntry => ({
     index,
     term: 1,
@@ -385,7 +406,7 @@ describe("raft consume", () => {
     expect(onUnavailable).toBe(holder.dependencies.onUnavailable);
   });
 
-  it("acquires the consumer again after two clusters had the name", async () => {
+  it("acquires the consumer's lease again if reading fails because two clusters have the same name", async () => {
     const { time, count, holder } = reading({
       async *pages() {
         yield pageOf([]);
@@ -398,7 +419,7 @@ describe("raft consume", () => {
     expect(count("acquire")).toBe(2);
   });
 
-  it("gives each entry to the command, in order, and one that failed again", async () => {
+  it("runs the command for each entry in order, and retries an entry whose command failed", async () => {
     const { time, runs, said, holder } = reading();
     void each(holder);
     await time.run(10);
@@ -422,7 +443,7 @@ describe("raft consume", () => {
     expect(new TextDecoder().decode(runs[3]?.run.input ?? undefined)).toBe("entry 4805");
   });
 
-  it("tells every command when the lock was confirmed last: it may be long ago (schedule 4)", async () => {
+  it("passes the time of the last confirmed renewal to each new command, so that none starts on an expired lease", async () => {
     let answers = true;
     const { time, runs, holder } = reading({
       renew: () => (answers ? Promise.resolve(true) : Promise.reject(noResponse())),
@@ -436,7 +457,7 @@ describe("raft consume", () => {
     expect(runs[1]?.told).toEqual(["confirmed 500"]);
   });
 
-  it("does not count an entry as done when its command ends politely by a signal (schedule 23), and writes the position before it gives the lock back (schedule 24)", async () => {
+  it("does not count an entry interrupted by a signal as processed, and saves the offset before releasing the lease", async () => {
     const { time, runs, calls, holder, signal } = reading();
     const code = each(holder);
     await time.run(10);
@@ -451,7 +472,7 @@ describe("raft consume", () => {
     ]);
   });
 
-  it("begins nothing while positions cannot be written", async () => {
+  it("starts no further commands while the offset cannot be saved", async () => {
     const { time, runs, holder } = reading({ saveOffset: () => Promise.reject(noResponse()) });
     void each(holder);
     await time.run(10);
@@ -462,13 +483,13 @@ describe("raft consume", () => {
     expect(runs.length).toBe(2);
   });
 
-  it("goes on behind an entry that somebody leaves out", async () => {
+  it("continues with the next entry if an operator moves the offset past a failing entry", async () => {
     let position = 4_800;
     const { time, runs, holder } = reading({
       lease: async () => ({ ...reader, offset: position }),
     });
     void each(holder);
-    // After six failures, the next attempt is 32 s away.
+    // After six failures, the backoff before the next attempt is 32 s.
     for (let failures = 0; failures < 6; failures++) {
       await time.run(failures === 0 ? 10 : 500 * 2 ** failures + 10);
       runs[failures]?.end({ exitCode: 1 });
@@ -480,7 +501,7 @@ describe("raft consume", () => {
     expect(indexes).toEqual([...Array<string>(6).fill("4801"), "4803"]);
   });
 
-  it("is moved with the token of whoever runs it", async () => {
+  it("saves the new offset of a running consumer without taking over its lease", async () => {
     const { time, calls, holder } = stage({
       acquire: async () => ({ acquired: false, lease: { ...reader, token: 4_790 } }),
       leases: async () => [reader],
@@ -490,7 +511,7 @@ describe("raft consume", () => {
   });
 });
 
-describe("the list of", () => {
+describe("formatLeaseTable", () => {
   const list = (kind: LeaseKind, rows: readonly Lease[], lastEntry = 4_112): readonly string[] =>
     formatLeaseTable(kind, rows, {
       nowMs: at(14, 10),
@@ -500,7 +521,7 @@ describe("the list of", () => {
     }).split("\n");
   const live = { lastContactMs: 400, waiting: 1 };
 
-  it("jobs tells which ones run, and which nobody can tell of any more", () => {
+  it("shows whether each run-once job has finished, is running or has lost contact", () => {
     const jobs = [
       row({ name: "backup 1", sinceMs: at(3, 0), done: { exit: 3, tookMs: 41_000 } }),
       row({ name: "backup 2", live }),
@@ -514,7 +535,7 @@ describe("the list of", () => {
     ]);
   });
 
-  it("readers tells who is behind", () => {
+  it("shows the offset and the lag of each consumer", () => {
     const readers = [
       row({ name: "mailer", offset: 4_106, live }),
       row({ name: "index", offset: 4_120, holder: null }),
@@ -524,7 +545,7 @@ describe("the list of", () => {
       "mailer  ben@lab-08         400ms    4106    6",
       "index   -                      -    4112    0",
     ]);
-    // Nothing is kept any more.
+    // If all entries have been trimmed, the lag is 0.
     expect(list("consumer", readers, 0)[1]).toBe("mailer  ben@lab-08         400ms    4106    0");
   });
 });
