@@ -24,7 +24,13 @@ import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { executable } from "../support/e2e/process-fixture.ts";
-import { answer, lengthOf, namesOf, UsageError, wholeOf } from "../support/command-line.ts";
+import {
+  runScript,
+  parsePositiveNumber,
+  parseNames,
+  UsageError,
+  parseInteger,
+} from "../support/command-line.ts";
 import { ONLY_AGAINST, sideBySide } from "./against/side-by-side.ts";
 import { fileSystemOf, settingOf } from "./machine.ts";
 import { noProcReason } from "./process-use.ts";
@@ -38,7 +44,7 @@ const root = fileURLToPath(new URL("../..", import.meta.url));
 const realDisk = fileSystemOf(tmpdir()) === "tmpfs" ? join(root, "build/out") : tmpdir();
 
 const isAgainst = process.argv.some((word) => /^--against(=|$)/.test(word));
-await answer(
+await runScript(
   isAgainst ? new URL("against/side-by-side.ts", import.meta.url).href : import.meta.url,
   async () => {
     const reason = noProcReason();
@@ -80,7 +86,7 @@ function typed() {
   if (before !== undefined && !existsSync(before))
     throw new UsageError(`--before ${values.before}: there is no such file`);
   const known = SCENARIOS.map(({ name }) => name);
-  const named = positionals.flatMap((word) => namesOf("scenario", word, known));
+  const named = positionals.flatMap((word) => parseNames("scenario", word, known));
   if (named.length > 0 && values.all)
     throw new UsageError(
       `${named.join(" ")} and --all: name the scenarios, or ask for all of them, not both`,
@@ -89,9 +95,9 @@ function typed() {
     named.length > 0 ? named.includes(name) : isMain || values.all;
   return {
     scenarios: SCENARIOS.filter(isMeant),
-    runs: wholeOf("--runs", values.runs, 1),
-    seconds: lengthOf("--seconds", values.seconds),
-    seed: wholeOf("--seed", values.seed),
+    runs: parseInteger("--runs", values.runs, 1),
+    seconds: parsePositiveNumber("--seconds", values.seconds),
+    seed: parseInteger("--seed", values.seed),
     directory: values.dir,
     before,
     json: values.json,

@@ -10,29 +10,29 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { sleep } from "../support/e2e/wait.ts";
-import type { Figure } from "./campaign.ts";
+import type { CampaignResult } from "./campaign.ts";
 
 /** The name prefix of the directories in which failed rounds save their data (see round.ts). */
-const EVIDENCE = "raft-broken-";
+const SAVED_ROUND_PREFIX = "raft-broken-";
 /** The time between the first signal and SIGKILL. It lets the campaign unmount its disks. */
-const GRACE_MS = 8_000;
+const KILL_GRACE_MS = 8_000;
 /** The longest delay that `setTimeout` supports. */
-const TIMER_MS_MAX = 2 ** 31 - 1;
+const MAX_TIMER_MS = 2 ** 31 - 1;
 /** The maximum time to wait for the killed processes to disappear. */
-const GONE_MS_MAX = 5_000;
+const KILL_TIMEOUT_MS = 5_000;
 
 /** Returns the path of the file in which a campaign process stores its latest progress message. */
-export function progressFile(figureFile: string): string {
-  return join(dirname(figureFile), "progress.txt");
+export function progressFile(resultFile: string): string {
+  return join(dirname(resultFile), "progress.txt");
 }
 
 /** A child process that runs one campaign. */
-export class OwnProcess {
+export class CampaignProcess {
   readonly name: string;
-  readonly #directory = mkdtempSync(join(tmpdir(), "raft-prove-"));
+  readonly #directory = mkdtempSync(join(tmpdir(), "raft-chaos-"));
   readonly #child: ChildProcess;
   readonly #exited: Promise<number | null>;
-  #said = "";
+  #lastProgress = "";
 
   /**
    * Starts `script` for the campaign `name`. The script must write its result as JSON to the path
@@ -40,11 +40,11 @@ export class OwnProcess {
    */
   constructor(name: string, script: string, args: readonly string[]) {
     this.name = name;
-    const place = { TMPDIR: this.#directory, TEMP: this.#directory, TMP: this.#directory };
-    this.#child = spawn(process.execPath, [script, "--figure", this.#figureFile, ...args], {
+    const tempVariables = { TMPDIR: this.#directory, TEMP: this.#directory, TMP: this.#directory };
+    this.#child = spawn(process.execPath, [script, "--result-file", this.#resultFile, ...args], {
       stdio: ["ignore", "inherit", "inherit"],
       detached: true,
-      env: { ...process.env, ...place },
+      env: { ...process.env, ...tempVariables },
     });
     this.#exited = new Promise((resolve) => {
       this.#child.once("error", () => resolve(null));
@@ -58,41 +58,41 @@ export class OwnProcess {
    *
    * @returns The campaign's result, or a sentence that says how the process exited without one.
    */
-  async figure(secondsMax: number): Promise<Figure | string> {
-    let late = "";
+  async waitForResult(maxSeconds: number): Promise<CampaignResult | string> {
+    let timeoutNote = "";
     const timer = setTimeout(
       () => {
-        late = `, because it was still running after ${Math.round(secondsMax)} s`;
+        timeoutNote = `, because it was still running after ${Math.round(maxSeconds)} s`;
         this.interrupt("SIGTERM");
       },
-      Math.min(secondsMax * 1_000, TIMER_MS_MAX),
+      Math.min(maxSeconds * 1_000, MAX_TIMER_MS),
     );
     const code = await this.#exited;
     clearTimeout(timer);
     try {
-      this.#said = textOf(progressFile(this.#figureFile));
-      const text = textOf(this.#figureFile);
-      const end = code === null ? "was stopped by a signal" : `exited with code ${code}`;
-      if (code !== 0 || text === "") return `${this.name} ${end}${late}`;
-      return JSON.parse(text) as Figure;
+      this.#lastProgress = readIfExists(progressFile(this.#resultFile));
+      const text = readIfExists(this.#resultFile);
+      const exitText = code === null ? "was stopped by a signal" : `exited with code ${code}`;
+      if (code !== 0 || text === "") return `${this.name} ${exitText}${timeoutNote}`;
+      return JSON.parse(text) as CampaignResult;
     } finally {
-      await this.#clear();
+      await this.#cleanUp();
     }
   }
 
   /** The campaign's last progress message. It is empty until the process has exited. */
-  get said(): string {
-    return this.#said;
+  get lastProgress(): string {
+    return this.#lastProgress;
   }
 
   /** Sends a signal to the campaign's process group, followed by SIGKILL after a grace period. */
   interrupt(signal: NodeJS.Signals): void {
     this.#signal(signal);
-    setTimeout(() => this.#signal("SIGKILL"), GRACE_MS).unref();
+    setTimeout(() => this.#signal("SIGKILL"), KILL_GRACE_MS).unref();
   }
 
-  get #figureFile(): string {
-    return join(this.#directory, "figure.json");
+  get #resultFile(): string {
+    return join(this.#directory, "result.json");
   }
 
   /**
@@ -107,19 +107,19 @@ export class OwnProcess {
     }
   }
 
-  async #clear(): Promise<void> {
-    const deadlineMs = performance.now() + GONE_MS_MAX;
+  async #cleanUp(): Promise<void> {
+    const deadlineMs = performance.now() + KILL_TIMEOUT_MS;
     while (this.#signal("SIGKILL") && performance.now() < deadlineMs) await sleep(20);
     const names = readdirSync(this.#directory);
-    const rest = names.filter((name) => !name.startsWith(EVIDENCE));
+    const removable = names.filter((name) => !name.startsWith(SAVED_ROUND_PREFIX));
     const paths =
-      rest.length < names.length
-        ? rest.map((name) => join(this.#directory, name))
+      removable.length < names.length
+        ? removable.map((name) => join(this.#directory, name))
         : [this.#directory];
     for (const path of paths) rmSync(path, { recursive: true, force: true, maxRetries: 5 });
   }
 }
 
-function textOf(file: string): string {
+function readIfExists(file: string): string {
   return existsSync(file) ? readFileSync(file, "utf8") : "";
 }

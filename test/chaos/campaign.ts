@@ -19,18 +19,18 @@ export interface Budget {
 }
 
 /** The result of one run of a campaign. */
-export interface Figure {
+export interface CampaignResult {
   /** The amount of work completed, in the campaign's unit. */
-  readonly done: number;
+  readonly completed: number;
   /** The number of failed trials or checks. */
-  readonly bad: number;
+  readonly failed: number;
   /** The result in full sentences. The scoreboard adds the coverage and the upper bound 3/N. */
-  readonly text: string;
+  readonly summary: string;
   /**
    * True if no check failed, but the campaign missed a speed target. This is reported but does not
    * fail the run, because speed depends on the machine and its other load.
    */
-  readonly fallsShort?: boolean;
+  readonly isTooSlow?: boolean;
   /** True if a checker found a safety violation, such as a lost entry or two lock holders. */
   readonly isUnsafe?: boolean;
   /** A description of each failure, with the seed and the command that repeats it. */
@@ -38,7 +38,7 @@ export interface Figure {
 }
 
 /** A long-running test, with the texts that describe it in the scoreboard. */
-export interface Measure {
+export interface Campaign {
   /** The name that selects the campaign, as in `npm run chaos -- --only power-cuts`. */
   readonly name: string;
   /** The heading in the scoreboard. */
@@ -50,14 +50,14 @@ export interface Measure {
   /** The amount of work to complete in CI and in a one-hour run. */
   readonly targets: { readonly ci: number; readonly hour: number };
   /** Full sentences that say what must hold for the campaign to pass. */
-  readonly demand: string;
+  readonly requirement: string;
   /** The campaign's share of a one-hour run. Other durations are divided in the same proportion. */
   readonly minutes: number;
   /** True if the campaign runs real processes, so that its seed does not determine the result. */
   readonly isEndToEnd?: boolean;
   /** Returns the reason why the campaign cannot run on this machine, or null if it can run. */
-  readonly unavailable?: () => string | null;
-  readonly run: (budget: Budget) => Promise<Figure>;
+  readonly skipReason?: () => string | null;
+  readonly run: (budget: Budget) => Promise<CampaignResult>;
 }
 
 /** An error that reports a safety violation, as opposed to a lack of progress. */
@@ -67,17 +67,17 @@ export class SafetyViolation extends Error {}
  * Reports whether CI may run a failed campaign once more. A safety violation is a bug however
  * rarely it occurs, and a deterministic campaign would only fail again.
  */
-export function mayRetry(measure: Measure, figure: Figure): boolean {
-  return figure.bad > 0 && measure.isEndToEnd === true && figure.isUnsafe !== true;
+export function mayRetry(campaign: Campaign, result: CampaignResult): boolean {
+  return result.failed > 0 && campaign.isEndToEnd === true && result.isUnsafe !== true;
 }
 
 /** Formats a number with thousands separators, as in "12,345". */
-export function grouped(count: number): string {
+export function formatNumber(count: number): string {
   return count.toLocaleString("en");
 }
 
 /** Formats a count with a singular or plural noun, as in "1 wipe" or "2 wipes". */
-export function counted(count: number, noun: string): string {
+export function formatCount(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? "" : "s"}`;
 }
 
@@ -89,34 +89,37 @@ export function counted(count: number, noun: string): string {
  * @param attempt - Runs one trial. Returns a description of the failure, or null if the trial
  *   passed.
  */
-export async function trySeeds(
-  { target, seconds, seed: first, progress }: Budget,
-  { name, unit }: Pick<Measure, "name" | "unit">,
-  lanes: number,
-  attempt: (seed: number, lane: number) => Promise<string | null>,
-): Promise<Pick<Figure, "done" | "bad" | "failures" | "isUnsafe">> {
+export async function runTrials(
+  { target, seconds, seed: firstSeed, progress }: Budget,
+  { name, unit }: Pick<Campaign, "name" | "unit">,
+  concurrency: number,
+  attempt: (seed: number, worker: number) => Promise<string | null>,
+): Promise<Pick<CampaignResult, "completed" | "failed" | "failures" | "isUnsafe">> {
   const endMs = performance.now() + seconds * 1_000;
   const failures: string[] = [];
-  let [begun, done] = [0, 0];
+  let [started, completed] = [0, 0];
   let isUnsafe = false;
   const describe = (error: unknown): string => {
     isUnsafe ||= error instanceof SafetyViolation;
     return String(error);
   };
-  const work = async (lane: number): Promise<void> => {
-    while (begun < target && (begun === 0 || performance.now() < endMs)) {
-      const seed = first + begun++;
-      const broken = await attempt(seed, lane).catch(describe);
-      done++;
-      if (broken !== null) failures.push(`seed ${seed}: ${broken}${replay(name, seed)}`);
-      progress(() => `${done} ${unit}, ${failures.length} failed`);
+  const runWorker = async (worker: number): Promise<void> => {
+    while (started < target && (started === 0 || performance.now() < endMs)) {
+      const seed = firstSeed + started++;
+      const failure = await attempt(seed, worker).catch(describe);
+      completed++;
+      if (failure !== null)
+        failures.push(`seed ${seed}: ${failure}${formatRepeatCommand(name, seed)}`);
+      progress(() => `${completed} ${unit}, ${failures.length} failed`);
     }
   };
-  await Promise.all(Array.from({ length: Math.min(lanes, target) }, (_, lane) => work(lane)));
-  return { done, bad: failures.length, failures, isUnsafe };
+  await Promise.all(
+    Array.from({ length: Math.min(concurrency, target) }, (_, worker) => runWorker(worker)),
+  );
+  return { completed, failed: failures.length, failures, isUnsafe };
 }
 
 /** Formats the command that repeats a campaign with a seed, as a suffix for a failure message. */
-export function replay(name: string, seed: number): string {
+export function formatRepeatCommand(name: string, seed: number): string {
   return ` (npm run chaos -- --only ${name} --seed ${seed})`;
 }

@@ -4,18 +4,30 @@
  * Such a campaign runs several rounds (round.ts) concurrently until it reaches its target or runs
  * out of time. Each campaign injects its own faults, but all rounds are checked in the same way.
  */
-import { type Budget, type Figure, grouped, type Measure, replay } from "./campaign.ts";
-import { type Home, QUICK_FLAGS, type RoundPlan, runRound, type Troubled } from "./round.ts";
+import {
+  type Budget,
+  type CampaignResult,
+  formatNumber,
+  type Campaign,
+  formatRepeatCommand,
+} from "./campaign.ts";
+import {
+  type LocateNode,
+  FAST_ELECTION_FLAGS,
+  type RoundPlan,
+  runRound,
+  type RoundContext,
+} from "./round.ts";
 
 /** The part of the time budget that is reserved for the final reads and checks of a round. */
-const JUDGE_MS = 4_000;
+const FINAL_CHECK_RESERVE_MS = 4_000;
 
 /** The totals over all rounds. The strings are numbers formatted for the summary. */
-interface Sums {
+interface Totals {
   /** The amount of work completed, in the campaign's unit. */
-  done: string;
+  completed: string;
   /** The number of failed checks. */
-  broken: number;
+  failedChecks: number;
   operations: string;
   entries: string;
   /** The number of operations with an unknown outcome. */
@@ -23,98 +35,116 @@ interface Sums {
   reads: string;
 }
 
-interface CampaignPlan<Tally> extends Omit<Measure, "run"> {
-  /**
-   * The maximum number of concurrent rounds, and the part of the target that justifies each
-   * additional concurrent round.
-   */
-  readonly lanes: readonly [most: number, unitsEach: number];
+/** The definition of a campaign on real processes. `Stats` is the type of its own statistics. */
+interface ClusterCampaignPlan<Stats> extends Omit<Campaign, "run"> {
+  /** The maximum number of workers, each of which runs one round at a time. */
+  readonly maxConcurrentRounds: number;
+  /** The part of the target that justifies one worker. A small target uses fewer workers. */
+  readonly unitsPerWorker: number;
   /** The amount of work after which a round ends, in the campaign's unit. */
-  readonly perRound: number;
+  readonly unitsPerRound: number;
   readonly load: RoundPlan["load"];
   /** The options for `raft up`. The default is `FAST_ELECTION_FLAGS`. */
   readonly flags?: readonly string[];
   /** Matches the descriptions of node exits that the injected faults are expected to cause. */
-  readonly excused?: RegExp;
+  readonly expectedExit?: RegExp;
   /** Sets up the data directories for one round, if the default directories are not suitable. */
-  readonly homes?: (seed: number) => { home: Home; end: () => void };
+  readonly createStorage?: (seed: number) => { locate: LocateNode; remove: () => void };
   /** Creates the campaign's own statistics, which all rounds share. */
-  readonly tally: () => Tally;
+  readonly createStats: () => Stats;
   /**
    * Prepares the fault injection for one round.
    *
    * @returns A function that the round calls repeatedly. Each call injects a fault and returns the
    *   amount of work that it completed, in the campaign's unit.
    */
-  readonly trouble: (troubled: Troubled, tally: Tally) => Promise<() => Promise<number>>;
+  readonly prepareFaults: (context: RoundContext, stats: Stats) => Promise<() => Promise<number>>;
   /** Describes the result of the campaign in full sentences. */
-  readonly text: (sums: Sums, tally: Tally) => string;
+  readonly summarize: (totals: Totals, stats: Stats) => string;
   /** Returns a sentence for each speed target that the campaign missed. */
-  readonly missed?: (tally: Tally, budget: Budget) => readonly string[];
+  readonly missedTargets?: (stats: Stats, budget: Budget) => readonly string[];
 }
 
 /** Creates a campaign that runs rounds on real processes according to `plan`. */
-export function campaign<Tally>(plan: CampaignPlan<Tally>): Measure {
-  return { ...plan, isEndToEnd: true, run: (budget) => run(plan, budget) };
+export function defineClusterCampaign<Stats>(plan: ClusterCampaignPlan<Stats>): Campaign {
+  return { ...plan, isEndToEnd: true, run: (budget) => runRounds(plan, budget) };
 }
 
-async function run<Tally>(plan: CampaignPlan<Tally>, budget: Budget): Promise<Figure> {
-  const { name, unit, load, flags = QUICK_FLAGS, excused, trouble } = plan;
+async function runRounds<Stats>(
+  plan: ClusterCampaignPlan<Stats>,
+  budget: Budget,
+): Promise<CampaignResult> {
+  const { name, unit, load, flags = FAST_ELECTION_FLAGS, expectedExit, prepareFaults } = plan;
   const { target, seconds } = budget;
-  const untilMs = performance.now() + Math.max(seconds * 1_000 - JUDGE_MS, seconds * 500);
-  const tally = plan.tally();
+  const deadlineMs =
+    performance.now() + Math.max(seconds * 1_000 - FINAL_CHECK_RESERVE_MS, seconds * 500);
+  const stats = plan.createStats();
   const violations: string[] = [];
-  const sums = { operations: 0, entries: 0, unknown: 0, reads: 0 };
-  let done = 0;
+  const totals = { operations: 0, entries: 0, unknown: 0, reads: 0 };
+  let completed = 0;
   let isUnsafe = false;
-  const isOver = () => done >= target || performance.now() >= untilMs;
-  const round = async (seed: number): Promise<void> => {
-    const homes = plan.homes?.(seed);
+  const isFinished = () => completed >= target || performance.now() >= deadlineMs;
+  const runOneRound = async (seed: number): Promise<void> => {
+    const storage = plan.createStorage?.(seed);
     try {
-      const place = { ...(homes && { home: homes.home }), ...(excused && { excused }) };
-      const own = { title: `${name}, seed ${seed}`, seed, flags, load, ...place };
-      const report = await runRound(own, async (troubled) => {
-        const strike = await trouble(troubled, tally);
-        for (let units = 0; units < plan.perRound && !isOver();) {
-          const more = await strike();
-          units += more;
-          done += more;
-          const broken = violations.length;
-          const so = () =>
-            `${grouped(done)} of ${grouped(target)} ${unit}, ${broken} failed checks`;
-          budget.progress(so);
+      const roundPlan: RoundPlan = {
+        title: `${name}, seed ${seed}`,
+        seed,
+        flags,
+        load,
+        locate: storage?.locate,
+        expectedExit,
+      };
+      const report = await runRound(roundPlan, async (context) => {
+        const injectFault = await prepareFaults(context, stats);
+        for (let units = 0; units < plan.unitsPerRound && !isFinished();) {
+          const completedUnits = await injectFault();
+          units += completedUnits;
+          completed += completedUnits;
+          const failedChecks = violations.length;
+          const formatProgress = () =>
+            `${formatNumber(completed)} of ${formatNumber(target)} ${unit}, ${failedChecks} failed checks`;
+          budget.progress(formatProgress);
         }
       });
       violations.push(...report.violations);
       isUnsafe ||= report.isUnsafe;
       const { counts, operations, entriesAcknowledged } = report.recorder;
-      sums.operations += operations;
-      sums.entries += entriesAcknowledged;
-      sums.unknown += counts.unknown;
-      sums.reads += counts.reads;
+      totals.operations += operations;
+      totals.entries += entriesAcknowledged;
+      totals.unknown += counts.unknown;
+      totals.reads += counts.reads;
     } finally {
-      homes?.end();
+      storage?.remove();
     }
   };
   let { seed } = budget;
-  const lane = async (): Promise<void> => {
-    do await round(seed++);
-    while (!isOver());
+  const runWorker = async (): Promise<void> => {
+    do await runOneRound(seed++);
+    while (!isFinished());
   };
-  const lanes = Math.min(plan.lanes[0], Math.ceil(target / plan.lanes[1]));
-  const ended = await Promise.allSettled(Array.from({ length: lanes }, lane));
+  const workerCount = Math.min(plan.maxConcurrentRounds, Math.ceil(target / plan.unitsPerWorker));
+  const outcomes = await Promise.allSettled(Array.from({ length: workerCount }, runWorker));
   // A worker stops if it cannot run a round. The other workers still finish and check their rounds.
-  for (const each of ended)
+  for (const each of outcomes)
     if (each.status === "rejected") violations.push(`a round could not be run: ${each.reason}`);
-  const told = Object.fromEntries(Object.entries(sums).map(([key, sum]) => [key, grouped(sum)]));
-  const broken = violations.length;
-  const missed = done === 0 ? [] : (plan.missed?.(tally, budget) ?? []);
+  const formattedTotals = Object.fromEntries(
+    Object.entries(totals).map(([key, sum]) => [key, formatNumber(sum)]),
+  );
+  const failedChecks = violations.length;
+  const missedTargets = completed === 0 ? [] : (plan.missedTargets?.(stats, budget) ?? []);
   return {
-    done,
-    bad: broken,
+    completed,
+    failed: failedChecks,
     isUnsafe,
-    text: plan.text({ ...told, done: grouped(done), broken } as Sums, tally),
-    fallsShort: broken === 0 && missed.length > 0,
-    failures: [...violations.map((each) => each + replay(name, budget.seed)), ...missed],
+    summary: plan.summarize(
+      { ...formattedTotals, completed: formatNumber(completed), failedChecks } as Totals,
+      stats,
+    ),
+    isTooSlow: failedChecks === 0 && missedTargets.length > 0,
+    failures: [
+      ...violations.map((each) => each + formatRepeatCommand(name, budget.seed)),
+      ...missedTargets,
+    ],
   };
 }

@@ -13,16 +13,16 @@ import { simulate } from "../support/simulator/simulation.ts";
 /**
  * The duration of the fault phase in election timeouts. It is enough for elections and most faults.
  */
-const SHORT_ELECTIONS = 6;
+const FAULT_PHASE_ELECTION_TIMEOUTS = 6;
 /** A light client load. One client is enough to reveal a difference between the runtimes. */
-const QUIET = { clients: 1, concurrency: 2, intensity: 4 };
-const NODES = [3, 3, 5];
+const LIGHT_LOAD = { clients: 1, concurrency: 2, intensity: 4 };
+const CLUSTER_SIZES = [3, 3, 5];
 
 const [from = 1, to = 1] = process.argv.slice(2).map(Number);
 const names = NEMESES.map(({ name }) => name);
 for (let seed = from; seed <= to; seed++) {
-  const plan = swarmPlan(seed, NODES[seed % NODES.length] ?? 3, names);
-  const faultPhaseMs = plan.timings.electionMaxMs * SHORT_ELECTIONS;
-  const { fingerprint, events } = await simulate({ ...plan, ...QUIET, faultPhaseMs });
+  const plan = swarmPlan(seed, CLUSTER_SIZES[seed % CLUSTER_SIZES.length] ?? 3, names);
+  const faultPhaseMs = plan.timings.electionMaxMs * FAULT_PHASE_ELECTION_TIMEOUTS;
+  const { fingerprint, events } = await simulate({ ...plan, ...LIGHT_LOAD, faultPhaseMs });
   console.log(`${seed} ${fingerprint} ${events}`);
 }

@@ -7,18 +7,18 @@ import { SafetyViolation } from "./campaign.ts";
 
 const SEND_TIMEOUT = "20s";
 /** Matches the line that a node logs after bootstrap, and captures the start of the cluster ID. */
-const FOUNDED = /bootstrapped cluster \S+ \(([0-9a-f]+)\)/;
+const BOOTSTRAPPED = /bootstrapped cluster \S+ \(([0-9a-f]+)\)/;
 
 /**
  * A cluster of real processes that remembers acknowledged entries, and can check that the nodes
  * form a single cluster and have neither lost nor duplicated an entry.
  */
-export class Stage extends ProcessFixture {
+export class IdentityFixture extends ProcessFixture {
   /** The index of each acknowledged entry, keyed by the entry's text. */
   readonly #acknowledged = new Map<string, number>();
   /** The processes whose data directory a scenario has wiped. */
-  readonly #lost = new Set<RunningProcess>();
-  #sends = 0;
+  readonly #wiped = new Set<RunningProcess>();
+  #sendCount = 0;
 
   /**
    * Starts a node with a long election timeout, because several clusters share this machine and the
@@ -30,7 +30,7 @@ export class Stage extends ProcessFixture {
 
   /** Kills a node, deletes its data directory and restarts the node. */
   async wipe(id: NodeId): Promise<RunningProcess> {
-    this.#lost.add(this.node(id));
+    this.#wiped.add(this.node(id));
     await this.node(id).kill();
     rmSync(this.dataDirOf(id), { recursive: true, force: true });
     return this.restart(id);
@@ -38,9 +38,9 @@ export class Stage extends ProcessFixture {
 
   /** Appends a unique entry and remembers its acknowledged index. */
   async send(): Promise<void> {
-    const text = `entry ${++this.#sends} of ${this.cluster}`;
-    const told = await this.mustRun(["send", text, "--timeout", SEND_TIMEOUT]);
-    this.#acknowledged.set(text, Number.parseInt(told, 10));
+    const text = `entry ${++this.#sendCount} of ${this.cluster}`;
+    const output = await this.mustRun(["send", text, "--timeout", SEND_TIMEOUT]);
+    this.#acknowledged.set(text, Number.parseInt(output, 10));
   }
 
   /**
@@ -54,15 +54,15 @@ export class Stage extends ProcessFixture {
     const text = await this.mustRun(["log", "--json", "--timeout", SEND_TIMEOUT]);
     const lines = text.split("\n").filter((line) => line !== "");
     const log = lines.map((line) => JSON.parse(line) as { index: number; entry: string });
-    const places = Map.groupBy(log, ({ entry }) => entry);
+    const occurrences = Map.groupBy(log, ({ entry }) => entry);
     for (const [entry, index] of this.#acknowledged) {
-      const at = (places.get(entry) ?? []).map((one) => one.index);
-      if (at.join() !== String(index))
+      const indexes = (occurrences.get(entry) ?? []).map((occurrence) => occurrence.index);
+      if (indexes.join() !== String(index))
         throw new SafetyViolation(
-          `"${entry}" was acknowledged at index ${index}, but is at the indexes [${at.join()}]`,
+          `"${entry}" was acknowledged at index ${index}, but is at the indexes [${indexes.join()}]`,
         );
     }
-    if (places.size < log.length)
+    if (occurrences.size < log.length)
       throw new SafetyViolation(`the log has duplicate entries:\n${text}`);
     this.checkOneCluster();
   }
@@ -72,8 +72,10 @@ export class Stage extends ProcessFixture {
    * cluster whose only member was wiped during bootstrap never had a leader.
    */
   get clusterIds(): readonly string[] {
-    const lines = this.starts.flatMap(({ running: one }) => (this.#lost.has(one) ? [] : one.lines));
-    return [...new Set(lines.flatMap((line) => FOUNDED.exec(line)?.[1] ?? []))];
+    const lines = this.starts.flatMap(({ running }) =>
+      this.#wiped.has(running) ? [] : running.lines,
+    );
+    return [...new Set(lines.flatMap((line) => BOOTSTRAPPED.exec(line)?.[1] ?? []))];
   }
 
   /**
@@ -90,7 +92,7 @@ export class Stage extends ProcessFixture {
 }
 
 /** Throws unless the output of the process matches all patterns. */
-export function checkSaid(running: RunningProcess, ...patterns: readonly RegExp[]): void {
+export function checkOutput(running: RunningProcess, ...patterns: readonly RegExp[]): void {
   const text = running.lines.join("\n");
   for (const pattern of patterns)
     if (!pattern.test(text))
@@ -101,11 +103,11 @@ export function checkSaid(running: RunningProcess, ...patterns: readonly RegExp[
  * Waits for the process to exit, and throws unless it exited with code 8 (rejected) and its output
  * matches all patterns.
  */
-export async function checkRefused(
+export async function checkRejected(
   running: RunningProcess,
   ...patterns: readonly RegExp[]
 ): Promise<void> {
   const { code } = await running.exited;
   if (code !== 8) throw new Error(`the exit code was ${code} instead of 8`);
-  checkSaid(running, ...patterns);
+  checkOutput(running, ...patterns);
 }

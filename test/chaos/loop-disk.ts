@@ -31,19 +31,19 @@ import { until } from "../support/e2e/wait.ts";
 /** The ioctl request number, defined by the kernel as `_IOR('X', 125, u32)`. */
 const EXT4_IOC_SHUTDOWN = 0x8004_587dn;
 /** The ioctl flag that discards even the part of the journal that is still in memory. */
-const WITHOUT_LOG_FLUSH = 2;
+const EXT4_GOING_FLAGS_NOLOGFLUSH = 2;
 /** The unit that a disk writes atomically. */
 const SECTOR_BYTES = 512;
 /** The age beyond which a file's last write is assumed to have been synced. */
-const RECENT_MS = 2_000;
+const MAX_UNSYNCED_AGE_MS = 2_000;
 /**
  * The time limit for unmounting. A process that has just exited may keep the mount busy briefly.
  */
-const UNMOUNT_MS = 15_000;
+const UNMOUNT_TIMEOUT_MS = 15_000;
 
 /** The mounted disks, which are removed when this process exits. */
 const mounted = new Set<LoopDisk>();
-const removeAll = () => mounted.forEach((disk) => disk.removeNow());
+const removeAll = () => mounted.forEach((disk) => disk.removeSync());
 
 /** Loads libc on demand, because the file libc.so.6 exists only on Linux. */
 const libc = () =>
@@ -55,23 +55,23 @@ const libc = () =>
  * Returns the reason why loop disks do not work on this machine, or null if they do. Creates a
  * trial disk in `directory`, because a container may forbid any of the steps.
  */
-export function loopDisksUnavailable(directory: string): string | null {
+export function loopDiskSkipReason(directory: string): string | null {
   if (process.platform !== "linux") return "needs Linux";
   if (process.getuid?.() !== 0) return "needs root";
   if (Bun.which("mkfs.ext4") === null) return "needs mkfs.ext4 (apt-get install e2fsprogs)";
   if (Bun.which("mount") === null || Bun.which("losetup") === null)
     return "needs mount and losetup (apt-get install mount)";
-  const place = join(directory, `raft-try-loop-${process.pid}`);
+  const trialDirectory = join(directory, `raft-try-loop-${process.pid}`);
   let disk: LoopDisk | undefined;
   try {
-    disk = LoopDisk.create(place, 16);
-    disk.cut();
+    disk = LoopDisk.create(trialDirectory, 16);
+    disk.cutPower();
     return null;
   } catch (error) {
     return `loop devices cannot be mounted here (${String(error)})`;
   } finally {
-    disk?.removeNow();
-    rmSync(place, { recursive: true, force: true });
+    disk?.removeSync();
+    rmSync(trialDirectory, { recursive: true, force: true });
   }
 }
 
@@ -82,9 +82,9 @@ export class LoopDisk {
   readonly #image: string;
   #descriptor: number | null = null;
 
-  private constructor(place: string) {
-    this.#image = join(place, "image");
-    this.path = join(place, "disk");
+  private constructor(directory: string) {
+    this.#image = join(directory, "image");
+    this.path = join(directory, "disk");
   }
 
   /**
@@ -92,21 +92,21 @@ export class LoopDisk {
    *
    * @throws {Error} If formatting or mounting fails.
    */
-  static create(place: string, mebibytes: number): LoopDisk {
-    const disk = new LoopDisk(place);
+  static create(directory: string, mebibytes: number): LoopDisk {
+    const disk = new LoopDisk(directory);
     mkdirSync(disk.path, { recursive: true });
     writeFileSync(disk.#image, "");
     truncateSync(disk.#image, mebibytes * 1_048_576);
     mustRun("mkfs.ext4", ["-q", "-F", "-m", "0", disk.#image]);
     mustRun("mount", disk.#mountArguments());
-    disk.#mounted();
+    disk.#handleMounted();
     return disk;
   }
 
   /** Cuts the power immediately. Unsynced data is lost, and later I/O fails with EIO. */
-  cut(): void {
+  cutPower(): void {
     if (this.#descriptor === null) throw new Error(`${this.path} is not mounted`);
-    const flags = new Uint32Array([WITHOUT_LOG_FLUSH]);
+    const flags = new Uint32Array([EXT4_GOING_FLAGS_NOLOGFLUSH]);
     if (libc().ioctl(this.#descriptor, EXT4_IOC_SHUTDOWN, flags) !== 0)
       throw new Error(`${this.path}: EXT4_IOC_SHUTDOWN was refused`);
   }
@@ -116,13 +116,13 @@ export class LoopDisk {
    * exited.
    */
   async restart(): Promise<void> {
-    this.#release();
-    let refusal: string | null = "";
-    const isThere = async (): Promise<boolean> => {
-      refusal = (await run("umount", [this.path])) ?? (await this.#mountAgain());
-      return refusal === null;
+    this.#closeDescriptor();
+    let error: string | null = "";
+    const tryRemount = async (): Promise<boolean> => {
+      error = (await tryCommand("umount", [this.path])) ?? (await this.#remount());
+      return error === null;
     };
-    await until(() => `${this.path}: ${refusal}`, isThere, UNMOUNT_MS);
+    await until(() => `${this.path}: ${error}`, tryRemount, UNMOUNT_TIMEOUT_MS);
   }
 
   /**
@@ -132,25 +132,25 @@ export class LoopDisk {
    *
    * @returns The reason why the disk is not usable yet, or null on success.
    */
-  async #mountAgain(): Promise<string | null> {
+  async #remount(): Promise<string | null> {
     mounted.delete(this);
-    const refusal = await run("mount", this.#mountArguments());
-    if (refusal !== null) throw new Error(refusal);
-    this.#mounted();
+    const error = await tryCommand("mount", this.#mountArguments());
+    if (error !== null) throw new Error(error);
+    this.#handleMounted();
     try {
       const probe = join(this.path, "alive");
       writeFileSync(probe, "");
       rmSync(probe);
       return null;
     } catch {
-      this.#release();
+      this.#closeDescriptor();
       return "another mount namespace still holds the failed disk";
     }
   }
 
   /** Unmounts the disk, even if it is busy, and deletes its image. */
-  removeNow(): void {
-    this.#release();
+  removeSync(): void {
+    this.#closeDescriptor();
     if (mounted.delete(this)) spawnSync("umount", ["-l", this.path]);
     rmSync(this.#image, { force: true });
   }
@@ -162,13 +162,13 @@ export class LoopDisk {
     return ["-t", "ext4", "-o", "loop,noatime", this.#image, this.path];
   }
 
-  #mounted(): void {
+  #handleMounted(): void {
     onProcessExit(removeAll);
     mounted.add(this);
     this.#descriptor = openSync(this.path, constants.O_RDONLY | constants.O_DIRECTORY);
   }
 
-  #release(): void {
+  #closeDescriptor(): void {
     if (this.#descriptor !== null) closeSync(this.#descriptor);
     this.#descriptor = null;
   }
@@ -181,11 +181,11 @@ export class LoopDisk {
  *
  * @returns The content of each file, keyed by its path.
  */
-export function recentFiles(folder: string): ReadonlyMap<string, Uint8Array> {
-  const files = readdirSync(folder).map((name) => join(folder, name));
+export function readRecentFiles(directory: string): ReadonlyMap<string, Uint8Array> {
+  const files = readdirSync(directory).map((name) => join(directory, name));
   const isRecent = (file: string) => {
     const stat = statSync(file);
-    return stat.isFile() && stat.mtimeMs > Date.now() - RECENT_MS;
+    return stat.isFile() && stat.mtimeMs > Date.now() - MAX_UNSYNCED_AGE_MS;
   };
   return new Map(files.filter(isRecent).map((file) => [file, readFileSync(file)]));
 }
@@ -205,18 +205,18 @@ export function keepSomeSectors(
 ): { readonly lost: number; readonly kept: number } {
   let lost = 0;
   let kept = 0;
-  const share = random();
+  const keepProbability = random();
   for (const [file, written] of before) {
     if (!existsSync(file)) continue;
     const durable = readFileSync(file);
     // A file that grew cannot be torn, because its new size was lost with the journal.
     if (durable.length !== written.length) continue;
     const descriptor = openSync(file, constants.O_RDWR);
-    for (let at = 0; at < written.length; at += SECTOR_BYTES) {
-      const sector = written.subarray(at, at + SECTOR_BYTES);
-      if (Buffer.compare(sector, durable.subarray(at, at + SECTOR_BYTES)) === 0) continue;
-      if (random() < share) {
-        writeSync(descriptor, sector, 0, sector.length, at);
+    for (let offset = 0; offset < written.length; offset += SECTOR_BYTES) {
+      const sector = written.subarray(offset, offset + SECTOR_BYTES);
+      if (Buffer.compare(sector, durable.subarray(offset, offset + SECTOR_BYTES)) === 0) continue;
+      if (random() < keepProbability) {
+        writeSync(descriptor, sector, 0, sector.length, offset);
         kept += 1;
       } else lost += 1;
     }
@@ -227,6 +227,6 @@ export function keepSomeSectors(
 }
 
 /** Runs a command. Returns its error message, or null if it succeeded. */
-function run(command: string, args: readonly string[]): Promise<string | null> {
+function tryCommand(command: string, args: readonly string[]): Promise<string | null> {
   return promisify(execFile)(command, args).then(() => null, String);
 }

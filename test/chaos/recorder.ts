@@ -16,7 +16,7 @@ import {
 import { payloadHash } from "../support/simulator/record-tree.ts";
 
 /** The options of a recorded read. */
-export interface ReadFrom {
+export interface RecordedReadOptions {
   /** The first index to read. */
   readonly from: number;
   /** The ID of the node to read from, or null to read from the leader. */
@@ -34,7 +34,7 @@ export class Recorder {
   /** The highest index that any client has observed. */
   highestIndex = 0;
   /** Client behavior that the API does not allow, such as an undocumented error. */
-  readonly surprises: string[] = [];
+  readonly anomalies: string[] = [];
   /** The callbacks that are notified of each acknowledged append. */
   readonly #lines: string[] = [];
   readonly #watchers = new Set<(send: SendOperation) => void>();
@@ -60,27 +60,27 @@ export class Recorder {
     options: SendOptions = {},
   ): Promise<SendOperation> {
     const callNs = nowNs();
-    const given = options.requestId ?? null;
-    let told: Pick<SendOperation, "outcome" | "requestId" | "index" | "term" | "lastUser">;
+    const specifiedId = options.requestId ?? null;
+    let result: Pick<SendOperation, "outcome" | "requestId" | "index" | "term" | "lastUser">;
     try {
       const { index, term, count } = await client.send(entries, options);
       if (count !== entries.length)
-        this.surprises.push(`${name} sent ${entries.length} entries, ${count} acknowledged`);
-      told = { outcome: "ok", requestId: given, index, term };
+        this.anomalies.push(`${name} sent ${entries.length} entries, ${count} acknowledged`);
+      result = { outcome: "ok", requestId: specifiedId, index, term };
     } catch (error) {
-      const outcome = this.#outcomeOf(error, name);
-      const isTold = error instanceof RaftError;
+      const outcome = this.#classifyError(error, name);
+      const isClientError = error instanceof RaftError;
       const lastUser = isRaftError(error, "LAST_INDEX_MISMATCH") ? error.details.lastIndex : null;
-      const requestId = given ?? (isTold ? error.requestId : null);
-      told = { outcome, requestId, index: null, term: null, lastUser };
+      const requestId = specifiedId ?? (isClientError ? error.requestId : null);
+      result = { outcome, requestId, index: null, term: null, lastUser };
     }
     const operation: SendOperation = {
-      ...{ kind: "send", client: name, node: null, callNs, returnNs: nowNs(), ...told },
+      ...{ kind: "send", client: name, node: null, callNs, returnNs: nowNs(), ...result },
       ifLast: options.ifLast ?? null,
       count: entries.length,
       payloads: entries.map((entry) => payloadHash(entry)),
     };
-    this.#take(operation);
+    this.#record(operation);
     return operation;
   }
 
@@ -93,24 +93,24 @@ export class Recorder {
   async read(
     client: RaftClient,
     name: string,
-    { from, node, timeoutMs }: ReadFrom,
-  ): Promise<{ readonly operation: ReadOperation; readonly saw: readonly (string | null)[] }> {
+    { from, node, timeoutMs }: RecordedReadOptions,
+  ): Promise<{ readonly operation: ReadOperation; readonly payloads: readonly (string | null)[] }> {
     const called = { kind: "read", client: name, node, callNs: nowNs(), from } as const;
-    const saw: (string | null)[] = [];
+    const payloads: (string | null)[] = [];
     const digest = new ReadDigest();
     let last: LogEntry | null = null;
     let outcome: Operation["outcome"] = "ok";
     try {
-      const where = node === null ? {} : { node };
-      for await (const entry of client.log({ from, all: true, timeoutMs, ...where })) {
+      const target = node === null ? {} : { node };
+      for await (const entry of client.log({ from, all: true, timeoutMs, ...target })) {
         const payload = entry.kind === "entry" ? payloadHash(entry.bytes) : null;
-        saw.push(payload);
+        payloads.push(payload);
         digest.add(entry.index, payload);
         last = entry;
       }
     } catch (error) {
       // A read has no side effects, so the checkers can ignore a read that failed halfway.
-      outcome = this.#outcomeOf(error, name);
+      outcome = this.#classifyError(error, name);
     }
     const isOk = outcome === "ok";
     const operation: ReadOperation = {
@@ -118,23 +118,23 @@ export class Recorder {
       returnNs: nowNs(),
       outcome,
       index: isOk ? (last?.index ?? from - 1) : null,
-      count: saw.length,
+      count: payloads.length,
       term: isOk ? (last?.term ?? null) : null,
       digest: isOk ? digest.toString() : null,
     };
     this.counts.reads++;
-    this.#take(operation);
-    return { operation, saw };
+    this.#record(operation);
+    return { operation, payloads };
   }
 
   /** Records an entry of the final log, against which the checkers verify all operations. */
-  final(entry: FinalEntry): void {
+  recordFinalEntry(entry: FinalEntry): void {
     this.#lines.push(encodeLine(entry));
   }
 
   /** Waits for the next acknowledged append that satisfies `predicate`. Returns null on timeout. */
   nextSend(
-    wanted: (send: SendOperation) => boolean,
+    predicate: (send: SendOperation) => boolean,
     timeoutMs: number,
   ): Promise<SendOperation | null> {
     return new Promise((resolve) => {
@@ -144,7 +144,7 @@ export class Recorder {
         resolve(send);
       };
       const watch = (send: SendOperation): void => {
-        if (wanted(send)) finish(send);
+        if (predicate(send)) finish(send);
       };
       const timer = setTimeout(() => finish(null), timeoutMs);
       this.#watchers.add(watch);
@@ -152,13 +152,13 @@ export class Recorder {
   }
 
   /** Writes the history so far to its file, and returns its text. */
-  text(): string {
+  saveHistory(): string {
     const text = this.#lines.map((line) => `${line}\n`).join("");
     writeFileSync(this.path, text);
     return text;
   }
 
-  #take(operation: Operation): void {
+  #record(operation: Operation): void {
     this.counts[operation.outcome]++;
     if (operation.index !== null) {
       const last = operation.index + (operation.kind === "send" ? operation.count - 1 : 0);
@@ -175,13 +175,13 @@ export class Recorder {
    * Classifies a failed call as rejected or as having an unknown outcome, and records errors that
    * the API does not allow.
    */
-  #outcomeOf(error: unknown, name: string): "refused" | "unknown" {
+  #classifyError(error: unknown, name: string): "refused" | "unknown" {
     if (!(error instanceof RaftError)) {
-      this.surprises.push(`${name}: ${String(error)}`);
+      this.anomalies.push(`${name}: ${String(error)}`);
       return "unknown";
     }
     const isCorrupt = error.code === "CORRUPT_LOG" || error.code === "CORRUPT_RESPONSE";
-    if (isCorrupt) this.surprises.push(`${name}: ${error.message}`);
+    if (isCorrupt) this.anomalies.push(`${name}: ${error.message}`);
     return error.code === "OUTCOME_UNKNOWN" || isCorrupt ? "unknown" : "refused";
   }
 }

@@ -25,66 +25,72 @@ import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { commitHere } from "../bench/machine.ts";
 import { GATE_SEED } from "../runner/seeds.ts";
-import { type Figure, mayRetry, type Measure } from "./campaign.ts";
-import { ALONE, BESIDE, MEASURES } from "./schedule.ts";
-import { OwnProcess, progressFile } from "./campaign-process.ts";
+import { type CampaignResult, mayRetry, type Campaign } from "./campaign.ts";
+import { SERIAL_CAMPAIGNS, PARALLEL_GROUPS, CAMPAIGNS } from "./schedule.ts";
+import { CampaignProcess, progressFile } from "./campaign-process.ts";
 import {
-  figureText,
+  formatResult,
   renderScoreboard,
   VERDICTS,
   verdictOf,
-  withLinesAgain,
-  type Line,
+  updateScoreboard,
+  type CampaignRun,
 } from "./scoreboard.ts";
-import { answer, lengthOf, namesOf, wholeOf } from "../support/command-line.ts";
+import {
+  runScript,
+  parsePositiveNumber,
+  parseNames,
+  parseInteger,
+} from "../support/command-line.ts";
 
 const HOUR_MINUTES = 60;
 /** The time after which a campaign without a time limit is considered to hang. */
-const HANG_SECONDS = 600;
+const HANG_TIMEOUT_SECONDS = 600;
 /**
  * The time that a campaign gets after its time limit to finish the trials in progress. A campaign
  * that takes longer is considered to hang.
  */
-const LATE_SECONDS_MAX = 180;
-const SELF = fileURLToPath(import.meta.url);
-const PAGE = fileURLToPath(new URL("../SCOREBOARD.md", import.meta.url));
+const MAX_OVERRUN_SECONDS = 180;
+const SCRIPT_PATH = fileURLToPath(import.meta.url);
+const SCOREBOARD_PATH = fileURLToPath(new URL("../SCOREBOARD.md", import.meta.url));
 /** How often a campaign process writes its progress to a file. */
-const WRITTEN_EVERY_MS = 1_000;
-const SAID_EVERY_MS = 5_000;
+const PROGRESS_WRITE_INTERVAL_MS = 1_000;
+const PROGRESS_PRINT_INTERVAL_MS = 5_000;
 /** The exit codes that a shell reports for a process killed by each signal. */
-const SIGNAL_CODES = { SIGHUP: 129, SIGINT: 130, SIGTERM: 143 } as const;
+const SIGNAL_EXIT_CODES = { SIGHUP: 129, SIGINT: 130, SIGTERM: 143 } as const;
 
-interface Asked {
-  readonly wanted: readonly Measure[];
+interface RunOptions {
+  readonly selected: readonly Campaign[];
   /** The time limit of the whole run, or null if it has none. */
   readonly minutes: number | null;
   /** The time limit of each campaign, or null to give each its share of `minutes`. */
   readonly seconds: number | null;
   readonly seed: number;
   /** True to use the small targets for CI instead of the targets for a one-hour run. */
-  readonly small: boolean;
+  readonly usesCiTargets: boolean;
   /**
    * Whether to write the whole scoreboard, update only the selected campaigns, or (if null) leave
    * the scoreboard unchanged.
    */
-  readonly page: "whole" | "again" | null;
+  readonly scoreboardMode: "whole" | "again" | null;
   readonly json?: string;
-  readonly figure?: string;
+  /** The file for the result. It is set only in the child process that runs one campaign. */
+  readonly resultFile?: string | undefined;
   readonly target?: string;
 }
 
-await answer(
+await runScript(
   import.meta.url,
   () => {
-    const asked = typed();
-    const { figure, target } = asked;
-    if (figure === undefined) return new Proof(asked).run();
-    return runOne(asked, figure, lengthOf("--target", target ?? ""));
+    const options = parseOptions();
+    const { resultFile, target } = options;
+    if (resultFile === undefined) return new CampaignRunner(options).run();
+    return runInChild(options, resultFile, parsePositiveNumber("--target", target ?? ""));
   },
-  () => `\nCampaigns:\n\n${MEASURES.map(renderMeasure).join("\n")}`,
+  () => `\nCampaigns:\n\n${CAMPAIGNS.map(formatHelpLine).join("\n")}`,
 );
 
-function typed(): Asked {
+function parseOptions(): RunOptions {
   const { values } = parseArgs({
     options: {
       minutes: { type: "string" },
@@ -97,73 +103,76 @@ function typed(): Asked {
       /**
        * Internal option. It makes this process run one campaign and write the result to this file.
        */
-      figure: { type: "string" },
+      "result-file": { type: "string" },
       target: { type: "string" },
     },
   });
   const { ci, only, again, seed } = values;
-  const known = MEASURES.map(({ name }) => name);
-  const names = only === undefined ? known : namesOf("--only", only, known);
-  const minutes = values.minutes === undefined ? null : lengthOf("--minutes", values.minutes);
-  const seconds = values.seconds === undefined ? null : lengthOf("--seconds", values.seconds);
+  const known = CAMPAIGNS.map(({ name }) => name);
+  const names = only === undefined ? known : parseNames("--only", only, known);
+  const minutes =
+    values.minutes === undefined ? null : parsePositiveNumber("--minutes", values.minutes);
+  const seconds =
+    values.seconds === undefined ? null : parsePositiveNumber("--seconds", values.seconds);
   return {
     ...values,
-    wanted: MEASURES.filter(({ name }) => names.includes(name)),
+    resultFile: values["result-file"],
+    selected: CAMPAIGNS.filter(({ name }) => names.includes(name)),
     minutes: minutes ?? (ci || seconds !== null ? null : HOUR_MINUTES),
     seconds,
-    seed: seed === undefined ? GATE_SEED : wholeOf("--seed", seed),
-    small: ci,
+    seed: seed === undefined ? GATE_SEED : parseInteger("--seed", seed),
+    usesCiTargets: ci,
     // A CI run or a run of selected campaigns must not replace the results of a full run.
-    page: again ? "again" : only === undefined && !ci ? "whole" : null,
+    scoreboardMode: again ? "again" : only === undefined && !ci ? "whole" : null,
   };
 }
 
-function renderMeasure({ name, title, unavailable }: Measure): string {
-  const reason = unavailable?.() ?? null;
+function formatHelpLine({ name, title, skipReason }: Campaign): string {
+  const reason = skipReason?.() ?? null;
   return `    ${name.padEnd(14)} ${title}${reason === null ? "" : ` (cannot run on this machine: ${reason})`}`;
 }
 
 /** Runs the selected campaigns, each in a child process, and reports their results. */
-class Proof {
-  readonly #asked: Asked;
+class CampaignRunner {
+  readonly #options: RunOptions;
   readonly #startedMs = performance.now();
-  readonly #lines: Line[] = [];
-  readonly #running = new Set<OwnProcess>();
-  #begun = 0;
-  #signal: keyof typeof SIGNAL_CODES | null = null;
+  readonly #runs: CampaignRun[] = [];
+  readonly #running = new Set<CampaignProcess>();
+  #startedCount = 0;
+  #signal: keyof typeof SIGNAL_EXIT_CODES | null = null;
 
-  constructor(asked: Asked) {
-    this.#asked = asked;
+  constructor(options: RunOptions) {
+    this.#options = options;
     for (const signal of ["SIGHUP", "SIGINT", "SIGTERM"] as const)
       process.on(signal, () => this.#interrupt(signal));
   }
 
   async run(): Promise<number> {
-    const { wanted, minutes, seconds, seed, json, page } = this.#asked;
+    const { selected, minutes, seconds, seed, json, scoreboardMode } = this.#options;
     // Read the commit now, because the checkout may change while the campaigns are running.
     const commit = commitHere();
     const total = minutes === null ? "no time limit" : `time limit: ${minutes} min in total`;
     const time = seconds === null ? total : `time limit: ${seconds} s each`;
-    console.log(`campaigns: ${wanted.length}; ${time}; seed: ${seed}`);
-    await this.#runList(ALONE, this.#minutesBeside);
-    await Promise.all(BESIDE.map((list) => this.#runList(list, 0)));
-    const lines = this.#lines.toSorted(
-      (a, b) => MEASURES.indexOf(a.measure) - MEASURES.indexOf(b.measure),
+    console.log(`campaigns: ${selected.length}; ${time}; seed: ${seed}`);
+    await this.#runList(SERIAL_CAMPAIGNS, this.#parallelMinutes);
+    await Promise.all(PARALLEL_GROUPS.map((list) => this.#runList(list, 0)));
+    const runs = this.#runs.toSorted(
+      (a, b) => CAMPAIGNS.indexOf(a.campaign) - CAMPAIGNS.indexOf(b.campaign),
     );
-    tell(lines);
-    if (json !== undefined) writeFileSync(json, asJson(lines));
-    if (this.#signal !== null) return this.#tellInterrupted(this.#signal);
-    if (page !== null) {
-      const took = Math.round((performance.now() - this.#startedMs) / 60_000);
+    printSummary(runs);
+    if (json !== undefined) writeFileSync(json, formatJson(runs));
+    if (this.#signal !== null) return this.#reportInterruption(this.#signal);
+    if (scoreboardMode !== null) {
+      const elapsedMinutes = Math.round((performance.now() - this.#startedMs) / 60_000);
       const text =
-        page === "whole"
-          ? renderScoreboard({ commit, minutes: took, lines })
-          : withLinesAgain(readFileSync(PAGE, "utf8"), lines, commit);
-      writeFileSync(PAGE, text);
+        scoreboardMode === "whole"
+          ? renderScoreboard({ commit, minutes: elapsedMinutes, runs })
+          : updateScoreboard(readFileSync(SCOREBOARD_PATH, "utf8"), runs, commit);
+      writeFileSync(SCOREBOARD_PATH, text);
       console.log("Wrote test/SCOREBOARD.md.");
     }
-    const bad = new Set(["FAILED", "no trials"]);
-    return lines.some((line) => bad.has(verdictOf(line))) ? 1 : 0;
+    const failingVerdicts = new Set(["FAILED", "no trials"]);
+    return runs.some((run) => failingVerdicts.has(verdictOf(run))) ? 1 : 0;
   }
 
   /**
@@ -171,13 +180,13 @@ class Proof {
    *
    * @param laterMinutes - The planned minutes of the campaigns that run after this list.
    */
-  async #runList(list: readonly Measure[], later: number): Promise<void> {
-    const { wanted, seconds } = this.#asked;
-    for (const [at, next] of list.entries()) {
-      if (!wanted.includes(next)) continue;
+  async #runList(list: readonly Campaign[], laterMinutes: number): Promise<void> {
+    const { selected, seconds } = this.#options;
+    for (const [position, campaign] of list.entries()) {
+      if (!selected.includes(campaign)) continue;
       if (this.#signal !== null) return;
-      const toCome = this.#minutesOf(list.slice(at)) + later;
-      await this.#runMeasure(next, seconds ?? this.#shareOf(next, toCome));
+      const remainingMinutes = this.#minutesOf(list.slice(position)) + laterMinutes;
+      await this.#runCampaign(campaign, seconds ?? this.#timeLimitOf(campaign, remainingMinutes));
     }
   }
 
@@ -187,130 +196,151 @@ class Proof {
    *
    * @param remainingMinutes - The planned minutes of this campaign and all later campaigns.
    */
-  #shareOf({ minutes }: Measure, toCome: number): number {
-    if (this.#asked.minutes === null) return Infinity;
-    const allS = this.#asked.minutes * 60;
-    const leftS = allS - (performance.now() - this.#startedMs) / 1_000;
-    const all = this.#minutesOf(ALONE) + this.#minutesBeside;
-    return minutes * Math.max(allS / all, leftS / toCome);
+  #timeLimitOf({ minutes }: Campaign, remainingMinutes: number): number {
+    if (this.#options.minutes === null) return Infinity;
+    const totalSeconds = this.#options.minutes * 60;
+    const remainingSeconds = totalSeconds - (performance.now() - this.#startedMs) / 1_000;
+    const plannedMinutes = this.#minutesOf(SERIAL_CAMPAIGNS) + this.#parallelMinutes;
+    return minutes * Math.max(totalSeconds / plannedMinutes, remainingSeconds / remainingMinutes);
   }
 
-  get #minutesBeside(): number {
-    return Math.max(...BESIDE.map((list) => this.#minutesOf(list)));
+  get #parallelMinutes(): number {
+    return Math.max(...PARALLEL_GROUPS.map((list) => this.#minutesOf(list)));
   }
 
-  #minutesOf(list: readonly Measure[]): number {
-    const wanted = list.filter((measure) => this.#asked.wanted.includes(measure));
-    return wanted.reduce((sum, { minutes }) => sum + minutes, 0);
+  #minutesOf(list: readonly Campaign[]): number {
+    const selected = list.filter((campaign) => this.#options.selected.includes(campaign));
+    return selected.reduce((sum, { minutes }) => sum + minutes, 0);
   }
 
-  async #runMeasure(measure: Measure, seconds: number): Promise<void> {
-    const { seed, small } = this.#asked;
-    const target = small ? measure.targets.ci : measure.targets.hour;
-    this.#begun += 1;
-    const reason = measure.unavailable?.() ?? null;
+  async #runCampaign(campaign: Campaign, seconds: number): Promise<void> {
+    const { seed, usesCiTargets } = this.#options;
+    const target = usesCiTargets ? campaign.targets.ci : campaign.targets.hour;
+    this.#startedCount += 1;
+    const reason = campaign.skipReason?.() ?? null;
     const startedMs = performance.now();
-    const add = (figure: Figure | string, flakyFailure?: string): void => {
-      const tookSeconds = (performance.now() - startedMs) / 1_000;
-      this.#add({ measure, target, seconds, tookSeconds, seed, figure, flakyFailure });
+    const add = (result: CampaignResult | string, flakyFailure?: string): void => {
+      const elapsedSeconds = (performance.now() - startedMs) / 1_000;
+      this.#add({
+        campaign,
+        target,
+        seconds,
+        elapsedSeconds,
+        seed,
+        result,
+        flakyFailure,
+      });
     };
     if (reason !== null) return add(`This campaign cannot run on this machine: ${reason}.`);
-    const first = await this.#runProcess(measure, target, seconds);
+    const first = await this.#runProcess(campaign, target, seconds);
     if (first === null) return;
-    if (!small || !process.env["CI"] || !mayRetry(measure, first)) return add(first);
-    console.log(`${"retrying".padEnd(13)} ${measure.title}:\n${first.failures.join("\n")}`);
-    const second = await this.#runProcess(measure, target, seconds);
-    if (second !== null) add(second, first.failures[0] ?? first.text);
+    if (!usesCiTargets || !process.env["CI"] || !mayRetry(campaign, first)) return add(first);
+    console.log(`${"retrying".padEnd(13)} ${campaign.title}:\n${first.failures.join("\n")}`);
+    const second = await this.#runProcess(campaign, target, seconds);
+    if (second !== null) add(second, first.failures[0] ?? first.summary);
   }
 
   /** Runs a campaign in a child process. Returns null if the user interrupted the run. */
-  async #runProcess(measure: Measure, target: number, seconds: number): Promise<Figure | null> {
+  async #runProcess(
+    campaign: Campaign,
+    target: number,
+    seconds: number,
+  ): Promise<CampaignResult | null> {
     const hasBudget = Number.isFinite(seconds);
-    const own = new OwnProcess(measure.name, SELF, [
-      ...["--only", measure.name, "--seed", String(this.#asked.seed), "--target", String(target)],
+    const child = new CampaignProcess(campaign.name, SCRIPT_PATH, [
+      ...[
+        "--only",
+        campaign.name,
+        "--seed",
+        String(this.#options.seed),
+        "--target",
+        String(target),
+      ],
       ...(hasBudget ? ["--seconds", seconds.toFixed(3)] : []),
     ]);
-    this.#running.add(own);
-    const figure = await own.figure(hasBudget ? seconds + LATE_SECONDS_MAX : HANG_SECONDS);
-    this.#running.delete(own);
-    if (typeof figure !== "string") return figure;
-    if (this.#signal === null) return broken(figure);
-    const said = own.said === "" ? "no progress was reported" : own.said;
-    console.log(`${"stopped".padEnd(13)} ${measure.title}: ${said}`);
+    this.#running.add(child);
+    const result = await child.waitForResult(
+      hasBudget ? seconds + MAX_OVERRUN_SECONDS : HANG_TIMEOUT_SECONDS,
+    );
+    this.#running.delete(child);
+    if (typeof result !== "string") return result;
+    if (this.#signal === null) return failedResult(result);
+    const progress = child.lastProgress === "" ? "no progress was reported" : child.lastProgress;
+    console.log(`${"stopped".padEnd(13)} ${campaign.title}: ${progress}`);
     return null;
   }
 
-  #add(line: Line): void {
-    this.#lines.push(line);
-    console.log(`${verdictOf(line).padEnd(13)} ${line.measure.title}: ${figureText(line)}`);
+  #add(run: CampaignRun): void {
+    this.#runs.push(run);
+    console.log(`${verdictOf(run).padEnd(13)} ${run.campaign.title}: ${formatResult(run)}`);
   }
 
-  #interrupt(signal: keyof typeof SIGNAL_CODES): void {
+  #interrupt(signal: keyof typeof SIGNAL_EXIT_CODES): void {
     if (this.#signal === null)
       console.error(`\n${signal}: stopping the running campaigns and cleaning up`);
     this.#signal ??= signal;
-    for (const own of this.#running) own.interrupt(signal);
+    for (const child of this.#running) child.interrupt(signal);
   }
 
-  #tellInterrupted(signal: keyof typeof SIGNAL_CODES): number {
-    const done = this.#lines.length;
-    const unbegun = this.#asked.wanted.length - this.#begun;
+  #reportInterruption(signal: keyof typeof SIGNAL_EXIT_CODES): number {
+    const completed = this.#runs.length;
+    const notStarted = this.#options.selected.length - this.#startedCount;
     const seconds = Math.round((performance.now() - this.#startedMs) / 1_000);
     console.log(
-      `interrupted by ${signal} after ${seconds} s: ${done} campaigns completed, ` +
-        `${this.#begun - done} stopped, ${unbegun} not started; the scoreboard was not written`,
+      `interrupted by ${signal} after ${seconds} s: ${completed} campaigns completed, ` +
+        `${this.#startedCount - completed} stopped, ${notStarted} not started; the scoreboard was not written`,
     );
-    return SIGNAL_CODES[signal];
+    return SIGNAL_EXIT_CODES[signal];
   }
 }
 
-function tell(lines: readonly Line[]): void {
-  for (const { figure } of lines) {
-    if (typeof figure !== "string") for (const failure of figure.failures) console.log(failure);
+function printSummary(runs: readonly CampaignRun[]): void {
+  for (const { result } of runs) {
+    if (typeof result !== "string") for (const failure of result.failures) console.log(failure);
   }
   for (const [verdict, meaning] of Object.entries(VERDICTS)) {
-    const count = lines.filter((line) => verdictOf(line) === verdict).length;
+    const count = runs.filter((run) => verdictOf(run) === verdict).length;
     if (count > 0) console.log(`${count} ${verdict}. ${meaning}`);
   }
 }
 
-function asJson(lines: readonly Line[]): string {
-  const plain = lines.map((line) => ({
-    name: line.measure.name,
-    verdict: verdictOf(line),
-    figure: line.figure,
-    flakyFailure: line.flakyFailure,
+function formatJson(runs: readonly CampaignRun[]): string {
+  const plain = runs.map((run) => ({
+    name: run.campaign.name,
+    verdict: verdictOf(run),
+    result: run.result,
+    flakyFailure: run.flakyFailure,
   }));
   return JSON.stringify(plain, null, 2);
 }
 
-function broken(what: string): Figure {
-  return { done: 0, bad: 1, text: what, failures: [what] };
+function failedResult(reason: string): CampaignResult {
+  return { completed: 0, failed: 1, summary: reason, failures: [reason] };
 }
 
 /**
  * Runs one campaign in this process, which is a child of the runner, and writes the result to
  * `file`.
  */
-async function runOne(
-  { wanted, seconds, seed }: Asked,
+async function runInChild(
+  { selected, seconds, seed }: RunOptions,
   file: string,
   target: number,
 ): Promise<number> {
-  const [measure] = wanted;
-  if (measure === undefined) throw new Error("no campaign was specified");
-  let [writtenMs, saidMs] = [-Infinity, -Infinity];
+  const [campaign] = selected;
+  if (campaign === undefined) throw new Error("no campaign was specified");
+  let [writtenMs, printedMs] = [-Infinity, -Infinity];
   const progress = (text: () => string): void => {
     const nowMs = performance.now();
-    if (nowMs - writtenMs < WRITTEN_EVERY_MS) return;
+    if (nowMs - writtenMs < PROGRESS_WRITE_INTERVAL_MS) return;
     writtenMs = nowMs;
     writeFileSync(progressFile(file), text());
-    if (nowMs - saidMs < SAID_EVERY_MS) return;
-    saidMs = nowMs;
-    if (!process.env["CI"]) console.error(`  ${measure.name}: ${text()}`);
+    if (nowMs - printedMs < PROGRESS_PRINT_INTERVAL_MS) return;
+    printedMs = nowMs;
+    if (!process.env["CI"]) console.error(`  ${campaign.name}: ${text()}`);
   };
-  const figure = await measure.run({ target, seconds: seconds ?? Infinity, seed, progress });
-  writeFileSync(file, JSON.stringify(figure));
+  const result = await campaign.run({ target, seconds: seconds ?? Infinity, seed, progress });
+  writeFileSync(file, JSON.stringify(result));
   // Exit explicitly, because a campaign may leave timers running.
   return process.exit(0);
 }

@@ -1,20 +1,20 @@
 /** Formats the results of the fault campaigns for test/SCOREBOARD.md and for the console. */
 
 import { machineText } from "../bench/machine.ts";
-import type { Figure, Measure } from "./campaign.ts";
+import type { CampaignResult, Campaign } from "./campaign.ts";
 
 /** A campaign together with the budget and the result of one run. */
-export interface Line {
-  readonly measure: Measure;
+export interface CampaignRun {
+  readonly campaign: Campaign;
   /** The planned amount of work, in the campaign's unit. */
   readonly target: number;
   /** The time limit of the run in seconds, or Infinity. */
   readonly seconds: number;
   /** The actual duration of the run, which may exceed the time limit. */
-  readonly tookSeconds: number;
+  readonly elapsedSeconds: number;
   readonly seed: number;
   /** The result, or the reason why the campaign was skipped. */
-  readonly figure: Figure | string;
+  readonly result: CampaignResult | string;
   /** The failure of the first attempt, if the campaign was run twice. */
   readonly flakyFailure?: string | undefined;
 }
@@ -24,11 +24,11 @@ export interface Scoreboard {
   readonly commit: string;
   /** The duration of the whole run. */
   readonly minutes: number;
-  readonly lines: readonly Line[];
+  readonly runs: readonly CampaignRun[];
 }
 
 /** Returns the whole scoreboard page in Markdown. */
-export function renderScoreboard({ commit, minutes, lines }: Scoreboard): string {
+export function renderScoreboard({ commit, minutes, runs }: Scoreboard): string {
   const date = new Date().toISOString().slice(0, 10);
   return [
     "# Scoreboard",
@@ -43,7 +43,7 @@ export function renderScoreboard({ commit, minutes, lines }: Scoreboard): string
     "",
     "| Campaign | Completed | Verdict |",
     "|---|---|---|",
-    ...lines.map(renderRow),
+    ...runs.map(renderRow),
     "",
     ...Object.entries(VERDICTS).map(([verdict, meaning]) => `- **${verdict}:** ${meaning}`),
     "",
@@ -53,7 +53,7 @@ export function renderScoreboard({ commit, minutes, lines }: Scoreboard): string
     "An operation has an *unknown outcome* if the client received neither an acknowledgment nor a",
     "rejection. Its entries must then be in the log either once or not at all.",
     "",
-    ...lines.map((line) => renderSection(line, null)),
+    ...runs.map((run) => renderSection(run, null)),
   ].join("\n");
 }
 
@@ -61,22 +61,26 @@ export function renderScoreboard({ commit, minutes, lines }: Scoreboard): string
  * Returns the scoreboard `page` with new rows and sections for campaigns that were rerun at
  * `commit`.
  */
-export function withLinesAgain(page: string, lines: readonly Line[], commit: string): string {
+export function updateScoreboard(
+  page: string,
+  runs: readonly CampaignRun[],
+  commit: string,
+): string {
   const [summary = "", ...sections] = page.split(/\n(?=## )/);
   const rows = summary.split("\n").map((row) => {
-    const line = lines.find(({ measure }) => row.startsWith(`| ${cell(measure.title)} |`));
-    return line === undefined ? row : renderRow(line);
+    const run = runs.find(({ campaign }) => row.startsWith(`| ${escapeCell(campaign.title)} |`));
+    return run === undefined ? row : renderRow(run);
   });
   const updated = sections.map((section) => {
-    const line = lines.find(({ measure }) => section.startsWith(`## ${measure.title}\n`));
-    return line === undefined ? section : renderSection(line, commit);
+    const run = runs.find(({ campaign }) => section.startsWith(`## ${campaign.title}\n`));
+    return run === undefined ? section : renderSection(run, commit);
   });
   return [...rows, ...updated].join("\n");
 }
 
 /** Returns the command that repeats one campaign with the same time limit and seed. */
-function commandOf({ measure, seconds, seed }: Line): string {
-  return `npm run chaos -- --only ${measure.name} --seconds ${Math.ceil(seconds)} --seed ${seed}`;
+function formatCommand({ campaign, seconds, seed }: CampaignRun): string {
+  return `npm run chaos -- --only ${campaign.name} --seconds ${Math.ceil(seconds)} --seed ${seed}`;
 }
 
 /** The verdicts and their meanings. */
@@ -92,43 +96,48 @@ export const VERDICTS = {
 } as const;
 
 /** Returns the verdict for a run of a campaign. `VERDICTS` explains each verdict. */
-export function verdictOf({ figure, target }: Line): keyof typeof VERDICTS {
-  if (typeof figure === "string") return "skipped";
-  if (figure.bad > 0) return "FAILED";
-  if (figure.done === 0) return "no trials";
-  if (figure.fallsShort === true) return "too slow";
-  return figure.done >= target ? "passed" : "passed so far";
+export function verdictOf({ result, target }: CampaignRun): keyof typeof VERDICTS {
+  if (typeof result === "string") return "skipped";
+  if (result.failed > 0) return "FAILED";
+  if (result.completed === 0) return "no trials";
+  if (result.isTooSlow === true) return "too slow";
+  return result.completed >= target ? "passed" : "passed so far";
 }
 
 /** Returns the result and the coverage of a campaign as one line for the console. */
-export function figureText(line: Line): string {
-  const { figure } = line;
-  return typeof figure === "string" ? figure : `${figure.text} ${coverageText(line, figure)}`;
+export function formatResult(run: CampaignRun): string {
+  const { result } = run;
+  return typeof result === "string" ? result : `${result.summary} ${formatCoverage(run, result)}`;
 }
 
 /**
  * Describes how much work was completed, how long all planned work would take, and the upper bound
  * on the failure rate.
  */
-function coverageText(line: Line, { done, bad, fallsShort }: Figure): string {
-  const { target, tookSeconds } = line;
-  const sentences = [`Completed ${completedText(line)}.`];
-  if (done > 0 && done < target) {
-    const total = duration((tookSeconds * target) / done);
+function formatCoverage(
+  run: CampaignRun,
+  { completed, failed, isTooSlow }: CampaignResult,
+): string {
+  const { target, elapsedSeconds } = run;
+  const sentences = [`Completed ${formatCompleted(run)}.`];
+  if (completed > 0 && completed < target) {
+    const total = formatDuration((elapsedSeconds * target) / completed);
     sentences.push(`All of them would take about ${total} on this machine.`);
   }
-  if (bad === 0 && fallsShort !== true && done > 3)
-    sentences.push(`With 95% confidence, the failure rate is below ${percent(3 / done)}.`);
+  if (failed === 0 && isTooSlow !== true && completed > 3)
+    sentences.push(
+      `With 95% confidence, the failure rate is below ${formatPercent(3 / completed)}.`,
+    );
   return sentences.join(" ");
 }
 
-function completedText({ figure, measure, target }: Line): string {
-  const done = typeof figure === "string" ? 0 : figure.done;
-  return `${round(done)} of ${round(target)} planned ${measure.unit}`;
+function formatCompleted({ result, campaign, target }: CampaignRun): string {
+  const completed = typeof result === "string" ? 0 : result.completed;
+  return `${formatAmount(completed)} of ${formatAmount(target)} planned ${campaign.unit}`;
 }
 
-function renderRow(line: Line): string {
-  return `| ${cell(line.measure.title)} | ${completedText(line)} | ${verdictOf(line)} |`;
+function renderRow(run: CampaignRun): string {
+  return `| ${escapeCell(run.campaign.title)} | ${formatCompleted(run)} | ${verdictOf(run)} |`;
 }
 
 /**
@@ -136,44 +145,44 @@ function renderRow(line: Line): string {
  *
  * @param commit - The commit of a separate run, or null if the run used the scoreboard's commit.
  */
-function renderSection(line: Line, commit: string | null): string {
-  const { measure, figure } = line;
+function renderSection(run: CampaignRun, commit: string | null): string {
+  const { campaign, result } = run;
   const results =
-    typeof figure === "string"
-      ? [`- **Result:** ${figure}`]
+    typeof result === "string"
+      ? [`- **Result:** ${result}`]
       : [
-          `- **Result:** ${figure.text}`,
-          `- **Coverage:** ${coverageText(line, figure)}`,
-          ...figure.failures.map((failure) => `- **Problem:** ${failure.split("\n")[0]}`),
+          `- **Result:** ${result.summary}`,
+          `- **Coverage:** ${formatCoverage(run, result)}`,
+          ...result.failures.map((failure) => `- **Problem:** ${failure.split("\n")[0]}`),
         ];
   return [
-    `## ${measure.title}`,
+    `## ${campaign.title}`,
     "",
-    measure.description,
+    campaign.description,
     "",
-    `- **Requirement:** ${measure.demand}`,
+    `- **Requirement:** ${campaign.requirement}`,
     ...results,
     ...(commit === null ? [] : [`- **Commit:** ${commit} (this campaign was rerun separately).`]),
-    `- **To repeat:** \`${commandOf(line)}\``,
+    `- **To repeat:** \`${formatCommand(run)}\``,
     "",
   ].join("\n");
 }
 
-function duration(seconds: number): string {
+function formatDuration(seconds: number): string {
   const hours = seconds / 3_600;
   if (hours < 1) return `${Math.ceil(seconds / 60)} min`;
   return `${hours < 10 ? hours.toFixed(1) : Math.round(hours)} h`;
 }
 
-function percent(share: number): string {
+function formatPercent(share: number): string {
   return `${(share * 100).toPrecision(2)}%`;
 }
 
-function round(count: number): string {
+function formatAmount(count: number): string {
   const digits = count < 100 && !Number.isInteger(count) ? 1 : 0;
   return count.toLocaleString("en", { maximumFractionDigits: digits });
 }
 
-function cell(text: string): string {
+function escapeCell(text: string): string {
   return text.replaceAll("|", "\\|").replaceAll("\n", " ");
 }

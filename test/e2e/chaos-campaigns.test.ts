@@ -13,25 +13,25 @@ import { seededRandom } from "../../src/base/random.ts";
 import { noLanReason } from "../support/e2e/lan-fixture.ts";
 import { temporaryFolder } from "../support/temporary-directory.ts";
 import { startCluster, until } from "../support/e2e/cluster-fixture.ts";
-import { suffer } from "../chaos/campaigns/identity.ts";
+import { runScenario } from "../chaos/campaigns/identity.ts";
 import {
   keepSomeSectors,
   LoopDisk,
-  loopDisksUnavailable,
-  recentFiles,
+  loopDiskSkipReason,
+  readRecentFiles,
 } from "../chaos/loop-disk.ts";
-import { MEASURES } from "../chaos/schedule.ts";
-import { hold, partialLan } from "../chaos/campaigns/partial.ts";
+import { CAMPAIGNS } from "../chaos/schedule.ts";
+import { testTopology, startLanCluster } from "../chaos/campaigns/partial.ts";
 
 /** Runs a campaign for `target` trials or for `seconds`, and asserts that it finds no violation. */
 async function expectNoViolation(name: string, target: number, seconds = Infinity): Promise<void> {
-  const measure = MEASURES.find((item) => item.name === name)!;
-  const skipReason = measure.unavailable?.() ?? null;
-  if (skipReason !== null) return console.warn(`skipped: ${measure.title} (${skipReason})`);
-  const figure = await measure.run({ target, seconds, seed: 1, progress: () => {} });
-  expect(figure.bad, figure.failures.join("\n")).toBe(0);
-  expect(figure.done).toBeGreaterThan(0);
-  expect(figure.text).toMatch(/\d/);
+  const campaign = CAMPAIGNS.find((item) => item.name === name)!;
+  const skipReason = campaign.skipReason?.() ?? null;
+  if (skipReason !== null) return console.warn(`skipped: ${campaign.title} (${skipReason})`);
+  const result = await campaign.run({ target, seconds, seed: 1, progress: () => {} });
+  expect(result.failed, result.failures.join("\n")).toBe(0);
+  expect(result.completed).toBeGreaterThan(0);
+  expect(result.summary).toMatch(/\d/);
 }
 
 describe.concurrent("short runs of the chaos campaigns", () => {
@@ -45,7 +45,7 @@ describe.concurrent("short runs of the chaos campaigns", () => {
 
   it.each(["wiped disk", "wiped during bootstrap"])(
     'recovers from the identity fault "%s"',
-    (kind) => suffer(kind, 7),
+    (kind) => runScenario(kind, 7),
   );
 });
 
@@ -58,16 +58,16 @@ describe("short runs of the timing-sensitive chaos campaigns", () => {
   it.skipIf(noLanReason !== null)(
     "finds no violation in one topology of the partial connectivity campaign",
     async () => {
-      const lan = await partialLan(3);
+      const lan = await startLanCluster(3);
       onTestFinished(() => lan.end());
-      expect(await hold(lan.machines, 5, 3_000)).toBeNull();
+      expect(await testTopology(lan.machines, 5, 3_000)).toBeNull();
     },
   );
 });
 
 const SECTOR_BYTES = 512;
 const SECTOR_COUNT = 2_000;
-const noLoopDisk = loopDisksUnavailable(tmpdir());
+const noLoopDisk = loopDiskSkipReason(tmpdir());
 if (noLoopDisk !== null) console.warn(`skipped: simulated power cuts (${noLoopDisk})`);
 
 describe("LoopDisk", () => {
@@ -75,7 +75,7 @@ describe("LoopDisk", () => {
     "keeps synced data, fails further writes and loses unsynced sectors after a power cut",
     async () => {
       const disk = LoopDisk.create(temporaryFolder("loop"), 16);
-      onTestFinished(() => disk.removeNow());
+      onTestFinished(() => disk.removeSync());
       const path = join(disk.path, "file");
       const size = SECTOR_COUNT * SECTOR_BYTES;
       const fill = (file: number, value: number) =>
@@ -94,8 +94,8 @@ describe("LoopDisk", () => {
       fdatasyncSync(file);
       fill(file, 2);
       expect(countSectorsWith(2)).toBe(SECTOR_COUNT);
-      const unsynced = recentFiles(disk.path);
-      disk.cut();
+      const unsynced = readRecentFiles(disk.path);
+      disk.cutPower();
       expect(() => fill(file, 3)).toThrow(/EIO/);
       closeSync(file);
       await disk.restart();
@@ -108,7 +108,7 @@ describe("LoopDisk", () => {
       file = openSync(path, "r+");
       fill(file, 3);
       fdatasyncSync(file);
-      disk.cut();
+      disk.cutPower();
       closeSync(file);
       await disk.restart();
       expect(countSectorsWith(3)).toBe(SECTOR_COUNT);

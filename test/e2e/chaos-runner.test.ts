@@ -7,9 +7,14 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { ALONE, BESIDE, MEASURES } from "../chaos/schedule.ts";
-import { OwnProcess } from "../chaos/campaign-process.ts";
-import { type Line, renderScoreboard, verdictOf, withLinesAgain } from "../chaos/scoreboard.ts";
+import { SERIAL_CAMPAIGNS, PARALLEL_GROUPS, CAMPAIGNS } from "../chaos/schedule.ts";
+import { CampaignProcess } from "../chaos/campaign-process.ts";
+import {
+  type CampaignRun,
+  renderScoreboard,
+  verdictOf,
+  updateScoreboard,
+} from "../chaos/scoreboard.ts";
 import { RunningProcess } from "../support/e2e/running-process.ts";
 import { temporaryFolder } from "../support/temporary-directory.ts";
 
@@ -59,7 +64,7 @@ describe("the chaos runner", () => {
     const { code, out } = await runScript(CHAOS_SCRIPT, "--help");
     expect(code).toBe(0);
     const help = out.replace(/ +/g, " ");
-    for (const { name, title } of MEASURES) expect(help).toContain(`\n ${name} ${title}`);
+    for (const { name, title } of CAMPAIGNS) expect(help).toContain(`\n ${name} ${title}`);
     for (const flag of ["only", "seconds", "seed", "minutes", "ci", "json"])
       expect(out).toContain(`--${flag}`);
   });
@@ -88,8 +93,8 @@ describe("the chaos runner", () => {
   });
 
   it("divides 60 minutes among the campaigns of each parallel group", () => {
-    const sums = BESIDE.map((list) =>
-      [...ALONE, ...list].reduce((sum, { minutes }) => sum + minutes, 0),
+    const sums = PARALLEL_GROUPS.map((list) =>
+      [...SERIAL_CAMPAIGNS, ...list].reduce((sum, { minutes }) => sum + minutes, 0),
     );
     expect(sums).toEqual([60, 60]);
   });
@@ -97,43 +102,56 @@ describe("the chaos runner", () => {
   it("kills a campaign process that is still running after its time limit", async () => {
     const script = join(temporaryFolder("chaos-runner"), "endless.ts");
     writeFileSync(script, "for (;;);");
-    expect(await new OwnProcess("endless", script, []).figure(1)).toBe(
+    expect(await new CampaignProcess("endless", script, []).waitForResult(1)).toBe(
       "endless was stopped by a signal, because it was still running after 1 s",
     );
   });
 
   it.each([
-    ["no trials", { done: 0 }],
-    ["passed", { done: 1 }],
-    ["passed so far", { done: 1 }, 2],
-    ["too slow", { done: 1, fallsShort: true, failures: ["slow"] }],
-    ["FAILED", { done: 1, fallsShort: true, failures: ["slow"], bad: 1 }],
+    ["no trials", { completed: 0 }],
+    ["passed", { completed: 1 }],
+    ["passed so far", { completed: 1 }, 2],
+    ["too slow", { completed: 1, isTooSlow: true, failures: ["slow"] }],
+    ["FAILED", { completed: 1, isTooSlow: true, failures: ["slow"], failed: 1 }],
   ])('gives the verdict "%s" to the result %j', (verdict, changes, target = 1) => {
-    const figure = { bad: 0, text: "", failures: [], ...changes };
-    const line = { measure: MEASURES[0]!, seconds: 1, tookSeconds: 1, seed: 1 };
-    expect(verdictOf({ ...line, target, figure })).toBe(verdict);
+    const result = { failed: 0, summary: "", failures: [], ...changes };
+    const run = { campaign: CAMPAIGNS[0]!, seconds: 1, elapsedSeconds: 1, seed: 1 };
+    expect(verdictOf({ ...run, target, result })).toBe(verdict);
   });
 });
 
 describe("the scoreboard", () => {
-  const lineOf = (index: number, failures: readonly string[]): Line => {
-    const figure = { done: 100, bad: failures.length, text: `Result ${index}.`, failures };
-    return { measure: MEASURES[index]!, target: 100, seconds: 5, tookSeconds: 5, seed: 1, figure };
+  const runOf = (index: number, failures: readonly string[]): CampaignRun => {
+    const result = {
+      completed: 100,
+      failed: failures.length,
+      summary: `Result ${index}.`,
+      failures,
+    };
+    return {
+      campaign: CAMPAIGNS[index]!,
+      target: 100,
+      seconds: 5,
+      elapsedSeconds: 5,
+      seed: 1,
+      result,
+    };
   };
 
   it.each([0, 1])("replaces only the row and section of campaign %i when it is rerun", (index) => {
-    const page = (lines: readonly Line[]) => renderScoreboard({ commit: "a", minutes: 1, lines });
-    const failed = page([0, 1].map((row) => lineOf(row, row === index ? ["lost entry 7"] : [])));
+    const page = (runs: readonly CampaignRun[]) =>
+      renderScoreboard({ commit: "a", minutes: 1, runs });
+    const failed = page([0, 1].map((row) => runOf(row, row === index ? ["lost entry 7"] : [])));
     expect(failed).toContain("lost entry 7");
-    const updated = withLinesAgain(failed, [lineOf(index, [])], "b");
+    const updated = updateScoreboard(failed, [runOf(index, [])], "b");
     const note = "- **Commit:** b (this campaign was rerun separately).\n";
     expect(updated).toContain(note);
-    expect(updated.replace(note, "")).toBe(page([lineOf(0, []), lineOf(1, [])]));
+    expect(updated.replace(note, "")).toBe(page([runOf(0, []), runOf(1, [])]));
   });
 
   it("has a section with the current description of every campaign", () => {
     const page = readFileSync(join(root, "test/SCOREBOARD.md"), "utf8");
-    for (const { title, description } of MEASURES)
+    for (const { title, description } of CAMPAIGNS)
       expect(page).toContain(`## ${title}\n\n${description}\n`);
   });
 });

@@ -9,24 +9,24 @@
  * The exit code is 1 if a suite fails to detect a bug that it must detect.
  */
 import { parseArgs } from "node:util";
-import { rowText } from "../chaos/campaigns/mutation.ts";
-import { answer, namesOf } from "../support/command-line.ts";
+import { formatBugResult } from "../chaos/campaigns/mutation.ts";
+import { runScript, parseNames } from "../support/command-line.ts";
 import { BUGS } from "./bugs.ts";
-import { isFound, showAll } from "./suites.ts";
+import { isDetected, testBugs } from "./suites.ts";
 
-await answer(import.meta.url, async () => {
+await runScript(import.meta.url, async () => {
   const { values } = parseArgs({
     options: { only: { type: "string" }, list: { type: "boolean", default: false } },
   });
   const names = BUGS.map(({ name }) => name);
-  const only = values.only === undefined ? names : namesOf("--only", values.only, names);
+  const only = values.only === undefined ? names : parseNames("--only", values.only, names);
   const bugs = BUGS.filter(({ name }) => only.includes(name));
   if (values.list) {
     for (const { name, description } of bugs) console.log(`${name.padEnd(32)} ${description}`);
     return 0;
   }
-  const rows = await showAll(bugs, Infinity, (row) => console.log(rowText(row)));
-  const found = rows.filter(isFound).length;
-  console.log(`${found} of ${rows.length} found`);
-  return found === rows.length ? 0 : 1;
+  const results = await testBugs(bugs, Infinity, (result) => console.log(formatBugResult(result)));
+  const detected = results.filter(isDetected).length;
+  console.log(`${detected} of ${results.length} found`);
+  return detected === results.length ? 0 : 1;
 });

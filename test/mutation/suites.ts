@@ -13,43 +13,44 @@ import { type Bug, type Edit, editsOf } from "./bugs.ts";
 export const root = fileURLToPath(new URL("../..", import.meta.url));
 
 /** The result of running one suite against one bug. */
-export interface Finding {
+export interface SuiteResult {
   readonly suite: string;
   /** The name of the check that failed, or null if the suite did not detect the bug. */
-  readonly by: string | null;
+  readonly failedCheck: string | null;
   readonly seconds: number;
 }
 
 /** The results of all suites that must detect one bug. */
-export interface Row {
+export interface BugResult {
   readonly bug: Bug;
-  readonly findings: readonly Finding[];
+  readonly suiteResults: readonly SuiteResult[];
 }
 
 /** Reports whether every suite that ran detected the bug. */
-export function isFound({ findings }: Row): boolean {
-  return findings.every(({ by }) => by !== null);
+export function isDetected({ suiteResults }: BugResult): boolean {
+  return suiteResults.every(({ failedCheck }) => failedCheck !== null);
 }
 
 /** The number of bugs tested concurrently. Most suites keep one CPU core busy. */
-const JOBS = 2;
+const CONCURRENCY = 2;
 /** The number of seeds within which the simulator must detect a bug. */
-const SIMULATED_SEEDS = 60;
+const MAX_SIMULATOR_SEEDS = 60;
 /**
  * The number of runs within which a campaign must detect a bug. A campaign gets several runs
  * because the timing of real processes varies.
  */
-const CAMPAIGN_ATTEMPTS = 3;
+const MAX_CAMPAIGN_ATTEMPTS = 3;
 /** The time after which a suite is considered to hang and is killed. */
-const SECONDS_MAX = 240;
+const SUITE_TIMEOUT_SECONDS = 240;
 
 /** Matches the output of `npm run chaos` for a campaign that cannot run on this machine. */
-const ABSENT = /^skipped +.*cannot run on this machine/m;
+const SKIPPED_OUTPUT = /^skipped +.*cannot run on this machine/m;
 /**
  * Matches a failure in the output of Vitest, the simulator or a campaign, and captures the name of
  * the failed check.
  */
-const FAILED = /^(?:not ok \d+ - \S+ > |seed .*\n +|(?:BROKEN|FAILED) +)(.*?)(?: # time=.*)?$/m;
+const FAILURE_OUTPUT =
+  /^(?:not ok \d+ - \S+ > |seed .*\n +|(?:BROKEN|FAILED) +)(.*?)(?: # time=.*)?$/m;
 
 /**
  * Tests each bug against its suites.
@@ -57,47 +58,47 @@ const FAILED = /^(?:not ok \d+ - \S+ > |seed .*\n +|(?:BROKEN|FAILED) +)(.*?)(?:
  * @param seconds - The time after which no further bug is started, or Infinity.
  * @param onResult - Called as soon as a bug has been tested.
  */
-export async function showAll(
+export async function testBugs(
   bugs: readonly Bug[],
   seconds: number,
-  onRow: (row: Row) => void,
-): Promise<readonly Row[]> {
+  onResult: (result: BugResult) => void,
+): Promise<readonly BugResult[]> {
   const endMs = performance.now() + seconds * 1_000;
-  const waiting = [...bugs];
-  const rows: Row[] = [];
-  const work = async (): Promise<void> => {
-    for (let bug = waiting.shift(); bug !== undefined; bug = waiting.shift()) {
+  const queue = [...bugs];
+  const results: BugResult[] = [];
+  const runWorker = async (): Promise<void> => {
+    for (let bug = queue.shift(); bug !== undefined; bug = queue.shift()) {
       if (performance.now() >= endMs) return;
-      const row = { bug, findings: await show(bug) };
-      rows.push(row);
-      onRow(row);
+      const result = { bug, suiteResults: await testBug(bug) };
+      results.push(result);
+      onResult(result);
     }
   };
-  await Promise.all(Array.from({ length: JOBS }, work));
-  return rows;
+  await Promise.all(Array.from({ length: CONCURRENCY }, runWorker));
+  return results;
 }
 
-async function show(bug: Bug): Promise<readonly Finding[]> {
-  const directory = mkdtempSync(join(tmpdir(), "raft-planted-"));
+async function testBug(bug: Bug): Promise<readonly SuiteResult[]> {
+  const directory = mkdtempSync(join(tmpdir(), "raft-mutation-"));
   try {
-    for (const part of ["src", "test", "build", "package.json", "tsconfig.json"]) {
-      const isWanted = (path: string) => path !== join(root, "build", "out");
-      cpSync(join(root, part), join(directory, part), { recursive: true, filter: isWanted });
+    for (const name of ["src", "test", "build", "package.json", "tsconfig.json"]) {
+      const shouldCopy = (path: string) => path !== join(root, "build", "out");
+      cpSync(join(root, name), join(directory, name), { recursive: true, filter: shouldCopy });
     }
     symlinkSync(join(root, "node_modules"), join(directory, "node_modules"), "junction");
     for (const edit of editsOf(bug)) {
       const file = join(directory, edit.file);
-      writeFileSync(file, planted(edit, readFileSync(file, "utf8")));
+      writeFileSync(file, applyEdit(edit, readFileSync(file, "utf8")));
     }
-    const findings: Finding[] = [];
+    const suiteResults: SuiteResult[] = [];
     for (const suite of bug.detectedBy) {
-      const attempts = isTestFile(suite) || isSimulator(suite) ? 1 : CAMPAIGN_ATTEMPTS;
-      let finding = await ask(directory, suite);
-      for (let attempt = 1; attempt < attempts && finding?.by === null; attempt++)
-        finding = await ask(directory, suite);
-      if (finding !== null) findings.push(finding);
+      const attempts = isTestFile(suite) || isSimulator(suite) ? 1 : MAX_CAMPAIGN_ATTEMPTS;
+      let suiteResult = await runSuite(directory, suite);
+      for (let attempt = 1; attempt < attempts && suiteResult?.failedCheck === null; attempt++)
+        suiteResult = await runSuite(directory, suite);
+      if (suiteResult !== null) suiteResults.push(suiteResult);
     }
-    return findings;
+    return suiteResults;
   } finally {
     rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
   }
@@ -108,14 +109,17 @@ async function show(bug: Bug): Promise<readonly Finding[]> {
  *
  * @throws {Error} If the code to replace does not occur exactly once.
  */
-export function planted({ file, find, replace }: Edit, text: string): string {
-  const places = text.split(find).length - 1;
-  if (places !== 1) throw new Error(`this stands ${places} times in ${file}: ${find}`);
+export function applyEdit({ file, find, replace }: Edit, text: string): string {
+  const occurrences = text.split(find).length - 1;
+  if (occurrences !== 1)
+    throw new Error(
+      `expected this code once in ${file}, but found it ${occurrences} times: ${find}`,
+    );
   return text.replace(find, () => replace);
 }
 
 /** Runs a suite in the patched copy. Returns null if the suite cannot run on this machine. */
-async function ask(directory: string, suite: string): Promise<Finding | null> {
+async function runSuite(directory: string, suite: string): Promise<SuiteResult | null> {
   const startedMs = performance.now();
   const temporary = join(directory, "tmp");
   mkdirSync(temporary, { recursive: true });
@@ -132,14 +136,14 @@ async function ask(directory: string, suite: string): Promise<Finding | null> {
         RAFT_EXECUTABLE: undefined,
       },
       stdio: ["ignore", "pipe", "ignore"],
-      timeout: SECONDS_MAX * 1_000,
+      timeout: SUITE_TIMEOUT_SECONDS * 1_000,
       killSignal: "SIGKILL",
     });
     output += await new Response(child.stdout).text();
   }
-  if (ABSENT.test(output)) return null;
-  const by = FAILED.exec(output)?.[1] ?? null;
-  return { suite, by, seconds: (performance.now() - startedMs) / 1_000 };
+  if (SKIPPED_OUTPUT.test(output)) return null;
+  const failedCheck = FAILURE_OUTPUT.exec(output)?.[1] ?? null;
+  return { suite, failedCheck, seconds: (performance.now() - startedMs) / 1_000 };
 }
 
 function commandsOf(suite: string): readonly (readonly string[])[] {
@@ -149,7 +153,7 @@ function commandsOf(suite: string): readonly (readonly string[])[] {
     return [[...vitest, ...flags, suite]];
   }
   if (isSimulator(suite)) {
-    const flags = ["--first", "--seeds", String(SIMULATED_SEEDS), "--elections", "25"];
+    const flags = ["--first", "--seeds", String(MAX_SIMULATOR_SEEDS), "--elections", "25"];
     return [
       ["test/support/simulator/run.ts", ...flags, ...(suite === "simulator" ? ["--quiet"] : [])],
     ];

@@ -9,7 +9,7 @@ import * as fc from "fast-check";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { temporaryFolder } from "../support/temporary-directory.ts";
 import { mayRetry } from "../chaos/campaign.ts";
-import { MEASURES } from "../chaos/schedule.ts";
+import { CAMPAIGNS } from "../chaos/schedule.ts";
 import { formatClosingLines, outcomesOfCampaigns } from "../runner/results.ts";
 import { PROPERTY_SEED_VARIABLE, REGRESSION_SEEDS } from "../runner/seeds.ts";
 import { regressionStage, runStage, testStage } from "../runner/stages.ts";
@@ -65,7 +65,7 @@ describe("the seeds of the test gate", () => {
   });
 
   it("name only test files and campaigns that exist in the regression list", () => {
-    const suites = [...testFiles, ...MEASURES.map(({ name }) => name)];
+    const suites = [...testFiles, ...CAMPAIGNS.map(({ name }) => name)];
     expect(REGRESSION_SEEDS.filter(({ suite }) => !suites.includes(suite))).toEqual([]);
   });
 
@@ -115,10 +115,10 @@ describe("the closing lines of a test run", () => {
 
   it("count a campaign that only misses a speed target as passed", () => {
     const outcomes = outcomesOfCampaigns([
-      { name: "failover", verdict: "too slow", figure: { failures: ["p50 700 ms"] } },
-      { name: "pause", verdict: "passed", figure: { failures: [] }, flakyFailure: "no leader" },
-      { name: "kill", verdict: "FAILED", figure: { failures: ["entry 7 is lost"] } },
-      { name: "loss", verdict: "skipped", figure: "needs root" },
+      { name: "failover", verdict: "too slow", result: { failures: ["p50 700 ms"] } },
+      { name: "pause", verdict: "passed", result: { failures: [] }, flakyFailure: "no leader" },
+      { name: "kill", verdict: "FAILED", result: { failures: ["entry 7 is lost"] } },
+      { name: "loss", verdict: "skipped", result: "needs root" },
     ]);
     expect(formatClosingLines(outcomes).split("\n")).toEqual([
       ...["flaky: campaign pause", "  no leader", "failed: campaign kill", "  entry 7 is lost"],
@@ -129,12 +129,14 @@ describe("the closing lines of a test run", () => {
 
 describe("mayRetry", () => {
   it.each([
-    ["retries a campaign on real processes that failed", "kill", { bad: 1 }, true],
-    ["does not retry a safety violation", "kill", { bad: 1, isUnsafe: true }, false],
-    ["does not retry a simulation", "simulated", { bad: 1 }, false],
-    ["does not retry a campaign that passed", "kill", { bad: 0 }, false],
+    ["retries a campaign on real processes that failed", "kill", { failed: 1 }, true],
+    ["does not retry a safety violation", "kill", { failed: 1, isUnsafe: true }, false],
+    ["does not retry a simulation", "simulated", { failed: 1 }, false],
+    ["does not retry a campaign that passed", "kill", { failed: 0 }, false],
   ])("%s", (_, name, result, expected) => {
-    const measure = MEASURES.find((each) => each.name === name)!;
-    expect(mayRetry(measure, { done: 1, text: "", failures: [], ...result })).toBe(expected);
+    const campaign = CAMPAIGNS.find((each) => each.name === name)!;
+    expect(mayRetry(campaign, { completed: 1, summary: "", failures: [], ...result })).toBe(
+      expected,
+    );
   });
 });

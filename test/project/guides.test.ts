@@ -15,7 +15,7 @@ import {
   root,
 } from "../support/guides.ts";
 
-const GUIDE_COLUMNS_MAX = 100;
+const MAX_GUIDE_COLUMNS = 100;
 
 /**
  * Returns the reasons why raft would reject these arguments, without running the command.
@@ -77,9 +77,9 @@ describe("the guides", () => {
     expect(partsOf(readDocument("README.md")).links).toEqual(expect.arrayContaining(guidePaths));
   });
 
-  it(`have lines of at most ${GUIDE_COLUMNS_MAX} columns outside tables`, () => {
+  it(`have lines of at most ${MAX_GUIDE_COLUMNS} columns outside tables`, () => {
     const lines = guidePaths.flatMap((path) => readDocument(path).split("\n"));
-    const isTooLong = (line: string) => line.length > GUIDE_COLUMNS_MAX && !line.startsWith("|");
+    const isTooLong = (line: string) => line.length > MAX_GUIDE_COLUMNS && !line.startsWith("|");
     expect(lines.filter(isTooLong)).toEqual([]);
   });
 

@@ -5,22 +5,22 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { plantedFigure } from "../chaos/campaigns/mutation.ts";
-import { MEASURES } from "../chaos/schedule.ts";
+import { summarizeBugResults } from "../chaos/campaigns/mutation.ts";
+import { CAMPAIGNS } from "../chaos/schedule.ts";
 import { BUGS, editsOf } from "../mutation/bugs.ts";
-import { planted, root } from "../mutation/suites.ts";
+import { applyEdit, root } from "../mutation/suites.ts";
 
 describe.each(BUGS)("the bug $name", (bug) => {
   it.each(editsOf(bug))(
     "has a patch that matches $file exactly once and leaves valid syntax",
     (edit) => {
-      const text = planted(edit, readFileSync(join(root, edit.file), "utf8"));
+      const text = applyEdit(edit, readFileSync(join(root, edit.file), "utf8"));
       new Bun.Transpiler({ loader: "ts" }).transformSync(text);
     },
   );
 
   it("lists only suites that exist", () => {
-    const names = ["simulator", "simulator under load", ...MEASURES.map(({ name }) => name)];
+    const names = ["simulator", "simulator under load", ...CAMPAIGNS.map(({ name }) => name)];
     for (const suite of bug.detectedBy)
       expect(names.includes(suite) || existsSync(join(root, suite)), suite).toBe(true);
   });
@@ -28,14 +28,17 @@ describe.each(BUGS)("the bug $name", (bug) => {
 
 describe("summarizeBugResults", () => {
   const [bug] = BUGS;
-  const found = { suite: "simulator", by: "Chain", seconds: 1 };
-  const missed = { ...found, suite: "kill", by: null };
+  const detected = { suite: "simulator", failedCheck: "Chain", seconds: 1 };
+  const missed = { ...detected, suite: "kill", failedCheck: null };
 
   it.each([
-    [[found], 0],
-    [[found, missed], 1],
-  ])("of %j has %d bad", (findings, bad) => {
+    [[detected], 0],
+    [[detected, missed], 1],
+  ])("given the suite results %j, counts %d bugs as missed", (suiteResults, failed) => {
     if (bug === undefined) throw new Error("there are no bugs");
-    expect(plantedFigure([{ bug, findings }])).toMatchObject({ done: 1, bad });
+    expect(summarizeBugResults([{ bug, suiteResults }])).toMatchObject({
+      completed: 1,
+      failed,
+    });
   });
 });

@@ -11,8 +11,8 @@
  */
 import { randomInt } from "node:crypto";
 import { parseArgs } from "node:util";
-import { MEASURES } from "../chaos/schedule.ts";
-import { answer, wholeOf } from "../support/command-line.ts";
+import { CAMPAIGNS } from "../chaos/schedule.ts";
+import { runScript, parseInteger } from "../support/command-line.ts";
 import { formatClosingLines } from "./results.ts";
 import { PROPERTY_SEED_VARIABLE } from "./seeds.ts";
 import { campaignStage, runStage, testStage, vitestCommand } from "./stages.ts";
@@ -22,17 +22,17 @@ import { campaignStage, runStage, testStage, vitestCommand } from "./stages.ts";
  * consecutive seeds.
  */
 const SEEDS_PER_ROUND = 10_000;
-const RANDOM_SEED_MAX = 1_000_000_000;
+const MAX_RANDOM_SEED = 1_000_000_000;
 /** Campaigns that do the same work with every seed. */
 const UNSEEDED_CAMPAIGNS = new Set(["bootstrap", "loss", "planted"]);
 
-await answer(import.meta.url, async () => {
+await runScript(import.meta.url, async () => {
   const { values } = parseArgs({
     options: { rounds: { type: "string", default: "1" }, seed: { type: "string" } },
   });
-  const rounds = wholeOf("--rounds", values.rounds, 1);
-  const firstSeed = wholeOf("--seed", values.seed ?? String(randomInt(RANDOM_SEED_MAX)));
-  const campaigns = MEASURES.map(({ name }) => name).filter(
+  const rounds = parseInteger("--rounds", values.rounds, 1);
+  const firstSeed = parseInteger("--seed", values.seed ?? String(randomInt(MAX_RANDOM_SEED)));
+  const campaigns = CAMPAIGNS.map(({ name }) => name).filter(
     (name) => !UNSEEDED_CAMPAIGNS.has(name),
   );
 

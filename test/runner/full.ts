@@ -8,12 +8,12 @@
  * reported as flaky if it then passes.
  */
 import { parseArgs } from "node:util";
-import { answer } from "../support/command-line.ts";
+import { runScript } from "../support/command-line.ts";
 import { formatClosingLines } from "./results.ts";
 import { REGRESSION_SEEDS } from "./seeds.ts";
 import { campaignStage, regressionStage, runStage, testStage, vitestCommand } from "./stages.ts";
 
-await answer(import.meta.url, async () => {
+await runScript(import.meta.url, async () => {
   parseArgs({ options: {} });
   const outcomes = [
     testStage("npm test", ["npm", "test"]),

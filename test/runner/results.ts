@@ -27,7 +27,7 @@ export interface VitestReport {
 export type CampaignReport = readonly {
   readonly name: string;
   readonly verdict: string;
-  readonly figure: string | { readonly failures: readonly string[] };
+  readonly result: string | { readonly failures: readonly string[] };
   readonly flakyFailure?: string;
 }[];
 
@@ -45,11 +45,11 @@ export function outcomesOfTests({ testResults }: VitestReport): Outcome[] {
 
 /** Returns the outcome of each campaign. A campaign that only misses a speed target has passed. */
 export function outcomesOfCampaigns(report: CampaignReport): Outcome[] {
-  return report.map(({ name: campaign, verdict, figure, flakyFailure }): Outcome => {
+  return report.map(({ name: campaign, verdict, result, flakyFailure }): Outcome => {
     const name = `campaign ${campaign}`;
-    if (typeof figure === "string") return { name, state: "skipped" };
+    if (typeof result === "string") return { name, state: "skipped" };
     if (verdict === "FAILED" || verdict === "no trials")
-      return { name, state: "failed", error: figure.failures[0] ?? verdict };
+      return { name, state: "failed", error: result.failures[0] ?? verdict };
     return { name, state: flakyFailure === undefined ? "passed" : "flaky", error: flakyFailure };
   });
 }

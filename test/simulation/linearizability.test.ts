@@ -6,7 +6,7 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { encodeLine, type Operation } from "../support/simulator/history.ts";
 import { checkHistory, checkHistoryText } from "../support/simulator/linearizability.ts";
-import { independentVerdict } from "../chaos/check-history.ts";
+import { findViolation } from "../chaos/check-history.ts";
 import { isLinearizable } from "../support/simulator/brute-force.ts";
 import {
   type GeneratedHistory,
@@ -124,7 +124,7 @@ describe("checkHistory, compared with other checkers", () => {
           const history = mutations.reduce(mutateHistory, valid);
           const text = formatHistory(history);
           const violations = checkHistoryText(text);
-          const independent = independentVerdict(text);
+          const independent = findViolation(text);
           if (violations.length > 0) invalidCount++;
           expect(independent === null, `${independent} / ${violations.join("; ")}`).toBe(
             violations.length === 0,

@@ -13,9 +13,9 @@ import { nearestWord } from "../../src/cli/args/suggestions.ts";
  */
 export class UsageError extends Error {}
 
-const USAGE_CODE = 2;
+const USAGE_EXIT_CODE = 2;
 /** The maximum number of valid names that an error message lists. */
-const LISTED_MAX = 20;
+const MAX_LISTED_NAMES = 20;
 
 /**
  * Runs the `main` function of a script and uses its result as the exit code.
@@ -23,21 +23,21 @@ const LISTED_MAX = 20;
  * @param url - The script's `import.meta.url`. `--help` prints the first comment of that file.
  * @param extraHelp - Returns further text for `--help`.
  */
-export async function answer(
+export async function runScript(
   url: string,
   main: () => Promise<number>,
-  more: () => string = () => "",
+  extraHelp: () => string = () => "",
 ): Promise<void> {
-  if (process.argv.slice(2).some((word) => word === "--help" || word === "-h")) {
-    console.log(`${headOf(url)}\n${more()}`.trimEnd());
+  if (process.argv.slice(2).some((argument) => argument === "--help" || argument === "-h")) {
+    console.log(`${readHeaderComment(url)}\n${extraHelp()}`.trimEnd());
     return;
   }
   try {
     process.exitCode = await main();
   } catch (error) {
-    if (!isUsage(error)) throw error;
+    if (!isUsageError(error)) throw error;
     console.error(`${error.message}\nUse --help to list the options.`);
-    process.exitCode = USAGE_CODE;
+    process.exitCode = USAGE_EXIT_CODE;
   }
 }
 
@@ -46,11 +46,11 @@ export async function answer(
  *
  * @throws {UsageError} If the value is not such an integer.
  */
-export function wholeOf(flag: string, text: string, least = 0, most?: number): number {
+export function parseInteger(flag: string, text: string, min = 0, max?: number): number {
   const number = /^\d+$/.test(text) ? Number(text) : NaN;
-  if (Number.isSafeInteger(number) && number >= least && number <= (most ?? number)) return number;
-  const range = most === undefined ? `of at least ${least}` : `from ${least} to ${most}`;
-  throw new UsageError(`${flag} ${shown(text)}: expected an integer ${range}`);
+  if (Number.isSafeInteger(number) && number >= min && number <= (max ?? number)) return number;
+  const range = max === undefined ? `of at least ${min}` : `from ${min} to ${max}`;
+  throw new UsageError(`${flag} ${quoteIfNeeded(text)}: expected an integer ${range}`);
 }
 
 /**
@@ -58,10 +58,10 @@ export function wholeOf(flag: string, text: string, least = 0, most?: number): n
  *
  * @throws {UsageError} If the value is not such a number.
  */
-export function lengthOf(flag: string, text: string): number {
+export function parsePositiveNumber(flag: string, text: string): number {
   const number = /^\d+(\.\d+)?$/.test(text) ? Number(text) : NaN;
   if (Number.isFinite(number) && number > 0) return number;
-  throw new UsageError(`${flag} ${shown(text)}: expected a number above 0`);
+  throw new UsageError(`${flag} ${quoteIfNeeded(text)}: expected a number above 0`);
 }
 
 /**
@@ -69,17 +69,21 @@ export function lengthOf(flag: string, text: string): number {
  *
  * @throws {UsageError} If a name is not in `known`.
  */
-export function namesOf(flag: string, text: string, known: readonly string[]): readonly string[] {
+export function parseNames(
+  flag: string,
+  text: string,
+  known: readonly string[],
+): readonly string[] {
   const names = text.split(",").map((name) => name.trim());
   for (const name of names) {
     if (known.includes(name)) continue;
     const nearest = nearestWord(name, known);
-    const all =
-      known.length > LISTED_MAX
+    const validNames =
+      known.length > MAX_LISTED_NAMES
         ? "--help lists the valid names"
         : `the valid names are ${known.join(", ")}`;
-    const next = nearest === null ? all : `did you mean ${nearest}?`;
-    throw new UsageError(`${flag} ${shown(name)}: unknown name; ${next}`);
+    const suggestion = nearest === null ? validNames : `did you mean ${nearest}?`;
+    throw new UsageError(`${flag} ${quoteIfNeeded(name)}: unknown name; ${suggestion}`);
   }
   return names;
 }
@@ -89,24 +93,24 @@ export function namesOf(flag: string, text: string, known: readonly string[]): r
  *
  * @throws {UsageError} If there are more than `max`.
  */
-export function wordsOf(words: readonly string[], most: number): readonly string[] {
-  const tooMany = words[most];
-  if (tooMany === undefined) return words;
-  throw new UsageError(`${shown(tooMany)}: unexpected argument`);
+export function checkPositionals(positionals: readonly string[], max: number): readonly string[] {
+  const unexpected = positionals[max];
+  if (unexpected === undefined) return positionals;
+  throw new UsageError(`${quoteIfNeeded(unexpected)}: unexpected argument`);
 }
 
-function shown(text: string): string {
+function quoteIfNeeded(text: string): string {
   return text === "" ? '""' : /\s/.test(text) ? JSON.stringify(text) : text;
 }
 
-function isUsage(error: unknown): error is Error {
+function isUsageError(error: unknown): error is Error {
   if (!(error instanceof Error)) return false;
   const code = "code" in error ? String(error.code) : "";
   return error instanceof UsageError || code.startsWith("ERR_PARSE_ARGS");
 }
 
 /** Returns the text of the first comment in a file, without the comment markers. */
-function headOf(url: string): string {
+function readHeaderComment(url: string): string {
   const text = readFileSync(fileURLToPath(url), "utf8");
   const comment = /\/\*\*([^]*?)\*\//.exec(text)?.[1] ?? "";
   return comment

@@ -29,7 +29,12 @@ import { MAX_ENTRY_BYTES } from "../../../src/base/limits.ts";
 import { ENTRY_BYTES_LEAST } from "../../../src/bench/entries.ts";
 import { BENCH } from "../../../src/cli/args/options.ts";
 import { executable } from "../../support/e2e/process-fixture.ts";
-import { lengthOf, namesOf, UsageError, wholeOf } from "../../support/command-line.ts";
+import {
+  parsePositiveNumber,
+  parseNames,
+  UsageError,
+  parseInteger,
+} from "../../support/command-line.ts";
 import { headLines, type Setting, settingOf } from "../machine.ts";
 import { counted, quietLines } from "../report.ts";
 import { type Run, runAll } from "../runner.ts";
@@ -94,7 +99,7 @@ function typed(words: readonly string[], directory: string) {
       `${positionals.join(" ")}: beside others no scenario is run; --outstanding and --clients say what is`,
     );
   const known = values.http ? [etcdOverHttp] : PEERS;
-  const names = namesOf(
+  const names = parseNames(
     "--against",
     values.against,
     known.map(({ name }) => name),
@@ -106,19 +111,19 @@ function typed(words: readonly string[], directory: string) {
   if (!existsSync(executable)) throw new UsageError(`${executable} is missing: npm run build`);
   const outstanding = values.outstanding
     .split(",")
-    .map((word) => wholeOf("--outstanding", word, 1, BENCH.maxOutstanding))
+    .map((word) => parseInteger("--outstanding", word, 1, BENCH.maxOutstanding))
     .toSorted((a, b) => a - b);
-  const clients = wholeOf("--clients", values.clients, 0, BENCH.maxClients);
-  const size = wholeOf("--size", values.size, ENTRY_BYTES_LEAST, MAX_ENTRY_BYTES);
+  const clients = parseInteger("--clients", values.clients, 0, BENCH.maxClients);
+  const size = parseInteger("--size", values.size, ENTRY_BYTES_LEAST, MAX_ENTRY_BYTES);
   needRoom("--outstanding", outstanding.at(-1) ?? 1, size);
   needRoom("--clients", clients, size);
-  const seconds = lengthOf("--seconds", values.seconds);
+  const seconds = parsePositiveNumber("--seconds", values.seconds);
   return {
     sides: [values.http ? oursOverHttp : ours, ...peers],
     levels: levelsOf(outstanding, clients, values.http),
     measure: { seconds, size },
-    rounds: wholeOf("--runs", values.runs, 1),
-    seed: wholeOf("--seed", values.seed),
+    rounds: parseInteger("--runs", values.runs, 1),
+    seed: parseInteger("--seed", values.seed),
     directory: values.dir,
     json: values.json,
   };

@@ -14,7 +14,14 @@
  */
 
 import { type SearchResult, searchBootstrapStates } from "../../support/node/bootstrap-search.ts";
-import { type Budget, type Figure, grouped, counted, type Measure, replay } from "../campaign.ts";
+import {
+  type Budget,
+  type CampaignResult,
+  formatNumber,
+  formatCount,
+  type Campaign,
+  formatRepeatCommand,
+} from "../campaign.ts";
 
 /**
  * The numbers of wiped disks and crashes that each stage of the search combines with every order of
@@ -29,42 +36,50 @@ const STAGES = [
 ] as const;
 
 /** The campaign that checks the bootstrap protocol in every reachable state. */
-export const measure: Measure = {
+export const bootstrapCampaign: Campaign = {
   name: "bootstrap",
   title: "Model checking of the bootstrap protocol",
   description:
     "Explores the states of a three-node bootstrap systematically: every order of messages, including lost and late ones, combined with a limited number of wiped disks and restarts.",
   unit: "states",
   targets: { ci: 1_900_000, hour: 10_000_000 },
-  demand: "The nodes never split into two clusters, and no acknowledged entry becomes unreachable.",
+  requirement:
+    "The nodes never split into two clusters, and no acknowledged entry becomes unreachable.",
   minutes: 3,
   run: (budget) => Promise.resolve(run(budget)),
 };
 
 /** Searches the stages in order. The seed is unused, because the search is exhaustive. */
-function run(budget: Budget): Figure {
+function run(budget: Budget): CampaignResult {
   const endMs = performance.now() + budget.seconds * 1_000;
   const stages: string[] = [];
-  let done = 0;
-  let failed: SearchResult | null = null;
+  let completed = 0;
+  let failedSearch: SearchResult | null = null;
   for (const { wipes, crashes } of STAGES) {
-    if (done >= budget.target || performance.now() >= endMs || failed !== null) break;
-    const before = done;
-    const enough = (states: number): boolean => {
-      budget.progress(() => `${grouped(before + states)} states, ${counted(wipes, "wipe")}`);
+    if (completed >= budget.target || performance.now() >= endMs || failedSearch !== null) break;
+    const before = completed;
+    const shouldStop = (states: number): boolean => {
+      budget.progress(
+        () => `${formatNumber(before + states)} states, ${formatCount(wipes, "wipe")}`,
+      );
       return performance.now() >= endMs || before + states >= budget.target;
     };
-    const found = searchBootstrapStates({ wipes, crashes, shouldStop: enough });
-    done += found.states;
-    if (found.failure !== null) failed = found;
-    const extent = found.isComplete ? "all" : "the first";
+    const search = searchBootstrapStates({ wipes, crashes, shouldStop });
+    completed += search.states;
+    if (search.failure !== null) failedSearch = search;
+    const extent = search.isComplete ? "all" : "the first";
     stages.push(
-      `${extent} ${grouped(found.states)} states with ${counted(wipes, "wipe")} and ${counted(crashes, "restart")}`,
+      `${extent} ${formatNumber(search.states)} states with ${formatCount(wipes, "wipe")} and ${formatCount(crashes, "restart")}`,
     );
   }
-  const bad = failed === null ? 0 : 1;
-  const text = `${bad} of ${grouped(done)} states violated the requirement. The search covered ${stages.join("; ")}.`;
-  if (failed === null) return { done, bad, text, failures: [] };
-  const steps = `after ${failed.path.length} steps: ${failed.path.at(-2)}`;
-  return { done, bad, text, failures: [`${failed.failure}, ${steps}${replay("bootstrap", 0)}`] };
+  const failed = failedSearch === null ? 0 : 1;
+  const summary = `${failed} of ${formatNumber(completed)} states violated the requirement. The search covered ${stages.join("; ")}.`;
+  if (failedSearch === null) return { completed, failed, summary, failures: [] };
+  const steps = `after ${failedSearch.path.length} steps: ${failedSearch.path.at(-2)}`;
+  return {
+    completed,
+    failed,
+    summary,
+    failures: [`${failedSearch.failure}, ${steps}${formatRepeatCommand("bootstrap", 0)}`],
+  };
 }

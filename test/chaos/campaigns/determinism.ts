@@ -8,67 +8,77 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import type { Budget, Figure, Measure } from "../campaign.ts";
+import type { Budget, CampaignResult, Campaign } from "../campaign.ts";
 
 const SCRIPT = fileURLToPath(new URL("../fingerprints.ts", import.meta.url));
 /**
  * The maximum number of seeds in a batch. The first batch has one seed, and the time limit is
  * checked only between batches.
  */
-const ROUND_MAX = 20;
+const MAX_BATCH_SEEDS = 20;
 /** The maximum duration of a batch, as estimated from the speed of the previous batch. */
-const ROUND_MS_MAX = 10_000;
+const MAX_BATCH_MS = 10_000;
 
 /** The campaign that compares repeated simulations of the same seed. */
-export const measure: Measure = {
+export const determinismCampaign: Campaign = {
   name: "determinism",
   title: "Determinism of the simulator",
   description:
     "Runs each seed twice on Bun and once on Node.js, and compares a hash of all events. This shows that a failure in the simulator can be reproduced from its seed.",
   unit: "seeds",
   targets: { ci: 6, hour: 10_000 },
-  demand: "All three runs of a seed have the same hash.",
+  requirement: "All three runs of a seed have the same hash.",
   minutes: 2.5,
   run,
 };
 
-async function run({ target, seconds, seed, progress }: Budget): Promise<Figure> {
-  const endsMs = performance.now() + seconds * 1_000;
+async function run({ target, seconds, seed, progress }: Budget): Promise<CampaignResult> {
+  const deadlineMs = performance.now() + seconds * 1_000;
   const directory = mkdtempSync(join(tmpdir(), "raft-determinism-"));
   const failures: string[] = [];
-  let [done, size] = [0, 1];
+  let [completed, batchSize] = [0, 1];
   try {
     const bundle = await bundleForNode(directory);
-    while (done < target && (done === 0 || performance.now() < endsMs)) {
+    while (completed < target && (completed === 0 || performance.now() < deadlineMs)) {
       const startedMs = performance.now();
-      const [from, count] = [seed + done, Math.min(size, target - done)];
+      const [from, count] = [seed + completed, Math.min(batchSize, target - completed)];
       const linesOf = async (command: string, script: string): Promise<readonly string[]> => {
         const args = [script, String(from), String(from + count - 1)];
         return (await promisify(execFile)(command, args)).stdout.split("\n");
       };
-      const [once, onNode] = await Promise.all([
+      const [onBun, onNode] = await Promise.all([
         linesOf(process.execPath, SCRIPT),
         linesOf("node", bundle),
       ]);
-      const again = await linesOf(process.execPath, bundle);
-      for (let at = 0; at < count; at++) {
-        if (once[at] !== "" && once[at] === onNode[at] && once[at] === again[at]) continue;
+      const onBunAgain = await linesOf(process.execPath, bundle);
+      for (let offset = 0; offset < count; offset++) {
+        if (
+          onBun[offset] !== "" &&
+          onBun[offset] === onNode[offset] &&
+          onBun[offset] === onBunAgain[offset]
+        )
+          continue;
         failures.push(
-          `seed ${from + at}: "${once[at]}" and "${again[at]}" on Bun, "${onNode[at]}" on Node ` +
-            `(npx bun test/chaos/fingerprints.ts ${from + at} ${from + at})`,
+          `seed ${from + offset}: "${onBun[offset]}" and "${onBunAgain[offset]}" on Bun, "${onNode[offset]}" on Node ` +
+            `(npx bun test/chaos/fingerprints.ts ${from + offset} ${from + offset})`,
         );
       }
-      done += count;
-      progress(() => `${done} seeds, ${failures.length} with different hashes`);
-      const eachMs = (performance.now() - startedMs) / count;
-      const roomMs = Math.min(ROUND_MS_MAX, endsMs - performance.now());
-      size = Math.max(1, Math.min(ROUND_MAX, Math.floor(roomMs / eachMs)));
+      completed += count;
+      progress(() => `${completed} seeds, ${failures.length} with different hashes`);
+      const msPerSeed = (performance.now() - startedMs) / count;
+      const availableMs = Math.min(MAX_BATCH_MS, deadlineMs - performance.now());
+      batchSize = Math.max(1, Math.min(MAX_BATCH_SEEDS, Math.floor(availableMs / msPerSeed)));
     }
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
-  const bad = failures.length;
-  return { done, bad, text: `${bad} of ${done} seeds gave different hashes.`, failures };
+  const failed = failures.length;
+  return {
+    completed,
+    failed,
+    summary: `${failed} of ${completed} seeds gave different hashes.`,
+    failures,
+  };
 }
 
 /**

@@ -8,73 +8,79 @@
  */
 import { sleep } from "../../support/e2e/wait.ts";
 import { quantile } from "../../support/quantile.ts";
-import { campaign } from "../cluster-campaign.ts";
+import { defineClusterCampaign } from "../cluster-campaign.ts";
 import { nowNs } from "../recorder.ts";
-import { GOES_ON_MS_MAX, repeat } from "../round.ts";
+import { RECOVERY_TIMEOUT_MS, runInLoops } from "../round.ts";
 
-const OUTSTANDING_MAX = 8;
+const MAX_IN_FLIGHT = 8;
 /** The delay before a kill. Its random part keeps kills from being synchronized with heartbeats. */
-const QUIET_MS_MIN = 50;
-const QUIET_MS_SPREAD = 100;
+const MIN_KILL_DELAY_MS = 50;
+const KILL_DELAY_JITTER_MS = 100;
 const SEND_TIMEOUT_MS = 30_000;
 const HOUR_KILLS = 1_000;
-const P50_MS = { ci: 600, hour: 400 } as const;
-const P99_MS = 1_500;
-const DEMAND =
+const TARGET_P50_MS = { ci: 600, hour: 400 } as const;
+const TARGET_P99_MS = 1_500;
+const REQUIREMENT =
   "The median is below 400 ms and the 99th percentile is below 1.5 s. In CI, the median is below 600 ms.";
 
-const parts = (latenciesMs: readonly number[]) =>
-  [0.5, 0.99, 1].map((part) => Math.round(quantile(latenciesMs, part))) as [number, number, number];
+const percentilesOf = (latenciesMs: readonly number[]) =>
+  [0.5, 0.99, 1].map((fraction) => Math.round(quantile(latenciesMs, fraction))) as [
+    number,
+    number,
+    number,
+  ];
 /** The campaign that measures failover time. */
 
-export const measure = campaign({
+export const failoverCampaign = defineClusterCampaign({
   name: "failover",
   title: "Failover time",
   description:
     "Kills the leader of a three-node cluster with default settings, and measures the time until a client receives the first acknowledgment of an entry that the new leader appended.",
   unit: "kills",
   targets: { ci: 30, hour: HOUR_KILLS },
-  demand: DEMAND,
+  requirement: REQUIREMENT,
   minutes: 3.5,
-  lanes: [1, 1],
-  perRound: 100,
+  maxConcurrentRounds: 1,
+  unitsPerWorker: 1,
+  unitsPerRound: 100,
   flags: [],
-  load: { clients: 0, sendersPerClient: 0, readersPerClient: 0, restMsMax: 0 },
+  load: { clients: 0, sendersPerClient: 0, readersPerClient: 0, maxDelayMs: 0 },
   /**
    * Creates the list of failover times, each from a kill to the first acknowledgment in a later
    * term.
    */
-  tally: (): number[] => [],
-  text({ done }, latenciesMs) {
-    const [p50, p99, most] = parts(latenciesMs);
-    return `Over ${done} kills, the median was ${p50} ms, the 99th percentile ${p99} ms and the maximum ${most} ms.`;
+  createStats: (): number[] => [],
+  summarize({ completed }, latenciesMs) {
+    const [p50, p99, max] = percentilesOf(latenciesMs);
+    return `Over ${completed} kills, the median was ${p50} ms, the 99th percentile ${p99} ms and the maximum ${max} ms.`;
   },
-  missed(latenciesMs, { target }) {
-    const [p50, p99] = parts(latenciesMs);
+  missedTargets(latenciesMs, { target }) {
+    const [p50, p99] = percentilesOf(latenciesMs);
     const isHour = target >= HOUR_KILLS;
-    const isFast = p50 < (isHour ? P50_MS.hour : P50_MS.ci) && (!isHour || p99 < P99_MS);
+    const isFast =
+      p50 < (isHour ? TARGET_P50_MS.hour : TARGET_P50_MS.ci) && (!isHour || p99 < TARGET_P99_MS);
     return isFast ? [] : [`failover is too slow: median ${p50} ms, 99th percentile ${p99} ms`];
   },
-  async trouble({ nodes, recorder, random, defer }, latenciesMs) {
+  async prepareFaults({ nodes, recorder, random, defer }, latenciesMs) {
     const client = await nodes.client();
-    let outstanding = 1;
+    let inFlight = 1;
     /**
      * Creates the step of one sender. A sender is idle if its number is not below the current
      * number of entries to keep in flight.
      */
-    const worker = (at: number) => (number: number) => {
-      if (at >= outstanding) return sleep(10);
-      const entry = `${at}.${number}`.padEnd(20 + Math.floor(random() * 100), "x");
+    const worker = (sender: number) => (sequence: number) => {
+      if (sender >= inFlight) return sleep(10);
+      const entry = `${sender}.${sequence}`.padEnd(20 + Math.floor(random() * 100), "x");
       return recorder.send(client, "loop", [entry], { timeoutMs: SEND_TIMEOUT_MS });
     };
-    const workers = Array.from({ length: OUTSTANDING_MAX }, (_, at) => worker(at));
-    repeat(defer, workers);
-    await recorder.nextSend(() => true, GOES_ON_MS_MAX);
+    const workers = Array.from({ length: MAX_IN_FLIGHT }, (_, sender) => worker(sender));
+    runInLoops(defer, workers);
+    await recorder.nextSend(() => true, RECOVERY_TIMEOUT_MS);
     return async () => {
-      outstanding = 1 + Math.floor(random() * OUTSTANDING_MAX);
-      await sleep(QUIET_MS_MIN + random() * QUIET_MS_SPREAD);
+      inFlight = 1 + Math.floor(random() * MAX_IN_FLIGHT);
+      await sleep(MIN_KILL_DELAY_MS + random() * KILL_DELAY_JITTER_MS);
       const leader = await nodes.leader();
-      const next = recorder.nextSend(({ term }) => (term ?? 0) > leader.term, GOES_ON_MS_MAX);
+      const next = recorder.nextSend(({ term }) => (term ?? 0) > leader.term, RECOVERY_TIMEOUT_MS);
       const killedNs = nowNs();
       await nodes.node(leader.id).kill();
       const sent = await next;

@@ -20,99 +20,109 @@ import { fuzzClient } from "../../support/fuzz/malformed-responses.ts";
 import { fuzzRecovery } from "../../support/fuzz/recovery.ts";
 import { DatagramFuzzer } from "../../support/fuzz/datagram-fuzzer.ts";
 import { noteIfSlow } from "../../support/speed.ts";
-import { type Budget, type Figure, grouped, type Measure, replay } from "../campaign.ts";
+import {
+  type Budget,
+  type CampaignResult,
+  formatNumber,
+  type Campaign,
+  formatRepeatCommand,
+} from "../campaign.ts";
 
 /** The number of fuzzer rounds between two checks of the time limit. */
-const ROUNDS_AT_ONCE = 64;
+const ROUNDS_PER_BATCH = 64;
 /**
  * The maximum growth of the process's memory. It allows for the partially received frames of nodes
  * and clients, and for garbage that has not been collected yet.
  */
-const GROWTH_BYTES_MAX = 512 * 1_048_576;
+const MAX_MEMORY_GROWTH_BYTES = 512 * 1_048_576;
 /** The speed target for the slowest round of 64 datagrams, including garbage collection. */
-const ROUND_AIM_MS = 5_000;
+const TARGET_ROUND_MS = 5_000;
 
-const RUNS_AT_ONCE = 20;
+const RUNS_PER_BATCH = 20;
 /** The share of the time budget for the fuzzers that send no datagrams. */
-const BESIDE_SHARE = 0.2;
+const OTHER_FUZZERS_SHARE = 0.2;
 /** The fuzzers that send no datagrams make one run for this many datagrams of the target. */
 const DATAGRAMS_PER_RUN = 2_000;
 
 /** The campaign that runs the fuzzers. */
-export const measure: Measure = {
+export const fuzzCampaign: Campaign = {
   name: "fuzz",
   title: "Fuzzing",
   description:
     "Sends malformed and malicious datagrams to a node, to a client and to the discovery port. It also opens corrupt data directories, and gives the client library malicious responses.",
   unit: "datagrams",
   targets: { ci: 1_000_000, hour: 100_000_000 },
-  demand: "No input causes a crash.",
+  requirement: "No input causes a crash.",
   minutes: 2.5,
-  async run(budget): Promise<Figure> {
-    const wire = throwDatagrams(budget, budget.seconds * (1 - BESIDE_SHARE));
-    const beside = await fuzzBeside(budget, budget.seconds * BESIDE_SHARE);
-    const failures = [...wire.failures, ...beside.failures].map(
-      (failure) => `${failure.split("\n")[0]}${replay("fuzz", budget.seed)}`,
+  async run(budget): Promise<CampaignResult> {
+    const wire = fuzzDatagrams(budget, budget.seconds * (1 - OTHER_FUZZERS_SHARE));
+    const others = await fuzzOtherInputs(budget, budget.seconds * OTHER_FUZZERS_SHARE);
+    const failures = [...wire.failures, ...others.failures].map(
+      (failure) => `${failure.split("\n")[0]}${formatRepeatCommand("fuzz", budget.seed)}`,
     );
     return {
-      done: wire.done,
-      bad: failures.length > 0 ? 1 : 0,
-      text: `${failures.length} failures in ${grouped(wire.done)} datagrams. ${wire.text} The campaign also tested ${beside.text}.`,
+      completed: wire.completed,
+      failed: failures.length > 0 ? 1 : 0,
+      summary: `${failures.length} failures in ${formatNumber(wire.completed)} datagrams. ${wire.text} The campaign also tested ${others.text}.`,
       failures,
     };
   },
 };
 
-interface Part {
+interface FuzzReport {
   readonly text: string;
   readonly failures: readonly string[];
 }
 
-function throwDatagrams(budget: Budget, seconds: number): Part & { readonly done: number } {
+function fuzzDatagrams(
+  budget: Budget,
+  seconds: number,
+): FuzzReport & { readonly completed: number } {
   const startedMs = performance.now();
   const endMs = startedMs + seconds * 1_000;
   const startBytes = process.memoryUsage().rss;
   const wire = new DatagramFuzzer(budget.seed);
   while (wire.total < budget.target && performance.now() < endMs && wire.failures.length === 0) {
-    for (let i = 0; i < ROUNDS_AT_ONCE && wire.next(); i++);
-    budget.progress(() => `${grouped(wire.total)} datagrams`);
+    for (let i = 0; i < ROUNDS_PER_BATCH && wire.next(); i++);
+    budget.progress(() => `${formatNumber(wire.total)} datagrams`);
   }
-  const done = wire.total;
+  const completed = wire.total;
   const failures = [...wire.failures];
   const grownBytes = process.memoryUsage().rss - startBytes;
-  if (grownBytes > GROWTH_BYTES_MAX) failures.push(`the process grew by ${grownBytes} bytes`);
-  noteIfSlow("the slowest round of 64 hostile datagrams (ms)", wire.slowestMs, ROUND_AIM_MS);
-  const perSecond = Math.round((done * 1_000) / (performance.now() - startedMs));
+  if (grownBytes > MAX_MEMORY_GROWTH_BYTES)
+    failures.push(`the process grew by ${grownBytes} bytes`);
+  noteIfSlow("the slowest round of 64 hostile datagrams (ms)", wire.slowestMs, TARGET_ROUND_MS);
+  const perSecond = Math.round((completed * 1_000) / (performance.now() - startedMs));
   const { delivered, decoded } = wire.fixture;
-  const through = `${grouped(delivered)} frames passed the checks of the transport, and ${grouped(decoded)} of them were valid requests or responses.`;
+  const deliveryText = `${formatNumber(delivered)} frames passed the checks of the transport, and ${formatNumber(decoded)} of them were valid requests or responses.`;
   const slowest = `the slowest batch took ${Math.round(wire.slowestMs)} ms`;
   return {
-    done,
+    completed,
     failures,
-    text: `${through} The rate was ${grouped(perSecond)} datagrams per second, and ${slowest}.`,
+    text: `${deliveryText} The rate was ${formatNumber(perSecond)} datagrams per second, and ${slowest}.`,
   };
 }
 
 /** Fuzzes data directories and responses to the client library, each for half of `seconds`. */
-async function fuzzBeside(budget: Budget, seconds: number): Promise<Part> {
-  const searches = {
+async function fuzzOtherInputs(budget: Budget, seconds: number): Promise<FuzzReport> {
+  const fuzzers = {
     "corrupt data directories": fuzzRecovery,
     "clients with malicious responses": fuzzClient,
   };
   const runs = budget.target / DATAGRAMS_PER_RUN;
   const texts: string[] = [];
   const failures: string[] = [];
-  for (const [name, search] of Object.entries(searches)) {
+  for (const [name, fuzz] of Object.entries(fuzzers)) {
     const endMs = performance.now() + (seconds * 1_000) / 2;
-    let done = 0;
-    while (done < runs && performance.now() < endMs && failures.length === 0) {
-      await search(RUNS_AT_ONCE, budget.seed + done).catch((error: unknown) =>
+    let completed = 0;
+    while (completed < runs && performance.now() < endMs && failures.length === 0) {
+      await fuzz(RUNS_PER_BATCH, budget.seed + completed).catch((error: unknown) =>
         failures.push(`${name}: ${String(error)}`),
       );
-      done += RUNS_AT_ONCE;
-      budget.progress(() => `${grouped(done)} ${name}`);
+      completed += RUNS_PER_BATCH;
+      budget.progress(() => `${formatNumber(completed)} ${name}`);
     }
-    texts.push(`${grouped(done)} ${name}`);
+    texts.push(`${formatNumber(completed)} ${name}`);
   }
   return { text: texts.join(" and "), failures };
 }

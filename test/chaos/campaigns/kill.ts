@@ -7,31 +7,32 @@
  */
 import { pick } from "../../../src/sim/random-streams.ts";
 import { sleep } from "../../support/e2e/wait.ts";
-import { campaign } from "../cluster-campaign.ts";
+import { defineClusterCampaign } from "../cluster-campaign.ts";
 import { nowNs } from "../recorder.ts";
-import { mustGoOn } from "../round.ts";
+import { waitForProgress } from "../round.ts";
 
-const CALM_MS_MAX = 250;
+const MAX_KILL_DELAY_MS = 250;
 
 /** The campaign that checks durability after `kill -9`. */
-export const measure = campaign({
+export const killCampaign = defineClusterCampaign({
   name: "kill",
   title: "Durability after kill -9",
   description:
     "Kills the nodes of a three-node cluster with SIGKILL while clients append and read. The victim is usually the leader, sometimes a node that is still restarting, and sometimes all nodes at once. Afterwards, the log of every node is compared with the acknowledgments that the clients received.",
   unit: "kills",
   targets: { ci: 200, hour: 5_000 },
-  demand: "No acknowledged entry is lost or duplicated.",
+  requirement: "No acknowledged entry is lost or duplicated.",
   minutes: 12,
-  lanes: [3, 20],
-  perRound: 120,
-  load: { clients: 2, sendersPerClient: 4, readersPerClient: 1, restMsMax: 6 },
-  tally: () => null,
-  text: ({ broken, done, entries, unknown }) =>
-    `${broken === 0 ? "No entry was lost or duplicated" : `${broken} checks failed`} in ` +
-    `${done} kills. ${entries} entries were acknowledged, and ${unknown} operations had an unknown outcome.`,
-  async trouble(troubled) {
-    const { nodes, random } = troubled;
+  maxConcurrentRounds: 3,
+  unitsPerWorker: 20,
+  unitsPerRound: 120,
+  load: { clients: 2, sendersPerClient: 4, readersPerClient: 1, maxDelayMs: 6 },
+  createStats: () => null,
+  summarize: ({ failedChecks, completed, entries, unknown }) =>
+    `${failedChecks === 0 ? "No entry was lost or duplicated" : `${failedChecks} checks failed`} in ` +
+    `${completed} kills. ${entries} entries were acknowledged, and ${unknown} operations had an unknown outcome.`,
+  async prepareFaults(context) {
+    const { nodes, random } = context;
     let killedTerm = 0;
     const kill = async (...ids: readonly number[]): Promise<void> => {
       await Promise.all(ids.map((id) => nodes.node(id).kill()));
@@ -57,10 +58,10 @@ export const measure = campaign({
         }
       }
       if (roll < 0.1 || roll >= 0.25) killedTerm = leader.term;
-      await mustGoOn(troubled, killedNs, `${kills} kills`);
+      await waitForProgress(context, killedNs, `${kills} kills`);
       // The next kill usually follows almost immediately, and sometimes after the load has built
       // up.
-      await sleep(random() ** 3 * CALM_MS_MAX);
+      await sleep(random() ** 3 * MAX_KILL_DELAY_MS);
       return kills;
     };
   },

@@ -5,45 +5,46 @@
 import { pick } from "../../../src/sim/random-streams.ts";
 import { lastReportedLeader } from "../../support/e2e/process-fixture.ts";
 import { sleep } from "../../support/e2e/wait.ts";
-import { campaign } from "../cluster-campaign.ts";
-import { grouped } from "../campaign.ts";
-import type { Troubled } from "../round.ts";
+import { defineClusterCampaign } from "../cluster-campaign.ts";
+import { formatNumber } from "../campaign.ts";
+import type { RoundContext } from "../round.ts";
 
 /** The maximum time for which a node is paused. */
-const PAUSE_MS_MAX = 1_200;
-const AWAY_MS_MAX = 400;
+const MAX_PAUSE_MS = 1_200;
+const MAX_DOWNTIME_MS = 400;
 /** The maximum number of operations that the campaign waits for between two faults. */
-const PEACE_OPERATIONS_MAX = 1_000;
-const PEACE_MS_MAX = 3_000;
+const MAX_OPERATIONS_BETWEEN_FAULTS = 1_000;
+const MAX_MS_BETWEEN_FAULTS = 3_000;
 /**
  * The probability that the next fault follows after a short delay, without waiting for operations.
  */
-const NO_PEACE = 0.2;
+const EARLY_FAULT_PROBABILITY = 0.2;
 
 /** The campaign that checks linearizability under faults. */
-export const measure = campaign({
+export const linearizableCampaign = defineClusterCampaign({
   name: "linearizable",
   title: "Linearizability under faults",
   description:
     "Records the appends and reads of concurrent clients while real nodes are killed, shut down, paused and restarted: one at a time, in pairs, and all at once. Two independent checkers then verify the recorded history.",
   unit: "operations",
   targets: { ci: 20_000, hour: 1_000_000 },
-  demand: "Every history is linearizable, and no append takes effect more than once.",
+  requirement: "Every history is linearizable, and no append takes effect more than once.",
   minutes: 5.5,
-  lanes: [3, 10_000],
-  perRound: 40_000,
-  load: { clients: 3, sendersPerClient: 24, readersPerClient: 4, restMsMax: 4 },
-  tally: () => ({ faults: 0 }),
-  text: ({ broken, done, reads, entries, unknown }, { faults }) =>
-    `${broken} violations in ${done} operations, with ${grouped(faults)} injected faults. ` +
+  maxConcurrentRounds: 3,
+  unitsPerWorker: 10_000,
+  unitsPerRound: 40_000,
+  load: { clients: 3, sendersPerClient: 24, readersPerClient: 4, maxDelayMs: 4 },
+  createStats: () => ({ faults: 0 }),
+  summarize: ({ failedChecks, completed, reads, entries, unknown }, { faults }) =>
+    `${failedChecks} violations in ${completed} operations, with ${formatNumber(faults)} injected faults. ` +
     `There were ${reads} reads, ${entries} acknowledged entries, and ${unknown} operations with an unknown outcome.`,
-  async trouble(troubled, tally) {
-    const { recorder, random } = troubled;
+  async prepareFaults(context, stats) {
+    const { recorder, random } = context;
     let counted = 0;
     return async () => {
-      await peace(troubled);
-      await pick(random, FAULTS)(troubled);
-      tally.faults++;
+      await waitBetweenFaults(context);
+      await pick(random, FAULTS)(context);
+      stats.faults++;
       const before = counted;
       counted = recorder.operations;
       return counted - before;
@@ -51,59 +52,59 @@ export const measure = campaign({
   },
 });
 
-async function peace({ recorder, random }: Troubled): Promise<void> {
-  const untilMs = performance.now() + PEACE_MS_MAX;
-  const enough = recorder.operations + random() * PEACE_OPERATIONS_MAX;
-  if (random() < NO_PEACE) return sleep(random() * AWAY_MS_MAX);
-  while (recorder.operations < enough && performance.now() < untilMs) await sleep(10);
+async function waitBetweenFaults({ recorder, random }: RoundContext): Promise<void> {
+  const deadlineMs = performance.now() + MAX_MS_BETWEEN_FAULTS;
+  const targetOperations = recorder.operations + random() * MAX_OPERATIONS_BETWEEN_FAULTS;
+  if (random() < EARLY_FAULT_PROBABILITY) return sleep(random() * MAX_DOWNTIME_MS);
+  while (recorder.operations < targetOperations && performance.now() < deadlineMs) await sleep(10);
 }
 
-type Fault = (troubled: Troubled) => Promise<void>;
+type Fault = (context: RoundContext) => Promise<void>;
 
 /** The faults to choose from. A fault is listed several times to make it more frequent. */
 const FAULTS: readonly Fault[] = [
-  ...Array<Fault>(6).fill((troubled) => crash(troubled, [victim(troubled)])),
-  ...Array<Fault>(5).fill((troubled) => freeze(troubled, [victim(troubled)])),
-  ...Array<Fault>(2).fill((troubled) => crash(troubled, [victim(troubled)], "stop")),
-  ...Array<Fault>(2).fill(crashAndFreeze),
-  (troubled) => crash(troubled, troubled.nodes.ids),
-  (troubled) => freeze(troubled, troubled.nodes.ids),
-  (troubled) => crash(troubled, troubled.nodes.idsExcept(victim(troubled))),
+  ...Array<Fault>(6).fill((context) => crash(context, [pickVictim(context)])),
+  ...Array<Fault>(5).fill((context) => pause(context, [pickVictim(context)])),
+  ...Array<Fault>(2).fill((context) => crash(context, [pickVictim(context)], "stop")),
+  ...Array<Fault>(2).fill(crashWhilePaused),
+  (context) => crash(context, context.nodes.ids),
+  (context) => pause(context, context.nodes.ids),
+  (context) => crash(context, context.nodes.idsExcept(pickVictim(context))),
 ];
 
 /** Picks the leader with a probability of 50%, and otherwise a random node. */
-function victim({ nodes, random }: Troubled): number {
+function pickVictim({ nodes, random }: RoundContext): number {
   const leader = lastReportedLeader([nodes]);
   return leader !== null && random() < 0.5 ? leader.id : pick(random, nodes.ids);
 }
 
 /** Sends SIGKILL or SIGTERM to the given nodes simultaneously, and restarts them one by one. */
 async function crash(
-  { nodes, random }: Troubled,
+  { nodes, random }: RoundContext,
   ids: readonly number[],
-  how: "kill" | "stop" = "kill",
+  method: "kill" | "stop" = "kill",
 ): Promise<void> {
-  await Promise.all(ids.map((id) => nodes.node(id)[how]()));
+  await Promise.all(ids.map((id) => nodes.node(id)[method]()));
   for (const id of ids) {
-    await sleep(random() * AWAY_MS_MAX);
+    await sleep(random() * MAX_DOWNTIME_MS);
     nodes.restart(id);
   }
 }
 
 /** Pauses the given nodes with SIGSTOP, and resumes them after a random time. */
-async function freeze({ nodes, random }: Troubled, ids: readonly number[]): Promise<void> {
+async function pause({ nodes, random }: RoundContext, ids: readonly number[]): Promise<void> {
   for (const id of ids) await nodes.node(id).pause();
-  await sleep(50 + random() * PAUSE_MS_MAX);
+  await sleep(50 + random() * MAX_PAUSE_MS);
   for (const id of ids) nodes.node(id).resume();
 }
 
 /** Pauses one node while another node is killed and restarted. */
-async function crashAndFreeze(troubled: Troubled): Promise<void> {
-  const { nodes, random } = troubled;
-  const frozen = victim(troubled);
-  await nodes.node(frozen).pause();
-  await sleep(random() * AWAY_MS_MAX);
-  await crash(troubled, [pick(random, nodes.idsExcept(frozen))]);
-  await sleep(random() * PAUSE_MS_MAX);
-  nodes.node(frozen).resume();
+async function crashWhilePaused(context: RoundContext): Promise<void> {
+  const { nodes, random } = context;
+  const paused = pickVictim(context);
+  await nodes.node(paused).pause();
+  await sleep(random() * MAX_DOWNTIME_MS);
+  await crash(context, [pick(random, nodes.idsExcept(paused))]);
+  await sleep(random() * MAX_PAUSE_MS);
+  nodes.node(paused).resume();
 }

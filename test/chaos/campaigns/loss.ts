@@ -14,54 +14,54 @@ import {
   noLanReason,
 } from "../../support/e2e/lan-fixture.ts";
 import { median, quantile } from "../../support/quantile.ts";
-import { type Figure, grouped, type Measure, trySeeds } from "../campaign.ts";
+import { type CampaignResult, formatNumber, type Campaign, runTrials } from "../campaign.ts";
 
-const OUTSTANDING = [64, 1_000] as const;
+const IN_FLIGHT_COUNTS = [64, 1_000] as const;
 /** The maximum duration of one benchmark run. */
-const SECONDS_MAX = 1;
+const MAX_BENCH_SECONDS = 1;
 /** The minimum fraction of the lossless throughput that must remain at 10% loss. */
-const KEPT_AT_10 = 0.6;
-const KEPT_AT_30 = { ci: 0.2, hour: 0.3 } as const;
+const MIN_RATIO_AT_10 = 0.6;
+const MIN_RATIO_AT_30 = { ci: 0.2, hour: 0.3 } as const;
 const HOUR_ROUNDS = 12;
 
-interface Round {
-  readonly outstanding: number;
+interface Measurement {
+  readonly inFlight: number;
   /** The throughput without loss, in entries per second. */
-  readonly clean: number;
+  readonly losslessRate: number;
   /** The fractions of the lossless throughput that remained at 10% and at 30% loss. */
-  readonly kept: readonly [at10: number, at30: number];
+  readonly throughputRatios: readonly [at10: number, at30: number];
   /** The numbers of leader changes at 10% and at 30% loss. */
-  readonly moves: readonly [at10: number, at30: number];
+  readonly leaderChanges: readonly [at10: number, at30: number];
 }
 
 /** The campaign that measures throughput under packet loss. */
-export const measure: Measure = {
+export const lossCampaign: Campaign = {
   name: "loss",
   title: "Throughput under packet loss",
   description:
     "Drops 10% and then 30% of the datagrams between the nodes, and compares the throughput with the throughput without loss just before and after. Each percentage is the median over all rounds, followed by the interquartile range.",
   unit: "rounds",
   targets: { ci: 1, hour: HOUR_ROUNDS },
-  demand:
+  requirement:
     "At 10% loss, at least 60% of the throughput remains and the leader does not change. At 30% loss, at least 30% remains (20% in CI).",
   minutes: 4,
   isEndToEnd: true,
-  unavailable: () => noLanReason,
+  skipReason: () => noLanReason,
   async run(budget) {
-    const rounds: Round[] = [];
+    const rounds: Measurement[] = [];
     const lan = buildLan(4);
     try {
       await bootstrapLan(lan.machines.slice(0, 3));
-      const tried = await trySeeds(budget, measure, 1, async () => {
-        for (const outstanding of OUTSTANDING)
+      const trials = await runTrials(budget, lossCampaign, 1, async () => {
+        for (const inFlight of IN_FLIGHT_COUNTS)
           rounds.push(
-            await measureRound(lan.machines, outstanding, Math.min(SECONDS_MAX, budget.seconds)),
+            await measureRound(lan.machines, inFlight, Math.min(MAX_BENCH_SECONDS, budget.seconds)),
           );
         return null;
       });
-      return tried.bad > 0
-        ? { ...tried, text: "The measurement was aborted by an error." }
-        : { ...tried, ...judge(rounds, budget.target >= HOUR_ROUNDS) };
+      return trials.failed > 0
+        ? { ...trials, summary: "The measurement was aborted by an error." }
+        : { ...trials, ...evaluate(rounds, budget.target >= HOUR_ROUNDS) };
     } finally {
       await lan.end();
     }
@@ -70,55 +70,60 @@ export const measure: Measure = {
 
 async function measureRound(
   machines: readonly LanHost[],
-  outstanding: number,
+  inFlight: number,
   seconds: number,
-): Promise<Round> {
+): Promise<Measurement> {
   const nodes = machines.slice(0, 3);
-  const load = ["bench", "--outstanding", String(outstanding), "--seconds", String(seconds)];
+  const load = ["bench", "--outstanding", String(inFlight), "--seconds", String(seconds)];
   const rates: number[] = [];
-  const moves: number[] = [];
+  const leaderChanges: number[] = [];
   for (const percentLost of [0, 10, 0, 30, 0]) {
     for (const machine of nodes) machine.setPacketLoss(percentLost, nodes);
-    const answer = await machines[3]!.mustRun([...load, "--yes", "--json"], { timeoutMs: 60_000 });
-    const told = JSON.parse(answer) as { entriesPerSecond: number; leaderChanges: number };
-    rates.push(told.entriesPerSecond);
-    moves.push(told.leaderChanges);
+    const output = await machines[3]!.mustRun([...load, "--yes", "--json"], { timeoutMs: 60_000 });
+    const report = JSON.parse(output) as { entriesPerSecond: number; leaderChanges: number };
+    rates.push(report.entriesPerSecond);
+    leaderChanges.push(report.leaderChanges);
   }
-  const kept = (at: number) => rates[at]! / ((rates[at - 1]! + rates[at + 1]!) / 2);
+  const ratioAt = (position: number) =>
+    rates[position]! / ((rates[position - 1]! + rates[position + 1]!) / 2);
   return {
-    outstanding,
-    clean: median([0, 2, 4].map((at) => rates[at]!)),
-    kept: [kept(1), kept(3)],
-    moves: [moves[1]!, moves[3]!],
+    inFlight,
+    losslessRate: median([0, 2, 4].map((position) => rates[position]!)),
+    throughputRatios: [ratioAt(1), ratioAt(3)],
+    leaderChanges: [leaderChanges[1]!, leaderChanges[3]!],
   };
 }
 
-function judge(
-  rounds: readonly Round[],
+function evaluate(
+  rounds: readonly Measurement[],
   isHour: boolean,
-): Pick<Figure, "text" | "fallsShort" | "failures"> {
+): Pick<CampaignResult, "summary" | "isTooSlow" | "failures"> {
   const failures: string[] = [];
-  const least = [KEPT_AT_10, isHour ? KEPT_AT_30.hour : KEPT_AT_30.ci];
-  const texts = OUTSTANDING.map((outstanding) => {
-    const own = rounds.filter((round) => round.outstanding === outstanding);
-    const spreads = [10, 30].map((lost, at) => {
-      const all = own.map(({ kept }) => kept[at]!);
-      const [low, middle, high] = [0.25, 0.5, 0.75].map((part) => quantile(all, part));
-      if (middle! < least[at]!)
+  const minRatios = [MIN_RATIO_AT_10, isHour ? MIN_RATIO_AT_30.hour : MIN_RATIO_AT_30.ci];
+  const texts = IN_FLIGHT_COUNTS.map((inFlight) => {
+    const matching = rounds.filter((round) => round.inFlight === inFlight);
+    const spreads = [10, 30].map((lost, position) => {
+      const ratios = matching.map(({ throughputRatios }) => throughputRatios[position]!);
+      const [low, middle, high] = [0.25, 0.5, 0.75].map((fraction) => quantile(ratios, fraction));
+      if (middle! < minRatios[position]!)
         failures.push(
-          `with ${outstanding} entries in flight, only ${percent(middle!)} of the throughput remained at ${lost}% loss`,
+          `with ${inFlight} entries in flight, only ${formatPercent(middle!)} of the throughput remained at ${lost}% loss`,
         );
-      return `${percent(middle!)} (${percent(low!)} to ${percent(high!)}) at ${lost}% loss`;
+      return `${formatPercent(middle!)} (${formatPercent(low!)} to ${formatPercent(high!)}) at ${lost}% loss`;
     });
-    const clean = grouped(Math.round(median(own.map((round) => round.clean))));
-    return `With ${grouped(outstanding)} entries in flight, the cluster reached ${clean} entries/s without loss, and kept ${spreads.join(" and ")}.`;
+    const losslessRate = formatNumber(
+      Math.round(median(matching.map((round) => round.losslessRate))),
+    );
+    return `With ${formatNumber(inFlight)} entries in flight, the cluster reached ${losslessRate} entries/s without loss, and kept ${spreads.join(" and ")}.`;
   });
-  const [at10, at30] = [0, 1].map((at) => rounds.reduce((sum, { moves }) => sum + moves[at]!, 0));
+  const [at10, at30] = [0, 1].map((position) =>
+    rounds.reduce((sum, { leaderChanges }) => sum + leaderChanges[position]!, 0),
+  );
   if (at10! > 0) failures.push(`${at10} leader changes at 10% loss`);
   texts.push(`The leader changed ${at10} times at 10% loss and ${at30} times at 30% loss.`);
-  return { text: texts.join(" "), fallsShort: failures.length > 0, failures };
+  return { summary: texts.join(" "), isTooSlow: failures.length > 0, failures };
 }
 
-function percent(part: number): string {
-  return `${Math.round(part * 100)}%`;
+function formatPercent(fraction: number): string {
+  return `${Math.round(fraction * 100)}%`;
 }

@@ -5,46 +5,48 @@
  * bug is exposed by the ordinary test run instead.
  */
 import { BUGS } from "../../mutation/bugs.ts";
-import { type Finding, isFound, type Row, showAll } from "../../mutation/suites.ts";
-import type { Figure, Measure } from "../campaign.ts";
+import { type SuiteResult, isDetected, type BugResult, testBugs } from "../../mutation/suites.ts";
+import type { CampaignResult, Campaign } from "../campaign.ts";
 
 /** The campaign that checks whether the tests detect known bugs. */
-export const measure: Measure = {
+export const mutationCampaign: Campaign = {
   name: "planted",
   title: "Detection of planted bugs",
   description:
     "Checks the tests themselves. Known Raft bugs are inserted into a copy of the source code, one at a time, and the test suites that should detect each bug are run.",
   unit: "bugs",
   targets: { ci: BUGS.length, hour: BUGS.length },
-  demand: "Each bug is detected by every suite that is listed for it.",
+  requirement: "Each bug is detected by every suite that is listed for it.",
   minutes: 5,
   run: async ({ seconds, progress }) => {
-    const rows = await showAll(BUGS, seconds, (row) => progress(() => rowText(row).slice(0, 100)));
-    return plantedFigure(rows);
+    const results = await testBugs(BUGS, seconds, (result) =>
+      progress(() => formatBugResult(result).slice(0, 100)),
+    );
+    return summarizeBugResults(results);
   },
 };
 
 /** Combines the results for the individual bugs into the result of the campaign. */
-export function plantedFigure(rows: readonly Row[]): Figure {
-  const missed = rows.filter((row) => !isFound(row));
-  const suites = rows.flatMap(({ findings }) => findings).length;
+export function summarizeBugResults(results: readonly BugResult[]): CampaignResult {
+  const missed = results.filter((result) => !isDetected(result));
+  const suites = results.flatMap(({ suiteResults }) => suiteResults).length;
   return {
-    done: rows.length,
-    bad: missed.length,
-    text: `${rows.length - missed.length} of ${rows.length} bugs were detected, in ${suites} runs of test suites.`,
+    completed: results.length,
+    failed: missed.length,
+    summary: `${results.length - missed.length} of ${results.length} bugs were detected, in ${suites} runs of test suites.`,
     failures: missed.map(
-      (row) => `${rowText(row)}: bun test/mutation/run.ts --only ${row.bug.name}`,
+      (result) => `${formatBugResult(result)}: bun test/mutation/run.ts --only ${result.bug.name}`,
     ),
   };
 }
 
 /** Formats the result for one bug as a line for the console. */
-export function rowText(row: Row): string {
-  const { bug, findings } = row;
-  const verdict = isFound(row) ? "found " : "MISSED";
-  return `${verdict} ${bug.name.padEnd(32)} ${findings.map(findingText).join("; ")}`;
+export function formatBugResult(result: BugResult): string {
+  const { bug, suiteResults } = result;
+  const verdict = isDetected(result) ? "found " : "MISSED";
+  return `${verdict} ${bug.name.padEnd(32)} ${suiteResults.map(formatSuiteResult).join("; ")}`;
 }
 
-function findingText({ suite, by, seconds }: Finding): string {
-  return `${by === null ? "not detected by " : ""}${suite}, ${seconds.toFixed(1)} s${by === null ? "" : `: ${by}`}`;
+function formatSuiteResult({ suite, failedCheck, seconds }: SuiteResult): string {
+  return `${failedCheck === null ? "not detected by " : ""}${suite}, ${seconds.toFixed(1)} s${failedCheck === null ? "" : `: ${failedCheck}`}`;
 }

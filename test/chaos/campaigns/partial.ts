@@ -18,25 +18,26 @@ import {
 } from "../../support/e2e/lan-fixture.ts";
 import { sleep } from "../../support/e2e/wait.ts";
 import { noteIfSlow } from "../../support/speed.ts";
-import { type Measure, trySeeds } from "../campaign.ts";
-import { electionMaxMs } from "../round.ts";
+import { type Campaign, runTrials } from "../campaign.ts";
+import { maxElectionTimeoutMs } from "../round.ts";
 
 /**
  * The election timeout. It is more than twice the default, because several clusters share this
  * machine, and elections caused by CPU load must not be blamed on the topology.
  */
-const ELECTION_MS = 600;
-const STABLE_MS = 10 * electionMaxMs(ELECTION_MS);
+const ELECTION_TIMEOUT_MS = 600;
+const STABLE_MS = 10 * maxElectionTimeoutMs(ELECTION_TIMEOUT_MS);
 const SETTLE_MS = 6_000;
 /**
  * The time for which flapping links stay down at first, so that no leader depends on such a link.
  */
-const DOWN_FIRST_MS = 2_500;
-const FLAP_MS = [200, 1_500] as const;
-const WRITES = 3;
-const WRITE_AIM_MS = 3_000;
+const INITIAL_LINK_DOWN_MS = 2_500;
+const MIN_FLAP_INTERVAL_MS = 200;
+const MAX_FLAP_INTERVAL_MS = 1_500;
+const APPENDS_PER_TOPOLOGY = 3;
+const TARGET_APPEND_MS = 3_000;
 /** Matches the lines that a node logs when the leader or the term changes. */
-const CHANGED = /is the leader in term|no longer the leader/;
+const LEADER_CHANGED = /is the leader in term|no longer the leader/;
 
 const SHAPES = [
   "bridge",
@@ -50,17 +51,17 @@ const SHAPES = [
 type Shape = (typeof SHAPES)[number];
 
 /** The campaign that checks leader stability under partial network partitions. */
-export const measure: Measure = {
+export const partialCampaign: Campaign = {
   name: "partial",
   title: "Partial network partitions",
   description:
     "Keeps a majority of the nodes fully connected. The other nodes are isolated, or connected only through one node, in one direction, in a ring, at random, or by links that go up and down. The leader and the term are then observed for ten election timeouts.",
   unit: "topologies",
   targets: { ci: 6, hour: 200 },
-  demand: "The leader stays the same, and appends through the majority succeed.",
+  requirement: "The leader stays the same, and appends through the majority succeed.",
   minutes: 7,
   isEndToEnd: true,
-  unavailable: () => noLanReason,
+  skipReason: () => noLanReason,
   async run(budget) {
     // Store the data in memory, because a disk that stalls for seconds would also delay appends,
     // and this campaign tests only the network.
@@ -69,33 +70,33 @@ export const measure: Measure = {
     try {
       // The clusters are mostly idle, so eight can run concurrently. Replace a cluster after it
       // fails.
-      const tried = await trySeeds(budget, measure, 8, async (seed, lane) => {
-        const own = lans.get(lane) ?? (await partialLan([3, 5][lane % 2]!));
-        lans.set(lane, own);
-        const broken = await hold(own.machines, seed);
-        if (broken === null) return null;
-        await own.end();
-        lans.delete(lane);
-        return broken;
+      const trials = await runTrials(budget, partialCampaign, 8, async (seed, worker) => {
+        const lan = lans.get(worker) ?? (await startLanCluster([3, 5][worker % 2]!));
+        lans.set(worker, lan);
+        const failure = await testTopology(lan.machines, seed);
+        if (failure === null) return null;
+        await lan.end();
+        lans.delete(worker);
+        return failure;
       });
       return {
-        ...tried,
-        text: `${tried.bad} of ${tried.done} topologies had an unstable leader or a failed append.`,
+        ...trials,
+        summary: `${trials.failed} of ${trials.completed} topologies had an unstable leader or a failed append.`,
       };
     } finally {
-      for (const own of lans.values()) await own.end();
+      for (const lan of lans.values()) await lan.end();
     }
   },
 };
 
 /** Starts a cluster in network namespaces, which can be reused for several topologies. */
-export async function partialLan(size: number): Promise<LanFixture> {
-  const own = buildLan(size);
+export async function startLanCluster(size: number): Promise<LanFixture> {
+  const lan = buildLan(size);
   try {
-    await bootstrapLan(own.machines, "--election-timeout", `${ELECTION_MS}ms`);
-    return own;
+    await bootstrapLan(lan.machines, "--election-timeout", `${ELECTION_TIMEOUT_MS}ms`);
+    return lan;
   } catch (error) {
-    await own.end();
+    await lan.end();
     throw error;
   }
 }
@@ -106,35 +107,37 @@ export async function partialLan(size: number): Promise<LanFixture> {
  * @param stableMs - The time for which the leader must not change.
  * @returns A description of the failure and the topology, or null if the check passed.
  */
-export async function hold(
+export async function testTopology(
   machines: readonly LanHost[],
   seed: number,
   stableMs = STABLE_MS,
 ): Promise<string | null> {
   const random = seededRandom(seed);
-  const mixed = shuffled(random, machines);
-  const majority = mixed.slice(0, Math.floor(machines.length / 2) + 1);
+  const shuffledHosts = shuffled(random, machines);
+  const majority = shuffledHosts.slice(0, Math.floor(machines.length / 2) + 1);
   const shape = pick(random, SHAPES);
-  const told = connect(random, machines, majority, shape === "flapping" ? "cut" : shape);
-  const state = { isOver: false };
+  const linkText = connect(random, machines, majority, shape === "flapping" ? "cut" : shape);
+  const state = { isStopped: false };
   /** Keeps the links outside the majority down at first, and then switches them at random. */
   const flap = async (): Promise<void> => {
-    await sleep(DOWN_FIRST_MS);
-    for (; !state.isOver; await sleep(FLAP_MS[0] + random() * (FLAP_MS[1] - FLAP_MS[0])))
+    await sleep(INITIAL_LINK_DOWN_MS);
+    while (!state.isStopped) {
       connect(random, machines, majority, "random");
+      await sleep(MIN_FLAP_INTERVAL_MS + random() * (MAX_FLAP_INTERVAL_MS - MIN_FLAP_INTERVAL_MS));
+    }
   };
   const flapping = shape === "flapping" ? flap() : null;
-  const broken = await observe(majority, random, stableMs).catch(String);
-  state.isOver = true;
+  const failure = await checkStableLeader(majority, random, stableMs).catch(String);
+  state.isStopped = true;
   await flapping;
   for (const machine of machines) machine.dropIncomingFrom([]);
-  if (broken === null) await machines[0]?.waitUntilHealthy();
-  return broken === null
+  if (failure === null) await machines[0]?.waitUntilHealthy();
+  return failure === null
     ? null
-    : `${broken}; topology "${shape}" with the majority ${namesOf(majority)} (${told})`;
+    : `${failure}; topology "${shape}" with the majority ${formatIds(majority)} (${linkText})`;
 }
 
-async function observe(
+async function checkStableLeader(
   majority: readonly LanHost[],
   random: Random,
   stableMs: number,
@@ -144,19 +147,19 @@ async function observe(
   const before = await leader();
   const linesBefore = majority.map((machine) => machine.node(machine.id).lines.length);
   const startedMs = performance.now();
-  for (let write = 0; write < WRITES; write++) {
-    const at = pick(random, majority);
+  for (let write = 0; write < APPENDS_PER_TOPOLOGY; write++) {
+    const host = pick(random, majority);
     const text = `${startedMs} ${write}`;
-    const { code, stderr, elapsedMs } = await at.run(["send", "-q", text, "--timeout", "20s"]);
+    const { code, stderr, elapsedMs } = await host.run(["send", "-q", text, "--timeout", "20s"]);
     if (code !== 0)
-      return `an append on node ${at.id} failed with exit code ${code}: ${stderr.trim()}`;
-    noteIfSlow("a write in a partly connected network (ms)", elapsedMs, WRITE_AIM_MS);
-    await sleep(stableMs / (WRITES + 1));
+      return `an append on node ${host.id} failed with exit code ${code}: ${stderr.trim()}`;
+    noteIfSlow("a write in a partly connected network (ms)", elapsedMs, TARGET_APPEND_MS);
+    await sleep(stableMs / (APPENDS_PER_TOPOLOGY + 1));
   }
   await sleep(Math.max(0, startedMs + stableMs - performance.now()));
-  for (const [at, machine] of majority.entries()) {
-    const lines = machine.node(machine.id).lines.slice(linesBefore[at]);
-    const changed = lines.find((line) => CHANGED.test(line));
+  for (const [position, machine] of majority.entries()) {
+    const lines = machine.node(machine.id).lines.slice(linesBefore[position]);
+    const changed = lines.find((line) => LEADER_CHANGED.test(line));
     if (changed !== undefined) return `node ${machine.id} saw a leader change: ${changed.trim()}`;
   }
   const after = await leader();
@@ -174,30 +177,35 @@ function connect(
   majority: readonly LanHost[],
   shape: Exclude<Shape, "flapping">,
 ): string {
-  const hears = new Map(machines.map((machine) => [machine, new Set([machine])]));
-  const link = (from: LanHost, to: LanHost): void => void hears.get(to)?.add(from);
+  const sendersByReceiver = new Map(machines.map((machine) => [machine, new Set([machine])]));
+  const link = (from: LanHost, to: LanHost): void => void sendersByReceiver.get(to)?.add(from);
   for (const a of majority) for (const b of majority) link(a, b);
   for (const node of machines.filter((each) => !majority.includes(each))) {
     const bridge = pick(random, majority);
     for (const other of machines.filter((each) => each !== node)) {
       const distance = Math.abs(node.id - other.id);
-      const isNeighbour = distance === 1 || distance === machines.length - 1;
-      const isBoth = (shape === "bridge" && other === bridge) || (shape === "ring" && isNeighbour);
+      const isNeighbor = distance === 1 || distance === machines.length - 1;
+      const isBidirectional =
+        (shape === "bridge" && other === bridge) || (shape === "ring" && isNeighbor);
       const isRandom = shape === "random";
-      if (isBoth || shape === "send only" || (isRandom && random() < 0.5)) link(node, other);
-      if (isBoth || shape === "receive only" || (isRandom && random() < 0.5)) link(other, node);
+      if (isBidirectional || shape === "send only" || (isRandom && random() < 0.5))
+        link(node, other);
+      if (isBidirectional || shape === "receive only" || (isRandom && random() < 0.5))
+        link(other, node);
     }
   }
   for (const machine of machines)
     machine.dropIncomingFrom(
-      machines.filter((other) => !hears.get(machine)?.has(other)).map(({ address }) => address),
+      machines
+        .filter((other) => !sendersByReceiver.get(machine)?.has(other))
+        .map(({ address }) => address),
     );
-  return [...hears]
-    .map(([{ id }, heard]) => `${id} receives from ${namesOf([...heard])}`)
+  return [...sendersByReceiver]
+    .map(([{ id }, senders]) => `${id} receives from ${formatIds([...senders])}`)
     .join(", ");
 }
 
-function namesOf(machines: readonly LanHost[]): string {
+function formatIds(machines: readonly LanHost[]): string {
   const ids = machines.map(({ id }) => id);
   return ids.toSorted((a, b) => a - b).join(" ");
 }

@@ -14,21 +14,26 @@
 import { createSocket } from "node:dgram";
 import type { Address } from "../../../src/index.ts";
 import { sleep } from "../../support/e2e/wait.ts";
-import { campaign } from "../cluster-campaign.ts";
-import { grouped } from "../campaign.ts";
+import { defineClusterCampaign } from "../cluster-campaign.ts";
+import { formatNumber } from "../campaign.ts";
 import { nowNs } from "../recorder.ts";
-import { GOES_ON_MS_MAX, mustGoOn, QUICK_ELECTION_MAX_MS, repeat } from "../round.ts";
+import {
+  RECOVERY_TIMEOUT_MS,
+  waitForProgress,
+  MAX_FAST_ELECTION_TIMEOUT_MS,
+  runInLoops,
+} from "../round.ts";
 
-const TIMEOUTS_MIN = 2;
-const TIMEOUTS_MAX = 20;
-const BURST = 8;
+const MIN_PAUSE_ELECTION_TIMEOUTS = 2;
+const MAX_PAUSE_ELECTION_TIMEOUTS = 20;
+const BURST_SIZE = 8;
 /**
  * The number of readers that address each node directly. They send new reads frequently, because a
  * response is provably stale only if the read began after the new leader acknowledged an entry.
  */
-const ASKERS_PER_NODE = 3;
-const ASKER_PATIENCE_MS = 30;
-const ASKER_REST_MS = 10;
+const READERS_PER_NODE = 3;
+const READER_TIMEOUT_MS = 30;
+const READER_DELAY_MS = 10;
 /**
  * The garbage that fills a paused node's receive buffer, as pairs of datagram count and datagram
  * size. The total exceeds the largest receive buffer that a node requests.
@@ -39,52 +44,53 @@ const GARBAGE = [
   [1_000, 40],
 ] as const;
 /** The timeout of requests to the paused leader. It must be longer than the longest pause. */
-const PATIENCE_MS = QUICK_ELECTION_MAX_MS * TIMEOUTS_MAX + 2_000;
+const REQUEST_TIMEOUT_MS = MAX_FAST_ELECTION_TIMEOUT_MS * MAX_PAUSE_ELECTION_TIMEOUTS + 2_000;
 
 /** The campaign that checks reads and appends on a leader that was paused. */
-export const measure = campaign({
+export const pauseCampaign = defineClusterCampaign({
   name: "pause",
   title: "Paused leader",
   description:
     "Pauses the leader with SIGSTOP for up to 20 election timeouts. When it resumes, it still believes that it is the leader, and clients immediately send it reads and appends.",
   unit: "pauses",
   targets: { ci: 20, hour: 500 },
-  demand: "No read returns stale data, and no entry or index is acknowledged twice.",
+  requirement: "No read returns stale data, and no entry or index is acknowledged twice.",
   minutes: 5,
-  unavailable: () => (process.platform === "win32" ? "needs SIGSTOP" : null),
+  skipReason: () => (process.platform === "win32" ? "needs SIGSTOP" : null),
   // With more concurrent rounds, elections time out and fewer pauses are completed.
-  lanes: [3, 4],
-  perRound: 25,
-  load: { clients: 2, sendersPerClient: 3, readersPerClient: 1, restMsMax: 10 },
+  maxConcurrentRounds: 3,
+  unitsPerWorker: 4,
+  unitsPerRound: 25,
+  load: { clients: 2, sendersPerClient: 3, readersPerClient: 1, maxDelayMs: 10 },
   /**
    * Creates the counters for pauses during which a new leader acknowledged an entry, and for
    * operations sent to the old leader while it was paused or just after it resumed.
    */
-  tally: () => ({ overtaken: 0, before: 0 }),
-  text: ({ broken, done, operations }, { overtaken, before }) =>
-    `${broken} violations in ${done} pauses. A new leader acknowledged entries during ` +
-    `${grouped(overtaken)} of the pauses. Of ${operations} operations, ${grouped(before)} ` +
+  createStats: () => ({ withNewLeader: 0, sentToOldLeader: 0 }),
+  summarize: ({ failedChecks, completed, operations }, { withNewLeader, sentToOldLeader }) =>
+    `${failedChecks} violations in ${completed} pauses. A new leader acknowledged entries during ` +
+    `${formatNumber(withNewLeader)} of the pauses. Of ${operations} operations, ${formatNumber(sentToOldLeader)} ` +
     "were sent to the paused leader.",
-  async trouble({ nodes, recorder, random, defer }, tally) {
+  async prepareFaults({ nodes, recorder, random, defer }, stats) {
     const client = await nodes.client();
     /**
      * Creates a step that reads the last known entry from one node, even if that node is paused.
      */
-    const asker = (node: number) => async (): Promise<void> => {
+    const reader = (node: number) => async (): Promise<void> => {
       const from = Math.max(1, recorder.highestIndex);
-      await recorder.read(client, "asker", { from, node, timeoutMs: ASKER_PATIENCE_MS });
-      await sleep(ASKER_REST_MS);
+      await recorder.read(client, "reader", { from, node, timeoutMs: READER_TIMEOUT_MS });
+      await sleep(READER_DELAY_MS);
     };
-    const askers = nodes.ids.flatMap((id) => Array<number>(ASKERS_PER_NODE).fill(id));
-    repeat(defer, askers.map(asker));
+    const readerTargets = nodes.ids.flatMap((id) => Array<number>(READERS_PER_NODE).fill(id));
+    runInLoops(defer, readerTargets.map(reader));
 
     let sent = 0;
     const send = () =>
-      recorder.send(client, "door", [`door ${sent++}`], { timeoutMs: PATIENCE_MS });
+      recorder.send(client, "burst", [`burst ${sent++}`], { timeoutMs: REQUEST_TIMEOUT_MS });
     const read = (node: number, from: number) =>
-      recorder.read(client, "door", { from, node, timeoutMs: PATIENCE_MS });
-    const burst = <T>(one: (at: number) => Promise<T>) =>
-      Array.from({ length: BURST }, (_, at) => one(at));
+      recorder.read(client, "burst", { from, node, timeoutMs: REQUEST_TIMEOUT_MS });
+    const burst = <T>(operation: (position: number) => Promise<T>) =>
+      Array.from({ length: BURST_SIZE }, (_, position) => operation(position));
 
     return async () => {
       const { id, term } = await nodes.leader();
@@ -92,26 +98,31 @@ export const measure = campaign({
       // node.
       await read(id, recorder.highestIndex + 1);
       await send();
-      const believed = await client.leader({ wait: true, timeoutMs: GOES_ON_MS_MAX });
+      const knownLeader = await client.leader({ wait: true, timeoutMs: RECOVERY_TIMEOUT_MS });
       await nodes.node(id).pause();
       const pausedNs = nowNs();
-      if (random() < 0.5 && believed.id === id && believed.address !== null)
-        await fillEars(believed.address);
-      const timeouts = TIMEOUTS_MIN * (TIMEOUTS_MAX / TIMEOUTS_MIN) ** random();
-      const pauseMs = timeouts * QUICK_ELECTION_MAX_MS;
-      const overtaken = recorder.nextSend((one) => (one.term ?? 0) > term, pauseMs);
+      if (random() < 0.5 && knownLeader.id === id && knownLeader.address !== null)
+        await fillReceiveBuffer(knownLeader.address);
+      const timeouts =
+        MIN_PAUSE_ELECTION_TIMEOUTS *
+        (MAX_PAUSE_ELECTION_TIMEOUTS / MIN_PAUSE_ELECTION_TIMEOUTS) ** random();
+      const pauseMs = timeouts * MAX_FAST_ELECTION_TIMEOUT_MS;
+      const newLeaderAck = recorder.nextSend((operation) => (operation.term ?? 0) > term, pauseMs);
       // These appends go to the paused leader, and stay in flight until some node responds.
       const operations: Promise<unknown>[] = burst(send);
       // In half of the trials, resume early. After a longer pause, the old leader steps down by
       // itself because it has had no contact with a quorum.
-      await (random() < 0.5 ? overtaken : sleep(pauseMs));
+      await (random() < 0.5 ? newLeaderAck : sleep(pauseMs));
       nodes.node(id).resume();
       // Send linearizable reads to the old leader, for acknowledged entries and for the next index.
       const next = recorder.highestIndex + 1;
-      operations.push(...burst((at) => read(id, Math.max(1, next - at))), ...burst(send));
-      if ((await overtaken) !== null) tally.overtaken++;
-      tally.before += (await Promise.all(operations)).length;
-      await mustGoOn({ recorder }, pausedNs, "a pause");
+      operations.push(
+        ...burst((position) => read(id, Math.max(1, next - position))),
+        ...burst(send),
+      );
+      if ((await newLeaderAck) !== null) stats.withNewLeader++;
+      stats.sentToOldLeader += (await Promise.all(operations)).length;
+      await waitForProgress({ recorder }, pausedNs, "a pause");
       return 1;
     };
   },
@@ -120,11 +131,11 @@ export const measure = campaign({
 /**
  * Fills the receive buffer of the socket at the given address, so that later datagrams are dropped.
  */
-async function fillEars({ host, port }: Address): Promise<void> {
+async function fillReceiveBuffer({ host, port }: Address): Promise<void> {
   const socket = createSocket("udp4");
   for (const [datagrams, bytes] of GARBAGE) {
     const garbage = Buffer.alloc(bytes);
-    for (let at = 0; at < datagrams; at++)
+    for (let position = 0; position < datagrams; position++)
       await new Promise<void>((resolve) => socket.send(garbage, port, host, () => resolve()));
   }
   await new Promise<void>((resolve) => void socket.close(() => resolve()));

@@ -20,8 +20,8 @@
  */
 
 import { parseArgs } from "node:util";
-import { grouped } from "../../chaos/campaign.ts";
-import { answer, lengthOf, wholeOf } from "../command-line.ts";
+import { formatNumber } from "../../chaos/campaign.ts";
+import { runScript, parsePositiveNumber, parseInteger } from "../command-line.ts";
 import type { RunObserver } from "./simulation.ts";
 import { runSeed, SwarmStats } from "./swarm.ts";
 
@@ -34,7 +34,7 @@ const VERBOSE_OBSERVER: RunObserver = {
   onLog: (message, nowMs) => console.log(nowMs.toFixed(2), message),
 };
 
-await answer(import.meta.url, async () => {
+await runScript(import.meta.url, async () => {
   const { values } = parseArgs({
     options: {
       seed: { type: "string" },
@@ -53,12 +53,15 @@ await answer(import.meta.url, async () => {
   });
   const { seed, verbose, json, quiet } = values;
   const countOf = (name: "seeds" | "nodes" | "elections" | "intensity"): number | undefined =>
-    values[name] === undefined ? undefined : wholeOf(`--${name}`, values[name], 1);
-  const first = seed === undefined ? wholeOf("--from", values.from) : wholeOf("--seed", seed);
+    values[name] === undefined ? undefined : parseInteger(`--${name}`, values[name], 1);
+  const first =
+    seed === undefined ? parseInteger("--from", values.from) : parseInteger("--seed", seed);
   const count = seed === undefined ? (countOf("seeds") ?? Infinity) : 1;
   const defaultSeconds = count === Infinity ? DEFAULT_SECONDS : Infinity;
   const seconds =
-    values.seconds === undefined ? defaultSeconds : lengthOf("--seconds", values.seconds);
+    values.seconds === undefined
+      ? defaultSeconds
+      : parsePositiveNumber("--seconds", values.seconds);
   const endMs = performance.now() + seconds * 1_000;
   const [nodes, elections, intensity] = [
     countOf("nodes"),
@@ -96,7 +99,7 @@ function formatVerdict(
 ): string {
   const seedRange =
     seeds === 1 ? `seed ${first}` : `${seeds} seeds, ${first} to ${first + seeds - 1}`;
-  const totals = `${simulatedHours.toFixed(simulatedHours < 0.1 ? 4 : 2)} cluster-hours, ${grouped(minorFaults)} faults, ${grouped(operations)} operations`;
+  const totals = `${simulatedHours.toFixed(simulatedHours < 0.1 ? 4 : 2)} cluster-hours, ${formatNumber(minorFaults)} faults, ${formatNumber(operations)} operations`;
   if (failures.length === 0) return `ok: no violations (${seedRange}: ${totals})`;
   return `BROKEN in ${failures.length} of ${seedRange} (${totals}): ${failures.map(({ seed }) => seed).join(", ")}`;
 }
