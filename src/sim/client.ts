@@ -4,10 +4,10 @@ import type { Random } from "../base/random.ts";
 import { RaftClient } from "../client/client.ts";
 import { createEnvironment } from "../client/network.ts";
 import type { ClientOptions } from "../client/options.ts";
-import { SimNetwork } from "./network.ts";
+import type { SimNetwork } from "./network.ts";
 import { SimProcess } from "./process.ts";
 import { entropyOf } from "./random-streams.ts";
-import { Scheduler } from "./scheduler.ts";
+import type { Scheduler } from "./scheduler.ts";
 
 interface SimClientOptions {
   readonly scheduler: Scheduler;

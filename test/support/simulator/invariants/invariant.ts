@@ -2,8 +2,8 @@
 
 import type { LogIndex } from "../../../../src/base/types.ts";
 import type { Replica } from "../../../../src/node/replica/replica.ts";
-import { type CommitAdvance, CommittedLog } from "../committed-log.ts";
-import { DurableDisks } from "../durable-disks.ts";
+import type { CommitAdvance, CommittedLog } from "../committed-log.ts";
+import type { DurableDisks } from "../durable-disks.ts";
 import type { FaultyCluster } from "../faulty-cluster.ts";
 import type { FaultyMachine } from "../faulty-machine.ts";
 
