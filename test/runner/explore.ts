@@ -24,7 +24,7 @@ import { campaignStage, runStage, testStage, vitestCommand } from "./stages.ts";
 const SEEDS_PER_ROUND = 10_000;
 const MAX_RANDOM_SEED = 1_000_000_000;
 /** Campaigns that do the same work with every seed. */
-const UNSEEDED_CAMPAIGNS = new Set(["bootstrap", "loss", "planted"]);
+const UNSEEDED_CAMPAIGNS = new Set(["bootstrap", "loss", "mutation"]);
 
 await runScript(import.meta.url, async () => {
   const { values } = parseArgs({

@@ -10,8 +10,8 @@ import type { CampaignResult, Campaign } from "../campaign.ts";
 
 /** The campaign that checks whether the tests detect known bugs. */
 export const mutationCampaign: Campaign = {
-  name: "planted",
-  title: "Detection of planted bugs",
+  name: "mutation",
+  title: "Mutation testing",
   description:
     "Checks the tests themselves. Known Raft bugs are inserted into a copy of the source code, one at a time, and the test suites that should detect each bug are run.",
   unit: "bugs",
