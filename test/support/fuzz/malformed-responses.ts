@@ -13,7 +13,8 @@ import type { ClientEnvironment } from "../../../src/client/environment.ts";
 import { RaftError } from "../../../src/client/errors.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
 import { encodeResponse } from "../../../src/protocol/request-codec.ts";
-import { FakeCluster, KEY } from "../client/fake-cluster.ts";
+import { FakeCluster } from "../client/fake-cluster.ts";
+import { KEY } from "../client/sample-messages.ts";
 import { mutate, FuzzRandom } from "./bytes.ts";
 import { BOUNDARY_NUMBERS, mutateStructure, packHostile } from "./malformed-msgpack.ts";
 import { allResponses } from "./sample-frames.ts";
@@ -66,7 +67,10 @@ export async function fuzzClient(clusters: number, seed?: number): Promise<void>
 /**
  * Returns a client environment for the fake cluster that corrupts half of the responses in transit.
  */
-function corruptingEnvironment({ world }: FakeCluster, random: FuzzRandom): ClientEnvironment {
+function corruptingEnvironment(
+  { environment: world }: FakeCluster,
+  random: FuzzRandom,
+): ClientEnvironment {
   return {
     ...world,
     openNetwork: (options, listener) =>

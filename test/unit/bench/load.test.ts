@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { EntryForm } from "../../../src/bench/entries.ts";
 import { Load, type LoadTarget } from "../../../src/bench/load.ts";
-import { VirtualTime } from "../../support/client/fake-clock.ts";
+import { FakeTime } from "../../support/client/fake-time.ts";
 
 const SIZE = 40;
 /** So large that few may be under way at once. */
@@ -11,7 +11,7 @@ const LARGE_UNDER_WAY = 96;
 
 /** Acknowledges after `latencyMs`, and nothing at all while it stands still. */
 class FakeCluster implements LoadTarget {
-  readonly time = new VirtualTime();
+  readonly time = new FakeTime();
   readonly log: { index: number; bytes: Uint8Array }[] = [];
   readonly latencyMs: number;
   still: { readonly fromMs: number; readonly toMs: number } | null = null;

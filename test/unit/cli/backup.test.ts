@@ -2,12 +2,13 @@
 
 import { describe, expect, it } from "vitest";
 import { readRecordPages } from "../../../src/cli/commands/backup.ts";
-import { connectedWithMany, refusal } from "../../support/client/fake-cluster.ts";
+import { rejectionOf } from "../../support/client/sample-messages.ts";
+import { createClientWithEntries } from "../../support/client/connect-client.ts";
 
 const { signal } = new AbortController();
 
 /** Connects a client to a fake cluster whose log has 31 entries and whose leader is node 1. */
-const filled = () => connectedWithMany(30);
+const filled = () => createClientWithEntries(30);
 
 describe("readRecordPages", () => {
   it("continues from the next follower without a gap if a node stops responding", async () => {
@@ -49,14 +50,14 @@ describe("readRecordPages", () => {
     const { cluster, client } = await filled();
     let failures = 1;
     for (const node of cluster.nodes.values())
-      node.script = () => (failures-- > 0 ? refusal("outdated") : undefined);
+      node.script = () => (failures-- > 0 ? rejectionOf("outdated") : undefined);
     const page = await cluster.time.settled(readRecordPages(client, [undefined], 1, signal).next());
     expect(page.value).toMatchObject({ firstIndex: 1 });
   });
 
   it("fails after the read has failed on every node", async () => {
     const { cluster, client } = await filled();
-    cluster.noLeader();
+    cluster.clearLeader();
     const none = readRecordPages(client, [2, 3, undefined], 1, signal).next();
     await expect(cluster.time.settled(none)).rejects.toMatchObject({ code: "NO_LEADER" });
   });

@@ -5,30 +5,29 @@ import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { RaftClient } from "../../../src/client/client.ts";
 import { isClusterReplaced } from "../../../src/client/errors.ts";
 import { clusterIdOf } from "../../../src/storage/directory/cluster-id.ts";
+import { FakeCluster } from "../../support/client/fake-cluster.ts";
+import { KEY, rejectionOf } from "../../support/client/sample-messages.ts";
 import {
-  connect,
-  connectedWith,
-  failure,
-  FakeCluster,
-  KEY,
-  refusal,
-} from "../../support/client/fake-cluster.ts";
+  connectClient,
+  createClientWithEntry,
+  expectFailure,
+} from "../../support/client/connect-client.ts";
 
-const OLD = "5f".repeat(16);
-const NEW = "77".repeat(16);
+const OLD_CLUSTER_ID = "5f".repeat(16);
+const NEW_CLUSTER_ID = "77".repeat(16);
 const REPLACED = { code: "CLUSTER_REPLACED" };
-const CLAIM = { holderId: "ab".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
+const HOLDER = { holderId: "ab".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
 
 /** Stops all nodes and starts those with the given IDs as another cluster. */
-function replace(cluster: FakeCluster, ids: readonly [number, ...number[]]): void {
+function replaceCluster(cluster: FakeCluster, ids: readonly [number, ...number[]]): void {
   for (const id of cluster.nodes.keys()) cluster.kill(id);
-  for (const id of ids) Object.assign(cluster.node(id), { alive: true, clusterId: NEW });
+  for (const id of ids) Object.assign(cluster.node(id), { alive: true, clusterId: NEW_CLUSTER_ID });
   cluster.elect(ids[0]);
   cluster.requests.length = 0;
 }
 
 /** The requests that nodes received, apart from those that only ask for their state. */
-function logRequests({ requests }: FakeCluster): readonly string[] {
+function nonQueryRequestTypes({ requests }: FakeCluster): readonly string[] {
   return requests
     .map(({ request }) => request.type)
     .filter((type) => type !== "leader" && type !== "status");
@@ -47,7 +46,7 @@ const CALLS: Readonly<Record<string, (client: RaftClient) => Promise<unknown>>> 
   transfer: (client) => client.transferLeadership(),
   stop: (client) => client.stopNode(1),
   keep: (client) => client.setRetention({ bytes: 1e6, ageMs: null }),
-  claim: (client) => client.acquire("vip", "lock", CLAIM),
+  claim: (client) => client.acquire("vip", "lock", HOLDER),
   holds: (client) => client.renew("vip", 2, { ttlMs: 5_000, timeoutMs: 2_500 }),
 };
 
@@ -57,39 +56,39 @@ describe.each([
   ["on a former follower", [3]],
 ] as const)("a client whose cluster was replaced %s", (_, ids) => {
   it.each(Object.entries(CALLS))("fails %s and sends the new cluster nothing", async (_, call) => {
-    const { cluster, client } = await connectedWith("before");
-    replace(cluster, ids);
-    expect(await failure(cluster, call(client))).toMatchObject(REPLACED);
-    expect(logRequests(cluster)).toEqual([]);
-    expect(client.clusterId).toBe(OLD);
+    const { cluster, client } = await createClientWithEntry("before");
+    replaceCluster(cluster, ids);
+    expect(await expectFailure(cluster, call(client))).toMatchObject(REPLACED);
+    expect(nonQueryRequestTypes(cluster)).toEqual([]);
+    expect(client.clusterId).toBe(OLD_CLUSTER_ID);
   });
 
   it("reports an unknown outcome for a write in flight, and rejects later ones", async () => {
-    const { cluster, client } = await connectedWith("before");
-    replace(cluster, ids);
-    const inFlight = await failure(cluster, client.send("in flight"));
+    const { cluster, client } = await createClientWithEntry("before");
+    replaceCluster(cluster, ids);
+    const inFlight = await expectFailure(cluster, client.send("in flight"));
     expect(inFlight).toMatchObject({
       code: "OUTCOME_UNKNOWN",
       details: { isClusterReplaced: true },
     });
     for (const requestId of [undefined, inFlight.requestId!, "order 67"]) {
-      const later = await failure(cluster, client.send("later", { requestId }));
+      const later = await expectFailure(cluster, client.send("later", { requestId }));
       expect(later).toMatchObject(REPLACED);
       expect(later.message).toMatch(
         /replaced .*\n.*old cluster \(ID 5f5f5f5f\).*new cluster \(ID 77777777\)/,
       );
     }
-    expect(logRequests(cluster)).toEqual([]);
+    expect(nonQueryRequestTypes(cluster)).toEqual([]);
   });
 });
 
 describe("a client that connects before bootstrap", () => {
-  async function connectEarly(): ReturnType<typeof connectedWith> {
+  async function connectEarly(): ReturnType<typeof createClientWithEntry> {
     const cluster = new FakeCluster(3);
     for (const node of cluster.nodes.values()) node.clusterId = null;
-    const client = await connect(cluster);
+    const client = await connectClient(cluster);
     await cluster.time.run(100);
-    expect(cluster.met).toHaveLength(3);
+    expect(cluster.connections).toHaveLength(3);
     expect(client.clusterId).toBeNull();
     return { cluster, client };
   }
@@ -101,26 +100,26 @@ describe("a client that connects before bootstrap", () => {
     ["leader", CALLS["leader"]!],
   ])("binds with its first %s, and never uses a later cluster", async (_, call) => {
     const { cluster, client } = await connectEarly();
-    for (const node of cluster.nodes.values()) node.clusterId = OLD;
+    for (const node of cluster.nodes.values()) node.clusterId = OLD_CLUSTER_ID;
     cluster.elect(1);
     await cluster.time.run(10);
     await cluster.time.settled<unknown>(call(client));
-    expect(client.clusterId).toBe(OLD);
-    replace(cluster, [1, 2, 3]);
-    expect(isClusterReplaced(await failure(cluster, client.send("after")))).toBe(true);
-    expect(logRequests(cluster)).toEqual([]);
+    expect(client.clusterId).toBe(OLD_CLUSTER_ID);
+    replaceCluster(cluster, [1, 2, 3]);
+    expect(isClusterReplaced(await expectFailure(cluster, client.send("after")))).toBe(true);
+    expect(nonQueryRequestTypes(cluster)).toEqual([]);
   });
 });
 
 describe("a bound client", () => {
   it("fails pending calls as soon as it knows of the replacement", async () => {
-    const { cluster, client } = await connectedWith("before");
-    replace(cluster, [1]);
-    const patient = { timeoutMs: 3_600_000 };
+    const { cluster, client } = await createClientWithEntry("before");
+    replaceCluster(cluster, [1]);
+    const longTimeout = { timeoutMs: 3_600_000 };
     const calls = [
-      client.send("a", patient),
-      client.send("b", patient),
-      client.log(patient).next(),
+      client.send("a", longTimeout),
+      client.send("b", longTimeout),
+      client.log(longTimeout).next(),
     ];
     const outcomes = await cluster.time.settled(Promise.allSettled(calls), 5_000);
     const reasons = outcomes.map((outcome) => outcome.status === "rejected" && outcome.reason);
@@ -128,45 +127,45 @@ describe("a bound client", () => {
   });
 
   it("does not mistake its dead nodes for a second cluster just after it meets the new one", async () => {
-    const { cluster, client } = await connectedWith("before");
+    const { cluster, client } = await createClientWithEntry("before");
     await cluster.time.run(5_000);
-    replace(cluster, [3]);
+    replaceCluster(cluster, [3]);
     cluster.announce(3);
     await cluster.time.run(10);
-    expect(await failure(cluster, client.log().next())).toMatchObject(REPLACED);
+    expect(await expectFailure(cluster, client.log().next())).toMatchObject(REPLACED);
   });
 
   it("does not read from a node that was empty when they met and joined another cluster", async () => {
     const cluster = new FakeCluster(4);
     cluster.elect(1);
     Object.assign(cluster.node(4), { clusterId: null, leader: null });
-    const client = await connect(cluster);
+    const client = await connectClient(cluster);
     await cluster.time.settled(client.send("before"));
-    cluster.node(4).clusterId = NEW;
+    cluster.node(4).clusterId = NEW_CLUSTER_ID;
     const read = client.log({ node: 4, stale: true }).next();
-    expect((await failure(cluster, read)).message).toContain("two clusters are named");
+    expect((await expectFailure(cluster, read)).message).toContain("two clusters are named");
   });
 
   it("does not ask a node of another cluster to forward a write", async () => {
-    const { cluster, client } = await connectedWith("before");
+    const { cluster, client } = await createClientWithEntry("before");
     for (const id of [2, 3]) cluster.kill(id);
-    const children = [{ clusterId: OLD, resumed: false }];
+    const successors = [{ clusterId: OLD_CLUSTER_ID, resumed: false }];
     Object.assign(cluster.node(3), {
       alive: true,
-      clusterId: NEW,
-      hello: { successors: children },
+      clusterId: NEW_CLUSTER_ID,
+      hello: { successors },
     });
-    cluster.node(1).hearsClient = false;
+    cluster.node(1).receivesFromClient = false;
     cluster.requests.length = 0;
-    await failure(cluster, client.send("forwarded"));
+    await expectFailure(cluster, client.send("forwarded"));
     expect(cluster.requests.some(({ node }) => node === 3)).toBe(true);
-    expect(logRequests(cluster)).toEqual([]);
+    expect(nonQueryRequestTypes(cluster)).toEqual([]);
   });
 
   it("works again when its own cluster is back and the other one has stopped", async () => {
-    const { cluster, client } = await connectedWith("before");
-    replace(cluster, [3]);
-    expect(await failure(cluster, client.leader({ wait: true }))).toMatchObject(REPLACED);
+    const { cluster, client } = await createClientWithEntry("before");
+    replaceCluster(cluster, [3]);
+    expect(await expectFailure(cluster, client.leader({ wait: true }))).toMatchObject(REPLACED);
     cluster.kill(3);
     for (const id of [1, 2]) cluster.node(id).alive = true;
     cluster.elect(1);
@@ -177,47 +176,58 @@ describe("a bound client", () => {
 });
 
 describe("a long-running client whose node 3 was recovered while node 2 keeps running", () => {
-  const first: BootstrapRecord = { cluster: "raft", initialMembers: [], predecessor: null };
-  const superseded = { bootstrapRecord: first, successors: [{ clusterId: NEW, resumed: false }] };
+  const originalRecord: BootstrapRecord = {
+    cluster: "raft",
+    initialMembers: [],
+    predecessor: null,
+  };
+  const supersededHello = {
+    bootstrapRecord: originalRecord,
+    successors: [{ clusterId: NEW_CLUSTER_ID, resumed: false }],
+  };
 
-  async function recover(): ReturnType<typeof connectedWith> {
-    const parent = {
-      clusterId: clusterIdOf(first),
+  async function recoverNode3(): ReturnType<typeof createClientWithEntry> {
+    const predecessor = {
+      clusterId: clusterIdOf(originalRecord),
       index: 2,
       term: 1,
       checksum: 0,
       earlierIndexes: [],
     };
     const cluster = new FakeCluster(3);
-    for (const node of cluster.nodes.values()) node.hello = { bootstrapRecord: first };
+    for (const node of cluster.nodes.values()) node.hello = { bootstrapRecord: originalRecord };
     cluster.elect(1);
-    const client = await connect(cluster);
+    const client = await connectClient(cluster);
     await cluster.time.settled(client.send("before"));
     await cluster.time.run(5_000);
     for (const id of [1, 3]) cluster.kill(id);
-    const hello = { bootstrapRecord: { ...first, predecessor: parent } };
-    Object.assign(cluster.node(3), { alive: true, clusterId: NEW, hello });
+    const hello = { bootstrapRecord: { ...originalRecord, predecessor } };
+    Object.assign(cluster.node(3), { alive: true, clusterId: NEW_CLUSTER_ID, hello });
     return { cluster, client };
   }
 
   it("reports a replacement when node 2 begins to wait for the recovered cluster", async () => {
-    const { cluster, client } = await recover();
-    cluster.node(2).hello = superseded;
-    expect(await failure(cluster, client.follow({ from: 50 }).next())).toMatchObject(REPLACED);
+    const { cluster, client } = await recoverNode3();
+    cluster.node(2).hello = supersededHello;
+    expect(await expectFailure(cluster, client.follow({ from: 50 }).next())).toMatchObject(
+      REPLACED,
+    );
   });
 
   it("reports a replacement if it discovers the recovered node before node 2 does", async () => {
-    const { cluster, client } = await recover();
+    const { cluster, client } = await recoverNode3();
     cluster.announce(3);
-    cluster.time.after(300, () => (cluster.node(2).hello = superseded));
+    cluster.time.after(300, () => (cluster.node(2).hello = supersededHello));
     await cluster.time.run(20);
-    expect(await failure(cluster, client.follow({ from: 50 }).next())).toMatchObject(REPLACED);
+    expect(await expectFailure(cluster, client.follow({ from: 50 }).next())).toMatchObject(
+      REPLACED,
+    );
   });
 
   it("reports two clusters if node 2 never discovers the recovered node", async () => {
-    const { cluster, client } = await recover();
+    const { cluster, client } = await recoverNode3();
     cluster.announce(3);
-    const error = await failure(cluster, client.follow({ from: 50 }).next());
+    const error = await expectFailure(cluster, client.follow({ from: 50 }).next());
     expect(error.code).toBe("AMBIGUOUS_CLUSTER");
   });
 });
@@ -226,22 +236,28 @@ describe("a new client", () => {
   it("reads from the successor although a superseded node responds first", async () => {
     const cluster = new FakeCluster(2);
     cluster.elect(2);
-    const children = [{ clusterId: NEW, resumed: false }];
-    Object.assign(cluster.node(1), { leader: null, hello: { successors: children } });
-    cluster.answer("read", () => refusal("bad request", "read from the old cluster"), 1);
-    cluster.node(2).clusterId = NEW;
-    const client = await connect(cluster);
+    const successors = [{ clusterId: NEW_CLUSTER_ID, resumed: false }];
+    Object.assign(cluster.node(1), { leader: null, hello: { successors } });
+    cluster.answer("read", () => rejectionOf("bad request", "read from the old cluster"), 1);
+    cluster.node(2).clusterId = NEW_CLUSTER_ID;
+    const client = await connectClient(cluster);
     await cluster.time.settled(client.log({ stale: true }).next());
-    expect(client.clusterId).toBe(NEW);
+    expect(client.clusterId).toBe(NEW_CLUSTER_ID);
   });
 
   it("accepts only the cluster ID that its options name", async () => {
     const cluster = new FakeCluster(3);
     cluster.elect(1);
-    const wrong = await RaftClient.connect({ key: KEY, clusterId: NEW }, cluster.world);
-    expect(await failure(cluster, wrong.send("never"))).toMatchObject(REPLACED);
+    const wrong = await RaftClient.connect(
+      { key: KEY, clusterId: NEW_CLUSTER_ID },
+      cluster.environment,
+    );
+    expect(await expectFailure(cluster, wrong.send("never"))).toMatchObject(REPLACED);
     await wrong.close();
-    const right = await RaftClient.connect({ key: KEY, clusterId: OLD }, cluster.world);
+    const right = await RaftClient.connect(
+      { key: KEY, clusterId: OLD_CLUSTER_ID },
+      cluster.environment,
+    );
     await cluster.time.settled(right.send("added"));
     expect(cluster.committed()).toEqual(["added"]);
   });

@@ -9,25 +9,25 @@ import {
   type ClusterKey,
 } from "../../../src/transport/key.ts";
 
-const OLD = generateKey("raft", (count) => new Uint8Array(count).fill(1));
-const NEW = generateKey("raft", (count) => new Uint8Array(count).fill(2));
-const BOTH = withPreviousKey(NEW, OLD);
+const OLD_KEY = generateKey("raft", (count) => new Uint8Array(count).fill(1));
+const NEW_KEY = generateKey("raft", (count) => new Uint8Array(count).fill(2));
+const NEW_KEY_WITH_PREVIOUS = withPreviousKey(NEW_KEY, OLD_KEY);
 
 const beaconOf = (key: ClusterKey) => ({ cluster: key.cluster, keyTag: keyTagOf(key) });
 
 describe("KeyReloader", () => {
   it("keeps the old key until a node announces the new one", () => {
-    const key = toClientKey(NEW);
-    const reloader = new KeyReloader({ key: toClientKey(OLD), reloadKey: () => key }, 0);
-    expect(reloader.handleBeacon(beaconOf(OLD), 1_000)).toBeNull();
-    expect(reloader.handleBeacon(beaconOf(NEW), 1_001)).toBe(key);
-    expect(reloader.handleBeacon(beaconOf(NEW), 2_000)).toBeNull();
+    const key = toClientKey(NEW_KEY);
+    const reloader = new KeyReloader({ key: toClientKey(OLD_KEY), reloadKey: () => key }, 0);
+    expect(reloader.handleBeacon(beaconOf(OLD_KEY), 1_000)).toBeNull();
+    expect(reloader.handleBeacon(beaconOf(NEW_KEY), 1_001)).toBe(key);
+    expect(reloader.handleBeacon(beaconOf(NEW_KEY), 2_000)).toBeNull();
   });
 
   it("stops trusting the previous key when the file no longer has it", () => {
-    const reloader = new KeyReloader({ key: BOTH, reloadKey: () => NEW }, 0);
-    expect(reloader.handleBeacon(beaconOf(NEW), 1_000)).toBe(NEW);
-    expect(reloader.handleBeacon(beaconOf(OLD), 2_000)).toBeNull();
+    const reloader = new KeyReloader({ key: NEW_KEY_WITH_PREVIOUS, reloadKey: () => NEW_KEY }, 0);
+    expect(reloader.handleBeacon(beaconOf(NEW_KEY), 1_000)).toBe(NEW_KEY);
+    expect(reloader.handleBeacon(beaconOf(OLD_KEY), 2_000)).toBeNull();
   });
 
   it("reloads five times a second at most, and keeps its key while none is available", () => {
@@ -36,9 +36,9 @@ describe("KeyReloader", () => {
       reloads++;
       return null;
     };
-    const reloader = new KeyReloader({ key: OLD, reloadKey }, 0);
+    const reloader = new KeyReloader({ key: OLD_KEY, reloadKey }, 0);
     for (let nowMs = 1; nowMs <= 1_000; nowMs++)
-      expect(reloader.handleBeacon(beaconOf(NEW), nowMs)).toBeNull();
+      expect(reloader.handleBeacon(beaconOf(NEW_KEY), nowMs)).toBeNull();
     expect(reloads).toBe(5);
   });
 });

@@ -4,22 +4,24 @@ import { describe, expect, it } from "vitest";
 import { RaftClient } from "../../../src/client/client.ts";
 import type { ClientEnvironment } from "../../../src/client/environment.ts";
 import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
-import { connectedWith, FakeCluster, KEY } from "../../support/client/fake-cluster.ts";
+import { FakeCluster } from "../../support/client/fake-cluster.ts";
+import { KEY } from "../../support/client/sample-messages.ts";
+import { createClientWithEntry } from "../../support/client/connect-client.ts";
 
 /** Of the last request for an entry. */
-function lastBirth({ requests }: FakeCluster): number | undefined {
+function lastSessionStartIndex({ requests }: FakeCluster): number | undefined {
   return requests
     .flatMap(({ request }) => (request.type === "append" ? [request.sessionStartIndex] : []))
     .at(-1);
 }
 
 /** Node 2 leads after a while, node 3 tells the client, and what it was sending is added then. */
-async function expectGoesOn(cluster: FakeCluster, client: RaftClient): Promise<void> {
+async function expectFastFailover(cluster: FakeCluster, client: RaftClient): Promise<void> {
   const sent = client.send("after");
   await cluster.time.run(300);
   cluster.elect(2);
   const electedMs = cluster.time.nowMs;
-  cluster.tell(3);
+  cluster.pushLeaderHint(3);
   await cluster.time.settled(sent);
   expect(cluster.time.nowMs - electedMs).toBeLessThan(10);
   expect(cluster.committed()).toEqual(["before", "after"]);
@@ -32,21 +34,22 @@ it.each([
   ["is slow", 3_000, ["append"]],
   ["is slow", 4_900, ["append", "status"]],
   ["is followed by a slow one", 900, ["append", "leader"]],
-])("a client whose leader %s has sent after %i ms only %j", async (how, lateMs, types) => {
-  const { cluster, client } = await connectedWith("before");
+])("a client whose leader %s has sent after %i ms only %j", async (condition, elapsedMs, types) => {
+  const { cluster, client } = await createClientWithEntry("before");
   const before = cluster.requests.length;
-  cluster.commitMs = 10_000;
-  cluster.node(1).heardByClient = how === "is slow";
+  cluster.commitDelayMs = 10_000;
+  cluster.node(1).reachesClient = condition === "is slow";
   client.send("late").catch(() => {});
-  if (how.includes("followed")) cluster.time.after(600, () => (cluster.elect(2), cluster.tell(3)));
-  await cluster.time.run(lateMs);
-  const asked = cluster.requests.slice(before).map(({ request }) => request.type);
-  expect([...new Set(asked)]).toEqual(types);
+  if (condition.includes("followed"))
+    cluster.time.after(600, () => (cluster.elect(2), cluster.pushLeaderHint(3)));
+  await cluster.time.run(elapsedMs);
+  const requests = cluster.requests.slice(before).map(({ request }) => request.type);
+  expect([...new Set(requests)]).toEqual(types);
 });
 
 describe("a client whose leader has died", () => {
   it("sends a few datagrams a second while nobody leads, however long", async () => {
-    const { cluster, client } = await connectedWith("before");
+    const { cluster, client } = await createClientWithEntry("before");
     cluster.kill(1);
     for (const id of [2, 3]) cluster.node(id).leader = null;
     client.send("after", { timeoutMs: 60_000 }).catch(() => {});
@@ -57,43 +60,45 @@ describe("a client whose leader has died", () => {
   });
 
   it("spends no copies of an old call on a new leader that has been silent for long", async () => {
-    const { cluster, client } = await connectedWith("before");
+    const { cluster, client } = await createClientWithEntry("before");
     cluster.kill(1);
     for (const id of [2, 3]) cluster.node(id).leader = null;
     const sent = client.send("after", { timeoutMs: 60_000 });
     await cluster.time.run(2_000);
-    cluster.node(2).hearsClient = false;
+    cluster.node(2).receivesFromClient = false;
     await cluster.time.run(21_000);
     cluster.elect(2);
-    cluster.tell(3);
+    cluster.pushLeaderHint(3);
     await cluster.time.settled(sent, 100);
   });
 
   it("goes on at once when a node tells who leads now, unasked", async () => {
-    const { cluster, client } = await connectedWith("before");
+    const { cluster, client } = await createClientWithEntry("before");
     cluster.kill(1);
-    await expectGoesOn(cluster, client);
+    await expectFastFailover(cluster, client);
   });
 
   it("goes on as soon as it has met the new process of a node that was started anew and leads now", async () => {
-    const { cluster, client } = await connectedWith("before");
+    const { cluster, client } = await createClientWithEntry("before");
     cluster.kill(2);
     cluster.node(2).alive = true;
     cluster.kill(1);
-    await expectGoesOn(cluster, client);
+    await expectFastFailover(cluster, client);
   });
 
   it("sends to the new one directly, however long the one before was silent", async () => {
-    for (let silentMs = 60; silentMs < 900; silentMs += 60) {
-      const { cluster, client } = await connectedWith("before");
+    for (let leaderlessMs = 60; leaderlessMs < 900; leaderlessMs += 60) {
+      const { cluster, client } = await createClientWithEntry("before");
       cluster.kill(1);
       const sent = client.send("after");
-      await cluster.time.run(silentMs);
+      await cluster.time.run(leaderlessMs);
       cluster.elect(2);
       const before = cluster.requests.length;
-      cluster.tell(3);
+      cluster.pushLeaderHint(3);
       await cluster.time.settled(sent);
-      const first = cluster.requests.slice(before).findLast((one) => one.request.type === "append");
+      const first = cluster.requests
+        .slice(before)
+        .findLast((received) => received.request.type === "append");
       expect(first).toMatchObject({ node: 2, hops: 0 });
       await client.close();
     }
@@ -101,36 +106,38 @@ describe("a client whose leader has died", () => {
 
   it.each([2, 3])(
     "goes through the only node that hears it, within a second and from then on at once (not %i)",
-    async (deaf) => {
-      const { cluster, client } = await connectedWith("before");
-      for (const id of [1, deaf]) cluster.node(id).hearsClient = false;
-      const tookMs: number[] = [];
+    async (unreachableId) => {
+      const { cluster, client } = await createClientWithEntry("before");
+      for (const id of [1, unreachableId]) cluster.node(id).receivesFromClient = false;
+      const durationsMs: number[] = [];
       for (const entry of ["first", "second"]) {
-        const sinceMs = cluster.time.nowMs;
+        const startMs = cluster.time.nowMs;
         await cluster.time.settled(client.send(entry));
-        tookMs.push(cluster.time.nowMs - sinceMs);
+        durationsMs.push(cluster.time.nowMs - startMs);
       }
-      expect(tookMs[0]).toBeLessThan(1_000);
-      expect(tookMs[1]).toBeLessThan(150);
+      expect(durationsMs[0]).toBeLessThan(1_000);
+      expect(durationsMs[1]).toBeLessThan(150);
       expect(cluster.committed()).toEqual(["before", "first", "second"]);
     },
   );
 
   it("asks around ever less while another node serves it", async () => {
-    const { cluster, client } = await connectedWith("before");
-    cluster.node(1).hearsClient = false;
+    const { cluster, client } = await createClientWithEntry("before");
+    cluster.node(1).receivesFromClient = false;
     for (let second = 0; second < 120; second++) {
       await cluster.time.settled(client.send("passed on"));
       await cluster.time.run(1_000);
     }
-    const asked = cluster.requests.filter(({ request }) => request.type === "status");
-    expect(asked.filter(({ atMs }) => atMs > cluster.time.nowMs - 60_000).length).toBeLessThan(10);
+    const requests = cluster.requests.filter(({ request }) => request.type === "status");
+    expect(requests.filter(({ atMs }) => atMs > cluster.time.nowMs - 60_000).length).toBeLessThan(
+      10,
+    );
   });
 
   it("does not take a redirect for the reason why a slow leader has not finished", async () => {
-    const { cluster, client } = await connectedWith("before");
+    const { cluster, client } = await createClientWithEntry("before");
     cluster.elect(2);
-    cluster.commitMs = 10_000;
+    cluster.commitDelayMs = 10_000;
     const sent = cluster.time.settled(client.send("slow"));
     await expect(sent).rejects.toThrow(
       /^outcome unknown: .* node 2, which did not complete the request within 5.0 s\nThe append may or may not .* request ID \S+\.$/,
@@ -138,13 +145,13 @@ describe("a client whose leader has died", () => {
   });
 
   it("asks every node now and then, so that none forgets it while only the leader is needed", async () => {
-    const { cluster, client } = await connectedWith("first");
-    const sinceMs = cluster.time.nowMs;
+    const { cluster, client } = await createClientWithEntry("first");
+    const startMs = cluster.time.nowMs;
     await cluster.time.run(60_000);
     for (const id of [1, 2, 3]) {
-      const asked = cluster.requests.filter(({ node, atMs }) => node === id && atMs > sinceMs);
-      expect(asked.map(({ request }) => request.type)).toContain("leader");
-      expect(asked.length).toBeLessThan(10);
+      const requests = cluster.requests.filter(({ node, atMs }) => node === id && atMs > startMs);
+      expect(requests.map(({ request }) => request.type)).toContain("leader");
+      expect(requests.length).toBeLessThan(10);
     }
     await client.close();
   });
@@ -159,13 +166,13 @@ describe("a client that meets a second cluster of the same name", () => {
       Object.assign(other, { alive: false, clusterId: "77".repeat(16), leader: null });
       cluster.elect(1);
       other.leader = null;
-      const { world } = cluster;
-      let hear: (hint: DiscoveredNode) => void = () => {};
-      const openWire: ClientEnvironment["openNetwork"] = (options, listener) => {
-        hear = (hint) => listener.onDiscovered(hint);
+      const { environment: world } = cluster;
+      let discover: (node: DiscoveredNode) => void = () => {};
+      const openNetwork: ClientEnvironment["openNetwork"] = (options, listener) => {
+        discover = (node) => listener.onDiscovered(node);
         return world.openNetwork(options, listener);
       };
-      const client = await RaftClient.connect({ key: KEY }, { ...world, openNetwork: openWire });
+      const client = await RaftClient.connect({ key: KEY }, { ...world, openNetwork });
       await cluster.time.settled(client.send("before"));
       let appends = 0;
       other.script = (request) => {
@@ -183,7 +190,7 @@ describe("a client that meets a second cluster of the same name", () => {
       const sent = client.send("meanwhile", requestId === undefined ? {} : { requestId });
       await cluster.time.run(20);
       other.alive = true;
-      hear(cluster.hintOf(4));
+      discover(cluster.discoveredNodeOf(4));
       await cluster.time.run(3_000);
       await expect(cluster.time.settled(client.send("new"))).rejects.toMatchObject({
         code: "AMBIGUOUS_CLUSTER",
@@ -192,12 +199,14 @@ describe("a client that meets a second cluster of the same name", () => {
       expect(appends).toBe(0);
       // It ends, and what is under way goes on where it began.
       cluster.kill(4);
-      cluster.met = cluster.met.filter(({ remote }) => remote.address !== other.address);
+      cluster.connections = cluster.connections.filter(
+        ({ remote }) => remote.address !== other.address,
+      );
       for (const id of [1, 2, 3]) cluster.node(id).script = null;
       await cluster.time.settled(sent);
       const { index } = await cluster.time.settled(client.send("after", { requestId: "order 68" }));
       expect(cluster.committed()).toEqual(["before", "meanwhile", "after"]);
-      expect(lastBirth(cluster)).toBeLessThan(index);
+      expect(lastSessionStartIndex(cluster)).toBeLessThan(index);
       await client.close();
     },
   );

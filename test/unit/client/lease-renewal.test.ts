@@ -1,14 +1,14 @@
 /** Tests how the client retransmits lease renewals, against scripted nodes on virtual time. */
 
 import { describe, expect, it } from "vitest";
-import { connectedWith, failure } from "../../support/client/fake-cluster.ts";
+import { createClientWithEntry, expectFailure } from "../../support/client/connect-client.ts";
 
 describe("RaftClient.renew", () => {
   it("retransmits an unanswered renewal every hundredth of the TTL, without backoff", async () => {
-    const { cluster, client } = await connectedWith("x");
+    const { cluster, client } = await createClientWithEntry("x");
     for (const node of cluster.nodes.values())
       node.script = ({ type }) => (type === "leases" ? "silence" : undefined);
-    await failure(cluster, client.renew("vip", 2, { ttlMs: 1_000, timeoutMs: 500 }));
+    await expectFailure(cluster, client.renew("vip", 2, { ttlMs: 1_000, timeoutMs: 500 }));
     const renewals = cluster.requests.filter(({ request }) => request.type === "leases");
     expect(renewals.length).toBeGreaterThanOrEqual(45);
     expect(renewals.length).toBeLessThanOrEqual(55);

@@ -9,26 +9,26 @@ import { RaftError, isRaftError } from "../../../src/client/errors.ts";
 import { outcomeUnknownError } from "../../../src/client/failures.ts";
 import type { AppendResult } from "../../../src/client/types.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
+import { type FakeCluster } from "../../support/client/fake-cluster.ts";
+import { rejectionOf } from "../../support/client/sample-messages.ts";
 import {
-  connect,
-  connected,
-  connectedWith,
-  failure,
-  type FakeCluster,
-  refusal,
-} from "../../support/client/fake-cluster.ts";
+  connectClient,
+  createClient,
+  createClientWithEntry,
+  expectFailure,
+} from "../../support/client/connect-client.ts";
 
 /** Longer than any outage in this file. */
 const LONG_TIMEOUT_MS = 60_000;
 
 describe("a call that was merged with one that timed out", () => {
   it("is appended although the other call was retried under its request ID first", async () => {
-    const { cluster, client } = await connectedWith("first");
+    const { cluster, client } = await createClientWithEntry("first");
     let isLost = true;
     cluster.answer("append", ({ count }) => (isLost && count > 1 ? "silence" : undefined));
     const short = client.send("short", { timeoutMs: 100 });
     const plain = client.send("plain");
-    const { requestId } = await failure(cluster, short);
+    const { requestId } = await expectFailure(cluster, short);
     await cluster.time.settled(client.send("short", { requestId: requestId! }));
     isLost = false;
     expect(await cluster.time.settled(plain)).toMatchObject({ index: 4, duplicate: false });
@@ -36,14 +36,14 @@ describe("a call that was merged with one that timed out", () => {
   });
 
   it("does not append what a failed call's buffer holds after its caller has reused it", async () => {
-    const { cluster, client } = await connectedWith("first");
+    const { cluster, client } = await createClientWithEntry("first");
     let isLost = true;
     cluster.answer("append", ({ count }) => (isLost && count > 1 ? "silence" : undefined));
     const buffer = new TextEncoder().encode("reused");
     const retried = client.send("retried", { timeoutMs: 100 });
     const reused = client.send(buffer, { timeoutMs: 100 }).catch(() => buffer.fill(0x78));
     const plain = client.send("plain");
-    const { requestId } = await failure(cluster, retried);
+    const { requestId } = await expectFailure(cluster, retried);
     await reused;
     await cluster.time.settled(client.send("retried", { requestId: requestId! }));
     isLost = false;
@@ -54,14 +54,14 @@ describe("a call that was merged with one that timed out", () => {
 
 describe("a call after one of unknown outcome that is never retried", () => {
   async function loseTwoCalls(timeoutMs: number) {
-    const { cluster, client } = await connectedWith("first");
+    const { cluster, client } = await createClientWithEntry("first");
     cluster.loss = 1;
     const bytes = new TextEncoder().encode("earlier");
     const earlier = client.send(bytes, { timeoutMs: 100 });
     await cluster.time.run(1);
     const later = client.send("later", { timeoutMs });
     later.catch(() => {});
-    expect((await failure(cluster, earlier)).code).toBe("OUTCOME_UNKNOWN");
+    expect((await expectFailure(cluster, earlier)).code).toBe("OUTCOME_UNKNOWN");
     // The caller may reuse its buffer once the call has failed.
     bytes.fill(0);
     return { cluster, client, later };
@@ -76,7 +76,7 @@ describe("a call after one of unknown outcome that is never retried", () => {
 
   it("is finished by a retry under its request ID", async () => {
     const { cluster, client, later } = await loseTwoCalls(200);
-    const { requestId } = await failure(cluster, later);
+    const { requestId } = await expectFailure(cluster, later);
     cluster.loss = 0;
     await cluster.time.settled(client.send("later", { requestId: requestId! }));
     expect(cluster.committed()).toEqual(["first", "earlier", "later"]);
@@ -84,12 +84,12 @@ describe("a call after one of unknown outcome that is never retried", () => {
 
   it("tells another client that retries it what is missing", async () => {
     const { cluster, client, later } = await loseTwoCalls(200);
-    const { requestId } = await failure(cluster, later);
+    const { requestId } = await expectFailure(cluster, later);
     await client.close();
     cluster.loss = 0;
-    cluster.met = [];
-    const retry = (await connect(cluster)).send("later", { requestId: requestId! });
-    expect((await failure(cluster, retry)).message).toContain(
+    cluster.connections = [];
+    const retry = (await connectClient(cluster)).send("later", { requestId: requestId! });
+    expect((await expectFailure(cluster, retry)).message).toContain(
       "an earlier append of the same session",
     );
   });
@@ -128,23 +128,23 @@ it("reports outcomes that match the log for any mix of merged calls and retries"
 }, 120_000);
 
 async function checkScenario(scenario: Scenario): Promise<void> {
-  const { cluster, client } = await connected(3, 1, scenario.seed);
+  const { cluster, client } = await createClient(3, 1, scenario.seed);
   const { time } = cluster;
   await time.settled(client.send("first"));
   const endMs = time.nowMs + scenario.outageMs;
-  Object.assign(cluster, { loss: scenario.loss, doubling: 0.1 });
+  Object.assign(cluster, { loss: scenario.loss, duplication: 0.1 });
   time.after(scenario.outageMs, () => (cluster.loss = 0));
   if (scenario.electionMs !== null) time.after(scenario.electionMs, () => cluster.elect(2, 1));
   cluster.answer("append", ({ count }) => {
     if (time.nowMs >= endMs) return undefined;
     if (count > 1) return scenario.dropsLarge ? "silence" : undefined;
-    return scenario.rejectsSmall ? refusal("busy") : undefined;
+    return scenario.rejectsSmall ? rejectionOf("busy") : undefined;
   });
   const pending = [];
-  for (const [at, call] of scenario.calls.entries()) {
+  for (const [position, call] of scenario.calls.entries()) {
     if (call.pauseMs > 0) await time.run(call.pauseMs);
     const [count, bytes] = call.size;
-    const entries = Array.from({ length: count }, (_, n) => `${at}/${n}`.padEnd(bytes));
+    const entries = Array.from({ length: count }, (_, n) => `${position}/${n}`.padEnd(bytes));
     const sent = sendAndRetry(cluster, client, entries, call);
     pending.push(sent.then((outcome) => ({ ...call, entries, outcome })));
   }
@@ -155,17 +155,17 @@ async function checkScenario(scenario: Scenario): Promise<void> {
   const log = indexesByEntry(cluster);
   for (const { entries, outcome, timeoutMs, retryMs } of results) {
     const indexes = entries.flatMap((entry) => log.get(entry) ?? []);
-    const from = (first: number): number[] => entries.map((_, n) => first + n);
+    const indexesFrom = (first: number): number[] => entries.map((_, n) => first + n);
     if (!(outcome instanceof RaftError)) {
-      expect(indexes).toEqual(from(outcome.index));
+      expect(indexes).toEqual(indexesFrom(outcome.index));
       continue;
     }
     // Only a short timeout may fail a call, and a retry always finishes it.
     expect(timeoutMs, outcome.message).toBeLessThan(LONG_TIMEOUT_MS);
     const isUnknown = outcome.code === "OUTCOME_UNKNOWN";
     expect(outcome.isRetryable || (isUnknown && retryMs === null), outcome.message).toBe(true);
-    const mayBeThere = isUnknown && indexes.length > 0;
-    expect(indexes).toEqual(mayBeThere ? from(indexes[0]!) : []);
+    const isInLog = isUnknown && indexes.length > 0;
+    expect(indexes).toEqual(isInLog ? indexesFrom(indexes[0]!) : []);
   }
 }
 
@@ -185,11 +185,11 @@ async function sendAndRetry(
 
 /** Maps each committed entry to all indexes at which it occurs. */
 function indexesByEntry(cluster: FakeCluster): Map<string, number[]> {
-  const indexes = cluster.host.headers
+  const indexes = cluster.log.headers
     .filter(({ kind }) => kind === RECORD_KIND.user)
     .flatMap(({ firstIndex, count }) => Array.from({ length: count }, (_, n) => firstIndex + n));
   const log = new Map<string, number[]>();
-  for (const [at, entry] of cluster.committed().entries())
-    log.set(entry, [...(log.get(entry) ?? []), indexes[at]!]);
+  for (const [position, entry] of cluster.committed().entries())
+    log.set(entry, [...(log.get(entry) ?? []), indexes[position]!]);
   return log;
 }

@@ -19,17 +19,17 @@ import { systemEntropy } from "../../../src/os/entropy.ts";
 import type { AppendRequest } from "../../../src/protocol/requests.ts";
 import { WIRE_VERSION } from "../../../src/transport/datagram.ts";
 import { keyTagOf, generateKey, unauthenticatedKey } from "../../../src/transport/key.ts";
-import { hintOf, refusal } from "../../support/client/fake-cluster.ts";
+import { discoveredNodeOf, rejectionOf } from "../../support/client/sample-messages.ts";
 import { SIMILAR_NAMES } from "../../support/similar-names.ts";
 
 describe("request ids", () => {
   it("a printed one comes back as it was, in any process", () => {
-    const place = fc.oneof(
+    const position = fc.oneof(
       fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
       fc.constantFrom(1, 35, 36, 2 ** 32, 36 ** 10 - 1, 36 ** 10, Number.MAX_SAFE_INTEGER),
     );
     fc.assert(
-      fc.property(place, place, (firstSequence, sessionStartIndex) => {
+      fc.property(position, position, (firstSequence, sessionStartIndex) => {
         const id = { clientId: generateClientId(systemEntropy), firstSequence, sessionStartIndex };
         expect(parseRequestId(formatRequestId(id))).toEqual(id);
       }),
@@ -63,54 +63,59 @@ describe("request ids", () => {
 });
 
 describe("what may be said of a request", () => {
-  const busy = refusal("busy");
-  const last = (number: number): Rejection => refusal("last index mismatch", "", { number });
+  const busy = rejectionOf("busy");
+  const lastIndexMismatch = (number: number): Rejection =>
+    rejectionOf("last index mismatch", "", { number });
   it.each([
     ["no copy was sent", 0, [], busy, "not applied"],
     ["a copy is open", 1, [], busy, "unknown"],
-    ["its copy was refused", 1, [1], refusal("not leader"), "not applied"],
-    ["the node cannot say", 1, [1], refusal("unknown"), "unknown"],
+    ["its copy was refused", 1, [1], rejectionOf("not leader"), "not applied"],
+    ["the node cannot say", 1, [1], rejectionOf("unknown"), "unknown"],
     ["one of two copies is open", 2, [2], busy, "unknown"],
     ["both copies were refused", 2, [1, 2], busy, "not applied"],
     ["one refusal came twice", 2, [1, 1], busy, "unknown"],
-    ["a later entry is committed behind --if-last", 2, [2], last(9), "not applied"],
-    ["--if-last names an entry that may still come", 2, [2], last(7), "unknown"],
+    ["a later entry is committed behind --if-last", 2, [2], lastIndexMismatch(9), "not applied"],
+    ["--if-last names an entry that may still come", 2, [2], lastIndexMismatch(7), "unknown"],
     [
       "the session was forgotten while a copy is open",
       2,
       [2],
-      refusal("session expired"),
+      rejectionOf("session expired"),
       "unknown",
     ],
-  ])("when %s", (_, copies, refused, reason, verdict) => {
+  ])("when %s", (_, attempts, rejectedAttemptIds, rejection, outcome) => {
     const request = { type: "append", ifLast: 8 } as AppendRequest;
     const call = new (class extends Call {
       handleResult(): void {}
     })(request, "leader", 0);
-    for (let copy = 1; copy <= copies; copy++) call.recordAttempt(copy, copy);
-    for (const copy of refused) call.recordRejection(copy, reason);
-    expect(call.outcome).toBe(verdict);
+    for (let attemptId = 1; attemptId <= attempts; attemptId++)
+      call.recordAttempt(attemptId, attemptId);
+    for (const copy of rejectedAttemptIds) call.recordRejection(copy, rejection);
+    expect(call.outcome).toBe(outcome);
   });
 });
 
 describe("clusters heard", () => {
-  const own = unauthenticatedKey("raft");
-  const hint = (id: number, state: Beacon["state"], fields: Partial<Beacon> = {}): DiscoveredNode =>
-    hintOf(id, { state, ...fields });
+  const clientKey = unauthenticatedKey("raft");
+  const discovered = (
+    id: number,
+    state: Beacon["state"],
+    fields: Partial<Beacon> = {},
+  ): DiscoveredNode => discoveredNodeOf(id, { state, ...fields });
 
   it("are one row per name and key, with the leader of the highest term and whom all wait for", () => {
-    const secret = generateKey("raft", systemEntropy);
+    const otherKey = generateKey("raft", systemEntropy);
     const clusters = groupByCluster(
       [
-        hint(2, { type: "leader", term: 7 }),
-        hint(1, { type: "member", term: 6, leader: 3 }),
-        hint(3, { type: "leader", term: 5 }, { isShuttingDown: true }),
-        hint(1, { type: "waiting", for: [2, 3] }, { cluster: "g5" }),
-        hint(2, { type: "waiting", for: [3] }, { cluster: "g5" }),
-        hint(9, { type: "nonMember" }, { auth: "key", keyTag: keyTagOf(secret) }),
-        hint(8, { type: "nonMember" }, { keyTag: 8, wireVersion: WIRE_VERSION + 1 }),
+        discovered(2, { type: "leader", term: 7 }),
+        discovered(1, { type: "member", term: 6, leader: 3 }),
+        discovered(3, { type: "leader", term: 5 }, { isShuttingDown: true }),
+        discovered(1, { type: "waiting", for: [2, 3] }, { cluster: "g5" }),
+        discovered(2, { type: "waiting", for: [3] }, { cluster: "g5" }),
+        discovered(9, { type: "nonMember" }, { auth: "key", keyTag: keyTagOf(otherKey) }),
+        discovered(8, { type: "nonMember" }, { keyTag: 8, wireVersion: WIRE_VERSION + 1 }),
       ],
-      own,
+      clientKey,
     );
     expect(
       clusters.map(({ cluster, keyDiffers, version, leader, waitingFor, nodes }) => [
@@ -133,25 +138,29 @@ describe("clusters heard", () => {
 // Where a client looks for nodes.
 
 it("asks an address once for each beacon that names it, and what was typed again and again", () => {
-  const asked: (readonly [Address, number | undefined])[] = [];
-  const wire = {
-    dial: (address: Address, triesMax?: number) => void asked.push([address, triesMax]),
+  const dialed: (readonly [Address, number | undefined])[] = [];
+  const network = {
+    dial: (address: Address, maxAttempts?: number) => void dialed.push([address, maxAttempts]),
     query: () => undefined,
   } as unknown as ClientNetwork;
-  const finder = new LeaderTracker(
-    wire,
+  const tracker = new LeaderTracker(
+    network,
     unauthenticatedKey("raft"),
-    new ClusterBinding(wire, "raft", null),
+    new ClusterBinding(network, "raft", null),
     () => undefined,
   );
-  const [typed, named] = [7_401, 7_402].map((port) => ({ host: "10.0.0.1", port }));
-  finder.addAddress(typed!);
+  const [configured, announced] = [7_401, 7_402].map((port) => ({ host: "10.0.0.1", port }));
+  tracker.addAddress(configured!);
   const beacon = { cluster: "raft", isShuttingDown: false };
-  finder.handleDiscovered({ beacon, address: named!, heardMs: 0 } as unknown as DiscoveredNode);
-  finder.discover(1_000);
-  expect(asked).toEqual([
-    [typed, undefined],
-    [named, 1],
-    [typed, undefined],
+  tracker.handleDiscovered({
+    beacon,
+    address: announced!,
+    heardMs: 0,
+  } as unknown as DiscoveredNode);
+  tracker.discover(1_000);
+  expect(dialed).toEqual([
+    [configured, undefined],
+    [announced, 1],
+    [configured, undefined],
   ]);
 });

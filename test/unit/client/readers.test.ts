@@ -7,21 +7,22 @@ import { expect, it } from "vitest";
 import type { LogEntry } from "../../../src/client/types.ts";
 import type { LogOptions } from "../../../src/client/options.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
-import { connect, FakeCluster } from "../../support/client/fake-cluster.ts";
+import { FakeCluster } from "../../support/client/fake-cluster.ts";
+import { connectClient } from "../../support/client/connect-client.ts";
 
 /** Pages of the scripted nodes hold five records. */
-const RECORDS_BEFORE = 24;
+const INITIAL_RECORD_COUNT = 24;
 /** How often the log changes while it is read. */
-const CHANGES_MAX = 12;
+const MAX_LOG_CHANGES = 12;
 
-interface Reading {
+interface Scenario {
   readonly seed: number;
   readonly follows: boolean;
   readonly options: LogOptions;
 }
 
 const index = fc.integer({ min: 1, max: 60 });
-const readings: fc.Arbitrary<Reading> = fc.record({
+const scenarios: fc.Arbitrary<Scenario> = fc.record({
   seed: fc.nat(),
   follows: fc.boolean(),
   options: fc.record(
@@ -38,41 +39,42 @@ const readings: fc.Arbitrary<Reading> = fc.record({
 });
 
 it("gives what is asked for of the log, once and in order", { timeout: 120_000 }, async () => {
-  await fc.assert(fc.asyncProperty(readings, holds), { numRuns: 1_000 });
+  await fc.assert(fc.asyncProperty(scenarios, checkScenario), { numRuns: 1_000 });
 });
 
-async function holds({ seed, follows, options }: Reading): Promise<void> {
+async function checkScenario({ seed, follows, options }: Scenario): Promise<void> {
   const cluster = new FakeCluster(3, seed);
-  const chance = seededRandom(seed);
+  const random = seededRandom(seed);
   cluster.loss = 0.05;
   cluster.elect(1);
-  for (let count = 0; count < RECORDS_BEFORE; count++) change(cluster, chance);
-  const before = cluster.host.commitIndex;
+  for (let count = 0; count < INITIAL_RECORD_COUNT; count++) changeLog(cluster, random);
+  const before = cluster.log.commitIndex;
   let asked = 0;
   let changes = 0;
   for (const node of cluster.nodes.values()) {
     node.script = ({ type }) => {
       // A node may know less to be committed than the one that answered before.
-      node.behind = asked < CHANGES_MAX ? Math.floor(chance() * 8) : 0;
-      if (type !== "read" || ++asked > CHANGES_MAX) return undefined;
-      cluster.time.after(4 * chance(), () => {
-        change(cluster, chance);
+      node.commitLag = asked < MAX_LOG_CHANGES ? Math.floor(random() * 8) : 0;
+      if (type !== "read" || ++asked > MAX_LOG_CHANGES) return undefined;
+      cluster.time.after(4 * random(), () => {
+        changeLog(cluster, random);
         changes += 1;
       });
       return undefined;
     };
   }
-  const client = await connect(cluster);
+  const client = await connectClient(cluster);
   const stop = new AbortController();
-  const given: string[] = [];
+  const received: string[] = [];
   const reading = (async () => {
-    const full = { ...options, timeoutMs: 60_000, signal: stop.signal };
-    for await (const entry of follows ? client.follow(full) : client.log(full))
-      given.push(`${entry.index} ${textOf(entry)}`);
+    const readOptions = { ...options, timeoutMs: 60_000, signal: stop.signal };
+    for await (const entry of follows ? client.follow(readOptions) : client.log(readOptions))
+      received.push(`${entry.index} ${textOf(entry)}`);
   })();
   if (follows) {
-    const end = (): string | undefined => shown(cluster, options, Infinity, Infinity).at(-1);
-    await cluster.time.run(20_000, () => changes === CHANGES_MAX && given.at(-1) === end());
+    const end = (): string | undefined =>
+      expectedEntries(cluster, options, Infinity, Infinity).at(-1);
+    await cluster.time.run(20_000, () => changes === MAX_LOG_CHANGES && received.at(-1) === end());
     await cluster.time.run(10);
     stop.abort();
   }
@@ -80,40 +82,42 @@ async function holds({ seed, follows, options }: Reading): Promise<void> {
   await client.close();
 
   // It stands for one moment between the call and its end.
-  const moments: string[][] = [];
+  const validResults: string[][] = [];
   const first = options.stale === true ? 0 : before;
-  for (let moment = first; moment <= cluster.host.commitIndex; moment++)
-    moments.push(shown(cluster, options, moment, follows ? Infinity : moment));
-  const fitting = moments.find((moment) => moment.join() === given.join());
-  expect(given).toEqual(fitting ?? moments.at(-1));
+  for (let snapshotIndex = first; snapshotIndex <= cluster.log.commitIndex; snapshotIndex++)
+    validResults.push(
+      expectedEntries(cluster, options, snapshotIndex, follows ? Infinity : snapshotIndex),
+    );
+  const match = validResults.find((moment) => moment.join() === received.join());
+  expect(received).toEqual(match ?? validResults.at(-1));
 }
 
 /** What the options mean: the last ones as of `moment`, and all others up to `end`. */
-function shown(
-  { host }: FakeCluster,
+function expectedEntries(
+  { log: host }: FakeCluster,
   { from = 1, to = Infinity, last = Infinity, all = false }: LogOptions,
-  moment: number,
+  snapshotIndex: number,
   end: number,
 ): string[] {
-  const wanted = host.headers.flatMap((head) => {
-    const isUser = head.kind === RECORD_KIND.user;
+  const entries = host.headers.flatMap((header) => {
+    const isUser = header.kind === RECORD_KIND.user;
     if (!isUser && !all) return [];
-    return Array.from({ length: head.count }, (_, at) => ({
-      index: head.firstIndex + at,
-      text: isUser ? `${head.firstIndex}+${at}` : "",
+    return Array.from({ length: header.count }, (_, at) => ({
+      index: header.firstIndex + at,
+      text: isUser ? `${header.firstIndex}+${at}` : "",
     }));
   });
   const first = from === "oldest" ? 1 : from;
-  const asked = wanted.filter(({ index }) => index >= first && index <= Math.min(to, end));
-  const before = asked.filter(({ index }) => index <= moment).length;
+  const asked = entries.filter(({ index }) => index >= first && index <= Math.min(to, end));
+  const before = asked.filter(({ index }) => index <= snapshotIndex).length;
   return asked.slice(Math.max(0, before - last)).map(({ index, text }) => `${index} ${text}`);
 }
 
 /** Another client's entries commit, or another node leads. */
-function change(cluster: FakeCluster, chance: () => number): void {
-  if (chance() < 0.2) cluster.elect(1 + Math.floor(chance() * 3));
-  const at = cluster.host.lastIndex + 1;
-  const count = 1 + Math.floor(chance() * 3);
+function changeLog(cluster: FakeCluster, random: () => number): void {
+  if (random() < 0.2) cluster.elect(1 + Math.floor(random() * 3));
+  const at = cluster.log.lastIndex + 1;
+  const count = 1 + Math.floor(random() * 3);
   cluster.commit(Array.from({ length: count }, (_, offset) => `${at}+${offset}`));
 }
 

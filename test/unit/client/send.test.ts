@@ -3,36 +3,36 @@
 import { describe, expect, it } from "vitest";
 import type { AppendResult } from "../../../src/client/types.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
+import { FakeCluster } from "../../support/client/fake-cluster.ts";
+import { rejectionOf } from "../../support/client/sample-messages.ts";
 import {
-  connect,
-  connected,
-  connectedWith,
-  failure,
-  FakeCluster,
-  refusal,
-} from "../../support/client/fake-cluster.ts";
+  connectClient,
+  createClient,
+  createClientWithEntry,
+  expectFailure,
+} from "../../support/client/connect-client.ts";
 
 /** Node `id` leads, and there is no way between it and the client. */
-function unmet(id: number): FakeCluster {
+function clusterWithUnreachableLeader(id: number): FakeCluster {
   const cluster = new FakeCluster(3);
   cluster.elect(id);
-  Object.assign(cluster.node(id), { hearsClient: false, heardByClient: false });
+  Object.assign(cluster.node(id), { receivesFromClient: false, reachesClient: false });
   return cluster;
 }
 
 describe("send", () => {
   it("several entries of one call are one record", async () => {
-    const { cluster, client } = await connected();
-    const receipt = await cluster.time.settled(client.send(["a", "", "c"]));
-    expect(receipt).toMatchObject({ index: 2, count: 3 });
-    expect(cluster.host.headers).toHaveLength(2);
+    const { cluster, client } = await createClient();
+    const result = await cluster.time.settled(client.send(["a", "", "c"]));
+    expect(result).toMatchObject({ index: 2, count: 3 });
+    expect(cluster.log.headers).toHaveLength(2);
   });
 
   it("calls of one turn share a record, in the order of the calls, and at most four requests are under way", async () => {
-    const { cluster, client } = await connectedWith("warm");
-    cluster.commitMs = 1_000;
+    const { cluster, client } = await createClientWithEntry("warm");
+    cluster.commitDelayMs = 1_000;
     const all: Promise<AppendResult>[] = [];
-    for (let at = 0; at < 5_000; at++) all.push(client.send(`${at}`));
+    for (let position = 0; position < 5_000; position++) all.push(client.send(`${position}`));
     await cluster.time.run(50);
     const sequences = new Set(
       cluster.requests.map(({ request }) =>
@@ -40,20 +40,20 @@ describe("send", () => {
       ),
     );
     expect(sequences.size).toBeLessThanOrEqual(2 + 4);
-    const receipts = await cluster.time.settled(Promise.all(all));
-    expect(receipts.map(({ index }) => index)).toEqual(receipts.map((_, at) => 3 + at));
-    expect(cluster.committed().slice(1)).toEqual(receipts.map((_, at) => `${at}`));
-    expect(cluster.host.headers.length).toBe(2 + 5);
+    const results = await cluster.time.settled(Promise.all(all));
+    expect(results.map(({ index }) => index)).toEqual(results.map((_, at) => 3 + at));
+    expect(cluster.committed().slice(1)).toEqual(results.map((_, at) => `${at}`));
+    expect(cluster.log.headers.length).toBe(2 + 5);
   });
 
   it.each([0, 1, 2])(
     "goes through another node to a leader that cannot be met, one hop, and not through one that does not hear it either (node %i)",
-    async (deaf) => {
-      const cluster = unmet(3);
-      if (deaf > 0) cluster.answer("append", () => refusal("no leader"), deaf);
-      const client = await connect(cluster);
+    async (isolatedId) => {
+      const cluster = clusterWithUnreachableLeader(3);
+      if (isolatedId > 0) cluster.answer("append", () => rejectionOf("no leader"), isolatedId);
+      const client = await connectClient(cluster);
       await cluster.time.settled(client.send("over a friend"));
-      expect(cluster.time.nowMs).toBeLessThan(deaf === 0 ? 700 : 1_000);
+      expect(cluster.time.nowMs).toBeLessThan(isolatedId === 0 ? 700 : 1_000);
       const appends = cluster.requests.filter(({ request }) => request.type === "append");
       expect(new Set(appends.map(({ hops }) => hops))).toEqual(new Set([1]));
       expect(cluster.committed()).toEqual(["over a friend"]);
@@ -65,8 +65,8 @@ describe("send", () => {
     const hint = (id: number) => ({ id, term: 5, address: cluster.node(id).address });
     cluster.node(1).leader = hint(2);
     cluster.node(2).leader = hint(1);
-    const client = await connect(cluster);
-    const error = await failure(cluster, client.send("x", { timeoutMs: 2_000 }));
+    const client = await connectClient(cluster);
+    const error = await expectFailure(cluster, client.send("x", { timeoutMs: 2_000 }));
     expect(error.code).toBe("NO_RESPONSE");
     expect(cluster.requests.filter(({ request }) => request.type === "append").length).toBeLessThan(
       60,
@@ -79,7 +79,7 @@ describe("send", () => {
     cluster.elect(2);
     cluster.node(1).leader = { id: 1, term: 2, address: cluster.node(1).address };
     cluster.node(3).leader = { id: 1, term: 2, address: cluster.node(1).address };
-    const client = await connect(cluster);
+    const client = await connectClient(cluster);
     await cluster.time.settled(client.send("x"));
     expect(cluster.committed()).toEqual(["x"]);
   });
@@ -89,58 +89,59 @@ describe("send", () => {
       [[], "the leader, node 3, did not respond within 20 ms"],
       [["status"], "the leader, node 3, did not respond within 20 ms"],
       [["status", "leader"], "the timeout of 20 ms was too short to find the leader"],
-    ])("no time to find a leader is not called no leader (silence: %j)", async (silent, why) => {
-      const cluster = new FakeCluster(3);
-      cluster.elect(3);
-      cluster.node(3).heardByClient = false;
-      for (const node of cluster.nodes.values())
-        node.script = ({ type }) => (silent.includes(type) ? "silence" : undefined);
-      const client = await connect(cluster);
-      const error = await failure(cluster, client.send("x", { timeoutMs: 20 }));
-      const said = `the entry was not appended: ${why} (nodes 1 and 2 are reachable)\nIt is safe to retry.`;
-      expect([error.code, error.message]).toEqual(["NO_RESPONSE", said]);
-    });
+    ])(
+      "no time to find a leader is not called no leader (silence: %j)",
+      async (ignoredTypes, reason) => {
+        const cluster = new FakeCluster(3);
+        cluster.elect(3);
+        cluster.node(3).reachesClient = false;
+        for (const node of cluster.nodes.values())
+          node.script = ({ type }) => (ignoredTypes.includes(type) ? "silence" : undefined);
+        const client = await connectClient(cluster);
+        const error = await expectFailure(cluster, client.send("x", { timeoutMs: 20 }));
+        const message = `the entry was not appended: ${reason} (nodes 1 and 2 are reachable)\nIt is safe to retry.`;
+        expect([error.code, error.message]).toEqual(["NO_RESPONSE", message]);
+      },
+    );
 
     it("a copy handed on counts as sent until its refusal came back", async () => {
-      const cluster = unmet(3);
+      const cluster = clusterWithUnreachableLeader(3);
       cluster.answer("append", () => "silence");
-      const client = await connect(cluster);
-      const error = await failure(cluster, client.send("x", { timeoutMs: 2_000 }));
+      const client = await connectClient(cluster);
+      const error = await expectFailure(cluster, client.send("x", { timeoutMs: 2_000 }));
       expect(error.code).toBe("OUTCOME_UNKNOWN");
     });
 
     it("what was printed for a session that was forgotten is refused", async () => {
-      const { cluster, client } = await connectedWith("first");
-      const { clientId = "" } = cluster.host.headers.at(-1) ?? {};
-      cluster.forget(clientId, 2);
+      const { cluster, client } = await createClientWithEntry("first");
+      const { clientId = "" } = cluster.log.headers.at(-1) ?? {};
+      cluster.evictSession(clientId, 2);
       const requestId = `${clientId.slice(0, 16)}-1-1`;
-      const error = await failure(cluster, client.send("first", { requestId }));
+      const error = await expectFailure(cluster, client.send("first", { requestId }));
       expect(error.code).toBe("REQUEST_ID_EXPIRED");
       expect(cluster.committed()).toEqual(["first"]);
     });
 
     it("a session is born anew after what the leader has committed, when all that was heard is older", async () => {
-      const { cluster, client } = await connectedWith("first");
-      const { clientId = "" } = cluster.host.headers.at(-1) ?? {};
-      cluster.forget(clientId, 15);
+      const { cluster, client } = await createClientWithEntry("first");
+      const { clientId = "" } = cluster.log.headers.at(-1) ?? {};
+      cluster.evictSession(clientId, 15);
       await cluster.time.settled(client.send("second"));
-      cluster.host.evictedUpTo = cluster.host.lastIndex + 5;
-      for (let at = 0; at < 20; at++) cluster.host.appendNoop();
-      cluster.host.commitIndex = cluster.host.lastIndex;
-      const last = cluster.host.headers.findLast(
-        ({ kind }) => kind === RECORD_KIND.user,
-      )?.lastIndex;
+      cluster.log.evictedUpTo = cluster.log.lastIndex + 5;
+      for (let position = 0; position < 20; position++) cluster.log.appendNoop();
+      cluster.log.commitIndex = cluster.log.lastIndex;
+      const last = cluster.log.headers.findLast(({ kind }) => kind === RECORD_KIND.user)?.lastIndex;
       await cluster.time.settled(client.send("third", { ifLast: last ?? 0 }));
       expect(cluster.committed()).toEqual(["first", "second", "third"]);
     });
 
     it("what failed as safe is not added later, and the calls behind it still are", async () => {
-      const { cluster, client } = await connected(1);
+      const { cluster, client } = await createClient(1);
       await cluster.time.settled(client.send("0"));
-      cluster.answer("append", () => refusal("busy"));
+      cluster.answer("append", () => rejectionOf("busy"));
       const short = client.send("short", { timeoutMs: 500 });
       const long = client.send("long", { timeoutMs: 5_000 });
-      const error = await failure(cluster, short);
+      const error = await expectFailure(cluster, short);
       expect(error.code).toBe("BUSY");
       cluster.node(1).script = null;
       await cluster.time.settled(long);
@@ -151,123 +152,131 @@ describe("send", () => {
     it.each([
       ["in one request", 0],
       ["in the next request", 1],
-    ])("a call %s with one of unknown outcome waits on, and both are added once", async (_, ms) => {
-      const { cluster, client } = await connected(1);
-      await cluster.time.settled(client.send("0"));
-      cluster.node(1).heardByClient = false;
-      const impatient = client.send("a", { timeoutMs: 500 });
-      if (ms > 0) await cluster.time.run(ms);
-      const patient = client.send("b", { timeoutMs: 10_000 });
-      expect((await failure(cluster, impatient)).code).toBe("OUTCOME_UNKNOWN");
-      await cluster.time.run(100);
-      cluster.node(1).heardByClient = true;
-      expect(await cluster.time.settled(patient)).toMatchObject({ index: 4 });
-      await cluster.time.settled(client.send("c"));
-      expect(cluster.committed()).toEqual(["0", "a", "b", "c"]);
-    });
+    ])(
+      "a call %s with one of unknown outcome waits on, and both are added once",
+      async (_, pauseMs) => {
+        const { cluster, client } = await createClient(1);
+        await cluster.time.settled(client.send("0"));
+        cluster.node(1).reachesClient = false;
+        const shortCall = client.send("a", { timeoutMs: 500 });
+        if (pauseMs > 0) await cluster.time.run(pauseMs);
+        const longCall = client.send("b", { timeoutMs: 10_000 });
+        expect((await expectFailure(cluster, shortCall)).code).toBe("OUTCOME_UNKNOWN");
+        await cluster.time.run(100);
+        cluster.node(1).reachesClient = true;
+        expect(await cluster.time.settled(longCall)).toMatchObject({ index: 4 });
+        await cluster.time.settled(client.send("c"));
+        expect(cluster.committed()).toEqual(["0", "a", "b", "c"]);
+      },
+    );
 
     it("an abort before anything was sent is safe, after that unknown", async () => {
-      const { cluster, client } = await connected(1, null);
+      const { cluster, client } = await createClient(1, null);
       const early = new AbortController();
       const first = client.send("x", { signal: early.signal });
       await cluster.time.run(50);
       early.abort();
-      expect((await failure(cluster, first)).code).toBe("NO_RESPONSE");
+      expect((await expectFailure(cluster, first)).code).toBe("NO_RESPONSE");
       cluster.elect(1);
-      cluster.commitMs = 10_000;
+      cluster.commitDelayMs = 10_000;
       const late = new AbortController();
       const second = client.send("y", { signal: late.signal });
       await cluster.time.run(1_000);
       late.abort();
-      const error = await failure(cluster, second);
+      const error = await expectFailure(cluster, second);
       expect(error.code).toBe("OUTCOME_UNKNOWN");
       expect(error.requestId).not.toBe(null);
     });
 
     it("refuses what no record can hold", async () => {
-      const { cluster, client } = await connected(1, null);
-      expect((await failure(cluster, client.send(new Uint8Array(1_048_577)))).code).toBe(
+      const { cluster, client } = await createClient(1, null);
+      expect((await expectFailure(cluster, client.send(new Uint8Array(1_048_577)))).code).toBe(
         "INVALID_ARGUMENT",
       );
-      expect((await failure(cluster, client.send([]))).code).toBe("INVALID_ARGUMENT");
+      expect((await expectFailure(cluster, client.send([]))).code).toBe("INVALID_ARGUMENT");
     });
   });
 });
 
 it("a call that is given up long before its time is over knows why it waited", async () => {
-  const { cluster, client } = await connected(3, null);
+  const { cluster, client } = await createClient(3, null);
   for (const id of [2, 3]) cluster.node(id).alive = false;
   const sent = client.send("x", { timeoutMs: 60_000 });
   cluster.time.after(3_000, () => void client.close());
-  expect((await failure(cluster, sent)).message).toContain("but nodes 2 and 3 are not");
+  expect((await expectFailure(cluster, sent)).message).toContain("but nodes 2 and 3 are not");
 });
 
 it("a call that is not over yet says for whom it waits, and for nobody who is heard", async () => {
-  const { cluster, client } = await connected(3, null);
+  const { cluster, client } = await createClient(3, null);
   for (const node of cluster.nodes.values()) node.alive = false;
-  const waitsFor = (id: number | null) =>
+  const diagnose = (id: number | null) =>
     cluster.time.settled(client.diagnoseDelay(id, 1_200).then((reason) => reason?.summary ?? null));
   const sent = client.send("x", { timeoutMs: 60_000 });
   await cluster.time.run(1_200);
-  expect(await waitsFor(null)).toBe('no node of cluster "raft" has responded yet');
+  expect(await diagnose(null)).toBe('no node of cluster "raft" has responded yet');
   cluster.node(1).alive = true;
   await cluster.time.run(1_200);
-  expect(await waitsFor(null)).toBe(
+  expect(await diagnose(null)).toBe(
     "no leader is reachable from this machine\nElecting a leader requires a quorum of 2 out of 3 voters. Node 1 is reachable, but nodes 2 and 3 are not. If the network is partitioned, the unreachable nodes may still have a leader and accept writes.",
   );
-  expect(await waitsFor(2)).toMatch(/^node 2 has not/);
+  expect(await diagnose(2)).toMatch(/^node 2 has not/);
   cluster.node(2).alive = true;
   cluster.elect(2);
   await cluster.time.settled(sent);
-  expect(await waitsFor(null)).toBe(null);
+  expect(await diagnose(null)).toBe(null);
 });
 
 // ---------------------------------------------------------------------------------------------
 // Large entries: what is on its way, or waits for its turn there, is not sent beside itself.
 
-const LARGE = new Uint8Array(300_000);
+const LARGE_ENTRY = new Uint8Array(300_000);
 
-/** When a large request leaves for a leader that answers no append; it is heard until `heardMs`,
- *  and the request has not arrived whole before `arrivedMs`. */
-async function copiesOf(arrivedMs: number, heardMs: number): Promise<readonly number[]> {
-  const { cluster, client } = await connectedWith("found");
-  const sinceMs = cluster.time.nowMs;
-  const passedMs = (): number => cluster.time.nowMs - sinceMs;
+/** When a large request leaves for a leader that answers no append; it is heard until `responsiveMs`,
+ *  and the request has not arrived whole before `uploadMs`. */
+async function largeRequestAttemptTimes(
+  uploadMs: number,
+  responsiveMs: number,
+): Promise<readonly number[]> {
+  const { cluster, client } = await createClientWithEntry("found");
+  const startMs = cluster.time.nowMs;
+  const elapsedMs = (): number => cluster.time.nowMs - startMs;
   const sent: number[] = [];
   cluster.answer("append", () => {
-    sent.push(passedMs());
+    sent.push(elapsedMs());
     return "silence";
   });
-  cluster.isSending = () => passedMs() < arrivedMs;
-  void client.send(LARGE, { timeoutMs: 60_000 }).catch(() => undefined);
-  while (passedMs() < 8_000) {
-    if (passedMs() >= heardMs) cluster.node(1).heardByClient = false;
-    else for (const one of cluster.met) Object.assign(one, { lastContactMs: cluster.time.nowMs });
+  cluster.isSending = () => elapsedMs() < uploadMs;
+  void client.send(LARGE_ENTRY, { timeoutMs: 60_000 }).catch(() => undefined);
+  while (elapsedMs() < 8_000) {
+    if (elapsedMs() >= responsiveMs) cluster.node(1).reachesClient = false;
+    else
+      for (const connection of cluster.connections)
+        Object.assign(connection, { lastContactMs: cluster.time.nowMs });
     await cluster.time.run(200);
   }
   return sent;
 }
 
 it("a large request that has not arrived whole at a living node is not sent again", async () => {
-  expect(await copiesOf(Infinity, Infinity)).toHaveLength(1);
+  expect(await largeRequestAttemptTimes(Infinity, Infinity)).toHaveLength(1);
 });
 
 it("a large request on its way is not sent through another node for a moment's silence", async () => {
-  const { cluster, client } = await connectedWith("found");
+  const { cluster, client } = await createClientWithEntry("found");
   await cluster.time.run(60);
   const before = cluster.requests.length;
   cluster.isSending = () => true;
-  cluster.node(1).hearsClient = false;
-  void client.send(LARGE).catch(() => undefined);
+  cluster.node(1).receivesFromClient = false;
+  void client.send(LARGE_ENTRY).catch(() => undefined);
   await cluster.time.run(900);
   expect(cluster.requests.slice(before).filter(({ hops }) => hops > 0)).toEqual([]);
 });
 
 it("and has the time of an answer once it has arrived, before it is sent again", async () => {
-  const [, second] = await copiesOf(5_000, Infinity);
+  const [, second] = await largeRequestAttemptTimes(5_000, Infinity);
   expect(second).toBeGreaterThan(5_200);
 });
 
 it("but goes again when nothing is heard of that node any more", async () => {
-  expect((await copiesOf(Infinity, 0)).length).toBeGreaterThan(1);
+  expect((await largeRequestAttemptTimes(Infinity, 0)).length).toBeGreaterThan(1);
 });

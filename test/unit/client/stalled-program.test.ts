@@ -1,7 +1,7 @@
 /** Tests a client inside a program that blocks its event loop for longer than a call's timeout. */
 
 import { describe, expect, it } from "vitest";
-import { connectedWith, failure } from "../../support/client/fake-cluster.ts";
+import { createClientWithEntry, expectFailure } from "../../support/client/connect-client.ts";
 
 const ONE_WAY_LATENCY_MS = 600;
 const TIMEOUT_MS = 2_000;
@@ -13,7 +13,7 @@ const STALL_MS = 3_000;
  * while the client is part of the way through handling that timer.
  */
 async function sendAndStall(step: number, { isResponseLost }: { isResponseLost: boolean }) {
-  const { cluster, client } = await connectedWith("first");
+  const { cluster, client } = await createClientWithEntry("first");
   const { time } = cluster;
   cluster.latencyMs = ONE_WAY_LATENCY_MS;
   if (isResponseLost) cluster.answer("append", () => "silence");
@@ -21,16 +21,16 @@ async function sendAndStall(step: number, { isResponseLost }: { isResponseLost: 
   const appends = () => cluster.requests.filter(({ request }) => request.type === "append");
   const appendsBefore = appends().length;
   await time.run(TIMEOUT_MS, () => appends().length > appendsBefore);
-  await time.run(2 * cluster.commitMs);
+  await time.run(2 * cluster.commitDelayMs);
 
   const stalls: number[] = [];
   let immediates = 0;
-  const soon = (run: () => void) =>
+  const defer = (run: () => void) =>
     time.after(0, () => {
       if (++immediates === step) stalls.push((time.nowMs += STALL_MS));
       run();
     });
-  Object.assign(time.clock, { defer: soon });
+  Object.assign(time.clock, { defer });
   return { cluster, sent, stalls, appends };
 }
 
@@ -43,7 +43,7 @@ describe("a client in a program that stalls past the deadline of a call", () => 
 
   it.each([1, 2])("times out without retransmitting after a stall in step %i", async (step) => {
     const { cluster, sent, stalls, appends } = await sendAndStall(step, { isResponseLost: true });
-    expect(await failure(cluster, sent)).toMatchObject({ code: "OUTCOME_UNKNOWN" });
+    expect(await expectFailure(cluster, sent)).toMatchObject({ code: "OUTCOME_UNKNOWN" });
     await cluster.time.run(2 * ONE_WAY_LATENCY_MS);
     expect(appends().filter(({ atMs }) => atMs > stalls[0]!)).toEqual([]);
   });

@@ -8,47 +8,50 @@ import { at, row, status } from "../../support/cli/cli-fixture.ts";
 
 const voters = [row(1, {}), row(2, { role: "leader" }), row(3, {})];
 
-function stranger(id: number, changes: Partial<NodeStatus> = {}): NodeStatus {
+function nonMemberRow(id: number, changes: Partial<NodeStatus> = {}): NodeStatus {
   return row(id, { member: "none", role: "non-member", term: null, lag: null, ...changes });
 }
 
-function away(id: number, changes: Partial<NodeStatus> = {}): NodeStatus {
+function unreachableRow(id: number, changes: Partial<NodeStatus> = {}): NodeStatus {
   return row(id, { role: "unreachable", lastContactMs: 500, ...changes });
 }
 
 it("nothing, where all is well", () => expect(diagnoseCluster(status(voters))).toEqual([]));
 
 it("who is silent, since when, and whether he is suspended on this machine", () => {
-  const gone = away(3, { lastContactWallMs: at(14, 12), stopped: true });
-  const silent = {
+  const gone = unreachableRow(3, { lastContactWallMs: at(14, 12), stopped: true });
+  const unreachable = {
     type: "unreachable",
     peer: peerNameOfRow(gone),
     sinceMs: at(14, 12),
     unresponsiveMs: 500,
     voterCounts: null,
   };
-  const facts = diagnoseCluster(status([row(1, {}), away(2), gone]), new Map([[2, "suspended"]]));
-  expect(facts).toEqual([
+  const diagnostics = diagnoseCluster(
+    status([row(1, {}), unreachableRow(2), gone]),
+    new Map([[2, "suspended"]]),
+  );
+  expect(diagnostics).toEqual([
     {
-      ...silent,
-      peer: peerNameOfRow(away(2)),
+      ...unreachable,
+      peer: peerNameOfRow(unreachableRow(2)),
       sinceMs: null,
       stopped: false,
       suspended: "suspended",
     },
-    { ...silent, stopped: true, suspended: null },
+    { ...unreachable, stopped: true, suspended: null },
   ]);
 });
 
 it("a stranger by what he is: not let in, or under the id of a member", () => {
-  const of = (...rows: readonly NodeStatus[]): unknown => diagnoseCluster(status(rows));
+  const diagnose = (...rows: readonly NodeStatus[]): unknown => diagnoseCluster(status(rows));
   const members = [1, 2, 3];
-  expect(of(...voters, stranger(4))).toEqual([{ type: "non-member", id: 4, members }]);
-  expect(of(...voters, stranger(2))).toEqual([
-    { type: "duplicate id", peer: peerNameOfRow(stranger(2)) },
+  expect(diagnose(...voters, nonMemberRow(4))).toEqual([{ type: "non-member", id: 4, members }]);
+  expect(diagnose(...voters, nonMemberRow(2))).toEqual([
+    { type: "duplicate id", peer: peerNameOfRow(nonMemberRow(2)) },
   ]);
   // One advice, not two: nobody is told to start the member.
-  expect(of(row(1, {}), away(2), row(3, {}), stranger(2))).toEqual([
+  expect(diagnose(row(1, {}), unreachableRow(2), row(3, {}), nonMemberRow(2))).toEqual([
     { type: "data mismatch", id: 2, createdAtMs: null },
   ]);
 });
@@ -56,34 +59,37 @@ it("a stranger by what he is: not let in, or under the id of a member", () => {
 it("whose data is gone, where too few are left, and who holds most of the rest", () => {
   const rows = (commitIndex: number): readonly NodeStatus[] => [
     row(1, { lastIndex: 57, commitIndex }),
-    ...[away(2), away(3), stranger(2), stranger(3)],
+    ...[unreachableRow(2), unreachableRow(3), nonMemberRow(2), nonMemberRow(3)],
   ];
   const gone = { type: "quorum data lost", ids: [2, 3], needed: 1 };
-  const best = { id: 1, entries: 57, knowsCommitted: true };
-  const of = (commitIndex: number): unknown =>
+  const longestLog = { id: 1, entries: 57, knowsCommitted: true };
+  const diagnose = (commitIndex: number): unknown =>
     diagnoseCluster(status(rows(commitIndex), { leader: null, votersWithoutData: [2, 3] }));
-  expect(of(57)).toEqual([{ ...gone, longestLog: best }]);
-  expect(of(0)).toEqual([{ ...gone, longestLog: { ...best, knowsCommitted: false } }]);
+  expect(diagnose(57)).toEqual([{ ...gone, longestLog }]);
+  expect(diagnose(0)).toEqual([{ ...gone, longestLog: { ...longestLog, knowsCommitted: false } }]);
   // Copies of their directories hold what the cluster needs.
-  const moved = [1, 2].map((id) => stranger(id, { term: 2, lastIndex: 50 + id }));
-  const all = status([away(1), away(2), ...moved], { leader: null, votersWithoutData: [1, 2] });
+  const moved = [1, 2].map((id) => nonMemberRow(id, { term: 2, lastIndex: 50 + id }));
+  const all = status([unreachableRow(1), unreachableRow(2), ...moved], {
+    leader: null,
+    votersWithoutData: [1, 2],
+  });
   expect(diagnoseCluster(all)).toEqual([{ type: "data copied", id: 2, lost: [1, 2] }]);
 });
 
 it("who does not vote, is cut off, or has no room", () => {
-  const ill = { votingDisabledReason: "entries were damaged here" };
+  const votingDisabled = { votingDisabledReason: "entries were damaged here" };
   const disk = { freeBytes: 1e6, diskBytes: 250e9, logBytes: 16e6, fullInMs: null, scrubbedMs: 5 };
   const rows = [
     row(1, { cutOff: [2, 3] }),
     row(2, { role: "leader", diskFull: true, disk }),
-    row(3, ill),
+    row(3, votingDisabled),
   ];
   expect(diagnoseCluster(status(rows))).toEqual([
     { type: "leader link down", id: 1, leader: 2, reachableFrom: [3] },
     {
       type: "voting disabled",
       peer: peerNameOfRow(row(3, {})),
-      reason: ill.votingDisabledReason,
+      reason: votingDisabled.votingDisabledReason,
       lostData: false,
     },
     {
@@ -99,20 +105,22 @@ it("who does not vote, is cut off, or has no room", () => {
 
 it("what single nodes see, once", () => {
   const reports = [1, 2].map((id) => ({ id, warnings: ["10.0.0.9 is heard"] }));
-  const seen = status(voters, { reports: reports as unknown as ClusterStatus["reports"] });
-  expect(diagnoseCluster(seen)).toEqual([
+  const clusterStatus = status(voters, { reports: reports as unknown as ClusterStatus["reports"] });
+  expect(diagnoseCluster(clusterStatus)).toEqual([
     { type: "node warning", id: 2, text: "10.0.0.9 is heard" },
   ]);
 });
 
 it("before founding who is missing and who is no founder, unless founders disagree", () => {
-  const rows = [...[1, 2, 3].map((id) => stranger(id, { role: "waiting" })), stranger(5)];
-  const of = (changes: Partial<ClusterStatus>): unknown =>
+  const rows = [...[1, 2, 3].map((id) => nonMemberRow(id, { role: "waiting" })), nonMemberRow(5)];
+  const diagnose = (changes: Partial<ClusterStatus>): unknown =>
     diagnoseCluster(status(rows, { bootstrapped: false, leader: null, ...changes }));
-  expect(of({ waitingFor: [3] })).toEqual([
+  expect(diagnose({ waitingFor: [3] })).toEqual([
     { type: "not bootstrapped", ids: [3] },
     { type: "not initial member", id: 5, initialVoters: [1, 2, 3] },
   ]);
-  const said = [1, 5].map((id) => ({ initialVoters: [id], nodeIds: [id] }));
-  expect(of({ disagreement: said })).toEqual([{ type: "initial members mismatch", groups: said }]);
+  const groups = [1, 5].map((id) => ({ initialVoters: [id], nodeIds: [id] }));
+  expect(diagnose({ disagreement: groups })).toEqual([
+    { type: "initial members mismatch", groups },
+  ]);
 });

@@ -10,17 +10,17 @@ import {
   incarnationOf,
   KEY,
   memberOf,
-  peerOf as peer,
-  reportOf as report,
-} from "../../support/client/fake-cluster.ts";
+  peerReportOf as peer,
+  nodeReportOf as report,
+} from "../../support/client/sample-messages.ts";
 
 const MEMBERS = [1, 2, 3].map((id) => memberOf(id));
 
-const heardOf = (reports: readonly NodeReport[], heartbeatMs = 50): readonly ReceivedReport[] =>
-  reports.map((one) => ({ report: one, rttMs: 1, heartbeatMs }));
-const merge = (...reports: NodeReport[]): ClusterStatus => mergeStatus(heardOf(reports), KEY);
-const isAll = (...reports: NodeReport[]): boolean => isComplete(heardOf(reports));
-const short = (...reports: NodeReport[]) =>
+const asReceived = (reports: readonly NodeReport[], heartbeatMs = 50): readonly ReceivedReport[] =>
+  reports.map((nodeReport) => ({ report: nodeReport, rttMs: 1, heartbeatMs }));
+const merge = (...reports: NodeReport[]): ClusterStatus => mergeStatus(asReceived(reports), KEY);
+const isCompleteWith = (...reports: NodeReport[]): boolean => isComplete(asReceived(reports));
+const formatRows = (...reports: NodeReport[]) =>
   merge(...reports).nodes.map(
     ({ id, member, role, lastIndex, lag }) => `${id} ${member} ${role} ${lastIndex} ${lag}`,
   );
@@ -33,18 +33,18 @@ const leader = report(1, {
 });
 
 it("a member that said goodbye is shown as stopped, with its place, and not waited for", () => {
-  const gone = peer(2, { stopped: true, dataDir: "/srv/d2", lastContactMs: 50 });
-  const seen = { ...leader, peers: [gone, peer(3)] };
-  const row = merge(seen, report(3)).nodes.find(({ id }) => id === 2);
+  const stoppedPeer = peer(2, { stopped: true, dataDir: "/srv/d2", lastContactMs: 50 });
+  const leaderReport = { ...leader, peers: [stoppedPeer, peer(3)] };
+  const row = merge(leaderReport, report(3)).nodes.find(({ id }) => id === 2);
   expect(row).toMatchObject({ role: "unreachable", stopped: true, dataDir: "/srv/d2" });
-  expect(isAll(seen, report(3))).toBe(true);
+  expect(isCompleteWith(leaderReport, report(3))).toBe(true);
 });
 
 it("a member that is silent was there when anybody heard it last, not only the leader", () => {
   const early = peer(2, { lastContactMs: 20_000, lastContactWallMs: 1_000, matchIndex: 42 });
   const late = peer(2, { lastContactMs: 13_000, lastContactWallMs: 8_000, stopped: true });
-  const seen = { ...leader, peers: [early, peer(3)] };
-  const row = merge(seen, report(3, { peers: [late] })).nodes.find(({ id }) => id === 2);
+  const leaderReport = { ...leader, peers: [early, peer(3)] };
+  const row = merge(leaderReport, report(3, { peers: [late] })).nodes.find(({ id }) => id === 2);
   expect(row).toMatchObject({ lastContactMs: 13_000, lastContactWallMs: 8_000, stopped: true });
   expect(row?.lastIndex).toBe(42);
 });
@@ -57,47 +57,54 @@ it.each([
   [1_000, { lastContactMs: null }, false],
 ])(
   "with a heartbeat of %d ms a voter that the leader knows by %j is there: %s",
-  (heartbeatMs, known, there) => {
-    const seen = { ...leader, peers: [peer(2, known), peer(3)] };
-    const heard = heardOf([seen, report(3)], heartbeatMs);
-    const row = mergeStatus(heard, KEY).nodes.find(({ id }) => id === 2);
+  (heartbeatMs, peerFields, there) => {
+    const leaderReport = { ...leader, peers: [peer(2, peerFields), peer(3)] };
+    const received = asReceived([leaderReport, report(3)], heartbeatMs);
+    const row = mergeStatus(received, KEY).nodes.find(({ id }) => id === 2);
     expect(row).toMatchObject({ role: "unreachable", reachable: there });
     // Whoever is there will answer, so it is worth waiting for.
-    expect(isComplete(heard)).toBe(!there);
+    expect(isComplete(received)).toBe(!there);
   },
 );
 
 it.each([
   ["the leader does not hear", 3_000, 12],
   ["that does not hear the leader", 12, 3_000],
-])("a voter that answers and %s is none that may be counted on", (_, there, here) => {
-  const seen = { ...leader, peers: [peer(2), peer(3, { lastContactMs: there })] };
-  const cut = report(3, { peers: [peer(1, { lastContactMs: here })] });
-  const status = merge(seen, report(2, { peers: [peer(3)] }), cut);
+])("a voter that answers and %s is none that may be counted on", (_, there, followerContactMs) => {
+  const leaderReport = { ...leader, peers: [peer(2), peer(3, { lastContactMs: there })] };
+  const cutOffReport = report(3, { peers: [peer(1, { lastContactMs: followerContactMs })] });
+  const status = merge(leaderReport, report(2, { peers: [peer(3)] }), cutOffReport);
   expect(status).toMatchObject({ healthy: false, reachableVoters: 2, failureTolerance: 0 });
   expect(status.nodes[2]).toMatchObject({ role: "follower" });
   expect(status.nodes[2]?.cutOff).toContain(2);
   // A new leader has yet to hear from everybody, and a slow one seldom does.
-  expect(merge({ ...seen, leaderSinceMs: 500 }, report(2), cut).healthy).toBe(true);
-  expect(mergeStatus(heardOf([seen, report(2), cut], 500), KEY).healthy).toBe(true);
+  expect(merge({ ...leaderReport, leaderSinceMs: 500 }, report(2), cutOffReport).healthy).toBe(
+    true,
+  );
+  expect(mergeStatus(asReceived([leaderReport, report(2), cutOffReport], 500), KEY).healthy).toBe(
+    true,
+  );
 });
 
 it("a cluster that was founded anew is well once it can lose a voter, if the one before could", () => {
-  const isWell = (voters: number, predecessorVoters: number): boolean => {
+  const isHealthy = (voters: number, predecessorVoters: number): boolean => {
     const configuration = { index: 0, members: MEMBERS.slice(0, voters) };
-    const [one, ...others] = [1, 2, 3].slice(0, voters);
+    const [nodeReport, ...others] = [1, 2, 3].slice(0, voters);
     const peers = others.map((id) => peer(id));
-    const leads = { role: "leader", leaderSinceMs: 500, peers } as const;
+    const leaderFields = { role: "leader", leaderSinceMs: 500, peers } as const;
     const told = others.map((id) => report(id, { configuration, predecessorVoters }));
-    return merge(report(one!, { configuration, predecessorVoters, ...leads }), ...told).healthy;
+    return merge(
+      report(nodeReport!, { configuration, predecessorVoters, ...leaderFields }),
+      ...told,
+    ).healthy;
   };
-  expect([1, 2, 3].map((voters) => isWell(voters, 3))).toEqual([false, false, true]);
-  expect([isWell(1, 0), isWell(1, 1), isWell(3, 5)]).toEqual([true, true, true]);
+  expect([1, 2, 3].map((voters) => isHealthy(voters, 3))).toEqual([false, false, true]);
+  expect([isHealthy(1, 0), isHealthy(1, 1), isHealthy(3, 5)]).toEqual([true, true, true]);
 });
 
 describe("another process under a member's id", () => {
-  const stranger = peer(2, { incarnation: incarnationOf(9), member: false, lastContactMs: 6_000 });
-  const seenByLeader = { ...leader, peers: [...leader.peers, stranger] };
+  const nonMember = peer(2, { incarnation: incarnationOf(9), member: false, lastContactMs: 6_000 });
+  const leaderReport = { ...leader, peers: [...leader.peers, nonMember] };
   const wiped = report(2, {
     incarnation: incarnationOf(9),
     state: "non-member",
@@ -105,7 +112,7 @@ describe("another process under a member's id", () => {
   });
 
   it("has a row of its own, and says nothing about the member", () => {
-    const status = merge(seenByLeader, report(3), wiped);
+    const status = merge(leaderReport, report(3), wiped);
     const rows = status.nodes.filter(({ id }) => id === 2);
     expect(rows.map(({ member, role, lastContactMs }) => [member, role, lastContactMs])).toEqual([
       ["voter", "unreachable", 130_000],
@@ -114,12 +121,12 @@ describe("another process under a member's id", () => {
   });
 
   it("is shown as the leader hears it when it does not answer", () => {
-    expect(short(seenByLeader, report(3)).at(-1)).toBe("2 none non-member null null");
+    expect(formatRows(leaderReport, report(3)).at(-1)).toBe("2 none non-member null null");
   });
 
   it("is not seen in the one that the member has replaced, which was silent before it began", () => {
     const rows = (uptimeMs: number) =>
-      merge(seenByLeader, report(2, { uptimeMs }), report(3)).nodes.map(({ id }) => id);
+      merge(leaderReport, report(2, { uptimeMs }), report(3)).nodes.map(({ id }) => id);
     expect([rows(5_000), rows(60_000)]).toEqual([
       [1, 2, 3],
       [1, 2, 3, 2],
@@ -127,18 +134,18 @@ describe("another process under a member's id", () => {
   });
 
   it("is waited for", () => {
-    expect(isAll(leader, report(3))).toBe(true);
-    expect(isAll(seenByLeader, report(3))).toBe(false);
-    expect(isAll(seenByLeader, report(3), wiped)).toBe(true);
+    expect(isCompleteWith(leader, report(3))).toBe(true);
+    expect(isCompleteWith(leaderReport, report(3))).toBe(false);
+    expect(isCompleteWith(leaderReport, report(3), wiped)).toBe(true);
   });
 });
 
 describe("before founding", () => {
-  const waits = { state: "waiting", configuration: null, clusterId: null, term: 0 } as const;
+  const waiting = { state: "waiting", configuration: null, clusterId: null, term: 0 } as const;
 
   it("what most were told counts, and the others are told apart", () => {
-    const odd = report(3, { ...waits, initialVoters: [1, 2, 3, 4, 5] });
-    const status = merge(odd, report(1, waits), report(2, waits));
+    const dissenter = report(3, { ...waiting, initialVoters: [1, 2, 3, 4, 5] });
+    const status = merge(dissenter, report(1, waiting), report(2, waiting));
     expect(status).toMatchObject({
       waitingFor: [],
       disagreement: [
@@ -151,12 +158,12 @@ describe("before founding", () => {
 
   it("a founder is waited for that says little, as all do until then", () => {
     const complete = (lastContactMs: number): boolean =>
-      isAll(report(1, { ...waits, peers: [peer(2, { lastContactMs })] }));
+      isCompleteWith(report(1, { ...waiting, peers: [peer(2, { lastContactMs })] }));
     expect([complete(4_000), complete(60_000)]).toEqual([false, true]);
   });
 
   it("a node outside knows for whom everybody waits", () => {
-    const status = merge(report(5, { ...waits, state: "non-member" }));
+    const status = merge(report(5, { ...waiting, state: "non-member" }));
     expect(status).toMatchObject({ waitingFor: [1, 2, 3], disagreement: null });
     expect(status.nodes.map(({ id, role }) => `${id} ${role}`)).toEqual([
       "1 undiscovered",
@@ -168,17 +175,17 @@ describe("before founding", () => {
 });
 
 it("voters that came back without their data are lost when the others are no majority", () => {
-  const renewed = (id: number): NodeReport =>
+  const wipedReport = (id: number): NodeReport =>
     report(id, { incarnation: incarnationOf(70 + id), state: "waiting", configuration: null });
   const alone = report(3, { leader: null, role: "pre-candidate" });
-  expect(merge(alone, renewed(1), renewed(2)).votersWithoutData).toEqual([1, 2]);
-  expect(merge(alone, renewed(1)).votersWithoutData).toEqual([]);
-  expect(merge(leader, report(3), renewed(2)).votersWithoutData).toEqual([]);
+  expect(merge(alone, wipedReport(1), wipedReport(2)).votersWithoutData).toEqual([1, 2]);
+  expect(merge(alone, wipedReport(1)).votersWithoutData).toEqual([]);
+  expect(merge(leader, report(3), wipedReport(2)).votersWithoutData).toEqual([]);
 });
 
 it("a node that was removed stands outside, whatever it takes itself for", () => {
   const removed = report(4, { role: "pre-candidate", leader: null });
-  expect(short(leader, report(3), removed).at(-1)).toBe("4 none non-member 57 null");
+  expect(formatRows(leader, report(3), removed).at(-1)).toBe("4 none non-member 57 null");
 });
 
 describe("status", () => {
@@ -199,8 +206,12 @@ describe("status", () => {
   });
 
   it("strangers come after the members: those that answer, and those that only the leader hears", () => {
-    const outside = report(22, { state: "non-member", clusterId: null, configuration: null });
-    const seen = {
+    const nonMemberReport = report(22, {
+      state: "non-member",
+      clusterId: null,
+      configuration: null,
+    });
+    const leaderReport = {
       ...leader,
       peers: [
         ...leader.peers,
@@ -209,7 +220,7 @@ describe("status", () => {
         peer(7, { member: false, stopped: true }),
       ],
     };
-    expect(short(seen, report(3), outside).slice(3)).toEqual([
+    expect(formatRows(leaderReport, report(3), nonMemberReport).slice(3)).toEqual([
       "9 none non-member null null",
       "22 none non-member null null",
     ]);
@@ -222,13 +233,13 @@ describe("status", () => {
 
   it("a joining member is a voter that is missing, and on its way as its leader knows it", () => {
     const configuration = { index: 9, members: [...MEMBERS, memberOf(4, "joining")] };
-    const told = (entries: number, silentMs: readonly number[] = []): NodeReport => {
-      const peers = [2, 3, 4].map((id, at) =>
-        peer(id, { lastContactMs: silentMs[at] ?? 12, matchIndex: entries }),
+    const told = (entries: number, lastContactsMs: readonly number[] = []): NodeReport => {
+      const peers = [2, 3, 4].map((id, position) =>
+        peer(id, { lastContactMs: lastContactsMs[position] ?? 12, matchIndex: entries }),
       );
       return { ...leader, configuration, peers };
     };
-    const fact = { type: "joining", id: 4, entries: 35, totalEntries: 57, waitingFor: [] };
+    const diagnostic = { type: "joining", id: 4, entries: 35, totalEntries: 57, waitingFor: [] };
     const status = merge(told(35), report(2), report(3), report(4));
     expect(status).toMatchObject({
       healthy: false,
@@ -236,21 +247,21 @@ describe("status", () => {
       reachableVoters: 3,
       failureTolerance: 1,
     });
-    expect(diagnoseCluster(status)).toEqual([fact]);
-    expect(diagnoseJoining(4, told(35, [9_000]))).toEqual({ ...fact, waitingFor: [2] });
-    expect(diagnoseJoining(4, told(35, [0, 0, 9_000]))).toEqual({ ...fact, waitingFor: [4] });
+    expect(diagnoseCluster(status)).toEqual([diagnostic]);
+    expect(diagnoseJoining(4, told(35, [9_000]))).toEqual({ ...diagnostic, waitingFor: [2] });
+    expect(diagnoseJoining(4, told(35, [0, 0, 9_000]))).toEqual({ ...diagnostic, waitingFor: [4] });
     // Outside it says little.
-    expect(diagnoseJoining(4, told(0, [0, 0, 9_000]))).toEqual({ ...fact, entries: 0 });
+    expect(diagnoseJoining(4, told(0, [0, 0, 9_000]))).toEqual({ ...diagnostic, entries: 0 });
     expect(diagnoseJoining(3, told(35))).toBeNull();
     // No entry has a number between the log that a cluster was founded on and its own.
-    const parent = { clusterId: "", index: 57, term: 2, checksum: 0, earlierIndexes: [] };
-    const child = { ...told(35), predecessor: parent, commitIndex: 1_000_000_003 };
-    expect(diagnoseJoining(4, child)).toEqual({ ...fact, totalEntries: 60 });
-    expect(merge(child).nodes.find(({ id }) => id === 4)?.lag).toBe(25);
+    const predecessor = { clusterId: "", index: 57, term: 2, checksum: 0, earlierIndexes: [] };
+    const successor = { ...told(35), predecessor, commitIndex: 1_000_000_003 };
+    expect(diagnoseJoining(4, successor)).toEqual({ ...diagnostic, totalEntries: 60 });
+    expect(merge(successor).nodes.find(({ id }) => id === 4)?.lag).toBe(25);
     // The backup of a second restore began after the gap of the first one, so that gap is unknown.
     const trimmed = {
-      ...child,
-      predecessor: { ...parent, index: 1_000_000_009 },
+      ...successor,
+      predecessor: { ...predecessor, index: 1_000_000_009 },
       firstIndex: 1_000_000_005,
       commitIndex: 2_000_000_003,
     };
@@ -260,8 +271,8 @@ describe("status", () => {
   it("waits for a learner that was let in just now, which is heard seldom outside, and not for long", () => {
     const configuration = { index: 9, members: [...MEMBERS, memberOf(4, "learner")] };
     const complete = (fields: Partial<PeerReport>, ...more: NodeReport[]): boolean => {
-      const seen = { ...leader, configuration, peers: [...leader.peers, peer(4, fields)] };
-      return isAll(seen, report(3), ...more);
+      const leaderReport = { ...leader, configuration, peers: [...leader.peers, peer(4, fields)] };
+      return isCompleteWith(leaderReport, report(3), ...more);
     };
     expect(complete({ matchIndex: 0, lastContactMs: 4_000 })).toBe(false);
     expect(complete({ matchIndex: null, lastContactMs: 4_000 })).toBe(false);
@@ -271,10 +282,10 @@ describe("status", () => {
   });
 
   it("waits for nobody that the leader has not heard lately", () => {
-    expect(isAll()).toBe(false);
-    expect(isAll(leader)).toBe(false);
-    expect(isAll(leader, report(3))).toBe(true);
-    expect(isAll(report(3))).toBe(false);
-    expect(isAll(report(1), report(2), report(3))).toBe(true);
+    expect(isCompleteWith()).toBe(false);
+    expect(isCompleteWith(leader)).toBe(false);
+    expect(isCompleteWith(leader, report(3))).toBe(true);
+    expect(isCompleteWith(report(3))).toBe(false);
+    expect(isCompleteWith(report(1), report(2), report(3))).toBe(true);
   });
 });

@@ -1,52 +1,56 @@
 /** What a long-lived client does with writes when the nodes that it knows no longer respond. */
 
 import { describe, expect, it } from "vitest";
-import { connected, connectedWith, failure } from "../../support/client/fake-cluster.ts";
+import {
+  createClient,
+  createClientWithEntry,
+  expectFailure,
+} from "../../support/client/connect-client.ts";
 
 describe("a write", () => {
   it("is not applied if all nodes have said goodbye", async () => {
-    const { cluster, client } = await connectedWith("before");
+    const { cluster, client } = await createClientWithEntry("before");
     for (const id of [1, 2, 3]) cluster.stop(id);
-    expect((await failure(cluster, client.send("after"))).code).toBe("UNREACHABLE");
-    expect((await failure(cluster, client.release("api", 7))).code).toBe("UNREACHABLE");
+    expect((await expectFailure(cluster, client.send("after"))).code).toBe("UNREACHABLE");
+    expect((await expectFailure(cluster, client.release("api", 7))).code).toBe("UNREACHABLE");
   });
 
   it("has an unknown outcome only until the client has noticed that all nodes are silent", async () => {
-    const { cluster, client } = await connectedWith("before");
+    const { cluster, client } = await createClientWithEntry("before");
     for (const id of [1, 2, 3]) cluster.kill(id);
-    const first = await failure(cluster, client.send("first"));
+    const first = await expectFailure(cluster, client.send("first"));
     expect(first.code).toBe("OUTCOME_UNKNOWN");
     expect(first.message).toMatch(
       /^outcome unknown: the entry was sent to node 1, which stopped responding/,
     );
-    expect((await failure(cluster, client.send("second"))).code).toBe("UNREACHABLE");
+    expect((await expectFailure(cluster, client.send("second"))).code).toBe("UNREACHABLE");
   });
 
   it("is withheld from a silent leader, and sent as soon as that leader answers a probe", async () => {
-    const { cluster, client } = await connected(1);
+    const { cluster, client } = await createClient(1);
     await cluster.time.settled(client.send("before"));
-    cluster.node(1).heardByClient = false;
-    await failure(cluster, client.send("unknown"));
+    cluster.node(1).reachesClient = false;
+    await expectFailure(cluster, client.send("unknown"));
     // The leader still receives requests, so it would append this entry if it were sent.
-    expect((await failure(cluster, client.send("not applied"))).code).toBe("UNREACHABLE");
+    expect((await expectFailure(cluster, client.send("not applied"))).code).toBe("UNREACHABLE");
 
     const sent = client.send("after");
     await cluster.time.run(1_500);
     cluster.requests.length = 0;
-    cluster.node(1).heardByClient = true;
+    cluster.node(1).reachesClient = true;
     await cluster.time.settled(sent);
     expect(cluster.time.nowMs - cluster.requests[0]!.atMs).toBeLessThan(20);
     expect(cluster.committed()).toEqual(["before", "unknown", "after"]);
   });
 
   it("goes to the next leader as soon as the client hears of it", async () => {
-    const { cluster, client } = await connectedWith("before");
+    const { cluster, client } = await createClientWithEntry("before");
     cluster.stop(1);
     const sent = client.send("after");
     await cluster.time.run(300);
     cluster.elect(2);
     const electedMs = cluster.time.nowMs;
-    cluster.tell(3);
+    cluster.pushLeaderHint(3);
     await cluster.time.settled(sent);
     expect(cluster.time.nowMs - electedMs).toBeLessThan(10);
   });

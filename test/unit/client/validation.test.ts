@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { RaftClient } from "../../../src/client/client.ts";
 import { unauthenticatedKey } from "../../../src/transport/key.ts";
-import { connectedWith } from "../../support/client/fake-cluster.ts";
+import { createClientWithEntry } from "../../support/client/connect-client.ts";
 
 /** Passes a value that the type checker would reject, as a JavaScript caller can. */
 const untyped = (value: unknown): never => value as never;
@@ -39,7 +39,7 @@ const INVALID_CALLS: readonly [argument: string, call: (client: RaftClient) => u
 
 describe("RaftClient", () => {
   it.each(INVALID_CALLS)("rejects an invalid %s and names the argument", async (argument, call) => {
-    const { client } = await connectedWith("before");
+    const { client } = await createClientWithEntry("before");
     await expect(async () => call(client)).rejects.toMatchObject({
       code: "INVALID_ARGUMENT",
       isRetryable: false,
@@ -48,7 +48,7 @@ describe("RaftClient", () => {
   });
 
   it("says what is expected and what was passed", async () => {
-    const { client } = await connectedWith("before");
+    const { client } = await createClientWithEntry("before");
     await expect(client.stopNode(untyped("2"))).rejects.toThrow(
       'invalid argument: id must be an integer from 1 to 999, but is "2"',
     );

@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { PauseMonitor } from "../../../src/node/pause-monitor.ts";
 import { LoopScheduler } from "../../../src/node/scheduler.ts";
-import { VirtualTime } from "../../support/client/fake-clock.ts";
+import { FakeTime } from "../../support/client/fake-time.ts";
 
 /**
  * Calls `prepare` at time 0, suspends the process until `nowMs`, and then lets it run. A heartbeat
@@ -13,7 +13,7 @@ import { VirtualTime } from "../../support/client/fake-clock.ts";
  * @returns The events in the order in which they ran, and the longest measured pause.
  */
 async function runScheduler(prepare: (scheduler: LoopScheduler) => void, nowMs: number) {
-  const time = new VirtualTime();
+  const time = new FakeTime();
   const events: string[] = [];
   const pauses = new PauseMonitor(Infinity, () => 0);
   const scheduler = new LoopScheduler(time.clock, pauses, () => {

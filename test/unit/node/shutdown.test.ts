@@ -15,7 +15,7 @@ import {
   type ShutdownDependencies,
 } from "../../../src/node/shutdown.ts";
 import type { Core } from "../../../src/raft/core.ts";
-import { VirtualTime } from "../../support/client/fake-clock.ts";
+import { FakeTime } from "../../support/client/fake-time.ts";
 import { helloOf } from "../../support/node/bootstrap-fixture.ts";
 import { freePort } from "../../support/sockets.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";
@@ -23,7 +23,7 @@ import { stub } from "../../support/stub.ts";
 
 describe("Shutdown.transferLeadership", () => {
   it("transfers leadership to another node if the target of an earlier transfer has failed", async () => {
-    const time = new VirtualTime();
+    const time = new FakeTime();
     const core = {
       role: "leader" as string,
       leader: 1,
@@ -78,7 +78,7 @@ describe("Shutdown of a new node whose ID is also used by another process", () =
       Infinity,
     ],
   ])("%s", async (_, other, acceptedRecord, exitMs) => {
-    const time = new VirtualTime();
+    const time = new FakeTime();
     let bootstrapRecord: BootstrapRecord | null = null;
     const local = { id: 2, incarnation: "2a", uptimeMs: 10_000 };
     const deps = stub<ShutdownDependencies>({

@@ -21,7 +21,7 @@ import type {
   SupervisorOutcome,
 } from "../../../src/supervisor/types.ts";
 import { at } from "../../support/cli/cli-fixture.ts";
-import { VirtualTime } from "../../support/client/fake-clock.ts";
+import { FakeTime } from "../../support/client/fake-time.ts";
 import { pageOf } from "../../support/http/fake-log-client.ts";
 
 /** The TTL of the leases in the supervisor tests. */
@@ -55,7 +55,7 @@ const SUGGESTIONS = new CommandSuggestions("./raft", "");
  * @param entries - The log entries that the client returns to a consumer.
  */
 function stage(answers: Partial<LeaseClient> = {}, entries: readonly LogEntry[] = []) {
-  const time = new VirtualTime();
+  const time = new FakeTime();
   const calls: string[] = [];
   const said: string[] = [];
   const runs: FakeRun[] = [];

@@ -5,9 +5,9 @@ import { Scheduler } from "../../../src/sim/scheduler.ts";
 
 /** What is left of a delay after rounding would never pass: the same instant would come for
  *  ever. */
-const LEAST_MS = 0.001;
+const MIN_DELAY_MS = 0.001;
 
-export class VirtualTime extends Scheduler {
+export class FakeTime extends Scheduler {
   readonly clock: Clock = {
     monotonicMs: () => this.nowMs,
     wallMs: () => this.nowMs,
@@ -16,7 +16,7 @@ export class VirtualTime extends Scheduler {
   };
 
   after(delayMs: number, run: () => void): () => void {
-    const event = this.at(this.nowMs + (delayMs <= 0 ? 0 : Math.max(delayMs, LEAST_MS)), run);
+    const event = this.at(this.nowMs + (delayMs <= 0 ? 0 : Math.max(delayMs, MIN_DELAY_MS)), run);
     return () => {
       event.run = null;
     };
@@ -25,10 +25,10 @@ export class VirtualTime extends Scheduler {
   /** Runs until `done` (checked after each event) or for `ms`. */
   async run(ms: number, done: () => boolean = () => false): Promise<void> {
     const endMs = this.nowMs + ms;
-    await settle();
+    await flushMicrotasks();
     while (!done() && this.nextEventMs() <= endMs) {
       this.step();
-      await settle();
+      await flushMicrotasks();
     }
     if (!done()) this.nowMs = Math.max(this.nowMs, endMs);
   }
@@ -36,8 +36,8 @@ export class VirtualTime extends Scheduler {
   /** Runs until the promise settles, at most `ms`. */
   async settled<T>(promise: Promise<T>, ms = 60_000): Promise<T> {
     let done = false;
-    const mark = (): void => void (done = true);
-    promise.then(mark, mark);
+    const markSettled = (): void => void (done = true);
+    promise.then(markSettled, markSettled);
     await this.run(ms, () => done);
     if (!done) throw new Error(`nothing settled within ${ms} virtual ms`);
     return promise;
@@ -45,6 +45,6 @@ export class VirtualTime extends Scheduler {
 }
 
 /** Lets every promise that can go on do so. */
-function settle(): Promise<void> {
+function flushMicrotasks(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

@@ -1,0 +1,86 @@
+/** Builds the status reports, beacons and rejections that fake nodes send to a client. */
+
+import type { Address } from "../../../src/base/hosts.ts";
+import type { Rejection } from "../../../src/client/call.ts";
+import type { Beacon } from "../../../src/discovery/beacon.ts";
+import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
+import type { RejectionCode } from "../../../src/protocol/responses.ts";
+import type { NodeReport, PeerReport } from "../../../src/protocol/status-report.ts";
+import type { Member } from "../../../src/raft/types.ts";
+import { keyTagOf, unauthenticatedKey } from "../../../src/transport/key.ts";
+import { beaconOf } from "../discovery/discovery-fixture.ts";
+import { REPORT } from "../fuzz/sample-frames.ts";
+
+export const KEY = unauthenticatedKey("raft");
+
+/** The ID of the cluster to which all sample nodes belong by default. */
+export const CLUSTER_ID = "5f".repeat(16);
+
+export function incarnationOf(id: number): string {
+  return id.toString(16).padStart(32, "0");
+}
+
+export function memberOf(id: number, role: Member["role"] = "voter"): Member {
+  return { id, incarnation: incarnationOf(id), role };
+}
+
+/** A follower of node 1 that is well, and whom it hears. */
+export function nodeReportOf(id: number, fields: Partial<NodeReport> = {}): NodeReport {
+  return {
+    ...REPORT,
+    cluster: "raft",
+    clusterId: CLUSTER_ID,
+    id,
+    incarnation: incarnationOf(id),
+    bootId: incarnationOf(id + 100),
+    role: "follower",
+    term: 2,
+    leaderSinceMs: null,
+    lastIndex: 57,
+    commitIndex: 57,
+    retention: { index: 0, policy: { bytes: null, ageMs: null } },
+    configuration: { index: 0, members: [1, 2, 3].map((member) => memberOf(member)) },
+    address: addressOf(id),
+    userHost: `ana@lab-0${id}`,
+    warnings: [],
+    peers: [],
+    ...fields,
+  };
+}
+
+export function peerReportOf(id: number, fields: Partial<PeerReport> = {}): PeerReport {
+  return {
+    id,
+    incarnation: incarnationOf(id),
+    userHost: `ana@lab-0${id}`,
+    address: addressOf(id),
+    rttMs: 0.3,
+    lastContactMs: 12,
+    lastContactWallMs: 5,
+    stopped: false,
+    dataDir: null,
+    matchIndex: 57,
+    term: 2,
+    member: true,
+    successor: undefined,
+    ...fields,
+  };
+}
+
+export function addressOf(id: number): Address {
+  return { host: `10.0.0.${id}`, port: 7400 + id };
+}
+
+export function discoveredNodeOf(id: number, fields: Partial<Beacon> = {}): DiscoveredNode {
+  const state = { type: "member", term: 1, leader: null } as const;
+  const beacon = beaconOf(id, { keyTag: keyTagOf(KEY), state, ...fields });
+  return { beacon, address: addressOf(id), receivedMs: 0 };
+}
+
+export function rejectionOf(
+  code: RejectionCode,
+  text = "",
+  { leader = null, number = null }: Partial<Pick<Rejection, "leader" | "number">> = {},
+): Rejection {
+  return { type: "rejected", code, text, leader, number };
+}
