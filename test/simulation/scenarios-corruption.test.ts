@@ -49,9 +49,9 @@ function cutPowerAndCorrupt({ other, common }: Roles): void {
 
 describe("a node with corrupt log entries", () => {
   // The seed decides which unsynced writes survive the power cut. The test must catch a node that
-  // removes its corruption marker too early (a bug in test/mutation/bugs.ts). That bug shows only if
-  // the removal survives and the batch is lost, which is true for more than half of all seeds. Using
-  // eight seeds keeps the test effective when the timing changes.
+  // removes its corruption marker too early (a bug in test/mutation/bugs.ts). That bug shows only
+  // if the removal survives and the batch is lost, which is true for more than half of all seeds.
+  // Using eight seeds keeps the test effective when the timing changes.
   it.each([1, 2, 3, 4, 5, 6, 7, 8])(
     "does not vote after a power cut if the replacement entries were committed but not yet synced (seed %d)",
     async (seed) => {
