@@ -1,5 +1,5 @@
 /**
- * Runs each fuzzer briefly, and checks two edge cases of the storage decoders. test/chaos/fuzz.ts
+ * Runs each fuzzer briefly, and checks two edge cases of the storage decoders. The `fuzz` campaign
  * runs the same fuzzers for longer.
  */
 

@@ -234,7 +234,8 @@ export const BUGS: readonly Bug[] = [
     file: "src/node/replica/lease-manager.ts",
     find: "    this.#deps.reads.handleRequest(\n",
     replace:
-      '    ((_: null, respond: Respond, _nowMs: number) => respond({ type: "readIndex", index: 0, term: 0 }))(\n',
+      "    ((_: null, respond: Respond, _nowMs: number) =>\n" +
+      '      respond({ type: "readIndex", index: 0, term: 0 }))(\n',
     detectedBy: ["test/unit/node/replica/lease-manager.test.ts"],
   },
   {

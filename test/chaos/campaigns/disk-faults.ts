@@ -13,7 +13,7 @@ import { formatNumber } from "../campaign.ts";
 import { nowNs } from "../recorder.ts";
 import { DISK_FAILURE_EXIT, waitForProgress } from "../round.ts";
 
-/** The upper bound for the number of the first system call that fails, counted per thread. */
+/** A fault starts at the Nth matching system call of a thread. This is the maximum of N. */
 const MAX_FAILING_CALL = 12;
 const EXIT_TIMEOUT_MS = 20_000;
 /**

@@ -23,14 +23,13 @@ const TARGET_P99_MS = 1_500;
 const REQUIREMENT =
   "The median is below 400 ms and the 99th percentile is below 1.5 s. In CI, the median is below 600 ms.";
 
-const percentilesOf = (latenciesMs: readonly number[]) =>
-  [0.5, 0.99, 1].map((fraction) => Math.round(quantile(latenciesMs, fraction))) as [
-    number,
-    number,
-    number,
-  ];
-/** The campaign that measures failover time. */
+/** Returns the median, the 99th percentile and the maximum, rounded to whole milliseconds. */
+function percentilesOf(latenciesMs: readonly number[]): [number, number, number] {
+  const percentile = (fraction: number) => Math.round(quantile(latenciesMs, fraction));
+  return [percentile(0.5), percentile(0.99), percentile(1)];
+}
 
+/** The campaign that measures failover time. */
 export const failoverCampaign = defineClusterCampaign({
   name: "failover",
   title: "Failover time",
@@ -63,13 +62,13 @@ export const failoverCampaign = defineClusterCampaign({
   },
   async prepareFaults({ nodes, recorder, random, defer }, latenciesMs) {
     const client = await nodes.client();
-    let inFlight = 1;
+    let activeSenders = 1;
     /**
      * Creates the step of one sender. A sender is idle if its number is not below the current
      * number of entries to keep in flight.
      */
     const worker = (sender: number) => (sequence: number) => {
-      if (sender >= inFlight) return sleep(10);
+      if (sender >= activeSenders) return sleep(10);
       const entry = `${sender}.${sequence}`.padEnd(20 + Math.floor(random() * 100), "x");
       return recorder.send(client, "loop", [entry], { timeoutMs: SEND_TIMEOUT_MS });
     };
@@ -77,7 +76,7 @@ export const failoverCampaign = defineClusterCampaign({
     runInLoops(defer, workers);
     await recorder.nextSend(() => true, RECOVERY_TIMEOUT_MS);
     return async () => {
-      inFlight = 1 + Math.floor(random() * MAX_IN_FLIGHT);
+      activeSenders = 1 + Math.floor(random() * MAX_IN_FLIGHT);
       await sleep(MIN_KILL_DELAY_MS + random() * KILL_DELAY_JITTER_MS);
       const leader = await nodes.leader();
       const next = recorder.nextSend(({ term }) => (term ?? 0) > leader.term, RECOVERY_TIMEOUT_MS);
