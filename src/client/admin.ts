@@ -263,8 +263,6 @@ export class AdminClient extends LeaseClientBase {
     });
   }
 
-  // ------------------------------------------------------------------------------------------
-
   /**
    * Stops the node that is the leader at the time of the call. A retransmission never stops a later
    * leader.

@@ -154,11 +154,11 @@ export class ClusterBinding {
     if (response.type !== "leader") return false;
     if (response.leader !== null) return isSuperseded(node);
     if (!this.isContested) return false;
-    const { bootstrapRecord: founding, successors: children } = node.remote.hello;
+    const { bootstrapRecord, successors } = node.remote.hello;
     return this.#activeNodes().some(
       (other) =>
-        whichIsSuccessor(other.remote.hello.bootstrapRecord, founding) === 0 &&
-        !children.some(({ clusterId }) => clusterId === clusterOf(other)),
+        whichIsSuccessor(other.remote.hello.bootstrapRecord, bootstrapRecord) === 0 &&
+        !successors.some(({ clusterId }) => clusterId === clusterOf(other)),
     );
   }
 

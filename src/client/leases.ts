@@ -352,8 +352,8 @@ export class LeaseClientBase {
     }
   }
 
-  #request(ask: LeaseRequest, deadlineMs = this.deadlineMs(), options?: RpcOptions) {
-    return this.rpc.request({ type: "leases", operation: ask }, "leader", deadlineMs, options);
+  #request(request: LeaseRequest, deadlineMs = this.deadlineMs(), options?: RpcOptions) {
+    return this.rpc.request({ type: "leases", operation: request }, "leader", deadlineMs, options);
   }
 }
 

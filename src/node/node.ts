@@ -228,7 +228,7 @@ export class RaftNode implements RunningNode {
       ...(discovery === null ? [] : bootstrapper.diagnose(discovery.report())),
       // A node that is shutting down does not report unresponsive members.
       ...(shutdown.isShuttingDown ? [] : (this.#memberWatch?.check(nowMs) ?? [])),
-      ...(this.#replica?.facts ?? []),
+      ...(this.#replica?.diagnostics ?? []),
       ...description.diagnostics,
     ];
   }

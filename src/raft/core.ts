@@ -46,7 +46,7 @@ import type {
   ProposeResult,
   Role,
   TermRun,
-  TransferResult,
+  TransferStartResult,
   WriteId,
 } from "./types.ts";
 
@@ -238,7 +238,7 @@ export class Core {
    *
    * @param to - The ID of the transferee, or null to let the leader choose the most suitable voter.
    */
-  transferLeadership(to: NodeId | null, nowMs: MonotonicMs): TransferResult {
+  transferLeadership(to: NodeId | null, nowMs: MonotonicMs): TransferStartResult {
     this.#advanceTime(nowMs);
     const { leadership } = this.#state;
     if (leadership === null) return { ok: false, reason: "the node is not the leader", to: null };

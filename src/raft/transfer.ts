@@ -10,7 +10,7 @@ import type { TimeoutNow } from "./messages.ts";
 import { type Progress, MAX_RETRY_MS, MIN_RETRY_MS } from "./progress.ts";
 import { becomeCandidate } from "./roles.ts";
 import { type CoreState, type LeaderState, nextRound, send } from "./state.ts";
-import type { TransferResult } from "./types.ts";
+import type { TransferStartResult } from "./types.ts";
 
 /**
  * Starts a leadership transfer.
@@ -22,7 +22,7 @@ export function beginTransfer(
   state: CoreState,
   leadership: LeaderState,
   requestedId: NodeId | null,
-): TransferResult {
+): TransferStartResult {
   if (leadership.transfer !== null) {
     const { transferee: to } = leadership.transfer;
     return { ok: false, reason: `a leadership transfer to node ${to} is already in progress`, to };

@@ -180,7 +180,7 @@ export type ConfigurationResult =
     };
 
 /** The result of `Core.transferLeadership`. */
-export interface TransferResult {
+export interface TransferStartResult {
   /** True if this call started a leadership transfer. */
   readonly ok: boolean;
   /** An explanation for the user. */

@@ -22,10 +22,10 @@ import { listSegmentNames } from "./log/file-names.ts";
 import { findLog } from "./log/find-segments.ts";
 import { createLog, recoverLog } from "./log/recovery.ts";
 import { LogStore } from "./log/store.ts";
-import type { LogOptions } from "./types.ts";
+import type { LogStoreOptions } from "./types.ts";
 
 /** The options of `createStore` and `openStore`. */
-export interface StoreOptions extends LogOptions {
+export interface StoreOptions extends LogStoreOptions {
   readonly bootstrapRecord: BootstrapRecord;
   /**
    * Whether this node is an initial member. Only an initial member appends the first entry of a

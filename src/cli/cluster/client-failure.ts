@@ -82,8 +82,8 @@ export function explainClientError(
     const suspension = targetNodeId === null ? undefined : suspended.get(targetNodeId);
     if (suspension !== undefined) lines.push(asParagraph(`node ${targetNodeId} is ${suspension}`));
     else if (status !== null) {
-      const facts = diagnoseCluster(status, suspended);
-      const reasons = facts.filter(({ type }) => NO_LEADER_CAUSES.has(type));
+      const diagnostics = diagnoseCluster(status, suspended);
+      const reasons = diagnostics.filter(({ type }) => NO_LEADER_CAUSES.has(type));
       lines.push(...formatDiagnosticParagraphs(reasons, status, suggestions));
     }
   }
@@ -112,7 +112,12 @@ export function summarizeLocalNodes(
     .map(({ directory }) => readInitialVoters(directory))
     .find((ids) => ids !== null);
   const [{ cluster } = { cluster: "" }] = nodes;
-  const sharedHints = suggestionsForLocalCluster(cluster, initialVoters ?? [], nodes, suggestions);
+  const localSuggestions = suggestionsForLocalCluster(
+    cluster,
+    initialVoters ?? [],
+    nodes,
+    suggestions,
+  );
   const suspended = describeSuspendedNodes(nodes, cluster);
   return nodes.flatMap((node): LocalNodeSummary | [] => {
     const { id, lock, directory, dataDir } = node;
@@ -130,7 +135,7 @@ export function summarizeLocalNodes(
       entries === null
         ? ""
         : `\nIts data directory${where} has ${formatEntryCount(entries)}${used}.`;
-    const startCommand = (sharedHints ?? suggestions).up(node);
+    const startCommand = (localSuggestions ?? suggestions).up(node);
     return {
       text: `${name} on this machine, but is not running${contents}`,
       startCommand,

@@ -16,7 +16,7 @@ import {
   formatAppendResult,
   formatAppendSummary,
 } from "../output/entries.ts";
-import type { ClientSession } from "./with-client.ts";
+import type { CommandClient } from "./with-client.ts";
 
 /**
  * The maximum number of unacknowledged batches. They belong to one client session, so the cluster
@@ -41,8 +41,8 @@ const SKIPPED_EXPLANATION =
   "that an earlier run already appended with this request ID. The cluster can no longer report the indexes or compare the contents with this input.";
 
 /** The parts of a client session that {@link StdinSender} uses. */
-export type SenderSession = Pick<ClientSession, "suggestions" | "timeoutMs" | "explain"> & {
-  readonly client: Pick<ClientSession["client"], "send">;
+export type SenderSession = Pick<CommandClient, "suggestions" | "timeoutMs" | "explain"> & {
+  readonly client: Pick<CommandClient["client"], "send">;
 };
 
 /**

@@ -14,11 +14,11 @@ import {
   type LocalNode,
   signalNode,
 } from "../host/local-nodes.ts";
-import type { ClientSession } from "./with-client.ts";
+import type { CommandClient } from "./with-client.ts";
 
 /** The client and the knowledge about the cluster that {@link stopNode} works with. */
 interface StopNodeOptions {
-  readonly session: ClientSession;
+  readonly session: CommandClient;
   /** The status of the cluster before the node is stopped, or null if it is unavailable. */
   readonly status: ClusterStatus | null;
   /** The nodes of the cluster that run on this machine. */

@@ -40,7 +40,9 @@ export function formatUnreachable(
   const messageContext = commandMessageContext(details.cluster, suggestions);
   return [
     ...formatSearchMethods(details),
-    ...details.diagnostics.map((fact) => asParagraph(formatDiagnostic(fact, messageContext))),
+    ...details.diagnostics.map((diagnostic) =>
+      asParagraph(formatDiagnostic(diagnostic, messageContext)),
+    ),
     ...formatOtherClusters(details, suggestions),
     ...localNodes.map((node) => asParagraph(node.text)),
     ...formatNextSteps(details, localNodes, argv, suggestions),
@@ -58,10 +60,10 @@ function formatSearchMethods({ interfaces, methods: ways }: UnreachableDetails):
 }
 
 function formatOtherClusters(
-  { discovered: heard, cluster }: UnreachableDetails,
+  { discovered, cluster }: UnreachableDetails,
   suggestions: CommandSuggestions,
 ): readonly string[] {
-  const others = heard.filter((other) => other.cluster !== cluster);
+  const others = discovered.filter((other) => other.cluster !== cluster);
   if (others.length === 0) return [];
   const names = others.map((other) => `"${other.cluster}" (${formatClusterState(other)})`);
   return [
@@ -79,7 +81,7 @@ export function formatClusterState({ leader, waitingFor }: DiscoveredCluster): s
 }
 
 function formatNextSteps(
-  { seconds, diagnostics: facts, hasNodeKey }: UnreachableDetails,
+  { seconds, diagnostics, hasNodeKey }: UnreachableDetails,
   localNodes: readonly LocalNodeSummary[],
   [name = "", ...rest]: readonly string[],
   suggestions: CommandSuggestions,
@@ -99,7 +101,7 @@ function formatNextSteps(
   }
   // If a diagnostic identifies the cause, it has its own advice, and starting a node or specifying
   // an address would not help.
-  const isCauseKnown = facts.some(({ type }) => type !== "discovery failed");
+  const isCauseKnown = diagnostics.some(({ type }) => type !== "discovery failed");
   const stopped = localNodes.flatMap(({ startCommand }) => startCommand ?? []);
   const startCommands = [...new Set(stopped)];
   const nodes = stopped.length > 1 ? "these nodes" : "this node";

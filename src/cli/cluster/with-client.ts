@@ -26,7 +26,7 @@ const WAIT_NOTICE_DELAY_MS = 1_200;
 export const CLIENT_FLAGS = pickFlags("cluster", "key-file", "verbose", "peers", "timeout");
 
 /** An open client, together with the settings that it was opened with. */
-export interface ClientSession {
+export interface CommandClient {
   readonly client: RaftClient;
   readonly cluster: string;
   /** The authentication mode: "key" if a cluster key is in use, or "open" if not. */
@@ -74,7 +74,7 @@ interface WithClientOptions {
 export async function withClient<Code extends number = ExitCode>(
   args: ArgumentReader,
   context: CommandContext,
-  task: (session: ClientSession) => Promise<Code>,
+  task: (session: CommandClient) => Promise<Code>,
   {
     defaultTimeoutMs = CLIENT_TIMEOUT_MS,
     targetNodeId = null,

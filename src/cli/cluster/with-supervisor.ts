@@ -19,7 +19,7 @@ import {
   reportOutcome,
 } from "../output/supervisor-messages.ts";
 import { clusterVariables, inheritedLock } from "./inherited-cluster.ts";
-import { type ClientSession, withClient } from "./with-client.ts";
+import { type CommandClient, withClient } from "./with-client.ts";
 
 /** The user's program, and the name of the lock, run-once job or consumer under which it runs. */
 export interface SupervisedProgram extends Program {
@@ -51,7 +51,7 @@ export async function withSupervisor(
   const isQuiet =
     !program.isBoundToLease && !terminal.stderrIsTerminal && !args.isEnabled("verbose");
   const printProgress = isQuiet ? () => {} : (line: string) => terminal.printMessage(line);
-  const supervise = async (session: ClientSession): Promise<number> => {
+  const supervise = async (session: CommandClient): Promise<number> => {
     const { client, cluster, suggestions } = session;
     if (inheritedLock(cluster, machine.environment) === program.name)
       throw new CommandError(

@@ -25,7 +25,7 @@ import {
   PREDECESSOR_REASON,
 } from "../../storage/offline/backup.ts";
 import { FLAGS } from "../args/options.ts";
-import { CLIENT_FLAGS, type ClientSession, withClient } from "../cluster/with-client.ts";
+import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError } from "../exit-codes.ts";
 import { CORRUPT_BACKUP_ADVICE } from "../host/offline-log.ts";
@@ -124,7 +124,7 @@ function formatJson(cluster: string, directory: string, result: BackupResult): s
 /** Starts or extends the backup in `directory`. */
 async function backUp(
   directory: string,
-  { client, cluster, suggestions }: ClientSession,
+  { client, cluster, suggestions }: CommandClient,
   context: CommandContext,
 ): Promise<BackupResult> {
   // Wait for a leader first. If none is elected, the error from this call explains the cause.

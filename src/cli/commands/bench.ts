@@ -13,7 +13,7 @@ import { systemEntropy } from "../../os/entropy.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { BENCH, CLIENT_TIMEOUT_MS, ENTRY_TIMEOUT_FLAG, pickFlags } from "../args/options.ts";
 import { parseSeconds } from "../args/values.ts";
-import { CLIENT_FLAGS, type ClientSession, withClient } from "../cluster/with-client.ts";
+import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
@@ -112,7 +112,7 @@ export function readBenchOptions(args: ArgumentReader): BenchOptions {
 }
 
 async function runBenchmark(
-  session: ClientSession,
+  session: CommandClient,
   options: BenchOptions,
   args: ArgumentReader,
   context: CommandContext,
@@ -160,7 +160,7 @@ async function readLastEntryIndex({
   client,
   isTimeoutSpecified,
   timeoutMs,
-}: ClientSession): Promise<number> {
+}: CommandClient): Promise<number> {
   let last = 0;
   const readTimeoutMs = isTimeoutSpecified ? timeoutMs : CLIENT_TIMEOUT_MS;
   for await (const { index } of client.log({ last: 1, timeoutMs: readTimeoutMs })) last = index;
@@ -199,7 +199,7 @@ function showPhase(phase: string, { terminal }: CommandContext): void {
  * @throws {CommandError} If the verification found a problem, or the benchmark failed.
  */
 async function reportResult(
-  session: ClientSession,
+  session: CommandClient,
   options: BenchOptions,
   result: BenchResult,
   failure: unknown,

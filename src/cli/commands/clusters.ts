@@ -8,7 +8,7 @@ import { labeled, shortId } from "../../diagnostics/format.ts";
 import { DEFAULT_TIMINGS, formatTimingFlags } from "../../node/types.ts";
 import { DEFAULT_CLUSTER, customFlag, FLAGS } from "../args/options.ts";
 import { formatClusterState } from "../cluster/unreachable-message.ts";
-import { CLIENT_FLAGS, type ClientSession, withClient } from "../cluster/with-client.ts";
+import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import {
@@ -56,7 +56,7 @@ export const clustersCommand: RaftCommand = {
   examples: [["clusters", "Show the name, leader and nodes of each cluster"]],
   exitCodes: [3, 130],
   async run(args, context) {
-    const show = async (session: ClientSession): Promise<ExitCode> => {
+    const show = async (session: CommandClient): Promise<ExitCode> => {
       const discovered = await session.client.clusters();
       if (discovered.length === 0)
         throw new CommandError("no cluster was discovered on this network", 3, { clusters: [] });
@@ -121,7 +121,7 @@ function hasDuplicateName(
 /** Queries the nodes of clusters that share a name. Omits clusters whose key this client lacks. */
 async function findConflicts(
   discovered: readonly DiscoveredCluster[],
-  { client, cluster: ownName, suggestions: ownSuggestions }: ClientSession,
+  { client, cluster: ownName, suggestions: ownSuggestions }: CommandClient,
 ): Promise<readonly NameConflict[]> {
   const duplicates = discovered.filter(
     (candidate) => candidate.clusterId !== null && hasDuplicateName(candidate, discovered),

@@ -14,7 +14,7 @@ import {
 import { localHosts } from "../../os/host.ts";
 import { CLIENT_TIMEOUT_MS, pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { parseHttpAddress } from "../args/values.ts";
-import { CLIENT_FLAGS, type ClientSession, withClient } from "../cluster/with-client.ts";
+import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { readTokenFile, type TokenFile } from "../host/token-file.ts";
@@ -60,7 +60,7 @@ export const httpCommand: RaftCommand = {
     const parent = connectToParent(context);
     const id = parent?.nodeId ?? null;
     const node = parent === null || id === null ? null : { id, snapshot: parent.requestSnapshot };
-    const serve = async ({ client, cluster, auth, explain }: ClientSession): Promise<ExitCode> => {
+    const serve = async ({ client, cluster, auth, explain }: CommandClient): Promise<ExitCode> => {
       const logOptions = { ...logging, node: id, cluster };
       const log = openLogger(logOptions, context);
       // Under `raft up --http`, the output cannot block, because the parent process always reads

@@ -9,7 +9,7 @@ import { leaderJson } from "../../client/json.ts";
 import type { LeaderInfo } from "../../client/types.ts";
 import { CLIENT_TIMEOUT_MS, customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";
-import { CLIENT_FLAGS, withClient, type ClientSession } from "../cluster/with-client.ts";
+import { CLIENT_FLAGS, withClient, type CommandClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
 
@@ -67,7 +67,7 @@ export const leaderCommand: RaftCommand = {
       const isLastAttempt = !shouldWait || remainingMs < 2 * attemptMs;
       const timeoutMs = isLastAttempt ? Math.max(0, remainingMs) : attemptMs;
       const reportsLongWait = attemptMs === CLIENT_TIMEOUT_MS;
-      const show = async ({ client }: ClientSession): Promise<ExitCode> => {
+      const show = async ({ client }: CommandClient): Promise<ExitCode> => {
         const leader = await client.leader(shouldWait ? { wait: true, timeoutMs } : {});
         const text = args.isEnabled("json")
           ? JSON.stringify(leaderJson(leader))

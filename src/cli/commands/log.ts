@@ -7,7 +7,7 @@ import type { LogEntry, LogPage } from "../../client/types.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, pickFlags } from "../args/options.ts";
 import { parseIndex, parseNodeId } from "../args/values.ts";
-import { CLIENT_FLAGS, withClient, type ClientSession } from "../cluster/with-client.ts";
+import { CLIENT_FLAGS, withClient, type CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
 import { type LogSelection, readOfflineLog } from "../host/offline-log.ts";
@@ -69,7 +69,7 @@ export const logCommand: RaftCommand = {
     args.throwIfInvalid();
     if (offlineDirectory !== null)
       return printEntries(readOfflineLog(offlineDirectory, options, context), args, context);
-    const show = (session: ClientSession): Promise<ExitCode> => {
+    const show = (session: CommandClient): Promise<ExitCode> => {
       const { client, timeoutMs } = session;
       const onUnavailable = createAvailabilityReporter(session, context);
       const from = options.from ?? "oldest";

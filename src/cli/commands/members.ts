@@ -13,7 +13,7 @@ import { memberOf } from "../../raft/membership.ts";
 import type { Configuration } from "../../raft/types.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";
-import { CLIENT_FLAGS, withClient, type ClientSession } from "../cluster/with-client.ts";
+import { CLIENT_FLAGS, withClient, type CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { formatStatusReport } from "../output/status-report.ts";
 
@@ -109,7 +109,7 @@ export const membersCommand: RaftCommand = {
  * configuration.
  */
 async function changeMembership(
-  { client, timeoutMs, isTimeoutSpecified }: ClientSession,
+  { client, timeoutMs, isTimeoutSpecified }: CommandClient,
   action: MemberAction,
   id: NodeId,
   learner: boolean,

@@ -33,7 +33,7 @@ import { recover } from "../../storage/offline/restore.ts";
 import { verifyDirectory } from "../../storage/offline/verify.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { stopNode } from "../cluster/stop-node.ts";
-import { CLIENT_FLAGS, type ClientSession, withClient } from "../cluster/with-client.ts";
+import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import { type CommandContext, type RaftCommand, formatCommandLine } from "../command.ts";
 import { promptUser } from "../confirmation.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
@@ -88,7 +88,7 @@ export const recoverCommand: RaftCommand = {
   exitCodes: [4, 7, 8, 130],
   hasSideEffects: true,
   async run(args, context) {
-    const run = (session: ClientSession): Promise<ExitCode> =>
+    const run = (session: CommandClient): Promise<ExitCode> =>
       recoverCluster(session, args.text("data-dir"), args.isEnabled("yes"), context, {
         discardsCorrupt: args.isEnabled("discard-corrupt"),
         ignoresNetwork: args.isEnabled("ignore-network"),
@@ -114,7 +114,7 @@ interface Survivor {
  * @throws {CommandError} If the recovery is unnecessary, unsafe or impossible.
  */
 export async function recoverCluster(
-  session: ClientSession,
+  session: CommandClient,
   dataDir: string | null,
   isConfirmed: boolean,
   context: CommandContext,
@@ -239,7 +239,7 @@ function formatLogEnd({ lastTerm, lastIndex }: LogEnd): string {
 async function fetchLeaderlessStatus({
   client,
   cluster,
-}: ClientSession): Promise<ClusterStatus | null> {
+}: CommandClient): Promise<ClusterStatus | null> {
   const discovered = await client.clusters();
   const [leader] = discovered.flatMap((candidate) =>
     candidate.cluster === cluster ? (candidate.leader ?? []) : [],
@@ -325,7 +325,7 @@ function isSameSubnet(first: string, second: string, netmask: string): boolean {
 function checkRecoveryIsNeeded(
   { node, identity, data }: Survivor,
   status: ClusterStatus | null,
-  { cluster, suggestions }: ClientSession,
+  { cluster, suggestions }: CommandClient,
 ): void {
   if (status === null) return;
   const { reachableVoters, voters } = status;
@@ -367,7 +367,7 @@ function checkRecoveryIsNeeded(
 function checkCorruption(
   node: LocalNode,
   discardsCorrupt: boolean,
-  { suggestions }: ClientSession,
+  { suggestions }: CommandClient,
   context: CommandContext,
 ): void {
   const { terminal, executable } = context;
@@ -447,7 +447,7 @@ function formatRemainingNodes(
   best: Survivor,
   survivors: readonly Survivor[],
   status: ClusterStatus | null,
-  { cluster, suggestions }: ClientSession,
+  { cluster, suggestions }: CommandClient,
 ): readonly string[] {
   const localLines = survivors.map(({ node: { id }, data }) => {
     const used = data.lastUsedMs === null ? "" : `, last used ${formatDayAndTime(data.lastUsedMs)}`;

@@ -27,7 +27,7 @@ import { type FileReport, verifyDirectory } from "../../storage/offline/verify.t
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { DEFAULT_CLUSTER, customFlag, FLAGS } from "../args/options.ts";
 import { parseClusterName, parseNodeId } from "../args/values.ts";
-import { CLIENT_FLAGS, type ClientSession, withClient } from "../cluster/with-client.ts";
+import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
 import { successorNotes } from "../help/successor-notes.ts";
@@ -82,7 +82,7 @@ export const restoreCommand: RaftCommand = {
       args.problems.push(
         "--id is required: specify the ID of the restored node, for example --id 1",
       );
-    const run = (session: ClientSession): Promise<ExitCode> =>
+    const run = (session: CommandClient): Promise<ExitCode> =>
       restoreCluster(id, args, session, context);
     const { machine } = context;
     const original = readOriginalName(absolutePath(machine, args.positionals[0] ?? ""));
@@ -96,7 +96,7 @@ export const restoreCommand: RaftCommand = {
 async function restoreCluster(
   id: NodeId,
   args: ArgumentReader,
-  { client, cluster, keyPath, suggestions: defaultSuggestions }: ClientSession,
+  { client, cluster, keyPath, suggestions: defaultSuggestions }: CommandClient,
   context: CommandContext,
 ): Promise<ExitCode> {
   const { machine, clock, terminal } = context;

@@ -14,7 +14,7 @@ import { connectedInterfaces } from "../../os/host.ts";
 import type { Response } from "../../protocol/responses.ts";
 import { clusterIdOf } from "../../storage/directory/cluster-id.ts";
 import { FLAGS } from "../args/options.ts";
-import { CLIENT_FLAGS, type ClientSession, withClient } from "../cluster/with-client.ts";
+import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { promptUser } from "../confirmation.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
@@ -51,14 +51,14 @@ export const resumeCommand: RaftCommand = {
   exitCodes: [3, 4, 5, 8, 130],
   hasSideEffects: true,
   async run(args, context) {
-    const run = (session: ClientSession): Promise<ExitCode> =>
+    const run = (session: CommandClient): Promise<ExitCode> =>
       resume(session, args.isEnabled("yes"), args.loopbackOnly(), context);
     return withClient(args, context, run, { reportsLongWait: false });
   },
 };
 
 async function resume(
-  session: ClientSession,
+  session: CommandClient,
   isConfirmed: boolean,
   isLoopbackOnly: boolean,
   context: CommandContext,
@@ -136,7 +136,7 @@ function awaitedSuccessorIds({ hello }: SurveyedNode): readonly ClusterId[] {
 function checkSuccessorsAreGone(
   successors: readonly ClusterId[],
   survey: Survey,
-  { suggestions }: ClientSession,
+  { suggestions }: CommandClient,
   { machine }: CommandContext,
 ): void {
   const running = successors.find((id) => survey.hasDiscovered(id));

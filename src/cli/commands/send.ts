@@ -13,7 +13,7 @@ import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { inheritedLock } from "../cluster/inherited-cluster.ts";
 import { type SenderSession, StdinSender } from "../cluster/stdin-sender.ts";
-import { CLIENT_FLAGS, type ClientSession, withClient } from "../cluster/with-client.ts";
+import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, UsageError, exitCodeOf } from "../exit-codes.ts";
 import { readUserFile } from "../host/key-file.ts";
@@ -89,7 +89,7 @@ export const sendCommand: RaftCommand = {
       args.problems.push("--if-last cannot be used when entries are read from standard input (-)");
     args.throwIfInvalid();
     const entries = file === null ? positionals : readEntryFile(file, context.machine);
-    const append = (session: ClientSession): Promise<ExitCode> => {
+    const append = (session: CommandClient): Promise<ExitCode> => {
       const bound = bindToLock(session, context.machine);
       return readsStdin
         ? new StdinSender(bound, args, context, requestId).run()
@@ -106,7 +106,7 @@ export const sendCommand: RaftCommand = {
  * Returns a session whose appends succeed only while a lock is held, if this command runs inside
  * `raft lock` or `raft consume`. A lock of a different cluster is ignored.
  */
-function bindToLock(session: ClientSession, { environment }: HostEnvironment): SenderSession {
+function bindToLock(session: CommandClient, { environment }: HostEnvironment): SenderSession {
   const name = inheritedLock(session.cluster, environment);
   if (name === null) return session;
   const { RAFT_LOCK_TOKEN: text = "" } = environment;

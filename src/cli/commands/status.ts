@@ -5,7 +5,7 @@ import type { ClusterStatus } from "../../client/types.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import { sleep, systemClock } from "../../os/clock.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
-import { CLIENT_FLAGS, withClient, type ClientSession } from "../cluster/with-client.ts";
+import { CLIENT_FLAGS, withClient, type CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { formatNameConflict, summarizeClusters } from "../output/name-conflict.ts";
@@ -70,7 +70,7 @@ export const statusCommand: RaftCommand = {
   async run(args, context) {
     const asJson = args.isEnabled("json");
     const isWatch = args.isEnabled("watch");
-    const show = async (session: ClientSession): Promise<ExitCode> => {
+    const show = async (session: CommandClient): Promise<ExitCode> => {
       if (isWatch) return watch(session, context, asJson);
       const status = await fetchStatus(session);
       await context.terminal.writeOutput(
@@ -91,7 +91,7 @@ async function fetchStatus({
   client,
   cluster,
   suggestions,
-}: ClientSession): Promise<ClusterStatus> {
+}: CommandClient): Promise<ClusterStatus> {
   try {
     return await client.status();
   } catch (error) {
@@ -103,7 +103,7 @@ async function fetchStatus({
 }
 
 async function watch(
-  session: ClientSession,
+  session: CommandClient,
   context: CommandContext,
   asJson: boolean,
 ): Promise<ExitCode> {
@@ -132,7 +132,7 @@ async function watch(
  * message instead, so that the command keeps running.
  */
 async function fetchStatusText(
-  session: ClientSession,
+  session: CommandClient,
   context: CommandContext,
   asJson: boolean,
 ): Promise<string> {

@@ -17,7 +17,7 @@ import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeIdOr } from "../args/values.ts";
 import { stopNode } from "../cluster/stop-node.ts";
-import { CLIENT_FLAGS, withClient, type ClientSession } from "../cluster/with-client.ts";
+import { CLIENT_FLAGS, withClient, type CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
 import { findLocalNodes, filterRunningNodes, type LocalNode } from "../host/local-nodes.ts";
@@ -76,7 +76,7 @@ export const stopCommand: RaftCommand = {
     // choose among the clusters that have a node running on this machine.
     const isNodeSpecified = target !== null && target !== "all";
     const running = localNodes.flatMap(({ lock, cluster }) => (lock === null ? [] : cluster));
-    const stopOrRedirect = (session: ClientSession): Promise<ExitCode> =>
+    const stopOrRedirect = (session: CommandClient): Promise<ExitCode> =>
       stopNodes(target, localNodes, args, session, context).catch((error: unknown) => {
         throw target === "leader"
           ? error
@@ -99,7 +99,7 @@ async function stopNodes(
   target: NodeId | "leader" | "all" | null,
   localNodes: readonly LocalNode[],
   args: ArgumentReader,
-  session: ClientSession,
+  session: CommandClient,
   context: CommandContext,
 ): Promise<ExitCode> {
   const { machine, terminal, clock } = context;
@@ -181,7 +181,7 @@ function withOtherClusters(
   error: unknown,
   id: NodeId | null,
   localNodes: readonly LocalNode[],
-  { cluster, suggestions, explain }: ClientSession,
+  { cluster, suggestions, explain }: CommandClient,
 ): unknown {
   const running = [...new Set(localNodes.map((node) => node.cluster))]
     .flatMap((name) => filterRunningNodes(localNodes, name))
@@ -206,7 +206,7 @@ function withOtherClusters(
  * clusters have the same name.
  */
 async function tryFetchStatus(
-  { client, timeoutMs }: ClientSession,
+  { client, timeoutMs }: CommandClient,
   isLocal: boolean,
 ): Promise<ClusterStatus | RaftError> {
   const options = isLocal ? { timeoutMs: Math.min(timeoutMs, LOCAL_STATUS_TIMEOUT_MS) } : {};

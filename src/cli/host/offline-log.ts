@@ -81,10 +81,10 @@ export function withCorruptionReport<T>(directory: string, read: () => T, nextSt
 
 function corruptionError(
   directory: string,
-  damage: CorruptionError,
+  cause: CorruptionError,
   nextStep?: string,
 ): CommandError {
-  const corruption = formatCorruption(directory, damage, damage.message);
+  const corruption = formatCorruption(directory, cause, cause.message);
   return new CommandError(
     nextStep === undefined ? corruption : `${corruption}\n${nextStep}`,
     EXIT.corrupt,
@@ -103,7 +103,7 @@ export async function* readOfflineLog(
   context: CommandContext,
 ): AsyncGenerator<LogPage, void> {
   const { log, directory } = openOfflineLog(path, context, options.from);
-  const { firstIndex, lastIndex, corruption: damage } = log;
+  const { firstIndex, lastIndex, corruption: cause } = log;
   // Respond to read requests like a node that has committed every entry in its log.
   const handleRead = async ({
     from,
@@ -116,6 +116,6 @@ export async function* readOfflineLog(
     return { type: "records", ...read, commitIndex: lastIndex, staleMs: null };
   };
   yield* readLog(handleRead, { ...options, from: options.from ?? firstIndex });
-  if (damage !== null && (options.to ?? Infinity) > lastIndex)
-    throw corruptionError(directory, damage);
+  if (cause !== null && (options.to ?? Infinity) > lastIndex)
+    throw corruptionError(directory, cause);
 }

@@ -3,7 +3,7 @@
 import type { RaftError } from "../../client/errors.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import { formatTimeOfDay } from "../../os/clock.ts";
-import type { ClientSession } from "../cluster/with-client.ts";
+import type { CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
 import { createDatedPrinter } from "./terminal.ts";
 
@@ -13,7 +13,7 @@ import { createDatedPrinter } from "./terminal.ts";
  * the cluster unavailable, or null once the cluster responds.
  */
 export function createAvailabilityReporter(
-  { explain }: Pick<ClientSession, "explain">,
+  { explain }: Pick<CommandClient, "explain">,
   { terminal, clock }: Pick<CommandContext, "terminal" | "clock">,
 ): (reason: RaftError | null) => void {
   const print = createDatedPrinter(terminal, clock);

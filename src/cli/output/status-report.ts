@@ -11,7 +11,7 @@ import { labeled } from "../../diagnostics/format.ts";
 import { wrapAtWords } from "../../diagnostics/terminal-width.ts";
 import { connectedInterfaces, userAtHost } from "../../os/host.ts";
 import { clusterIdOf } from "../../storage/directory/cluster-id.ts";
-import type { ClientSession } from "../cluster/with-client.ts";
+import type { CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
 import {
   readLocalIdentity,
@@ -29,7 +29,7 @@ import { terminalColumns } from "./terminal.ts";
  */
 export function formatStatusReport(
   status: ClusterStatus,
-  { suggestions }: ClientSession,
+  { suggestions }: CommandClient,
   { machine }: CommandContext,
   asJson = false,
   removed: NodeId | null = null,

@@ -184,11 +184,12 @@ function diagnoseInitialVoters(
     (hello) => hello.bootstrapRecord === null && others.includes(hello.id),
   );
   const proposals = fresh.map(({ id, initialVoters }) => ({ id, initialVoters }));
-  const said = groupByInitialVoters([
+  const voterGroups = groupByInitialVoters([
     { id: state.id, initialVoters: state.initialVoters },
     ...proposals,
   ]);
-  if (said.length > 1) diagnostics.push({ type: "initial members mismatch", groups: said });
+  if (voterGroups.length > 1)
+    diagnostics.push({ type: "initial members mismatch", groups: voterGroups });
   for (const peer of fresh) {
     if (!isSameIds(peer.initialVoters, state.initialVoters)) continue;
     for (const id of others) {

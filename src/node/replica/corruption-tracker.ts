@@ -119,9 +119,9 @@ export class CorruptionTracker {
   }
 
   /** The diagnostics that tell the operator about corrupt or repaired entries and headers. */
-  get facts(): readonly Diagnostic[] {
+  get diagnostics(): readonly Diagnostic[] {
     const { core } = this.#deps;
-    const facts: Diagnostic[] = [];
+    const diagnostics: Diagnostic[] = [];
     const repaired = this.#repairedEntries;
     const remaining = this.#log.repair.corruptRanges.reduce(
       (sum, { from, to }) => sum + this.#countEntries(from, to),
@@ -131,10 +131,10 @@ export class CorruptionTracker {
     // Suggest a trim past the corruption only on the leader, because only a leader can trim.
     const intactFrom = isOnlyVoter && core.role === "leader" ? this.#log.repair.intactFrom : null;
     if (repaired + remaining > 0)
-      facts.push({ type: "corrupt entries", repaired, remaining, intactFrom });
+      diagnostics.push({ type: "corrupt entries", repaired, remaining, intactFrom });
     const headers = this.#log.headerScrubber.repaired;
-    if (headers > 0) facts.push({ type: "headers repaired", count: headers });
-    return facts;
+    if (headers > 0) diagnostics.push({ type: "headers repaired", count: headers });
+    return diagnostics;
   }
 
   /** The numbers of corrupt ranges and segment headers found and repaired since startup. */

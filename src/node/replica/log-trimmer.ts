@@ -107,7 +107,7 @@ export class LogTrimmer {
   }
 
   /** The diagnostics that explain why this leader is not trimming entries by age. */
-  get facts(): readonly Diagnostic[] {
+  get diagnostics(): readonly Diagnostic[] {
     if (this.lacksAgreedTime) return [{ type: "clock skew" }];
     const { policy } = this.#deps.log.state.summary.retention;
     return this.#isDelayed ? [{ type: "retention delayed", policy }] : [];

@@ -458,9 +458,10 @@ export class Replica {
   }
 
   /** The diagnostics that tell the operator about corruption and about delayed retention. */
-  get facts(): readonly Diagnostic[] {
-    const facts: Diagnostic[] = this.core.role === "leader" ? [...this.#trimmer.facts] : [];
-    return [...facts, ...this.#corruptionTracker.facts];
+  get diagnostics(): readonly Diagnostic[] {
+    const diagnostics: Diagnostic[] =
+      this.core.role === "leader" ? [...this.#trimmer.diagnostics] : [];
+    return [...diagnostics, ...this.#corruptionTracker.diagnostics];
   }
 
   /** The corruption that this member has found and repaired since it started. */

@@ -17,7 +17,7 @@
 
 import { type Disk, type DiskFile, isDiskFull, orNull, toDiskError } from "../../os/disk.ts";
 import { crc32, endOfNonZeroBytes, readU32, writeU32 } from "../../protocol/bytes.ts";
-import type { LogOptions } from "../types.ts";
+import type { LogStoreOptions } from "../types.ts";
 import { batchSeed } from "./batch-header.ts";
 import { parseSegmentName, headerCopyName, segmentName } from "./file-names.ts";
 import { readSegmentHeader, type SegmentFile, hasUnsupportedHeader } from "./segment-file.ts";
@@ -35,7 +35,7 @@ export function restoreUnreadableHeaders({
   disk,
   clusterId,
   incarnation,
-}: Pick<LogOptions, "disk" | "clusterId" | "incarnation">): readonly string[] {
+}: Pick<LogStoreOptions, "disk" | "clusterId" | "incarnation">): readonly string[] {
   const segmentNumbers = disk.list().flatMap((name) => parseSegmentName(name) ?? []);
   const restore = (segmentNumber: number): boolean =>
     withFile(disk.open(segmentName(segmentNumber), false), (file) => {
@@ -72,7 +72,7 @@ export function maybeRestoreHeader(disk: Disk, segment: SegmentFile): boolean {
 /** Reports whether a segment's header differs from an intact copy, from which the node will repair
  *  it. Changes nothing. */
 export function isHeaderRepairable(
-  { disk, clusterId, incarnation }: Pick<LogOptions, "disk" | "clusterId" | "incarnation">,
+  { disk, clusterId, incarnation }: Pick<LogStoreOptions, "disk" | "clusterId" | "incarnation">,
   segmentNumber: number,
 ): boolean {
   const header = readCopy(disk, segmentNumber, batchSeed(clusterId, incarnation, segmentNumber));
@@ -86,7 +86,7 @@ export function isHeaderRepairable(
 
 /** Writes the copy of a verified header, unless an identical copy exists or the disk is full. */
 export function maybeWriteHeaderCopy(
-  { disk, canAllocate }: Pick<LogOptions, "disk" | "canAllocate">,
+  { disk, canAllocate }: Pick<LogStoreOptions, "disk" | "canAllocate">,
   { header: { segmentNumber }, seed }: SegmentFile,
   header: Uint8Array,
 ): void {

@@ -10,7 +10,7 @@ import { assert } from "../../base/assert.ts";
 import type { Disk } from "../../os/disk.ts";
 import { checksumSeed } from "../../protocol/record.ts";
 import { termAtIndex } from "../../state/terms.ts";
-import type { LogOptions } from "../types.ts";
+import type { LogStoreOptions } from "../types.ts";
 import { BATCH_HEADER_BYTES, batchSeed, encodeBatchHeader } from "./batch-header.ts";
 import { parseSegmentName, parseHeaderCopyName, segmentName } from "./file-names.ts";
 import { followSegmentLinks, scanDirectory, findLastSegment } from "./find-segments.ts";
@@ -48,7 +48,7 @@ export interface RecoveredLog {
  * @throws {CorruptionError} If the log has corruption that other members cannot repair.
  * @throws {DiskFailure} If the disk fails.
  */
-export function recoverLog(options: LogOptions): RecoveredLog {
+export function recoverLog(options: LogStoreOptions): RecoveredLog {
   const notes: string[] = [];
   const restored = [...restoreUnreadableHeaders(options)];
   const files = scanDirectory(options);
@@ -123,7 +123,7 @@ function openBlank(disk: Disk, segmentNumber: number): PreparedSegment {
  * entry that counts.
  */
 function rewriteLastBatch(
-  options: LogOptions,
+  options: LogStoreOptions,
   segmentNumber: number,
   blank: PreparedSegment | null,
   segments: readonly SegmentFile[],
@@ -169,7 +169,7 @@ function rewriteLastBatch(
  * @throws {DiskFailure} If the disk is full or fails.
  */
 function createSegmentSync(
-  { disk, incarnation, limits }: LogOptions,
+  { disk, incarnation, limits }: LogStoreOptions,
   fields: Omit<SegmentHeader, "segmentBytes" | "segmentNumber" | "headerBytes">,
   records: Uint8Array,
   segmentNumber: number,
@@ -227,7 +227,7 @@ function removeUnusedFiles(
  *
  * @throws {DiskFailure} If the disk is full or fails.
  */
-export function createLog(options: LogOptions, initialState: SegmentHeader["snapshot"]): void {
+export function createLog(options: LogStoreOptions, initialState: SegmentHeader["snapshot"]): void {
   const { clusterId } = options;
   const { firstIndex = 1 } = options.limits;
   const header = {

@@ -14,7 +14,7 @@ import { Histogram, LATENCY_BOUNDS_MS } from "../../base/histogram.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import { type DiskError, type DiskFile, toDiskError } from "../../os/disk.ts";
 import type { WriteId } from "../../raft/types.ts";
-import type { LogOptions, SpacePurpose } from "../types.ts";
+import type { LogStoreOptions, SpacePurpose } from "../types.ts";
 import { BATCH_HEADER_BYTES, batchSeed, encodeBatchHeader } from "./batch-header.ts";
 import type { CachedRecords, LogCache } from "./cache.ts";
 import { removeHeaderCopy } from "./header-copies.ts";
@@ -49,7 +49,7 @@ const LOG_TO_SEGMENT_RATIO = 8;
 const SEGMENT_TO_HEADER_RATIO = 8;
 
 /** The options of a log, together with the position at which the writer continues. */
-export interface WriterStart extends LogOptions {
+export interface WriterStart extends LogStoreOptions {
   /** An unused, preallocated segment file from before the restart, if there is one. */
   readonly prepared: PreparedSegment | null;
   readonly nextSegmentNumber: number;
@@ -501,8 +501,6 @@ export class LogWriter {
     this.source.onSegmentDurable();
   }
 
-  // -------------------------------------------------------------------------------------------
-
   /** Continues the preallocation, and writes the sync marker if it is due. */
   tick(nowMs: MonotonicMs): void {
     this.lastTickMs = nowMs;
@@ -528,8 +526,6 @@ export class LogWriter {
       waiting ? Number.POSITIVE_INFINITY : this.syncMarkerDueMs,
     );
   }
-
-  // -------------------------------------------------------------------------------------------
 
   /**
    * Stops the writer and reports a fatal error. A failed write or sync is never retried, because

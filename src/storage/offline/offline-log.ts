@@ -22,7 +22,7 @@ import { readSegmentHeader, type SegmentFile } from "../log/segment-file.ts";
 import { SegmentList } from "../log/segment-list.ts";
 import { formatCorruption } from "../log/segment-scan.ts";
 import { runToCompletion } from "../log/steps.ts";
-import { type LogOptions, LOG_LIMITS, type LogLimits, type LogRead } from "../types.ts";
+import { type LogStoreOptions, LOG_LIMITS, type LogLimits, type LogRead } from "../types.ts";
 
 const CORRUPT_HEADER_REASON = "the segment header is corrupt";
 /** The message for a log that ends earlier than it did before corruption was found in it. */
@@ -52,7 +52,7 @@ export function ownerlessReason(disk: Disk): string {
 }
 
 /** The cluster ID and the incarnation that seed the checksums in a log's segment files. */
-export type LogOwner = Pick<LogOptions, "clusterId" | "incarnation">;
+export type LogOwner = Pick<LogStoreOptions, "clusterId" | "incarnation">;
 
 /**
  * Determines the IDs that are needed to verify the log in a data directory or a backup. Returns

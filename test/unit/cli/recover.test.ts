@@ -2,7 +2,7 @@
 
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import type { ClientSession } from "../../../src/cli/cluster/with-client.ts";
+import type { CommandClient } from "../../../src/cli/cluster/with-client.ts";
 import { recoverCluster } from "../../../src/cli/commands/recover.ts";
 import { lockDataDirectory } from "../../../src/cli/host/local-nodes.ts";
 import { RaftError } from "../../../src/client/errors.ts";
@@ -102,7 +102,7 @@ async function recover(
     cluster: "raft",
     suggestions,
     timeoutMs: 1,
-  } as unknown as ClientSession;
+  } as unknown as CommandClient;
   const run = () => recoverCluster(session, null, isSure, context);
   const ended = await endOf(run());
   lock?.release();
