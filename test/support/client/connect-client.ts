@@ -5,7 +5,12 @@ import { RaftError } from "../../../src/client/errors.ts";
 import { FakeCluster } from "./fake-cluster.ts";
 import { KEY } from "./sample-messages.ts";
 
-/** A client, and a cluster in which node `leader` leads; null: nobody does. */
+/**
+ * Creates a fake cluster of `size` nodes and a client for that cluster.
+ *
+ * @param leader - The ID of the leader, or null for a cluster without a leader.
+ * @param seed - The seed for the delay, loss and duplication of messages.
+ */
 export async function createClient(
   size = 3,
   leader: number | null = 1,
@@ -16,14 +21,20 @@ export async function createClient(
   return { cluster, client: await connectClient(cluster) };
 }
 
-/** Three nodes, and a client that knows its leader: this entry of it is acknowledged. */
+/**
+ * Creates a three-node cluster and a client, and appends `entry` at index 2. The client then knows
+ * that node 1 is the leader.
+ */
 export async function createClientWithEntry(entry: string): ReturnType<typeof createClient> {
   const { cluster, client } = await createClient();
   await cluster.time.settled(client.send(entry));
   return { cluster, client };
 }
 
-/** The same with the entries e0, e1, ... from 2 on, whose requests are not remembered. */
+/**
+ * Creates a three-node cluster and a client, and appends `count` entries ("e0", "e1", ...) starting
+ * at index 2. Clears `FakeCluster.requests` afterward, so that a test sees only its own requests.
+ */
 export async function createClientWithEntries(count: number): ReturnType<typeof createClient> {
   const { cluster, client } = await createClient();
   for (let at = 0; at < count; at++) await cluster.time.settled(client.send(`e${at}`));
@@ -31,11 +42,20 @@ export async function createClientWithEntries(count: number): ReturnType<typeof 
   return { cluster, client };
 }
 
+/**
+ * Creates a client for an existing fake cluster. The new client replaces any earlier client as the
+ * receiver of the cluster's events.
+ */
 export function connectClient({ environment: world }: FakeCluster): Promise<RaftClient> {
   return RaftClient.connect({ key: KEY, userHost: "ana@lab-07" }, world);
 }
 
-/** How a call fails, however long it takes. */
+/**
+ * Advances the virtual time until a call fails, and returns the error.
+ *
+ * @throws If the call succeeds, fails with anything other than a `RaftError`, or is still pending
+ *   after one minute of virtual time.
+ */
 export async function expectFailure(
   cluster: FakeCluster,
   promise: Promise<unknown>,

@@ -1,6 +1,10 @@
-/** A cluster of scripted nodes behind a client, on virtual time: one shared log, one leader (or
- *  none), a wire that delays, loses and doubles by a seed. The leader's append queue is the real
- *  one. */
+/**
+ * Provides a fake cluster for testing `RaftClient` in virtual time.
+ *
+ * The fake nodes do not run Raft. They share one log, and the test chooses the leader. The leader
+ * uses the real `AppendQueue`, so it detects duplicate requests as a real leader does. The fake
+ * network delays, drops and duplicates messages according to a seed.
+ */
 
 import type { Address } from "../../../src/base/hosts.ts";
 import { seededRandom } from "../../../src/base/random.ts";
@@ -38,31 +42,48 @@ import {
   rejectionOf,
 } from "./sample-messages.ts";
 
+/** The state of one fake node. Tests change these fields to inject faults. */
 interface FakeNode {
   readonly id: number;
   readonly address: Address;
   alive: boolean;
-  /** What the client sends to it arrives, what it sends arrives. */
+  /** Whether messages from the client arrive at this node. */
   receivesFromClient: boolean;
+  /** Whether messages from this node arrive at the client. */
   reachesClient: boolean;
+  /** The number of times that the node has started. Each value gives a different boot ID. */
   bootCount: number;
+  /** The ID of the node's cluster, or null if the node has not joined a bootstrapped cluster. */
   clusterId: string | null;
-  /** Fields that replace those of its default hello. */
+  /** Overrides for the hello, in which the node describes itself during a handshake. */
   hello?: Partial<NodeHello>;
-  /** What it believes; null: nothing. */
+  /** The leader as this node knows it, which may be outdated. Null if the node knows no leader. */
   leader: LeaderHint | null;
-  /** Answers in place of the normal ones. */
+  /** A function that overrides the node's responses. Null if the node responds normally. */
   script: Script | null;
-  /** So many committed entries are not known to be committed here. */
+  /**
+   * The number of committed entries that this node omits from stale reads, as a lagging follower
+   * does.
+   */
   commitLag: number;
 }
 
+/**
+ * Chooses a node's response to a request. Returns "drop" to send no response, or undefined to let
+ * the node handle the request normally.
+ */
 type Script<R = Request> = (request: R, hops: number) => Response | "silence" | undefined;
 
+/** A group of fake nodes and the network that connects them to a client. */
 export class FakeCluster {
   readonly time = new FakeTime();
+  /** The log that all nodes share, together with the current term and commit index. */
   readonly log = new FakeLeader();
   readonly nodes = new Map<number, FakeNode>();
+  /**
+   * All requests that the nodes have received, in order of arrival. `hops` is above 0 if the client
+   * asked the node to forward the request.
+   */
   readonly requests: {
     readonly node: number;
     readonly request: Request;
@@ -70,18 +91,27 @@ export class FakeCluster {
     readonly atMs: number;
   }[] = [];
   #queue = new AppendQueue(this.log.deps);
+  /** The ID of the actual leader, or null if there is no leader. */
   leader: number | null = null;
   #leaderHint: LeaderHint | null = null;
+  /** The time that the leader takes to commit an entry. */
   commitDelayMs = 2;
+  /** The minimum one-way delay of a message. The actual delay is up to twice as long. */
   latencyMs = 1;
+  /** The probability, from 0 to 1, that a request or a response is lost. */
   loss = 0;
+  /** The probability, from 0 to 1, that a response is delivered twice. */
   duplication = 0;
-  /** Which large requests have not arrived whole. */
+  /**
+   * A function that reports whether the client is still uploading the chunks of a large request.
+   */
   isSending: (requestId: number) => boolean = () => false;
   #random: () => number;
   #listener: NetworkListener | null = null;
+  /** The client's connections to the nodes with which it has completed a handshake. */
   connections: Connection[] = [];
 
+  /** Creates nodes with the IDs 1 to `size`. There is no leader until a test calls `elect`. */
   constructor(size: number, seed = 1) {
     this.#random = seededRandom(seed);
     for (let id = 1; id <= size; id++) {
@@ -100,13 +130,20 @@ export class FakeCluster {
     }
   }
 
+  /** Returns node `id`, and throws if there is no such node. */
   node(id: number): FakeNode {
     const node = this.nodes.get(id);
     if (node === undefined) throw new Error(`no node ${id}`);
     return node;
   }
 
-  /** A new term under `id`; what is not committed beyond `survivingEntries` entries is lost. */
+  /**
+   * Makes node `id` the leader of a new term. All nodes learn of the new leader immediately, but
+   * the client is not notified.
+   *
+   * @param survivingEntries - The number of uncommitted entries that the new leader has. Any later
+   *   entries are lost.
+   */
   elect(id: number, survivingEntries = Infinity): void {
     if (this.leader !== null) this.#queue.handleLeadershipLost();
     this.log.truncate(this.log.commitIndex + 1 + survivingEntries);
@@ -115,13 +152,18 @@ export class FakeCluster {
     this.leader = id;
     const hint: LeaderHint = { id, term: this.log.term, address: this.node(id).address };
     this.#leaderHint = hint;
-    // A new leader's memory of its own waiters is empty.
+    // Start with an empty queue, because a new leader does not have the old leader's pending
+    // requests.
     this.#queue = new AppendQueue(this.log.deps);
     for (const node of this.nodes.values()) node.leader = hint;
     this.#scheduleCommit();
   }
 
-  /** So many others have sent something since that this client's row is gone. */
+  /**
+   * Evicts a client's session, as if many other clients had appended entries in the meantime.
+   *
+   * @param evictedUpTo - The index up to which the cluster has evicted sessions.
+   */
   evictSession(clientId: string, evictedUpTo: number): void {
     for (let at = 0; at < 20; at++) this.log.appendNoop();
     this.log.commitIndex = this.log.lastIndex;
@@ -129,14 +171,21 @@ export class FakeCluster {
     this.log.evictedUpTo = evictedUpTo;
   }
 
-  /** Whoever reads before that entry is told that it is gone. */
+  /**
+   * Makes all nodes reject reads that start before `firstIndex`, as if the log had been trimmed.
+   */
   trim(first: number): void {
     this.answer("read", ({ from }) =>
       from < first ? rejectionOf("trimmed", "", { number: first }) : undefined,
     );
   }
 
-  /** Such requests are answered so from now on, by that node or by all; undefined: as before. */
+  /**
+   * Overrides the responses to all future requests of the given type. If `script` returns
+   * undefined, the node handles the request as it did before this call.
+   *
+   * @param id - The node whose responses change, or 0 for all nodes.
+   */
   answer<T extends Request["type"]>(
     type: T,
     script: Script<Extract<Request, { type: T }>>,
@@ -151,7 +200,7 @@ export class FakeCluster {
     }
   }
 
-  /** Another client's entries, committed at once, in one record. */
+  /** Appends entries from another client as one record, and commits them immediately. */
   commit(texts: readonly string[]): void {
     const { firstIndex } = this.log.appendRecord(
       "0c".repeat(16),
@@ -164,7 +213,7 @@ export class FakeCluster {
     this.log.commitIndex = this.log.lastIndex;
   }
 
-  /** Node `id` tells the client unasked who leads. */
+  /** Makes node `id` send the client an unsolicited message that names the current leader. */
   pushLeaderHint(id: number): void {
     const node = this.node(id);
     const connection = this.#connectionTo(id);
@@ -174,7 +223,10 @@ export class FakeCluster {
     this.#listener?.onFrame(connection, frame, this.time.nowMs);
   }
 
-  /** Stops node `id` as `raft stop` does: it says goodbye to the client first. */
+  /**
+   * Stops node `id` gracefully, as `raft stop` does. The node sends the client a shutdown notice
+   * first.
+   */
   stop(id: number): void {
     const connection = this.#connectionTo(id);
     if (connection !== undefined)
@@ -187,12 +239,17 @@ export class FakeCluster {
     this.#listener?.onDiscovered(this.discoveredNodeOf(id));
   }
 
+  /** Leaves the cluster without a leader, and makes all nodes aware that there is none. */
   clearLeader(): void {
     this.leader = null;
     this.#leaderHint = null;
     for (const node of this.nodes.values()) node.leader = null;
   }
 
+  /**
+   * Crashes node `id` without notifying the client. If a test sets `alive` again, the node has a
+   * new boot ID, like a restarted process.
+   */
   kill(id: number): void {
     this.node(id).alive = false;
     this.node(id).bootCount++;
@@ -200,6 +257,7 @@ export class FakeCluster {
     for (const node of this.nodes.values()) if (node.leader?.id === id) node.leader = null;
   }
 
+  /** The clock, random source and network to pass to `RaftClient.connect`. */
   get environment(): ClientEnvironment {
     const random = seededRandom(99);
     return {
@@ -212,7 +270,7 @@ export class FakeCluster {
     };
   }
 
-  /** The entries of users that are committed, as text. */
+  /** Returns the committed client entries as text, in index order. */
   committed(): string[] {
     const decoder = new TextDecoder();
     return this.log.headers
@@ -240,7 +298,8 @@ export class FakeCluster {
       },
       send: (to, frame) => {
         Object.assign(to, { unansweredSinceMs: Math.min(to.unansweredSinceMs, this.time.nowMs) });
-        // Like the real wire, this copies the body: the client frees it when the call ends.
+        // Copy the body, as the real network does, because the client frees the body when the call
+        // ends.
         const sent = frame.type === "request" ? { ...frame, body: frame.body.slice() } : frame;
         this.#deliver(() => this.#handleFrame(to, sent));
       },
@@ -266,6 +325,7 @@ export class FakeCluster {
     };
   }
 
+  /** Returns what the client learns from a discovery beacon of node `id`. */
   discoveredNodeOf(id: number): DiscoveredNode {
     return discoveredNodeOf(id, { clusterId: this.node(id).clusterId });
   }
@@ -297,6 +357,7 @@ export class FakeCluster {
     this.#listener?.onConnected(connection);
   }
 
+  /** Runs `run` after a random network delay, unless the message is lost. */
   #deliver(run: () => void): void {
     if (this.#random() < this.loss) return;
     this.time.after(this.latencyMs * (1 + this.#random()), run);
@@ -313,15 +374,17 @@ export class FakeCluster {
       return;
     const request = decodeRequest(frame.body);
     if (typeof request === "string") throw new Error(request);
-    // It only names the sender for the log of the node, and has no response.
+    // Ignore a "caller" message, which only names the user for the node's own log output and has no
+    // response.
     if (request.type === "caller") return;
     this.requests.push({ node: node.id, request, hops: frame.hops, atMs: this.time.nowMs });
-    // A node answers whatever reaches it, with nothing if need be.
+    // A real node acknowledges every datagram within 50 ms, even if it has no response to send yet.
     this.time.after(50, () => {
       if (node.alive && node.reachesClient)
         Object.assign(connection, { lastContactMs: this.time.nowMs, unansweredSinceMs: Infinity });
     });
-    // Another client may have connected when the answer arrives; its requests have the same ids.
+    // Save the current listener, because a second client that uses the same request IDs may connect
+    // before the response arrives.
     const listener = this.#listener;
     const answer = (response: Response): void => {
       const body = encodeResponse(response);
@@ -408,6 +471,10 @@ export class FakeCluster {
     });
   }
 
+  /**
+   * Responds with up to five committed records. If there are none, waits for new records until
+   * `untilMs`.
+   */
   #handleRead(
     node: FakeNode,
     request: ReadRequest,
@@ -455,6 +522,7 @@ export class FakeCluster {
     );
   }
 
+  /** Returns the chained checksum of the last record before `index`. */
   #checksumBefore(index: number): number {
     let checksum = 7;
     for (const header of this.log.headers) {
@@ -464,6 +532,7 @@ export class FakeCluster {
     return checksum;
   }
 
+  /** Returns the status report that `node` would send now. */
   report(node: FakeNode): NodeReport {
     const { term, lastIndex, commitIndex } = this.log;
     const others = [...this.nodes.values()].filter((other) => other !== node);

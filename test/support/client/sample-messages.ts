@@ -11,20 +11,27 @@ import { keyTagOf, unauthenticatedKey } from "../../../src/transport/key.ts";
 import { beaconOf } from "../discovery/discovery-fixture.ts";
 import { REPORT } from "../fuzz/sample-frames.ts";
 
+/** The key of the fake cluster, which is named "raft" and uses no authentication. */
 export const KEY = unauthenticatedKey("raft");
 
 /** The ID of the cluster to which all sample nodes belong by default. */
 export const CLUSTER_ID = "5f".repeat(16);
 
+/** Returns the incarnation (the ID of the data directory) of sample node `id`. */
 export function incarnationOf(id: number): string {
   return id.toString(16).padStart(32, "0");
 }
 
+/** Returns the row of sample node `id` in a cluster configuration. */
 export function memberOf(id: number, role: Member["role"] = "voter"): Member {
   return { id, incarnation: incarnationOf(id), role };
 }
 
-/** A follower of node 1 that is well, and whom it hears. */
+/**
+ * Returns the status report of a healthy follower in a three-node cluster led by node 1.
+ *
+ * @param fields - Values that replace the defaults.
+ */
 export function nodeReportOf(id: number, fields: Partial<NodeReport> = {}): NodeReport {
   return {
     ...REPORT,
@@ -48,6 +55,10 @@ export function nodeReportOf(id: number, fields: Partial<NodeReport> = {}): Node
   };
 }
 
+/**
+ * Returns a node's description of its peer `id`. By default, the peer is an up-to-date member that
+ * sent a message 12 ms ago.
+ */
 export function peerReportOf(id: number, fields: Partial<PeerReport> = {}): PeerReport {
   return {
     id,
@@ -67,16 +78,19 @@ export function peerReportOf(id: number, fields: Partial<PeerReport> = {}): Peer
   };
 }
 
+/** Returns the network address of sample node `id`. */
 export function addressOf(id: number): Address {
   return { host: `10.0.0.${id}`, port: 7400 + id };
 }
 
+/** Returns the result of discovering sample node `id`. `fields` overrides parts of its beacon. */
 export function discoveredNodeOf(id: number, fields: Partial<Beacon> = {}): DiscoveredNode {
   const state = { type: "member", term: 1, leader: null } as const;
   const beacon = beaconOf(id, { keyTag: keyTagOf(KEY), state, ...fields });
   return { beacon, address: addressOf(id), receivedMs: 0 };
 }
 
+/** Returns a response that rejects a request with the given code and text. */
 export function rejectionOf(
   code: RejectionCode,
   text = "",
