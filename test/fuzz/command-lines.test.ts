@@ -15,30 +15,30 @@ import { commandLines, commands } from "../support/fuzz/command-lines.ts";
 /**
  * Matches text that shows that an error message exposes program internals, such as a stack trace.
  */
-const LEAKS = /undefined|\[object|\n\s+at |TypeError|bug in raft/;
+const INTERNALS_PATTERN = /undefined|\[object|\n\s+at |TypeError|bug in raft/;
 
-function expectSentence(said: string, typed: readonly string[]): void {
-  expect(said).not.toBe("");
-  if (!typed.some((text) => LEAKS.test(text))) expect(said).not.toMatch(LEAKS);
+function expectUserMessage(message: string, argv: readonly string[]): void {
+  expect(message).not.toBe("");
+  if (!argv.some((text) => INTERNALS_PATTERN.test(text)))
+    expect(message).not.toMatch(INTERNALS_PATTERN);
 }
 
 describe("command-line parser", () => {
   it("accepts a random command line or rejects it with a message that exposes no internals", async () => {
-    const times = { ok: 0, wrong: 0, help: 0 };
-    const check = fc.asyncProperty(commandLines(commands), async ({ command, argv: typed }) => {
-      const checked = await parseLine(command, typed);
-      times[checked.type]++;
-      if (checked.type === "wrong") expectSentence(checked.problems.join(""), typed);
+    const outcomes = { ok: 0, wrong: 0, help: 0 };
+    const check = fc.asyncProperty(commandLines(commands), async ({ command, argv }) => {
+      const checked = await parseLine(command, argv);
+      outcomes[checked.type]++;
+      if (checked.type === "wrong") expectUserMessage(checked.problems.join(""), argv);
       if (checked.type !== "ok") return;
       const { args } = checked;
       // The argument parser (citty) must return only strings from the command line, and booleans only
       // for declared switches.
-      for (const word of args._ ?? []) expect(typed).toContain(word);
+      for (const positional of args._ ?? []) expect(argv).toContain(positional);
       for (const [name, { type }] of Object.entries(command.args)) {
         const value = args[name];
         if (value !== undefined) expect(typeof value).toBe(type);
-        if (typeof value === "string")
-          expect(typed.some((text) => text.endsWith(value))).toBe(true);
+        if (typeof value === "string") expect(argv.some((text) => text.endsWith(value))).toBe(true);
       }
       if (command.name !== "up") return;
       try {
@@ -46,10 +46,10 @@ describe("command-line parser", () => {
         readUpSettings(reader, readLogSettings(reader), commandContext(linuxMachine(), [], []));
       } catch (error) {
         if (!(error instanceof CommandError) || error.exitCode === 1) throw error;
-        expectSentence(error.message, typed);
+        expectUserMessage(error.message, argv);
       }
     });
     await fc.assert(check, { numRuns: 2_000 });
-    expect(Math.min(times.ok, times.wrong)).toBeGreaterThan(100);
+    expect(Math.min(outcomes.ok, outcomes.wrong)).toBeGreaterThan(100);
   });
 });

@@ -29,22 +29,22 @@ const decoders = {
 
 describe("Endpoint under DatagramFuzzer", () => {
   it("drops and counts hostile datagrams while honest traffic continues", () => {
-    const fuzz = new DatagramFuzzer(1);
-    while (fuzz.total < 16_000 && fuzz.next());
-    expect(fuzz.failures).toEqual([]);
-    expect(fuzz.fixture.delivered).toBeGreaterThan(1_000);
-    expect(fuzz.fixture.decoded).toBeGreaterThan(100);
+    const fuzzer = new DatagramFuzzer(1);
+    while (fuzzer.total < 16_000 && fuzzer.next());
+    expect(fuzzer.failures).toEqual([]);
+    expect(fuzzer.fixture.delivered).toBeGreaterThan(1_000);
+    expect(fuzzer.fixture.decoded).toBeGreaterThan(100);
   });
 
   it("fails the fuzzer's checks if it is modified to drop datagrams without counting them", () => {
-    const fuzz = new DatagramFuzzer(1);
-    const { endpoint } = fuzz.fixture.node;
+    const fuzzer = new DatagramFuzzer(1);
+    const { endpoint } = fuzzer.fixture.node;
     const receive = endpoint.receive.bind(endpoint);
     endpoint.receive = (datagram, from, nowMs) => {
       if (datagram.length > 20) receive(datagram, from, nowMs);
     };
-    while (fuzz.total < 16_000 && fuzz.next());
-    expect(fuzz.failures.join(" ")).toContain("altered datagrams");
+    while (fuzzer.total < 16_000 && fuzzer.next());
+    expect(fuzzer.failures.join(" ")).toContain("altered datagrams");
   });
 });
 
@@ -52,10 +52,10 @@ describe("message decoders", () => {
   it.each(Object.entries(decoders))(
     "%s does not throw on random bytes or on arbitrary MessagePack",
     (_, decode) => {
-      const rolls = new FuzzRandom(1);
+      const random = new FuzzRandom(1);
       for (let round = 0; round < 1_000; round++) {
-        decode(rolls.bytes(rolls.below(400)));
-        decode(packHostile(Array.from({ length: rolls.below(30) }, () => hostileValue(rolls))));
+        decode(random.bytes(random.below(400)));
+        decode(packHostile(Array.from({ length: random.below(30) }, () => hostileValue(random))));
       }
     },
   );
@@ -81,9 +81,9 @@ describe("readIdentity", () => {
 
 describe("readBatchHeader", () => {
   it("rejects a header whose first index is 0, even if its checksum is valid", () => {
-    const head = { isFirst: false, length: 0, number: 1, checksumBefore: 0 };
+    const header = { isFirst: false, length: 0, number: 1, checksumBefore: 0 };
     const readAt = (firstIndex: number) =>
-      readBatchHeader(encodeBatchHeader({ ...head, firstIndex }, 7), 0, 7)?.firstIndex;
+      readBatchHeader(encodeBatchHeader({ ...header, firstIndex }, 7), 0, 7)?.firstIndex;
     expect([readAt(1), readAt(0)]).toEqual([1, undefined]);
   });
 });

@@ -111,24 +111,24 @@ export class DatagramFuzzer {
   }
 
   #runRound(kind: RoundKind): void {
-    const { fixture: world } = this;
-    const before = totalDrops(world);
+    const { fixture } = this;
+    const before = totalDrops(fixture);
     for (let i = 0; i < DATAGRAMS_PER_ROUND; i++) this.#senders[kind]();
-    const dropped = totalDrops(world) - before;
+    const dropped = totalDrops(fixture) - before;
     if ((kind === "altered" || kind === "random") && dropped !== DATAGRAMS_PER_ROUND)
       this.failures.push(`${DATAGRAMS_PER_ROUND} altered datagrams, ${dropped} counted as dropped`);
-    world.network.run(this.random.below(40));
+    fixture.network.run(this.random.below(40));
   }
 
   #sendRandom(): void {
-    const { random: rolls, fixture: world } = this;
-    const bytes = rolls.bytes(rolls.below(rolls.oneIn(16) ? 1_200 : 120));
-    if (bytes.length > 10 && rolls.oneIn(2)) {
-      bytes.set([0x72, 0x46, WIRE_VERSION, 1 + rolls.below(5)]);
+    const { random, fixture } = this;
+    const bytes = random.bytes(random.below(random.oneIn(16) ? 1_200 : 120));
+    if (bytes.length > 10 && random.oneIn(2)) {
+      bytes.set([0x72, 0x46, WIRE_VERSION, 1 + random.below(5)]);
       bytes.fill(0, 8, 10);
     }
-    const party = rolls.oneIn(CLIENT_ONE_IN) ? world.client : world.node;
-    party.endpoint.receive(bytes, SPOOFED_ADDRESS, world.nowMs);
+    const target = random.oneIn(CLIENT_ONE_IN) ? fixture.client : fixture.node;
+    target.endpoint.receive(bytes, SPOOFED_ADDRESS, fixture.nowMs);
   }
 
   /**
@@ -136,14 +136,15 @@ export class DatagramFuzzer {
    * often gets an unused counter, so that it passes the replay check and reaches decryption.
    */
   #sendAltered(): void {
-    const { random: rolls, fixture: world } = this;
-    const { datagram, from, to } = rolls.pick(world.captured);
-    const party = world.processes.find(({ address }) => address.port === to.port)!;
-    const made = datagram.slice(0, rolls.oneIn(4) ? rolls.below(datagram.length) : undefined);
-    const isDeep = made.length > 2 * HEADER_BYTES && !rolls.oneIn(4);
-    if (isDeep && made[3]! >= MESSAGE_TYPE.initiation) made[10] = 1 + (rolls.u32() & 127);
-    mutate(rolls, made, isDeep ? HEADER_BYTES : 0, made.length);
-    party.endpoint.receive(made, from, world.nowMs);
+    const { random, fixture } = this;
+    const { datagram, from, to } = random.pick(fixture.captured);
+    const target = fixture.processes.find(({ address }) => address.port === to.port)!;
+    const mutated = datagram.slice(0, random.oneIn(4) ? random.below(datagram.length) : undefined);
+    const preservesHeader = mutated.length > 2 * HEADER_BYTES && !random.oneIn(4);
+    if (preservesHeader && mutated[3]! >= MESSAGE_TYPE.initiation)
+      mutated[10] = 1 + (random.u32() & 127);
+    mutate(random, mutated, preservesHeader ? HEADER_BYTES : 0, mutated.length);
+    target.endpoint.receive(mutated, from, fixture.nowMs);
   }
 
   /**
@@ -151,40 +152,40 @@ export class DatagramFuzzer {
    * instead repeats one frame until the datagram is full.
    */
   #mutatedBody(): Uint8Array {
-    const { random: rolls } = this;
-    const frame = rolls.pick(this.#frames);
-    if (rolls.oneIn(4_096)) {
-      const length = Math.floor((rolls.oneIn(2) ? 1_100 : 60_000) / frame.raw.length);
+    const { random } = this;
+    const frame = random.pick(this.#frames);
+    if (random.oneIn(4_096)) {
+      const length = Math.floor((random.oneIn(2) ? 1_100 : 60_000) / frame.raw.length);
       return packHostile([7, null, ...Array.from({ length }, () => frame)]);
     }
-    const others = Array.from({ length: rolls.u32() & rolls.u32() & 7 }, () =>
-      rolls.pick(this.#frames),
+    const others = Array.from({ length: random.u32() & random.u32() & 7 }, () =>
+      random.pick(this.#frames),
     );
     const body = packHostile([4_097, 128, frame, ...others]);
-    if (!rolls.oneIn(4)) mutate(rolls, body, rolls.oneIn(8) ? 0 : 6, body.length);
-    return body.subarray(0, rolls.oneIn(32) ? rolls.below(body.length) : body.length);
+    if (!random.oneIn(4)) mutate(random, body, random.oneIn(8) ? 0 : 6, body.length);
+    return body.subarray(0, random.oneIn(32) ? random.below(body.length) : body.length);
   }
 
   #restructuredBody(): Uint8Array {
-    const { random: rolls } = this;
-    const count = 1 + (rolls.u32() & 1);
-    const made = Array.from({ length: count }, () =>
-      mutateStructure(rolls, rolls.pick(this.#fields)),
+    const { random } = this;
+    const count = 1 + (random.u32() & 1);
+    const mutated = Array.from({ length: count }, () =>
+      mutateStructure(random, random.pick(this.#fields)),
     );
-    const times = rolls.oneIn(16) ? [hostileValue(rolls), hostileValue(rolls)] : [7, null];
-    return packHostile([...times, ...made]);
+    const timestamps = random.oneIn(16) ? [hostileValue(random), hostileValue(random)] : [7, null];
+    return packHostile([...timestamps, ...mutated]);
   }
 
   #generatedBody(): Uint8Array {
-    const { random: rolls } = this;
-    const items = Array.from({ length: rolls.below(20) }, () => hostileValue(rolls));
-    return packHostile(rolls.oneIn(2) ? [7, null, [1 + rolls.below(14), ...items]] : items);
+    const { random } = this;
+    const items = Array.from({ length: random.below(20) }, () => hostileValue(random));
+    return packHostile(random.oneIn(2) ? [7, null, [1 + random.below(14), ...items]] : items);
   }
 
   #sendEncrypted(): void {
-    const { random: rolls, fixture: world } = this;
-    const { session, target: party, from } = rolls.pick(this.#attackerSessions);
-    const choice = rolls.below(7);
+    const { random, fixture } = this;
+    const { session, target, from } = random.pick(this.#attackerSessions);
+    const choice = random.below(7);
     const body =
       choice < 4
         ? this.#mutatedBody()
@@ -192,9 +193,9 @@ export class DatagramFuzzer {
           ? this.#restructuredBody()
           : this.#generatedBody();
     const datagram = session.encrypt(MESSAGE_TYPE.data, body);
-    const sentBefore = world.bytesToAttacker;
-    party.endpoint.receive(datagram, rolls.oneIn(64) ? SPOOFED_ADDRESS : from, world.nowMs);
-    if (world.bytesToAttacker - sentBefore > MAX_AMPLIFICATION * (datagram.length + 100))
+    const sentBefore = fixture.bytesToAttacker;
+    target.endpoint.receive(datagram, random.oneIn(64) ? SPOOFED_ADDRESS : from, fixture.nowMs);
+    if (fixture.bytesToAttacker - sentBefore > MAX_AMPLIFICATION * (datagram.length + 100))
       this.failures.push(
         `${datagram.length} bytes caused more than ${MAX_AMPLIFICATION} times as many bytes to be sent`,
       );
@@ -205,35 +206,37 @@ export class DatagramFuzzer {
    * total size.
    */
   #sendChunked(): void {
-    const { random: rolls, fixture: world } = this;
-    const { session, target: party, from } = rolls.pick(this.#attackerSessions);
-    const encoded = packHostile(mutateStructure(rolls, rolls.pick(this.#fields)));
-    const chunkBytes = Math.max(64, Math.ceil(encoded.length / (1 + rolls.below(3))));
-    const stream = rolls.oneIn(64) ? rolls.pick([0, 2 ** 32, 2 ** 53 - 1]) : rolls.below(100_000);
+    const { random, fixture } = this;
+    const { session, target, from } = random.pick(this.#attackerSessions);
+    const encoded = packHostile(mutateStructure(random, random.pick(this.#fields)));
+    const chunkBytes = Math.max(64, Math.ceil(encoded.length / (1 + random.below(3))));
+    const stream = random.oneIn(64)
+      ? random.pick([0, 2 ** 32, 2 ** 53 - 1])
+      : random.below(100_000);
     for (let index = 0; index * chunkBytes < encoded.length; index++) {
-      if (rolls.oneIn(16)) continue;
+      if (random.oneIn(16)) continue;
       const bytes = encoded.subarray(index * chunkBytes, (index + 1) * chunkBytes);
-      const totalBytes = rolls.oneIn(32) ? 1 + rolls.below(2_621_440) : encoded.length;
+      const totalBytes = random.oneIn(32) ? 1 + random.below(2_621_440) : encoded.length;
       const chunk = { type: "chunk" as const, stream, totalBytes, chunkBytes, index, bytes };
       const body = pack([7, null, encodeFrame(chunk)]);
-      party.endpoint.receive(session.encrypt(MESSAGE_TYPE.data, body), from, world.nowMs);
+      target.endpoint.receive(session.encrypt(MESSAGE_TYPE.data, body), from, fixture.nowMs);
     }
   }
 
   #fuzzDiscovery(): void {
-    const { random: rolls } = this;
-    const made = rolls.pick(this.#discoveryDatagrams).slice();
-    const choice = rolls.below(4);
+    const { random } = this;
+    const mutated = random.pick(this.#discoveryDatagrams).slice();
+    const choice = random.below(4);
     if (choice === 0) {
-      mutate(rolls, made, 0, made.length);
-      if (typeof decodeDiscovery(made) !== "string")
+      mutate(random, mutated, 0, mutated.length);
+      if (typeof decodeDiscovery(mutated) !== "string")
         this.failures.push("a mutated discovery datagram was accepted");
     } else if (choice === 1) {
-      made.set(rolls.bytes(made.length - 4), 4);
-      decodeDiscovery(made);
+      mutated.set(random.bytes(mutated.length - 4), 4);
+      decodeDiscovery(mutated);
     } else {
-      const items = Array.from({ length: 11 }, () => hostileValue(rolls));
-      decodeDiscovery(forgeDiscoveryDatagram(packHostile(items).subarray(0, 900), made[3]!));
+      const items = Array.from({ length: 11 }, () => hostileValue(random));
+      decodeDiscovery(forgeDiscoveryDatagram(packHostile(items).subarray(0, 900), mutated[3]!));
     }
   }
 
@@ -242,22 +245,22 @@ export class DatagramFuzzer {
    * attacker's old sessions.
    */
   #reconnectAttacker(): void {
-    const { fixture: world, random: rolls } = this;
-    world.network.listeners.clear();
+    const { fixture, random } = this;
+    fixture.network.listeners.clear();
     const nodes = [0, 1, 2].map(() =>
-      world.connectAttackerToNode(randomHello(rolls, 3 + rolls.below(7))),
+      fixture.connectAttackerToNode(randomHello(random, 3 + random.below(7))),
     );
     this.#attackerSessions = [
       ...nodes,
-      world.connectAttackerToNode(null),
-      world.connectClientToAttacker(),
-      world.connectClientToAttacker(),
+      fixture.connectAttackerToNode(null),
+      fixture.connectClientToAttacker(),
+      fixture.connectClientToAttacker(),
     ];
   }
 
   #checkInvariants(): void {
-    const { fixture: world } = this;
-    for (const { endpoint } of world.processes) {
+    const { fixture } = this;
+    for (const { endpoint } of fixture.processes) {
       if (endpoint.connections().length > MAX_NODE_CONNECTIONS + MAX_CLIENT_CONNECTIONS)
         this.failures.push("the connection limit was exceeded");
       if (!Number.isFinite(endpoint.nextDeadlineMs()) && endpoint.nextDeadlineMs() !== Infinity)
@@ -265,16 +268,16 @@ export class DatagramFuzzer {
       if (Object.keys(endpoint.counters.dropped).length > MAX_DROP_REASONS)
         this.failures.push("too many distinct drop reasons");
     }
-    if (!world.checkHonestTraffic()) this.failures.push("honest traffic stopped");
+    if (!fixture.checkHonestTraffic()) this.failures.push("honest traffic stopped");
   }
 }
 
 const zeroEntropy = (count: number): Uint8Array => new Uint8Array(count);
 const SPOOFED_ADDRESS = { host: "10.0.0.9", port: 9 };
 
-function totalDrops(world: EndpointFixture): number {
+function totalDrops(fixture: EndpointFixture): number {
   let sum = 0;
-  for (const { endpoint } of world.processes) {
+  for (const { endpoint } of fixture.processes) {
     const { dropped } = endpoint.counters;
     for (const reason in dropped) sum += dropped[reason]!;
   }

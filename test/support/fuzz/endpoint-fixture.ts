@@ -117,19 +117,19 @@ export class EndpointFixture {
   }
 
   #capture(sent: AddressedDatagram): true {
-    const { captured: overheard, network } = this;
+    const { captured, network } = this;
     network.sent.length = 0;
     if (sent.to.host === FAKE_PEER_HOST) this.bytesToAttacker += sent.datagram.length;
-    else if (overheard.length < MAX_CAPTURED_DATAGRAMS) overheard.push(sent);
-    else overheard[this.random.below(MAX_CAPTURED_DATAGRAMS)] = sent;
+    else if (captured.length < MAX_CAPTURED_DATAGRAMS) captured.push(sent);
+    else captured[this.random.below(MAX_CAPTURED_DATAGRAMS)] = sent;
     return true;
   }
 }
 
 function attackerSessionOf(
   { sessions: [session], address }: FakePeer,
-  party: TestProcess,
+  local: TestProcess,
 ): AttackerSession {
   if (session === undefined) throw new Error("the attacker did not establish a session");
-  return { session, target: party, from: address };
+  return { session, target: local, from: address };
 }

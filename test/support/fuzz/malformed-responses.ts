@@ -68,13 +68,13 @@ export async function fuzzClient(clusters: number, seed?: number): Promise<void>
  * Returns a client environment for the fake cluster that corrupts half of the responses in transit.
  */
 function corruptingEnvironment(
-  { environment: world }: FakeCluster,
+  { environment: world: environment }: FakeCluster,
   random: FuzzRandom,
 ): ClientEnvironment {
   return {
-    ...world,
+    ...environment,
     openNetwork: (options, listener) =>
-      world.openNetwork(options, {
+      environment.openNetwork(options, {
         ...listener,
         onFrame: (connection, frame, nowMs) =>
           listener.onFrame(

@@ -106,20 +106,20 @@ export class ReplicaFixture {
   /** The leader among the nodes that are not isolated, or undefined if they have no leader. */
   get leader(): ReplicaNode | undefined {
     const reachable = this.nodes.filter(({ self }) => self.id !== this.isolatedId);
-    return reachable.find(({ replica: member }) => member.core.role === "leader");
+    return reachable.find(({ replica }) => replica.core.role === "leader");
   }
 
   /** Delivers one frame to its destination, even if that node is isolated. */
   deliver({ from, to, frame }: SentFrame): void {
-    const { replica: member, connections } = this.node(to);
-    member.handleFrame(connections.get(from)!, identityOf(from), frame, this.nowMs);
+    const { replica, connections } = this.node(to);
+    replica.handleFrame(connections.get(from)!, identityOf(from), frame, this.nowMs);
   }
 
   /** Submits a client's next entry to the leader. Does nothing if there is no leader. */
   append(payload = this.random.bytes(this.random.below(80)), clientId = "c1".repeat(16)): void {
-    const member = this.leader?.replica;
-    if (member === undefined) return;
-    const firstSequence = (member.log.state.sessions.get(clientId)?.lastSequence ?? 0) + 1;
+    const replica = this.leader?.replica;
+    if (replica === undefined) return;
+    const firstSequence = (replica.log.state.sessions.get(clientId)?.lastSequence ?? 0) + 1;
     const rest = {
       count: 1,
       sessionStartIndex: 0,
@@ -127,7 +127,7 @@ export class ReplicaFixture {
       payloads: encodePayloads([payload]),
     };
     const request = { type: "append", clientId, firstSequence, ...rest } as const;
-    member.appends.handleRequest(request, () => {}, this.nowMs);
+    replica.appends.handleRequest(request, () => {}, this.nowMs);
   }
 
   #createNode(id: number): ReplicaNode {
@@ -158,17 +158,17 @@ export class ReplicaFixture {
         logPositions: new Map(),
         connectionTo: (peer, incarnation) =>
           identityOf(peer).incarnation === incarnation ? connections.get(peer) : undefined,
-        leaderConnection: () => connections.get(member.core.leader ?? 0),
+        leaderConnection: () => connections.get(replica.core.leader ?? 0),
       },
       outgoing: { send: (to, _, onResponse) => this.#requestReadIndex(id, to, onResponse) },
       directory: { identity: { bootstrapRecord: BOOTSTRAP_RECORD }, availableBytes: Infinity },
       scheduler: { schedule: ignore },
       emit: ignore,
     });
-    const member: Replica = new Replica(deps, store);
+    const replica: Replica = new Replica(deps, store);
     for (const connection of connections.values())
-      member.handleConnection(connection, true, this.nowMs);
-    return { self, loop: createEventLoop(member, deps, connections), replica: member, connections };
+      replica.handleConnection(connection, true, this.nowMs);
+    return { self, loop: createEventLoop(replica, deps, connections), replica, connections };
   }
 
   /**

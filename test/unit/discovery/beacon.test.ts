@@ -15,7 +15,7 @@ import {
 } from "../../support/discovery/discovery-fixture.ts";
 
 /** Returns the fields of a valid beacon, in their order on the wire. */
-function fieldsOf(): MsgpackValue[] {
+function validFields(): MsgpackValue[] {
   return ["raft", 0, 7, null, 1, 1, new Uint8Array(16), "ana@lab-07", 7_401, [1], false];
 }
 
@@ -46,7 +46,7 @@ describe("the amplification of a discovery query", () => {
 
 describe("encoding of discovery beacons and queries", () => {
   it("round-trips a query that contains a beacon with the longest names and ID list", () => {
-    const ids = Array.from({ length: 16 }, (_, at) => 984 + at);
+    const ids = Array.from({ length: 16 }, (_, position) => 984 + position);
     const names = { cluster: "x".repeat(32), userHost: "x".repeat(64), clusterId: bootId(1) };
     const beacon = beaconOf(999, { ...names, state: { type: "waiting", for: ids } });
     const query = {
@@ -66,10 +66,10 @@ describe("encoding of discovery beacons and queries", () => {
   });
 
   it("rejects a correctly encrypted beacon with an invalid field, but ignores extra fields", () => {
-    expect(decodeDiscovery(forgeDiscoveryDatagram(fieldsOf(), 2))).toMatchObject({
+    expect(decodeDiscovery(forgeDiscoveryDatagram(validFields(), 2))).toMatchObject({
       type: "beacon",
     });
-    const wrong: readonly (readonly [number, MsgpackValue])[] = [
+    const invalidFields: readonly (readonly [number, MsgpackValue])[] = [
       ...["", "-raft", "a/b", "x".repeat(33), 1].map((cluster) => [0, cluster] as const),
       ...[2, "closed"].map((auth) => [1, auth] as const),
       [2, 2 ** 32],
@@ -82,22 +82,22 @@ describe("encoding of discovery beacons and queries", () => {
       ...[[], [4], [0, [1_000]], [1, 1], [2, 1], [3, -1]].map((state) => [9, state] as const),
       [10, 0],
     ];
-    for (const [at, value] of wrong) {
-      const fields = fieldsOf();
-      fields[at] = value;
-      expect([at, value, typeof decodeDiscovery(forgeDiscoveryDatagram(fields, 2))]).toEqual([
-        at,
+    for (const [position, value] of invalidFields) {
+      const fields = validFields();
+      fields[position] = value;
+      expect([position, value, typeof decodeDiscovery(forgeDiscoveryDatagram(fields, 2))]).toEqual([
+        position,
         value,
         "string",
       ]);
     }
-    expect(decodeDiscovery(forgeDiscoveryDatagram(fieldsOf().slice(0, -1), 2))).toBeTypeOf(
+    expect(decodeDiscovery(forgeDiscoveryDatagram(validFields().slice(0, -1), 2))).toBeTypeOf(
       "string",
     );
     // The decoder ignores extra fields at the end, because a newer version may add fields.
-    expect(decodeDiscovery(forgeDiscoveryDatagram([...fieldsOf(), 1], 2))).toEqual(
-      decodeDiscovery(forgeDiscoveryDatagram(fieldsOf(), 2)),
+    expect(decodeDiscovery(forgeDiscoveryDatagram([...validFields(), 1], 2))).toEqual(
+      decodeDiscovery(forgeDiscoveryDatagram(validFields(), 2)),
     );
-    expect(decodeDiscovery(forgeDiscoveryDatagram(fieldsOf(), 3))).toBe("unknown message type");
+    expect(decodeDiscovery(forgeDiscoveryDatagram(validFields(), 3))).toBe("unknown message type");
   });
 });

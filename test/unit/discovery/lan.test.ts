@@ -17,62 +17,70 @@ import {
   openDiscoveryFixture,
 } from "../../support/discovery/discovery-fixture.ts";
 
-async function voice(...how: Parameters<typeof openDiscoveryFixture>): Promise<DiscoveryFixture> {
-  const opened = await openDiscoveryFixture(...how);
+async function openForTest(
+  ...args: Parameters<typeof openDiscoveryFixture>
+): Promise<DiscoveryFixture> {
+  const opened = await openDiscoveryFixture(...args);
   onTestFinished(() => opened.discovery.close());
   return opened;
 }
 
 /** Sends a discovery query every 20 ms until `condition` returns true. Fails after 5 s. */
-async function asking({ discovery }: DiscoveryFixture, holds: () => boolean): Promise<void> {
-  const asked = (): boolean => {
+async function queryUntil(
+  { discovery }: DiscoveryFixture,
+  condition: () => boolean,
+): Promise<void> {
+  const queried = (): boolean => {
     discovery.query();
-    return holds();
+    return condition();
   };
-  await expect.poll(asked, { timeout: 5_000, interval: 20 }).toBe(true);
+  await expect.poll(queried, { timeout: 5_000, interval: 20 }).toBe(true);
 }
 
 /** Returns an encoded discovery query that contains the beacon of node `id`. */
-function questionOf(id: number): Uint8Array {
+function queryFrom(id: number): Uint8Array {
   const query = { senderId: bootId(99), interface: "10.0.0.9", method: "unicast" } as const;
   return encodeQuery({ ...query, beacon: beaconOf(id) });
 }
 
-const idsHeard = ({ discovered: hints }: DiscoveryFixture): number[] =>
-  [...new Set(hints.map(({ beacon }) => beacon.id))].sort((a, b) => a - b);
+const discoveredIds = ({ discovered }: DiscoveryFixture): number[] =>
+  [...new Set(discovered.map(({ beacon }) => beacon.id))].sort((a, b) => a - b);
 
 describe("Discovery over loopback multicast", () => {
   it("lets two nodes discover each other when only one sends queries, and ignores a node's own query", async () => {
     const port = await freePort();
-    const one = await voice(port, beaconOf(1));
-    const two = await voice(port, beaconOf(2));
-    await asking(one, () => idsHeard(two).includes(1) && idsHeard(one).includes(2));
-    expect(idsHeard(one)).toEqual([2]);
+    const first = await openForTest(port, beaconOf(1));
+    const second = await openForTest(port, beaconOf(2));
+    await queryUntil(
+      first,
+      () => discoveredIds(second).includes(1) && discoveredIds(first).includes(2),
+    );
+    expect(discoveredIds(first)).toEqual([2]);
   });
 });
 
 describe("Discovery by unicast", () => {
   it("queries a --peers address on both its data port and the discovery port", async () => {
-    const asked = new Set<Socket>();
+    const queried = new Set<Socket>();
     const sockets = [await boundSocket("127.0.0.1"), await boundSocket("127.0.0.1")];
     for (const socket of sockets)
       socket.on("message", (datagram) => {
         const decoded = decodeDiscovery(datagram);
         if (typeof decoded === "string" || decoded.type !== "query") return;
-        if (decoded.query.method === "unicast") asked.add(socket);
+        if (decoded.query.method === "unicast") queried.add(socket);
       });
     const [dataPort, discoveryPort] = sockets.map((socket) => socket.address().port);
-    const elsewhere = await voice(discoveryPort!, null, { peers: [`2=127.0.0.1:${dataPort}`] });
-    await asking(elsewhere, () => asked.size === 2);
-    expect(elsewhere.discovery.report().methods).toEqual(["multicast", "peers"]);
+    const client = await openForTest(discoveryPort!, null, { peers: [`2=127.0.0.1:${dataPort}`] });
+    await queryUntil(client, () => queried.size === 2);
+    expect(client.discovery.report().methods).toEqual(["multicast", "peers"]);
     for (const socket of sockets) socket.close();
   });
 
   it("returns a beacon for a query that arrives on the data socket, and discovers the sender", async () => {
-    const node = await voice(await freePort(), beaconOf(2));
+    const node = await openForTest(await freePort(), beaconOf(2));
     const from = { host: "10.0.0.7", port: 40_000 };
-    const answer = node.discovery.receive(questionOf(1), from);
-    expect(answer === null ? null : decodeDiscovery(answer)).toEqual({
+    const respond = node.discovery.receive(queryFrom(1), from);
+    expect(respond === null ? null : decodeDiscovery(respond)).toEqual({
       type: "beacon",
       beacon: beaconOf(2),
     });
@@ -83,16 +91,16 @@ describe("Discovery by unicast", () => {
   });
 
   it("ignores a node's own beacon", async () => {
-    const node = await voice(await freePort(), beaconOf(2));
+    const node = await openForTest(await freePort(), beaconOf(2));
     for (const id of [2, 3])
       node.discovery.receive(encodeBeacon(beaconOf(id)), { host: "10.0.0.7", port: 1 });
-    expect(idsHeard(node)).toEqual([3]);
+    expect(discoveredIds(node)).toEqual([3]);
     expect(node.discovery.report().discovered).toHaveLength(1);
   });
 
   it("combines the datagram's source host with the beacon's port to form a node's address", async () => {
-    const client = await voice(await freePort(), null);
-    client.discovery.receive(questionOf(2), { host: "10.0.0.8", port: 1 });
+    const client = await openForTest(await freePort(), null);
+    client.discovery.receive(queryFrom(2), { host: "10.0.0.8", port: 1 });
     expect(client.discovered.map(({ address }) => address)).toEqual([
       { host: "10.0.0.8", port: 7_402 },
     ]);
@@ -101,73 +109,73 @@ describe("Discovery by unicast", () => {
 
 describe("Discovery with --peers and remembered addresses", () => {
   const remembered = [{ host: "10.0.0.9", port: 7_450 }];
-  const atOnce = (delayMs: number, run: () => void) => {
+  const runIfUndelayed = (delayMs: number, run: () => void) => {
     if (delayMs === 0) run();
     return () => {};
   };
 
   it("reports IP addresses immediately, and host names each time they resolve to a new address", async () => {
     let nowMs = 0;
-    const told: Address[] = [];
-    const answers = new Map<string, (host: string | null) => void>();
-    const { discovery } = await voice(await freePort(), null, {
+    const reported: Address[] = [];
+    const pendingLookups = new Map<string, (host: string | null) => void>();
+    const { discovery } = await openForTest(await freePort(), null, {
       peers: ["3=10.0.0.9:7450", "lab-08:7401", "lab-08:7402", "nowhere", "10.0.0.7", "a b"],
       remembered,
-      onAddress: (address) => told.push(address),
+      onAddress: (address) => reported.push(address),
       now: () => nowMs,
-      after: atOnce,
-      resolve: (name) => new Promise((answer) => answers.set(name, answer)),
+      after: runIfUndelayed,
+      resolve: (name) => new Promise((respond) => pendingLookups.set(name, respond)),
     });
-    const answer = async (name: string, host: string | null): Promise<void> => {
-      answers.get(name)?.(host);
+    const finishLookup = async (name: string, host: string | null): Promise<void> => {
+      pendingLookups.get(name)?.(host);
       await Promise.resolve();
     };
     discovery.query();
-    expect(told).toHaveLength(10);
-    expect(told[0]).toEqual(remembered[0]);
-    expect(told.at(-1)).toEqual({ host: "10.0.0.7", port: 7_409 });
-    const unknown = (name: string): string =>
+    expect(reported).toHaveLength(10);
+    expect(reported[0]).toEqual(remembered[0]);
+    expect(reported.at(-1)).toEqual({ host: "10.0.0.7", port: 7_409 });
+    const unresolved = (name: string): string =>
       `cannot resolve the --peers host "${name}" to an IPv4 address`;
     expect(discovery.report().problems).toEqual([
       expect.stringContaining('invalid --peers value "a b": expected HOST'),
-      unknown("lab-08"),
-      unknown("nowhere"),
+      unresolved("lab-08"),
+      unresolved("nowhere"),
     ]);
-    await answer("nowhere", null);
-    await answer("lab-08", "10.0.0.8");
+    await finishLookup("nowhere", null);
+    await finishLookup("lab-08", "10.0.0.8");
     discovery.query();
-    expect(discovery.report().problems.slice(1)).toEqual([unknown("nowhere")]);
-    expect(told.slice(10)).toEqual([
+    expect(discovery.report().problems.slice(1)).toEqual([unresolved("nowhere")]);
+    expect(reported.slice(10)).toEqual([
       { host: "10.0.0.8", port: 7_401 },
       { host: "10.0.0.8", port: 7_402 },
     ]);
     // Ten seconds later, the host name lab-08 resolves to a different address.
     nowMs += 10_000;
     discovery.query();
-    await answer("lab-08", "10.0.0.18");
+    await finishLookup("lab-08", "10.0.0.18");
     discovery.query();
-    expect(told.slice(12).map(({ host }) => host)).toEqual(["10.0.0.18", "10.0.0.18"]);
+    expect(reported.slice(12).map(({ host }) => host)).toEqual(["10.0.0.18", "10.0.0.18"]);
   });
 
   it("resolves at most eight host names at a time", async () => {
-    const asked: string[] = [];
-    let answer = (): void => {};
-    const { discovery } = await voice(await freePort(), null, {
-      peers: Array.from({ length: 20 }, (_, at) => `lab-${at}`),
+    const queried: string[] = [];
+    let respond = (): void => {};
+    const { discovery } = await openForTest(await freePort(), null, {
+      peers: Array.from({ length: 20 }, (_, i) => `lab-${i}`),
       now: () => 0,
-      after: atOnce,
+      after: runIfUndelayed,
       resolve(name) {
-        asked.push(name);
-        return new Promise((resolve) => (answer = () => resolve(null)));
+        queried.push(name);
+        return new Promise((resolve) => (respond = () => resolve(null)));
       },
     });
     discovery.query();
     discovery.query();
-    expect(asked).toHaveLength(8);
-    answer();
+    expect(queried).toHaveLength(8);
+    respond();
     await Promise.resolve();
     discovery.query();
-    expect(asked.slice(8)).toEqual(["lab-8"]);
+    expect(queried.slice(8)).toEqual(["lab-8"]);
   });
 });
 
@@ -176,32 +184,32 @@ describe("Discovery timers and rate limits", () => {
     const port = await freePort();
     let nowMs = 0;
     let scan = (): void => {};
-    const node = await voice(port, beaconOf(1), {
+    const node = await openForTest(port, beaconOf(1), {
       now: () => nowMs,
       after: (delayMs, run) => {
         if (delayMs === SCAN_INTERVAL_MS) scan = run;
         return () => {};
       },
     });
-    const client = await voice(port, null);
+    const client = await openForTest(port, null);
     for (let round = 0; round < 3; round++) {
       nowMs += REJOIN_INTERVAL_MS;
       scan();
       client.discovered.length = 0;
-      await asking(client, () => idsHeard(client).includes(1));
+      await queryUntil(client, () => discoveredIds(client).includes(1));
     }
     expect(node.discovery.report().interfaces).toEqual(["127.0.0.1"]);
   });
 
   it("decodes only a limited number of datagrams per second during a flood", async () => {
     let nowMs = 0;
-    const node = await voice(await freePort(), beaconOf(1), { now: () => nowMs });
-    const question = questionOf(2);
+    const node = await openForTest(await freePort(), beaconOf(1), { now: () => nowMs });
+    const query = queryFrom(2);
     const from = { host: "10.0.0.7", port: 1 };
-    for (let at = 0; at < 20_000; at++) node.discovery.receive(question, from);
+    for (let i = 0; i < 20_000; i++) node.discovery.receive(query, from);
     expect(node.discovered).toHaveLength(4_000);
     nowMs += 1_000;
-    for (let at = 0; at < 20_000; at++) node.discovery.receive(question, from);
+    for (let i = 0; i < 20_000; i++) node.discovery.receive(query, from);
     expect(node.discovered).toHaveLength(6_000);
   });
 });
@@ -210,8 +218,8 @@ describe("Discovery with socket errors", () => {
   it("reports a problem but still sends queries if another program holds the discovery port", async () => {
     const other = await boundSocket();
     const { port } = other.address();
-    const client = await voice(port, null);
-    const heard = new Promise((resolve) => other.on("message", resolve));
+    const client = await openForTest(port, null);
+    const received = new Promise((resolve) => other.on("message", resolve));
     client.discovery.query();
     expect(client.discovery.report().problems).toEqual([
       expect.stringContaining(`cannot open UDP port ${port} for discovery`),
@@ -219,18 +227,18 @@ describe("Discovery with socket errors", () => {
     expect(client.discovery.report().multicastBlocked).toEqual([]);
     other.addMembership("239.255.82.70", "127.0.0.1");
     client.discovery.query();
-    await heard;
+    await received;
     other.close();
   });
 
   it("uses an interface that rejects multicast, because broadcast may still work", async () => {
-    const refused = vi.spyOn(Socket.prototype, "setMulticastInterface");
-    refused.mockImplementation(() => {
+    const setInterface = vi.spyOn(Socket.prototype, "setMulticastInterface");
+    setInterface.mockImplementation(() => {
       throw new Error("EINVAL");
     });
-    const node = await voice(await freePort(), beaconOf(1));
-    expect(refused).toHaveBeenCalled();
-    refused.mockRestore();
+    const node = await openForTest(await freePort(), beaconOf(1));
+    expect(setInterface).toHaveBeenCalled();
+    setInterface.mockRestore();
     expect(node.discovery.report().interfaces).toEqual(["127.0.0.1"]);
   });
 });

@@ -39,7 +39,7 @@ describe("parsing of --peers", () => {
       peers: [{ host: "lab" }],
       problems: [expect.any(String)],
     });
-    const many = parsePeers(Array.from({ length: MAX_PEERS + 1 }, (_, at) => `lab-${at}`));
+    const many = parsePeers(Array.from({ length: MAX_PEERS + 1 }, (_, i) => `lab-${i}`));
     expect(many.peers).toHaveLength(MAX_PEERS);
     expect(many.problems).toHaveLength(1);
   });

@@ -13,19 +13,19 @@ describe("buffer pool", () => {
   });
 
   it("does not hand out a buffer to two callers if it was released twice", () => {
-    const lent = acquireBuffer(100);
-    releaseBuffer(lent);
-    releaseBuffer(lent);
-    const [one, other] = [acquireBuffer(100), acquireBuffer(100)];
-    expect(other.buffer).not.toBe(one.buffer);
+    const acquired = acquireBuffer(100);
+    releaseBuffer(acquired);
+    releaseBuffer(acquired);
+    const [array, other] = [acquireBuffer(100), acquireBuffer(100)];
+    expect(other.buffer).not.toBe(array.buffer);
   });
 
   it("retains at most 4 MiB of free buffers of one size", () => {
-    const lent = Array.from({ length: 5 }, () => acquireBuffer(1_000_000));
-    for (const one of lent) releaseBuffer(one);
-    const again = Array.from({ length: 5 }, () => acquireBuffer(1_000_000));
-    const known = new Set(lent.map(({ buffer }) => buffer));
-    expect(again.filter(({ buffer }) => known.has(buffer))).toHaveLength(4);
+    const acquired = Array.from({ length: 5 }, () => acquireBuffer(1_000_000));
+    for (const array of acquired) releaseBuffer(array);
+    const reacquired = Array.from({ length: 5 }, () => acquireBuffer(1_000_000));
+    const known = new Set(acquired.map(({ buffer }) => buffer));
+    expect(reacquired.filter(({ buffer }) => known.has(buffer))).toHaveLength(4);
   });
 
   it("ignores a released buffer that did not come from the pool", () => {
@@ -36,8 +36,8 @@ describe("buffer pool", () => {
 
   it("returns arrays whose slice() makes a copy, unlike that of a Buffer", () => {
     for (const bytes of [100, 2_600_000]) {
-      const lent = acquireBuffer(bytes);
-      expect(lent.slice().buffer).not.toBe(lent.buffer);
+      const acquired = acquireBuffer(bytes);
+      expect(acquired.slice().buffer).not.toBe(acquired.buffer);
     }
   });
 
@@ -49,20 +49,20 @@ describe("buffer pool", () => {
 
 describe("freeMemory", () => {
   it("frees a large array immediately, leaving it empty", () => {
-    const own = new Uint8Array(60_000);
-    freeMemory(own);
-    expect(own).toHaveLength(0);
+    const array = new Uint8Array(60_000);
+    freeMemory(array);
+    expect(array).toHaveLength(0);
   });
 
   it("does not free an array that shares its memory with other data", () => {
-    const whole = new Uint8Array(60_000);
-    freeMemory(whole.subarray(0, 50_000));
-    expect(whole).toHaveLength(60_000);
+    const backing = new Uint8Array(60_000);
+    freeMemory(backing.subarray(0, 50_000));
+    expect(backing).toHaveLength(60_000);
   });
 
   it("leaves a small array to the garbage collector", () => {
-    const own = new Uint8Array(100);
-    freeMemory(own);
-    expect(own).toHaveLength(100);
+    const array = new Uint8Array(100);
+    freeMemory(array);
+    expect(array).toHaveLength(100);
   });
 });

@@ -18,11 +18,14 @@ type Chunk = Extract<LinkFrame, { type: "chunk" }>;
  *
  * @param pendingRequestBytes - Non-null if the senders are clients, whose streams may be queued.
  */
-function flow(bytesMax = 64 * 1_048_576, heldBytes: (() => number) | null = null): FlowControl {
+function createFlowControl(
+  maxBytes = 64 * 1_048_576,
+  pendingRequestBytes: (() => number) | null = null,
+): FlowControl {
   return new FlowControl({
     windowBytes: WINDOW_BYTES,
-    maxBytes: bytesMax,
-    pendingRequestBytes: heldBytes,
+    maxBytes,
+    pendingRequestBytes,
   });
 }
 
@@ -33,27 +36,27 @@ function receiverFor(shared: FlowControl): ChunkReceiver {
 /**
  * Creates a sender and a receiver, with helpers that move chunks and acknowledgments between them.
  */
-function stage(unaskedBytes?: number, shared = flow()) {
-  const sender = new ChunkSender(unaskedBytes);
+function createChunkFixture(initialWindowBytes?: number, shared = createFlowControl()) {
+  const sender = new ChunkSender(initialWindowBytes);
   const receiver = receiverFor(shared);
   const reassembled: Uint8Array[] = [];
-  const leave = (nowMs: number, windowBytes = WINDOW_BYTES, backgroundParts = 0): Chunk[] => {
+  const emitChunks = (nowMs: number, windowBytes = WINDOW_BYTES, backgroundChunks = 0): Chunk[] => {
     const chunks: Chunk[] = [];
-    sender.emitChunks(nowMs, 20, windowBytes, (chunk) => chunks.push(chunk), backgroundParts);
+    sender.emitChunks(nowMs, 20, windowBytes, (chunk) => chunks.push(chunk), backgroundChunks);
     return chunks;
   };
   return {
     sender,
     reassembled,
     /** Returns the chunks that the sender emits now, each formatted as "stream:index". */
-    emit: (...how: Parameters<typeof leave>) =>
-      leave(...how).map(({ stream, index }) => `${stream}:${index}`),
+    emit: (...args: Parameters<typeof emitChunks>) =>
+      emitChunks(...args).map(({ stream, index }) => `${stream}:${index}`),
     /**
      * Delivers the chunks that the sender emits now to the receiver, except those that `isLost`
      * selects.
      */
     exchange: (nowMs: number, isLost: (chunk: Chunk) => boolean = () => false): Chunk[] => {
-      const chunks = leave(nowMs);
+      const chunks = emitChunks(nowMs);
       for (const chunk of chunks) {
         const result = isLost(chunk) ? null : receiver.handleChunk(chunk, nowMs);
         if (result instanceof Uint8Array) reassembled.push(result);
@@ -85,10 +88,16 @@ describe("ChunkSender and ChunkReceiver", () => {
     });
     const nearWindow = offset.map((bytes) => ({ chunkCount: 0, bytes: WINDOW_BYTES + bytes }));
     // Favor chunk counts near a multiple of 8, because an acknowledgment has one bit per chunk.
-    const nearParts = fc.record({ chunkCount: fc.constantFrom(1, 2, 8, 9, 16, 64), bytes: offset });
+    const nearChunkBoundary = fc.record({
+      chunkCount: fc.constantFrom(1, 2, 8, 9, 16, 64),
+      bytes: offset,
+    });
     const faults = fc.record({
       seed: fc.nat(1_000_000),
-      sizes: fc.array(fc.oneof(anySize, nearWindow, nearParts), { minLength: 1, maxLength: 4 }),
+      sizes: fc.array(fc.oneof(anySize, nearWindow, nearChunkBoundary), {
+        minLength: 1,
+        maxLength: 4,
+      }),
       chunkBytes: fc.integer({ min: 64, max: 1_200 }),
       loss: fc.constantFrom(0, 0.1, 0.3, 0.6),
       copies: fc.constantFrom(1, 2),
@@ -99,7 +108,7 @@ describe("ChunkSender and ChunkReceiver", () => {
         const frames = sizes.map(({ chunkCount, bytes }, i) =>
           Uint8Array.from({ length: chunkCount * chunkBytes + bytes }, (_, k) => k * 7 + i),
         );
-        const shared = flow();
+        const shared = createFlowControl();
         const [sender, receiver] = [new ChunkSender(), receiverFor(shared)];
         for (const frame of frames)
           expect(sender.add(new Uint8Array(frame), null, chunkBytes, 0)).toBe(true);
@@ -108,10 +117,10 @@ describe("ChunkSender and ChunkReceiver", () => {
         let nowMs = 0;
         while (sender.isBusy && nowMs < 100_000) {
           nowMs += 1;
-          const givenUp = sender.emitChunks(nowMs, 20, WINDOW_BYTES, (chunk) => {
+          const abandoned = sender.emitChunks(nowMs, 20, WINDOW_BYTES, (chunk) => {
             for (let i = 0; i < copies; i++) if (random() >= loss) wire.push(chunk);
           });
-          expect(givenUp).toBe(0);
+          expect(abandoned).toBe(0);
           const arriving = wire.filter(() => random() < 0.5).toSorted(() => random() - 0.5);
           wire = wire.filter((chunk) => !arriving.includes(chunk));
           for (const chunk of arriving) {
@@ -123,9 +132,9 @@ describe("ChunkSender and ChunkReceiver", () => {
           });
         }
         expect(sender.isBusy).toBe(false);
-        const inOrder = (all: readonly Uint8Array[]) =>
+        const sortedHex = (all: readonly Uint8Array[]) =>
           all.map((bytes) => Buffer.from(bytes).toString("hex")).toSorted();
-        expect(inOrder(reassembled)).toEqual(inOrder(frames));
+        expect(sortedHex(reassembled)).toEqual(sortedHex(frames));
         expect(shared.bytes).toBe(0);
       }),
       { numRuns: 60 },
@@ -133,11 +142,11 @@ describe("ChunkSender and ChunkReceiver", () => {
   });
 
   it("share one memory limit among all receivers, and free the memory of stalled streams", () => {
-    const shared = flow(3_000_000);
+    const shared = createFlowControl(3_000_000);
     const [first, second] = [receiverFor(shared), receiverFor(shared)];
     const size = { totalBytes: 2_000_000, chunkBytes: 1_000 };
     const chunk = { type: "chunk", stream: 1, ...size, index: 0, bytes: new Uint8Array(1_000) };
-    const accept = (at: ChunkReceiver) => at.handleChunk(chunk as Chunk, 1);
+    const accept = (receiver: ChunkReceiver) => receiver.handleChunk(chunk as Chunk, 1);
     expect(accept(first)).toBeNull();
     expect(accept(second)).toBe("total reassembly limit exceeded");
     first.expireStalled(Infinity);
@@ -147,10 +156,11 @@ describe("ChunkSender and ChunkReceiver", () => {
   });
 
   it("return a frame's buffer to the pool once the frame is fully acknowledged or is a duplicate", () => {
-    const { sender, emit, injectAck } = stage();
-    const [bytes, same] = [acquireBuffer(200_000), acquireBuffer(200_000)];
-    for (const one of [bytes, same]) expect(sender.add(one, "one", 60_000, 0)).toBe(true);
-    expect(acquireBuffer(200_000).buffer).toBe(same.buffer);
+    const { sender, emit, injectAck } = createChunkFixture();
+    const [bytes, duplicate] = [acquireBuffer(200_000), acquireBuffer(200_000)];
+    for (const buffer of [bytes, duplicate])
+      expect(sender.add(buffer, "one", 60_000, 0)).toBe(true);
+    expect(acquireBuffer(200_000).buffer).toBe(duplicate.buffer);
     emit(1, 1_000_000);
     expect(acquireBuffer(200_000).buffer).not.toBe(bytes.buffer);
     injectAck(2, 1, 0, [0b0111]);
@@ -160,7 +170,7 @@ describe("ChunkSender and ChunkReceiver", () => {
   });
 
   it("send one probe chunk after 250 ms and hold back later streams while the window is zero", () => {
-    const { sender, emit, injectAck } = stage(5_000);
+    const { sender, emit, injectAck } = createChunkFixture(5_000);
     sender.add(new Uint8Array(40_000), "first", 1_000, 0);
     sender.add(new Uint8Array(40_000), null, 1_000, 0);
     expect(emit(1)).toEqual(["1:0", "1:1", "1:2", "1:3", "1:4"]);
@@ -177,7 +187,7 @@ describe("ChunkSender and ChunkReceiver", () => {
   });
 
   it("deliver all 100 queued frames even if the chunks of the first frame are lost for a while", () => {
-    const { sender, reassembled, exchange, acknowledge } = stage();
+    const { sender, reassembled, exchange, acknowledge } = createChunkFixture();
     const all = Array.from({ length: 100 }, (_, i) => i + 1);
     for (const i of all) sender.add(new Uint8Array(150).fill(i), null, 100, 0);
     for (let nowMs = 0; nowMs <= 200 && sender.isBusy; nowMs += 0.2) {
@@ -189,18 +199,18 @@ describe("ChunkSender and ChunkReceiver", () => {
   });
 
   it("send each chunk of a small frame twice after a loss, but each chunk of a large frame once", () => {
-    const { sender, emit, injectAck } = stage();
-    const wide = 1_000_000;
+    const { sender, emit, injectAck } = createChunkFixture();
+    const largeWindowBytes = 1_000_000;
     sender.add(new Uint8Array(3_000), null, 1_000, 0);
-    expect(emit(0, wide)).toEqual(["1:0", "1:1", "1:2"]);
+    expect(emit(0, largeWindowBytes)).toEqual(["1:0", "1:1", "1:2"]);
     injectAck(2, 1, 0, [0b100]);
-    expect(emit(4, wide)).toEqual(["1:0", "1:1", "1:0", "1:1"]);
+    expect(emit(4, largeWindowBytes)).toEqual(["1:0", "1:1", "1:0", "1:1"]);
     injectAck(6, 1, 3);
     sender.add(new Uint8Array(2_000), null, 1_000, 6);
-    expect(emit(6, wide)).toEqual(["2:0", "2:1", "2:0", "2:1"]);
+    expect(emit(6, largeWindowBytes)).toEqual(["2:0", "2:1", "2:0", "2:1"]);
     injectAck(8, 2, 2);
     sender.add(new Uint8Array(40_000), null, 20_000, 8);
-    expect(emit(8, wide)).toEqual(["3:0", "3:1"]);
+    expect(emit(8, largeWindowBytes)).toEqual(["3:0", "3:1"]);
   });
 
   it.each([
@@ -209,19 +219,19 @@ describe("ChunkSender and ChunkReceiver", () => {
     ["a client", 9_600, () => 0, true],
   ])(
     "acknowledge the first chunk unless a node emit a small frame (from %s, %d bytes)",
-    (_, totalBytes, held, isAnswered) => {
-      const receiver = receiverFor(flow(undefined, held));
+    (_, totalBytes, pendingRequestBytes, isAcknowledged) => {
+      const receiver = receiverFor(createFlowControl(undefined, pendingRequestBytes));
       const bytes = new Uint8Array(1_000);
       receiver.handleChunk(
         { type: "chunk", stream: 1, totalBytes, chunkBytes: 1_000, index: 0, bytes },
         0,
       );
-      expect(receiver.hasPendingAcks).toBe(isAnswered);
+      expect(receiver.hasPendingAcks).toBe(isAcknowledged);
     },
   );
 
   it("do not duplicate the chunks of the next frame after a timeout with no confirmed loss", () => {
-    const { sender, emit, injectAck } = stage();
+    const { sender, emit, injectAck } = createChunkFixture();
     sender.add(new Uint8Array(3_000), null, 1_000, 0);
     emit(0);
     expect(emit(20)).toEqual(["1:1", "1:2", "1:1", "1:2"]);
@@ -231,7 +241,7 @@ describe("ChunkSender and ChunkReceiver", () => {
   });
 
   it("tolerate acknowledgments with unknown streams and out-of-range values", () => {
-    const { sender, emit, injectAck } = stage();
+    const { sender, emit, injectAck } = createChunkFixture();
     sender.add(new Uint8Array(50_000), null, 1_000, 0);
     emit(1);
     for (let i = 0; i < 2_000; i++) {
@@ -251,21 +261,21 @@ describe("Endpoint.flushBackground", () => {
     const bytes = Uint8Array.from({ length: 60_000 }, (_, i) => (i * 31 + (i >> 8)) & 255);
     a.endpoint.send(toB, appendFrame(4, bytes), true);
     const { counters } = a.endpoint;
-    const leftIn = (run: () => void): number => {
+    const datagramsSentBy = (run: () => void): number => {
       const before = counters.datagramsOut;
       run();
       return counters.datagramsOut - before;
     };
-    expect(leftIn(() => network.run(5))).toBe(0);
-    const turns: boolean[] = [];
-    const turn = (): void => {
-      turns.push(a.endpoint.flushBackground(network.nowMs));
+    expect(datagramsSentBy(() => network.run(5))).toBe(0);
+    const hasMore: boolean[] = [];
+    const flushBackground = (): void => {
+      hasMore.push(a.endpoint.flushBackground(network.nowMs));
     };
     for (let count = 0; count < 4; count++) {
-      expect(leftIn(turn)).toBeLessThanOrEqual(16);
-      expect(leftIn(() => network.run(5))).toBe(0);
+      expect(datagramsSentBy(flushBackground)).toBeLessThanOrEqual(16);
+      expect(datagramsSentBy(() => network.run(5))).toBe(0);
     }
-    expect(turns).toEqual([true, true, true, false]);
+    expect(hasMore).toEqual([true, true, true, false]);
     expect(a.endpoint.flushBackground(network.nowMs)).toBe(false);
     const arrived = b.frames.flatMap(({ frame }) => (frame.type === "raft" ? [frame.bytes] : []));
     expect(

@@ -42,34 +42,34 @@ describe("encoding of a node's hello", () => {
     [12, "d".repeat(128)],
   ])(
     "fits into a 1,200-byte datagram with %d initial members and maximal field values",
-    (count, told) => {
-      const pairs = Array.from({ length: count }, (_, i) => ({
+    (count, expectedDataDir) => {
+      const members = Array.from({ length: count }, (_, i) => ({
         id: 984 + i,
         incarnation: hex16(i),
       }));
       const big = 2 ** 40;
-      const parent = {
+      const predecessor = {
         clusterId: hex16(1),
         index: big,
         term: big,
         checksum: 0xffff_ffff,
         earlierIndexes: [],
       };
-      const said: NodeHello = {
+      const hello: NodeHello = {
         id: 999,
         incarnation: hex16(1),
         bootId: hex16(2),
         bootCount: big,
         clusterId: hex16(3),
-        bootstrapRecord: { cluster: "x".repeat(32), initialMembers: pairs, predecessor: parent },
+        bootstrapRecord: { cluster: "x".repeat(32), initialMembers: members, predecessor },
         createdAtMs: big,
         lastIndex: big,
         isMember: true,
-        initialVoters: pairs.map((p) => p.id),
+        initialVoters: members.map((p) => p.id),
         timings: { heartbeatMs: 5_000, electionMinMs: 60_000, electionMaxMs: 60_000 },
-        connectedMembers: pairs,
+        connectedMembers: members,
         version: "1".repeat(32),
-        addresses: pairs.slice(0, 4).map(() => ({ host: "255.255.255.255", port: 65_535 })),
+        addresses: members.slice(0, 4).map(() => ({ host: "255.255.255.255", port: 65_535 })),
         receiveWindowBytes: 0xffff_ffff,
         userHost: "x".repeat(64),
         uptimeMs: big,
@@ -79,17 +79,19 @@ describe("encoding of a node's hello", () => {
       const encoded = encodeFrame({
         type: "peerInfo",
         sequence: big,
-        peerInfo: peerInfoOf(said),
+        peerInfo: peerInfoOf(hello),
       });
       expect(pack([0xffff_ffff, 0xffff_ffff, encoded]).length).toBeLessThan(1_200 - 84);
-      const read = decode(peerInfoSchema, encode(peerInfoSchema, peerInfoOf(said)));
-      expect(read).toEqual(peerInfoOf({ ...said, dataDir: told }));
+      const read = decode(peerInfoSchema, encode(peerInfoSchema, peerInfoOf(hello)));
+      expect(read).toEqual(peerInfoOf({ ...hello, dataDir: expectedDataDir }));
     },
   );
 });
 
 function datagramOf(type: string): Uint8Array {
-  const frame = frames.find((one) => one.type === "raft" && one.message.type === type)!;
+  const frame = frames.find(
+    (candidate) => candidate.type === "raft" && candidate.message.type === type,
+  )!;
   return pack([1, 2, encodeFrame(frame)]);
 }
 
@@ -112,16 +114,16 @@ describe("handwritten decoders", () => {
     ["appendReply frame", datagramOf("appendReply"), decodeBody, decodeBodyWithSchema],
   ] satisfies [string, Uint8Array, ...((bytes: Uint8Array) => unknown)[]][])(
     "agree with the schema decoder on a mutated or truncated %s",
-    (_, whole, byHand, bySchema) => {
-      const rolls = new FuzzRandom(1);
+    (_, original, handwrittenDecoder, schemaDecoder) => {
+      const random = new FuzzRandom(1);
       let read = 0;
       for (let round = 0; round < 3_000; round++) {
         const bytes = Uint8Array.from(
-          whole.subarray(0, whole.length - rolls.pick([0, 0, 0, 1, 2])),
+          original.subarray(0, original.length - random.pick([0, 0, 0, 1, 2])),
         );
-        if (round > 0) mutate(rolls, bytes, 0, Math.min(60, bytes.length));
-        const value = byHand(bytes);
-        expect(value).toEqual(bySchema(bytes));
+        if (round > 0) mutate(random, bytes, 0, Math.min(60, bytes.length));
+        const value = handwrittenDecoder(bytes);
+        expect(value).toEqual(schemaDecoder(bytes));
         if (typeof value !== "string") read++;
       }
       expect(read).toBeGreaterThan(100);
@@ -133,26 +135,26 @@ describe("decoding of a hello", () => {
   it.each(["d\nd", "d".repeat(129), "\u202ed"])(
     "replaces the unprintable or overlong data directory %j with null",
     (directory) => {
-      const dialing = peerInfoOf({ ...HELLO, dataDir: null });
-      const [bootId, window, fields] = peerInfoSchema.write(dialing) as MsgpackValue[];
-      const odd = [...(fields as MsgpackValue[]).slice(0, -2), directory, []];
-      expect(decode(peerInfoSchema, pack([bootId!, window!, odd]))).toEqual(dialing);
+      const peerInfo = peerInfoOf({ ...HELLO, dataDir: null });
+      const [bootId, window, fields] = peerInfoSchema.write(peerInfo) as MsgpackValue[];
+      const invalidFields = [...(fields as MsgpackValue[]).slice(0, -2), directory, []];
+      expect(decode(peerInfoSchema, pack([bootId!, window!, invalidFields]))).toEqual(peerInfo);
     },
   );
 });
 
 describe("frame decoding of malformed input", () => {
-  const manyOf = (times: number, ...unit: number[]) =>
+  const repeatBytes = (times: number, ...unit: number[]) =>
     Uint8Array.from({ length: times * unit.length }, (_, i) => unit[i % unit.length]!);
   const bodyOf = (frame: Uint8Array) => Uint8Array.of(0x93, 1, 0xc0, ...frame);
   /**
    * Returns encoded peer info whose hello ends with an extra field, as a newer version might send.
    */
-  const laterOf = (field: Uint8Array) => {
+  const withExtraField = (field: Uint8Array) => {
     const window = { receiveWindowBytes: 2 ** 31 };
-    const dialing = encode(peerInfoSchema, peerInfoOf({ ...HELLO, ...window }));
-    dialing[26] = 18;
-    return Uint8Array.of(...dialing, ...field);
+    const peerInfo = encode(peerInfoSchema, peerInfoOf({ ...HELLO, ...window }));
+    peerInfo[26] = 18;
+    return Uint8Array.of(...peerInfo, ...field);
   };
 
   it.each([
@@ -171,18 +173,18 @@ describe("frame decoding of malformed input", () => {
     ["a 64-bit integer", Uint8Array.of(0xcf, 1, 2, 3, 4, 5, 6, 7, 8)],
     ["a negative integer", Uint8Array.of(0xff)],
     ["a never-used type", Uint8Array.of(0xc1)],
-    ["20,000 array headers that each claim 65,535 elements", manyOf(20_000, 0xdc, 0xff, 0xff)],
-    ["60,000 nested arrays", Uint8Array.of(...manyOf(60_000, 0x91), 0xc0)],
+    ["20,000 array headers that each claim 65,535 elements", repeatBytes(20_000, 0xdc, 0xff, 0xff)],
+    ["60,000 nested arrays", Uint8Array.of(...repeatBytes(60_000, 0x91), 0xc0)],
     [
       "70,000 empty arrays in an array",
-      Uint8Array.of(0x92, ...manyOf(2, 0xdc, 0x88, 0xb8, ...manyOf(35_000, 0x90))),
+      Uint8Array.of(0x92, ...repeatBytes(2, 0xdc, 0x88, 0xb8, ...repeatBytes(35_000, 0x90))),
     ],
   ])("rejects %s, both as a frame and as an extra field of a hello", (_, value) => {
-    const later = laterOf(value);
+    const extendedHello = withExtraField(value);
     const startMs = performance.now();
     expect(decodeBody(bodyOf(value))).toBeTypeOf("string");
     expect(decodeLargeFrame(value)).toBeTypeOf("string");
-    expect(decode(peerInfoSchema, later)).toBeTypeOf("string");
+    expect(decode(peerInfoSchema, extendedHello)).toBeTypeOf("string");
     noteIfSlow("rejecting a hostile frame (ms)", performance.now() - startMs, 1_000);
   });
 
@@ -190,7 +192,7 @@ describe("frame decoding of malformed input", () => {
     ["a number", Uint8Array.of(7)],
     ["a list of strings", Uint8Array.of(0x92, 0xa1, 0x41, 0xa1, 0x42)],
   ])("ignores %s that a newer version appends to a hello", (_, value) => {
-    expect(decode(peerInfoSchema, laterOf(value))).toBeTypeOf("object");
+    expect(decode(peerInfoSchema, withExtraField(value))).toBeTypeOf("object");
   });
 
   it.each([

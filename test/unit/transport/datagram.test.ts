@@ -25,21 +25,29 @@ const filled = (byte: number, length = 32): Uint8Array => new Uint8Array(length)
 const body = new TextEncoder().encode("hello");
 const parsed = parseKeyFile(`raft key 1\ncluster test\nsecret ${"01".repeat(32)}\n`);
 if (!parsed.ok || parsed.key.node === null) throw new Error("no key");
-const { client, staticPublicKey: nodes, node } = parsed.key;
-const [opener, asked] = [keyPairFrom(filled(2)), keyPairFrom(filled(3))];
+const { client, staticPublicKey, node } = parsed.key;
+const [initiator, responder] = [keyPairFrom(filled(2)), keyPairFrom(filled(3))];
 const cookie = filled(4, 16);
-const connection = 0x0a0b0c0d;
-const said = writeInitiationCleartext(connection, opener.publicKey);
-const shared = [sharedSecret(opener, asked.publicKey)!, sharedSecret(opener, nodes)!];
-const [fromOpener, fromAsked] = deriveSessionKeys(client, shared, [asked.publicKey, cookie, said]);
+const initiatorIndex = 0x0a0b0c0d;
+const cleartext = writeInitiationCleartext(initiatorIndex, initiator.publicKey);
+const shared = [
+  sharedSecret(initiator, responder.publicKey)!,
+  sharedSecret(initiator, staticPublicKey)!,
+];
+const [initiatorKey, responderKey] = deriveSessionKeys(client, shared, [
+  responder.publicKey,
+  cookie,
+  cleartext,
+]);
 const header = { type: MESSAGE_TYPE.data, sessionIndex: 0x04040404, counter: 2 };
-const sealed = encryptDatagram(fromOpener, header, body);
+const dataMessage = encryptDatagram(initiatorKey, header, body);
 
 describe("test vectors in the protocol documents", () => {
-  const promised = (name: string, file = "WIRE.md"): string => {
+  const documented = (name: string, file = "WIRE.md"): string => {
     const page = readFileSync(new URL(`../../../src/transport/${file}`, import.meta.url), "utf8");
     const vectors = page.slice(page.indexOf("## Test vectors"));
-    const line = vectors.split("\n").find((one) => one.trim().startsWith(`${name}  `)) ?? "";
+    const line =
+      vectors.split("\n").find((candidate) => candidate.trim().startsWith(`${name}  `)) ?? "";
     return line
       .slice(line.indexOf(name) + name.length)
       .replace("(48 zeros)", "0".repeat(96))
@@ -49,42 +57,50 @@ describe("test vectors in the protocol documents", () => {
   it.each([
     ["client_key", client],
     ["node_key", node.key],
-    ["S", nodes],
-    ["E_i", opener.publicKey],
-    ["E_r", asked.publicKey],
-    ["cookie request", writeCookieMessage(client, MESSAGE_TYPE.cookieRequest, connection, [])],
+    ["S", staticPublicKey],
+    ["E_i", initiator.publicKey],
+    ["E_r", responder.publicKey],
+    ["cookie request", writeCookieMessage(client, MESSAGE_TYPE.cookieRequest, initiatorIndex, [])],
     [
       "cookie reply",
-      writeCookieMessage(client, MESSAGE_TYPE.cookieReply, connection, [asked.publicKey, cookie]),
+      writeCookieMessage(client, MESSAGE_TYPE.cookieReply, initiatorIndex, [
+        responder.publicKey,
+        cookie,
+      ]),
     ],
-    ["k_i", fromOpener.export()],
-    ["k_r", fromAsked.export()],
+    ["k_i", initiatorKey.export()],
+    ["k_r", responderKey.export()],
     [
       "initiation",
-      encryptDatagram(fromOpener, { ...header, type: MESSAGE_TYPE.initiation, counter: 1 }, body, {
-        cleartext: said,
-        cookie,
-        roleKey: client,
-      }),
+      encryptDatagram(
+        initiatorKey,
+        { ...header, type: MESSAGE_TYPE.initiation, counter: 1 },
+        body,
+        {
+          cleartext,
+          cookie,
+          roleKey: client,
+        },
+      ),
     ],
     [
       "response",
       encryptDatagram(
-        fromAsked,
-        { type: MESSAGE_TYPE.response, sessionIndex: connection, counter: 7 },
+        responderKey,
+        { type: MESSAGE_TYPE.response, sessionIndex: initiatorIndex, counter: 7 },
         body,
       ),
     ],
-    ["data", sealed],
+    ["data", dataMessage],
   ])("match the computed value of '%s' in WIRE.md", (name, bytes) => {
-    expect(toHex(bytes)).toBe(promised(name));
+    expect(toHex(bytes)).toBe(documented(name));
   });
 
-  const client16 = "05".repeat(16);
+  const clientId = "05".repeat(16);
   const payloads = encodePayloads([body]);
   const timeMs = 1_700_000_000_000;
   const record = { firstIndex: 2, term: 1, kind: RECORD_KIND.user, timeMs } as const;
-  const entry = { clientId: client16, firstSequence: 1 };
+  const entry = { clientId, firstSequence: 1 };
   it.each([
     [
       "append",
@@ -133,7 +149,7 @@ describe("test vectors in the protocol documents", () => {
       }),
     ],
   ])("match the encoded '%s' message in CLIENT.md", (name, bytes) => {
-    expect(toHex(bytes)).toBe(promised(name, "CLIENT.md"));
+    expect(toHex(bytes)).toBe(documented(name, "CLIENT.md"));
   });
 });
 
@@ -149,8 +165,8 @@ describe("readHeader", () => {
       "too short",
       (d: Uint8Array) => Buffer.concat([d.with(3, MESSAGE_TYPE.initiation), Buffer.alloc(46)]),
     ],
-  ])("rejects a malformed datagram before decryption with the reason '%s'", (reason, change) => {
-    expect(readHeader(change(sealed))).toBe(reason);
+  ])("rejects a malformed datagram before decryption with the reason '%s'", (reason, tamper) => {
+    expect(readHeader(tamper(dataMessage))).toBe(reason);
   });
 });
 
@@ -166,7 +182,9 @@ describe("ReplayWindow", () => {
       REPLAY_WINDOW_SIZE + 32,
     );
     const distance = fc.oneof(
-      fc.tuple(edge, fc.integer({ min: -2, max: 2 })).map(([at, offset]) => at + offset),
+      fc
+        .tuple(edge, fc.integer({ min: -2, max: 2 }))
+        .map(([boundary, offset]) => boundary + offset),
       fc.nat(40),
       fc.nat(3 * REPLAY_WINDOW_SIZE),
     );
@@ -180,8 +198,8 @@ describe("ReplayWindow", () => {
         const window = new ReplayWindow();
         const seen = new Set<number>();
         let highest = 0;
-        for (const [direction, by] of moves) {
-          const counter = Math.max(1, (highest || start) + direction * by);
+        for (const [direction, delta] of moves) {
+          const counter = Math.max(1, (highest || start) + direction * delta);
           const fresh = !seen.has(counter) && counter + REPLAY_WINDOW_SIZE > highest;
           expect(window.isFresh(counter)).toBe(fresh);
           if (!fresh) continue;

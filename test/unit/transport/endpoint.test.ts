@@ -27,7 +27,7 @@ function pattern(length: number, seed: number): Uint8Array {
 /**
  * Replaces the bytes of a Raft frame with their hash, because `toEqual` is slow on large arrays.
  */
-function outlineOf(frame: Frame): unknown {
+function summarize(frame: Frame): unknown {
   if (frame.type !== "raft" || frame.bytes === undefined) return frame;
   return { ...frame, bytes: toHex(createHash("sha256").update(frame.bytes).digest()) };
 }
@@ -56,9 +56,12 @@ describe("Endpoint with frames that fit into a datagram", () => {
       });
       // Leave 119 bytes for the datagram header, the tag, the timestamps and the fields of the
       // append.
-      const most = maxDatagramBytes - 119;
+      const maxPayloadBytes = maxDatagramBytes - 119;
       const sent = Array.from({ length: 151 }, (_, round) =>
-        appendFrame(round, pattern(round === 150 ? most : Math.floor(random() * most), round)),
+        appendFrame(
+          round,
+          pattern(round === 150 ? maxPayloadBytes : Math.floor(random() * maxPayloadBytes), round),
+        ),
       );
       for (const [round, frame] of sent.entries()) {
         a.endpoint.send(toB, frame);
@@ -68,7 +71,7 @@ describe("Endpoint with frames that fit into a datagram", () => {
       expect(
         Math.max(...network.sent.slice(10).map(({ datagram }) => datagram.length)),
       ).toBeLessThanOrEqual(maxDatagramBytes);
-      expect(b.frames.map(({ frame }) => outlineOf(frame))).toEqual(sent.map(outlineOf));
+      expect(b.frames.map(({ frame }) => summarize(frame))).toEqual(sent.map(summarize));
     }
   });
 
@@ -230,9 +233,9 @@ describe("Endpoint with clients", () => {
 
   it("retains at most five sessions per client, even if the client sends data on more", () => {
     const { network, node } = oneNode();
-    const strangers = Array.from({ length: 20 }, () => network.fakePeer(node.address, null));
-    const sayOnEach = (): void => {
-      for (const { sessions } of strangers) {
+    const peers = Array.from({ length: 20 }, () => network.fakePeer(node.address, null));
+    const sendOnEachSession = (): void => {
+      for (const { sessions } of peers) {
         const body = pack([0, null]);
         node.endpoint.receive(
           sessions[0]!.encrypt(MESSAGE_TYPE.data, body),
@@ -241,10 +244,10 @@ describe("Endpoint with clients", () => {
         );
       }
     };
-    sayOnEach();
+    sendOnEachSession();
     expect(node.endpoint.counters.dropped).toEqual({});
     network.run(2_000);
-    sayOnEach();
+    sendOnEachSession();
     expect(node.endpoint.connections().length).toBe(1);
     expect(node.endpoint.counters.dropped).toEqual({ "unknown session": 15 });
   });
@@ -255,7 +258,7 @@ describe("Endpoint with an attacker who has the cluster key", () => {
    * Connects to the process `to` as node 3, and returns a function that encrypts any bytes and
    * delivers them as a datagram body.
    */
-  function speakerTo(
+  function connectAttacker(
     network: FakeNetwork,
     to: TestProcess,
     clusterId: string | null = CLUSTER_ID,
@@ -268,12 +271,12 @@ describe("Endpoint with an attacker who has the cluster key", () => {
 
   it("drops Raft frames from a node that does not have the same cluster ID", () => {
     const { network, b } = connectedPair();
-    const say = speakerTo(network, b);
+    const sendBody = connectAttacker(network, b);
     const body = Uint8Array.from(pack([1, null, [1, 8, 1, 1]]));
-    speakerTo(network, b, null)(body);
+    connectAttacker(network, b, null)(body);
     expect(b.frames).toEqual([]);
     expect(b.endpoint.counters.dropped).toEqual({ "cluster ID mismatch": 1 });
-    say(body);
+    sendBody(body);
     expect(b.frames.map(({ frame }) => frame)).toEqual([
       { type: "raft", message: { type: "timeoutNow", term: 1, round: 1 } },
     ]);
@@ -281,24 +284,25 @@ describe("Endpoint with an attacker who has the cluster key", () => {
 
   it("rejects invalid chunks, and limits the memory that incomplete frames can use", () => {
     const { network, b } = connectedPair();
-    const say = speakerTo(network, b);
-    const chunk = (...fields: MsgpackValue[]) => {
-      say(Uint8Array.from(pack([1, null, [11, ...fields]])));
+    const sendBody = connectAttacker(network, b);
+    const sendChunk = (...fields: MsgpackValue[]) => {
+      sendBody(Uint8Array.from(pack([1, null, [11, ...fields]])));
     };
-    const part = new Uint8Array(1_000);
-    for (let stream = 1; stream <= 100; stream++) chunk(stream, 2_621_440, 1_000, 0, part);
+    const chunkPayload = new Uint8Array(1_000);
+    for (let stream = 1; stream <= 100; stream++)
+      sendChunk(stream, 2_621_440, 1_000, 0, chunkPayload);
     expect(b.endpoint.counters.dropped["connection reassembly limit exceeded"]).toBe(97);
-    chunk(1, 2_621_440, 1_000, 2_622, part);
-    chunk(1, 2_621_439, 1_000, 1, part);
-    chunk(1, 2_621_440, 999, 1, part.slice(1));
-    chunk(1, 2_621_440, 1_000, 1, part.slice(1));
+    sendChunk(1, 2_621_440, 1_000, 2_622, chunkPayload);
+    sendChunk(1, 2_621_439, 1_000, 1, chunkPayload);
+    sendChunk(1, 2_621_440, 999, 1, chunkPayload.slice(1));
+    sendChunk(1, 2_621_440, 1_000, 1, chunkPayload.slice(1));
     expect(b.endpoint.counters.dropped["chunk inconsistent with its stream"]).toBe(4);
-    chunk(200, 2_621_440, 1, 0, part.slice(0, 1));
+    sendChunk(200, 2_621_440, 1, 0, chunkPayload.slice(0, 1));
     expect(b.endpoint.counters.dropped["chunks too small"]).toBe(1);
     network.run(12_000);
     expect(b.endpoint.counters.dropped["inbound stream timed out"]).toBe(3);
-    chunk(300, 1_000, 1_000, 0, part);
-    chunk(301, 10, 10, 0, Uint8Array.from(pack([12, 1, 2, 0, new Uint8Array(3)])).slice(0, 10));
+    sendChunk(300, 1_000, 1_000, 0, chunkPayload);
+    sendChunk(301, 10, 10, 0, Uint8Array.from(pack([12, 1, 2, 0, new Uint8Array(3)])).slice(0, 10));
     expect(b.frames).toEqual([]);
     expect(b.endpoint.counters.dropped["unexpected trailing bytes"]).toBe(1);
     expect(b.endpoint.counters.dropped["unknown type"]).toBe(1);
@@ -306,9 +310,9 @@ describe("Endpoint with an attacker who has the cluster key", () => {
 
   it("drops a malformed body, and peer info that changes the sender's identity", () => {
     const { network, b } = connectedPair();
-    const say = speakerTo(network, b);
-    say(Uint8Array.from(pack([1, null, [9, 99, [new Uint8Array(16), 5, null]]])));
-    say(Uint8Array.of(0x91, 1));
+    const sendBody = connectAttacker(network, b);
+    sendBody(Uint8Array.from(pack([1, null, [9, 99, [new Uint8Array(16), 5, null]]])));
+    sendBody(Uint8Array.of(0x91, 1));
     const dropped = { "peer info changes identity": 1, "invalid body": 1 };
     expect(b.endpoint.counters.dropped).toEqual(dropped);
     expect(b.hellos.length).toBe(2);

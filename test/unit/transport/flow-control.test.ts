@@ -13,19 +13,19 @@ import { oneNode } from "../../support/transport/transport-fixture.ts";
 
 const MIB = 1_048_576;
 const WINDOW_BYTES = 400_000;
-const PART_BYTES = 25_000;
+const CHUNK_BYTES = 25_000;
 
-function stage(heldBytes: (() => number) | null = () => 0) {
+function createFlowFixture(pendingRequestBytes: (() => number) | null = () => 0) {
   const admitted: number[] = [];
   const expired: number[] = [];
   const flow = new FlowControl({
     windowBytes: WINDOW_BYTES,
     maxBytes: 64 * MIB,
-    pendingRequestBytes: heldBytes,
+    pendingRequestBytes,
   });
   const newStream = (id: number, totalBytes = MIB): InboundStream => ({
     totalBytes,
-    chunkBytes: PART_BYTES,
+    chunkBytes: CHUNK_BYTES,
     lastChunkMs: 0,
     onAdmitted: () => void admitted.push(id),
     onExpired: () => void expired.push(id),
@@ -35,10 +35,10 @@ function stage(heldBytes: (() => number) | null = () => 0) {
 
 describe("FlowControl", () => {
   it("admits as many streams as the window can serve, and queues the rest in arrival order", () => {
-    const { flow, newStream, admitted } = stage();
+    const { flow, newStream, admitted } = createFlowFixture();
     const all = [1, 2, 3, 4, 5, 6, 7].map((id) => newStream(id));
-    const entered = all.map((one) => flow.register(one, 0));
-    expect(entered).toEqual([
+    const results = all.map((stream) => flow.register(stream, 0));
+    expect(results).toEqual([
       "admitted",
       "admitted",
       "admitted",
@@ -47,7 +47,7 @@ describe("FlowControl", () => {
       "queued",
       "queued",
     ]);
-    const windows = all.map((one) => flow.windowBytes(one));
+    const windows = all.map((stream) => flow.windowBytes(stream));
     expect(windows).toEqual([100_000, 100_000, 100_000, 100_000, 0, 0, 0]);
     flow.admitWaiting(1);
     expect(admitted).toEqual([]);
@@ -59,7 +59,7 @@ describe("FlowControl", () => {
   });
 
   it("divides the window equally among the admitted streams", () => {
-    const { flow, newStream } = stage();
+    const { flow, newStream } = createFlowFixture();
     const [first, second] = [newStream(1), newStream(2)];
     flow.register(first, 0);
     expect(flow.windowBytes(first)).toBe(WINDOW_BYTES);
@@ -70,29 +70,29 @@ describe("FlowControl", () => {
   });
 
   it("admits a 128 KiB frame immediately, even when the receiver is over its memory budget", () => {
-    const { flow, newStream } = stage(() => 100 * MIB);
+    const { flow, newStream } = createFlowFixture(() => 100 * MIB);
     for (let id = 1; id <= 6; id++) flow.register(newStream(id), 0);
     expect(flow.register(newStream(7, MAX_INITIAL_WINDOW_BYTES), 0)).toBe("admitted");
   });
 
   it("queues a stream that exceeds the memory budget, unless no memory is in use", () => {
-    let held = 7.5 * MIB;
-    const { flow, newStream, admitted } = stage(() => held);
+    let pendingBytes = 7.5 * MIB;
+    const { flow, newStream, admitted } = createFlowFixture(() => pendingBytes);
     expect(flow.register(newStream(1), 0)).toBe("queued");
     flow.admitWaiting(1);
     expect(admitted).toEqual([]);
-    held = 6.5 * MIB;
+    pendingBytes = 6.5 * MIB;
     flow.admitWaiting(2);
     expect(admitted).toEqual([1]);
-    const other = stage(() => 0);
+    const other = createFlowFixture(() => 0);
     expect(other.flow.register(other.newStream(1, 20 * MIB), 0)).toBe("admitted");
   });
 
   it("gives an idle stream's capacity to a new stream, and counts the idle one again if it resumes", () => {
-    const { flow, newStream, admitted } = stage();
+    const { flow, newStream, admitted } = createFlowFixture();
     const all = [1, 2, 3, 4].map((id) => newStream(id));
-    for (const one of all) flow.register(one, 0);
-    for (const one of all.slice(1)) flow.handleChunk(one, 600);
+    for (const stream of all) flow.register(stream, 0);
+    for (const stream of all.slice(1)) flow.handleChunk(stream, 600);
     const waiting = newStream(5);
     waiting.lastChunkMs = 600;
     expect(flow.register(waiting, 600)).toBe("admitted");
@@ -103,7 +103,7 @@ describe("FlowControl", () => {
   });
 
   it("admits one queued stream every 250 ms, even when the memory budget is exhausted", () => {
-    const { flow, newStream, admitted } = stage(() => 100 * MIB);
+    const { flow, newStream, admitted } = createFlowFixture(() => 100 * MIB);
     for (const id of [1, 2]) expect(flow.register(newStream(id), 0)).toBe("queued");
     flow.admitWaiting(249);
     expect(admitted).toEqual([]);
@@ -116,26 +116,26 @@ describe("FlowControl", () => {
   });
 
   it("permanently stops reserving capacity for a stream that sends too slowly", () => {
-    const { flow, newStream, admitted } = stage();
+    const { flow, newStream, admitted } = createFlowFixture();
     const slow = [1, 2, 3, 4].map((id) => newStream(id));
-    for (const one of slow) flow.register(one, 0);
+    for (const stream of slow) flow.register(stream, 0);
     const [fifth, sixth] = [newStream(5), newStream(6)];
     expect(flow.register(fifth, 0)).toBe("queued");
     for (let nowMs = 100; nowMs <= 1_000; nowMs += 100) {
-      for (const one of [...slow, fifth]) flow.handleChunk(one, nowMs);
+      for (const stream of [...slow, fifth]) flow.handleChunk(stream, nowMs);
       flow.admitWaiting(nowMs);
     }
     expect(admitted).toEqual([]);
-    for (const one of [...slow, fifth]) flow.handleChunk(one, 1_100);
+    for (const stream of [...slow, fifth]) flow.handleChunk(stream, 1_100);
     flow.admitWaiting(1_100);
     expect(admitted).toEqual([5]);
-    for (const one of slow) flow.handleChunk(one, 1_200);
+    for (const stream of slow) flow.handleChunk(stream, 1_200);
     expect(flow.register(sixth, 1_200)).toBe("admitted");
     expect(flow.windowBytes(sixth)).toBe(WINDOW_BYTES / 2);
   });
 
   it("removes a queued stream whose sender has stopped sending chunks", () => {
-    const { flow, newStream, admitted, expired } = stage();
+    const { flow, newStream, admitted, expired } = createFlowFixture();
     for (let id = 1; id <= 6; id++) flow.register(newStream(id), 0);
     flow.admitWaiting(2_000);
     expect(expired).toEqual([5, 6]);
@@ -143,35 +143,35 @@ describe("FlowControl", () => {
   });
 
   it("admits every stream from a node immediately, with the whole window", () => {
-    const { flow, newStream } = stage(null);
+    const { flow, newStream } = createFlowFixture(null);
     const all = Array.from({ length: 20 }, (_, id) => newStream(id));
-    expect(all.map((one) => flow.register(one, 0))).toEqual(all.map(() => "admitted"));
+    expect(all.map((stream) => flow.register(stream, 0))).toEqual(all.map(() => "admitted"));
     expect(flow.windowBytes(all[19]!)).toBe(WINDOW_BYTES);
   });
 });
 
-describe("flow control with 15 clients that send large frames to one node", () => {
+describe("flow control with 15 clients that send large frames to stream node", () => {
   it("delivers every frame without exceeding the node's receive buffer", () => {
     const receiveWindowBytes = 212_992;
     const clients = 15;
     const frameBytes = 150_000;
     const { network, node } = oneNode({ receiveWindowBytes, delayMs: [0.3, 0.6] });
-    const all = Array.from({ length: clients }, (_, at) => network.client({ boot: 100 + at }));
+    const all = Array.from({ length: clients }, (_, i) => network.client({ boot: 100 + i }));
     for (const client of all) network.connect(client, node);
     network.run(200);
     network.sent.length = 0;
-    for (const [at, { endpoint }] of all.entries()) {
-      const body = new Uint8Array(frameBytes).fill(at);
+    for (const [i, { endpoint }] of all.entries()) {
+      const body = new Uint8Array(frameBytes).fill(i);
       const [connection] = endpoint.connections();
       endpoint.send(connection!, { type: "request", requestId: 1, hops: 0, body });
       expect(endpoint.isSending(connection!, 1)).toBe(true);
     }
-    let most = 0;
+    let peakBytes = 0;
     network.runUntil("all frames arrive", () => {
-      most = Math.max(most, network.bytesInFlightTo(node.address));
+      peakBytes = Math.max(peakBytes, network.bytesInFlightTo(node.address));
       return node.frames.length === clients;
     });
-    expect(most).toBeLessThan(receiveWindowBytes);
+    expect(peakBytes).toBeLessThan(receiveWindowBytes);
     expect(new Set(node.frames.map(({ connection }) => connection)).size).toBe(clients);
     network.run(1_000);
     for (const { endpoint } of all)

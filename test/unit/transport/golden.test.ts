@@ -79,7 +79,7 @@ import { hex16 } from "../../support/transport/sample-hellos.ts";
 
 const GOLDEN = new URL("golden.txt", import.meta.url).pathname;
 /** The offset at which the JSON text starts in an encoded status response. */
-const REPORT_AT = 5;
+const REPORT_OFFSET = 5;
 
 const identity: Identity = {
   cluster: "g4",
@@ -123,7 +123,7 @@ const records: readonly (readonly [keyof typeof RECORD_KIND, readonly Uint8Array
   ["format", [encodeFormat(10_203)], { format: 10_203 }],
 ];
 
-const segmentHead: Omit<SegmentHeader, "headerBytes"> = {
+const segmentHeader: Omit<SegmentHeader, "headerBytes"> = {
   segmentBytes: 4_194_304,
   segmentNumber: 9,
   clusterId: hex16(0xcc),
@@ -187,31 +187,31 @@ function frameSample(frame: WireFrame): Sample {
   return { name, value, written: pack([1, null, encodeFrame(frame)]), read: decodeBody };
 }
 
-function recordSample([name, payloads, decides]: (typeof records)[number]): Sample {
+function recordSample([name, payloads, expectedCommand]: (typeof records)[number]): Sample {
   const kind = RECORD_KIND[name];
   const clientId = kind === RECORD_KIND.user ? hex16(0xc1) : NO_CLIENT;
-  const head = { firstIndex: index, term: 4, kind, timeMs: 1_700_000_000_000, clientId };
-  const fields = { ...head, firstSequence: kind === RECORD_KIND.user ? 5 : 0 };
+  const header = { firstIndex: index, term: 4, kind, timeMs: 1_700_000_000_000, clientId };
+  const fields = { ...header, firstSequence: kind === RECORD_KIND.user ? 5 : 0 };
   const written = encodeRecord(fields, encodePayloads(payloads), 0xfedc_ba98);
-  const read = (given: Uint8Array): unknown => {
-    const verified = verifyRecords(given, 0xfedc_ba98, index);
-    const views = payloadsOf(given, 0) ?? [];
-    const command = decides === null ? null : decodeControlCommand(kind, views[0]!);
+  const read = (input: Uint8Array): unknown => {
+    const verified = verifyRecords(input, 0xfedc_ba98, index);
+    const views = payloadsOf(input, 0) ?? [];
+    const command = expectedCommand === null ? null : decodeControlCommand(kind, views[0]!);
     return { verified, payloads: views.map((payload) => new Uint8Array(payload)), command };
   };
   const lastIndex = index + payloads.length - 1;
-  const chain = new DataView(written.buffer).getUint32(0);
-  const whole = {
+  const checksum = new DataView(written.buffer).getUint32(0);
+  const expectedHeader = {
     ...fields,
     lastIndex,
     count: payloads.length,
-    checksum: chain,
+    checksum,
     bytes: written.length,
   };
   const value = {
-    verified: { headers: [whole], lastChecksum: chain },
-    payloads: payloads,
-    command: decides,
+    verified: { headers: [expectedHeader], lastChecksum: checksum },
+    payloads,
+    command: expectedCommand,
   };
   const label = GOLDEN_LABELS[name] ?? name;
   return { name: `record ${label}`, value, written, read };
@@ -227,7 +227,7 @@ const GOLDEN_LABELS: Readonly<Record<string, string>> = {
   rejected: "refused",
 };
 
-const none = (count: number): Uint8Array => new Uint8Array(count);
+const zeroEntropy = (count: number): Uint8Array => new Uint8Array(count);
 const samples: readonly Sample[] = [
   ...frames.map(frameSample),
   ...requests.map((request) => ({
@@ -242,22 +242,22 @@ const samples: readonly Sample[] = [
     written: encodeResponse(response),
     read: decodeResponse,
   })),
-  ...beacons.map((one) => ({
-    name: `beacon ${one.state.type === "nonMember" ? "outside" : one.state.type}`,
-    value: { type: "beacon", beacon: one },
-    written: encodeBeacon(one, none),
+  ...beacons.map((sample) => ({
+    name: `beacon ${sample.state.type === "nonMember" ? "outside" : sample.state.type}`,
+    value: { type: "beacon", beacon: sample },
+    written: encodeBeacon(sample, zeroEntropy),
     read: decodeDiscovery,
   })),
-  ...[query, { ...query, method: "unicast" as const, beacon }].map((one) => ({
+  ...[query, { ...query, method: "unicast" as const, beacon }].map((sample) => ({
     name: "question",
-    value: { type: "query", query: one },
-    written: encodeQuery(one, none),
+    value: { type: "query", query: sample },
+    written: encodeQuery(sample, zeroEntropy),
     read: decodeDiscovery,
   })),
   {
     name: "report",
     value: { type: "status", report: REPORT },
-    written: encodeResponse({ type: "status", report: REPORT }).subarray(REPORT_AT),
+    written: encodeResponse({ type: "status", report: REPORT }).subarray(REPORT_OFFSET),
     read: (text) => decodeResponse(pack([3, text])),
     isText: true,
   },
@@ -269,16 +269,16 @@ const samples: readonly Sample[] = [
     isText: true,
   },
   ...records.map(recordSample),
-  ...[segmentHead, { ...segmentHead, snapshot: null }].map((head) => {
-    const written = encodeSegmentHeader(head);
-    const value = { ...head, headerBytes: written.length };
+  ...[segmentHeader, { ...segmentHeader, snapshot: null }].map((header) => {
+    const written = encodeSegmentHeader(header);
+    const value = { ...header, headerBytes: written.length };
     return { name: "head of a segment", value, written, read: decodeSegmentHeader };
   }),
-  ...[batch, { ...batch, isFirst: false }].map((head) => ({
+  ...[batch, { ...batch, isFirst: false }].map((header) => ({
     name: "head of a batch",
-    value: head,
-    written: encodeBatchHeader(head, 7),
-    read: (given: Uint8Array) => readBatchHeader(given, 0, 7),
+    value: header,
+    written: encodeBatchHeader(header, 7),
+    read: (input: Uint8Array) => readBatchHeader(input, 0, 7),
   })),
   {
     name: "term and vote",
@@ -315,7 +315,7 @@ function diskWith(path: string, bytes: Uint8Array): FakeDisk {
   return disk;
 }
 
-function shown({ name, written, isText }: Sample): string {
+function formatSample({ name, written, isText }: Sample): string {
   return `${name}\n${Buffer.from(written)
     .toString(isText ? "utf8" : "hex")
     .trimEnd()}\n`;
@@ -323,7 +323,7 @@ function shown({ name, written, isText }: Sample): string {
 
 describe("wire and disk formats", () => {
   it("encode every sample to the bytes in golden.txt", async () => {
-    await expect(samples.map(shown).join("\n")).toMatchFileSnapshot(GOLDEN);
+    await expect(samples.map(formatSample).join("\n")).toMatchFileSnapshot(GOLDEN);
   });
 
   it("decode every entry of golden.txt to the original sample", () => {

@@ -25,23 +25,28 @@ describe("key file", () => {
   });
 
   it("contains neither the cluster secret nor the node key if it is for a client", () => {
-    const clients = formatKeyFile(toClientKey(key));
-    expect(clients).toMatch(/^raft key 1\ncluster lab\nclient [0-9a-f]{64}\nnodes [0-9a-f]{64}\n$/);
-    expect(parseKeyFile(clients)).toEqual({ ok: true, key: toClientKey(key) });
+    const clientFile = formatKeyFile(toClientKey(key));
+    expect(clientFile).toMatch(
+      /^raft key 1\ncluster lab\nclient [0-9a-f]{64}\nnodes [0-9a-f]{64}\n$/,
+    );
+    expect(parseKeyFile(clientFile)).toEqual({ ok: true, key: toClientKey(key) });
     for (const secret of [key.node!.secret, key.node!.key])
-      expect(clients).not.toContain(toHex(secret));
+      expect(clientFile).not.toContain(toHex(secret));
   });
 
   it("stores the previous key, or that the cluster had none, during a key rotation", () => {
     const other = generateKey("lab", seededEntropy(2));
-    for (const former of [other, unauthenticatedKey("lab")]) {
-      const both = withPreviousKey(key, former);
+    for (const previous of [other, unauthenticatedKey("lab")]) {
+      const both = withPreviousKey(key, previous);
       expect(parseKeyFile(formatKeyFile(both))).toEqual({ ok: true, key: both });
-      expect(both.auth).toBe(former.auth);
+      expect(both.auth).toBe(previous.auth);
       // Beacons carry a tag that identifies the sender's key. During a rotation, processes with the
       // previous key or with both keys must recognize that tag. A client key file omits the
       // previous key.
-      expect([former, both].map((one) => hasKeyTag(one, keyTagOf(both)))).toEqual([true, true]);
+      expect([previous, both].map((value) => hasKeyTag(value, keyTagOf(both)))).toEqual([
+        true,
+        true,
+      ]);
       expect(hasKeyTag(both, keyTagOf(key))).toBe(true);
       expect(formatKeyFile(toClientKey(both))).toBe(formatKeyFile(toClientKey(key)));
     }
@@ -88,17 +93,17 @@ describe("key derivation", () => {
   });
 
   it("produces different session keys if any one input changes", () => {
-    const parts = [1, 2, 3, 4, 5].map((byte) => new Uint8Array(32).fill(byte));
-    const keysOf = ([role, one, other, offered, opening]: readonly Uint8Array[]) =>
-      deriveSessionKeys(role!, [one!, other!], [offered!, opening!]);
-    const changed = parts.map((_, i) => parts.with(i, new Uint8Array(32).fill(9)));
-    const all = [parts, ...changed].flatMap(keysOf).map((one) => toHex(one.export()));
+    const inputs = [1, 2, 3, 4, 5].map((byte) => new Uint8Array(32).fill(byte));
+    const keysOf = ([role, value, other, responderKey, cleartext]: readonly Uint8Array[]) =>
+      deriveSessionKeys(role!, [value!, other!], [responderKey!, cleartext!]);
+    const changed = inputs.map((_, i) => inputs.with(i, new Uint8Array(32).fill(9)));
+    const all = [inputs, ...changed].flatMap(keysOf).map((value) => toHex(value.export()));
     expect(new Set(all).size).toBe(12);
   });
 
   it("returns no shared secret for an all-zero or other low-order public key", () => {
-    const one = new Uint8Array(32).with(0, 1);
-    for (const point of [new Uint8Array(32), one])
+    const value = new Uint8Array(32).with(0, 1);
+    for (const point of [new Uint8Array(32), value])
       expect(sharedSecret(keyPairFrom(new Uint8Array(32).fill(7)), point)).toBeNull();
   });
 

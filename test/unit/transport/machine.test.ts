@@ -14,11 +14,11 @@ import {
 
 describe("datagramSizeLimits", () => {
   it("applies the small network limit to an address that this host no longer has", () => {
-    let own = ["192.168.1.5"];
-    const sizeOf = datagramSizeLimits(null, () => own);
+    let localAddresses = ["192.168.1.5"];
+    const sizeOf = datagramSizeLimits(null, () => localAddresses);
     const size = (host: string): number => sizeOf({ host, port: 7_401 });
     expect([size("192.168.1.5"), size("192.168.1.7")]).toEqual([60_000, 1_200]);
-    own = ["192.168.1.7"];
+    localAddresses = ["192.168.1.7"];
     expect([size("192.168.1.5"), size("192.168.1.7")]).toEqual([1_200, 60_000]);
   });
 });
@@ -27,27 +27,29 @@ describe("ipv4Interfaces", () => {
   it("returns the previous interfaces if the system call fails", () => {
     const before = ipv4Interfaces();
     expect(before.map(({ address }) => address)).toContain("127.0.0.1");
-    const refused = (): never => {
+    const failingLookup = (): never => {
       throw new Error("getifaddrs returned an error");
     };
-    expect(ipv4Interfaces(refused)).toEqual(before);
-    expect(connectedInterfaces(refused)).toEqual(connectedInterfaces());
+    expect(ipv4Interfaces(failingLookup)).toEqual(before);
+    expect(connectedInterfaces(failingLookup)).toEqual(connectedInterfaces());
   });
 });
 
 describe("localHosts", () => {
   it("queries the system for addresses at most once every 5 s", () => {
-    let asked = 0;
-    const ask = (): ReturnType<typeof networkInterfaces> => {
-      asked += 1;
-      const address = `10.0.0.${asked}`;
+    let lookups = 0;
+    const lookUp = (): ReturnType<typeof networkInterfaces> => {
+      lookups += 1;
+      const address = `10.0.0.${lookups}`;
       const rest = { netmask: "255.255.255.0", mac: "", internal: false, cidr: null };
       return { eth0: [{ address, family: "IPv4", ...rest }] };
     };
-    const later = 1e12;
-    const hosts = [0, 1, 4_999, 5_000, 9_999].map((ms) => localHosts(false, later + ms, ask)[0]);
+    const startMs = 1e12;
+    const hosts = [0, 1, 4_999, 5_000, 9_999].map(
+      (ms) => localHosts(false, startMs + ms, lookUp)[0],
+    );
     expect(hosts).toEqual(["10.0.0.1", "10.0.0.1", "10.0.0.1", "10.0.0.2", "10.0.0.2"]);
-    expect(asked).toBe(2);
+    expect(lookups).toBe(2);
   });
 });
 

@@ -29,22 +29,22 @@ describe("handshake on a slow network", () => {
 });
 
 describe("handshake during a key rotation", () => {
-  const [former, key] = [
+  const [previous, key] = [
     generateKey("test", seededEntropy(5)),
     generateKey("test", seededEntropy(6)),
   ];
 
   it.each([
-    ["the previous", former],
+    ["the previous", previous],
     ["the new", key],
   ])(
     "connects a node that has both keys with a node that has only %s key, in either direction",
-    (_, theirs) => {
-      for (const asks of [0, 1]) {
+    (_, otherKey) => {
+      for (const initiator of [0, 1]) {
         const network = new FakeNetwork();
-        const both = network.node({ id: 1, boot: 1, key: withPreviousKey(key, former) });
-        const other = network.node({ id: 2, boot: 2, key: theirs });
-        network.connect([both, other][asks]!, [other, both][asks]!);
+        const both = network.node({ id: 1, boot: 1, key: withPreviousKey(key, previous) });
+        const other = network.node({ id: 2, boot: 2, key: otherKey });
+        network.connect([both, other][initiator]!, [other, both][initiator]!);
       }
     },
   );
@@ -54,8 +54,8 @@ describe("Endpoint.helloChanged", () => {
   it("delivers the latest hello to a connected node despite 30% packet loss", () => {
     const { network, a, b } = connectedPair({ loss: 0 });
     network.loss = 0.3;
-    for (let term = 1; term <= 5; term++) {
-      b.hello = { ...b.hello!, userHost: `ana@lab-${term}` };
+    for (let version = 1; version <= 5; version++) {
+      b.hello = { ...b.hello!, userHost: `ana@lab-${version}` };
       b.endpoint.helloChanged(network.nowMs);
       network.run(20);
     }
@@ -71,13 +71,13 @@ describe("Endpoint.helloChanged", () => {
   });
 });
 
-const OTHER_MACHINE = { host: "10.0.0.3", port: 7402 };
+const OTHER_ADDRESS = { host: "10.0.0.3", port: 7402 };
 
 describe("two processes with the same node ID", () => {
   it("each report the duplicate ID once, and do not connect to each other", () => {
     const network = new FakeNetwork();
     const first = network.node({ id: 2, boot: 2, incarnation: 2 });
-    const second = network.node({ id: 2, boot: 22, incarnation: 2, address: OTHER_MACHINE });
+    const second = network.node({ id: 2, boot: 22, incarnation: 2, address: OTHER_ADDRESS });
     second.endpoint.dial(first.address, network.nowMs);
     network.runUntil(
       "both report the duplicate ID",
@@ -95,12 +95,12 @@ describe("two processes with the same node ID", () => {
 describe("a second data directory that claims a connected node's ID", () => {
   it("becomes the active connection for that ID only after the first node stops responding", () => {
     const { network, a, b, toB } = connectedPair();
-    const other = network.node({ id: 2, boot: 33, incarnation: 99, address: OTHER_MACHINE });
+    const other = network.node({ id: 2, boot: 33, incarnation: 99, address: OTHER_ADDRESS });
     other.endpoint.dial(a.address, network.nowMs);
     for (let i = 0; i < 40; i++) {
       sendTo(b, 1);
       if (other.endpoint.nodeConnection(1) !== undefined)
-        for (let more = 0; more < 3; more++) sendTo(other, 1, more);
+        for (let round = 0; round < 3; round++) sendTo(other, 1, round);
       network.run(100);
     }
     expect(a.hellos.map(({ hello }) => hello.bootId)).toEqual([b.bootId, other.bootId]);
@@ -123,7 +123,7 @@ describe("a second data directory that claims a connected node's ID", () => {
  * open. This happens in practice if a link fails in one direction, or a process is paused, for a
  * minute.
  */
-function forget(network: FakeNetwork, a: TestProcess, b: TestProcess): void {
+function closeOneSide(network: FakeNetwork, a: TestProcess, b: TestProcess): void {
   network.filter = (_datagram, _from, to) => to !== b.address;
   while (b.endpoint.nodeConnection(1) !== undefined) {
     sendTo(b, 1);
@@ -137,20 +137,20 @@ describe("reconnection after only one side has closed the connection", () => {
   it("delivers large frames and hello updates from the side that had closed the connection", () => {
     const { network, a, b } = connectedPair();
     // This payload does not fit into one datagram, so each frame becomes a stream of chunks.
-    const larger = new Uint8Array(5_000);
+    const largePayload = new Uint8Array(5_000);
     for (let index = 1; index <= 200; index++) {
-      sendTo(b, 1, appendFrame(index, larger));
+      sendTo(b, 1, appendFrame(index, largePayload));
       b.endpoint.helloChanged(network.nowMs);
       network.run(10);
     }
     expect(a.frames.length).toBe(200);
-    forget(network, a, b);
+    closeOneSide(network, a, b);
     b.endpoint.dial(a.address, network.nowMs);
     network.runUntil("the nodes reconnect", () => b.endpoint.nodeConnection(1) !== undefined);
     a.frames.length = 0;
     b.hello = { ...b.hello!, userHost: "ana@lab-08" };
     b.endpoint.helloChanged(network.nowMs);
-    sendTo(b, 1, appendFrame(201, larger));
+    sendTo(b, 1, appendFrame(201, largePayload));
     network.run(1_000);
     expect(a.frames.map(({ frame }) => frame.type)).toEqual(["raft"]);
     expect(a.hellos.at(-1)!.hello.userHost).toBe("ana@lab-08");

@@ -10,22 +10,22 @@ import { MESSAGE_TYPE } from "../../../src/transport/datagram.ts";
 import { connectedPair, sendTo, twoNodes } from "../../support/transport/transport-fixture.ts";
 import { type FakeNetwork, type TestProcess } from "../../support/transport/fake-network.ts";
 
-const ELSEWHERE: Address = { host: "10.66.6.6", port: 666 };
+const RELAY_ADDRESS: Address = { host: "10.66.6.6", port: 666 };
 
 /**
  * Installs an attacker at `relayAddress` who immediately forwards datagrams between `a` and `b`.
  * The attacker drops data messages larger than `maxBytes`.
  */
-function relay(
+function installRelay(
   network: FakeNetwork,
   a: TestProcess,
   b: TestProcess,
-  at: Address,
-  bytesMax = Infinity,
+  relayAddress: Address,
+  maxBytes = Infinity,
 ): void {
-  network.listeners.set(formatAddress(at), (datagram, from) => {
-    if (datagram[3] === MESSAGE_TYPE.data && datagram.length > bytesMax) return;
-    (from === a.address ? b : a).endpoint.receive(datagram, at, network.nowMs);
+  network.listeners.set(formatAddress(relayAddress), (datagram, from) => {
+    if (datagram[3] === MESSAGE_TYPE.data && datagram.length > maxBytes) return;
+    (from === a.address ? b : a).endpoint.receive(datagram, relayAddress, network.nowMs);
   });
 }
 
@@ -39,8 +39,8 @@ describe("Endpoint with an attacker who relays datagrams but has no key", () => 
     network.connect(a, b);
     let sent = 0;
     for (let port = 1; port <= 60; port++) {
-      relay(network, a, b, { host: ELSEWHERE.host, port });
-      a.endpoint.dial({ host: ELSEWHERE.host, port }, network.nowMs, 1);
+      installRelay(network, a, b, { host: RELAY_ADDRESS.host, port });
+      a.endpoint.dial({ host: RELAY_ADDRESS.host, port }, network.nowMs, 1);
       for (let round = 0; round < 20; round++, sent++) {
         sendTo(a, 2);
         sendTo(b, 1);
@@ -53,11 +53,11 @@ describe("Endpoint with an attacker who relays datagrams but has no key", () => 
 
   it("stays on the direct route during rekeying, even if only the relay responds", () => {
     const { network, a, b } = connectedPair();
-    relay(network, a, b, ELSEWHERE);
+    installRelay(network, a, b, RELAY_ADDRESS);
     // Drop every direct cookie request, and make its sender dial the relay at the same moment.
     network.filter = (datagram, from, to) => {
-      if (datagram[3] !== MESSAGE_TYPE.cookieRequest || to === ELSEWHERE) return true;
-      (from === a.address ? a : b).endpoint.dial(ELSEWHERE, network.nowMs, 1);
+      if (datagram[3] !== MESSAGE_TYPE.cookieRequest || to === RELAY_ADDRESS) return true;
+      (from === a.address ? a : b).endpoint.dial(RELAY_ADDRESS, network.nowMs, 1);
       return false;
     };
     for (let round = 0; round < 500; round++) {
@@ -70,30 +70,30 @@ describe("Endpoint with an attacker who relays datagrams but has no key", () => 
 
   it("follows a cookie reply that is replayed from other addresses only once", () => {
     const { network, a, b } = twoNodes();
-    relay(network, a, b, ELSEWHERE);
+    installRelay(network, a, b, RELAY_ADDRESS);
     let port = 0;
     network.filter = (datagram, from) => {
       if (datagram[3] !== MESSAGE_TYPE.cookieReply || from !== b.address || port > 20) return true;
-      for (const at of [1, 2].map(() => ({ ...ELSEWHERE, port: ++port }))) {
-        relay(network, a, b, at);
-        network.inject(datagram, at, a.address);
+      for (const relayAddress of [1, 2].map(() => ({ ...RELAY_ADDRESS, port: ++port }))) {
+        installRelay(network, a, b, relayAddress);
+        network.inject(datagram, relayAddress, a.address);
       }
       return false;
     };
-    a.endpoint.dial(ELSEWHERE, network.nowMs, 1);
+    a.endpoint.dial(RELAY_ADDRESS, network.nowMs, 1);
     network.run(20);
     expect(port).toBe(4);
   });
 
   it("finds the direct route in about 30 s after first connecting through the relay", () => {
     const { network, a, b } = twoNodes();
-    relay(network, a, b, ELSEWHERE, 200);
-    a.endpoint.dial(ELSEWHERE, network.nowMs, 1);
+    installRelay(network, a, b, RELAY_ADDRESS, 200);
+    a.endpoint.dial(RELAY_ADDRESS, network.nowMs, 1);
     network.runUntil(
       "the nodes connect through the relay",
       () => a.hellos.length > 0 && b.hellos.length > 0,
     );
-    expect(a.endpoint.nodeConnection(2)!.remote.address).toEqual(ELSEWHERE);
+    expect(a.endpoint.nodeConnection(2)!.remote.address).toEqual(RELAY_ADDRESS);
     for (let second = 0; second < 36; second++) {
       a.endpoint.send(a.endpoint.nodeConnection(2)!, large);
       sendTo(b, 1);
@@ -105,24 +105,24 @@ describe("Endpoint with an attacker who relays datagrams but has no key", () => 
 
   it("returns to the direct route within 31 s after using the relay during a network outage", () => {
     const { network, a, b } = connectedPair();
-    relay(network, a, b, ELSEWHERE, 200);
-    network.filter = (_, from, to) => from === ELSEWHERE || to === ELSEWHERE;
-    const talk = (seconds: number): void => {
+    installRelay(network, a, b, RELAY_ADDRESS, 200);
+    network.filter = (_, from, to) => from === RELAY_ADDRESS || to === RELAY_ADDRESS;
+    const exchangeFrames = (seconds: number): void => {
       for (let round = 0; round < seconds * 10; round++) {
         a.endpoint.send(a.endpoint.nodeConnection(2)!, large);
         sendTo(b, 1);
         network.run(100);
-        if (round === 3) a.endpoint.dial(ELSEWHERE, network.nowMs, 1);
+        if (round === 3) a.endpoint.dial(RELAY_ADDRESS, network.nowMs, 1);
       }
     };
-    talk(1);
-    expect(a.endpoint.nodeConnection(2)!.remote.address).toEqual(ELSEWHERE);
+    exchangeFrames(1);
+    expect(a.endpoint.nodeConnection(2)!.remote.address).toEqual(RELAY_ADDRESS);
     network.filter = () => true;
-    talk(31);
+    exchangeFrames(31);
     expect(a.endpoint.nodeConnection(2)!.remote.address).toEqual(b.address);
     expect(b.endpoint.nodeConnection(1)!.remote.address).toEqual(a.address);
     const before = b.frames.length;
-    talk(1);
+    exchangeFrames(1);
     expect(b.frames.length).toBe(before + 10);
   });
 });

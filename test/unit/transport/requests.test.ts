@@ -45,11 +45,11 @@ describe("request and response codec", () => {
   it("rejects a status report that lacks a required field or has a field of the wrong type", () => {
     for (const name of Object.keys(REPORT_JSON)) {
       // These fields are optional, because older nodes do not send them.
-      const isLater =
+      const isOptional =
         /^(troubles|keep|disk|parent|parentVoters|lastTerm|health|dataPath|awaitedSuccessor)$/.test(
           name,
         );
-      const missing = isLater ? [] : [undefined];
+      const missing = isOptional ? [] : [undefined];
       for (const wrong of [...missing, {}, "x".repeat(5_000)]) {
         const read = readReport({ ...REPORT_JSON, [name]: wrong });
         expect(typeof read, `${name} ${typeof wrong}`).toBe("string");
@@ -65,10 +65,10 @@ describe("request and response codec", () => {
   });
 
   it("preserves line breaks in the warnings of a status report, but escapes control characters", () => {
-    const said = { ...REPORT, warnings: ["two clusters:\n  one\u001b[2J\n  other"] };
-    const heard = { ...REPORT, warnings: ["two clusters:\n  one\\x1b[2J\n  other"] };
-    const response = { type: "status", report: said } as const;
-    expect(decodeResponse(encodeResponse(response))).toEqual({ type: "status", report: heard });
+    const sent = { ...REPORT, warnings: ["two clusters:\n  one\u001b[2J\n  other"] };
+    const received = { ...REPORT, warnings: ["two clusters:\n  one\\x1b[2J\n  other"] };
+    const response = { type: "status", report: sent } as const;
+    expect(decodeResponse(encodeResponse(response))).toEqual({ type: "status", report: received });
   });
 
   it("returns an empty list of warnings for a status report from an older node", () => {

@@ -26,20 +26,20 @@ import { FakeNetwork, type TestProcess } from "../../support/transport/fake-netw
 import { helloOf, hex16 } from "../../support/transport/sample-hellos.ts";
 import { seededEntropy } from "../../support/transport/seeded-entropy.ts";
 
-const kindOf = (datagram: Uint8Array) => datagram[3];
-const ELSEWHERE: Address = { host: "10.66.6.6", port: 666 };
+const messageTypeOf = (datagram: Uint8Array) => datagram[3];
+const OTHER_ADDRESS: Address = { host: "10.66.6.6", port: 666 };
 
 /** Returns the datagrams of one message type that were sent to the address `to`. */
-function sentTo(network: FakeNetwork, to: Address, kind: number): readonly Uint8Array[] {
+function sentTo(network: FakeNetwork, to: Address, type: number): readonly Uint8Array[] {
   return network.sent
-    .filter((one) => one.to === to && kindOf(one.datagram) === kind)
+    .filter((sent) => sent.to === to && messageTypeOf(sent.datagram) === type)
     .map(({ datagram }) => datagram);
 }
 
 /**
  * Connects two nodes, and returns them with the cookie request and the initiation that `a` sent.
  */
-function recorded(): {
+function recordHandshake(): {
   network: FakeNetwork;
   a: TestProcess;
   b: TestProcess;
@@ -54,12 +54,13 @@ function recorded(): {
 
 describe("cookie request (WIRE.md rule 1)", () => {
   it("gets a cookie reply of the same size, and creates no state on the responder", () => {
-    const { network, b, cookieRequest } = recorded();
+    const { network, b, cookieRequest } = recordHandshake();
     const fresh = network.node({ id: 3, boot: 3 });
-    for (let i = 0; i < 1_000; i++) fresh.endpoint.receive(cookieRequest, ELSEWHERE, network.nowMs);
-    const answers = network.sent.filter(({ to }) => to === ELSEWHERE);
-    expect(answers.length).toBe(1_000);
-    expect(answers.every(({ datagram }) => datagram.length === cookieRequest.length)).toBe(true);
+    for (let i = 0; i < 1_000; i++)
+      fresh.endpoint.receive(cookieRequest, OTHER_ADDRESS, network.nowMs);
+    const replies = network.sent.filter(({ to }) => to === OTHER_ADDRESS);
+    expect(replies.length).toBe(1_000);
+    expect(replies.every(({ datagram }) => datagram.length === cookieRequest.length)).toBe(true);
     expect(fresh.endpoint.connections()).toEqual([]);
     expect(fresh.endpoint.nextDeadlineMs()).toBe(Infinity);
     expect(b.endpoint.connections().length).toBe(1);
@@ -91,7 +92,7 @@ describe("cookie reply (WIRE.md rule 2)", () => {
 
 describe("validation of a handshake initiation (WIRE.md rule 3)", () => {
   it.each([
-    ["invalid cookie", ELSEWHERE, (initiation: Uint8Array) => initiation],
+    ["invalid cookie", OTHER_ADDRESS, (initiation: Uint8Array) => initiation],
     ["invalid cookie", null, (initiation: Uint8Array) => initiation.with(4, initiation[4]! ^ 1)],
     [
       "wrong cluster or key",
@@ -110,13 +111,13 @@ describe("validation of a handshake initiation (WIRE.md rule 3)", () => {
     ],
   ])(
     "drops a tampered initiation with the reason '%s', and still accepts the original",
-    (reason, from, change) => {
+    (reason, from, tamper) => {
       const { network, a, b } = twoNodes();
-      network.filter = (datagram) => kindOf(datagram) !== MESSAGE_TYPE.initiation;
+      network.filter = (datagram) => messageTypeOf(datagram) !== MESSAGE_TYPE.initiation;
       a.endpoint.dial(b.address, network.nowMs);
       network.run(1);
       const [initiation] = sentTo(network, b.address, MESSAGE_TYPE.initiation);
-      b.endpoint.receive(change(initiation!), from ?? a.address, network.nowMs);
+      b.endpoint.receive(tamper(initiation!), from ?? a.address, network.nowMs);
       expect(b.endpoint.counters.dropped).toEqual({ [reason]: 1 });
       // The tampered initiation must not have used up the cookie, so the original still succeeds.
       b.endpoint.receive(initiation!, a.address, network.nowMs);
@@ -127,18 +128,18 @@ describe("validation of a handshake initiation (WIRE.md rule 3)", () => {
 
 describe("cost of a tampered handshake initiation (WIRE.md rule 3)", () => {
   it("derives the session keys only once for 100 copies with altered ciphertext", () => {
-    let made = 0;
+    let derivations = 0;
     const key = unauthenticatedKey("test");
     const node = {
       ...key.node!,
       get staticKeyPair() {
-        made++;
+        derivations++;
         return key.node!.staticKeyPair;
       },
     };
     const { network, node: a } = oneNode();
     const b = network.node({ id: 2, boot: 2, key: { ...key, node } });
-    network.filter = (datagram) => kindOf(datagram) !== MESSAGE_TYPE.initiation;
+    network.filter = (datagram) => messageTypeOf(datagram) !== MESSAGE_TYPE.initiation;
     a.endpoint.dial(b.address, network.nowMs);
     network.run(1);
     const [initiation] = sentTo(network, b.address, MESSAGE_TYPE.initiation);
@@ -151,13 +152,13 @@ describe("cost of a tampered handshake initiation (WIRE.md rule 3)", () => {
     expect(b.endpoint.counters.dropped).toEqual({ "decryption failed": 100 });
     b.endpoint.receive(initiation!, a.address, network.nowMs);
     expect(b.hellos.length).toBe(1);
-    expect(made).toBe(1);
+    expect(derivations).toBe(1);
   });
 });
 
 describe("replayed handshake initiation (WIRE.md rule 4)", () => {
   it("creates no connection, even after the original connection has closed", () => {
-    const { network, a, b, initiation } = recorded();
+    const { network, a, b, initiation } = recordHandshake();
     b.endpoint.disconnect(b.endpoint.nodeConnection(1)!);
     network.repeat(12, 1_000, () => network.inject(initiation, a.address, b.address));
     expect(b.endpoint.connections()).toEqual([]);
@@ -167,14 +168,14 @@ describe("replayed handshake initiation (WIRE.md rule 4)", () => {
 
 describe("handshake retransmission (WIRE.md rule 5)", () => {
   it("completes the handshake after all messages of one type were lost for two seconds", () => {
-    for (const kind of [
+    for (const type of [
       MESSAGE_TYPE.cookieRequest,
       MESSAGE_TYPE.cookieReply,
       MESSAGE_TYPE.initiation,
       MESSAGE_TYPE.response,
     ]) {
       const { network, a, b } = twoNodes();
-      network.filter = (datagram) => kindOf(datagram) !== kind || network.nowMs > 3_000;
+      network.filter = (datagram) => messageTypeOf(datagram) !== type || network.nowMs > 3_000;
       network.connect(a, b);
       expect(b.hellos.length).toBe(1);
     }
@@ -182,22 +183,22 @@ describe("handshake retransmission (WIRE.md rule 5)", () => {
 
   it("completes the handshake if the responder restarts after it has issued a cookie", () => {
     const { network, a, b } = twoNodes();
-    network.filter = (datagram) => kindOf(datagram) !== MESSAGE_TYPE.initiation;
+    network.filter = (datagram) => messageTypeOf(datagram) !== MESSAGE_TYPE.initiation;
     a.endpoint.dial(b.address, network.nowMs);
     network.run(10);
     network.stop(b);
     network.filter = () => true;
-    const again = network.node({ id: 2, boot: 22, bootCount: 2 });
+    const restarted = network.node({ id: 2, boot: 22, bootCount: 2 });
     network.runUntil(
       "the nodes connect",
-      () => a.hellos.length > 0 && again.hellos.length > 0,
+      () => a.hellos.length > 0 && restarted.hellos.length > 0,
       1_000,
     );
   });
 
   it("stops after ten attempts, and is not crowded out by thousands of unanswered dials", () => {
     const { network, a, b } = twoNodes();
-    a.endpoint.dial(ELSEWHERE, network.nowMs);
+    a.endpoint.dial(OTHER_ADDRESS, network.nowMs);
     for (let port = 1; port <= 2_000; port++)
       a.endpoint.dial({ host: "10.6.6.6", port }, network.nowMs, 1);
     a.endpoint.dial(b.address, network.nowMs, 1);
@@ -205,14 +206,14 @@ describe("handshake retransmission (WIRE.md rule 5)", () => {
       a.endpoint.dial({ host: "10.7.7.7", port }, network.nowMs, 1);
     network.runUntil("a connects to b", () => a.hellos.length === 1, 10);
     network.run(20_000);
-    expect(sentTo(network, ELSEWHERE, MESSAGE_TYPE.cookieRequest).length).toBe(10);
+    expect(sentTo(network, OTHER_ADDRESS, MESSAGE_TYPE.cookieRequest).length).toBe(10);
   });
 
   it("stays within the attempt limit if an attacker with the client key keeps sending new cookies", () => {
     const { network, node: a } = oneNode();
-    a.endpoint.dial(ELSEWHERE, network.nowMs, 1);
-    const connection = Buffer.from(
-      sentTo(network, ELSEWHERE, MESSAGE_TYPE.cookieRequest)[0]!,
+    a.endpoint.dial(OTHER_ADDRESS, network.nowMs, 1);
+    const sessionIndex = Buffer.from(
+      sentTo(network, OTHER_ADDRESS, MESSAGE_TYPE.cookieRequest)[0]!,
     ).readUInt32BE(4);
     const entropy = seededEntropy(5);
     for (let round = 0; round < 300; round++) {
@@ -220,19 +221,19 @@ describe("handshake retransmission (WIRE.md rule 5)", () => {
       const cookie = writeCookieMessage(
         unauthenticatedKey("test").client,
         MESSAGE_TYPE.cookieReply,
-        connection,
+        sessionIndex,
         content,
       );
-      network.inject(cookie, ELSEWHERE, a.address);
+      network.inject(cookie, OTHER_ADDRESS, a.address);
       network.run(400);
     }
-    expect(sentTo(network, ELSEWHERE, MESSAGE_TYPE.initiation).length).toBeLessThan(12);
+    expect(sentTo(network, OTHER_ADDRESS, MESSAGE_TYPE.initiation).length).toBeLessThan(12);
   });
 
   it("uses a fresh ephemeral key for an address that responds only after 40 s of dialing", () => {
     const { network, a, b } = twoNodes();
     const address = { host: "10.0.0.1", port: 7_403 };
-    const pairs = (to: Address) =>
+    const ephemeralKeys = (to: Address) =>
       sentTo(network, to, MESSAGE_TYPE.initiation).map((initiation) =>
         toHex(readInitiationCleartext(initiation).subarray(4)),
       );
@@ -241,8 +242,8 @@ describe("handshake retransmission (WIRE.md rule 5)", () => {
     network.node({ id: 3, boot: 3, address });
     a.endpoint.dial(address, network.nowMs);
     network.runUntil("the late node connects", () => a.hellos.length === 2);
-    expect(pairs(b.address).length).toBeGreaterThan(0);
-    expect(pairs(b.address)).not.toContain(pairs(address)[0]);
+    expect(ephemeralKeys(b.address).length).toBeGreaterThan(0);
+    expect(ephemeralKeys(b.address)).not.toContain(ephemeralKeys(address)[0]);
   });
 });
 
@@ -257,7 +258,8 @@ describe("nonces and replay protection (WIRE.md rule 6)", () => {
     }
     const counters = network.sent
       .filter(
-        ({ from, datagram }) => from === a.address && kindOf(datagram)! >= MESSAGE_TYPE.initiation,
+        ({ from, datagram }) =>
+          from === a.address && messageTypeOf(datagram)! >= MESSAGE_TYPE.initiation,
       )
       .map(({ datagram }) => Buffer.from(datagram.subarray(8, 16)).toString("hex"));
     expect(counters.length).toBeGreaterThan(500);
@@ -305,12 +307,12 @@ describe("choice of the sending session (WIRE.md rule 7)", () => {
     network.filter = () => false;
     sendTo(a, 2, 1);
     a.endpoint.flush(network.nowMs);
-    const held = sentTo(network, b.address, MESSAGE_TYPE.data).at(-1)!;
+    const delayed = sentTo(network, b.address, MESSAGE_TYPE.data).at(-1)!;
     network.filter = () => true;
     network.move(a, { host: "10.0.0.77", port: oldAddress.port });
     const addressOfA = () => b.endpoint.nodeConnection(1)!.remote.address;
     network.runUntil("b learns the new address", () => addressOfA() === a.address);
-    network.inject(held, oldAddress, b.address);
+    network.inject(delayed, oldAddress, b.address);
     network.run(10);
     expect(b.frames.map(({ frame }) => frame)).toEqual([heartbeat(1)]);
     expect(addressOfA()).toBe(a.address);
@@ -318,44 +320,45 @@ describe("choice of the sending session (WIRE.md rule 7)", () => {
 
   it("switches to an unused session only if its data has the highest counter so far", () => {
     const { network, node } = oneNode();
-    const [first, held, latest] = [1, 2, 3].map(() => network.fakePeer(node.address, null));
-    const say = (stranger: typeof first, times: number): void => {
+    const [first, delayed, latest] = [1, 2, 3].map(() => network.fakePeer(node.address, null));
+    const sendData = (peer: typeof first, times: number): void => {
       for (let i = 0; i < times; i++) {
-        const datagram = stranger!.sessions[0]!.encrypt(MESSAGE_TYPE.data, pack([0, null]));
-        if (i === times - 1) node.endpoint.receive(datagram, ELSEWHERE, network.nowMs);
+        const datagram = peer!.sessions[0]!.encrypt(MESSAGE_TYPE.data, pack([0, null]));
+        if (i === times - 1) node.endpoint.receive(datagram, OTHER_ADDRESS, network.nowMs);
       }
     };
-    say(first, 1);
-    say(latest, 9);
-    const at = node.endpoint.connections()[0]!.remote.address;
-    say(held, 1);
-    expect(node.endpoint.connections()[0]!.remote.address).toBe(at);
-    say(held, 20);
-    expect(node.endpoint.connections()[0]!.remote.address).not.toBe(at);
+    sendData(first, 1);
+    sendData(latest, 9);
+    const currentAddress = node.endpoint.connections()[0]!.remote.address;
+    sendData(delayed, 1);
+    expect(node.endpoint.connections()[0]!.remote.address).toBe(currentAddress);
+    sendData(delayed, 20);
+    expect(node.endpoint.connections()[0]!.remote.address).not.toBe(currentAddress);
   });
 
   it("does not alternate between the old and new session when two busy nodes rekey", () => {
     const { network, a } = connectedPair({ delayMs: [10, 10] });
-    let [moves, opens, last] = [0, 0, 0];
+    let [switches, initiations, lastIndex] = [0, 0, 0];
     network.filter = (datagram, from) => {
-      if (kindOf(datagram) === MESSAGE_TYPE.initiation) opens++;
+      if (messageTypeOf(datagram) === MESSAGE_TYPE.initiation) initiations++;
       const to = Buffer.from(datagram).readUInt32BE(4);
-      if (from !== a.address || kindOf(datagram) !== MESSAGE_TYPE.data || to === last) return true;
-      moves++;
-      last = to;
+      if (from !== a.address || messageTypeOf(datagram) !== MESSAGE_TYPE.data || to === lastIndex)
+        return true;
+      switches++;
+      lastIndex = to;
       return true;
     };
     for (const everyMs of [500, 5]) {
       const untilMs = network.nowMs + (everyMs === 5 ? 35_000 : 89_000);
       while (network.nowMs < untilMs) {
-        for (const party of network.processes.values()) sendTo(party, party === a ? 2 : 1);
+        for (const node of network.processes.values()) sendTo(node, node === a ? 2 : 1);
         network.run(everyMs);
         network.sent.length = 0;
       }
     }
-    expect(moves).toBeGreaterThan(1);
-    expect(moves).toBeLessThan(6);
-    expect(opens).toBeLessThan(6);
+    expect(switches).toBeGreaterThan(1);
+    expect(switches).toBeLessThan(6);
+    expect(initiations).toBeLessThan(6);
   });
 });
 
@@ -363,7 +366,7 @@ describe("remote address of a session (WIRE.md rule 8)", () => {
   it("stays the same when valid datagrams arrive with a forged source address", () => {
     const { network, a, b } = connectedPair();
     network.filter = (datagram, from, to) => {
-      if (from === b.address) network.inject(datagram, ELSEWHERE, to);
+      if (from === b.address) network.inject(datagram, OTHER_ADDRESS, to);
       return from !== b.address;
     };
     for (let round = 0; round < 10; round++) {
@@ -372,7 +375,7 @@ describe("remote address of a session (WIRE.md rule 8)", () => {
       network.run(100);
     }
     expect([a.frames.length, b.frames.length]).toEqual([10, 10]);
-    expect(network.sent.filter(({ to }) => to.host === ELSEWHERE.host)).toEqual([]);
+    expect(network.sent.filter(({ to }) => to.host === OTHER_ADDRESS.host)).toEqual([]);
   });
 });
 
@@ -402,9 +405,9 @@ describe("keepalive and rekeying (WIRE.md rule 9)", () => {
 
   it.each(["the initiator", "the responder"])(
     "reconnects within 300 ms after the address of %s changes",
-    (who) => {
+    (role) => {
       const { network, a, b } = connectedPair();
-      const moved = who === "the initiator" ? a : b;
+      const moved = role === "the initiator" ? a : b;
       const address = { host: "10.0.0.77", port: moved.address.port };
       network.move(moved, address);
       const startedMs = network.nowMs;
@@ -412,12 +415,12 @@ describe("keepalive and rekeying (WIRE.md rule 9)", () => {
         sendTo(a, 2);
         sendTo(b, 1);
         network.run(10);
-        const [there, id] = moved === a ? [b, 1] : [a, 2];
-        return there.endpoint.nodeConnection(id)!.remote.address === address;
+        const [peer, id] = moved === a ? [b, 1] : [a, 2];
+        return peer.endpoint.nodeConnection(id)!.remote.address === address;
       });
       expect(network.nowMs - startedMs).toBeLessThan(300);
       expect(
-        [a.hellos, b.hellos].map((heard) => heard.filter(({ isFirst: first }) => first).length),
+        [a.hellos, b.hellos].map((hellos) => hellos.filter(({ isFirst: first }) => first).length),
       ).toEqual([1, 1]);
     },
   );
@@ -425,8 +428,7 @@ describe("keepalive and rekeying (WIRE.md rule 9)", () => {
   it("switches an unresponsive connection to a session that a beacon has already established", () => {
     const { network, a, b } = connectedPair();
     // Move both nodes, so that neither can reach the other at its old address.
-    for (const party of [a, b])
-      network.move(party, { host: "10.0.0.77", port: party.address.port });
+    for (const node of [a, b]) network.move(node, { host: "10.0.0.77", port: node.address.port });
     sendTo(a, 2);
     network.run(100);
     a.endpoint.dial(b.address, network.nowMs, 1);
@@ -438,34 +440,34 @@ describe("keepalive and rekeying (WIRE.md rule 9)", () => {
     const { network, node } = oneNode();
     const clients = Array.from({ length: 20 }, (_, i) => network.client({ boot: 100 + i }));
     for (const client of clients) network.connect(client, node);
-    const opened = () => sentTo(network, node.address, MESSAGE_TYPE.initiation).length;
-    const isHeardSince = (ms: number) =>
+    const countInitiations = () => sentTo(network, node.address, MESSAGE_TYPE.initiation).length;
+    const allContactedSince = (ms: number) =>
       clients.every(({ endpoint }) => endpoint.nodeConnection(1)!.lastContactMs > ms);
-    const asks = () => sentTo(network, node.address, MESSAGE_TYPE.cookieRequest);
-    const [before, askedBefore] = [opened(), asks().length];
+    const cookieRequests = () => sentTo(network, node.address, MESSAGE_TYPE.cookieRequest);
+    const [before, requestsBefore] = [countInitiations(), cookieRequests().length];
     const request: Frame = { type: "request", requestId: 1, hops: 0, body: new Uint8Array(9) };
     network.filter = (_, from) => from === node.address;
     for (const { endpoint } of clients) endpoint.send(endpoint.nodeConnection(1)!, request);
     network.run(500);
-    expect(asks().length - askedBefore).toBeLessThanOrEqual(2 * clients.length);
+    expect(cookieRequests().length - requestsBefore).toBeLessThanOrEqual(2 * clients.length);
     network.filter = () => true;
-    const goesOnMs = network.nowMs;
-    network.runUntil("every client gets a response", () => isHeardSince(goesOnMs), 800);
+    const resumedMs = network.nowMs;
+    network.runUntil("every client gets a response", () => allContactedSince(resumedMs), 800);
     network.run(1_000);
-    const asked = asks();
+    const requests = cookieRequests();
     network.run(5_000);
-    expect([opened(), asks().length]).toEqual([before, asked.length]);
+    expect([countInitiations(), cookieRequests().length]).toEqual([before, requests.length]);
     // A replay of the cookie request from another address gets only a cookie reply, so it cannot
     // redirect the client's traffic.
-    node.endpoint.receive(asked.at(-1)!, ELSEWHERE, network.nowMs);
-    expect(sentTo(network, ELSEWHERE, MESSAGE_TYPE.cookieReply).length).toBe(1);
+    node.endpoint.receive(requests.at(-1)!, OTHER_ADDRESS, network.nowMs);
+    expect(sentTo(network, OTHER_ADDRESS, MESSAGE_TYPE.cookieReply).length).toBe(1);
   });
 
   it("backs off if a peer completes handshakes but never sends data", () => {
     const { network, a, b } = connectedPair();
     b.endpoint.disconnect(b.endpoint.nodeConnection(1)!);
     network.filter = (datagram, from) =>
-      from !== b.address || kindOf(datagram) !== MESSAGE_TYPE.data;
+      from !== b.address || messageTypeOf(datagram) !== MESSAGE_TYPE.data;
     const before = sentTo(network, b.address, MESSAGE_TYPE.initiation).length;
     network.repeat(50, 1_000, () => sendTo(a, 2));
     const initiations = sentTo(network, b.address, MESSAGE_TYPE.initiation).length - before;
@@ -477,10 +479,10 @@ describe("keepalive and rekeying (WIRE.md rule 9)", () => {
     const { network, a } = connectedPair();
     const spans = new Map<number, { readonly fromMs: number; toMs: number }>();
     network.filter = (datagram, from) => {
-      if (from !== a.address || kindOf(datagram) !== MESSAGE_TYPE.data) return true;
-      const connection = Buffer.from(datagram).readUInt32BE(4);
-      const span = spans.get(connection) ?? { fromMs: network.nowMs, toMs: 0 };
-      spans.set(connection, Object.assign(span, { toMs: network.nowMs }));
+      if (from !== a.address || messageTypeOf(datagram) !== MESSAGE_TYPE.data) return true;
+      const sessionIndex = Buffer.from(datagram).readUInt32BE(4);
+      const span = spans.get(sessionIndex) ?? { fromMs: network.nowMs, toMs: 0 };
+      spans.set(sessionIndex, Object.assign(span, { toMs: network.nowMs }));
       return true;
     };
     network.repeat(600, 1_000, () => sendTo(a, 2));
@@ -490,8 +492,8 @@ describe("keepalive and rekeying (WIRE.md rule 9)", () => {
 
   it("closes the connection after three minutes if rekeying fails, and can reconnect later", () => {
     const { network, a, b } = connectedPair();
-    network.filter = (datagram) => kindOf(datagram) !== MESSAGE_TYPE.cookieRequest;
-    const metMs = network.nowMs;
+    network.filter = (datagram) => messageTypeOf(datagram) !== MESSAGE_TYPE.cookieRequest;
+    const connectedMs = network.nowMs;
     network.runUntil(
       "the connection closes",
       () => {
@@ -502,7 +504,7 @@ describe("keepalive and rekeying (WIRE.md rule 9)", () => {
       },
       200_000,
     );
-    expect(network.nowMs - metMs).toBeGreaterThan(175_000);
+    expect(network.nowMs - connectedMs).toBeGreaterThan(175_000);
     network.filter = () => true;
     network.connect(a, b);
   });
@@ -512,12 +514,16 @@ describe("reconnection after a restart (WIRE.md rule 10)", () => {
   it("takes two round trips when the restarted node dials its peer", () => {
     const { network, a, b } = connectedPair({ delayMs: [10, 10] });
     network.stop(b);
-    const again = network.node({ id: 2, boot: 22, bootCount: 2 });
+    const restarted = network.node({ id: 2, boot: 22, bootCount: 2 });
     const startedMs = network.nowMs;
-    network.connect(again, a);
+    network.connect(restarted, a);
     expect(network.nowMs - startedMs).toBeLessThan(41);
     sendTo(a, 2);
-    network.runUntil("the restarted node receives a frame", () => again.frames.length === 1, 11);
+    network.runUntil(
+      "the restarted node receives a frame",
+      () => restarted.frames.length === 1,
+      11,
+    );
   });
 });
 
@@ -525,16 +531,18 @@ describe("peer identity (WIRE.md rule 11)", () => {
   it("rejects the earlier process of a node once a later boot of that node has connected", () => {
     const { network, a, b } = connectedPair();
     const address = { host: "10.0.0.3", port: 7402 };
-    const again = network.node({ id: 2, boot: 22, bootCount: 2, address });
-    network.connect(again, a);
+    const restarted = network.node({ id: 2, boot: 22, bootCount: 2, address });
+    network.connect(restarted, a);
     for (let i = 0; i < 20; i++) {
       sendTo(b, 1);
       b.endpoint.dial(a.address, network.nowMs);
       network.run(500);
-      sendTo(again, 1);
+      sendTo(restarted, 1);
     }
     expect(a.hellos.filter(({ isFirst: first }) => first).length).toBe(2);
-    expect(a.frames.every(({ connection }) => connection.remote.address === address)).toBe(true);
+    expect(
+      a.frames.every(({ connection: sessionIndex }) => sessionIndex.remote.address === address),
+    ).toBe(true);
     expect(a.endpoint.counters.dropped["earlier boot"]).toBeGreaterThan(0);
   });
 
@@ -542,8 +550,8 @@ describe("peer identity (WIRE.md rule 11)", () => {
     const { network, a } = connectedPair();
     const identity = { id: 2, incarnation: hex16(2), bootId: hex16(22) };
     const hello = helloOf(identity, { bootCount: 9 });
-    const posed = network.fakePeer(a.address, hello, toClientKey(unauthenticatedKey("test")));
-    expect(posed.sessions).toEqual([]);
+    const impostor = network.fakePeer(a.address, hello, toClientKey(unauthenticatedKey("test")));
+    expect(impostor.sessions).toEqual([]);
     expect(a.endpoint.counters.dropped["node hello without the node key"]).toBeGreaterThan(0);
     expect(a.hellos.length).toBe(1);
     expect(network.fakePeer(a.address, hello).sessions.length).toBe(1);
@@ -574,9 +582,9 @@ describe("cluster ID check (WIRE.md rule 12)", () => {
     const a = network.node({ id: 1, boot: 1, clusterId: null });
     const b = network.node({ id: 2, boot: 2, clusterId: null });
     network.connect(a, b);
-    const announceClusterId = (party: TestProcess, clusterId: string): void => {
-      party.hello = { ...party.hello!, clusterId };
-      party.endpoint.helloChanged(network.nowMs);
+    const announceClusterId = (node: TestProcess, clusterId: string): void => {
+      node.hello = { ...node.hello!, clusterId };
+      node.endpoint.helloChanged(network.nowMs);
       network.run(100);
     };
     sendTo(a, 2, 1);
@@ -594,24 +602,24 @@ describe("cluster ID check (WIRE.md rule 12)", () => {
 
 describe("forward secrecy", () => {
   it("prevents an attacker who later obtains the cluster key from decrypting recorded data", () => {
-    const { network, a, b, initiation } = recorded();
+    const { network, a, b, initiation } = recordHandshake();
     sendTo(a, 2);
     network.run(10);
     const key = unauthenticatedKey("test");
     const [cookie] = sentTo(network, a.address, MESSAGE_TYPE.cookieReply).map(readCookieReply);
-    const [offered, sealedWith] = cookie!;
-    const said = readInitiationCleartext(initiation);
-    const mine = [said.subarray(4), offered].map((other) =>
+    const [responderPublicKey, cookieBytes] = cookie!;
+    const cleartext = readInitiationCleartext(initiation);
+    const knownSecrets = [cleartext.subarray(4), responderPublicKey].map((other) =>
       sharedSecret(key.node!.staticKeyPair, other)!,
     );
-    const decrypted = mine.flatMap((first) =>
-      mine.flatMap((second) => {
-        const transcript = [offered, sealedWith, said];
-        const [fromOpener] = deriveSessionKeys(key.node!.key, [first, second], transcript);
+    const decrypted = knownSecrets.flatMap((first) =>
+      knownSecrets.flatMap((second) => {
+        const transcript = [responderPublicKey, cookieBytes, cleartext];
+        const [initiatorKey] = deriveSessionKeys(key.node!.key, [first, second], transcript);
         return sentTo(network, b.address, MESSAGE_TYPE.data).filter((datagram) => {
           const header = readHeader(datagram);
           return (
-            typeof header === "string" || decryptDatagram(fromOpener, datagram, header) !== null
+            typeof header === "string" || decryptDatagram(initiatorKey, datagram, header) !== null
           );
         });
       }),
@@ -624,12 +632,13 @@ describe("forward secrecy", () => {
 describe("dialing an address from a beacon (WIRE.md rule 13)", () => {
   it("sends one cookie request, and retries only if a cookie reply has arrived", () => {
     const { network, a, b } = twoNodes();
-    a.endpoint.dial(ELSEWHERE, network.nowMs, 1);
+    a.endpoint.dial(OTHER_ADDRESS, network.nowMs, 1);
     let lost = 0;
-    network.filter = (datagram) => kindOf(datagram) !== MESSAGE_TYPE.initiation || ++lost > 3;
+    network.filter = (datagram) =>
+      messageTypeOf(datagram) !== MESSAGE_TYPE.initiation || ++lost > 3;
     a.endpoint.dial(b.address, network.nowMs, 1);
     network.runUntil("the nodes connect", () => a.hellos.length > 0 && b.hellos.length > 0);
     network.run(20_000);
-    expect(sentTo(network, ELSEWHERE, MESSAGE_TYPE.cookieRequest).length).toBe(1);
+    expect(sentTo(network, OTHER_ADDRESS, MESSAGE_TYPE.cookieRequest).length).toBe(1);
   });
 });

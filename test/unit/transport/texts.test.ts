@@ -32,17 +32,17 @@ import { peerInfoOf } from "../../support/transport/sample-hellos.ts";
 
 /** Writes into the clipboard, begins a line, does the first in one character, turns the text
  *  round. */
-const EVIL = "\u001b]52;c;\u0007\n\u009b\u202e";
-const HARMLESS = "\\x1b]52;c;\\x07\\n\\u009b\\u202e";
+const MALICIOUS_TEXT = "\u001b]52;c;\u0007\n\u009b\u202e";
+const ESCAPED_TEXT = "\\x1b]52;c;\\x07\\n\\u009b\\u202e";
 
 /**
  * Returns one copy of `value` for each string in it, with that string replaced by `MALICIOUS_TEXT`.
  */
-function spoilt(value: unknown): unknown[] {
-  if (typeof value === "string") return [EVIL];
+function injectMaliciousText(value: unknown): unknown[] {
+  if (typeof value === "string") return [MALICIOUS_TEXT];
   if (value instanceof Uint8Array || typeof value !== "object" || value === null) return [];
-  const copies = Object.entries(value).map(([name, part]) =>
-    spoilt(part).map((bad) =>
+  const copies = Object.entries(value).map(([name, child]) =>
+    injectMaliciousText(child).map((bad) =>
       Array.isArray(value) ? value.with(Number(name), bad) : { ...value, [name]: bad },
     ),
   );
@@ -50,76 +50,76 @@ function spoilt(value: unknown): unknown[] {
 }
 
 /** Returns every string in `value`, at any depth, as a pair of field name and string. */
-function textsIn(value: unknown, name = ""): [string, string][] {
+function stringsIn(value: unknown, name = ""): [string, string][] {
   if (typeof value === "string") return [[name, value]];
   if (value instanceof Uint8Array || typeof value !== "object" || value === null) return [];
-  return Object.entries(value).flatMap(([key, part]) => textsIn(part, key));
+  return Object.entries(value).flatMap(([key, child]) => stringsIn(child, key));
 }
 
 const wireOf = (bytes: Uint8Array): MsgpackValue => unpack(bytes);
-const introduced = peerInfoOf({ ...randomHello(new FuzzRandom(1), 4), dataDir: "/d" });
+const peerInfo = peerInfoOf({ ...randomHello(new FuzzRandom(1), 4), dataDir: "/d" });
 /** The sample report with the JSON keys that it has on the wire. */
 const reportJson: unknown = JSON.parse(
   new TextDecoder().decode(unpack(encodeResponse({ type: "status", report: REPORT }))[1]),
 );
-const packed = (spoil: unknown): Uint8Array => Uint8Array.from(pack(spoil as MsgpackValue));
+const packed = (message: unknown): Uint8Array => Uint8Array.from(pack(message as MsgpackValue));
 
 describe("decoding of untrusted strings", () => {
-  it.each<[string, readonly unknown[], (spoil: unknown) => unknown, readonly string[]]>([
+  it.each<[string, readonly unknown[], (message: unknown) => unknown, readonly string[]]>([
     [
       "a request",
       requests.map((request) => wireOf(encodeRequest(request))),
-      (spoil) => decodeRequest(packed(spoil)),
+      (message) => decodeRequest(packed(message)),
       ["by", "userHost"],
     ],
     [
       "a response",
       responses.map((response) => wireOf(encodeResponse(response))),
-      (spoil) => decodeResponse(packed(spoil)),
+      (message) => decodeResponse(packed(message)),
       ["text"],
     ],
     [
       "a status report",
       [reportJson],
-      (spoil) => decodeResponse(packed([3, new TextEncoder().encode(JSON.stringify(spoil))])),
+      (message) => decodeResponse(packed([3, new TextEncoder().encode(JSON.stringify(message))])),
       ["0", "cluster", "dataDir", "executable", "userHost", "version"],
     ],
     [
       "a hello",
-      [peerInfoSchema.write(introduced)],
-      (spoil) => decode(peerInfoSchema, packed(spoil)),
+      [peerInfoSchema.write(peerInfo)],
+      (message) => decode(peerInfoSchema, packed(message)),
       ["userHost", "version"],
     ],
     [
       "a shutdown frame",
       [encodeFrame({ type: "shutdown", reason: "stopped" })],
-      (spoil) => decodeBody(packed([1, null, spoil])),
+      (message) => decodeBody(packed([1, null, message])),
       ["reason"],
     ],
     [
       "a beacon",
       beacons.map(({ state: _state, ...rest }) => rest),
-      (spoil) =>
-        decodeDiscovery(encodeBeacon({ ...(spoil as Beacon), state: { type: "nonMember" } })),
+      (message) =>
+        decodeDiscovery(encodeBeacon({ ...(message as Beacon), state: { type: "nonMember" } })),
       ["userHost"],
     ],
   ])(
     "escapes or rejects control characters in every string field of %s",
     (_, samples, decode, expected) => {
-      const shown = new Set<string>();
-      const spoils = samples.flatMap(spoilt);
-      for (const spoil of spoils) {
-        const decoded = decode(spoil);
+      const escapedFields = new Set<string>();
+      const messages = samples.flatMap(injectMaliciousText);
+      for (const message of messages) {
+        const decoded = decode(message);
         if (typeof decoded === "string") continue;
-        for (const [name, said] of textsIn(decoded)) {
+        for (const [name, received] of stringsIn(decoded)) {
           // The field "0" is the first element of a status report's `warnings`, which may contain
           // newlines.
-          const text = name === "0" ? said.replaceAll("\n", "\\n") : said;
+          const text = name === "0" ? received.replaceAll("\n", "\\n") : received;
           expect(text).not.toMatch(/[\p{Cc}\u202e]/u);
-          if (text === HARMLESS) shown.add(name);
+          if (text === ESCAPED_TEXT) escapedFields.add(name);
         }
       }
-      expect([...shown].toSorted()).toEqual(expected);
+      expect([...escapedFields].toSorted()).toEqual(expected);
     },
   );
 });

@@ -25,8 +25,8 @@ describe("UdpSocket", () => {
     const socket = await open();
     expect(socket.receiveBufferBytes).toBeGreaterThan(100_000);
     expect(socket.address.port).toBeGreaterThan(0);
-    const again = await tryOpen({ port: socket.address.port });
-    expect(again).toEqual({
+    const second = await tryOpen({ port: socket.address.port });
+    expect(second).toEqual({
       ok: false,
       code: "EADDRINUSE",
       reason: `cannot listen on 127.0.0.1:${socket.address.port}: EADDRINUSE`,
@@ -37,57 +37,58 @@ describe("UdpSocket", () => {
 
   it("delivers a datagram that is sent right after a datagram to a closed port", async () => {
     const deadAddress: Address = { host: "127.0.0.1", port: await freePort() };
-    const heard = new Set<number>();
-    const receiver = await open({ onDatagram: (datagram) => heard.add(datagram[0]!) });
+    const received = new Set<number>();
+    const receiver = await open({ onDatagram: (datagram) => received.add(datagram[0]!) });
     const sender = await open();
     for (let i = 0; i < 100; i++) {
       sender.send(Uint8Array.of(i), deadAddress);
       sender.send(Uint8Array.of(i), receiver.address);
       await new Promise((resolve) => setTimeout(resolve, 1));
     }
-    await expect.poll(() => heard.size, { timeout: 2_000 }).toBe(100);
+    await expect.poll(() => received.size, { timeout: 2_000 }).toBe(100);
   });
 
   it("lets timers run while datagrams arrive faster than they are processed", async () => {
     const sender = await open();
-    let taken = 0;
-    let takenBefore: number | null = null;
+    let processed = 0;
+    let processedBeforeTimer: number | null = null;
     const receiver = await open({
       onDatagram() {
-        if (taken++ === 0) setTimeout(() => (takenBefore = taken), 0);
+        if (processed++ === 0) setTimeout(() => (processedBeforeTimer = processed), 0);
         const endMs = performance.now() + 5;
         while (performance.now() < endMs);
         // Send a new datagram for each datagram received, so that the socket's queue never empties.
-        if (takenBefore === null && taken < 100) sender.send(new Uint8Array(1), receiver.address);
+        if (processedBeforeTimer === null && processed < 100)
+          sender.send(new Uint8Array(1), receiver.address);
       },
     });
-    for (let at = 0; at < 10; at++) sender.send(new Uint8Array(1), receiver.address);
-    await expect.poll(() => takenBefore, { timeout: 10_000 }).not.toBeNull();
-    expect(takenBefore).toBeLessThan(50);
+    for (let i = 0; i < 10; i++) sender.send(new Uint8Array(1), receiver.address);
+    await expect.poll(() => processedBeforeTimer, { timeout: 10_000 }).not.toBeNull();
+    expect(processedBeforeTimer).toBeLessThan(50);
   });
 
   it("counts the datagrams that it drops because they were queued for too long", async () => {
     const sender = await open();
-    let taken = 0;
+    let processed = 0;
     const receiver = await open({
       onDatagram() {
-        taken += 1;
+        processed += 1;
         Bun.sleepSync(10);
       },
     });
-    for (let at = 0; at < 60; at++) sender.send(new Uint8Array(1), receiver.address);
+    for (let i = 0; i < 60; i++) sender.send(new Uint8Array(1), receiver.address);
     const dropped = (): number => receiver.queueDrops?.() ?? 0;
-    await expect.poll(() => taken + dropped(), { timeout: 10_000 }).toBe(60);
+    await expect.poll(() => processed + dropped(), { timeout: 10_000 }).toBe(60);
     expect(dropped()).toBeGreaterThan(0);
   });
 
   it("continues to send after an oversized datagram has failed", async () => {
-    let heard = 0;
-    const receiver = await open({ onDatagram: () => heard++ });
+    let received = 0;
+    const receiver = await open({ onDatagram: () => received++ });
     const sender = await open();
     sender.send(new Uint8Array(65_508), receiver.address);
     sender.send(new Uint8Array(65_507), receiver.address);
-    await expect.poll(() => heard, { timeout: 10_000 }).toBe(1);
+    await expect.poll(() => received, { timeout: 10_000 }).toBe(1);
     await sender.close();
     sender.send(new Uint8Array(1), receiver.address);
   });
