@@ -32,8 +32,8 @@ describe("command-line parser", () => {
       if (checked.type === "wrong") expectUserMessage(checked.problems.join(""), argv);
       if (checked.type !== "ok") return;
       const { args } = checked;
-      // The argument parser (citty) must return only strings from the command line, and booleans only
-      // for declared switches.
+      // The argument parser (citty) must return only strings from the command line, and
+      // booleans only for declared switches.
       for (const positional of args._ ?? []) expect(argv).toContain(positional);
       for (const [name, { type }] of Object.entries(command.args)) {
         const value = args[name];

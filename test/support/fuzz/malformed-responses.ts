@@ -68,7 +68,7 @@ export async function fuzzClient(clusters: number, seed?: number): Promise<void>
  * Returns a client environment for the fake cluster that corrupts half of the responses in transit.
  */
 function corruptingEnvironment(
-  { environment: world: environment }: FakeCluster,
+  { environment }: FakeCluster,
   random: FuzzRandom,
 ): ClientEnvironment {
   return {

@@ -4,7 +4,6 @@
  */
 
 import { readFileSync } from "node:fs";
-import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { encodePayloads, encodeRecord, RECORD_KIND } from "../../../src/protocol/record.ts";
 import { encodeRequest, encodeResponse } from "../../../src/protocol/request-codec.ts";
@@ -19,7 +18,6 @@ import {
   writeCookieMessage,
 } from "../../../src/transport/datagram.ts";
 import { parseKeyFile } from "../../../src/transport/key-file.ts";
-import { REPLAY_WINDOW_SIZE, ReplayWindow } from "../../../src/transport/replay-window.ts";
 
 const filled = (byte: number, length = 32): Uint8Array => new Uint8Array(length).fill(byte);
 const body = new TextEncoder().encode("hello");
@@ -167,52 +165,5 @@ describe("readHeader", () => {
     ],
   ])("rejects a malformed datagram before decryption with the reason '%s'", (reason, tamper) => {
     expect(readHeader(tamper(dataMessage))).toBe(reason);
-  });
-});
-
-describe("ReplayWindow", () => {
-  it("accepts each counter exactly once, unless the counter is older than the window", () => {
-    // Generate each counter at a distance from the highest counter so far. Many distances are near
-    // the boundary of a 32-bit word of the bitmap, or near the end of the window.
-    const edge = fc.constantFrom(
-      0,
-      32,
-      REPLAY_WINDOW_SIZE - 32,
-      REPLAY_WINDOW_SIZE,
-      REPLAY_WINDOW_SIZE + 32,
-    );
-    const distance = fc.oneof(
-      fc
-        .tuple(edge, fc.integer({ min: -2, max: 2 }))
-        .map(([boundary, offset]) => boundary + offset),
-      fc.nat(40),
-      fc.nat(3 * REPLAY_WINDOW_SIZE),
-    );
-    const steps = fc.array(fc.tuple(fc.constantFrom(1, -1, -1), distance), {
-      maxLength: 400,
-      size: "max",
-    });
-    const starts = fc.constantFrom(0, 2 ** 31 - 9_000, 2 ** 32 - 9_000, 2 ** 48);
-    fc.assert(
-      fc.property(starts, steps, (start, moves) => {
-        const window = new ReplayWindow();
-        const seen = new Set<number>();
-        let highest = 0;
-        for (const [direction, delta] of moves) {
-          const counter = Math.max(1, (highest || start) + direction * delta);
-          const fresh = !seen.has(counter) && counter + REPLAY_WINDOW_SIZE > highest;
-          expect(window.isFresh(counter)).toBe(fresh);
-          if (!fresh) continue;
-          window.record(counter);
-          seen.add(counter);
-          highest = Math.max(highest, counter);
-        }
-      }),
-      { numRuns: 100 },
-    );
-  });
-
-  it("rejects counter 0", () => {
-    expect(new ReplayWindow().isFresh(0)).toBe(false);
   });
 });

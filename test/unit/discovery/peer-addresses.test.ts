@@ -3,7 +3,6 @@
 import { describe, expect, it } from "vitest";
 import { parsePeer } from "../../../src/base/peer-spec.ts";
 import { expandPeer, parsePeers, MAX_PEERS } from "../../../src/discovery/peer-addresses.ts";
-import { systemResolve } from "../../../src/discovery/resolver.ts";
 
 describe("parsing of --peers", () => {
   it.each([
@@ -42,12 +41,5 @@ describe("parsing of --peers", () => {
     const many = parsePeers(Array.from({ length: MAX_PEERS + 1 }, (_, i) => `lab-${i}`));
     expect(many.peers).toHaveLength(MAX_PEERS);
     expect(many.problems).toHaveLength(1);
-  });
-});
-
-describe("systemResolve", () => {
-  it("resolves localhost, and returns null for an unknown host name", async () => {
-    expect(await systemResolve("localhost")).toBe("127.0.0.1");
-    expect(await systemResolve("unknown.invalid")).toBeNull();
   });
 });

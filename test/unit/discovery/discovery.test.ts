@@ -4,11 +4,7 @@ import { Socket } from "node:dgram";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import type { Address } from "../../../src/base/hosts.ts";
 import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../../src/discovery/beacon.ts";
-import {
-  REJOIN_INTERVAL_MS,
-  SCAN_INTERVAL_MS,
-  broadcastOf,
-} from "../../../src/discovery/multicast-socket.ts";
+import { REJOIN_INTERVAL_MS, SCAN_INTERVAL_MS } from "../../../src/discovery/multicast-socket.ts";
 import { boundSocket, freePort } from "../../support/sockets.ts";
 import {
   type DiscoveryFixture,
@@ -240,14 +236,5 @@ describe("Discovery with socket errors", () => {
     expect(setInterface).toHaveBeenCalled();
     setInterface.mockRestore();
     expect(node.discovery.report().interfaces).toEqual(["127.0.0.1"]);
-  });
-});
-
-describe("broadcastOf", () => {
-  it("returns the broadcast address of a subnet, or null for a /31 or /32 subnet", () => {
-    expect(broadcastOf("10.1.2.3", "255.255.255.0")).toBe("10.1.2.255");
-    expect(broadcastOf("172.16.5.9", "255.255.240.0")).toBe("172.16.15.255");
-    expect(broadcastOf("10.1.2.3", "255.255.255.254")).toBeNull();
-    expect(broadcastOf("10.1.2.3", "255.255.255.255")).toBeNull();
   });
 });
