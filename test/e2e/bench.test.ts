@@ -5,9 +5,9 @@ import { fileURLToPath } from "node:url";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { noProcReason } from "../bench/process-use.ts";
 import type { Report } from "../bench/report.ts";
-import { temporaryFolder } from "../support/temporary-directory.ts";
 import { RunningProcess, until } from "../support/e2e/cluster-fixture.ts";
 import { executable } from "../support/e2e/process-fixture.ts";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 const script = fileURLToPath(new URL("../bench/bench.ts", import.meta.url));
 const skipReason = noProcReason();
@@ -18,7 +18,7 @@ if (skipReason !== null) console.warn(`skipped: npm run bench (${skipReason})`);
  * when the current test ends.
  */
 function startBenchmark(...flags: string[]): { running: RunningProcess; directory: string } {
-  const directory = temporaryFolder("bench");
+  const directory = temporaryDirectory("bench");
   const command = [script, "closed-64", "--runs", "1", "--dir", directory, ...flags];
   const running = new RunningProcess(spawn(process.execPath, command, { stdio: "pipe" }));
   onTestFinished(async () => void (await running.stop("SIGTERM", 30_000)));

@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { signMacExecutable } from "../../build/mac-signature.ts";
 import { wrapComments } from "../../build/wrap-comments.ts";
-import { temporaryFolder } from "../support/temporary-directory.ts";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 const buildScript = fileURLToPath(new URL("../../build/build.ts", import.meta.url));
 const hasStrace = Bun.which("strace") !== null;
@@ -17,7 +17,7 @@ if (!hasStrace)
 
 /** Returns a function that builds a single-file program in a temporary directory. */
 function createBuilder() {
-  const directory = temporaryFolder("build");
+  const directory = temporaryDirectory("build");
   const [entry, out] = [join(directory, "main.ts"), join(directory, "raft")];
   const command = [process.execPath, buildScript, "--entry", entry, "--out", out];
   return (program: string) => {

@@ -10,10 +10,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
-import { noLanReason } from "../support/e2e/lan-fixture.ts";
-import { temporaryFolder } from "../support/temporary-directory.ts";
-import { startCluster, until } from "../support/e2e/cluster-fixture.ts";
 import { runScenario } from "../chaos/campaigns/identity.ts";
+import { testTopology, startLanCluster } from "../chaos/campaigns/partial.ts";
 import {
   keepSomeSectors,
   LoopDisk,
@@ -21,7 +19,9 @@ import {
   readRecentFiles,
 } from "../chaos/loop-disk.ts";
 import { CAMPAIGNS } from "../chaos/schedule.ts";
-import { testTopology, startLanCluster } from "../chaos/campaigns/partial.ts";
+import { startCluster, until } from "../support/e2e/cluster-fixture.ts";
+import { noLanReason } from "../support/e2e/lan-fixture.ts";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 /** Runs a campaign for `target` trials or for `seconds`, and asserts that it finds no violation. */
 async function expectNoViolation(name: string, target: number, seconds = Infinity): Promise<void> {
@@ -74,7 +74,7 @@ describe("LoopDisk", () => {
   it.skipIf(noLoopDisk !== null)(
     "keeps synced data, fails further writes and loses unsynced sectors after a power cut",
     async () => {
-      const disk = LoopDisk.create(temporaryFolder("loop"), 16);
+      const disk = LoopDisk.create(temporaryDirectory("loop"), 16);
       onTestFinished(() => disk.removeSync());
       const path = join(disk.path, "file");
       const size = SECTOR_COUNT * SECTOR_BYTES;

@@ -7,8 +7,8 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { SERIAL_CAMPAIGNS, PARALLEL_GROUPS, CAMPAIGNS } from "../chaos/schedule.ts";
 import { CampaignProcess } from "../chaos/campaign-process.ts";
+import { SERIAL_CAMPAIGNS, PARALLEL_GROUPS, CAMPAIGNS } from "../chaos/schedule.ts";
 import {
   type CampaignRun,
   renderScoreboard,
@@ -16,7 +16,7 @@ import {
   updateScoreboard,
 } from "../chaos/scoreboard.ts";
 import { RunningProcess } from "../support/e2e/running-process.ts";
-import { temporaryFolder } from "../support/temporary-directory.ts";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const CHAOS_SCRIPT = "test/chaos/run.ts";
@@ -77,7 +77,7 @@ describe("the chaos runner", () => {
   });
 
   it("reports its progress and removes its temporary files after Ctrl-C", async () => {
-    const directory = temporaryFolder("chaos-runner");
+    const directory = temporaryDirectory("chaos-runner");
     const flags = ["--only", "bootstrap,kill", "--seconds", "120"];
     const running = startScript([CHAOS_SCRIPT, ...flags], { TMPDIR: directory, CI: "" });
     await running.waitForLine(/^ {2}kill: /, 60_000);
@@ -100,7 +100,7 @@ describe("the chaos runner", () => {
   });
 
   it("kills a campaign process that is still running after its time limit", async () => {
-    const script = join(temporaryFolder("chaos-runner"), "endless.ts");
+    const script = join(temporaryDirectory("chaos-runner"), "endless.ts");
     writeFileSync(script, "for (;;);");
     expect(await new CampaignProcess("endless", script, []).waitForResult(1)).toBe(
       "endless was stopped by a signal, because it was still running after 1 s",
@@ -201,7 +201,7 @@ describe("check-history", () => {
       "line 2 (read) lacks the field count",
     ],
   ])("%s", async (_, lines, code, message) => {
-    const file = join(temporaryFolder("chaos-runner"), "history.jsonl");
+    const file = join(temporaryDirectory("chaos-runner"), "history.jsonl");
     writeFileSync(file, lines.map((line) => `${line}\n`).join(""));
     const result = await runScript(CHECK_HISTORY_SCRIPT, file);
     const output = [result.out, ...result.errors].find((line) => line !== "");

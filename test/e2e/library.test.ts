@@ -9,7 +9,7 @@ import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { startCluster, sleep, until, createFixture } from "../support/e2e/cluster-fixture.ts";
 import { boundSocket } from "../support/sockets.ts";
-import { temporaryFolder } from "../support/temporary-directory.ts";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 
@@ -18,7 +18,7 @@ describe("the example in src/client/README.md", () => {
     const readme = readFileSync(join(root, "src/client/README.md"), "utf8");
     const [, example = ""] = /```ts\n(.*?)```/s.exec(readme) ?? [];
     expect(example.split("\n").filter((line) => line.trim() !== "").length).toBeLessThanOrEqual(12);
-    const directory = temporaryFolder("example");
+    const directory = temporaryDirectory("example");
     const program = join(directory, "example.ts");
     // The example runs outside the repository, so its import of ./src/index.ts needs a full path.
     writeFileSync(program, example.replaceAll(/"\.\/src\//g, `"${root}src/`));

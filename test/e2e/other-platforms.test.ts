@@ -9,8 +9,8 @@ import { existsSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { temporaryFolder } from "../support/temporary-directory.ts";
 import { executable, createFixture } from "../support/e2e/cluster-fixture.ts";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 const release = fileURLToPath(new URL("../../build/out/release", import.meta.url));
 
@@ -63,7 +63,7 @@ const PLATFORMS: readonly EmulatedPlatform[] = [
  * services instead, they would keep that command's output open.
  */
 function startWine(): Record<string, string> {
-  const prefix = temporaryFolder("wine");
+  const prefix = temporaryDirectory("wine");
   const settings = {
     WINEPREFIX: prefix,
     WINEDEBUG: "-all",

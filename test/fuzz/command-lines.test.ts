@@ -9,7 +9,8 @@ import { ArgumentReader } from "../../src/cli/args/argument-reader.ts";
 import { CommandError } from "../../src/cli/exit-codes.ts";
 import { readLogSettings } from "../../src/cli/output/logger.ts";
 import { readUpSettings } from "../../src/cli/up/node-options.ts";
-import { commandContext, linuxMachine, parseLine } from "../support/cli/cli-fixture.ts";
+import { fakeCommandContext, fakeHost } from "../support/cli/fake-command-context.ts";
+import { parseLine } from "../support/cli/run-command.ts";
 import { commandLines, commands } from "../support/fuzz/command-lines.ts";
 
 /**
@@ -25,11 +26,11 @@ function expectUserMessage(message: string, argv: readonly string[]): void {
 
 describe("command-line parser", () => {
   it("accepts a random command line or rejects it with a message that exposes no internals", async () => {
-    const outcomes = { ok: 0, wrong: 0, help: 0 };
+    const outcomes = { ok: 0, invalid: 0, help: 0 };
     const check = fc.asyncProperty(commandLines(commands), async ({ command, argv }) => {
       const checked = await parseLine(command, argv);
       outcomes[checked.type]++;
-      if (checked.type === "wrong") expectUserMessage(checked.problems.join(""), argv);
+      if (checked.type === "invalid") expectUserMessage(checked.problems.join(""), argv);
       if (checked.type !== "ok") return;
       const { args } = checked;
       // The argument parser (citty) must return only strings from the command line, and
@@ -43,13 +44,13 @@ describe("command-line parser", () => {
       if (command.name !== "up") return;
       try {
         const reader = new ArgumentReader(args, {});
-        readUpSettings(reader, readLogSettings(reader), commandContext(linuxMachine(), [], []));
+        readUpSettings(reader, readLogSettings(reader), fakeCommandContext(fakeHost(), [], []));
       } catch (error) {
         if (!(error instanceof CommandError) || error.exitCode === 1) throw error;
         expectUserMessage(error.message, argv);
       }
     });
     await fc.assert(check, { numRuns: 2_000 });
-    expect(Math.min(outcomes.ok, outcomes.wrong)).toBeGreaterThan(100);
+    expect(Math.min(outcomes.ok, outcomes.invalid)).toBeGreaterThan(100);
   });
 });

@@ -7,12 +7,12 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import * as fc from "fast-check";
 import { afterEach, describe, expect, it, vi } from "vitest";
-import { temporaryFolder } from "../support/temporary-directory.ts";
 import { mayRetry } from "../chaos/campaign.ts";
 import { CAMPAIGNS } from "../chaos/schedule.ts";
 import { formatClosingLines, outcomesOfCampaigns } from "../runner/results.ts";
 import { PROPERTY_SEED_VARIABLE, REGRESSION_SEEDS } from "../runner/seeds.ts";
 import { regressionStage, runStage, testStage } from "../runner/stages.ts";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const testFiles = readdirSync(join(root, "test"), { recursive: true, encoding: "utf8" })
@@ -71,7 +71,7 @@ describe("the seeds of the test gate", () => {
 
   it("are passed from the regression list to their test file or campaign", () => {
     const commandOf = (suite: string) => regressionStage({ suite, seed: 7, bug: "" }).command("r");
-    expect(commandOf("test/unit/base/base.test.ts").env).toMatchObject({
+    expect(commandOf("test/unit/base/text.test.ts").env).toMatchObject({
       [PROPERTY_SEED_VARIABLE]: "7",
     });
     expect(commandOf("kill").args.join(" ")).toContain("--ci --only kill --seed 7");
@@ -84,7 +84,7 @@ describe("the closing lines of a test run", () => {
    * that summarize the run.
    */
   function closingLinesOf(source: string): string {
-    const directory = temporaryFolder("gate");
+    const directory = temporaryDirectory("gate");
     writeFileSync(join(directory, "sample.test.js"), source);
     const vitest = [process.execPath, "--bun", join(root, "node_modules/.bin/vitest"), "run"];
     const flags = ["--root", directory, "--globals", "--pool=threads", "--retry=1"];

@@ -6,9 +6,9 @@
 
 import { describe, expect, it } from "vitest";
 import type { NodeId } from "../../src/base/types.ts";
-import type { MembershipChange } from "../../src/raft/types.ts";
 import type { RaftMessage } from "../../src/raft/messages.ts";
-import { naming } from "../support/case-label.ts";
+import type { MembershipChange } from "../../src/raft/types.ts";
+import { withCaseLabel } from "../support/case-label.ts";
 import { ClusterFixture } from "../support/raft/cluster-fixture.ts";
 import { FakeClients } from "../support/raft/fake-clients.ts";
 import { type Envelope, TIMINGS } from "../support/raft/node-fixture.ts";
@@ -193,7 +193,7 @@ describe("Raft leader in each phase of its term", () => {
         for (const first of REQUESTS)
           for (const deliveredCount of DELIVERED_COUNTS) {
             const label = `${phase}; ${first}; ${deliveredCount} messages arrive; ${partition}`;
-            naming(label, () => runScenario(phase, first, deliveredCount, partition));
+            withCaseLabel(label, () => runScenario(phase, first, deliveredCount, partition));
           }
     },
   );

@@ -9,9 +9,9 @@
 import { describe, expect, it } from "vitest";
 import { type Random, seededRandom } from "../../src/base/random.ts";
 import type { NodeId } from "../../src/base/types.ts";
-import { naming } from "../support/case-label.ts";
-import { FakeClients } from "../support/raft/fake-clients.ts";
+import { withCaseLabel } from "../support/case-label.ts";
 import { ClusterFixture } from "../support/raft/cluster-fixture.ts";
+import { FakeClients } from "../support/raft/fake-clients.ts";
 import { type Envelope, roleIn, type NodeFixture } from "../support/raft/node-fixture.ts";
 
 /**
@@ -31,7 +31,7 @@ describe("Raft cluster under random faults", () => {
         : [Number(REPLAY_SEED)];
     let committed = 0;
     for (const seed of seeds)
-      committed += naming(`seed ${seed} (replay with RAFT_SEED=${seed})`, () =>
+      committed += withCaseLabel(`seed ${seed} (replay with RAFT_SEED=${seed})`, () =>
         new RandomRun(seed).run(),
       );
     expect(committed).toBeGreaterThan(seeds.length);

@@ -8,9 +8,9 @@ import { createHash } from "node:crypto";
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
 import type { Disk } from "../../src/os/disk.ts";
-import { naming } from "../support/case-label.ts";
-import { openTestStore, SMALL_LIMITS } from "../support/storage/log-fixture.ts";
+import { withCaseLabel } from "../support/case-label.ts";
 import { type FakeDisk, withCrashPoints } from "../support/storage/fake-disk.ts";
+import { openTestStore, SMALL_LIMITS } from "../support/storage/log-fixture.ts";
 import {
   expectRecovered,
   LogModel,
@@ -151,7 +151,7 @@ describe("LogStore under a random workload", () => {
       for (let seed = 1; seed <= SEEDS; seed++) {
         for (const [i, crashed] of crashPointsOf(seed).entries()) {
           const label = `seed ${seed}, crash point ${i}, ${crashed.disk.list().join(" ")}`;
-          count += naming(label, () => checkCrashPoint(crashed, RECOVERY_DEPTH));
+          count += withCaseLabel(label, () => checkCrashPoint(crashed, RECOVERY_DEPTH));
         }
       }
       expect(count).toBeGreaterThan(200 * SEEDS);

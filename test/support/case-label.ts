@@ -4,10 +4,10 @@
  * Calls `run` and returns its result. If `run` throws, rethrows the error with `label` at the start
  * of the message.
  */
-export function naming<T>(which: string, run: () => T): T {
+export function withCaseLabel<T>(label: string, run: () => T): T {
   try {
     return run();
   } catch (error) {
-    throw new Error(`${which}: ${String(error)}`, { cause: error });
+    throw new Error(`${label}: ${String(error)}`, { cause: error });
   }
 }

@@ -14,10 +14,10 @@ export function median(values: readonly number[]): number {
  *
  * @param fraction - The quantile to compute, from 0 (the minimum) to 1 (the maximum).
  */
-export function quantile(values: readonly number[], part: number): number {
+export function quantile(values: readonly number[], fraction: number): number {
   const sorted = values.toSorted((a, b) => a - b);
-  const at = (sorted.length - 1) * part;
-  const below = sorted[Math.floor(at)] ?? NaN;
-  const above = sorted[Math.ceil(at)] ?? NaN;
-  return below === above ? below : below + (above - below) * (at - Math.floor(at));
+  const rank = (sorted.length - 1) * fraction;
+  const below = sorted[Math.floor(rank)] ?? NaN;
+  const above = sorted[Math.ceil(rank)] ?? NaN;
+  return below === above ? below : below + (above - below) * (rank - Math.floor(rank));
 }

@@ -8,6 +8,7 @@
  *
  * @param label - The name of the measurement, with its unit.
  */
-export function noteIfSlow(what: string, measured: number, aim: number): void {
-  if (measured > aim) console.warn(`slow: ${what} was ${measured.toFixed(1)}; the aim is ${aim}`);
+export function noteIfSlow(label: string, measured: number, target: number): void {
+  if (measured > target)
+    console.warn(`slow: ${label} was ${measured.toFixed(1)}; the target is ${target}`);
 }

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { onTestFinished } from "vitest";
 
-type AtEnd = (remove: () => void) => void;
+type CleanupHook = (remove: () => void) => void;
 
 /**
  * Creates an empty temporary directory and returns its path.
@@ -15,8 +15,11 @@ type AtEnd = (remove: () => void) => void;
  * @param registerCleanup - The hook that deletes the directory. The default deletes it after the
  *   current test. Pass `afterAll` to keep the directory for the whole suite.
  */
-export function temporaryFolder(what: string, atEnd: AtEnd = onTestFinished): string {
-  const folder = mkdtempSync(join(tmpdir(), `raft-${what}-`));
-  atEnd(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
-  return folder;
+export function temporaryDirectory(
+  label: string,
+  registerCleanup: CleanupHook = onTestFinished,
+): string {
+  const directory = mkdtempSync(join(tmpdir(), `raft-${label}-`));
+  registerCleanup(() => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }));
+  return directory;
 }

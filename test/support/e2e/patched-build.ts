@@ -3,7 +3,7 @@ import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect } from "vitest";
-import { temporaryFolder } from "../temporary-directory.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 
@@ -16,7 +16,7 @@ const root = fileURLToPath(new URL("../../..", import.meta.url));
 export function buildWithPatches(
   ...patches: (readonly [file: string, from: RegExp, to: string])[]
 ): string {
-  const directory = temporaryFolder("changed");
+  const directory = temporaryDirectory("changed");
   cpSync(join(root, "src"), join(directory, "src"), { recursive: true });
   cpSync(join(root, "package.json"), join(directory, "package.json"));
   symlinkSync(join(root, "node_modules"), join(directory, "node_modules"));

@@ -11,7 +11,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync } from "nod
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { onTestFinished } from "vitest";
-import { temporaryFolder } from "../temporary-directory.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 import { executable, runId } from "./process-fixture.ts";
 import { until } from "./wait.ts";
 
@@ -51,7 +51,7 @@ export interface SystemdFixture {
 
 /** Boots a container that is removed when the current test ends. */
 export async function bootSystemd(): Promise<SystemdFixture> {
-  const directory = temporaryFolder("systemd");
+  const directory = temporaryDirectory("systemd");
   const [, currentCgroup = "/"] =
     /^0::(.*)$/m.exec(readFileSync("/proc/self/cgroup", "utf8")) ?? [];
   const cgroup = join(cgroupRoot ?? "", currentCgroup, `raft-test-${runId}`);

@@ -4,31 +4,31 @@ import { expect, it } from "vitest";
 import { diagnoseCluster } from "../../../src/client/status-diagnostics.ts";
 import { peerNameOfRow } from "../../../src/client/status-rows.ts";
 import type { ClusterStatus, NodeStatus } from "../../../src/client/types.ts";
-import { at, row, status } from "../../support/cli/cli-fixture.ts";
+import { localTime, nodeStatus, clusterStatus } from "../../support/cli/sample-data.ts";
 
-const voters = [row(1, {}), row(2, { role: "leader" }), row(3, {})];
+const voters = [nodeStatus(1, {}), nodeStatus(2, { role: "leader" }), nodeStatus(3, {})];
 
 function nonMemberRow(id: number, changes: Partial<NodeStatus> = {}): NodeStatus {
-  return row(id, { member: "none", role: "non-member", term: null, lag: null, ...changes });
+  return nodeStatus(id, { member: "none", role: "non-member", term: null, lag: null, ...changes });
 }
 
 function unreachableRow(id: number, changes: Partial<NodeStatus> = {}): NodeStatus {
-  return row(id, { role: "unreachable", lastContactMs: 500, ...changes });
+  return nodeStatus(id, { role: "unreachable", lastContactMs: 500, ...changes });
 }
 
-it("nothing, where all is well", () => expect(diagnoseCluster(status(voters))).toEqual([]));
+it("nothing, where all is well", () => expect(diagnoseCluster(clusterStatus(voters))).toEqual([]));
 
 it("who is silent, since when, and whether he is suspended on this machine", () => {
-  const gone = unreachableRow(3, { lastContactWallMs: at(14, 12), stopped: true });
+  const gone = unreachableRow(3, { lastContactWallMs: localTime(14, 12), stopped: true });
   const unreachable = {
     type: "unreachable",
     peer: peerNameOfRow(gone),
-    sinceMs: at(14, 12),
+    sinceMs: localTime(14, 12),
     unresponsiveMs: 500,
     voterCounts: null,
   };
   const diagnostics = diagnoseCluster(
-    status([row(1, {}), unreachableRow(2), gone]),
+    clusterStatus([nodeStatus(1, {}), unreachableRow(2), gone]),
     new Map([[2, "suspended"]]),
   );
   expect(diagnostics).toEqual([
@@ -44,32 +44,33 @@ it("who is silent, since when, and whether he is suspended on this machine", () 
 });
 
 it("a stranger by what he is: not let in, or under the id of a member", () => {
-  const diagnose = (...rows: readonly NodeStatus[]): unknown => diagnoseCluster(status(rows));
+  const diagnose = (...rows: readonly NodeStatus[]): unknown =>
+    diagnoseCluster(clusterStatus(rows));
   const members = [1, 2, 3];
   expect(diagnose(...voters, nonMemberRow(4))).toEqual([{ type: "non-member", id: 4, members }]);
   expect(diagnose(...voters, nonMemberRow(2))).toEqual([
     { type: "duplicate id", peer: peerNameOfRow(nonMemberRow(2)) },
   ]);
   // One advice, not two: nobody is told to start the member.
-  expect(diagnose(row(1, {}), unreachableRow(2), row(3, {}), nonMemberRow(2))).toEqual([
-    { type: "data mismatch", id: 2, createdAtMs: null },
-  ]);
+  expect(
+    diagnose(nodeStatus(1, {}), unreachableRow(2), nodeStatus(3, {}), nonMemberRow(2)),
+  ).toEqual([{ type: "data mismatch", id: 2, createdAtMs: null }]);
 });
 
 it("whose data is gone, where too few are left, and who holds most of the rest", () => {
   const rows = (commitIndex: number): readonly NodeStatus[] => [
-    row(1, { lastIndex: 57, commitIndex }),
+    nodeStatus(1, { lastIndex: 57, commitIndex }),
     ...[unreachableRow(2), unreachableRow(3), nonMemberRow(2), nonMemberRow(3)],
   ];
   const gone = { type: "quorum data lost", ids: [2, 3], needed: 1 };
   const longestLog = { id: 1, entries: 57, knowsCommitted: true };
   const diagnose = (commitIndex: number): unknown =>
-    diagnoseCluster(status(rows(commitIndex), { leader: null, votersWithoutData: [2, 3] }));
+    diagnoseCluster(clusterStatus(rows(commitIndex), { leader: null, votersWithoutData: [2, 3] }));
   expect(diagnose(57)).toEqual([{ ...gone, longestLog }]);
   expect(diagnose(0)).toEqual([{ ...gone, longestLog: { ...longestLog, knowsCommitted: false } }]);
   // Copies of their directories hold what the cluster needs.
   const moved = [1, 2].map((id) => nonMemberRow(id, { term: 2, lastIndex: 50 + id }));
-  const all = status([unreachableRow(1), unreachableRow(2), ...moved], {
+  const all = clusterStatus([unreachableRow(1), unreachableRow(2), ...moved], {
     leader: null,
     votersWithoutData: [1, 2],
   });
@@ -80,21 +81,21 @@ it("who does not vote, is cut off, or has no room", () => {
   const votingDisabled = { votingDisabledReason: "entries were damaged here" };
   const disk = { freeBytes: 1e6, diskBytes: 250e9, logBytes: 16e6, fullInMs: null, scrubbedMs: 5 };
   const rows = [
-    row(1, { cutOff: [2, 3] }),
-    row(2, { role: "leader", diskFull: true, disk }),
-    row(3, votingDisabled),
+    nodeStatus(1, { cutOff: [2, 3] }),
+    nodeStatus(2, { role: "leader", diskFull: true, disk }),
+    nodeStatus(3, votingDisabled),
   ];
-  expect(diagnoseCluster(status(rows))).toEqual([
+  expect(diagnoseCluster(clusterStatus(rows))).toEqual([
     { type: "leader link down", id: 1, leader: 2, reachableFrom: [3] },
     {
       type: "voting disabled",
-      peer: peerNameOfRow(row(3, {})),
+      peer: peerNameOfRow(nodeStatus(3, {})),
       reason: votingDisabled.votingDisabledReason,
       lostData: false,
     },
     {
       type: "disk full",
-      peers: [peerNameOfRow(row(2, {}))],
+      peers: [peerNameOfRow(nodeStatus(2, {}))],
       freeBytes: 512e6,
       logBytes: 16e6,
       diskBytes: 250e9,
@@ -105,8 +106,10 @@ it("who does not vote, is cut off, or has no room", () => {
 
 it("what single nodes see, once", () => {
   const reports = [1, 2].map((id) => ({ id, warnings: ["10.0.0.9 is heard"] }));
-  const clusterStatus = status(voters, { reports: reports as unknown as ClusterStatus["reports"] });
-  expect(diagnoseCluster(clusterStatus)).toEqual([
+  const current = clusterStatus(voters, {
+    reports: reports as unknown as ClusterStatus["reports"],
+  });
+  expect(diagnoseCluster(current)).toEqual([
     { type: "node warning", id: 2, text: "10.0.0.9 is heard" },
   ]);
 });
@@ -114,7 +117,7 @@ it("what single nodes see, once", () => {
 it("before founding who is missing and who is no founder, unless founders disagree", () => {
   const rows = [...[1, 2, 3].map((id) => nonMemberRow(id, { role: "waiting" })), nonMemberRow(5)];
   const diagnose = (changes: Partial<ClusterStatus>): unknown =>
-    diagnoseCluster(status(rows, { bootstrapped: false, leader: null, ...changes }));
+    diagnoseCluster(clusterStatus(rows, { bootstrapped: false, leader: null, ...changes }));
   expect(diagnose({ waitingFor: [3] })).toEqual([
     { type: "not bootstrapped", ids: [3] },
     { type: "not initial member", id: 5, initialVoters: [1, 2, 3] },

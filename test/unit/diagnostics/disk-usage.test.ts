@@ -6,7 +6,7 @@ import {
   diagnoseFullDisks,
   estimateTimeUntilFull,
 } from "../../../src/diagnostics/disk-usage.ts";
-import { lab } from "../../support/cli/cli-fixture.ts";
+import { LAB_NODES } from "../../support/cli/sample-data.ts";
 
 const DAY_MS = 86_400_000;
 const RETAIN_ALL = { bytes: null, ageMs: null };
@@ -31,22 +31,22 @@ describe("diagnoseFullDisks", () => {
     ["suggests a size limit on a very small disk", 28e6, 8.3e6, 42e6, 20e6],
     ["suggests no size limit if the disk's capacity is unknown", 28e6, 0, 0, null],
   ])("%s", (_, logBytes, freeBytes, diskBytes, suggestedLimitBytes) => {
-    const usage = { peer: lab[3], logBytes, freeBytes, diskBytes, fullInMs: null };
+    const usage = { peer: LAB_NODES[3], logBytes, freeBytes, diskBytes, fullInMs: null };
     expect(diagnoseFullDisks([usage])).toMatchObject([
-      { peers: [lab[3]], logBytes, diskBytes, suggestedLimitBytes },
+      { peers: [LAB_NODES[3]], logBytes, diskBytes, suggestedLimitBytes },
     ]);
   });
 
   it("groups the nodes that trimming would help, and suggests the smallest of their size limits", () => {
     const full = { freeBytes: 0, diskBytes: 250e9, fullInMs: null };
     const usages = [
-      { ...full, peer: lab[1], logBytes: 41e9 },
-      { ...full, peer: lab[2], logBytes: 1e6 },
-      { ...full, peer: lab[3], logBytes: 12e9 },
+      { ...full, peer: LAB_NODES[1], logBytes: 41e9 },
+      { ...full, peer: LAB_NODES[2], logBytes: 1e6 },
+      { ...full, peer: LAB_NODES[3], logBytes: 12e9 },
     ];
     expect(diagnoseFullDisks(usages)).toMatchObject([
-      { peers: [lab[1], lab[3]], suggestedLimitBytes: 9e9 },
-      { peers: [lab[2]], suggestedLimitBytes: null },
+      { peers: [LAB_NODES[1], LAB_NODES[3]], suggestedLimitBytes: 9e9 },
+      { peers: [LAB_NODES[2]], suggestedLimitBytes: null },
     ]);
     expect(diagnoseFullDisks([])).toEqual([]);
   });
@@ -103,10 +103,10 @@ describe("estimateTimeUntilFull", () => {
 describe("diagnoseFillingDisk", () => {
   it("reports the disk that will be full first, but only if that is within 30 days", () => {
     const usage = { freeBytes: 9e9, diskBytes: 250e9, logBytes: 41e9 };
-    const later = { ...usage, peer: lab[1], fullInMs: 20 * DAY_MS };
-    const first = { ...usage, peer: lab[3], fullInMs: 12 * DAY_MS };
+    const later = { ...usage, peer: LAB_NODES[1], fullInMs: 20 * DAY_MS };
+    const first = { ...usage, peer: LAB_NODES[3], fullInMs: 12 * DAY_MS };
     expect(diagnoseFillingDisk([later, first])).toMatchObject([
-      { peer: lab[3], suggestedLimitBytes: 30e9 },
+      { peer: LAB_NODES[3], suggestedLimitBytes: 30e9 },
     ]);
     expect(diagnoseFillingDisk([{ ...later, fullInMs: 31 * DAY_MS }])).toEqual([]);
     expect(diagnoseFillingDisk([{ ...later, fullInMs: null }])).toEqual([]);

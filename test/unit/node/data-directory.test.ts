@@ -24,7 +24,7 @@ import {
   drainMicrotasks,
   SMALL_LIMITS,
 } from "../../support/storage/log-fixture.ts";
-import { temporaryFolder } from "../../support/temporary-directory.ts";
+import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 /** Opens the data directory of node 1 on `disk`. Queries for free disk space return `space`. */
 function open(disk: Disk, limits = LOG_LIMITS, space: DiskSpace | null = null): DataDirectory {
@@ -103,7 +103,7 @@ describe("DataDirectory", () => {
   it.each(["identity", "segment"])(
     "stops a running node if its %s file is deleted, on both the fake and the real disk",
     (file) => {
-      const path = temporaryFolder("directory");
+      const path = temporaryDirectory("directory");
       for (const disk of [new FakeDisk(), openRealDisk(path, true)]) {
         const directory = openAsMember(disk);
         const name = file === "identity" ? file : segmentNameOf(disk);
@@ -201,7 +201,7 @@ describe("DataDirectory", () => {
 
 describe("startNode", () => {
   it("removes a new data directory but leaves existing files unchanged if the start fails", async () => {
-    const folder = temporaryFolder("refused");
+    const folder = temporaryDirectory("refused");
     const other = await boundSocket("127.0.0.1");
     onTestFinished(() => void other.close());
     const { port } = other.address();

@@ -18,8 +18,8 @@ import type { Core } from "../../../src/raft/core.ts";
 import { FakeTime } from "../../support/client/fake-time.ts";
 import { helloOf } from "../../support/node/bootstrap-fixture.ts";
 import { freePort } from "../../support/sockets.ts";
-import { temporaryFolder } from "../../support/temporary-directory.ts";
 import { stub } from "../../support/stub.ts";
+import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 describe("Shutdown.transferLeadership", () => {
   it("transfers leadership to another node if the target of an earlier transfer has failed", async () => {
@@ -148,7 +148,7 @@ describe("RaftNode", () => {
   it.each(FAULTS)(
     "stops with the error, without crashing the host program, if an invariant fails when %s",
     async (_, injectFault) => {
-      const dataDir = temporaryFolder("broken");
+      const dataDir = temporaryDirectory("broken");
       const network = {
         key: unauthenticatedKey("broken"),
         loopbackOnly: true,

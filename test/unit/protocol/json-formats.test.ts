@@ -21,7 +21,7 @@ import {
   readClusterName,
 } from "../../../src/storage/offline/backup-name.ts";
 import { FakeDisk } from "../../support/storage/fake-disk.ts";
-import { temporaryFolder } from "../../support/temporary-directory.ts";
+import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 const id = (digit: string): string => digit.repeat(32);
 const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -219,7 +219,7 @@ describe("the file lock.holder", () => {
   ].join("");
 
   it("is written and read with the frozen keys", () => {
-    const directory = temporaryFolder("json-formats");
+    const directory = temporaryDirectory("json-formats");
     const path = join(directory, "lock.holder");
     const acquired = acquireLock(directory, holder);
     if (!acquired.ok) throw new Error("the directory is already locked");

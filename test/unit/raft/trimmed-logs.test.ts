@@ -5,7 +5,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { LogIndex, Term } from "../../../src/base/types.ts";
-import { naming } from "../../support/case-label.ts";
+import { withCaseLabel } from "../../support/case-label.ts";
 import { ClusterFixture } from "../../support/raft/cluster-fixture.ts";
 
 /** The terms of the committed entries, which nodes 1 and 2 both have. */
@@ -75,7 +75,7 @@ describe("Raft replication with trimmed logs", () => {
       for (const follower of followerLogs()) {
         for (let lostPosition = 0; lostPosition <= MAX_LOST_POSITION; lostPosition++) {
           const label = JSON.stringify({ leaderBase: base, ...follower, lostPosition });
-          naming(label, () => expectCatchUp(base, follower, lostPosition));
+          withCaseLabel(label, () => expectCatchUp(base, follower, lostPosition));
         }
       }
     }

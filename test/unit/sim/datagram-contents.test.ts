@@ -16,10 +16,10 @@ function send(contents: DatagramContents, ...frames: WireFrame[]): readonly stri
 }
 
 /** Splits `frame` into chunks of 1,000 bytes, and returns the chunk at `index`. */
-function fragment(frame: WireFrame, stream: number, part: number): WireFrame {
-  const whole = pack(encodeFrame(frame));
-  const bytes = whole.subarray(part * 1_000, (part + 1) * 1_000);
-  return { type: "chunk", stream, totalBytes: whole.length, chunkBytes: 1_000, index: part, bytes };
+function fragment(frame: WireFrame, stream: number, index: number): WireFrame {
+  const encoded = pack(encodeFrame(frame));
+  const bytes = encoded.subarray(index * 1_000, (index + 1) * 1_000);
+  return { type: "chunk", stream, totalBytes: encoded.length, chunkBytes: 1_000, index, bytes };
 }
 
 describe("DatagramContents", () => {
@@ -38,8 +38,8 @@ describe("DatagramContents", () => {
   it("labels every fragment of a large AppendEntries message, but not the fragments of other messages", () => {
     const contents = new DatagramContents();
     const bytes = new Uint8Array(2_500);
-    const place = { prevLogIndex: 1, prevLogTerm: 1, leaderCommit: 1, records: [] };
-    const message = { type: "append", term: 2, round: 1, ...place } as const;
+    const fields = { prevLogIndex: 1, prevLogTerm: 1, leaderCommit: 1, records: [] };
+    const message = { type: "append", term: 2, round: 1, ...fields } as const;
     const append = { type: "raft", message, bytes } as const;
     const response = { type: "response", requestId: 4, body: bytes } as const;
     const fragments = [fragment(append, 1, 0), fragment(response, 2, 0), fragment(append, 1, 2)];

@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { LeaseDeadlines } from "../../../src/supervisor/lease-deadlines.ts";
 
-const T = 5_000;
+const TTL_MS = 5_000;
 
 /**
  * Polls a `LeaseDeadlines` every hundredth of the TTL for three TTLs, and returns each action with
@@ -12,31 +12,34 @@ const T = 5_000;
  * @param renewals - The time at which each renewal was sent, and the time at which it was
  *   confirmed.
  */
-function orders(...confirmed: readonly (readonly [asked: number, answered: number])[]) {
-  const deadlines = new LeaseDeadlines(T);
-  const told: [at: number, order: string][] = [];
-  for (let part = 0; part <= 300; part++) {
-    const nowMs = (part * T) / 100;
-    for (const [asked, answered] of confirmed)
-      if (Math.round(answered * 100) === part) deadlines.recordRenewal(asked * T);
+function actionsFor(...renewals: readonly (readonly [sent: number, confirmed: number])[]) {
+  const deadlines = new LeaseDeadlines(TTL_MS);
+  const actions: [time: number, action: string][] = [];
+  for (let percent = 0; percent <= 300; percent++) {
+    const nowMs = (percent * TTL_MS) / 100;
+    for (const [sent, confirmed] of renewals)
+      if (Math.round(confirmed * 100) === percent) deadlines.recordRenewal(sent * TTL_MS);
     for (
-      let order = deadlines.takeAction(nowMs);
-      order !== null;
-      order = deadlines.takeAction(nowMs)
+      let action = deadlines.takeAction(nowMs);
+      action !== null;
+      action = deadlines.takeAction(nowMs)
     )
-      told.push([part / 100, order]);
+      actions.push([percent / 100, action]);
   }
-  return told;
+  return actions;
 }
 
 describe("LeaseDeadlines", () => {
   it("lets the command run as long as renewals are confirmed", () => {
-    const steady = Array.from({ length: 30 }, (_, at) => [at / 10, at / 10 + 0.01] as const);
-    expect(orders(...steady)).toEqual([[0.01, "start"]]);
+    const steady = Array.from(
+      { length: 30 },
+      (_, index) => [index / 10, index / 10 + 0.01] as const,
+    );
+    expect(actionsFor(...steady)).toEqual([[0.01, "start"]]);
   });
 
   it("terminates the command 50% of the TTL after the last confirmed renewal was sent, and kills it at 80%", () => {
-    expect(orders([0, 0.3])).toEqual([
+    expect(actionsFor([0, 0.3])).toEqual([
       [0.3, "start"],
       [0.5, "terminate"],
       [0.8, "kill"],
@@ -44,13 +47,13 @@ describe("LeaseDeadlines", () => {
   });
 
   it("does not start the command if the confirmation arrives so late that the lease may expire", () => {
-    expect(orders([0, 0.5])).toEqual([]);
-    expect(orders([0, 1])).toEqual([]);
-    expect(orders([0, 1], [1.2, 1.3])[0]).toEqual([1.3, "start"]);
+    expect(actionsFor([0, 0.5])).toEqual([]);
+    expect(actionsFor([0, 1])).toEqual([]);
+    expect(actionsFor([0, 1], [1.2, 1.3])[0]).toEqual([1.3, "start"]);
   });
 
   it("does not postpone the kill if a renewal is confirmed after the command was told to terminate", () => {
-    expect(orders([0, 0.01], [0.45, 0.55])).toEqual([
+    expect(actionsFor([0, 0.01], [0.45, 0.55])).toEqual([
       [0.01, "start"],
       [0.5, "terminate"],
       [0.8, "kill"],
@@ -58,25 +61,25 @@ describe("LeaseDeadlines", () => {
   });
 
   it("terminates and kills the command immediately if the machine slept past both deadlines", () => {
-    const deadlines = new LeaseDeadlines(T);
+    const deadlines = new LeaseDeadlines(TTL_MS);
     deadlines.recordRenewal(0);
     expect(deadlines.takeAction(10)).toBe("start");
-    expect(deadlines.nextCheckDelayMs(10)).toBeLessThanOrEqual(T / 10);
+    expect(deadlines.nextCheckDelayMs(10)).toBeLessThanOrEqual(TTL_MS / 10);
     expect([
-      deadlines.takeAction(3 * T),
-      deadlines.takeAction(3 * T),
-      deadlines.takeAction(3 * T),
+      deadlines.takeAction(3 * TTL_MS),
+      deadlines.takeAction(3 * TTL_MS),
+      deadlines.takeAction(3 * TTL_MS),
     ]).toEqual(["terminate", "kill", null]);
   });
 
   it("kills the command at the original deadline after markStopping, despite later renewals", () => {
-    const deadlines = new LeaseDeadlines(T);
+    const deadlines = new LeaseDeadlines(TTL_MS);
     deadlines.recordRenewal(0);
     deadlines.takeAction(0);
     deadlines.markStopping();
-    deadlines.recordRenewal(0.4 * T);
-    expect(deadlines.takeAction(0.79 * T)).toBe(null);
-    expect(deadlines.takeAction(0.8 * T)).toBe("kill");
+    deadlines.recordRenewal(0.4 * TTL_MS);
+    expect(deadlines.takeAction(0.79 * TTL_MS)).toBe(null);
+    expect(deadlines.takeAction(0.8 * TTL_MS)).toBe("kill");
   });
 
   it("never stops the command if the TTL is infinite", () => {

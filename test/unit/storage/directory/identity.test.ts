@@ -20,7 +20,7 @@ import {
   openTestStore,
   SMALL_LIMITS,
 } from "../../../support/storage/log-fixture.ts";
-import { temporaryFolder } from "../../../support/temporary-directory.ts";
+import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 import {
   createIdentity,
   createMemberDisk,
@@ -31,7 +31,7 @@ import {
 
 describe("the identity file", () => {
   it("is created at the first start, counts later starts, and retains its contents", () => {
-    const disk = openRealDisk(temporaryFolder("identity"), true);
+    const disk = openRealDisk(temporaryDirectory("identity"), true);
     const first = createIdentity(disk);
     expect(first).toMatchObject({ bootCount: 1, bootstrapRecord: null, member: false });
     const addresses = { 2: "10.0.0.8:7402" };

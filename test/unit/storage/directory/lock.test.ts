@@ -11,7 +11,7 @@ import {
   lockHolder,
   type LockHolder,
 } from "../../../../src/storage/directory/lock.ts";
-import { temporaryFolder } from "../../../support/temporary-directory.ts";
+import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 
 const HOLDER: LockHolder = {
   user: "ana",
@@ -43,7 +43,7 @@ function runInChildProcess(
   directory: string,
   script: string,
 ): { readonly output: string; hasExited: boolean } {
-  const file = join(temporaryFolder("identity"), "script.ts");
+  const file = join(temporaryDirectory("identity"), "script.ts");
   const preamble = [
     `import { acquireLock, lockHolder } from ${JSON.stringify(LOCK_MODULE)};`,
     `import { Database } from "bun:sqlite";`,
@@ -60,7 +60,7 @@ function runInChildProcess(
 
 describe("acquireLock", () => {
   it("rejects a second holder and names the first, until the lock is released", () => {
-    const directory = temporaryFolder("identity");
+    const directory = temporaryDirectory("identity");
     expect(lockHolder(directory)).toBeNull();
     const lock = mustAcquireLock(directory);
     expect(acquireLock(directory, { ...HOLDER, user: "bob" })).toEqual({
@@ -77,7 +77,7 @@ describe("acquireLock", () => {
   });
 
   it("escapes terminal control characters in the description of the holder", () => {
-    const directory = temporaryFolder("identity");
+    const directory = temporaryDirectory("identity");
     const evil = "a\u001b[8m\n\u202e";
     const lock = mustAcquireLock(directory, { ...HOLDER, user: evil, host: evil, address: evil });
     const shown = "a\\x1b[8m\\n\\u202e";
@@ -87,7 +87,7 @@ describe("acquireLock", () => {
   });
 
   it("removes its files on request at release, and the directory only if it created it", () => {
-    const directory = join(temporaryFolder("identity"), "4");
+    const directory = join(temporaryDirectory("identity"), "4");
     mustAcquireLock(directory).release(true);
     expect(existsSync(directory)).toBe(false);
     mkdirSync(directory);
@@ -96,7 +96,7 @@ describe("acquireLock", () => {
   });
 
   it("admits only one holder if the lock file is deleted while another process waits", async () => {
-    const directory = temporaryFolder("identity");
+    const directory = temporaryDirectory("identity");
     const first = mustAcquireLock(directory);
     const other = runInChildProcess(
       directory,
@@ -114,7 +114,7 @@ describe("acquireLock", () => {
   });
 
   it("releases the lock even if the holder file cannot be deleted", () => {
-    const directory = temporaryFolder("identity");
+    const directory = temporaryDirectory("identity");
     const lock = mustAcquireLock(directory);
     // Replace the file with a directory, which not even root can unlink.
     rmSync(join(directory, "lock.holder"));
@@ -132,7 +132,7 @@ describe("lockHolder", () => {
     console.log(held);`;
 
   it("does not mistake a concurrent lockHolder call for a running node", async () => {
-    const directory = temporaryFolder("identity");
+    const directory = temporaryDirectory("identity");
     mustAcquireLock(directory).release();
     const checkers = [1, 2, 3].map(() => runInChildProcess(directory, checkingScript(2_000)));
     await expect.poll(() => checkers.every(({ hasExited }) => hasExited), POLL_OPTIONS).toBe(true);
@@ -140,7 +140,7 @@ describe("lockHolder", () => {
   });
 
   it("only delays a starting node, even if the check stalls for a second", async () => {
-    const directory = temporaryFolder("identity");
+    const directory = temporaryDirectory("identity");
     mustAcquireLock(directory).release();
     const other = runInChildProcess(
       directory,
@@ -155,7 +155,7 @@ describe("lockHolder", () => {
   });
 
   it("does not prevent a node from acquiring the lock if it is called continuously", async () => {
-    const directory = temporaryFolder("identity");
+    const directory = temporaryDirectory("identity");
     mustAcquireLock(directory).release();
     const checker = runInChildProcess(
       directory,

@@ -13,11 +13,11 @@ import {
   LATER_START,
 } from "../../../support/storage/identity-tools.ts";
 import { createTestStore } from "../../../support/storage/log-fixture.ts";
-import { temporaryFolder } from "../../../support/temporary-directory.ts";
+import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 
 describe("wiping a data directory", () => {
   it("deletes only the node's own files, and leads to a new incarnation", () => {
-    const directory = temporaryFolder("identity");
+    const directory = temporaryDirectory("identity");
     const disk = openRealDisk(directory, true);
     openIdentity(disk, FIRST_START);
     createTestStore(disk);

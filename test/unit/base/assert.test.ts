@@ -1,0 +1,19 @@
+/** Tests the assertion that stops the program if an invariant is broken. */
+
+import { describe, expect, it } from "vitest";
+import { assert, InvariantError } from "../../../src/base/assert.ts";
+
+describe("assert", () => {
+  it.each([
+    ["a string", "7 is beyond 6"],
+    ["a function", () => "7 is beyond 6"],
+  ])("throws an InvariantError if the condition is false and the message is %s", (_, message) => {
+    expect(() => assert(false, message)).toThrow(new InvariantError("7 is beyond 6"));
+  });
+
+  it("does not call the message function if the condition is true", () => {
+    assert(true, () => {
+      throw new Error("the message function was called");
+    });
+  });
+});

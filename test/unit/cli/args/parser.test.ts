@@ -1,0 +1,166 @@
+/**
+ * Tests command-line parsing: strict checking of options, free text as arguments, and help flags.
+ */
+
+import { describe, expect, it } from "vitest";
+import { ArgumentReader } from "../../../../src/cli/args/argument-reader.ts";
+import type { CommandSyntax } from "../../../../src/cli/args/syntax.ts";
+import { lockCommand, onceCommand } from "../../../../src/cli/commands/lock.ts";
+import { logCommand } from "../../../../src/cli/commands/log.ts";
+import { sendCommand } from "../../../../src/cli/commands/send.ts";
+import { parseLine } from "../../../support/cli/run-command.ts";
+
+const PICK_COMMAND: CommandSyntax = {
+  name: "pick",
+  args: {},
+  positionals: { usage: "add | remove", min: 1, max: 2, choices: ["add", "remove"] },
+};
+
+async function problemsOf(argv: readonly string[], command: CommandSyntax = sendCommand) {
+  const parsed = await parseLine(command, argv);
+  return parsed.type === "invalid" ? parsed.problems : [parsed.type];
+}
+
+async function parseArguments(command: CommandSyntax, ...argv: string[]): Promise<ArgumentReader> {
+  const parsed = await parseLine(command, argv);
+  if (parsed.type !== "ok") throw new Error(JSON.stringify(parsed));
+  return new ArgumentReader(parsed.args, {});
+}
+
+function unknownOptionMessage(text: string): string {
+  return `unknown option ${text}\nTo append an entry that starts with a dash, put "--" before it:\n    ./raft send -- ${text}`;
+}
+
+describe("command-line parser", () => {
+  it.each([
+    [["--timout", "5s", "x"], "unknown option --timout\nDid you mean '--timeout'?"],
+    [["-timeout=5s", "x"], "unknown option -timeout\nDid you mean '--timeout'?"],
+    [["--hello"], "unknown option --hello\nDid you mean '--help'?"],
+    [["-x", "hi"], unknownOptionMessage("-x")],
+    [["-q-x", "hi"], unknownOptionMessage("-q-x")],
+    [["-hmm"], unknownOptionMessage("-hmm")],
+    // The parser library, citty, would accept the next three options: a negated option, a
+    // camel-case spelling, and `_`, which is citty's name for the positional arguments.
+    [["--no-quiet", "x"], unknownOptionMessage("--no-quiet")],
+    [["--ifLast=1", "x"], "unknown option --ifLast\nDid you mean '--if-last'?"],
+    [["-_-"], unknownOptionMessage("-_-")],
+    [["--toString", "x"], unknownOptionMessage("--toString")],
+    [["x", "--timeout"], "option --timeout requires a value: --timeout TIME"],
+    [["x", "--timeout", "--quiet"], "option --timeout requires a value: --timeout TIME"],
+    [["x", "--timeout", "--no-_"], "option --timeout requires a value: --timeout TIME"],
+    [["x", "--quiet=yes"], "option --quiet does not take a value"],
+    [["x", "--timeout", "5s", "--timeout=6s"], "option --timeout is given more than once"],
+    [
+      ["--file", "x.txt", "hi"],
+      'cannot use --file together with an entry on the command line ("hi")',
+    ],
+    [
+      [],
+      expect.stringContaining(
+        "no entry to append\nUsage:\n    ./raft send ENTRY... | - | --file FILE\n",
+      ),
+    ],
+  ])("rejects the arguments %j with exactly one message", async (argv, problem) => {
+    expect(await problemsOf(argv)).toEqual([problem]);
+  });
+
+  it("reports all problems of a command line together", async () => {
+    expect(await problemsOf(["--timout", "--quiet=1", "x"])).toEqual([
+      "unknown option --timout\nDid you mean '--timeout'?",
+      "option --quiet does not take a value",
+    ]);
+    expect(await problemsOf(["-n1", "--tail", "2", "extra", "--to"], logCommand)).toEqual([
+      "option --tail is given more than once",
+      "option --to requires a value: --to INDEX",
+      'unexpected argument "extra"',
+    ]);
+  });
+
+  it.each([
+    [[], "missing argument\nUsage:\n    ./raft pick add | remove"],
+    [["add", "4", "5"], 'unexpected argument "5"'],
+    [["add", "-5"], "unknown option -5"],
+    [["ad", "4"], "unknown subcommand \"ad\" for './raft pick'\nDid you mean './raft pick add'?"],
+    [["toString"], "unknown subcommand \"toString\" for './raft pick'\nExpected add or remove."],
+  ])("rejects the invalid positional arguments %j", async (argv, problem) => {
+    expect(await problemsOf(argv, PICK_COMMAND)).toEqual([problem]);
+  });
+
+  it("accepts negative numbers as entries, even between options, and preserves their order", async () => {
+    const args = await parseArguments(
+      sendCommand,
+      "-5",
+      "a",
+      "-q",
+      "-.5",
+      "--timeout",
+      "-1",
+      "-3 °C",
+      "-",
+    );
+    expect(args.positionals).toEqual(["-5", "a", "-.5", "-3 °C", "-"]);
+    expect([args.isEnabled("quiet"), args.text("timeout")]).toEqual([true, "-1"]);
+  });
+
+  it("treats every argument after -- as an entry", async () => {
+    const args = await parseArguments(sendCommand, "a", "--", "--json", "--no-x", "--", "-h");
+    expect([args.positionals, args.isEnabled("json")]).toEqual([
+      ["a", "--json", "--no-x", "--", "-h"],
+      false,
+    ]);
+  });
+
+  it("rejects `raft once -- PROGRAM` instead of using the program's name as the missing key", async () => {
+    const missing = ['missing KEY before "--"\nUsage:\n    ./raft once KEY -- COMMAND...'];
+    expect(await problemsOf(["--", "sh", "./job.sh"], onceCommand)).toEqual(missing);
+    expect(await problemsOf(["--json", "--", "sh"], onceCommand)).toEqual(missing);
+    expect((await parseArguments(onceCommand)).positionals).toEqual([]);
+  });
+
+  it.each([[[]], [["--"]]])(
+    "passes the options that follow a program's name to that program (separator: %j)",
+    async (separator) => {
+      const program = ["sh", "--no-wait", "--help", "-_", "--ttl", "9s", "--", "-v"];
+      const args = await parseArguments(lockCommand, "db", "--ttl", "6s", ...separator, ...program);
+      expect(args.positionals).toEqual(["db", ...program]);
+      expect([args.text("ttl"), args.isEnabled("no-wait"), args.isEnabled("verbose")]).toEqual([
+        "6s",
+        false,
+        false,
+      ]);
+    },
+  );
+
+  it("accepts --no-wait both before and after the name of the lock", async () => {
+    expect((await parseArguments(lockCommand, "--no-wait", "db", "sh")).isEnabled("no-wait")).toBe(
+      true,
+    );
+    expect(
+      (await parseArguments(lockCommand, "db", "--no-wait", "--", "sh")).isEnabled("no-wait"),
+    ).toBe(true);
+  });
+
+  it.each([
+    [["--help"], "help"],
+    [["x", "-h"], "help"],
+    [["--unknown", "-qh"], "help"],
+    [["--request-id", "--help", "x"], "help"],
+    [["--", "--help"], "ok"],
+    [["try --help"], "ok"],
+    [["--request-id=--help", "x"], "ok"],
+  ])("recognizes a help flag only where it is an option (%j gives %s)", async (argv, type) => {
+    expect((await parseLine(sendCommand, argv)).type).toBe(type);
+  });
+
+  it.each(["-fn5", "-fn 5", "-f -n5", "-n 5 -f", "--tail=5 --follow"])(
+    "parses the combined or separate options in %s",
+    async (line) => {
+      const args = await parseArguments(logCommand, ...line.split(" "));
+      expect([args.text("tail"), args.isEnabled("follow"), args.positionals]).toEqual([
+        "5",
+        true,
+        [],
+      ]);
+    },
+  );
+});

@@ -1,0 +1,69 @@
+/**
+ * Tests the "Did you mean" suggestions. A suggestion must be valid, and must be offered only for
+ * invalid input.
+ */
+
+import { describe, expect, it } from "vitest";
+import { FLAGS } from "../../../../src/cli/args/options.ts";
+import {
+  COMMAND_GUESSES,
+  OPTION_GUESSES,
+  suggestCommand,
+  nearestWord,
+} from "../../../../src/cli/args/suggestions.ts";
+import { GUIDE_NAMES } from "../../../../src/cli/help/guides.ts";
+import { loadCommand, NAMES_AND_ALIASES, COMMAND_NAMES } from "../../../../src/cli/registry.ts";
+import { parseLine } from "../../../support/cli/run-command.ts";
+
+async function isAccepted(line: string): Promise<boolean> {
+  const [name = "", ...rest] = line.split(" ");
+  if (name === "help") return rest.every((topic) => GUIDE_NAMES.includes(topic));
+  const command = await loadCommand(name);
+  return command !== null && (await parseLine(command, rest)).type === "ok";
+}
+
+describe('"Did you mean" suggestions', () => {
+  it.each(Object.entries(COMMAND_GUESSES))(
+    "suggests the valid command %s only for inputs that are invalid",
+    async (line, inputs) => {
+      expect(await isAccepted(line)).toBe(true);
+      for (const input of inputs.split(", ")) expect(await isAccepted(input), input).toBe(false);
+    },
+  );
+
+  it("suggests only options that exist", () => {
+    expect(Object.keys(OPTION_GUESSES).filter((name) => !(name in FLAGS))).toEqual([]);
+  });
+
+  it.each([
+    ["run", "up --id N", "lock NAME -- COMMAND"],
+    ["serve", "up --id N", "http PORT"],
+    ["init", "up --id N", "up --local 3"],
+    ["append", "send ENTRY"],
+    ["write", "send ENTRY"],
+    ["read", "log"],
+    ["LOGS", "log"],
+    ["health", "status --check"],
+    ["member", "members list"],
+    ["join", "up --id N", "members add ID"],
+    ["snapshot restore x", "restore DIR --id N"],
+    ["constructor"],
+  ])("suggests the equivalent commands for the unknown command %s", (input, ...expected) => {
+    expect(suggestCommand(input.split(" "), NAMES_AND_ALIASES)).toEqual(expected);
+  });
+});
+
+describe("nearestWord", () => {
+  it.each([
+    ["stauts", "status"],
+    ["sned", "send"],
+    ["lgo", "log"],
+    ["member", "members"],
+    ["trans", "transfer-leader"],
+    ["vers", "version"],
+    ["banana", null],
+    ["x", null],
+  ])("maps the misspelled command %s to %s", (input, word) =>
+    expect(nearestWord(input, COMMAND_NAMES)).toBe(word),
+  );
+});

@@ -1,0 +1,82 @@
+/** Tests the parsers of option values, and the precedence of options over environment variables. */
+
+import { describe, expect, it } from "vitest";
+import { parseDuration, parseTimeout, type Parsed } from "../../../../src/base/parse.ts";
+import { ArgumentReader } from "../../../../src/cli/args/argument-reader.ts";
+import {
+  parseClusterName,
+  parseHttpAddress,
+  parseNodeId,
+  parsePeers,
+  parseVoters,
+} from "../../../../src/cli/args/values.ts";
+
+describe("option values", () => {
+  const cases: readonly (readonly [(text: string) => Parsed<unknown>, string, unknown])[] = [
+    [parseDuration, "500ms", 500],
+    [parseDuration, "5s", 5_000],
+    [parseDuration, "1.5s", 1_500],
+    [parseDuration, "250", 250],
+    [parseDuration, "0", null],
+    [parseDuration, "5m", null],
+    [parseDuration, "-1s", null],
+    [parseDuration, "", null],
+    [parseDuration, "99999999s", null],
+    [parseNodeId, "1", 1],
+    [parseNodeId, "999", 999],
+    [parseNodeId, "0", null],
+    [parseNodeId, "1000", null],
+    [parseNodeId, "abc", null],
+    [parseNodeId, "1.5", null],
+    [parseNodeId, "+1", null],
+    [parseClusterName, "g4", "g4"],
+    [parseClusterName, "a.b_c-D", "a.b_c-D"],
+    [parseClusterName, ".hidden", null],
+    [parseClusterName, "a".repeat(33), null],
+    [parseClusterName, "../etc", null],
+    [parseClusterName, "", null],
+    [parseVoters, "5,1,2", [1, 2, 5]],
+    [parseVoters, "1,1", null],
+    [parseVoters, "1,,2", null],
+    [parseVoters, Array.from({ length: 17 }, (_, index) => index + 1).join(), null],
+    [
+      parsePeers,
+      "10.0.0.7,lab-08:7402, 3=lab-09:7403",
+      ["10.0.0.7", "lab-08:7402", "3=lab-09:7403"],
+    ],
+    [parsePeers, "", []],
+    [parsePeers, "fe80::1", null],
+    [parsePeers, "host:99999", null],
+    [parsePeers, "0=host", null],
+    [parseHttpAddress, "8080", { host: "127.0.0.1", port: 8_080 }],
+    [parseHttpAddress, "0.0.0.0:8080", { host: "0.0.0.0", port: 8_080 }],
+    [parseHttpAddress, ":8080", null],
+    [parseHttpAddress, "80x", null],
+  ];
+  it.each(cases)(
+    "parses a valid value and rejects an invalid one (case %#: %o with %s)",
+    (parse, text, value) => {
+      const parsed = parse(text);
+      expect(parsed.ok ? parsed.value : null).toEqual(value);
+    },
+  );
+
+  it("prefers the option to the environment variable, and treats an empty variable as unset", () => {
+    const read = (args: object, environment: object): number =>
+      new ArgumentReader({ ...args }, { ...environment }).read("timeout", parseDuration, 2_000);
+    expect(read({ timeout: "1s" }, { RAFT_TIMEOUT: "9s" })).toBe(1_000);
+    expect(read({}, { RAFT_TIMEOUT: "9s" })).toBe(9_000);
+    expect(read({}, { RAFT_TIMEOUT: "" })).toBe(2_000);
+    expect(read({}, {})).toBe(2_000);
+  });
+
+  it("rejects a very short timeout without a unit, because the user probably meant seconds", () => {
+    expect(parseTimeout("5")).toEqual({
+      ok: false,
+      rule: "add a unit, either 5s for seconds or 5ms for milliseconds",
+    });
+    expect(["5ms", "5s", "500"].map((text) => parseTimeout(text))).toEqual(
+      [5, 5_000, 500].map((value) => ({ ok: true, value })),
+    );
+  });
+});

@@ -1,0 +1,61 @@
+/** Tests the helpers of `raft up --detach`, and the behavior of `raft up` under sudo. */
+
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, describe, expect, it } from "vitest";
+import { logTailLines, withoutDetach, upCommand } from "../../../../src/cli/commands/up.ts";
+import { fakeCommandContext, fakeHost } from "../../../support/cli/fake-command-context.ts";
+import { createNodeDirectory } from "../../../support/cli/node-directory.ts";
+import { runCommand } from "../../../support/cli/run-command.ts";
+import { temporaryDirectory } from "../../../support/temporary-directory.ts";
+
+describe("logTailLines", () => {
+  it("returns the last 30 lines of a node's output, with control characters escaped", () => {
+    const log =
+      Array.from({ length: 38 }, (_, index) => `line ${index}\n`).join("") + "\u001b[2J\n";
+    const lines = logTailLines(new TextEncoder().encode(log));
+    expect([lines.length, lines[0], lines.at(-1)]).toEqual([30, "line 9", "\\x1b[2J"]);
+    expect(logTailLines(new Uint8Array())).toEqual([]);
+  });
+});
+
+describe("withoutDetach", () => {
+  it("removes -d and --detach from the arguments for the background process", () => {
+    expect(withoutDetach(["up", "--id", "1", "-d"])).toEqual(["up", "--id", "1"]);
+    expect(withoutDetach(["up", "-vd", "--id=1", "--detach"])).toEqual(["up", "-v", "--id=1"]);
+  });
+});
+
+// ---------------------------------------------------------------------------------------------
+
+const root = temporaryDirectory("sudo", afterAll);
+
+const machine = fakeHost({
+  environment: { SUDO_USER: "ana", RAFT_LOOPBACK: "1" },
+  homeDirectory: (user = "root") => join(root, user),
+  workingDirectory: root,
+});
+const home = join(root, "ana", ".local", "state", "raft");
+const userDirectory = createNodeDirectory(join(home, "g4", "2"), { cluster: "g4", id: 2 });
+
+describe("raft up with sudo", () => {
+  it.each([
+    ["--id", "2"],
+    ["--local", "3"],
+  ])(
+    "rejects %s %s instead of starting with empty data if the invoking user already has data",
+    async (flag, value) => {
+      const argv = ["up", flag, value, "--cluster", "g4"];
+      const context = { ...fakeCommandContext(machine, argv, []), signal: AbortSignal.abort() };
+      const started = runCommand(upCommand, { [flag.slice(2)]: value, cluster: "g4" }, context);
+      await expect(started).rejects.toMatchObject({
+        exitCode: 8,
+        message:
+          `cannot start node 2 of cluster "g4" with sudo, because its data belongs to user ana\n` +
+          `The data is in ${userDirectory}. With sudo, the node would start with an empty data directory. ` +
+          `Run it as ana, without sudo:\n    ./raft up ${flag} ${value} --cluster g4`,
+      });
+      expect(existsSync(join(root, "root"))).toBe(false);
+    },
+  );
+});

@@ -1,0 +1,78 @@
+/** Tests the confirmation prompt and the messages of `raft wipe`. */
+
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, it } from "vitest";
+import { chooseNodes, wipeCommand } from "../../../../src/cli/commands/wipe.ts";
+import { fakeCommandContext, fakeHost } from "../../../support/cli/fake-command-context.ts";
+import { createNodeDirectory } from "../../../support/cli/node-directory.ts";
+import { outcomeOf, runCommand } from "../../../support/cli/run-command.ts";
+import { BOOTSTRAPPED_FIELDS } from "../../../support/storage/log-fixture.ts";
+import { temporaryDirectory } from "../../../support/temporary-directory.ts";
+
+/**
+ * Runs `raft wipe 7` on a host that has the data of node 7, a member of cluster g4.
+ *
+ * @param answer - The user's answer to the confirmation prompt, or null if there is no terminal.
+ */
+async function wipe(answer: string | null) {
+  const root = temporaryDirectory("wipe");
+  const node = { cluster: "g4", id: 7, ...BOOTSTRAPPED_FIELDS };
+  const directory = createNodeDirectory(join(root, "raft", "g4", "7"), node);
+  const messages: string[] = [];
+  const machine = fakeHost({ environment: { XDG_STATE_HOME: root } });
+  const context = fakeCommandContext(machine, ["wipe", "7", "--cluster", "g4"], messages, answer);
+  const outcome = await outcomeOf(runCommand(wipeCommand, { _: ["7"], cluster: "g4" }, context));
+  return { ...outcome, messages, dataExists: existsSync(join(directory, "identity")) };
+}
+
+describe("raft wipe", () => {
+  it.each(["yes", "y", "Yes"])("deletes the data if the user answers %s", async (answer) => {
+    const { code, messages, dataExists } = await wipe(answer);
+    expect([code, dataExists]).toEqual([0, false]);
+    expect(messages).toContain("Delete this data? [y/N] ");
+    expect(messages.join("\n")).toContain(
+      "start the node and run:\n    ./raft members replace 7 --cluster g4",
+    );
+  });
+
+  it.each(["no", "", "yesterday"])(
+    "deletes nothing and exits with code 4 if the user answers %j",
+    async (answer) => {
+      const { code, messages, dataExists } = await wipe(answer);
+      expect([code, dataExists, messages.at(-1)]).toEqual([4, true, "Nothing was deleted."]);
+    },
+  );
+
+  it("lists the possible commands, with --cluster where needed, if the node to wipe is ambiguous", () => {
+    const location = { directory: "", dataDir: null, lock: null };
+    const node = (cluster: string, id: number) => ({ cluster, id, ...location });
+    const labNodes = [node("lab", 1), node("lab", 2)];
+    const choice = (
+      cluster: string | null,
+      nodes = labNodes,
+      selection: "all" | 1 | null = null,
+    ) => {
+      return () => chooseNodes(nodes, cluster, selection, "./raft");
+    };
+    const labCommands =
+      "one of these commands:\n    ./raft wipe 1 --cluster lab\n    ./raft wipe 2 --cluster lab\n    ./raft wipe all --cluster lab";
+    expect(choice("lab")).toThrow(labCommands);
+    expect(choice("lab", [...labNodes, node("raft", 1)])).toThrow(labCommands);
+    expect(choice(null, [node("raft", 1), node("raft", 2)])).toThrow(
+      "one of these commands:\n    ./raft wipe 1\n    ./raft wipe 2\n    ./raft wipe all",
+    );
+    const twoClusters = [node("raft", 1), node("g4", 1)];
+    for (const selection of [1, "all"] as const)
+      expect(choice(null, twoClusters, selection)).toThrow(
+        "more than one cluster has nodes on this machine\nChoose one with --cluster g4 or --cluster raft.",
+      );
+    expect(choice("lab", [...labNodes, ...twoClusters], "all")()).toEqual(labNodes);
+  });
+
+  it("deletes nothing and suggests the same command with --yes if there is no terminal", async () => {
+    const { error, dataExists } = await wipe(null);
+    expect(error).toContain("To proceed without a prompt:\n    ./raft wipe 7 --cluster g4 --yes");
+    expect(dataExists).toBe(true);
+  });
+});

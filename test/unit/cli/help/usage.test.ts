@@ -1,0 +1,124 @@
+/**
+ * Checks that the `--help` texts are complete, fit the terminal, and mention only commands and
+ * options that exist.
+ */
+
+import { describe, expect, it } from "vitest";
+import { FLAG_VARIABLES, FLAGS } from "../../../../src/cli/args/options.ts";
+import type { RaftCommand } from "../../../../src/cli/command.ts";
+import { GUIDES } from "../../../../src/cli/help/guides.ts";
+import { formatCommandHelp, formatMainHelp } from "../../../../src/cli/help/usage.ts";
+import { COMMAND_NAMES, loadCommand, NAMES_AND_ALIASES } from "../../../../src/cli/registry.ts";
+import { parseLine } from "../../../support/cli/run-command.ts";
+
+const commands = (await Promise.all(COMMAND_NAMES.map(loadCommand))).filter(
+  (command) => command !== null,
+);
+
+/** Splits a command line into arguments, and removes the double quotes around them. */
+function splitArguments(line: string): string[] {
+  return [...line.matchAll(/"([^"]*)"|(\S+)/g)].map((match) => match[1] ?? match[2] ?? "");
+}
+
+describe("raft --help", () => {
+  const help = formatMainHelp("./raft", "1.0.0", commands, GUIDES);
+  it("lists every command", () => {
+    for (const { name } of commands) expect(help).toMatch(new RegExp(`^  ${name} `, "m"));
+  });
+  it("shows the usage first, groups the commands, lists the guides and fits 80 columns", () => {
+    expect(help).toMatch(/^raft 1\.0\.0 - .*\n\nUsage: \.\/raft <command> \[options\]\n/);
+    const groups = [...help.matchAll(/^(\w.*):\n {2}(\S+)/gm)].map(
+      ([, title, first]) => `${title}: ${first}`,
+    );
+    expect(groups.slice(1, 6)).toEqual([
+      "Basic commands: up",
+      "Cluster management: members",
+      "Data management: retention",
+      "Coordination: lock",
+      "Tools: http",
+    ]);
+    const guides = help.slice(help.indexOf("Guides (./raft help <guide>):"));
+    for (const { name } of GUIDES) expect(guides).toMatch(new RegExp(`^  ${name} `, "m"));
+    for (const line of help.split("\n")) expect(line.length).toBeLessThanOrEqual(80);
+  });
+  it("lists every environment variable and every exit code", () => {
+    for (const variable of Object.values(FLAG_VARIABLES)) expect(help).toContain(variable);
+    for (const code of [0, 1, 2, 3, 4, 5, 6, 7, 8, 124, 125, 126, 127, 130])
+      expect(help).toMatch(new RegExp(`^ +${code}  `, "m"));
+  });
+});
+
+describe.each(commands.map((command) => [command.name, command] as const))(
+  "raft %s --help",
+  (_name, command: RaftCommand) => {
+    const help = formatCommandHelp("./raft", command);
+
+    it("fits 80 columns and never breaks a quoted command across lines", () => {
+      for (const line of help.split("\n")) {
+        expect(line.length).toBeLessThanOrEqual(80);
+        expect(line.replaceAll(/[^`]/g, "").length % 2, line).toBe(0);
+      }
+      const description = [command.summary, ...(command.notes ?? [])].join(" ");
+      const name = new RegExp(`\\braft (help|${COMMAND_NAMES.join("|")})\\b`);
+      expect(description.replaceAll(/`[^`]*`/g, "")).not.toMatch(name);
+    });
+
+    it("lists all options, environment variables and exit codes of the command, and has an example", () => {
+      for (const flag of Object.keys(command.args)) expect(help).toContain(`--${flag}`);
+      for (const [flag, variable] of Object.entries(FLAG_VARIABLES))
+        expect(help.includes(variable)).toBe(flag in command.args);
+      for (const code of [0, 1, 2, ...command.exitCodes])
+        expect(help).toMatch(new RegExp(`^ +${code}  `, "m"));
+      expect(command.examples.length).toBeGreaterThan(0);
+    });
+
+    it('shows a default or the word "required" for every option that takes a value', () => {
+      const [, options = ""] = /\nOptions:\n(.*?)\n\n/s.exec(help) ?? [];
+      const rows = options
+        .split(/\n(?= {2}(?:-\w, | {4})--)/)
+        .map((row) => row.replace(/\s+/g, " "));
+      expect(rows).toHaveLength(Object.keys(command.args).length + 1);
+      for (const [index, { type }] of Object.values(command.args).entries())
+        expect(/ \((default: \S.*|required.*)\)$/.test(rows[index] ?? ""), rows[index]).toBe(
+          type === "string",
+        );
+    });
+
+    it("mentions only options that exist", () => {
+      for (const flag of help.match(/(?<=\s)--[a-z-]+/g) ?? [])
+        expect(["--help", "--version", ...Object.keys(FLAGS).map((name) => `--${name}`)]).toContain(
+          flag,
+        );
+    });
+
+    it("mentions only commands that exist", () => {
+      for (const [, name] of help.matchAll(/\.\/raft ([a-z-]+)/g))
+        expect(NAMES_AND_ALIASES).toContain(name);
+    });
+
+    it("shows only examples that the parser accepts", async () => {
+      for (const [line] of command.examples) {
+        const [name = "", ...rest] = splitArguments(line.split(/ \|\| | < /)[0] ?? "");
+        const exampleCommand = await loadCommand(name);
+        expect(exampleCommand?.name).toBe(command.name);
+        expect(await parseLine(command, rest), line).toMatchObject({ type: "ok" });
+      }
+    });
+  },
+);
+
+describe("command registry", () => {
+  it("finds a command by its alias, but not by an inherited property name such as toString", async () => {
+    expect((await loadCommand("down"))?.name).toBe("stop");
+    expect(await loadCommand("toString")).toBe(null);
+    expect(await loadCommand("constructor")).toBe(null);
+  });
+
+  it("uses each short option at most once per command, and reserves -h for help", () => {
+    for (const command of commands) {
+      const shortOptions = Object.values(command.args).flatMap(({ alias }) => alias ?? []);
+      expect(new Set(shortOptions).size).toBe(shortOptions.length);
+      expect(shortOptions).not.toContain("h");
+    }
+  });
+});

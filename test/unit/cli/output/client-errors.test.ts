@@ -1,0 +1,62 @@
+/** Tests the commands and advice that the executable adds to the errors of the library. */
+
+import { describe, expect, it } from "vitest";
+import { exitCodeOf } from "../../../../src/cli/exit-codes.ts";
+import { formatClientError } from "../../../../src/cli/output/client-errors.ts";
+import { RaftError } from "../../../../src/client/errors.ts";
+import { outcomeUnknownError, progressUnknownError } from "../../../../src/client/failures.ts";
+import { CommandSuggestions } from "../../../../src/diagnostics/command-suggestions.ts";
+
+const suggestions = new CommandSuggestions("./raft", " --cluster g4");
+const diskFull = {
+  type: "disk full",
+  peers: [],
+  freeBytes: 0,
+  logBytes: 9e9,
+  diskBytes: 1e10,
+  suggestedLimitBytes: 5e9,
+} as const;
+
+describe("formatClientError", () => {
+  it("suggests a command with the user's executable and cluster if entries were trimmed", () => {
+    const details = { requestedIndex: 2, firstIndex: 4 };
+    expect(formatClientError(new RaftError("TRIMMED", "trimmed", { details }), suggestions)).toBe(
+      "trimmed\nTo read from the oldest available entry:\n    ./raft log --from 4 --cluster g4",
+    );
+  });
+
+  it.each([
+    new RaftError("DISK_FULL", "full", { details: { diskFull }, advice: "Retry." }),
+    outcomeUnknownError("full", { advice: "Retry." }, { diskFull }),
+  ])("suggests a retention policy before the advice of $code if disks are full", (error) => {
+    expect(formatClientError(error, suggestions)).toMatch(
+      /^full\n +Alternatively, .*:\n +\.\/raft retention 5GB --cluster g4\nRetry\.$/,
+    );
+  });
+
+  it("replaces advice for library users with advice for command-line users", () => {
+    const error = new RaftError("CORRUPT_RESPONSE", "corrupt", { advice: "Verify the data." });
+    expect(formatClientError(error)).toMatch(/^corrupt\nNothing was changed.*'raft verify'\.$/);
+  });
+
+  it("does not claim that nothing was changed if the error interrupted an operation", () => {
+    const error = progressUnknownError(
+      "started",
+      new RaftError("CLUSTER_REPLACED", "gone"),
+      "Check.",
+    );
+    expect(formatClientError(error)).toBe("started: gone\nCheck.");
+  });
+});
+
+describe("exitCodeOf", () => {
+  it.each([
+    ["UNREACHABLE", 3],
+    ["NO_LEADER", 4],
+    ["OUTCOME_UNKNOWN", 5],
+    ["CORRUPT_LOG", 7],
+    ["TRIMMED", 8],
+  ] as const)("maps the error code %s to exit code %i", (code, exitCode) => {
+    expect(exitCodeOf({ code })).toBe(exitCode);
+  });
+});

@@ -1,0 +1,131 @@
+/** Tests the exact text that `raft send` and `raft log` print for entries. */
+
+import { describe, expect, it } from "vitest";
+import {
+  formatEntryLine,
+  formatAppendResult,
+  formatAppendSummary,
+} from "../../../../src/cli/output/entries.ts";
+import { entryJson } from "../../../../src/client/json.ts";
+import type { LogEntry } from "../../../../src/client/types.ts";
+import type { LeaseChange } from "../../../../src/protocol/leases.ts";
+import { APPEND_RESULT } from "../../../support/cli/sample-data.ts";
+
+function entry(bytes: Uint8Array | string, changes: Partial<LogEntry> = {}): LogEntry {
+  const payload = typeof bytes === "string" ? new TextEncoder().encode(bytes) : bytes;
+  return { index: 7, term: 2, timeMs: 5, kind: "entry", bytes: payload, ...changes };
+}
+
+describe("formatAppendResult", () => {
+  it("names the single node that persisted the entry", () => {
+    expect(
+      formatAppendResult({ ...APPEND_RESULT, persistedOn: [1], tookMs: 12.6 }, false, ["x"]),
+    ).toBe("42  term 2, committed in 13ms, stored on node 1\n");
+  });
+});
+
+describe("formatAppendSummary", () => {
+  it.each([
+    [100_000, 45, 100_044, "Appended 100000 entries at indexes 45 to 100044 in 3 ms."],
+    [2, 45, 50, "Appended 2 entries at indexes 45 to 50 in 3 ms. Other entries lie between them."],
+    [1, 45, 45, "Appended 1 entry at index 45 in 3 ms."],
+    [0, 0, 0, "Appended nothing, because the input was empty."],
+  ])("summarizes %i entries at indexes %i to %i", (entries, firstIndex, lastIndex, text) =>
+    expect(formatAppendSummary({ entries, firstIndex, lastIndex }, 3)).toBe(text),
+  );
+});
+
+describe("raft log output", () => {
+  it.each([
+    [entry("hello"), "7  hello"],
+    [entry(""), "7  "],
+    [entry("two\nlines\tand \u001b[31mred"), "7  two\\nlines\\tand \\x1b[31mred"],
+    [entry(Uint8Array.of(0x61, 0xff, 0x62)), "7  a\\xffb"],
+    [entry("", { kind: "noop" }), "7  (no-op: a new leader started term 2)"],
+  ])("prints an entry on one line, with unprintable bytes escaped (case %#)", (value, line) =>
+    expect(formatEntryLine(value)).toBe(line),
+  );
+
+  it("lists the members of a configuration", () => {
+    const members = [
+      { id: 1, incarnation: "", role: "voter" },
+      { id: 4, incarnation: "", role: "learner" },
+    ] as const;
+    const configuration = { index: 7, members };
+    expect(formatEntryLine(entry("", { kind: "configuration", configuration }))).toBe(
+      "7  (membership: node 1 voter, node 4 learner)",
+    );
+  });
+
+  const holder = { process: "0".repeat(32), userHost: "ana@lab-07" };
+  const acquire = {
+    type: "acquire",
+    name: "x",
+    holder,
+    ttlMs: 5_000,
+    offset: 3,
+    afterIndex: 6,
+  } as const;
+  const lease = { name: "x", token: 4 };
+
+  it.each<[LeaseChange, string, object]>([
+    [
+      { ...acquire, kind: "consumer" },
+      'consumer "x" started by ana@lab-07',
+      {
+        type: "acquire",
+        name: "x",
+        kind: "consumer",
+        holder,
+        ttlMs: 5_000,
+        offset: 3,
+        afterIndex: 6,
+      },
+    ],
+    [
+      { ...acquire, kind: "lock", offset: null },
+      'lock "x" acquired by ana@lab-07',
+      {
+        type: "acquire",
+        name: "x",
+        kind: "lock",
+        holder,
+        ttlMs: 5_000,
+        offset: null,
+        afterIndex: 6,
+      },
+    ],
+    [
+      { type: "release", ...lease, deletes: true },
+      'lease "x" deleted, fencing token 4',
+      { type: "release", ...lease, deleted: true },
+    ],
+    [
+      { type: "done", ...lease, exit: 3, tookMs: 5 },
+      'run-once job "x" finished with exit code 3',
+      { type: "done", ...lease, exit: 3, tookMs: 5 },
+    ],
+    [
+      { type: "offset", ...lease, offset: 9 },
+      'consumer "x" saved offset 9',
+      { type: "offset", ...lease, offset: 9 },
+    ],
+  ])("describes lease change %# as text and as JSON", (change, text, json) => {
+    const value = entry("", { kind: change.type, change });
+    expect(formatEntryLine(value)).toBe(`7  (${text})`);
+    const { kind, change: printed } = entryJson(value, true);
+    expect(printed).toEqual(json);
+    expect(printed).toHaveProperty("type", kind);
+  });
+
+  it("shows the limits of a retention policy", () => {
+    const policy = { bytes: 30e9, ageMs: null };
+    const value = entry("", { kind: "retention", retention: policy });
+    expect(formatEntryLine(value)).toBe("7  (retention policy: maximum size 30 GB)");
+    expect(entryJson(value, true)).toMatchObject({ kind: "retention", retention: policy });
+  });
+
+  it("preserves a byte order mark at the start of an entry in JSON", () => {
+    expect(entryJson(entry("\uFEFFx"), false)["entry"]).toBe("\uFEFFx");
+  });
+});

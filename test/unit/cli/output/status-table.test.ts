@@ -1,0 +1,172 @@
+/**
+ * Tests the table and the health summary of `raft status`.
+ *
+ * The recorded sessions in test/e2e show every cluster state. The diagnostics below the table are
+ * tested in test/unit/diagnostics.
+ */
+
+import { stripVTControlCharacters, styleText } from "node:util";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { checkExitCode, formatStatus } from "../../../../src/cli/output/status-table.ts";
+import { statusJson } from "../../../../src/client/json.ts";
+import type { ClusterStatus, NodeStatus } from "../../../../src/client/types.ts";
+import { suggestions, nodeStatus, clusterStatus } from "../../../support/cli/sample-data.ts";
+import { REPORT } from "../../../support/fuzz/sample-frames.ts";
+
+const asLeader: Partial<NodeStatus> = { role: "leader", lag: null };
+
+const version = "1.0.0";
+const healthy = clusterStatus([
+  nodeStatus(1, { version, lastContactMs: 12, rttMs: 0.3, fsyncMs: 0.6 }),
+  nodeStatus(2, { ...asLeader, version, fsyncMs: 0.5 }),
+  nodeStatus(3, { version, lastContactMs: 31, rttMs: 0.2, fsyncMs: 0.7 }),
+]);
+
+function render(value: ClusterStatus): string {
+  return formatStatus(value, suggestions);
+}
+
+describe("statusJson", () => {
+  it("uses the public names of fields, roles and authentication", () => {
+    const rows = [
+      nodeStatus(1, { member: "none", role: "undiscovered", version: null }),
+      nodeStatus(4, { member: "none", role: "non-member", version: "1.1.0" }),
+    ];
+    expect(
+      statusJson(clusterStatus(rows, { bootstrapped: false, failureTolerance: 0 })),
+    ).toMatchObject({
+      auth: "none",
+      bootstrapped: false,
+      failureTolerance: 0,
+      nodes: [
+        { role: "undiscovered", version: null },
+        { role: "non-member", version: "1.1.0" },
+      ],
+    });
+  });
+});
+
+describe("raft status summary", () => {
+  it("reports no quorum if the followers are down, but degraded if a follower is unreachable only from the client", () => {
+    const changes = { healthy: false, leader: 1, reachableVoters: 1, failureTolerance: 0 };
+    const withNode3 = (reachable: boolean): ClusterStatus => {
+      const unreachable = { role: "unreachable" } as const;
+      return clusterStatus(
+        [
+          nodeStatus(1, asLeader),
+          nodeStatus(2, unreachable),
+          nodeStatus(3, { ...unreachable, reachable }),
+        ],
+        changes,
+      );
+    };
+    expect(render(withNode3(false))).toContain(
+      `no quorum: cluster "raft" has no quorum as seen from this machine (1 of 3 voters available, 2 needed)\nThe reachable nodes cannot accept writes, but no acknowledged entry is lost.`,
+    );
+    expect(checkExitCode(withNode3(false))).toBe(4);
+    expect(render(withNode3(true))).toContain(
+      `degraded: cluster "raft" has 1 of 3 voters available and cannot tolerate a failure\nLeader: node 1`,
+    );
+  });
+
+  it("points to the guide for a lost machine, unless the node is only suspended", () => {
+    const rows = [
+      nodeStatus(1, asLeader),
+      nodeStatus(2, {}),
+      nodeStatus(3, { role: "unreachable" }),
+    ];
+    const degraded = clusterStatus(rows, { healthy: false, leader: 1 });
+    expect(render(degraded)).toMatch(/"Replace a machine".*\n +\.\/raft help operations$/);
+    const suspended = new Map([[3, "suspended"]]);
+    expect(formatStatus(degraded, suggestions, undefined, suspended)).not.toContain(
+      "help operations",
+    );
+  });
+
+  it.each([
+    [false, true],
+    [true, false],
+  ])(
+    "warns that unreachable nodes may have a leader, unless they were stopped (stopped: %s)",
+    (stopped, warns) => {
+      const unreachable = { role: "unreachable", reachable: false, stopped } as const;
+      const changes = { healthy: false, leader: null, reachableVoters: 1, failureTolerance: 0 };
+      const text = render(
+        clusterStatus(
+          [nodeStatus(1, {}), nodeStatus(2, unreachable), nodeStatus(3, unreachable)],
+          changes,
+        ),
+      );
+      expect(text.includes("the unreachable nodes may still have a leader")).toBe(warns);
+    },
+  );
+
+  it("counts a joining member as a voter that is not yet available", () => {
+    const joining = nodeStatus(4, { member: "joining", role: "non-member" });
+    const text = render(clusterStatus([...healthy.nodes, joining], { healthy: false }));
+    expect(text).toMatch(/^ 4 {2}joining /m);
+    expect(text).toMatch(
+      /^degraded: .* 3 of 4 voters available and can tolerate 1 failure\nLeader: node 2, elected 7 min ago\./m,
+    );
+  });
+});
+
+describe("raft status table", () => {
+  it("shows the version of each node, and a dash if the node does not report one", () => {
+    const rows = [
+      nodeStatus(1, { version: "1.0.0" }),
+      nodeStatus(2, { ...asLeader, version: "1.1.0" }),
+      nodeStatus(3, { role: "unreachable", version: null }),
+    ];
+    const [header = "", ...lines] = render(clusterStatus(rows)).split("\n").slice(0, 4);
+    const versions = lines.map((line) => line.slice(header.indexOf("VERSION")).split(" ")[0]);
+    expect(versions).toEqual(["1.0.0", "1.1.0", "-"]);
+  });
+
+  it("suggests `raft recover` with the surviving node's data directory if a majority lost its data", () => {
+    const unreachable = { role: "unreachable" } as const;
+    const reports = [{ ...REPORT, id: 1, dataDir: "/disk/1" }];
+    const rows = [
+      nodeStatus(1, { dataDir: "/disk/1" }),
+      nodeStatus(2, unreachable),
+      nodeStatus(3, unreachable),
+    ];
+    const text = render(clusterStatus(rows, { leader: null, votersWithoutData: [2, 3], reports }));
+    expect(text).toContain("on the machine of node 1:\n      ./raft recover --data-dir /disk/1");
+  });
+
+  it("omits the less important columns on a narrow terminal, so that no row wraps", () => {
+    const narrow = (columns: number, value = healthy): readonly string[] =>
+      formatStatus(value, suggestions, columns).split("\n").slice(0, 4);
+    expect(narrow(80)).toEqual([
+      "ID  ROLE      TERM  LAST  COMMIT  LAG  CONTACT  VERSION  ADDRESS        HOST",
+      " 1  follower     1    42      42    0     12ms  1.0.0    10.0.0.7:7401  lab-07",
+      " 2  leader       1    42      42    -        -  1.0.0    10.0.0.8:7402  lab-08",
+      " 3  follower     1    42      42    0     31ms  1.0.0    10.0.0.9:7403  lab-09",
+    ]);
+    expect(narrow(65)[0]).toBe("ID  ROLE      TERM  LAST  COMMIT  LAG  ADDRESS        HOST");
+    expect(narrow(40)[0]).toBe("ID  ROLE      LAST  LAG  HOST");
+    expect(narrow(100).join("\n")).toBe(render(healthy).split("\n").slice(0, 4).join("\n"));
+    const host = "lab-with-a-very-long-name.faculty.university.example";
+    const long = clusterStatus(healthy.nodes.map((node) => ({ ...node, host })));
+    for (const columns of [40, 60, 80, 90])
+      expect(Math.max(...narrow(columns, long).map((line) => line.length))).toBe(columns);
+  });
+
+  it("counts a wide character as two columns", () => {
+    const wide = healthy.nodes.map((node) => ({ ...node, host: "研究室".repeat(20) }));
+    const widths = render(clusterStatus(wide))
+      .split("\n")
+      .slice(0, 4)
+      .map((line) => Bun.stringWidth(line));
+    expect(Math.max(...widths)).toBeLessThanOrEqual(110);
+  });
+
+  it("prints the same text with and without color", () => {
+    const plain = render(healthy);
+    vi.stubEnv("FORCE_COLOR", "1");
+    onTestFinished(() => void vi.unstubAllEnvs());
+    expect(render(healthy)).toContain(styleText("green", "leader"));
+    expect(stripVTControlCharacters(render(healthy))).toBe(plain);
+  });
+});

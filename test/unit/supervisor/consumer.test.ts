@@ -1,0 +1,151 @@
+/** Tests how `raft consume` runs a command for each entry and saves its offset. */
+
+import { describe, expect, it } from "vitest";
+import type { LogEntry } from "../../../src/client/types.ts";
+import { moveConsumer, runConsumer } from "../../../src/supervisor/consumer.ts";
+import { type LeaseClient, Supervisor } from "../../../src/supervisor/supervisor.ts";
+import { pageOf } from "../../support/http/fake-log-client.ts";
+import {
+  TTL_MS,
+  createSupervisorFixture,
+  sampleLease,
+  noResponse,
+  nameConflict,
+  exitCodeOfRun,
+} from "../../support/supervisor/supervisor-fixture.ts";
+
+describe("runConsumer", () => {
+  const entries = [4_801, 4_803, 4_804, 4_805].map((index): LogEntry => ({
+    index,
+    term: 1,
+    timeMs: 0,
+    kind: index === 4_804 ? "noop" : "entry",
+    bytes: new TextEncoder().encode(`entry ${index}`),
+  }));
+  const consumer = sampleLease({ kind: "consumer", name: "mailer", offset: 4_800 });
+  const acquire: LeaseClient["acquire"] = async () => ({ acquired: true, lease: consumer });
+  const createConsumerFixture = (overrides: Partial<LeaseClient> = {}) =>
+    createSupervisorFixture({ acquire, ...overrides }, entries);
+  const consume = (supervisor: Supervisor) =>
+    exitCodeOfRun(runConsumer(supervisor, "mailer", { ttlMs: TTL_MS, from: null }));
+
+  it("reports an unavailable cluster while it waits for entries", async () => {
+    let onUnavailable: unknown;
+    const { time, supervisor } = createConsumerFixture({
+      async *pages(options) {
+        onUnavailable = options?.onUnavailable;
+        yield pageOf([]);
+        await new Promise(() => {});
+      },
+    });
+    void consume(supervisor);
+    await time.run(10);
+    expect(onUnavailable).toBe(supervisor.dependencies.onUnavailable);
+  });
+
+  it("acquires the consumer's lease again if reading fails because two clusters have the same name", async () => {
+    const { time, count, supervisor } = createConsumerFixture({
+      async *pages() {
+        yield pageOf([]);
+        await new Promise<void>((resolve) => time.after(100, resolve));
+        throw nameConflict();
+      },
+    });
+    void consume(supervisor);
+    await time.run(150);
+    expect(count("acquire")).toBe(2);
+  });
+
+  it("runs the command for each entry in order, and retries an entry whose command failed", async () => {
+    const { time, runs, messages, supervisor } = createConsumerFixture();
+    void consume(supervisor);
+    await time.run(10);
+    runs[0]?.finish();
+    await time.run(10);
+    runs[1]?.finish({ exitCode: 1 });
+    await time.run(900);
+    expect(messages).toEqual([
+      'Acquired the lock of consumer "mailer" (fencing token 4802). Starting at index 4801.',
+      'warning: the command "./hold.sh" failed on entry 4803 (exit code 1); retrying in 1.0 s\n' +
+        "  To skip this entry:\n      ./raft consume mailer --from 4804",
+    ]);
+    expect(runs.length).toBe(2);
+    await time.run(200);
+    runs[2]?.finish();
+    await time.run(10);
+    expect(runs.map(({ run }) => run.environment["RAFT_INDEX"])).toEqual([
+      ...["4801", "4803"],
+      ...["4803", "4805"],
+    ]);
+    expect(new TextDecoder().decode(runs[3]?.run.input ?? undefined)).toBe("entry 4805");
+  });
+
+  it("passes the time of the last confirmed renewal to each new command, so that none starts on an expired lease", async () => {
+    let isAvailable = true;
+    const { time, runs, supervisor } = createConsumerFixture({
+      renew: () => (isAvailable ? Promise.resolve(true) : Promise.reject(noResponse())),
+    });
+    void consume(supervisor);
+    await time.run(600);
+    isAvailable = false;
+    await time.run(TTL_MS);
+    runs[0]?.finish();
+    await time.run(10);
+    expect(runs[1]?.notifications).toEqual(["confirmed 500"]);
+  });
+
+  it("does not count an entry interrupted by a signal as processed, and saves the offset before releasing the lease", async () => {
+    const { time, runs, calls, supervisor, signal } = createConsumerFixture();
+    const code = consume(supervisor);
+    await time.run(10);
+    runs[0]?.finish();
+    await time.run(10);
+    signal();
+    runs[1]?.finish({ exitCode: 0 });
+    expect(await time.settled(code)).toBe(143);
+    expect(calls.slice(-2).map((call) => call.replace(/^\d+ /, ""))).toEqual([
+      "saveOffset 4801",
+      "release",
+    ]);
+  });
+
+  it("starts no further commands while the offset cannot be saved", async () => {
+    const { time, runs, supervisor } = createConsumerFixture({
+      saveOffset: () => Promise.reject(noResponse()),
+    });
+    void consume(supervisor);
+    await time.run(10);
+    runs[0]?.finish();
+    await time.run(2_500);
+    runs[1]?.finish();
+    await time.run(60_000);
+    expect(runs.length).toBe(2);
+  });
+
+  it("continues with the next entry if an operator moves the offset past a failing entry", async () => {
+    let offset = 4_800;
+    const { time, runs, supervisor } = createConsumerFixture({
+      lease: async () => ({ ...consumer, offset }),
+    });
+    void consume(supervisor);
+    // After six failures, the backoff before the next attempt is 32 s.
+    for (let failures = 0; failures < 6; failures++) {
+      await time.run(failures === 0 ? 10 : 500 * 2 ** failures + 10);
+      runs[failures]?.finish({ exitCode: 1 });
+    }
+    await time.run(10);
+    offset = 4_801;
+    await time.run(1_100);
+    const indexes = runs.map(({ run }) => run.environment["RAFT_INDEX"]);
+    expect(indexes).toEqual([...Array<string>(6).fill("4801"), "4803"]);
+  });
+
+  it("saves the new offset of a running consumer without taking over its lease", async () => {
+    const { time, calls, supervisor } = createSupervisorFixture({
+      acquire: async () => ({ acquired: false, lease: { ...consumer, token: 4_790 } }),
+      leases: async () => [consumer],
+    });
+    await time.settled(moveConsumer(supervisor.dependencies.client, "mailer", 4_802));
+    expect(calls).toEqual(["0 leases", "0 acquire", "0 saveOffset 4801"]);
+  });
+});
