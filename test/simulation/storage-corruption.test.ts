@@ -43,9 +43,9 @@ class CorruptingLogModel extends LogModel {
 
   private flip(record: ModelRecord): void {
     for (const name of this.disk.list().toReversed()) {
-      const i = contentsOf(this.disk, name).indexOf(record.hex, "hex");
-      if (i < 0) continue;
-      this.disk.flipBit(name, (i + 90) * 8);
+      const offset = contentsOf(this.disk, name).indexOf(record.hex, "hex");
+      if (offset < 0) continue;
+      this.disk.flipBit(name, (offset + 90) * 8);
       this.flipped.add(record.hex);
       this.corruptions += 1;
       this.lastCorruptIndex = record.header.firstIndex;

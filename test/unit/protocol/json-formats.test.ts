@@ -81,13 +81,13 @@ const IDENTITY_TEXT = [
 ].join("");
 
 describe("the identity file", () => {
-  it("is written with the frozen keys", () => {
+  it("is written as the exact JSON text that other releases expect", () => {
     const disk = new FakeDisk();
     writeIdentity(disk, IDENTITY);
     expect(readText(disk, "identity")).toBe(IDENTITY_TEXT);
   });
 
-  it("is read from the frozen keys", () => {
+  it("is read from the JSON text that other releases write", () => {
     const disk = diskWith("identity", IDENTITY_TEXT);
     expect(readIdentity(disk)).toEqual({ ok: true, identity: IDENTITY, isCopy: false });
   });
@@ -195,11 +195,11 @@ describe("the status report", () => {
   const STATUS_CODE = 3;
   const encoded = pack([STATUS_CODE, utf8(REPORT_TEXT)]);
 
-  it("is written with the frozen keys and values", () => {
+  it("is encoded as the exact JSON text that other releases expect", () => {
     expect(encodeResponse({ type: "status", report: REPORT })).toEqual(encoded);
   });
 
-  it("is read from the frozen keys and values", () => {
+  it("is decoded from the JSON text that other releases send", () => {
     expect(decodeResponse(encoded)).toEqual({ type: "status", report: REPORT });
   });
 });
@@ -218,7 +218,7 @@ describe("the file lock.holder", () => {
     '"machineBootId":"other-boot","sinceMs":1700000000000}\n',
   ].join("");
 
-  it("is written and read with the frozen keys", () => {
+  it("is written and read in the JSON format that other releases use", () => {
     const directory = temporaryDirectory("json-formats");
     const path = join(directory, "lock.holder");
     const acquired = acquireLock(directory, holder);

@@ -147,9 +147,9 @@ function fullTable(): { readonly table: LeaseTable; readonly next: number } {
     const { name } = change;
     table.apply({ ...done, exit: 255, tookMs: 2 ** 32 - 1, name, token: index }, ++index, 1);
   };
-  for (let at = 0; at < 10_000; at++) add("once", at);
-  for (let at = 10_000; at < 11_024; at++) add("once", at);
-  for (let at = 10_000; at < 11_024; at++) add("consumer", at);
+  for (let i = 0; i < 10_000; i++) add("once", i);
+  for (let i = 10_000; i < 11_024; i++) add("once", i);
+  for (let i = 10_000; i < 11_024; i++) add("consumer", i);
   return { table, next: index + 1 };
 }
 

@@ -128,7 +128,7 @@ describe("lockHolder", () => {
   /** Returns a script that calls `lockHolder` repeatedly and prints how often it found a holder. */
   const checkingScript = (count: number): string =>
     `let held = 0;
-    for (let at = 0; at < ${count}; at++) if (lockHolder(directory) !== null) held++;
+    for (let i = 0; i < ${count}; i++) if (lockHolder(directory) !== null) held++;
     console.log(held);`;
 
   it("does not mistake a concurrent lockHolder call for a running node", async () => {

@@ -91,12 +91,11 @@ describe("a log that restarts after a crash", () => {
   });
 });
 
-// In the next test, the last acknowledged batch is corrupt and the batch after it is torn. The torn
-// batch's header proves that the earlier batch was durable, so recovery must report corruption.
-
 const FILLS_A_SEGMENT = "x".repeat(15_000);
 
 describe("a corrupt batch that is followed by a torn batch", () => {
+  // The torn batch's header proves that the batch before it was durable. Recovery must therefore
+  // report the earlier batch as corrupt instead of discarding it.
   it.each([
     ["first segment", ["a"], false],
     ["segment that was started by a restart", ["a", "b"], true],
@@ -109,7 +108,7 @@ describe("a corrupt batch that is followed by a torn batch", () => {
       disk.crash();
       ({ log } = openTestStore(disk));
     }
-    const corrupt = await appendAndFlush(log, 1, ["rotten".repeat(300)]);
+    const corrupt = await appendAndFlush(log, 1, ["broken".repeat(300)]);
     const torn = await appendAndFlush(log, 1, ["torn".repeat(300)]);
     disk.crash();
     corruptRecord(disk, corrupt);
@@ -125,7 +124,7 @@ describe("a corrupt batch that is followed by a torn batch", () => {
     expect(log.lastIndex).toBe(index + 1);
     expect(log.repair.corruptRanges).toMatchObject([{ from: index, to: index }]);
     expect(await offerRepair(log, corrupt)).toBe(true);
-    expect(readTexts(log)).toEqual([...before, "rotten".repeat(300), "acknowledged"]);
+    expect(readTexts(log)).toEqual([...before, "broken".repeat(300), "acknowledged"]);
     log.close();
   });
 });
@@ -321,7 +320,7 @@ describe("LogStore.truncate", () => {
     expect(log.isStateKnown).toBe(false);
     for (let tick = 1; tick <= 30; tick += 1) {
       log.tick(tick);
-      for (let at = 0; at < 2; at += 1) expectedBytes += appendText(log, 2, entries).length;
+      for (let j = 0; j < 2; j += 1) expectedBytes += appendText(log, 2, entries).length;
       await flushAll(log);
       log.releaseReadBuffers();
     }

@@ -53,15 +53,15 @@ class WorkloadFixture {
       const onFatal = ({ message }: DiskError): void => void this.errors.push(message);
       const { log, hardStateStore } = openTestStore(this.disk, undefined, { onFatal });
       let oldRecord: Uint8Array = new Uint8Array(0);
-      for (let at = 1; at <= ENTRIES && this.errors.length === 0; at++) {
+      for (let index = 1; index <= ENTRIES && this.errors.length === 0; index++) {
         const record = appendText(log, 1, ["x".repeat(this.entryBytes)]);
-        if (at === 5) oldRecord = record;
-        if (at === 30) log.truncate(30);
-        if (at === fullAt) this.disk.capacityBytes = this.disk.usedBytes();
-        if (at === fullAt + DISK_FULL_ITERATIONS) this.disk.capacityBytes = Infinity;
-        hardStateStore.write({ term: at, votedFor: null }, () => {});
+        if (index === 5) oldRecord = record;
+        if (index === 30) log.truncate(30);
+        if (index === fullAt) this.disk.capacityBytes = this.disk.usedBytes();
+        if (index === fullAt + DISK_FULL_ITERATIONS) this.disk.capacityBytes = Infinity;
+        hardStateStore.write({ term: index, votedFor: null }, () => {});
         this.iterate(log);
-        log.read(1 + (at >> 1), 1);
+        log.read(1 + (index >> 1), 1);
       }
       this.disk.capacityBytes = Infinity;
       for (let i = 0; i < 5; i++) this.iterate(log);

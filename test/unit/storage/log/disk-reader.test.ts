@@ -222,8 +222,12 @@ describe("reading from ten segments", () => {
 function corruptFirstSyncMarker(disk: FakeDisk): void {
   const name = disk.list().find((path) => path.endsWith(".log")) ?? "";
   const bytes = contentsOf(disk, name);
-  for (let i = bytes.indexOf(BATCH_MAGIC); i >= 0; i = bytes.indexOf(BATCH_MAGIC, i + 1)) {
-    if (bytes.readUInt32BE(i + 4) === 0) return disk.flipBit(name, (i + 20) * 8);
+  for (
+    let offset = bytes.indexOf(BATCH_MAGIC);
+    offset >= 0;
+    offset = bytes.indexOf(BATCH_MAGIC, offset + 1)
+  ) {
+    if (bytes.readUInt32BE(offset + 4) === 0) return disk.flipBit(name, (offset + 20) * 8);
   }
   throw new Error("the segment has no sync marker");
 }

@@ -137,7 +137,7 @@ describe.each([
       return { disk, entries, identity: mustRecover(disk, MEMBER_IDENTITY) };
     },
   ],
-] as const)("a %s log", (_label, make) => {
+] as const)("the %s log of a successor cluster", (_label, make) => {
   it("keeps the old entries, makes this node the only voter, and continues after an index gap", async () => {
     const { disk, entries, identity } = await make();
     expect(identity).toMatchObject({
