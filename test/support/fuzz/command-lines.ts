@@ -62,8 +62,12 @@ export function commandLines(candidates: readonly RaftCommand[]): fc.Arbitrary<C
  */
 function mistyped(flags: fc.Arbitrary<string>): fc.Arbitrary<string> {
   return fc.tuple(flags, fc.nat(), fc.nat(3)).map(([argument, position, typo]) => {
-    const at = position % argument.length;
-    const [before, letter, after] = [argument.slice(0, at), argument[at]!, argument.slice(at + 1)];
+    const index = position % argument.length;
+    const [before, letter, after] = [
+      argument.slice(0, index),
+      argument[index]!,
+      argument.slice(index + 1),
+    ];
     const replacements = ["", letter + letter, "q", after.slice(0, 1) + letter];
     return before + replacements[typo]! + (typo === 3 ? after.slice(1) : after);
   });

@@ -48,13 +48,13 @@ export class EndpointFixture {
   #responseCount = 0;
 
   constructor(random: FuzzRandom) {
-    const { network, node, honestNode: friend, client } = this;
+    const { network, node, honestNode, client } = this;
     this.random = random;
     network.filter = (datagram, from, to) => this.#capture({ datagram, from, to });
     for (const process of this.processes)
       process.onFrame = (connection, frame) => this.#handleFrame(process, connection, frame);
-    network.connect(friend, node);
-    network.connect(client, friend);
+    network.connect(honestNode, node);
+    network.connect(client, honestNode);
   }
 
   get nowMs(): number {

@@ -32,8 +32,8 @@ const TERM = 90;
  * returns the checksum of each acknowledged entry, by index.
  */
 async function createDataDirectory() {
-  const { disk, log, hardStateStore: hardStates } = createMemberLogFixture();
-  hardStates.write({ term: TERM, votedFor: null }, () => {});
+  const { disk, log, hardStateStore } = createMemberLogFixture();
+  hardStateStore.write({ term: TERM, votedFor: null }, () => {});
   const checksums = new Map<number, number>();
   const change = { kind: RECORD_KIND.configuration };
   for (let term = 1; term < TERM; term++) {
@@ -43,7 +43,7 @@ async function createDataDirectory() {
     checksums.set(log.lastIndex, log.lastChecksum);
   }
   log.close();
-  hardStates.close();
+  hardStateStore.close();
   const activeSegment = disk
     .list()
     .findLast((name) => name.endsWith("log") && usedBytesOf(disk, name).length > 0)!;
@@ -69,7 +69,11 @@ const corruption = fc.record({
    * The offset of the corruption, modulo the used length of the file. A negative offset counts from
    * the end.
    */
-  at: fc.oneof(fc.nat(), fc.integer({ min: -9, max: 9 }), fc.constantFrom(511, 512, 4_095, 4_096)),
+  position: fc.oneof(
+    fc.nat(),
+    fc.integer({ min: -9, max: 9 }),
+    fc.constantFrom(511, 512, 4_095, 4_096),
+  ),
   /** The bytes to write at the offset, or null to truncate the file there. */
   bytes: fc.option(fc.uint8Array({ minLength: 1, maxLength: 600 })),
 });
@@ -85,9 +89,9 @@ export async function fuzzRecovery(directories: number, seed?: number): Promise<
     fc.array(corruption, { minLength: 1, maxLength: 3 }),
     async (corruptions) => {
       const disk = original.disk.copy();
-      for (const { file, at, bytes } of corruptions) {
+      for (const { file, position, bytes } of corruptions) {
         const length = Math.max(1, usedBytesOf(disk, file).length);
-        const offset = ((at % length) + length) % length;
+        const offset = ((position % length) + length) % length;
         if (bytes === null) disk.truncateFile(file, offset);
         else disk.overwrite(file, offset, bytes);
       }
@@ -96,7 +100,7 @@ export async function fuzzRecovery(directories: number, seed?: number): Promise<
       verifyDisk(disk);
       const store = tryOpenTestStore(disk);
       if (!store.ok) return;
-      const { log, hardStateStore: hardStates, hardState, notes } = store;
+      const { log, hardStateStore, hardState, notes } = store;
       expect(hardState.term).toBe(TERM);
       const isLost = ([index, checksum]: readonly [number, number]): boolean =>
         log.checksumAt(index)?.checksum !== checksum &&
@@ -109,7 +113,7 @@ export async function fuzzRecovery(directories: number, seed?: number): Promise<
       readTexts(log);
       await appendAndFlush(log, 2 ** 40, ["more"]);
       log.close();
-      hardStates.close();
+      hardStateStore.close();
       const reopened = tryOpenTestStore(disk);
       if (reopened.ok) expect(reopened.log.lastIndex).toBe(log.lastIndex);
       else expect(log.repair.corruptRanges).not.toEqual([]);
