@@ -49,14 +49,14 @@ export function formatUnreachable(
   ].join("\n");
 }
 
-function formatSearchMethods({ interfaces, methods: ways }: UnreachableDetails): readonly string[] {
-  const discovery = ways.filter((method) => method === "multicast" || method === "broadcast");
+function formatSearchMethods({ interfaces, methods }: UnreachableDetails): readonly string[] {
+  const discovery = methods.filter((method) => method === "multicast" || method === "broadcast");
   const from = interfaces.length === 0 ? "" : ` from ${formatList(interfaces)}`;
-  const methods = [
+  const clauses = [
     ...(discovery.length === 0 ? [] : [`by ${formatList(discovery)}${from}`]),
-    ...(ways.length === discovery.length ? [] : ["at their known addresses"]),
+    ...(methods.length === discovery.length ? [] : ["at their known addresses"]),
   ];
-  return methods.length === 0 ? [] : [`Searched for nodes ${methods.join(", and ")}.`];
+  return clauses.length === 0 ? [] : [`Searched for nodes ${clauses.join(", and ")}.`];
 }
 
 function formatOtherClusters(
