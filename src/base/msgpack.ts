@@ -142,10 +142,11 @@ function writeString(target: Uint8Array, offset: number, text: Uint8Array): numb
 }
 
 /**
- * Writes the type byte and the length of a string or byte string, and returns the next offset.
+ * Writes the type byte and the length field of a string or byte string, and returns the next
+ * offset.
  *
- * @param type - The type byte for a 1-byte length. The next two type bytes are for lengths of 2 and
- *   4 bytes.
+ * @param type - The MessagePack type for a 1-byte length field. A 2-byte length field has the type
+ *   `type + 1`, and a 4-byte length field has `type + 2`.
  */
 function writeHeader(target: Uint8Array, offset: number, type: number, value: number): number {
   const width = headerBytes(value) - 1;

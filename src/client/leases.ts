@@ -264,7 +264,7 @@ export class LeaseClientBase {
     checkArgument("token", token, RULES.token);
     checkOptions(result, JOB_RESULT_RULES, "result");
     const { exit, tookMs } = result;
-    // The record can store a duration of up to about 49 days.
+    // A job's duration is stored in 32 bits (49 days), and the largest value means "unknown".
     const recordedMs = Math.min(Math.round(tookMs), UNKNOWN_OUTCOME.tookMs - 1);
     const change = { type: "done", name, token, exit, tookMs: recordedMs } as const;
     return this.#recordProgress(change, (lease) => lease.done !== null);

@@ -175,8 +175,9 @@ export function formatNoFreeSpace(
 }
 
 /**
- * Returns the message of an error, for use in a text that already names `path`. Omits the error's
- * own path if it starts with `path`.
+ * Returns the message of an error, for use in a sentence that already names `path`. If the error
+ * concerns that path or a file below it, returns only the reason, so that the path is not printed
+ * twice.
  */
 export function errorReason(path: string, error: unknown): string {
   if (error instanceof DiskFailure && error.path.startsWith(path)) return error.reason;

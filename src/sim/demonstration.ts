@@ -252,8 +252,8 @@ function sendEntries(cluster: SimCluster, entries: number, print: Print): SendPr
 }
 
 /**
- * Formats the nodes that have persisted an entry, for example "nodes 1 and 3". The list can be
- * empty, because a new leader may not know yet which followers have an older entry.
+ * Formats the nodes that the leader knows to have persisted an entry, for example "nodes 1 and 3".
+ * The list can be empty if an earlier leader committed the entry.
  */
 function formatDisks(persistedOn: readonly number[]): string {
   return persistedOn.length === 0 ? "a majority of the nodes" : formatNodes(persistedOn);

@@ -110,7 +110,8 @@ export class StdinSender {
     if (terminal.stdinIsTerminal)
       terminal.printMessage("Type one entry per line. Press Ctrl-D to finish.");
     signal.addEventListener("abort", () => terminal.endInput(), { once: true });
-    // Warn if lines are waiting for a full batch, because the user may assume that they were sent.
+    // With a request ID, only full batches are sent before the input ends. Warn if none has been
+    // sent yet, because the user may assume that the lines were sent.
     const isBuffering = () => this.#requestId !== undefined && this.#batchesSent === 0;
     const cancel = clock.after(
       BUFFERING_NOTICE_DELAY_MS,
