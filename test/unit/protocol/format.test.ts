@@ -2,7 +2,6 @@
 
 import { describe, expect, it } from "vitest";
 import { version } from "../../../package.json";
-import type * as Format from "../../../src/protocol/format.ts";
 import {
   CURRENT_FORMAT,
   versionToFormat,
