@@ -420,7 +420,7 @@ describe("keepalive and rekeying (WIRE.md rule 9)", () => {
       });
       expect(network.nowMs - startedMs).toBeLessThan(300);
       expect(
-        [a.hellos, b.hellos].map((hellos) => hellos.filter(({ isFirst: first }) => first).length),
+        [a.hellos, b.hellos].map((hellos) => hellos.filter(({ isFirst }) => isFirst).length),
       ).toEqual([1, 1]);
     },
   );
@@ -539,10 +539,8 @@ describe("peer identity (WIRE.md rule 11)", () => {
       network.run(500);
       sendTo(restarted, 1);
     }
-    expect(a.hellos.filter(({ isFirst: first }) => first).length).toBe(2);
-    expect(
-      a.frames.every(({ connection: sessionIndex }) => sessionIndex.remote.address === address),
-    ).toBe(true);
+    expect(a.hellos.filter(({ isFirst }) => isFirst).length).toBe(2);
+    expect(a.frames.every(({ connection }) => connection.remote.address === address)).toBe(true);
     expect(a.endpoint.counters.dropped["earlier boot"]).toBeGreaterThan(0);
   });
 
