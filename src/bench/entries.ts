@@ -1,7 +1,11 @@
-/** The entries of a load: no two are equal, and each tells which one it is. Text, because people
- *  will see them in `raft log`:
+/**
+ * Defines the format of benchmark entries. Each entry is unique and contains its own sequence
+ * number. Entries are plain text, because users see them in the output of `raft log`.
  *
- *      b k3f9q 0000000042 abcdefgh...     mark, run, number (10 digits), filler up to the size */
+ *     b k3f9q 0000000042 abcdefgh...     marker, run ID, sequence number, filler
+ *
+ * The spaces in this example are not part of the entry.
+ */
 
 import type { LogIndex } from "../base/types.ts";
 
@@ -13,10 +17,13 @@ const ZERO = 0x30;
 const FILLER = "abcdefghijklmnopqrstuvwxyz";
 const ALPHABET = "0123456789abcdefghjkmnpqrstvwxyz";
 
-/** The smallest entry that can be told from every other one. */
+/** The size of the smallest benchmark entry, which has no filler after its sequence number. */
 export const ENTRY_BYTES_LEAST = DIGITS_FROM + DIGITS;
 
-/** Five characters that tell this run's entries from those of others, from as many random bytes. */
+/**
+ * Converts five random bytes to a five-character ID that distinguishes one benchmark run from
+ * others.
+ */
 export function runName(random: Uint8Array): string {
   return Array.from(
     { length: RUN_CHARACTERS },
@@ -24,10 +31,20 @@ export function runName(random: Uint8Array): string {
   ).join("");
 }
 
+/**
+ * Creates and recognizes the entries of one benchmark run. All of the entries have the same size.
+ */
 export class EntryForm {
   readonly #model: Buffer;
 
-  /** `run` as `runName` makes it; `size` in bytes, at least ENTRY_BYTES_LEAST. */
+  /**
+   * Creates the format for one benchmark run.
+   *
+   * @param runId - The result of `createRunId`.
+   * @param size - The size of each entry in bytes.
+   * @throws {RangeError} If `runId` has the wrong length, or `size` is below
+   *   `MIN_BENCH_ENTRY_BYTES`.
+   */
   constructor(run: string, size: number) {
     if (run.length !== RUN_CHARACTERS || size < ENTRY_BYTES_LEAST)
       throw new RangeError(`cannot create benchmark entries of ${size} bytes for run "${run}"`);
@@ -35,16 +52,20 @@ export class EntryForm {
     this.#model.write(`${MARK}${run}${"0".repeat(DIGITS)}`);
   }
 
+  /** The size of each entry in bytes. */
   get size(): number {
     return this.#model.length;
   }
 
-  /** Entry 0, to be numbered: whoever has had its receipt may number it again. */
+  /**
+   * Allocates an entry with sequence number 0. Once the entry is acknowledged, the caller may reuse
+   * the buffer with another sequence number.
+   */
   blank(): Uint8Array {
     return new Uint8Array(this.#model);
   }
 
-  /** `number` below 10^10. */
+  /** Writes a sequence number, which must be less than 10^10, into `entry`. */
   number(entry: Uint8Array, number: number): void {
     let rest = number;
     for (let at = DIGITS_FROM + DIGITS - 1; at >= DIGITS_FROM; at--) {
@@ -54,7 +75,9 @@ export class EntryForm {
     }
   }
 
-  /** Which one these bytes claim to be; null: not one of this run. */
+  /**
+   * Returns the sequence number of an entry, or null if the entry is not from this benchmark run.
+   */
   numberOf(bytes: Uint8Array): number | null {
     if (bytes.length < ENTRY_BYTES_LEAST) return null;
     for (let at = 0; at < DIGITS_FROM; at++) if (bytes[at] !== this.#model[at]) return null;
@@ -67,7 +90,7 @@ export class EntryForm {
     return number;
   }
 
-  /** Whether size and filler are as they were sent. */
+  /** Reports whether an entry still has the size and the filler with which it was sent. */
   isWhole(bytes: Uint8Array): boolean {
     const model = this.#model;
     return (
@@ -81,28 +104,36 @@ export class EntryForm {
 // What a load sent and was told, held against the log: every acknowledged entry must be there once,
 // whole, at its index. Entries of others may stand between them.
 
-/** What came of reading the log back. */
+/** The result of comparing the log with the acknowledgments that the benchmark received. */
 export interface Verification {
-  /** Acknowledged entries that are in the log as they were acknowledged. */
+  /** The number of acknowledged entries that are intact and at their acknowledged index. */
   readonly verified: number;
-  /** What is not as it was acknowledged, in words: the first few. */
+  /** Descriptions of the first few differences between the log and the acknowledgments. */
   readonly problems: readonly string[];
-  /** How many there are in all. */
+  /** The total number of problems, including the ones that `problems` omits. */
   readonly problemCount: number;
 }
 
-/** Entries of one load at most: each costs 8 bytes while it runs, and 8 more to verify. */
+/**
+ * The default limit on the entries of one benchmark run. Each entry needs 8 bytes of memory during
+ * the run and another 8 during verification.
+ */
 const ENTRIES_MAX = 50_000_000;
 const CHUNK_BITS = 16;
 const CHUNK = 1 << CHUNK_BITS;
 const PROBLEMS_TOLD_MAX = 5;
 
+/**
+ * Assigns sequence numbers to benchmark entries and records the log index at which each entry was
+ * acknowledged.
+ */
 export class Written {
   readonly #form: EntryForm;
   readonly #entriesMax: number;
-  /** By number: where it was acknowledged; 0: it was not (yet). */
+  /** The log index of each entry by sequence number, or 0 if the entry is not acknowledged. */
   readonly #acknowledgedAt = new Indexes();
   #sent = 0;
+  /** The number of entries that have been acknowledged. */
   acknowledged = 0;
   #firstIndex: LogIndex = Infinity;
   #lastIndex: LogIndex = 0;
@@ -112,24 +143,28 @@ export class Written {
     this.#entriesMax = entriesMax;
   }
 
-  /** No more should be sent. */
+  /** True if the limit on the number of entries has been reached, so the benchmark must stop. */
   get isFull(): boolean {
     return this.#sent >= this.#entriesMax;
   }
 
-  /** Where the acknowledged entries lie, others between them; null when there are none. */
+  /**
+   * The lowest and highest index of the acknowledged entries, or null if none was acknowledged.
+   * Entries of other clients may be in this range too.
+   */
   get span(): { readonly firstIndex: LogIndex; readonly lastIndex: LogIndex } | null {
     if (this.acknowledged === 0) return null;
     return { firstIndex: this.#firstIndex, lastIndex: this.#lastIndex };
   }
 
-  /** The number of the next entry: makes `entry` that one. */
+  /** Writes the next sequence number into `entry` and returns that number. */
   next(entry: Uint8Array): number {
     const number = this.#sent++;
     this.#form.number(entry, number);
     return number;
   }
 
+  /** Records that the cluster acknowledged an entry at log index `index`. */
   acknowledge(number: number, index: LogIndex): void {
     this.#acknowledgedAt.set(number, index);
     this.acknowledged++;
@@ -137,8 +172,12 @@ export class Written {
     if (index > this.#lastIndex) this.#lastIndex = index;
   }
 
-  /** Compares with the log as it is read from where the load began. An entry that was sent and not
-   *  acknowledged may be there once or not at all. */
+  /**
+   * Checks that every acknowledged entry is in the log exactly once, intact and at its acknowledged
+   * index. An entry that was sent but not acknowledged may appear at most once.
+   *
+   * @param log - The entries of the log, starting no later than the first entry of this run.
+   */
   async verify(
     log: AsyncIterable<{ readonly index: LogIndex; readonly bytes: Uint8Array }>,
   ): Promise<Verification> {
@@ -182,7 +221,10 @@ export class Written {
   }
 }
 
-/** An index for each number, 0 at first; grows without being copied. */
+/**
+ * Maps sequence numbers to log indexes, with 0 as the default. The table is allocated in chunks, so
+ * that growing never copies existing values.
+ */
 class Indexes {
   readonly #chunks: (Float64Array | undefined)[] = [];
 

@@ -1,90 +1,112 @@
-/** Loads a cluster and measures it.
+/**
+ * Generates load on a cluster and measures throughput and latency.
  *
- *  A *closed loop* keeps a number of entries under way: each receipt sends the next one, so a slow
- *  moment slows the load too. An *open loop* sends at a rate, whatever comes back; a latency counts
- *  from the moment at which the entry was due, so a pause is paid for by everything that should
- *  have been sent meanwhile (else it would count once: coordinated omission).
+ * A closed loop keeps a fixed number of entries in flight. Each acknowledgment triggers the next
+ * append, so a slow cluster also slows the load down.
  *
- *  It shares the machine with what it measures: an entry costs a number written into a buffer that
- *  is used again once its receipt is there, and two readings of the clock. */
+ * An open loop sends at a fixed rate, regardless of the responses. It measures latency from the
+ * time at which an entry was due, so a pause affects every entry that should have been sent during
+ * the pause. Otherwise the pause would be counted only once, an error known as coordinated
+ * omission.
+ */
 import { exponentialBounds, Histogram } from "../base/histogram.ts";
 import type { LogIndex, MonotonicMs, Term } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import { type EntryForm, Written } from "./entries.ts";
 
-/** What of a receipt counts here; not every cluster tells a term. */
+/** The part of an append result that the benchmark uses. Only some systems report a term. */
 interface Landed {
   readonly index: LogIndex;
   readonly term?: Term;
 }
 
-/** A session of the cluster under load. */
+/** A client session through which the benchmark appends entries. */
 export interface LoadTarget {
   send(entry: Uint8Array, options: { readonly timeoutMs: number }): Promise<Landed>;
 }
 
+/** The dependencies and limits of a load generator. */
 interface LoadOptions {
   readonly targets: readonly LoadTarget[];
   readonly form: EntryForm;
   readonly clock: Clock;
-  /** How long one entry may take, ms; that of a person's patience unless given. */
+  /** The timeout for appending one entry. Defaults to 30 seconds. */
   readonly timeoutMs?: number;
-  /** The load ends early when it has sent so many; 50 million unless given. */
+  /** The number of entries after which the load stops early. Defaults to 50 million. */
   readonly entriesMax?: number;
 }
 
-/** How long a load goes on. */
+/** The duration of a load. */
 interface Span {
-  /** Of measuring, in seconds. */
+  /** The duration of the measurement, excluding the warm-up. */
   readonly seconds: number;
-  /** Before it: sessions open, code is compiled, windows fill. 1 s unless given, and never longer
-   *  than half of the measuring. */
+  /**
+   * The time before the measurement, during which sessions open, code is compiled and send windows
+   * fill. Defaults to 1 second, and is capped at half of `seconds`.
+   */
   readonly warmUpSeconds?: number;
 }
 
 interface ClosedSpan extends Span {
-  /** Entries under way, over all targets; each target has its share. */
+  /** The total number of entries in flight, which is divided evenly among the client sessions. */
   readonly outstanding: number;
 }
 
 interface OpenSpan extends Span {
-  /** Entries a second, over all targets. */
+  /** The total number of entries to send per second. */
   readonly rate: number;
 }
 
-/** What was measured. Latencies in a closed loop are from the call to the receipt. */
+/**
+ * The measurements of one load. In a closed loop, latency is the time from an append to its
+ * acknowledgment.
+ */
 export interface LoadFigures extends Percentiles, PauseFigures {
-  /** Measured time; shorter than asked for when it was stopped. */
+  /** The duration of the measurement. Shorter than requested if the load stopped early. */
   readonly seconds: number;
-  /** Acknowledged within it. */
+  /** The number of entries that were acknowledged during the measurement. */
   readonly entries: number;
   readonly entriesPerSecond: number;
   readonly bytesPerSecond: number;
-  /** Entries in the percentiles: all that were under way within the measured time, in an open loop
-   *  all that were due within it. */
+  /**
+   * The number of latencies behind the percentiles. A closed loop samples every entry that was in
+   * flight during the measurement, and an open loop every entry that was due.
+   */
   readonly timed: number;
-  /** Open loop: due, and never sent because the loop was stopped or too far behind. They are in the
-   *  percentiles with the age that they had reached. */
+  /**
+   * The number of entries that were due but never sent, because the open loop was stopped or fell
+   * too far behind. The time that such an entry had waited counts as its latency.
+   */
   readonly unsent: number;
-  /** Open loop: how late the load itself sent, at the median; its timers count milliseconds. */
+  /**
+   * The median delay from when an entry was due until the open loop sent it. Some delay is
+   * unavoidable, because timers have a resolution of one millisecond.
+   */
   readonly lateP50Us: number;
-  /** What ended the load early, or null. */
+  /** The error that stopped the load early, or null if no append failed. */
   readonly failure: Error | null;
 }
 
-/** What `load` is doing, for those who watch. */
+/** The phase of a running load, as shown in progress messages. */
 export type LoadPhase = "warming up" | "measuring" | "waiting for the last acknowledgments";
 
 const TIMEOUT_MS = 30_000;
 const WARM_UP_SECONDS = 1;
-/** Open loop, sent and not acknowledged: entries and bytes. What is due beyond that waits here, and
- *  its time runs. */
+/**
+ * The maximum number of unacknowledged entries in an open loop. Further entries wait in the load
+ * generator, and the wait counts toward their latency.
+ */
 const UNDER_WAY_MAX = 50_000;
+/** The maximum total size of the unacknowledged entries in an open loop. */
 const UNDER_WAY_BYTES_MAX = 48 << 20;
 
+/** Runs closed-loop and open-loop loads against a cluster, one at a time. */
 export class Load {
+  /**
+   * The record of sent and acknowledged entries, for verifying all loads of this generator at once.
+   */
   readonly written: Written;
-  /** Called at the beginning of each phase. */
+  /** A callback that is invoked at the start of each phase. */
   onPhase: (phase: LoadPhase) => void = () => undefined;
   readonly #options: LoadOptions;
   #loop: Loop | null = null;
@@ -94,16 +116,20 @@ export class Load {
     this.written = new Written(options.form, options.entriesMax);
   }
 
-  /** Several may follow each other; what they wrote is verified together. */
+  /**
+   * Keeps a fixed number of entries in flight. A failed append stops the load and is reported in
+   * `failure`.
+   */
   closed(span: ClosedSpan): Promise<LoadFigures> {
     return this.#run(span, new ClosedLoop(this.#options, this.written, span.outstanding));
   }
 
+  /** Sends entries at a fixed rate. A failed append stops the load and is reported in `failure`. */
   open(span: OpenSpan): Promise<LoadFigures> {
     return this.#run(span, new OpenLoop(this.#options, this.written, span.rate));
   }
 
-  /** Ends the running loop early: figures are of what was measured until now. */
+  /** Stops the running load early. Its statistics then cover the time measured so far. */
   stop(): void {
     this.#loop?.stop();
   }
@@ -127,24 +153,25 @@ export class Load {
       return await loop.run(warmUpMs, seconds * 1_000);
     } finally {
       for (const cancel of cancels) cancel();
-      // The last receipts may have been faster than the timer.
+      // The load may have finished before the timer for the last phase fired.
       if (!isLast) enter(last);
       this.#loop = null;
     }
   }
 }
 
-/** An entry under way and its buffer. */
+/** The state of one entry in flight. A slot and its buffer are reused after the acknowledgment. */
 interface Slot {
   readonly entry: Uint8Array;
   readonly target: LoadTarget;
   number: number;
-  /** From when its latency counts. */
+  /** The time from which the latency of the entry is measured. */
   fromMs: MonotonicMs;
   readonly landed: (receipt: Landed) => void;
   readonly failed: (error: unknown) => void;
 }
 
+/** The logic that closed and open loops share: sending entries and collecting statistics. */
 abstract class Loop {
   #entries = 0;
   protected readonly options: LoadOptions;
@@ -170,15 +197,16 @@ abstract class Loop {
   /** Sends the first entries. */
   protected abstract begin(nowMs: MonotonicMs): void;
 
-  /** An entry was acknowledged: counts it, and goes on with its slot. */
+  /** Records the latency of an acknowledged entry, then reuses or releases its slot. */
   protected abstract goOn(slot: Slot, nowMs: MonotonicMs): void;
 
-  /** Nothing more is sent. */
+  /** Stops sending entries. */
   protected abstract end(nowMs: MonotonicMs): void;
 
-  /** Whether there is nothing more to send. */
+  /** True if the loop has no more entries to send. */
   protected abstract get isOver(): boolean;
 
+  /** Runs the warm-up and the measurement, and resolves once no entry is in flight. */
   async run(warmUpMs: number, measureMs: number): Promise<LoadFigures> {
     const startMs = this.options.clock.monotonicMs();
     this.fromMs = startMs + warmUpMs;
@@ -188,6 +216,7 @@ abstract class Loop {
     return this.#figures();
   }
 
+  /** Ends the measurement now and stops sending. Entries in flight are still awaited. */
   stop(): void {
     const nowMs = this.options.clock.monotonicMs();
     this.untilMs = Math.min(this.untilMs, Math.max(this.fromMs, nowMs));
@@ -254,6 +283,7 @@ abstract class Loop {
   }
 }
 
+/** A loop that sends the next entry whenever an entry is acknowledged. */
 class ClosedLoop extends Loop {
   readonly #outstanding: number;
 
@@ -274,8 +304,10 @@ class ClosedLoop extends Loop {
     }
   }
 
-  /** Whatever was under way within the measured time: what a pause holds up at its end counts too,
-   *  however late its receipt comes. */
+  /**
+   * Records the latency of every entry that was in flight during the measurement, even if its
+   * acknowledgment arrives afterward, so that a pause at the end is counted.
+   */
   protected goOn(slot: Slot, nowMs: MonotonicMs): void {
     if (nowMs >= this.fromMs && slot.fromMs < this.untilMs) this.latencies.add(nowMs - slot.fromMs);
     this.stopped ||= nowMs >= this.untilMs;
@@ -287,14 +319,18 @@ class ClosedLoop extends Loop {
   }
 }
 
+/** A loop that sends entries on a fixed schedule, regardless of acknowledgments. */
 class OpenLoop extends Loop {
   readonly #rate: number;
   readonly #underWayMax: number;
   readonly #free: Slot[] = [];
   #startMs: MonotonicMs = 0;
-  /** Entries that were sent: the next one is due at `#dueMs(#sent)`. */
+  /**
+   * The number of entries sent so far, which is also the position of the next entry in the
+   * schedule.
+   */
   #sent = 0;
-  /** When those that are still due are given up. */
+  /** The time at which the loop abandons the overdue entries that it has not yet sent. */
   #giveUpMs: MonotonicMs = Infinity;
   #cancelTick: () => void = () => undefined;
 
@@ -319,11 +355,11 @@ class OpenLoop extends Loop {
     if (slot.fromMs >= this.fromMs && slot.fromMs < this.untilMs)
       this.latencies.add(nowMs - slot.fromMs);
     this.#free.push(slot);
-    // The only one who sends while so many are under way that the timer rests.
+    // No timer runs while the loop is at its limit of entries in flight, so resume sending here.
     if (this.underWay === this.#underWayMax - 1) this.#tick();
   }
 
-  /** What is due by now and was not sent counts with its age. */
+  /** Stops sending, and records the waiting time of each overdue, unsent entry as its latency. */
   protected end(nowMs: MonotonicMs): void {
     if (this.stopped) return;
     this.stopped = true;
@@ -370,16 +406,23 @@ class OpenLoop extends Loop {
 // When receipts stood still, and how often another leader gave them: beside latencies, where all
 // that a change of leaders leaves is the largest one.
 
+/**
+ * Statistics about pauses and leader changes. They complement the latencies, in which a leader
+ * change may show only as a high maximum.
+ */
 interface PauseFigures {
-  /** How often receipts began to come from a later term. */
+  /** The number of times that an acknowledgment had a higher term than all earlier ones. */
   readonly leaderMoves: number;
-  /** The longest time without a receipt that began within the measured time; it may end after
-   *  it. */
+  /**
+   * The longest time without an acknowledgment that began during the measurement. The pause may end
+   * after the measurement.
+   */
   readonly longestPauseMs: number;
-  /** When it began, after the measuring did. */
+  /** The start of the longest pause, relative to the start of the measurement. */
   readonly longestPauseAtMs: number;
 }
 
+/** Finds the longest time without an acknowledgment, and counts leader changes. */
 class Pauses {
   #term: Term = 0;
   #moves = 0;
@@ -387,7 +430,7 @@ class Pauses {
   #longestMs = 0;
   #longestFromMs: MonotonicMs = 0;
 
-  /** A receipt, and the term that it names, if any. `fromMs`, `untilMs`: the measured time. */
+  /** Records an acknowledgment. `fromMs` and `untilMs` are the start and end of the measurement. */
   landed(
     nowMs: MonotonicMs,
     term: Term | undefined,
@@ -401,7 +444,7 @@ class Pauses {
     this.#term = term;
   }
 
-  /** Of the time measured until `untilMs`. */
+  /** Returns the statistics of a measurement that lasted from `fromMs` to `untilMs`. */
   figures(fromMs: MonotonicMs, untilMs: MonotonicMs): PauseFigures {
     if (this.#lastMs < untilMs) this.#standstill(untilMs, fromMs);
     return {

@@ -1,23 +1,26 @@
-/** `npm run bench`: what this machine does with the compiled executable: real nodes on loopback,
- *  fdatasync on, everything sealed, default settings.
+/**
+ * `npm run bench` measures the compiled executable on this machine. It runs real nodes on the
+ * loopback interface with default settings, including fdatasync and encryption.
  *
- *      npm run bench                              the main scenarios, five to six minutes
- *      npm run bench -- --all                     all of them, more than four hours
- *      npm run bench -- closed-1000 closed-64     those
- *      --runs N       runs of each scenario (3); they take turns in random order
- *      --seconds S    how long each one measures (2)
- *      --seed N       the order of the runs and whatever else is chosen at random (1)
- *      --dir DIR      where the data lies while it runs; a real disk
- *      --before FILE  each run also with that executable, and this one's figure by that one's
- *      --json         the whole report as one JSON object
- *      --against LIST beside etcd, nats and nats-sync, which it starts on this machine for that; it
- *                     cannot measure one that runs elsewhere: --against etcd --help
+ *     npm run bench                              Run the default scenarios (five to six minutes)
+ *     npm run bench -- --all                     Run all scenarios (more than four hours)
+ *     npm run bench -- closed-1000 closed-64     Run the named scenarios
  *
- *  It needs Linux, and a machine that does nothing else. Results go to stdout, progress to stderr.
- *  Medians and ranges of all runs are printed. Loads warm up first: that is in no figure, but it is
- *  verified, so that more entries are verified than the figures tell of. Exit code 1 when a
- *  scenario failed or something that was acknowledged was not read back, 2 for what cannot be
- *  asked, 130 after Ctrl-C or SIGTERM, which print what there is. */
+ *     --runs N        Runs of each scenario, in random order (default: 3)
+ *     --seconds S     Duration of each measurement (default: 2)
+ *     --seed N        Seed for the order of the runs (default: 1)
+ *     --dir DIR       Directory for temporary data; must be on a real disk
+ *     --before FILE   Repeat each run with this executable, and print the ratios
+ *     --json          Print the report as one JSON object
+ *     --against LIST  Compare with etcd, nats or nats-sync, which the benchmark starts on
+ *                     this machine; see --against etcd --help
+ *
+ * The benchmark needs Linux and an otherwise idle machine. It prints medians and ranges to standard
+ * output, and progress to standard error. Warm-up entries are verified but not measured.
+ *
+ * Exit codes: 1 if a scenario failed or an acknowledged entry is missing, 2 for invalid usage, and
+ * 130 after Ctrl-C or SIGTERM. An interrupted benchmark prints the results that it has so far.
+ */
 import { existsSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
@@ -40,7 +43,10 @@ import type { Scenario } from "./scenario.ts";
 import { SCENARIOS } from "./scenarios/index.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
-/** The temporary folder, unless it is memory: then the build's own. */
+/**
+ * The default directory for data: the temporary directory, or the build output directory if the
+ * temporary directory is in memory.
+ */
 const realDisk = fileSystemOf(tmpdir()) === "tmpfs" ? join(root, "build/out") : tmpdir();
 
 const isAgainst = process.argv.some((word) => /^--against(=|$)/.test(word));
@@ -48,10 +54,11 @@ await runScript(
   isAgainst ? new URL("against/side-by-side.ts", import.meta.url).href : import.meta.url,
   async () => {
     const reason = noProcReason();
-    if (reason !== null) throw new UsageError(`it cannot be measured here: ${reason}`);
+    if (reason !== null)
+      throw new UsageError(`cannot run the benchmark on this machine: ${reason}`);
     return isAgainst ? sideBySide(process.argv.slice(2), realDisk) : main();
   },
-  () => (isAgainst ? "" : `\nThe scenarios:\n\n${SCENARIOS.map(render).join("\n")}`),
+  () => (isAgainst ? "" : `\nScenarios:\n\n${SCENARIOS.map(render).join("\n")}`),
 );
 
 async function main(): Promise<number> {
@@ -79,18 +86,17 @@ function typed() {
     },
   });
   for (const flag of Object.keys(ONLY_AGAINST))
-    if (flag in values) throw new UsageError(`--${flag}: only with --against`);
-  if (!existsSync(values.dir)) throw new UsageError(`--dir ${values.dir}: there is no such folder`);
-  if (!existsSync(executable)) throw new UsageError(`${executable} is missing: npm run build`);
+    if (flag in values) throw new UsageError(`--${flag} requires --against`);
+  if (!existsSync(values.dir)) throw new UsageError(`--dir ${values.dir}: directory not found`);
+  if (!existsSync(executable))
+    throw new UsageError(`${executable} is missing; run 'npm run build' first`);
   const before = values.before === undefined ? undefined : resolve(values.before);
   if (before !== undefined && !existsSync(before))
-    throw new UsageError(`--before ${values.before}: there is no such file`);
+    throw new UsageError(`--before ${values.before}: file not found`);
   const known = SCENARIOS.map(({ name }) => name);
   const named = positionals.flatMap((word) => parseNames("scenario", word, known));
   if (named.length > 0 && values.all)
-    throw new UsageError(
-      `${named.join(" ")} and --all: name the scenarios, or ask for all of them, not both`,
-    );
+    throw new UsageError(`--all cannot be combined with scenario names (${named.join(" ")})`);
   const isMeant = ({ name, main: isMain }: Scenario) =>
     named.length > 0 ? named.includes(name) : isMain || values.all;
   return {
@@ -105,5 +111,5 @@ function typed() {
 }
 
 function render({ name, about, main: isMain }: Scenario): string {
-  return `    ${name.padEnd(20)} ${about}${isMain ? "" : " (with --all)"}`;
+  return `    ${name.padEnd(20)} ${about}${isMain ? "" : " (not run by default)"}`;
 }

@@ -1,19 +1,26 @@
-/** Real nodes for the benchmark: the compiled executable, one process for each node, on loopback,
- *  with their data on a real disk. */
+/**
+ * Starts real nodes for the benchmark. Each node is a process of the compiled executable that
+ * listens on the loopback interface and stores its data on a real disk.
+ */
 import { join } from "node:path";
 import { ProcessFixture } from "../support/e2e/process-fixture.ts";
 
+/** Options for starting a benchmark cluster. */
 export interface ClusterOptions {
-  /** More flags of `raft up` for every node, such as `--mtu 1200`. */
+  /** Additional `raft up` flags for every node, such as `--mtu 1200`. */
   readonly args?: readonly string[];
-  /** The port on which node 1 answers over HTTP. */
+  /** The port on which node 1 serves the HTTP API. By default, no node serves HTTP. */
   readonly http?: number;
-  /** Another build than that of these sources. */
+  /** The path of the executable to run. Defaults to the build of this checkout. */
   readonly executable?: string | undefined;
 }
 
+/** A cluster of three node processes. */
 export class Cluster extends ProcessFixture {
-  /** Three nodes; node N has its data in `DIRECTORY/CLUSTER/N`. Resolves when all are ready. */
+  /**
+   * Starts three nodes and waits until all are ready. Node N stores its data in
+   * `DIRECTORY/CLUSTER/N`.
+   */
   static async start(
     directory: string,
     { args = [], http, ...build }: ClusterOptions = {},
@@ -38,6 +45,7 @@ export class Cluster extends ProcessFixture {
     }
   }
 
+  /** The process IDs of the nodes. */
   get pids(): readonly number[] {
     return this.nodes.map(({ pid }) => pid);
   }

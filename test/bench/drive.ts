@@ -1,38 +1,47 @@
-/** Loads a cluster by `raft bench`, in a process of its own. */
+/** Runs `raft bench` against a cluster as a child process, and parses its results. */
 import type { RunningProcess } from "../support/e2e/running-process.ts";
 import type { Cluster } from "./cluster.ts";
 import { figure, type RunResult } from "./scenario.ts";
 
-/** Flags of `raft bench`. */
+/** The command-line options for one run of `raft bench`. */
 export interface LoadOptions {
-  /** How long to measure; a second of warming up, or half of that, comes first. */
+  /** The duration of the measurement. A warm-up of up to one second comes first. */
   readonly seconds: number;
-  /** Entries under way; without it and without a rate 64, or one for each client. */
+  /** The number of entries in flight. Defaults to 64 or one per client, whichever is more. */
   readonly outstanding?: number;
-  /** Entries a second, whatever comes back. */
+  /** The number of entries to send per second, regardless of acknowledgments. */
   readonly rate?: number;
   readonly clients?: number;
-  /** Bytes of an entry. */
+  /** The size of each entry in bytes. */
   readonly size: number;
 }
 
-/** Throws when an entry was not acknowledged, or is not in the log as it was. */
+/**
+ * Runs `raft bench` and returns its measurements.
+ *
+ * @throws If an append failed, or the log does not match the acknowledgments.
+ */
 export function drive(cluster: Cluster, options: LoadOptions): Promise<RunResult> {
   return resultOf(startLoad(cluster, options));
 }
 
-/** It ends by itself: each entry has its time. */
+/** Starts `raft bench`. The process always exits by itself, because every append has a timeout. */
 export function startLoad(cluster: Cluster, { size, ...options }: LoadOptions): RunningProcess {
   const flags = Object.entries(options).flatMap(([name, value]) => [`--${name}`, String(value)]);
   return cluster.start(["bench", "--json", "--entry-size", String(size), ...flags], { stdin: "" });
 }
 
-/** Throws as `drive` does. */
+/**
+ * Waits for a `raft bench` process to exit and returns its measurements.
+ *
+ * @throws If an append failed, or the log does not match the acknowledgments.
+ */
 export async function resultOf({ exited, lines, stdoutLines }: RunningProcess): Promise<RunResult> {
   if ((await exited).code !== 0) throw new Error(`raft bench failed:\n${lines.join("\n")}`);
   const text = stdoutLines.join("");
   const told = JSON.parse(text) as Record<string, number | boolean>;
-  if (told["verified"] !== true) throw new Error(`raft bench did not verify: ${text}`);
+  if (told["verified"] !== true)
+    throw new Error(`raft bench could not verify its entries: ${text}`);
   const of = (name: string) => Number(told[name]);
   const latencies = ["p50", "p90", "p99", "p999", "max"].map((part) =>
     figure(part === "p999" ? "p99.9" : part, of(`${part}Us`) / 1_000, "ms"),

@@ -1,9 +1,12 @@
-/** What the machine itself needs for the things that an acknowledgement cannot do without:
- *  fdatasync into a file that is there already, beside two other writers; a sealed round trip over
- *  loopback between two processes; and sealing and opening one datagram.
+/**
+ * Measures how long this machine takes for the operations that every acknowledgment requires: an
+ * fdatasync, an encrypted round trip between two processes, and the encryption itself.
  *
- *  The floor of one entry with three nodes on one machine is one fdatasync with three writers at
- *  once and two sealed round trips: client to leader, leader to follower. */
+ * With three nodes on one machine, an append takes at least one fdatasync (with three concurrent
+ * writers) and two round trips (client to leader, and leader to follower).
+ *
+ * This file also runs as a script, to provide the helper processes for these measurements.
+ */
 import { spawn } from "node:child_process";
 import { createSecretKey } from "node:crypto";
 import { createSocket } from "node:dgram";
@@ -19,27 +22,31 @@ import {
 import { RunningProcess } from "../support/e2e/running-process.ts";
 import { median } from "../support/quantile.ts";
 
+/** The cost of the basic operations on this machine, which sets a lower bound on append latency. */
 export interface Floors {
-  /** Medians, milliseconds. */
+  /** The median duration of an fdatasync while three processes write concurrently. */
   readonly fdatasyncOfThreeMs: number;
+  /** The median duration of an encrypted round trip between two processes. */
   readonly sealedRoundTripMs: number;
-  /** CPU of sealing one datagram and opening it, microseconds. */
+  /** The CPU time to encrypt and decrypt one datagram, in microseconds. */
   readonly sealedDatagramUs: number;
-  /** fdatasyncOfThreeMs and two sealed round trips. */
+  /** The lower bound on the latency of an append: one fdatasync plus two round trips. */
   readonly entryMs: number;
 }
 
 const ROUNDS = 300;
 const BLOCK = Buffer.alloc(4_096, 1);
-/** A record of an entry of 100 bytes and what surrounds it on the wire. */
+/** The size of a datagram body that carries one 100-byte entry, including all headers. */
 const BODY_BYTES = 160;
 const WRITERS = 3;
 const WRITERS_MS = 600;
 const SEAL_BURSTS = 10;
 const SEALS_PER_BURST = 2_000;
 
-/** Measured while nothing else of ours runs, some 2 s long. The files stay in `directory`: removing
- *  them would disturb what is measured next. */
+/**
+ * Measures all baselines, which takes about two seconds. No cluster may run at the same time. The
+ * test files stay in `directory`, because deleting them would disturb the next measurement.
+ */
 export async function measureFloors(directory: string): Promise<Floors> {
   const fdatasyncOfThreeMs = await measureWriters(directory);
   const sealedRoundTripMs = await measureRoundTrip();
@@ -51,7 +58,7 @@ export async function measureFloors(directory: string): Promise<Floors> {
   };
 }
 
-/** A file of ROUNDS blocks that is on the disk. */
+/** Creates a file of `ITERATIONS` blocks, syncs it to disk and returns its descriptor. */
 function preparedFile(path: string): number {
   const file = openSync(path, "w");
   for (let number = 0; number < ROUNDS; number++) writeSync(file, BLOCK);
@@ -59,8 +66,10 @@ function preparedFile(path: string): number {
   return file;
 }
 
-/** How long each fdatasync took, after a block was written in the midst of the file: as many
- *  as begin within WRITERS_MS. */
+/**
+ * Repeatedly overwrites one block of a file and syncs it, for `WRITE_DURATION_MS`. Returns the
+ * duration of each fdatasync.
+ */
 function syncSpansMs(file: number): number[] {
   const spansMs: number[] = [];
   const fromMs = performance.now();
@@ -74,7 +83,10 @@ function syncSpansMs(file: number): number[] {
   return spansMs;
 }
 
-/** Three processes, each with a file of its own, for the same time, once all are there. */
+/**
+ * Returns the median fdatasync time, in milliseconds, of three processes that write to separate
+ * files concurrently.
+ */
 async function measureWriters(directory: string): Promise<number> {
   const writers = Array.from({ length: WRITERS }, (_, at) =>
     other("writer", join(directory, `floor-${at + 1}`)),
@@ -120,9 +132,13 @@ async function measureRoundTrip(): Promise<number> {
   }
 }
 
-/** CPU of sealing one datagram and opening it, microseconds; the buffer is used again, as a socket
- *  does. Processor time and the least of several bursts: what else runs on the machine, and the
- *  runtime's own threads, add to a burst and never take away. The first ones warm up. */
+/**
+ * Returns the CPU time to encrypt and decrypt one datagram, in microseconds. The buffer is reused,
+ * as it is by a real socket.
+ *
+ * The result comes from the fastest of several bursts, because other processes and the runtime's
+ * background threads can only slow a burst down. The first half of the bursts is a warm-up.
+ */
 export function measureSeal(): number {
   let leastUs = Infinity;
   for (let burst = -SEAL_BURSTS; burst < SEAL_BURSTS; burst++) {
@@ -152,8 +168,9 @@ function sealed(): Uint8Array {
 
 function opened(datagram: Uint8Array): void {
   const header = readHeader(datagram);
-  if (typeof header === "string") throw new Error(`not a sealed datagram: ${header}`);
-  if (decryptDatagram(KEY, datagram, header) === null) throw new Error("the seal does not hold");
+  if (typeof header === "string") throw new Error(`invalid datagram header: ${header}`);
+  if (decryptDatagram(KEY, datagram, header) === null)
+    throw new Error("the datagram could not be decrypted");
 }
 
 function other(...args: string[]): RunningProcess {
@@ -162,7 +179,7 @@ function other(...args: string[]): RunningProcess {
   );
 }
 
-/** The other end of a round trip, in a process of its own. */
+/** Runs the helper process that replies to every datagram, for the round-trip measurement. */
 function echo(): void {
   const socket = createSocket("udp4");
   socket.on("message", (datagram, from) => {
@@ -173,7 +190,10 @@ function echo(): void {
   socket.bind(0, "127.0.0.1", () => console.log(socket.address().port));
 }
 
-/** Says when it is ready, and measures when it is told to start. */
+/**
+ * Runs a helper process for the fdatasync measurement. The process prints "ready", waits for input,
+ * and then prints its timings as JSON.
+ */
 function write(path: string): void {
   const file = preparedFile(path);
   process.stdin.once("data", () => {

@@ -1,8 +1,8 @@
-/** Ports for servers that listen for TCP. */
+/** Finds unused TCP ports for the servers that tests and benchmarks start. */
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 
-/** `n` ports of this machine that nobody uses now, all different. */
+/** Returns `n` distinct TCP ports that are currently unused on this machine. */
 export async function freePorts(n: number): Promise<number[]> {
   const servers = Array.from({ length: n }, () => createServer().listen(0, "127.0.0.1"));
   await Promise.all(servers.map((server) => once(server, "listening")));

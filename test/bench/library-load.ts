@@ -1,5 +1,7 @@
-/** A load from this process on whatever takes entries and shows them again: our library, or the
- *  clients of others in `against/`. */
+/**
+ * Generates load from within this process, through our client library or through one of the clients
+ * in `against/`.
+ */
 import { EntryForm, runName } from "../../src/bench/entries.ts";
 import { Load, type LoadFigures, type LoadPhase, type LoadTarget } from "../../src/bench/load.ts";
 import type { LogIndex } from "../../src/index.ts";
@@ -7,10 +9,10 @@ import { systemClock } from "../../src/os/clock.ts";
 import { systemEntropy } from "../../src/os/entropy.ts";
 
 const READ_TIMEOUT_MS = 30_000;
-/** What `start` begins is ended by whoever began it, or after a day. */
+/** The time after which a load from `start` ends if the caller never stops it. */
 const SECONDS_MAX = 86_400;
 
-/** Takes entries, and shows what is there from an index on. */
+/** A client that can append entries and read the log from a given index. */
 export interface Readable extends LoadTarget {
   log(options: {
     readonly from: LogIndex;
@@ -18,40 +20,54 @@ export interface Readable extends LoadTarget {
   }): AsyncIterable<{ readonly index: LogIndex; readonly bytes: Uint8Array }>;
 }
 
+/** A closed-loop load that runs in this process and can verify its entries afterward. */
 export class LibraryLoad {
   readonly #reader: Readable;
   readonly #load: Load;
 
-  /** Entries have `size` bytes, 16 at least, and go to all targets in turn; there are `entriesMax`
-   *  at most. */
+  /**
+   * Creates a load that divides its entries among `targets`.
+   *
+   * @param size - The size of each entry in bytes, at least 16.
+   * @param maxEntries - The number of entries after which the load stops early.
+   */
   constructor(targets: readonly [Readable, ...LoadTarget[]], size: number, entriesMax?: number) {
     [this.#reader] = targets;
     const form = new EntryForm(runName(systemEntropy(5)), size);
     this.#load = new Load({ targets, form, clock: systemClock, entriesMax });
   }
 
-  /** Entries that were acknowledged. */
+  /** The number of entries that have been acknowledged. */
   get count(): number {
     return this.#load.written.acknowledged;
   }
 
-  /** Where the last of them lies. */
+  /** The highest index of an acknowledged entry, or 0 if none was acknowledged. */
   get lastIndex(): LogIndex {
     return this.#load.written.span?.lastIndex ?? 0;
   }
 
+  /** A callback that is invoked at the start of each phase of the load. */
   set onPhase(told: (phase: LoadPhase) => void) {
     this.#load.onPhase = told;
   }
 
-  /** Keeps `outstanding` entries under way for `seconds`, after a warm-up. Throws when one of them
-   *  fails. */
+  /**
+   * Keeps `outstanding` entries in flight for `seconds`, after a warm-up.
+   *
+   * @throws If an append fails.
+   */
   async run(outstanding: number, seconds: number, warmUpSeconds = 1): Promise<LoadFigures> {
     return whole(await this.#load.closed({ outstanding, seconds, warmUpSeconds }));
   }
 
-  /** Keeps `outstanding` entries under way and measures, until the function that comes back is
-   *  called. That one throws when an entry failed; until then a failure only ends the load. */
+  /**
+   * Starts a load that keeps `outstanding` entries in flight until it is stopped or an append
+   * fails.
+   *
+   * @returns A function that stops the load and returns its statistics, or throws if an append
+   *   failed.
+   */
   start(outstanding: number): () => Promise<LoadFigures> {
     const running = this.#load.closed({ outstanding, seconds: SECONDS_MAX, warmUpSeconds: 0 });
     return async () => {
@@ -60,16 +76,20 @@ export class LibraryLoad {
     };
   }
 
-  /** Reads back what is there from the first acknowledged entry on: each of them is there once,
-   *  whole, at its index. Throws if one is not. */
+  /**
+   * Reads the log and returns the number of verified entries.
+   *
+   * @throws Unless every acknowledged entry is in the log exactly once, intact and at its index.
+   */
   async verify(): Promise<number> {
     const { written } = this.#load;
     const from = written.span?.firstIndex ?? 1;
     const log = this.#reader.log({ from, timeoutMs: READ_TIMEOUT_MS });
     const { verified, problems, problemCount } = await written.verify(log);
-    if (problemCount > 0) throw new Error(`${problemCount} of them: ${problems.join("; ")}`);
+    if (problemCount > 0)
+      throw new Error(`verification failed (problems: ${problemCount}): ${problems.join(" ")}`);
     if (verified !== this.count)
-      throw new Error(`${this.count} were acknowledged, ${verified} are there`);
+      throw new Error(`${this.count} entries were acknowledged, but ${verified} are in the log`);
     return verified;
   }
 }

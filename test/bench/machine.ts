@@ -1,25 +1,32 @@
-/** What the figures were measured on and with: the machine, the commit, the executable, and a hash
- *  of the work, so that two reports can be told apart or compared. */
+/**
+ * Describes the conditions of a benchmark: the machine, the commit, the executable and the
+ * workload. A reader needs these to decide whether two reports are comparable.
+ */
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { readFileSync, statfsSync } from "node:fs";
 import { cpus, release, totalmem, type } from "node:os";
 import type { Scenario } from "./scenario.ts";
 
+/** The conditions under which a benchmark ran. */
 export interface Setting {
   readonly machine: string;
-  /** What the executable says of itself: its version, and the commit that it was built from. */
+  /** The output of `raft version`, which includes the commit that the executable was built from. */
   readonly version: string;
-  /** Of the sources, of the load and the scenarios that is. */
+  /** The commit of the checkout that provided the benchmark scripts and scenarios. */
   readonly commit: string;
-  /** First digits of the executable's SHA-256. */
+  /** The first hex digits of the executable's SHA-256 hash. */
   readonly executable: string;
-  /** First digits of the SHA-256 of what was asked for: equal work has equal hashes. */
+  /**
+   * A hash of the scenarios, duration and seed. Two reports with the same hash ran the same
+   * workload.
+   */
   readonly work: string;
 }
 
 const HASH_DIGITS = 12;
 
+/** Collects the conditions under which the given scenarios are about to run. */
 export function settingOf(options: {
   readonly directory: string;
   readonly executable: string;
@@ -38,23 +45,26 @@ export function settingOf(options: {
   };
 }
 
-/** The head of a report: on what it ran, and what ran. */
+/** Formats the first lines of a report, which identify the machine and the executable. */
 export function headLines(setting: Setting): readonly string[] {
   const { machine, version, executable, commit } = setting;
   return [
     `machine:    ${machine}`,
-    `what ran:   ${version}, SHA-256 ${executable}...; measured by commit ${commit}`,
+    `executable: ${version}, SHA-256 ${executable}...; benchmark scripts from commit ${commit}`,
   ];
 }
 
+/**
+ * Describes the processors, memory, operating system and Bun version of this machine in one line.
+ */
 export function machineText(): string {
   const processors = cpus();
-  const model = processors[0]?.model.trim() ?? "processor unknown";
+  const model = processors[0]?.model.trim() ?? "unknown processor";
   const gib = Math.round(totalmem() / 2 ** 30);
   return `${processors.length} x ${model}, ${gib} GiB, ${type()} ${release()}, Bun ${Bun.version}`;
 }
 
-/** Linux's number of a file system as a name. */
+/** Returns the type of the Linux file system that contains `directory`, such as "ext4". */
 export function fileSystemOf(directory: string): string {
   const names: Record<number, string> = {
     0xef53: "ext4",
@@ -69,7 +79,10 @@ export function fileSystemOf(directory: string): string {
   return names[number] ?? `0x${number.toString(16)}`;
 }
 
-/** What is checked out, with "+" when files differ from it. */
+/**
+ * Returns the short hash of the current commit, followed by "+" if tracked files have been
+ * modified.
+ */
 export function commitHere(): string {
   const git = (...args: string[]) =>
     execFileSync("git", args, { cwd: import.meta.dir, encoding: "utf8", stdio: "pipe" }).trim();

@@ -1,24 +1,29 @@
-/** What a series of runs needs: a quiet machine, and an end on Ctrl-C. */
+/**
+ * Waits for the machine to become idle between benchmark runs, so that the pending disk writes and
+ * deletions of one run do not slow down the next.
+ */
 
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { sleep } from "../support/e2e/wait.ts";
 
 // ---------------------------------------------------------------------------------------------
-// Waits until the machine is quiet: what one run left to be written, or removed from the disk,
-// must not be paid for by the next one.
 
-/** So long after files were removed the disk may still be busy with that. */
+/** The initial wait, because the disk may stay busy for this long after files were deleted. */
 const REST_MS = 1_000;
 const SAMPLE_MS = 250;
-/** Quiet: all cores together are idle for this part of a sample. */
+/** The machine counts as idle if its cores were idle for at least this fraction of a sample. */
 const IDLE_PART = 0.9;
-/** How long to wait for that: so many times what will be measured, and no longer than this. */
+/** The timeout for the machine to become idle, as a multiple of the measurement's duration. */
 const PATIENCE_TIMES = 5;
 const PATIENCE_MS_MAX = 10_000;
 
-/** Resolves to whether it became quiet. `seconds`: for how long it will be measured; who measures
- *  little does not wait long. */
+/**
+ * Flushes pending disk writes and waits until the CPUs are idle.
+ *
+ * @param seconds - The duration of the next measurement. A short measurement gets a short timeout.
+ * @returns False if the wait timed out or was aborted.
+ */
 export async function settle(signal: AbortSignal, seconds: number): Promise<boolean> {
   spawnSync("sync");
   await sleep(REST_MS);
@@ -34,7 +39,7 @@ export async function settle(signal: AbortSignal, seconds: number): Promise<bool
   return false;
 }
 
-/** Ticks since the start of the machine; waiting for the disk is not idle. */
+/** Returns the idle and total CPU ticks since boot. Time spent waiting for the disk is not idle. */
 function times(): { readonly idle: number; readonly all: number } {
   const line = readFileSync("/proc/stat", "utf8").split("\n")[0] ?? "";
   const [user = 0, nice = 0, system = 0, idle = 0, ...rest] = line
@@ -45,9 +50,8 @@ function times(): { readonly idle: number; readonly all: number } {
 }
 
 // ---------------------------------------------------------------------------------------------
-// What a signal cuts short.
 
-/** Resolves or rejects as `running` does, unless Ctrl-C comes first: that rejects at once. */
+/** Settles like `running`, but rejects immediately if `signal` is aborted first. */
 export function orAborted<T>(running: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     const abort = () => reject(new Error("interrupted"));

@@ -1,26 +1,40 @@
-/** What a process has used, as Linux tells it in /proc. */
+/** Reads the CPU time, memory use and state of processes from Linux's /proc file system. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 
+/** The resources that a process has used. */
 export interface ProcessUse {
-  /** User and system time of all its threads; steps of 10 ms. */
+  /** The user and system CPU time of all threads, with a resolution of 10 ms. */
   readonly cpuSeconds: number;
-  /** Resident memory now and at most, in bytes. */
+  /** The current resident memory. */
   readonly rssBytes: number;
+  /** The highest resident memory since the process started. */
   readonly rssPeakBytes: number;
 }
 
-/** Linux counts in hundredths of a second (USER_HZ), whatever the kernel's own tick is. */
+/**
+ * Linux reports CPU time in hundredths of a second (USER_HZ), regardless of the kernel's tick rate.
+ */
 const TICKS_PER_SECOND = 100;
-/** After the name in brackets come the state (field 3), ..., utime (14) and stime (15). */
+/**
+ * The position of utime among the fields that follow the process name in /proc/PID/stat. The next
+ * field is stime.
+ */
 const UTIME_AT = 11;
 
-/** Why nothing of this can be read here; null when it can. */
+/**
+ * Returns the reason why process statistics are unavailable on this machine, or null if /proc
+ * exists.
+ */
 export function noProcReason(): string | null {
   if (existsSync("/proc/self/stat")) return null;
-  return "what processes use is read from /proc, which Linux has";
+  return "process statistics require the /proc file system of Linux";
 }
 
-/** Throws when the process is gone; one that has ended and was not waited for yet has no memory. */
+/**
+ * Returns the CPU time and memory use of a process. The memory values of a zombie process are NaN.
+ *
+ * @throws If the process does not exist.
+ */
 export function processUse(pid: number): ProcessUse {
   const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");

@@ -1,5 +1,7 @@
-/** Runs scenarios in rounds, each time in another order: every run in a directory of its own, on a
- *  quiet machine, and whatever it started ends with it. */
+/**
+ * Runs benchmark scenarios in rounds, shuffling their order in each round. Every run gets its own
+ * directory, waits for an idle machine, and is cleaned up when it ends.
+ */
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { seededRandom } from "../../src/base/random.ts";
@@ -9,39 +11,50 @@ import { orAborted, settle } from "./plan.ts";
 import { numberText } from "./report.ts";
 import type { Bench, RunResult, Scenario } from "./scenario.ts";
 
+/** The scenarios to run, and how to run them. */
 export interface RunnerOptions {
   readonly scenarios: readonly Scenario[];
-  /** How many rounds. */
+  /** The number of rounds. Each round runs every scenario once. */
   readonly runs: number;
   readonly seconds: number;
-  /** Of the order. */
+  /** The seed for the random order of the runs. */
   readonly seed: number;
-  /** Where the runs' directories are made. */
+  /** The directory in which each run gets a subdirectory. */
   readonly directory: string;
-  /** Whether these stay until all is over: to remove them disturbs what is measured next. */
+  /**
+   * True to delete the data of all runs only at the end, because deleting files disturbs the next
+   * measurement.
+   */
   readonly keepsFiles?: boolean;
-  /** Another executable: each run is made with it, too, right before or after. */
+  /**
+   * The path of an executable to compare with. Each run is repeated with that executable,
+   * immediately before or after.
+   */
   readonly before?: string | undefined;
 }
 
-/** What one run gave. */
+/** The result of running one scenario once. */
 export interface Run extends RunResult {
   readonly scenario: string;
   readonly round: number;
-  /** With the other executable. */
+  /** True if the run used the executable given with `--before`. */
   readonly isBefore: boolean;
-  /** Whether the machine was quiet when it began. */
+  /** True if the machine was idle when the run started. */
   readonly isQuiet: boolean;
 }
 
+/** The results of all rounds of a benchmark. */
 export interface Ran {
   readonly runs: readonly Run[];
-  /** What went wrong, in words. */
+  /** An error message for each run that failed. */
   readonly failures: readonly string[];
   readonly isInterrupted: boolean;
 }
 
-/** Ends early, with what there is, on Ctrl-C. */
+/**
+ * Runs all rounds. After Ctrl-C, SIGTERM or SIGHUP, returns early with the runs that have
+ * completed.
+ */
 export async function runAll(options: RunnerOptions): Promise<Ran> {
   const { scenarios, seconds, before, keepsFiles = false } = options;
   const interrupted = new AbortController();
@@ -66,7 +79,7 @@ export async function runAll(options: RunnerOptions): Promise<Ran> {
     const say = (line: string) =>
       process.stderr.write(`${at + 1}/${turns.length} ${which}: ${line}\n`);
     const isQuiet = await settle(signal, seconds);
-    if (!isQuiet && !signal.aborted) say("the machine does not become quiet");
+    if (!isQuiet && !signal.aborted) say("the machine is still busy; starting anyway");
     const directory = mkdtempSync(join(own, "run-"));
     const ends: (() => unknown)[] = [];
     const defer = (end: () => unknown) => void ends.unshift(end);
@@ -81,7 +94,7 @@ export async function runAll(options: RunnerOptions): Promise<Ran> {
       const result = await orAborted(scenario.run(bench, round), signal);
       const run = { scenario: name, round, isBefore, isQuiet, ...result };
       runs.push(run);
-      // Of several loads the first figure of each.
+      // If the run had several workloads, show only the first measurement of each workload.
       const shown = run.figures.filter(
         ({ load }, place, all) => load === undefined || load !== all[place - 1]?.load,
       );

@@ -1,56 +1,72 @@
-/** What a scenario of the benchmark is: something that is done once a round and answers with
- *  figures. `scenarios/` has those of `npm run bench`; `against/` makes one of each side of a
- *  comparison. */
+/**
+ * Defines the interface of a benchmark scenario, which runs once per round and returns
+ * measurements. The standard scenarios are in `scenarios/`. The code in `against/` creates one
+ * scenario for each system in a comparison.
+ */
 import type { Cluster, ClusterOptions } from "./cluster.ts";
 
-/** One figure of one run. Within a scenario and a load its name is unique, and the same in each
- *  run. */
+/**
+ * One measured value. Its name is unique within a scenario and workload, and is the same in every
+ * run.
+ */
 export interface Measured {
   readonly name: string;
-  /** As printed behind the value: "/s", "ms", "MB/s". */
+  /** The unit that is printed after the value, such as "/s", "ms" or "MB/s". */
   readonly unit: string;
   readonly value: number;
-  /** Under which of several loads it was measured. */
+  /** The name of the workload, if the scenario runs more than one. */
   readonly load?: string;
 }
 
+/** The value that a scenario returns from one run. */
 export interface RunResult {
   readonly figures: readonly Measured[];
-  /** Acknowledged entries, all of which were read back and compared; 0 where nothing is written. */
+  /**
+   * The number of acknowledged entries that were read back and verified. Zero if the scenario
+   * appends nothing.
+   */
   readonly verified: number;
 }
 
+/** A named benchmark that `npm run bench` can run. */
 export interface Scenario {
-  /** One word with dashes, as typed after `npm run bench --`. */
+  /** The name that selects the scenario on the command line, such as "closed-64". */
   readonly name: string;
-  /** What is measured, in a line. */
+  /** A one-line description for `--help`. */
   readonly about: string;
-  /** Whether `npm run bench` without names runs it; the others come with `--all`. */
+  /** True if `npm run bench` runs the scenario when no scenario is named. */
   readonly main: boolean;
-  /** What it does, in numbers: part of the hash of the work. */
+  /** The parameters of the scenario, which are included in the report's workload hash. */
   readonly settings: Readonly<Record<string, unknown>>;
-  /** One run. What was written must be read back and compared: throw when it is not there. */
+  /**
+   * Runs the scenario once. Must read back every entry that it appended, and throw if one is
+   * missing.
+   */
   readonly run: (bench: Bench, round: number) => Promise<RunResult>;
 }
 
-/** What a run has to work with. All of it ends with the run. */
+/** The resources available to one run of a scenario. The runner releases them when the run ends. */
 export interface Bench {
-  /** How long to measure, in seconds, where a scenario goes by time. */
+  /** The requested duration of a measurement. Scenarios with a fixed amount of work ignore it. */
   readonly seconds: number;
-  /** Empty, on a real disk, of this run alone. */
+  /** An empty directory on a real disk, for this run only. */
   readonly directory: string;
-  /** The executable of `--before`. */
+  /** The path of the executable given with `--before`, if any. */
   readonly before: string | undefined;
-  /** Aborted by Ctrl-C. */
+  /** A signal that is aborted when the user interrupts the benchmark. */
   readonly signal: AbortSignal;
-  /** A line of progress on stderr. */
+  /** Prints a line of progress to standard error. */
   readonly say: (line: string) => void;
-  /** Starts nodes and waits until they take entries. */
+  /** Starts three nodes and waits until they accept entries. */
   readonly cluster: (options?: ClusterOptions) => Promise<Cluster>;
-  /** To be done when the run is over, however it ended; the last one first. */
+  /**
+   * Registers a cleanup function. Cleanups run in reverse order when the run ends, even if it
+   * failed.
+   */
   readonly defer: (end: () => unknown) => void;
 }
 
+/** Creates a named measurement with its unit. */
 export function figure(name: string, value: number, unit: string): Measured {
   return { name, unit, value };
 }

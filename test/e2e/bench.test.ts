@@ -72,6 +72,6 @@ describe.skipIf(skipReason !== null)("npm run bench", () => {
     expect(await running.stop("SIGINT", 30_000)).toBe(130);
     expect(processesUsing(directory)).toEqual([]);
     expect(readdirSync(directory)).toEqual([]);
-    expect(running.stdoutLines.join("\n")).toContain("nothing was finished");
+    expect(running.stdoutLines.join("\n")).toContain("no run completed");
   });
 });

@@ -1,11 +1,17 @@
-/** What all rounds together say: medians and ranges of each side, and ratios of our side to each
- *  other one, made within each round before the median is taken. Pure. */
+/**
+ * Formats the tables that compare raft with other systems. Each ratio is calculated within a round,
+ * and the median is then taken over the rounds. Performs no I/O.
+ */
 import { aligned, spreadText } from "../report.ts";
 import type { Run } from "../runner.ts";
 import { FLOOR_OF_ONE, FLOORS, type Level } from "./turns.ts";
 
-/** The tables of the report. `sides` begins with ours. Rounds in which a side is missing do not
- *  count where it is needed. */
+/**
+ * Formats one table per workload, followed by the machine's baselines. A round in which a system
+ * has no result is left out of that system's medians and ratios.
+ *
+ * @param systems - The names of the systems, with raft first.
+ */
 export function renderComparison(
   runs: readonly Run[],
   sides: readonly string[],
@@ -13,7 +19,7 @@ export function renderComparison(
 ): readonly string[] {
   const [own = ""] = sides;
   const rounds = [...new Set(runs.map(({ round }) => round))];
-  /** One a round; NaN: it was not measured. */
+  /** Returns one value per round, or NaN for a round without that measurement. */
   const valuesOf = (side: string, name: string, load?: string): readonly number[] =>
     rounds.map((round) => {
       const run = runs.find((one) => one.round === round && one.scenario === side);
@@ -24,7 +30,7 @@ export function renderComparison(
     spreadText(values.map((value, at) => value / base[at]!));
 
   const tables = levels.flatMap(({ name: load }) => {
-    const names = ["entries/s", "p50 ms", "p99 ms", "cores: servers", "clients"];
+    const names = ["entries/s", "p50 ms", "p99 ms", "server cores", "client cores"];
     const rows = sides.map((side) => [
       `  ${side}`,
       ...names.map((name) => spreadText(valuesOf(side, name, load))),
@@ -37,16 +43,17 @@ export function renderComparison(
           .slice(0, 3)
           .map((name) => over(valuesOf(own, name, load), valuesOf(to, name, load))),
       ]);
-    // Sides of which nothing was finished have no row.
+    // Omit the rows of systems that completed no run.
     const told = [...rows, ...ratios].filter(([, rate]) => rate !== "-");
     return told.length === 0 ? [] : [...aligned([[load, ...names], ...told], 1), ""];
   });
 
   const floors = FLOORS.map(
-    ([, about, unit]) => `  ${about.padEnd(66)} ${spreadText(valuesOf("floors", about))} ${unit}`,
+    ([, about, unit]) =>
+      `  ${about.padEnd(66)} ${spreadText(valuesOf("baselines", about))} ${unit}`,
   );
   const one = levels.find(({ outstanding }) => outstanding === 1)?.name;
-  const ofOne = over(valuesOf(own, "p50 ms", one), valuesOf("floors", FLOOR_OF_ONE));
+  const ofOne = over(valuesOf(own, "p50 ms", one), valuesOf("baselines", FLOOR_OF_ONE));
 
   const many = levels.find(({ processes }) => processes > 1);
   const alone = levels.find(
@@ -59,16 +66,18 @@ export function renderComparison(
   });
   return [
     ...tables,
-    "the machine's floors, in the same rounds",
+    "baselines of this machine, measured in the same rounds",
     ...floors,
-    ...(ofOne === "-" ? [] : [`${own}, 1 outstanding: p50 is ${ofOne} floors of one entry`]),
+    ...(ofOne === "-"
+      ? []
+      : [`${own}, 1 in flight: p50 is ${ofOne} times the minimum append latency`]),
     ...(processes.length === 0
       ? []
       : [
           "",
-          "is the client what is measured? entries/s with two client processes, which share the entries under way, to one:",
+          "throughput with two client processes relative to one, with the same total in flight:",
           ...processes,
-          "  about 1 or less: the client is not the limit; clearly more than 1, over several rounds: it was, and that side can do more",
+          "  A ratio well above 1 over several rounds means that the client was the bottleneck, not the servers.",
         ]),
   ];
 }

@@ -1,6 +1,8 @@
-/** A client in a process of its own, so that what it uses of the CPU can be told from what servers
- *  use. Reads what to do from its standard input, a line of JSON each (`DriverWork`), and answers
- *  each with a line (`DriverResult`); ends with its input. */
+/**
+ * The client process of a comparison. It is separate so that its CPU use can be measured apart from
+ * that of the servers. It reads one `DriverRequest` per line of JSON from standard input, prints
+ * one `DriverResult` for each, and exits when the input ends.
+ */
 import { createInterface } from "node:readline";
 import type { LoadTarget } from "../../../src/bench/load.ts";
 import { unauthenticatedKey, RaftClient } from "../../../src/index.ts";
@@ -11,27 +13,29 @@ import { HttpClient } from "./http-client.ts";
 import { NatsClient } from "./nats-client.ts";
 import type { Target } from "./side.ts";
 
+/** The description of one load that a client process is asked to run. */
 export interface DriverWork {
   readonly target: Target;
-  /** The servers' processes. */
+  /** The process IDs of the servers. */
   readonly pids: readonly number[];
   readonly outstanding: number;
-  /** The entries under way are spread over these, each with so many clients on it. */
+  /** The number of connections among which the entries in flight are divided. */
   readonly connections: number;
   readonly clientsEach: number;
   readonly seconds: number;
-  /** Bytes of an entry. */
+  /** The size of each entry in bytes. */
   readonly size: number;
 }
 
+/** The measurements that a client process reports for one load. */
 export interface DriverResult {
   readonly entriesPerSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** Cores used while it was measured: 1 is one core, all the time. */
+  /** The CPU use of the client process during the measurement, where 1 is one fully used core. */
   readonly clientCores: number;
   readonly serverCores: number;
-  /** Entries that were read back. */
+  /** The number of entries that were read back and verified. */
   readonly verified: number;
 }
 
@@ -44,7 +48,7 @@ async function drive(work: DriverWork): Promise<DriverResult> {
       : [client],
   );
   const load = new LibraryLoad(targets as [Readable, ...LoadTarget[]], work.size);
-  /** What the client and the servers have used of the CPU when each phase began, s. */
+  /** The CPU seconds that the client and the servers had used at the start of each phase. */
   const used: (readonly number[])[] = [];
   load.onPhase = () =>
     used.push(

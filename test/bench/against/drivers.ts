@@ -1,4 +1,4 @@
-/** Client processes, and one load that is shared out among them. */
+/** Divides a workload among client processes and combines their results. */
 import { spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { RunningProcess } from "../../support/e2e/running-process.ts";
@@ -8,15 +8,22 @@ import type { Servers } from "./side.ts";
 import type { Level, Measure } from "./turns.ts";
 
 const script = fileURLToPath(new URL("driver.ts", import.meta.url));
-/** Longer than it measures, a client may need this long. */
+/** The time that a client process may take in addition to the measurement itself. */
 const PATIENCE_MS = 40_000;
 
-/** Beyond this number clients share connections, except over HTTP. With more of them the servers
- *  of others were slower here: etcd by a fifth at 10, by two fifths at 100. */
+/**
+ * The number of connections above which clients share connections, except over HTTP. More
+ * connections slowed the other systems down: etcd lost a fifth of its throughput with 10, and two
+ * fifths with 100.
+ */
 const CONNECTIONS_MAX = 10;
 
-/** `drivers`: the clients of one start of a side; those that the level needs more are added, and
- *  the caller ends them. Latencies of several processes are the worst of them. */
+/**
+ * Runs one workload. With several client processes, reports the highest of their latencies.
+ *
+ * @param drivers - The client processes that are already running. This function adds more if the
+ *   workload needs them, and the caller must stop them all.
+ */
 export async function runLevel(
   drivers: RunningProcess[],
   { pids, target }: Servers,
@@ -40,8 +47,8 @@ export async function runLevel(
     figure("entries/s", total(all("entriesPerSecond")), ""),
     figure("p50 ms", Math.max(...all("p50Ms")), ""),
     figure("p99 ms", Math.max(...all("p99Ms")), ""),
-    figure("cores: servers", all("serverCores")[0] ?? NaN, ""),
-    figure("clients", total(all("clientCores")), ""),
+    figure("server cores", all("serverCores")[0] ?? NaN, ""),
+    figure("client cores", total(all("clientCores")), ""),
   ].map((one) => ({ ...one, load: level.name }));
   return { figures, verified: total(all("verified")) };
 }

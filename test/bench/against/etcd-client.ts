@@ -1,14 +1,16 @@
-/** Puts to etcd over gRPC, which is HTTP/2: the frames are written here, since a general HTTP/2
- *  client needs several times the CPU for each request, and would be what is measured.
+/**
+ * A minimal gRPC client that sends Put requests to etcd. It writes HTTP/2 frames itself, because a
+ * general HTTP/2 client needs several times as much CPU per request and would be the bottleneck.
  *
- *      +-----------------+ - - -
- *      | length 24       |          a frame: 9 bytes, then the payload
- *      | type 8, flags 8 |          a put:    HEADERS, DATA with END_STREAM
- *      | stream 31       |          its answer: HEADERS, DATA (the response), HEADERS with END_STREAM
- *      +-----------------+ - - -
+ *     +-----------------+
+ *     | length 24       |   frame:    a header of 9 bytes, then the payload
+ *     | type 8, flags 8 |   request:  HEADERS, DATA with END_STREAM
+ *     | stream 31       |   response: HEADERS, DATA, HEADERS with END_STREAM
+ *     +-----------------+
  *
- *  An answer that fails has no DATA, so the header blocks of answers need not be understood. What
- *  was put is counted and read back afterwards (`etcd.ts`). */
+ * An error response has no DATA frame, so the client does not need to decode response headers. The
+ * entries are read back afterward by `readEtcd`.
+ */
 import { ENTRY_BYTES_LEAST } from "../../../src/bench/entries.ts";
 import type { Readable } from "../library-load.ts";
 import { placeOf, readEtcd } from "./etcd.ts";
@@ -31,31 +33,41 @@ const FRAME_HEAD = Buffer.alloc(FRAME_BYTES);
 
 const settings = { headerTableSize: 1, concurrentStreamsMax: 3, initialWindowSize: 4 } as const;
 const WINDOW_BYTES = 65_535;
-/** The largest payload that every server takes. */
+/** The largest frame payload that every HTTP/2 server must accept. */
 const FRAME_BYTES_MAX = 16_384;
-/** What the server may send: 40 bytes for each put. */
+/**
+ * The flow-control window that this client grants the server. Each response uses 40 bytes of it.
+ */
 const OUR_WINDOW_BYTES = 0x3fff_ffff;
 const PREFACE = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
 
-/** A put that waits for its turn: windows may hold it back, and a large one goes in parts. */
+/**
+ * A Put request that is not yet fully sent. Flow control may delay a request, and a large request
+ * takes several frames.
+ */
 interface Waiting {
   readonly stream: number;
   readonly message: Buffer;
-  /** So many bytes of it have left. */
+  /** The number of bytes of `message` that have been sent. */
   at: number;
-  /** What the server still takes on its stream; null: it has not begun. */
+  /**
+   * The remaining flow-control window of the stream in bytes. Null if the stream is not yet open.
+   */
   window: number | null;
 }
 
+/** A benchmark client that stores each entry in etcd under a unique key. */
 export class EtcdClient extends Wire<void> implements Readable {
   #first = "";
   readonly #waiting: Waiting[] = [];
   #nextStream = 1;
-  /** Streams that have begun and not ended, and those whose response has arrived. */
+  /** The number of streams that have been opened and have not yet ended. */
   #open = 0;
+  /** The open streams that have received a DATA frame, which means that the request succeeded. */
   readonly #told = new Set<number>();
-  /** What the server still takes, in bytes of DATA: on the connection, and on a new stream. */
+  /** The number of DATA bytes that the server currently accepts on this connection. */
   #window = WINDOW_BYTES;
+  /** The number of DATA bytes that the server accepts on a new stream. */
   #streamWindow = WINDOW_BYTES;
   #streamsMax = Infinity;
 
@@ -68,6 +80,7 @@ export class EtcdClient extends Wire<void> implements Readable {
     this.#frame(frames.windowUpdate, 0, 0, more);
   }
 
+  /** Stores an entry, and resolves when etcd has acknowledged it. */
   async send(entry: Uint8Array): Promise<Place> {
     this.#first ||= Buffer.from(entry).toString("latin1");
     const key = Buffer.from(entry.buffer, entry.byteOffset, ENTRY_BYTES_LEAST).toString("latin1");
@@ -80,6 +93,7 @@ export class EtcdClient extends Wire<void> implements Readable {
     return { index: placeOf(key) };
   }
 
+  /** Reads back all entries of the benchmark run. */
   log() {
     return readEtcd(this.port, this.#first);
   }
@@ -93,7 +107,7 @@ export class EtcdClient extends Wire<void> implements Readable {
     this.write(payload);
   }
 
-  /** As much of what waits as the windows take. */
+  /** Writes as many queued requests as the flow-control windows allow. */
   protected override fill(): void {
     for (let put = this.#waiting[0]; put !== undefined; put = this.#waiting[0]) {
       const { message, stream } = put;
@@ -130,7 +144,7 @@ export class EtcdClient extends Wire<void> implements Readable {
     this.#frame(frames.settings, ACKNOWLEDGEMENT, 0, new Uint8Array(0));
   }
 
-  /** The server takes so much more of the put that is on its way. */
+  /** Enlarges the flow-control window of the request that is currently being sent. */
   #widen(more: number): void {
     const [put] = this.#waiting;
     if (put !== undefined && put.window !== null) put.window += more;
@@ -141,7 +155,7 @@ export class EtcdClient extends Wire<void> implements Readable {
     if ((type === frames.data || type === frames.headers) && (flags & END_STREAM) !== 0) {
       this.#open -= 1;
       if (this.#told.delete(stream)) this.answered(stream, undefined);
-      else this.fail(`a put was refused: ${payload.toString("latin1")}`);
+      else this.fail(`etcd rejected a Put request: ${payload.toString("latin1")}`);
     } else if (type === frames.settings && (flags & ACKNOWLEDGEMENT) === 0) {
       this.#handleSettings(payload);
     } else if (type === frames.ping && (flags & ACKNOWLEDGEMENT) === 0) {
@@ -151,7 +165,9 @@ export class EtcdClient extends Wire<void> implements Readable {
       if (stream === 0) this.#window += more;
       else if (stream === this.#waiting[0]?.stream) this.#widen(more);
     } else if (type === frames.reset || type === frames.goAway) {
-      this.fail(`the server closed (${type}): ${payload.toString("latin1")}`);
+      this.fail(
+        `etcd closed the stream or connection (frame type ${type}): ${payload.toString("latin1")}`,
+      );
     }
   }
 
@@ -168,7 +184,10 @@ export class EtcdClient extends Wire<void> implements Readable {
   }
 }
 
-/** No compression of header blocks towards us, and a window that is never what is waited for. */
+/**
+ * Builds the SETTINGS payload, which disables the header table for responses and grants a window so
+ * large that the server never waits.
+ */
 function settingsPayload(): Uint8Array {
   const payload = Buffer.alloc(12);
   payload.writeUInt16BE(settings.headerTableSize, 0);
@@ -178,8 +197,10 @@ function settingsPayload(): Uint8Array {
   return payload;
 }
 
-/** The header block of a connection's first put, of which the server remembers four fields (RFC
- *  7541, 6.2.1), and that of all others, which names them: POST, http, the newest entries. */
+/**
+ * Builds the header block of a connection's first request, which adds four fields to the server's
+ * header table (RFC 7541 §6.2.1).
+ */
 function firstHeaders(authority: string): Uint8Array {
   const text = (value: string) => [value.length, ...Buffer.from(value)];
   const path = [0x44, ...text("/etcdserverpb.KV/Put")];
@@ -188,12 +209,19 @@ function firstHeaders(authority: string): Uint8Array {
   const trailers = [0x40, ...text("te"), ...text("trailers")];
   return Uint8Array.from([0x83, 0x86, ...path, ...host, ...type, ...trailers]);
 }
+/**
+ * The header block of all later requests: POST, http, and references to the four fields that the
+ * first request added to the header table.
+ */
 const LATER_HEADERS = Uint8Array.of(0x83, 0x86, 0x80 + 65, 0x80 + 64, 0x80 + 63, 0x80 + 62);
 
-/** gRPC's five bytes, then `PutRequest { bytes key = 1; bytes value = 2; }`. Keys have fewer than
- *  128 bytes. */
+/** The size of the prefix that gRPC puts before each message. */
 const GRPC_BYTES = 5;
 
+/**
+ * Encodes the gRPC message `PutRequest { bytes key = 1; bytes value = 2; }`. The key must be
+ * shorter than 128 bytes.
+ */
 function putMessage(key: string, value: Uint8Array): Buffer {
   let length = "";
   let rest = value.length;

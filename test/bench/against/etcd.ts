@@ -1,5 +1,7 @@
-/** Three members of etcd on loopback, with the defaults of Debian's package. It syncs its log
- *  before it acknowledges, as we do; it seals nothing. */
+/**
+ * Runs three etcd members on the loopback interface with default settings. Like raft, etcd syncs
+ * its log before it acknowledges a write. Unlike raft, it does not encrypt its traffic.
+ */
 import { ENTRY_BYTES_LEAST } from "../../../src/bench/entries.ts";
 import type { LogIndex } from "../../../src/index.ts";
 import { until } from "../../support/e2e/wait.ts";
@@ -7,21 +9,25 @@ import { freePorts } from "../free-ports.ts";
 import { type Servers, type Side, startServers, versionOf, whyMissing } from "./side.ts";
 
 const READY_TIMEOUT_MS = 30_000;
-/** Entries read back at once, and bytes of them: an answer comes as one piece of JSON. */
+/**
+ * The maximum number of entries to read per request. The response is a single JSON document, so its
+ * size is limited too.
+ */
 const PAGE = 5_000;
 const PAGE_BYTES = 8 << 20;
-/** Of an entry's number, which end its key. */
+/** The number of digits in the sequence number at the end of each key. */
 const DIGITS = 10;
 
+/** The etcd cluster, accessed over gRPC. */
 export const etcd: Side = {
   name: "etcd",
-  about: "defaults: fdatasync before each acknowledgement; nothing sealed",
+  about: "default settings: fdatasync before each acknowledgment, no encryption",
   unavailable: () => whyMissing("etcd", "etcd-server"),
   version: () => versionOf("etcd", /etcd Version: (\S+)/),
   start: (directory) => startEtcd(directory, false),
 };
 
-/** The same through the gateway from JSON to gRPC that each member has. */
+/** The etcd cluster, accessed through its built-in JSON gateway. */
 export const etcdOverHttp: Side = { ...etcd, start: (directory) => startEtcd(directory, true) };
 
 async function startEtcd(directory: string, isHttp: boolean): Promise<Servers> {
@@ -42,25 +48,28 @@ async function startEtcd(directory: string, isHttp: boolean): Promise<Servers> {
   });
 }
 
-/** What tells an entry from all others: its run, then its number. */
+/**
+ * Returns the etcd key for an entry, which is the unique prefix with the run ID and sequence
+ * number.
+ */
 export function keyOf(entry: string): string {
   return entry.slice(0, ENTRY_BYTES_LEAST);
 }
 
-/** Keys have no indexes: the entry's number stands for one. */
+/** Derives a log index from the sequence number of an entry, because etcd keys have no index. */
 export function placeOf(entry: string): LogIndex {
   return Number(entry.slice(ENTRY_BYTES_LEAST - DIGITS, ENTRY_BYTES_LEAST)) + 1;
 }
 
-/** All that is there of the run of that entry. */
+/** Reads all entries from etcd that belong to the same benchmark run as `entry`. */
 export async function* readEtcd(port: number, entry: string) {
   const run = entry.slice(0, ENTRY_BYTES_LEAST - DIGITS);
   const limit = Math.max(1, Math.min(PAGE, Math.floor(PAGE_BYTES / entry.length)));
   for (let from = run, more = true; more;) {
-    // No digit stands behind a colon.
+    // A colon sorts after every digit, so this range covers all sequence numbers.
     const request = { key: btoa(from), range_end: btoa(`${run}:`), limit };
     const page = (await ask(`http://127.0.0.1:${port}`, "kv/range", request)) as Page | null;
-    if (page === null) throw new Error("etcd does not answer");
+    if (page === null) throw new Error("etcd did not respond");
     for (const { key, value } of page.kvs ?? []) {
       from = `${atob(key)}\0`;
       yield { index: placeOf(from), bytes: Buffer.from(value, "base64") };
@@ -74,8 +83,9 @@ interface Page {
   readonly more?: boolean;
 }
 
-/** The client address of the member that leads and whom all members know as the leader; null while
- *  there is none. */
+/**
+ * Returns the client address of the leader, or null if the members do not yet agree on a leader.
+ */
 async function leaderOf(addresses: readonly string[]): Promise<string | null> {
   const answers = await Promise.all(
     addresses.map(async (address) => {
@@ -93,7 +103,7 @@ interface Status {
   readonly leader?: string;
 }
 
-/** Asks through that gateway. */
+/** Sends a request to etcd's JSON gateway. Returns the parsed response, or null on any error. */
 async function ask(address: string, path: string, request: object): Promise<unknown> {
   try {
     const body = JSON.stringify(request);

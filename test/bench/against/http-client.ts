@@ -1,15 +1,19 @@
-/** Entries over HTTP, to a gateway of ours or to etcd's: whatever waits on a connection is one
- *  request, and the next one leaves when it was answered. So a client with many entries under way
- *  sends them together. No more is written and understood than that takes, for the reason given in
- *  `etcd-client.ts`. */
+/**
+ * A minimal HTTP client that appends entries through the gateway of raft or etcd. It implements
+ * only what the benchmark needs, because a general HTTP client would be the bottleneck.
+ */
 import type { LogIndex } from "../../../src/index.ts";
 import type { Readable } from "../library-load.ts";
 import { keyOf, placeOf, readEtcd } from "./etcd.ts";
 import { type Place, Wire } from "./wire.ts";
 
+/**
+ * One HTTP connection with at most one request in flight. Entries that are queued in the meantime
+ * are sent together in the next request.
+ */
 export class HttpClient extends Wire<string> implements Readable {
   readonly #to: "raft" | "etcd";
-  /** Those of the next request, which has that number. */
+  /** The entries for the next request. */
   #waiting: string[] = [];
   #request = 1;
   #answer: Promise<string> | null = null;
@@ -21,17 +25,19 @@ export class HttpClient extends Wire<string> implements Readable {
     this.#to = to;
   }
 
+  /** Queues an entry, and resolves when the request that contains it has succeeded. */
   async send(entry: Uint8Array): Promise<Place> {
     const text = Buffer.from(entry).toString("latin1");
     this.#first ||= text;
     const at = this.#waiting.push(text) - 1;
     this.leaveSoon();
     const answer = await (this.#answer ??= this.answerTo(this.#request));
-    // etcd tells no place.
+    // A response from etcd has no index, so the index is then derived from the entry itself.
     const first = /"index":(\d+)/.exec(answer)?.[1];
     return { index: first === undefined ? placeOf(text) : Number(first) + at };
   }
 
+  /** Reads the log from index `from`. For etcd, reads all entries of the benchmark run. */
   log({ from }: { readonly from: LogIndex }) {
     return this.#to === "raft" ? readOurs(this.port, from) : readEtcd(this.port, this.#first);
   }
@@ -59,14 +65,17 @@ export class HttpClient extends Wire<string> implements Readable {
   }
 }
 
-/** The path and the body of a request to etcd that adds them all. */
+/** Returns the path and body of an etcd request that stores all of `entries`. */
 function putsOf(entries: readonly string[]): readonly [path: string, body: string] {
   const puts = entries.map((entry) => ({ key: btoa(keyOf(entry)), value: btoa(entry) }));
   if (puts.length === 1) return ["/v3/kv/put", JSON.stringify(puts[0])];
   return ["/v3/kv/txn", JSON.stringify({ success: puts.map((put) => ({ request_put: put })) })];
 }
 
-/** It has a length, or ends with an empty chunk. */
+/**
+ * Reports whether an HTTP response is complete, based on its Content-Length or its final empty
+ * chunk.
+ */
 function isWhole(answer: string): boolean {
   const head = answer.indexOf("\r\n\r\n");
   if (head < 0) return false;

@@ -1,9 +1,10 @@
-/** Publishes to a JetStream stream, and asks for what it holds. NATS' protocol is lines of text:
+/**
+ * A minimal NATS client that publishes to a JetStream stream and reads it back. It implements the
+ * text protocol itself, because a general client would be the bottleneck.
  *
- *      PUB <subject> <reply> <bytes>\r\n<entry>\r\n
- *      MSG <subject> <subscription> <bytes>\r\n{"stream":"...","seq":7}\r\n
- *
- *  It is spoken here for the reason given in `etcd-client.ts`. */
+ *     PUB <subject> <reply> <bytes>\r\n<entry>\r\n
+ *     MSG <subject> <subscription> <bytes>\r\n{"stream":"...","seq":7}\r\n
+ */
 import type { LogIndex } from "../../../src/index.ts";
 import { type Place, Wire } from "./wire.ts";
 
@@ -11,12 +12,18 @@ const STREAM = "BENCH";
 const SUBJECT = "bench";
 const API = "$JS.API";
 const END = "\r\n";
-/** Behind "MSG ". */
+/** The offset of the subject in a line that starts with "MSG ". */
 const SUBJECT_AT = 4;
-/** Entries read at once, and bytes of them: servers end a connection that is too far behind. */
+/**
+ * The maximum number of entries to read per request. Pages are limited because the server closes a
+ * connection that falls too far behind.
+ */
 const PAGE = 5_000;
 const PAGE_BYTES = 8 << 20;
 
+/**
+ * The part of JetStream's stream description that shows the leader and the state of the replicas.
+ */
 export interface StreamInfo {
   readonly cluster?: {
     readonly leader?: string;
@@ -24,16 +31,19 @@ export interface StreamInfo {
   };
 }
 
-/** What a server says; `index`: where it put an entry. */
+/**
+ * A response from the NATS server. For a published entry, `index` is its position in the stream.
+ */
 interface Answer extends Place {
   readonly text: string;
 }
 
+/** A benchmark client that appends entries to a JetStream stream. */
 export class NatsClient extends Wire<Answer> {
   readonly #inbox = `_INBOX.${crypto.randomUUID()}.`;
   #requests = 0;
   #entryBytes = 1;
-  /** Of the stream, since they were asked for. */
+  /** The entries that have arrived so far for the current read request. */
   #page: { readonly index: LogIndex; readonly bytes: Uint8Array }[] = [];
   #pageEntries = 0;
 
@@ -45,17 +55,19 @@ export class NatsClient extends Wire<Answer> {
     this.write(`CONNECT ${hello}${END}SUB ${this.#inbox}* 1${END}`);
   }
 
-  /** Makes the stream if it is not there. */
+  /** Creates the benchmark's stream unless it already exists. */
   makeStream(): Promise<StreamInfo> {
     const replicas = { num_replicas: 3, storage: "file", retention: "limits" };
     return this.#order("STREAM.CREATE", { name: STREAM, subjects: [SUBJECT], ...replicas });
   }
 
+  /** Publishes an entry, and resolves when JetStream has acknowledged it. */
   send(entry: Uint8Array): Promise<Place> {
     this.#entryBytes = entry.length;
     return this.#ask(SUBJECT, entry);
   }
 
+  /** Reads the stream from position `from` to its current end. */
   async *log({ from }: { readonly from: LogIndex }) {
     const config = { ack_policy: "none", deliver_policy: "by_start_sequence", opt_start_seq: from };
     const wanted = { stream_name: STREAM, config };
@@ -102,7 +114,10 @@ export class NatsClient extends Wire<Answer> {
     }
   }
 
-  /** An answer, or an entry of the page that is being read, which names its place. */
+  /**
+   * Handles a message, which is either a response or an entry that is being read. The reply subject
+   * of an entry contains its position in the stream.
+   */
   #take(line: string, payload: Buffer): void {
     const isAnswer = line.startsWith(this.#inbox, SUBJECT_AT);
     if (isAnswer) {

@@ -1,6 +1,8 @@
-/** Three servers of NATS with a JetStream stream of three replicas in files, on loopback. By
- *  default it does not sync: what it acknowledged is in the memory of a majority of the servers,
- *  and on their disks some minutes later. */
+/**
+ * Runs three NATS servers on the loopback interface, with a file-backed JetStream stream of three
+ * replicas. By default, NATS acknowledges an entry once a majority has it in memory, and syncs it
+ * to disk minutes later.
+ */
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,31 +12,35 @@ import { NatsClient } from "./nats-client.ts";
 import { type Servers, type Side, startServers, versionOf, whyMissing } from "./side.ts";
 
 const READY_TIMEOUT_MS = 30_000;
-/** While there is no leader nobody answers. */
+/**
+ * The timeout for creating the stream. The servers do not respond at all until they have a leader.
+ */
 const ANSWER_MS = 2_000;
 
+/** The NATS cluster with default settings, which acknowledges entries before syncing them. */
 export const nats: Side = {
   name: "nats",
   about:
-    "JetStream, a stream of 3 replicas in files, defaults: NOT synced before an acknowledgement",
+    "JetStream with 3 file-backed replicas, default settings: NOT synced before each acknowledgment",
   unavailable: () => whyMissing("nats-server", "nats-server"),
   version: () => versionOf("nats-server", /v([\d.]+)/),
   start: (directory) => startNats(directory, []),
 };
 
-/** `sync_interval: always`: it promises what we do. */
+/** The NATS cluster with `sync_interval: always`, which gives the same durability as raft. */
 export const natsSynced: Side = {
   ...nats,
   name: "nats-sync",
-  about: "the same with sync_interval: always, synced before an acknowledgement",
+  about:
+    "JetStream with 3 file-backed replicas, sync_interval: always (synced before each acknowledgment)",
   unavailable: () =>
     nats.unavailable() ?? (isAtLeast(nats.version(), SYNCS_SINCE) ? null : TOO_OLD),
   start: (directory) => startNats(directory, ["sync_interval: always"]),
 };
 
-/** The older one of Debian 12 refuses the setting. */
+/** The first NATS version that supports `sync_interval`. Debian 12 has an older version. */
 const SYNCS_SINCE = "2.10";
-const TOO_OLD = `nats-sync needs nats-server ${SYNCS_SINCE} or newer; for this one: --against nats`;
+const TOO_OLD = `nats-sync needs nats-server ${SYNCS_SINCE} or newer; use --against nats with the installed version`;
 
 function isAtLeast(version: string, least: string): boolean {
   return version.localeCompare(least, "en", { numeric: true }) >= 0;
@@ -56,13 +62,15 @@ async function startNats(directory: string, more: readonly string[]): Promise<Se
   };
   return startServers("nats-server", directory, argumentsOf, async () => {
     const make = () => makeStream(ports[0] ?? 0);
-    const leader = await until("NATS makes a stream", make, READY_TIMEOUT_MS);
+    const leader = await until("NATS creates the stream", make, READY_TIMEOUT_MS);
     return { side: "nats", port: ports[Number(leader.slice(1)) - 1] ?? 0 };
   });
 }
 
-/** Makes the stream if it is not there; the name of the server that leads it, null while none
- *  does. */
+/**
+ * Creates the stream unless it exists. Returns the name of its leader, or null if the stream does
+ * not yet have a leader and two up-to-date followers.
+ */
 async function makeStream(port: number): Promise<string | null> {
   const client = new NatsClient(port);
   const late = setTimeout(() => client.close(), ANSWER_MS);

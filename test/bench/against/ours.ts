@@ -1,5 +1,4 @@
-/** Our own side: three nodes of the compiled executable with default settings, loaded through the
- *  public library. */
+/** Runs raft for a comparison: three nodes of the compiled executable with default settings. */
 import { execFileSync } from "node:child_process";
 import { executable } from "../../support/e2e/process-fixture.ts";
 import { Cluster } from "../cluster.ts";
@@ -7,9 +6,10 @@ import { freePorts } from "../free-ports.ts";
 import { childPids } from "../process-use.ts";
 import type { Side } from "./side.ts";
 
+/** The raft cluster, accessed through the client library. */
 export const ours: Side = {
   name: "raft",
-  about: "defaults: fdatasync before each acknowledgement, every datagram sealed, sessions",
+  about: "default settings: fdatasync before each acknowledgment, encryption, client sessions",
   unavailable: () => null,
   version: () => execFileSync(executable, ["version"], { encoding: "utf8" }).trim(),
   async start(directory) {
@@ -19,7 +19,7 @@ export const ours: Side = {
   },
 };
 
-/** The same through the gateway of the node that leads. */
+/** The raft cluster, accessed through the HTTP gateway of the leader. */
 export const oursOverHttp: Side = {
   ...ours,
   async start(directory) {

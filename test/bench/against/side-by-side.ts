@@ -1,28 +1,31 @@
-/** `npm run bench -- --against etcd,nats`: our cluster beside those of others, on this machine,
- *  under the same load. It starts three servers of each side itself, and cannot measure ones that
- *  run elsewhere.
+/**
+ * `npm run bench -- --against etcd,nats` compares raft with other systems under the same load. It
+ * starts three servers of each system on this machine, and cannot measure remote servers.
  *
- *      --against LIST      etcd (Debian's etcd-server), nats (nats-server), and nats-sync: NATS that
- *                          syncs before it acknowledges
- *      --http              over HTTP, which of the others only etcd speaks: --outstanding counts
- *                          connections with one entry each; then one that sends 100 in a request
- *      --runs N            rounds (5; fewer prove little): each has the floors, and every side
- *                          once, in random order
- *      --seconds S         how long each level measures (2)
- *      --outstanding LIST  entries under way of one client (1,64,1000)
- *      --clients N         and of so many clients on ten connections, one each; 0: not (1000)
- *      --size B            bytes of an entry, 16 to 1048576 (100); what is under way at once may
- *                          be 64 MiB: that bounds --outstanding and --clients
- *      --seed N            the order (1)
- *      --dir DIR           where the data lies while it runs; a real disk
- *      --json              the whole report as one JSON object
+ *     --against LIST      Systems to compare with: etcd (Debian package etcd-server), nats
+ *                         (nats-server), or nats-sync (NATS that syncs before it acknowledges)
+ *     --http              Compare over HTTP (etcd only). --outstanding then counts connections
+ *                         with one entry each. A last workload sends 100 entries per request.
+ *     --runs N            Number of rounds (default: 5; fewer are unreliable). Each round
+ *                         measures the machine's baselines and every system, in random order.
+ *     --seconds S         Duration of each measurement (default: 2)
+ *     --outstanding LIST  Entries in flight from a single client (default: 1,64,1000)
+ *     --clients N         Also run N clients on ten connections, with one entry in flight
+ *                         each (default: 1000; 0 skips this workload)
+ *     --size B            Entry size in bytes, 16 to 1048576 (default: 100). At most 64 MiB
+ *                         may be in flight, which limits --outstanding and --clients.
+ *     --seed N            Seed for the order of the runs (default: 1)
+ *     --dir DIR           Directory for temporary data; must be on a real disk
+ *     --json              Print the report as one JSON object
  *
- *  The load comes from processes of their own; what they and the servers use of the CPU is printed,
- *  and the largest load is repeated from two client processes, which share the entries under way:
- *  if that is not faster, one was not what was measured. Warming up is in no figure, but it is
- *  verified, so that more entries are verified than the figures tell of. It needs Linux. Exit code
- *  1 when a side does not hold what it acknowledged, 2 when it is not installed or what was asked
- *  cannot be done, 130 after Ctrl-C or SIGTERM, which print what there is. */
+ * The benchmark needs Linux. Clients run in separate processes, and the report shows the CPU use of
+ * clients and servers. The largest load is repeated with two client processes. If that is no
+ * faster, the client was not the bottleneck. Warm-up entries are verified but not measured.
+ *
+ * Exit codes: 1 if a system failed or lost an acknowledged entry, 2 for invalid usage or if a
+ * system is not installed, and 130 after Ctrl-C or SIGTERM. An interrupted benchmark prints the
+ * results that it has so far.
+ */
 import { existsSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { MAX_ENTRY_BYTES } from "../../../src/base/limits.ts";
@@ -46,12 +49,12 @@ import type { Side } from "./side.ts";
 import { floorsTurn, type Level, turnOf } from "./turns.ts";
 
 const PEERS: readonly Side[] = [etcd, nats, natsSynced];
-/** Entries in one request over HTTP: etcd takes 128 at once. */
+/** The number of entries per request in the batched HTTP workload. The limit of etcd is 128. */
 const BATCH = 100;
-/** With fewer rounds than these a median says little. */
+/** The report warns that its medians are unreliable if there were fewer rounds than this. */
 const ROUNDS_TELLING = 5;
 
-/** What can be said only of a comparison. */
+/** The flags that are valid only together with `--against`. */
 export const ONLY_AGAINST = {
   outstanding: { type: "string" },
   clients: { type: "string" },
@@ -59,7 +62,11 @@ export const ONLY_AGAINST = {
   http: { type: "boolean" },
 } as const;
 
-/** `directory` is where data is written unless `--dir` says otherwise. Returns the exit code. */
+/**
+ * Runs the comparison, prints the report and returns the exit code.
+ *
+ * @param directory - The default for `--dir`.
+ */
 export async function sideBySide(words: readonly string[], directory: string): Promise<number> {
   const asked = typed(words, directory);
   const { sides, levels, measure } = asked;
@@ -107,8 +114,9 @@ function typed(words: readonly string[], directory: string) {
   const peers = known.filter(({ name }) => names.includes(name));
   const missing = peers.map((peer) => peer.unavailable()).filter((reason) => reason !== null);
   if (missing.length > 0) throw new UsageError(missing.join("\n"));
-  if (!existsSync(values.dir)) throw new UsageError(`--dir ${values.dir}: there is no such folder`);
-  if (!existsSync(executable)) throw new UsageError(`${executable} is missing: npm run build`);
+  if (!existsSync(values.dir)) throw new UsageError(`--dir ${values.dir}: directory not found`);
+  if (!existsSync(executable))
+    throw new UsageError(`${executable} is missing; run 'npm run build' first`);
   const outstanding = values.outstanding
     .split(",")
     .map((word) => parseInteger("--outstanding", word, 1, BENCH.maxOutstanding))
@@ -129,12 +137,14 @@ function typed(words: readonly string[], directory: string) {
   };
 }
 
-/** Refuses more than the client library lets wait. */
+/**
+ * Throws a usage error if the entries in flight would exceed the client library's limit in bytes.
+ */
 function needRoom(flag: string, entries: number, size: number): void {
   const most = Math.floor(BENCH.maxOutstandingBytes / size);
   if (entries > most)
     throw new UsageError(
-      `${flag} ${entries} entries of ${size} bytes: at most ${BENCH.maxOutstandingBytes} bytes may be under way, which is ${most} of these`,
+      `${flag} ${entries} is too high: the limit of ${BENCH.maxOutstandingBytes} bytes in flight allows ${most} entries of ${size} bytes`,
     );
 }
 
@@ -148,11 +158,11 @@ function levelsOf(outstanding: readonly number[], clients: number, isHttp: boole
     return [
       ...outstanding.map((one) => level(counted(one, "connection"), one, one)),
       ...(most < 2 ? [] : [level(`${counted(most, "connection")}, two processes`, most, most, 2)]),
-      level(`${BATCH} entries a request`, BATCH, 1),
+      level(`${BATCH} entries per request`, BATCH, 1),
     ];
   return [
-    ...outstanding.map((one) => level(`${number(one)} outstanding`, one, 1)),
-    ...(most < 2 ? [] : [level(`${number(most)} over two processes`, most, 2, 2)]),
+    ...outstanding.map((one) => level(`${number(one)} in flight`, one, 1)),
+    ...(most < 2 ? [] : [level(`${number(most)} in flight, two processes`, most, 2, 2)]),
     ...(clients === 0 ? [] : [level(`${number(clients)} clients`, clients, clients)]),
   ];
 }
@@ -161,17 +171,17 @@ function render(setting: Setting, { measure, sides, levels }: Asked, runs: reado
   const names = sides.map(({ name }) => name);
   const sizes = [...Map.groupBy(runs, ({ round }) => round).values()].map(({ length }) => length);
   const whole = sizes.filter((size) => size > sides.length).length;
-  const part = sizes.length > whole ? " and a part of one" : "";
+  const part = sizes.length > whole ? " and one incomplete round" : "";
   return [
     ...headLines(setting),
-    `work:       ${setting.work}: entries of ${measure.size} bytes, ${measure.seconds} s a level, ${counted(whole, "round")}${part}; in each the floors and`,
-    "            every side in random order, started for its turn and ended after it; median (range)",
+    `workload:   ${setting.work}: entries of ${measure.size} bytes, ${measure.seconds} s per measurement, ${counted(whole, "round")}${part}.`,
+    "            The systems run one at a time, in random order. Values are median (range).",
     ...sides.map((side) => `${`${side.name}:`.padEnd(12)}${side.version()}; ${side.about}`),
     "",
     ...(runs.length === 0 ? [] : [...renderComparison(runs, names, levels), ""]),
     ...(runs.length > 0 && whole < ROUNDS_TELLING
       ? [
-          `${counted(whole, "whole round")}: so few prove little; from ${ROUNDS_TELLING} on (--runs) a median means something`,
+          `warning: only ${counted(whole, "complete round")}; use --runs ${ROUNDS_TELLING} or more for reliable medians`,
           "",
         ]
       : []),
@@ -180,8 +190,8 @@ function render(setting: Setting, { measure, sides, levels }: Asked, runs: reado
       const own = runs.filter(({ scenario }) => scenario === name);
       const verified = own.reduce((sum, run) => sum + run.verified, 0).toLocaleString("en");
       return own.length === 0
-        ? `${name}: nothing was finished`
-        : `verified: ${name}: all ${verified} entries read back, each once, whole`;
+        ? `${name}: no run completed`
+        : `verified: ${name}: all ${verified} entries were read back exactly once and intact`;
     }),
   ].join("\n");
 }

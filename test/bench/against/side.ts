@@ -1,42 +1,57 @@
-/** The sides of a comparison: three servers of one kind on this machine, with their own defaults.
- *  `ours.ts`, `etcd.ts` and `nats.ts` are sides; what servers of other people need to start and end
- *  is here. */
+/**
+ * Defines the interface of a system in a comparison, and helpers that start third-party servers.
+ * Each system runs as three servers on this machine with its default settings.
+ */
 import { execFileSync, spawn } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { RunningProcess } from "../../support/e2e/running-process.ts";
 
+/** A system that the benchmark can start and measure, such as raft or etcd. */
 export interface Side {
-  /** As typed behind `--against`, and in the report. */
+  /** The name of the system in `--against` and in the report. */
   readonly name: string;
-  /** What a reader must know to compare: settings, and what is promised with them. */
+  /** The settings and durability guarantees of the system, for the report. */
   readonly about: string;
-  /** Why it cannot run here, in words that say what to install; null when it can. */
+  /**
+   * Returns a message that explains what to install, or null if the system can run on this machine.
+   */
   unavailable(): string | null;
   version(): string;
-  /** Starts three servers with their data under `directory`; resolves when they take entries. */
+  /**
+   * Starts three servers with their data under `directory`, and resolves once they accept entries.
+   */
   start(directory: string): Promise<Servers>;
 }
 
+/** The running servers of one system. */
 export interface Servers {
-  /** Their processes. */
+  /** The process IDs of the servers. */
   readonly pids: readonly number[];
-  /** What a client in another process connects to: of other people's servers the one that leads,
-   *  so that no entry is passed on. */
+  /**
+   * The address that clients connect to. For third-party systems this is the leader, so that no
+   * entry has to be forwarded.
+   */
   readonly target: Target;
-  /** Ends them. The data stays. */
+  /** Stops the servers without deleting their data. */
   stop(): Promise<void>;
 }
 
-/** Where entries are to go, in words that can be handed to another process. */
+/**
+ * The protocol and address of a cluster, in a form that can be sent to a client process as JSON.
+ */
 export type Target =
   | { readonly side: "etcd" | "nats" | "etcd over HTTP" | "raft over HTTP"; readonly port: number }
   | { readonly side: "raft"; readonly cluster: string; readonly multicastPort: number };
 
 const IDS = [1, 2, 3];
 
-/** Starts one server of each id, with its arguments and a directory of its own. `targetOf` waits
- *  until they take entries; where it fails they are ended. */
+/**
+ * Starts three servers, each in its own subdirectory.
+ *
+ * @param waitForTarget - Waits until the servers accept entries, and returns their address.
+ * @throws If `waitForTarget` fails. The servers are stopped first.
+ */
 export async function startServers(
   command: string,
   directory: string,
@@ -59,21 +74,25 @@ export async function startServers(
   }
 }
 
-/** Why that command cannot run here, with the package of Debian that has it; null when it can. */
+/**
+ * Returns a message that names the Debian package to install, or null if `command` is installed.
+ */
 export function whyMissing(command: string, debian: string): string | null {
   return installed(command) === null
-    ? `${command} is not installed: apt-get install ${debian}`
+    ? `${command} is not installed; run 'apt-get install ${debian}'`
     : null;
 }
 
-/** The first group of `pattern` in what that command says to `--version`. */
+/** Runs `command --version` and returns the first capture group of `pattern` in the output. */
 export function versionOf(command: string, pattern: RegExp): string {
   const said = execFileSync(installed(command) ?? command, ["--version"], { encoding: "utf8" });
   return pattern.exec(said)?.[1] ?? "unknown";
 }
 
-/** The path of an installed command: in the folders of PATH, and in the `sbin` beside each `bin`,
- *  which a person's PATH leaves out. */
+/**
+ * Returns the path of a command, or null if it is not installed. Also searches the `sbin` directory
+ * next to each `bin` in PATH, because a regular user's PATH omits them.
+ */
 function installed(command: string): string | null {
   const folders = (process.env["PATH"] ?? "").split(delimiter);
   const all = folders.flatMap((folder) => [folder, folder.replace(/bin\/?$/, "sbin")]);

@@ -1,5 +1,7 @@
-/** What is done once in each round: the floors of the machine are measured, and each side is
- *  started, loaded with every level and ended. Only the side whose turn it is runs. */
+/**
+ * Creates the scenarios of a comparison. One scenario measures the machine's baselines. Each of the
+ * others starts one system, runs every workload and stops the system again.
+ */
 import { seededRandom } from "../../../src/base/random.ts";
 import { shuffled } from "../../../src/sim/random-streams.ts";
 import type { RunningProcess } from "../../support/e2e/running-process.ts";
@@ -9,35 +11,40 @@ import type { DriverWork } from "./driver.ts";
 import { runLevel } from "./drivers.ts";
 import type { Side } from "./side.ts";
 
-/** One kind of load. */
+/** One combination of entries in flight, clients and client processes. */
 export interface Level {
   readonly name: string;
   readonly outstanding: number;
-  /** Clients among which that is shared. */
+  /** The number of clients among which the entries in flight are divided. */
   readonly clients: number;
-  /** Processes in which they are. */
+  /** The number of processes in which the clients run. */
   readonly processes: number;
 }
 
+/** The duration and entry size, which are the same for all workloads of a comparison. */
 export type Measure = Pick<DriverWork, "seconds" | "size">;
 
-/** Before they are measured, the servers of a turn are loaded with every level, so many times as
- *  long as it is measured: nodes of ours reach their speed after some twenty seconds, when what
- *  each load runs is compiled, and do two thirds of that before. It is the same for all sides. */
+/**
+ * The duration of each workload's warm-up, as a multiple of its measurement. All systems get the
+ * same warm-up. A raft node needs about 20 seconds for the runtime to compile its code, and reaches
+ * only two thirds of its full speed until then.
+ */
 const WARM_UP_TIMES = 2;
 
-export const FLOOR_OF_ONE = "floor of one entry: three writers + two sealed round trips";
-/** The machine's floors, in the order of the report. */
+/** The report's label for the lower bound on the latency of one append. */
+export const FLOOR_OF_ONE = "minimum append latency (one fdatasync + two round trips)";
+/** The baseline measurements of the machine, in the order in which the report shows them. */
 export const FLOORS: readonly (readonly [key: keyof Floors, about: string, unit: string])[] = [
-  ["fdatasyncOfThreeMs", "one fdatasync into a preallocated file, of three writers at once", "ms"],
-  ["sealedRoundTripMs", "one sealed round trip", "ms"],
+  ["fdatasyncOfThreeMs", "fdatasync of a preallocated file, with three concurrent writers", "ms"],
+  ["sealedRoundTripMs", "encrypted round trip", "ms"],
   ["entryMs", FLOOR_OF_ONE, "ms"],
-  ["sealedDatagramUs", "one datagram sealed and opened, CPU", "us"],
+  ["sealedDatagramUs", "CPU time to encrypt and decrypt one datagram", "us"],
 ];
 
+/** The scenario that measures the cost of fdatasync, round trips and encryption on this machine. */
 export const floorsTurn: Scenario = {
-  name: "floors",
-  about: "what the machine needs for one entry",
+  name: "baselines",
+  about: "the minimum cost of an append on this machine",
   main: true,
   settings: {},
   async run({ directory }) {
@@ -49,7 +56,10 @@ export const floorsTurn: Scenario = {
   },
 };
 
-/** Fails when the side does not hold what it acknowledged. */
+/**
+ * Creates the scenario that runs all workloads against one system. The scenario fails if an
+ * acknowledged entry is missing.
+ */
 export function turnOf(side: Side, levels: readonly Level[], measure: Measure): Scenario {
   return {
     name: side.name,

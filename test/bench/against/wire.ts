@@ -1,9 +1,11 @@
-/** A TCP connection to a server of others on which many entries are under way. What is sent in one
- *  turn leaves together, as it does in our own client. */
+/**
+ * The base class of the benchmark's TCP clients. Like raft's own client, it combines the requests
+ * of one event loop iteration into a single write.
+ */
 import { connect, type Socket } from "node:net";
 import type { LogIndex } from "../../../src/index.ts";
 
-/** Where an entry is. */
+/** The position at which a server stored an entry. */
 export interface Place {
   readonly index: LogIndex;
 }
@@ -12,15 +14,16 @@ const OUTBOX_BYTES = 65_536;
 
 type Waiting<Answer> = Pick<PromiseWithResolvers<Answer>, "resolve" | "reject">;
 
+/** A TCP connection with many requests in flight. Subclasses implement the protocol. */
 export abstract class Wire<Answer> {
   protected readonly port: number;
   readonly #socket: Socket;
-  /** Requests that were not answered, by their numbers. */
+  /** The requests that are waiting for a response, by request ID. */
   readonly #asked = new Map<number, Waiting<Answer>>();
-  /** What leaves next, in one buffer that grows. */
+  /** The buffer for the bytes of the next socket write. It grows as needed. */
   #outbox: Buffer = Buffer.allocUnsafe(OUTBOX_BYTES);
   #queued = 0;
-  /** Bytes that arrived and are not understood yet. */
+  /** Received bytes that do not yet form a complete message. */
   #heard: Buffer = Buffer.alloc(0);
   #leavesSoon = false;
 
@@ -35,10 +38,10 @@ export abstract class Wire<Answer> {
     });
   }
 
-  /** How many of these bytes were understood. */
+  /** Handles the complete messages in `bytes` and returns the number of bytes consumed. */
   protected abstract hear(bytes: Buffer): number;
 
-  /** Writes what waits for its turn. */
+  /** Lets a subclass write its queued requests just before the send buffer is flushed. */
   protected fill(): void {}
 
   protected write(part: Uint8Array | string): void {
@@ -54,7 +57,10 @@ export abstract class Wire<Answer> {
     this.leaveSoon();
   }
 
-  /** Once all that arrived with an answer were told of it. */
+  /**
+   * Schedules a flush of the send buffer in a microtask, so that the callers whose responses
+   * arrived together can queue their next requests first.
+   */
   protected leaveSoon(): void {
     if (this.#leavesSoon) return;
     this.#leavesSoon = true;
@@ -62,13 +68,13 @@ export abstract class Wire<Answer> {
       this.fill();
       this.#leavesSoon = false;
       if (this.#queued === 0) return;
-      // The socket may keep them.
+      // Copy the bytes, because the socket may still hold them when the send buffer is reused.
       this.#socket.write(Uint8Array.prototype.slice.call(this.#outbox, 0, this.#queued));
       this.#queued = 0;
     });
   }
 
-  /** The answer to the request of that number. */
+  /** Returns a promise for the response to the given request. */
   protected answerTo(request: number): Promise<Answer> {
     return new Promise((resolve, reject) => void this.#asked.set(request, { resolve, reject }));
   }
@@ -78,12 +84,13 @@ export abstract class Wire<Answer> {
     this.#asked.delete(request);
   }
 
-  /** The connection cannot go on: nothing that is under way counts. */
+  /** Rejects all pending requests, because the connection is no longer usable. */
   protected fail(reason: string): void {
     for (const { reject } of this.#asked.values()) reject(new Error(reason));
     this.#asked.clear();
   }
 
+  /** Closes the connection and rejects all pending requests. */
   close(): void {
     this.fail("closed");
     this.#socket.destroy();

@@ -1,4 +1,7 @@
-/** Nodes with default timings among many: strangers' datagrams, and thousands of clients. */
+/**
+ * Scenarios that put nodes with default timeouts under stress: a datagram flood, and thousands of
+ * clients.
+ */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { createEnvironment, systemNetworkDependencies } from "../../../src/client/network.ts";
@@ -15,16 +18,16 @@ import { drive } from "../drive.ts";
 import { type Bench, figure, type Scenario } from "../scenario.ts";
 
 const CLIENTS = 4_000;
-/** So many connect at a time. */
+/** The number of clients that connect concurrently. */
 const AT_ONCE = 50;
-/** Each client sends so often, and one entry at a time. */
+/** The interval at which each client sends one entry. */
 const EVERY_MS = 1_000;
 const STILL_MS = 500;
 const PATIENCE_MS = 30_000;
 
 const flooded: Scenario = {
   name: "flood",
-  about: "closed-64 while a stranger sends the leader 20,000 datagrams a second",
+  about: "closed-64 while an attacker sends the leader 20,000 datagrams per second",
   main: false,
   settings: {},
   async run(bench) {
@@ -37,22 +40,24 @@ const flooded: Scenario = {
     const { term } = await cluster.leader();
     const seconds = 5 * bench.seconds;
     const [datagrams, { figures, verified }] = await Promise.all([
-      // The load warms up first.
+      // The flood lasts one second longer than the measurement, to cover the warm-up.
       flood(leader, follower, (seconds + 1) * 1_000),
       drive(cluster, { outstanding: 64, size: 100, seconds }),
     ]);
     const elections = figure("elections", (await cluster.leader()).term - term, "");
-    const rate = figure("offered", datagrams / (seconds + 1), "/s");
+    const rate = figure("flood datagrams", datagrams / (seconds + 1), "/s");
     return { figures: [elections, rate, ...figures], verified };
   },
 };
 
-/** The figure includes the wait for each client's next turn: half a second at least. What an entry
- *  took before the pause shows whether the machine had room to spare. */
+/**
+ * Pauses the leader and measures how long it takes until every client has another acknowledgment.
+ * The result is at least half a second, because it includes each client's wait for its next send.
+ * The latency before the pause shows whether the machine had spare capacity.
+ */
 const stoodStill: Scenario = {
-  name: "stood-still",
-  about:
-    "4,000 clients send once a second; from the leader's half second to the last one's receipt",
+  name: "leader-pause",
+  about: "time to serve 4,000 clients again after the leader pauses for 500 ms",
   main: false,
   settings: { CLIENTS, EVERY_MS, STILL_MS },
   async run(bench) {
@@ -76,33 +81,40 @@ const stoodStill: Scenario = {
       await sleep(2_000 * bench.seconds);
       usualMs = median(took.slice(-CLIENTS));
       const { pid } = cluster.node((await cluster.leader()).id);
-      // By another process: the timers of this one are late among so many clients.
+      // A shell pauses and resumes the leader, because the many clients delay this process's
+      // timers.
       const script = `kill -STOP ${pid}; sleep ${STILL_MS / 1_000}; kill -CONT ${pid}`;
       const askedMs = performance.now();
       await promisify(execFile)("sh", ["-c", script]);
       goesOn = true;
-      await until("all are served", () => waiting.size === 0, PATIENCE_MS, 5);
+      await until("every client has an acknowledgment", () => waiting.size === 0, PATIENCE_MS, 5);
       return performance.now() - askedMs - STILL_MS;
     };
     const [tookMs] = await Promise.all([stall(), ...clients.map(write)]);
     if ((await cluster.mustRun(["log", "--raw"])) !== "entry\n".repeat(sent))
-      throw new Error("the log is not what was sent");
-    const figures = [figure("all served", tookMs, "ms"), figure("p50 before", usualMs, "ms")];
+      throw new Error("the log does not match the entries that were sent");
+    const figures = [
+      figure("all clients served", tookMs, "ms"),
+      figure("p50 before pause", usualMs, "ms"),
+    ];
     return { figures, verified: sent };
   },
 };
 
+/** The datagram flood scenario and the leader pause scenario. */
 export const crowds: readonly Scenario[] = [flooded, stoodStill];
 
-/** Each has its own socket and connections, and has sent an entry. They ask for nodes as ever, but
- *  hear no discovery: on one machine each question would be handed to all 4,000, and this process
- *  would do nothing else. */
+/**
+ * Connects `CLIENTS` clients, each with its own socket, and appends one entry through each client.
+ * The clients send discovery queries but receive no multicast. Otherwise every query would be
+ * delivered to all 4,000 clients, and this process would have no time for anything else.
+ */
 async function crowdOf(cluster: Cluster, { defer }: Bench): Promise<readonly RaftClient[]> {
   const { monotonicMs: now, after } = systemClock;
   const deaf = { onDatagram() {}, onInterface() {}, now, after };
   const lan = await openLan({ ...deaf, host: "127.0.0.1", port: cluster.multicastPort });
   defer(lan.close.bind(lan));
-  // It is that of all of them.
+  // All clients share the multicast socket, so closing one client must not close the socket.
   lan.close = () => Promise.resolve();
   const discovery = { ...systemDiscovery, openLan: () => Promise.resolve(lan) };
   const environment = createEnvironment(() => ({ ...systemNetworkDependencies, discovery }));

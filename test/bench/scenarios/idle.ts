@@ -3,16 +3,20 @@ import { sleep } from "../../support/e2e/wait.ts";
 import { processUse } from "../process-use.ts";
 import { figure, type Scenario } from "../scenario.ts";
 
-/** Startup work is over by then. The runtime keeps compiling hot functions for a few minutes. */
+/**
+ * The time that nodes get to finish starting. The runtime keeps compiling hot functions for a few
+ * minutes longer.
+ */
 const WARM_UP_MS = 10_000;
 /** Linux counts CPU time in steps of 10 ms, so a short period would be too coarse. */
 const PERIOD_MS = 30_000;
 
+/** The scenario that measures the CPU use of idle nodes. */
 export const idle: Scenario = {
   name: "idle",
   about: "CPU use per node, in percent of one core, of a cluster without clients",
   main: false,
-  settings: { warmUpMs: WARM_UP_MS, ttlMs: PERIOD_MS },
+  settings: { warmUpMs: WARM_UP_MS, durationMs: PERIOD_MS },
   async run(bench) {
     const { pids } = await bench.cluster();
     const cpuSeconds = (): number => pids.reduce((sum, pid) => sum + processUse(pid).cpuSeconds, 0);

@@ -1,17 +1,25 @@
-/** One cluster, one load: entries per second and latencies by how much is under way, how large the
- *  entries are and from how many clients they come. */
+/**
+ * Scenarios that measure throughput and latency for various entry sizes, numbers of clients and
+ * numbers of entries in flight.
+ */
 import type { RunningProcess } from "../../support/e2e/running-process.ts";
 import { sleep } from "../../support/e2e/wait.ts";
 import { drive, type LoadOptions, resultOf, startLoad } from "../drive.ts";
 import { figure, type Scenario } from "../scenario.ts";
 
-/** What a cluster does before it is measured: the runtime compiles the nodes' code as it runs, and
- *  until they have taken some 500,000 entries they become faster (84,000, 110,000, 137,000 a second
- *  in the first three loads of 3 s, and no more after that). */
+/**
+ * The load that warms up a new cluster. The runtime compiles code as it runs, so nodes keep getting
+ * faster for about 500,000 entries. Three consecutive loads of 3 seconds reached 84,000, 110,000
+ * and 137,000 entries per second, and later loads were no faster.
+ */
 const FIRST_LOAD = { outstanding: 1_000, size: 100, seconds: 4 } as const;
-/** Of any whole number of half seconds, whenever they begin, each load has half. */
+/**
+ * The time for which each of two alternating loads runs. With this value, each load gets exactly
+ * half of any multiple of 500 ms, regardless of when the measurement starts.
+ */
 const TURN_MS = 250;
 
+/** The throughput and latency scenarios. */
 export const loads: readonly Scenario[] = [
   closed("closed-1", 1, 100, true),
   closed("closed-64", 64, 100, true),
@@ -19,13 +27,13 @@ export const loads: readonly Scenario[] = [
   closed("closed-10000", 10_000, 100, true),
   scenario(
     "clients-1000",
-    "1,000 sessions, one entry of 100 B outstanding each",
+    "1,000 sessions, each with one entry of 100 B in flight",
     { clients: 1_000, outstanding: 1_000, size: 100 },
     true,
   ),
   scenario(
     "open-5000",
-    "5,000 entries of 100 B a second; latencies from when each was due",
+    "5,000 entries of 100 B per second, sent on a fixed schedule",
     { rate: 5_000, size: 100 },
     false,
   ),
@@ -38,7 +46,7 @@ export const loads: readonly Scenario[] = [
   ...[1, 64, 1_000].map((outstanding) =>
     scenario(
       `mtu-1200-${outstanding}`,
-      `closed-${outstanding} with datagrams of 1,200 bytes between nodes, as between machines`,
+      `closed-${outstanding} with datagrams of 1,200 bytes between nodes, as on a LAN`,
       { outstanding, size: 100 },
       false,
       ["--mtu", "1200"],
@@ -51,7 +59,7 @@ export const loads: readonly Scenario[] = [
 function closed(name: string, outstanding: number, size: number, main: boolean): Scenario {
   const power = Math.floor(Math.log2(size) / 10);
   const bytes = `${size / 1_024 ** power} ${["B", "KiB", "MiB"][power]}`;
-  const about = `${outstanding.toLocaleString("en")} of ${bytes} outstanding`;
+  const about = `entries of ${bytes}, ${outstanding.toLocaleString("en")} in flight`;
   return scenario(name, about, { outstanding, size }, main);
 }
 
@@ -76,10 +84,13 @@ function scenario(
   };
 }
 
-/** A shared machine changes its speed within seconds, by more than two builds differ. So both
- *  clusters run, and their loads take turns. */
+/**
+ * Creates a scenario that compares two builds by running both clusters and alternating between
+ * their loads. Consecutive runs are less precise, because the speed of a shared machine varies
+ * within seconds by more than the builds differ.
+ */
 function alternating(name: string, args: readonly string[]): Scenario {
-  const about = "how many times the entries of --before this build takes, their loads alternating";
+  const about = "throughput relative to --before, alternating between the two builds";
   const run: Scenario["run"] = async (bench, round) => {
     const own = await bench.cluster({ args });
     const pair = [own, await bench.cluster({ args, executable: bench.before })];
@@ -93,7 +104,7 @@ function alternating(name: string, args: readonly string[]): Scenario {
       const [results] = await Promise.all([Promise.all(running.map(resultOf)), alternate(running)]);
       if (pair[0] !== own) results.reverse();
       const [ours = NaN, theirs = NaN] = results.map((one) => one.figures[0]?.value);
-      figures.push(figure(`${outstanding} outstanding`, ours / theirs, "times"));
+      figures.push(figure(`${outstanding} in flight`, ours / theirs, "times"));
       for (const result of results) verified += result.verified;
     }
     return { figures, verified };
@@ -101,7 +112,7 @@ function alternating(name: string, args: readonly string[]): Scenario {
   return { name, about, main: false, settings: { args, TURN_MS }, run };
 }
 
-/** Lets one process run at a time, until all have ended. */
+/** Pauses and resumes the processes so that only one runs at a time, until all have exited. */
 async function alternate(all: readonly RunningProcess[]): Promise<void> {
   const startMs = performance.now();
   for (let turn = 0; all.some(({ isRunning }) => isRunning); turn++) {

@@ -1,6 +1,7 @@
-/** Logs that are there already: how fast one is read, by `raft log` and by a follower that holds
- *  none of it, at rest or while clients load the leader; and how fast all nodes start again over
- *  one. */
+/**
+ * Scenarios with a large existing log. They measure how fast `raft log` reads it, how fast an empty
+ * follower catches up with and without client load, and how fast the cluster restarts.
+ */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { until } from "../../support/e2e/wait.ts";
@@ -13,7 +14,7 @@ const SHORT = 1_000_000;
 const LONG = 10_000_000;
 const ENTRY_BYTES = 100;
 const OUTSTANDING = 64;
-/** What makes a log quickly. */
+/** The number of entries in flight while the log is being filled, chosen for high throughput. */
 const FILL_OUTSTANDING = 2_000;
 const FILL_SECONDS_MAX = 3_600;
 const CATCH_UP_MAX_MS = 300_000;
@@ -22,15 +23,19 @@ const FIRST_ENTRY_MAX_MS = 60_000;
 
 const megabytes = (entries: number) => (entries * ENTRY_BYTES) / 1e6;
 
+/** The scenarios for reading, catching up and restarting with a large log. */
 export const longLogs: readonly Scenario[] = [
   {
     name: "read",
-    about: "100 MB of log: raft log --raw and --json, then an empty follower, at rest",
+    about: "speed of raft log and of follower catch-up with a 100 MB log and no load",
     main: true,
     settings: { entries: SHORT, size: ENTRY_BYTES },
     async run(bench) {
       const { cluster, fill, away } = await filledWithout(bench, SHORT);
-      /** The whole process, which nobody's reading holds up, s. */
+      /**
+       * Returns how many seconds `raft log` takes. Its output is discarded, so that no reader slows
+       * it down.
+       */
       const readWhole = async (form: string): Promise<number> => {
         const startedMs = performance.now();
         const log = spawn(cluster.executable, ["log", form], { env: cluster.env, stdio: "ignore" });
@@ -53,8 +58,8 @@ export const longLogs: readonly Scenario[] = [
     name: mtu === null ? "catch-up" : `catch-up-${mtu}`,
     about:
       mtu === null
-        ? "an empty follower over 1 GB of log, 64 outstanding beside it"
-        : "the same with datagrams of 1,200 bytes",
+        ? "an empty follower catches up on 1 GB while 64 entries are in flight"
+        : "catch-up with datagrams of 1,200 bytes",
     main: false,
     settings: { entries: LONG, size: ENTRY_BYTES },
     async run(bench: Bench) {
@@ -67,8 +72,12 @@ export const longLogs: readonly Scenario[] = [
       const during = await end();
       return {
         figures: [
-          figure("caught up", caughtUp, "MB/s"),
-          figure("kept", (100 * during.entriesPerSecond) / before.entriesPerSecond, "%"),
+          figure("catch-up", caughtUp, "MB/s"),
+          figure(
+            "relative throughput",
+            (100 * during.entriesPerSecond) / before.entriesPerSecond,
+            "%",
+          ),
           figure("entries before", before.entriesPerSecond, "/s"),
           figure("p50 before", before.p50Us / 1_000, "ms"),
           figure("p99 before", before.p99Us / 1_000, "ms"),
@@ -81,7 +90,7 @@ export const longLogs: readonly Scenario[] = [
   })),
   {
     name: "restart",
-    about: "three nodes over 10,000,000 entries: from their start to the first entry taken",
+    about: "time from restarting three nodes with 10,000,000 entries to the first append",
     main: false,
     settings: { entries: LONG, size: ENTRY_BYTES },
     async run(bench) {
@@ -90,7 +99,10 @@ export const longLogs: readonly Scenario[] = [
       const most = (key: "rssBytes" | "rssPeakBytes") =>
         Math.max(...cluster.pids.map((pid) => processUse(pid)[key])) / 1e6;
       const [memory, atMost] = [most("rssBytes"), most("rssPeakBytes")];
-      /** From the start of the processes to the receipt, ms. The client is new as well. */
+      /**
+       * Restarts all nodes, and returns the milliseconds until a new client gets its first
+       * acknowledgment.
+       */
       const restart = async (how: "stop" | "kill"): Promise<number> => {
         await Promise.all(cluster.nodes.map((node) => node[how]()));
         const client = await cluster.client();
@@ -104,8 +116,8 @@ export const longLogs: readonly Scenario[] = [
           figure("after a stop", await restart("stop"), "ms"),
           figure("after kill -9", await restart("kill"), "ms"),
           figure("memory", memory, "MB"),
-          figure("memory at most", atMost, "MB"),
-          figure("memory restarted", most("rssBytes"), "MB"),
+          figure("peak memory", atMost, "MB"),
+          figure("memory after restart", most("rssBytes"), "MB"),
         ],
         verified: await fill.verify(),
       };
@@ -113,25 +125,27 @@ export const longLogs: readonly Scenario[] = [
   },
 ];
 
-/** As many entries as that, at full speed. */
+/** Appends `entries` entries as fast as possible. */
 async function filled(cluster: Cluster, entries: number): Promise<LibraryLoad> {
   const load = new LibraryLoad([await cluster.client()], ENTRY_BYTES, entries);
   await load.run(FILL_OUTSTANDING, FILL_SECONDS_MAX, 0);
   return load;
 }
 
-/** Fills the log while a follower is away. */
+/** Starts a cluster, stops one follower and then fills the log. */
 async function filledWithout(bench: Bench, entries: number, args: readonly string[] = []) {
   const cluster = await bench.cluster({ args });
   const [, away = 0] = await cluster.roles();
   await cluster.node(away).stop();
   const fill = await filled(cluster, entries);
-  bench.say(`${entries.toLocaleString("en")} entries are there`);
+  bench.say(`appended ${entries.toLocaleString("en")} entries`);
   return { cluster, fill, away };
 }
 
-/** Starts that follower again; how fast it takes over what it lacks, from a tenth of the log on,
- *  MB/s. */
+/**
+ * Restarts a stopped follower and returns its catch-up speed in MB/s. The measurement starts when
+ * the follower has a tenth of the log.
+ */
 async function catchUp(cluster: Cluster, id: number, target: number): Promise<number> {
   const client = await cluster.client();
   const reached = (index: number) => {
@@ -140,7 +154,7 @@ async function catchUp(cluster: Cluster, id: number, target: number): Promise<nu
       const at = rows.find((row) => row.id === id)?.lastIndex ?? 0;
       return at >= index && at;
     };
-    return until(`the follower has ${index}`, isThere, CATCH_UP_MAX_MS, LOOK_MS);
+    return until(`the follower reaches index ${index}`, isThere, CATCH_UP_MAX_MS, LOOK_MS);
   };
   cluster.restart(id);
   const from = await reached(target / 10);

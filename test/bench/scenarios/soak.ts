@@ -1,5 +1,7 @@
-/** A log that is written faster than it may grow: do memory, descriptors and disk stay as they are?
- *  Each load lasts ten times `--seconds`, so all of them an hour. */
+/**
+ * Checks that memory, file descriptors and disk use stay constant while the log is continuously
+ * appended to and trimmed. Each load lasts ten times `--seconds`, so the default total is one hour.
+ */
 import { readdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { sleep } from "../../support/e2e/wait.ts";
@@ -8,22 +10,31 @@ import { drive } from "../drive.ts";
 import { processUse } from "../process-use.ts";
 import { figure, type Measured, type RunResult, type Scenario } from "../scenario.ts";
 
-/** Each load reads its entries back before they are let go, while the next one writes. */
+/**
+ * The number of consecutive loads. Each load verifies its entries while the next load runs, before
+ * the retention policy trims them.
+ */
 const LOADS = 180;
-/** At which load: of an hour minutes 10 to 20, and minute 35. */
+/**
+ * The loads at which a follower stops, the follower restarts, and the leader is replaced. In a
+ * one-hour run, these are minutes 10, 20 and 35.
+ */
 const [AWAY, BACK, REPLACED] = [30, 60, 105];
 const KEPT_MB = 2_000;
-/** Flat: a process ends with no more than this of what it began with, and a disk never holds more
- *  than this of what is kept. */
+/**
+ * The allowed ratio of a process's final resource use to its initial use, and of disk use to the
+ * retention limit.
+ */
 const GROWTH_MAX = 1.25;
-/** So many loads are a beginning, or an end. */
+/** The number of loads at the start and at the end whose peak resource use is compared. */
 const SIXTH = LOADS / 6;
 
 type Use = ReturnType<typeof useOf>;
 
+/** The scenario that looks for resource leaks under an hour of load. */
 export const soak: Scenario = {
   name: "soak",
-  about: "an hour at half of the highest rate with keep 2GB; one member away, one replaced",
+  about: "one hour at half the peak rate with 2 GB retention, an outage and a replacement",
   main: false,
   settings: { LOADS, AWAY, BACK, REPLACED, KEPT_MB },
   async run({ cluster: start, seconds, signal, say }) {
@@ -34,7 +45,7 @@ export const soak: Scenario = {
       const { figures } = await drive(cluster, { outstanding, size: 100, seconds: 2 * seconds });
       highest = Math.max(highest, figures[0]!.value);
     }
-    // The rest of its time is its warming up.
+    // Each load lasts `10 * seconds` in total, so subtract its warm-up to get the measured time.
     const measured = Number(Math.max(10 * seconds - 1, (20 * seconds) / 3).toFixed(1));
     const load = { rate: Math.round(highest / 2), size: 100, seconds: measured };
     const loads: RunResult[] = [];
@@ -54,7 +65,7 @@ export const soak: Scenario = {
         .map((id) => useOf(cluster, id));
       uses.push(now);
       const told = now.map(
-        (use) => `${use.memory} MB, ${use.descriptors} open, disk ${use.disk} MB`,
+        (use) => `${use.memory} MB, ${use.descriptors} descriptors, disk ${use.disk} MB`,
       );
       say(`${at + 1} of ${LOADS}: ${told.join("; ")}`);
     }
@@ -63,9 +74,9 @@ export const soak: Scenario = {
     const of = (name: string) =>
       loads.map(({ figures }) => figures.find((one) => one.name === name)!.value);
     const figures = [
-      figure("highest", highest, "/s"),
-      figure("mean", of("entries").reduce((sum, rate) => sum + rate) / LOADS, "/s"),
-      figure("slowest entry", Math.max(...of("max")), "ms"),
+      figure("peak rate", highest, "/s"),
+      figure("mean rate", of("entries").reduce((sum, rate) => sum + rate) / LOADS, "/s"),
+      figure("max latency", Math.max(...of("max")), "ms"),
       ...flat(uses),
     ];
     return { figures, verified: loads.reduce((sum, { verified }) => sum + verified, 0) };
@@ -80,7 +91,7 @@ async function replaceLeader(cluster: Cluster): Promise<void> {
   await cluster.mustRun(["members", "replace", String(id)], { timeoutMs: 600_000 });
 }
 
-/** Memory and disk in MB. */
+/** Returns the memory (MB), open file descriptors and disk use (MB) of a node. */
 function useOf(cluster: Cluster, id: number) {
   const { pid } = cluster.node(id);
   const bytesOf = (name: string) =>
@@ -91,8 +102,13 @@ function useOf(cluster: Cluster, id: number) {
   return { pid, memory, descriptors, disk: Math.round(bytes / 1e6) };
 }
 
-/** `uses`: after each load. Throws where something has grown. A leader holds more than a follower,
- *  so each process is compared with itself up to the change of leader, and again from there on. */
+/**
+ * Checks that resource use did not grow, and returns the peak values. A leader uses more than a
+ * follower, so the periods before and after the leader is replaced are checked separately.
+ *
+ * @param samples - The resource use of every running node after each load.
+ * @throws If memory, file descriptors or disk use exceeded `MAX_GROWTH_FACTOR`.
+ */
 function flat(uses: readonly (readonly Use[])[]): readonly Measured[] {
   const disk = Math.max(...uses.flat().map((use) => use.disk));
   if (disk > GROWTH_MAX * KEPT_MB) throw new Error(`a node had ${disk} MB on its disk`);
@@ -105,10 +121,14 @@ function flat(uses: readonly (readonly Use[])[]): readonly Measured[] {
         if (last > GROWTH_MAX * first) throw new Error(`${what} grew from ${first} to ${last}`);
       }
     }
-    const spans = { "at first": uses.slice(0, SIXTH), "at last": uses.slice(-SIXTH), ever: uses };
+    const spans = {
+      "at start": uses.slice(0, SIXTH),
+      "at end": uses.slice(-SIXTH),
+      "at peak": uses,
+    };
     return Object.entries(spans).map(([when, some]) =>
       figure(`${what} ${when}`, most(some), what === "memory" ? "MB" : ""),
     );
   });
-  return [...compared, figure("disk at most", disk, "MB")];
+  return [...compared, figure("disk at peak", disk, "MB")];
 }

@@ -1,19 +1,25 @@
-/** What a person waits for. Only commands of the executable are used, so that two builds that speak
- *  different wires can be compared. */
+/**
+ * Measures delays that a user notices: one `raft send`, a failover and a node restart. The scenario
+ * uses only the command line, so it can compare builds with different wire protocols.
+ */
 import { sleep, until } from "../../support/e2e/wait.ts";
 import { median } from "../../support/quantile.ts";
 import { figure, type Scenario } from "../scenario.ts";
 
-/** Of each in a run; its figure is their median. */
+/** The number of times that one run measures `raft send`. The run reports the median. */
 const SENDS = 21;
+/** The number of times that one run kills and restarts the leader. */
 const KILLS = 7;
-/** Before a kill: the node that was started last has heard heartbeats. */
+/**
+ * The wait before killing the leader, which lets the most recently started node receive heartbeats.
+ */
 const QUIET_MS = 300;
 const RECEIPT_MS_MAX = 30_000;
 
+/** The scenario that measures command, failover and restart times. */
 export const waits: Scenario = {
   name: "waits",
-  about: "raft send as a process; a killed leader to the next entry; its restart as a follower",
+  about: "duration of raft send, of a failover after kill -9, and of a node restart",
   main: false,
   settings: { sends: SENDS, kills: KILLS },
   async run(bench) {
@@ -30,7 +36,12 @@ export const waits: Scenario = {
     const send = (): Promise<unknown> => {
       const receipts = sender.stdoutLines.length;
       sender.write("entry\n");
-      return until("a receipt", () => sender.stdoutLines.length > receipts, RECEIPT_MS_MAX, 1);
+      return until(
+        "the entry is acknowledged",
+        () => sender.stdoutLines.length > receipts,
+        RECEIPT_MS_MAX,
+        1,
+      );
     };
     for (let i = 0; i < KILLS; i++) {
       await sleep(QUIET_MS);
@@ -41,7 +52,7 @@ export const waits: Scenario = {
     }
     const verified = SENDS + 2 * KILLS;
     if ((await cluster.mustRun(["log", "--raw"])) !== "entry\n".repeat(verified))
-      throw new Error("the log is not what was sent");
+      throw new Error("the log does not match the entries that were sent");
     const figures = Object.entries(took).map(([name, ms]) => figure(name, median(ms), "ms"));
     return { figures, verified };
   },

@@ -1,48 +1,54 @@
-/** The latencies of a load, to three digits, and parts of measured values. */
-import { expect, it } from "vitest";
+/** Tests the latency percentiles of the benchmark, and the median and quantile helpers. */
+import { describe, expect, it } from "vitest";
 import { createLatencyHistogram, percentilesOf } from "../../../src/bench/load.ts";
 import { median, quantile } from "../../support/quantile.ts";
 
-it("percentiles are right to three digits, the largest value is kept", () => {
-  const histogram = createLatencyHistogram();
-  for (let value = 1; value <= 100_000; value++) histogram.add(value / 1_000);
-  const { p50Us, p90Us, p99Us, p999Us, maxUs } = percentilesOf(histogram);
-  for (const [found, right] of [
-    [p50Us, 50_000],
-    [p90Us, 90_000],
-    [p99Us, 99_000],
-    [p999Us, 99_900],
-    [maxUs, 100_000],
-  ] as const)
-    expect(Math.abs(found - right) / right).toBeLessThan(0.001);
-  expect(histogram.count).toBe(100_000);
+describe("percentilesOf", () => {
+  it("reports the percentiles and the maximum with an error below 0.1%", () => {
+    const histogram = createLatencyHistogram();
+    for (let value = 1; value <= 100_000; value++) histogram.add(value / 1_000);
+    const { p50Us, p90Us, p99Us, p999Us, maxUs } = percentilesOf(histogram);
+    for (const [found, right] of [
+      [p50Us, 50_000],
+      [p90Us, 90_000],
+      [p99Us, 99_000],
+      [p999Us, 99_900],
+      [maxUs, 100_000],
+    ] as const)
+      expect(Math.abs(found - right) / right).toBeLessThan(0.001);
+    expect(histogram.count).toBe(100_000);
+  });
+
+  it("reports the only recorded latency for every percentile, never a higher value", () => {
+    const histogram = createLatencyHistogram();
+    histogram.add(40.8228);
+    const { maxUs, ...others } = percentilesOf(histogram);
+    for (const value of Object.values(others)) expect(value).toBe(maxUs);
+  });
+
+  it("includes latencies below one microsecond and above one hour", () => {
+    const histogram = createLatencyHistogram();
+    histogram.add(-1);
+    histogram.add(1e9);
+    expect(histogram.count).toBe(2);
+    expect(percentilesOf(histogram).maxUs).toBeGreaterThan(3.59e9);
+  });
 });
 
-it("no percentile is above the largest value", () => {
-  const histogram = createLatencyHistogram();
-  histogram.add(40.8228);
-  const { maxUs, ...others } = percentilesOf(histogram);
-  for (const value of Object.values(others)) expect(value).toBe(maxUs);
+describe("median", () => {
+  it("returns the middle value, or the mean of the two middle values", () => {
+    expect(median([5])).toBe(5);
+    expect(median([40, 9, 100])).toBe(40);
+    expect(median([4, 1, 3, 2])).toBe(2.5);
+    expect(median([])).toBeNaN();
+  });
 });
 
-it("what is below a microsecond or above an hour is recorded all the same", () => {
-  const histogram = createLatencyHistogram();
-  histogram.add(-1);
-  histogram.add(1e9);
-  expect(histogram.count).toBe(2);
-  expect(percentilesOf(histogram).maxUs).toBeGreaterThan(3.59e9);
-});
-
-it("the median is the middle value, or the mean of the two in the middle", () => {
-  expect(median([5])).toBe(5);
-  expect(median([40, 9, 100])).toBe(40);
-  expect(median([4, 1, 3, 2])).toBe(2.5);
-  expect(median([])).toBeNaN();
-});
-
-it("a quantile lies on the line between its two neighbours", () => {
-  const values = [30, 10, 20];
-  expect([0, 0.25, 0.5, 0.9, 1].map((part) => quantile(values, part))).toEqual([
-    ...[10, 15, 20, 28, 30],
-  ]);
+describe("quantile", () => {
+  it("interpolates linearly between the two nearest values", () => {
+    const values = [30, 10, 20];
+    expect([0, 0.25, 0.5, 0.9, 1].map((part) => quantile(values, part))).toEqual([
+      ...[10, 15, 20, 28, 30],
+    ]);
+  });
 });

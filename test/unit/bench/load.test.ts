@@ -1,21 +1,24 @@
-/** The load of the benchmark, on virtual time, against a cluster that does what it is told. */
+/** Tests the load generator in virtual time against a fake cluster. */
 import { describe, expect, it } from "vitest";
 import { EntryForm } from "../../../src/bench/entries.ts";
 import { Load, type LoadTarget } from "../../../src/bench/load.ts";
 import { FakeTime } from "../../support/client/fake-time.ts";
 
 const SIZE = 40;
-/** So large that few may be under way at once. */
+/** An entry size at which the open loop's byte limit allows only 96 entries in flight. */
 const LARGE = 512 << 10;
 const LARGE_UNDER_WAY = 96;
 
-/** Acknowledges after `latencyMs`, and nothing at all while it stands still. */
+/**
+ * A cluster that acknowledges each entry after `latencyMs`. During `pause`, it holds all
+ * acknowledgments back.
+ */
 class FakeCluster implements LoadTarget {
   readonly time = new FakeTime();
   readonly log: { index: number; bytes: Uint8Array }[] = [];
   readonly latencyMs: number;
   still: { readonly fromMs: number; readonly toMs: number } | null = null;
-  /** The entry of this number fails. */
+  /** The log index from which appends fail. */
   failsAt = Infinity;
   underWay = 0;
   underWayMost = 0;
@@ -52,23 +55,23 @@ class FakeCluster implements LoadTarget {
   }
 }
 
-describe("a closed loop", () => {
-  it("keeps that many entries under way, and counts those of the measured time", async () => {
+describe("LoadGenerator.runClosedLoop", () => {
+  it("keeps the requested number of entries in flight and excludes the warm-up from the throughput", async () => {
     const cluster = new FakeCluster(2);
     const load = cluster.load();
     const figures = await cluster.time.settled(load.closed({ outstanding: 8, seconds: 1 }));
     expect(cluster.underWayMost).toBe(8);
-    // 8 entries every 2 ms; the first half of a second is no part of it.
+    // The cluster acknowledges 8 entries every 2 ms. The warm-up of half a second is not counted.
     expect(figures).toMatchObject({ seconds: 1, entries: 4_000, entriesPerSecond: 4_000 });
     expect(figures.bytesPerSecond).toBe(4_000 * SIZE);
     expect(figures.p50Us).toBeCloseTo(2_000, -1);
-    // And those under way at its end.
+    // The latencies also include the 8 entries that were in flight when the measurement ended.
     expect(figures.timed).toBe(4_008);
     expect(load.written.acknowledged).toBe(cluster.log.length);
     expect(load.written.acknowledged).toBe(6_000);
   });
 
-  it("counts a pause in full that runs over either end of the measured time", async () => {
+  it("includes a pause that overlaps the start or end of the measurement in the maximum latency", async () => {
     for (const isOpen of [false, true]) {
       const cluster = new FakeCluster(2);
       const load = cluster.load();
@@ -86,13 +89,13 @@ describe("a closed loop", () => {
       expect(last.maxUs / 1_000).toBeCloseTo(602, -1);
       const startMs = cluster.time.nowMs + 500;
       cluster.still = { fromMs: startMs - 300, toMs: startMs + 100 };
-      // A rate is measured from when an entry was due: those before the measured time are not.
+      // An open loop does not sample the entries that were due before the measurement started.
       const [first, heldMs] = [await run(), isOpen ? 100 : 402];
       expect(first.maxUs / 1_000).toBeCloseTo(heldMs, -1);
     }
   });
 
-  it("shares the entries among its sessions", async () => {
+  it("divides the entries evenly among the client sessions", async () => {
     const cluster = new FakeCluster(1);
     const shares = [0, 0, 0];
     const targets = shares.map((_, at) => ({
@@ -105,7 +108,7 @@ describe("a closed loop", () => {
     expect(Math.max(...shares)).toBe(Math.min(...shares));
   });
 
-  it("ends early when it has sent as many entries as it may", async () => {
+  it("stops early when the limit on the number of entries is reached", async () => {
     for (const isOpen of [false, true]) {
       const cluster = new FakeCluster(1);
       const load = cluster.load([cluster], SIZE, 5_000);
@@ -120,7 +123,7 @@ describe("a closed loop", () => {
     }
   });
 
-  it("ends with the first entry that fails, and says so", async () => {
+  it("stops at the first failed append and reports the error", async () => {
     const cluster = new FakeCluster(1);
     cluster.failsAt = 2_000;
     const load = cluster.load();
@@ -131,7 +134,7 @@ describe("a closed loop", () => {
     expect(await load.written.verify(cluster.read())).toMatchObject({ verified: 1_999 });
   });
 
-  it("measures nothing when it is stopped before it has warmed up", async () => {
+  it("measures nothing if the load is stopped during the warm-up", async () => {
     const cluster = new FakeCluster(1);
     const load = cluster.load();
     cluster.time.after(100, () => load.stop());
@@ -139,7 +142,7 @@ describe("a closed loop", () => {
     expect(figures).toMatchObject({ seconds: 0, entries: 0, entriesPerSecond: 0, p50Us: 0 });
   });
 
-  it("loses one latency to a pause, which is why there is an open loop", async () => {
+  it("records a cluster pause as a single slow entry, which does not affect p99", async () => {
     const cluster = new FakeCluster(1);
     cluster.still = { fromMs: 1_000, toMs: 1_200 };
     const figures = await cluster.time.settled(
@@ -150,8 +153,8 @@ describe("a closed loop", () => {
   });
 });
 
-describe("an open loop", () => {
-  it("sends at its rate", async () => {
+describe("LoadGenerator.runOpenLoop", () => {
+  it("sends entries at the requested rate", async () => {
     const cluster = new FakeCluster(2);
     const figures = await cluster.time.settled(cluster.load().open({ rate: 500, seconds: 2 }));
     expect(figures).toMatchObject({ timed: 1_000, unsent: 0 });
@@ -159,11 +162,11 @@ describe("an open loop", () => {
     expect(figures.p999Us).toBeCloseTo(2_000, -1);
   });
 
-  it("counts a pause of 200 ms for everything that was due in it", async () => {
+  it("adds a 200 ms cluster pause to the latency of every entry that was due during the pause", async () => {
     const cluster = new FakeCluster(1);
     cluster.still = { fromMs: 1_000, toMs: 1_200 };
     const figures = await cluster.time.settled(cluster.load().open({ rate: 1_000, seconds: 1 }));
-    // 200 of 1,000 entries were due while it stood still, waiting from 200 ms down to 1.
+    // Of the 1,000 entries, 200 were due during the pause and waited between 1 and 200 ms.
     expect(figures.timed).toBe(1_000);
     expect(figures.maxUs).toBeGreaterThan(199_000);
     expect(figures.p99Us).toBeGreaterThan(185_000);
@@ -171,23 +174,23 @@ describe("an open loop", () => {
     expect(figures.p50Us).toBeLessThan(1_100);
   });
 
-  it("counts what it could not send because too much was under way", async () => {
+  it("samples the latency of entries that were never sent because too many were in flight", async () => {
     const cluster = new FakeCluster(1);
     cluster.still = { fromMs: 1_000, toMs: 61_000 };
     const load = cluster.load([cluster], LARGE);
     cluster.time.after(3_000, () => load.stop());
     const figures = await cluster.time.settled(load.open({ rate: 200, seconds: 4 }), 100_000);
     expect(cluster.underWayMost).toBe(LARGE_UNDER_WAY);
-    // Due in the two measured seconds: all of it is in the percentiles, sent or not.
+    // All 400 entries that were due in the two measured seconds are sampled, even the unsent ones.
     expect(figures).toMatchObject({ seconds: 2, timed: 400, unsent: 400 - LARGE_UNDER_WAY });
     expect(figures.p50Us).toBeGreaterThan(990_000);
   });
 
-  it("gives up what is due when it has fallen behind by as long as it measures", async () => {
+  it("abandons overdue entries once the load has overrun by the duration of the measurement", async () => {
     const cluster = new FakeCluster(500);
     const load = cluster.load([cluster], LARGE);
     const figures = await cluster.time.settled(load.open({ rate: 1_000, seconds: 2 }), 100_000);
-    // 96 every half second, for five seconds, and then the answers to the last of them.
+    // The loop sends 96 entries every half second for five seconds, and abandons the rest.
     expect(figures).toMatchObject({ seconds: 2, timed: 2_000, entriesPerSecond: 192 });
     expect(figures.unsent).toBe(3_000 - 10 * LARGE_UNDER_WAY);
     expect(figures.maxUs).toBeGreaterThan(3_000_000);

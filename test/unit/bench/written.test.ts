@@ -1,4 +1,6 @@
-/** What a load was told, held against logs that are as they should be, and against others. */
+/**
+ * Tests the format of benchmark entries, and their verification against correct and incorrect logs.
+ */
 import { describe, expect, it } from "vitest";
 import { EntryForm, runName, Written } from "../../../src/bench/entries.ts";
 
@@ -10,7 +12,7 @@ interface Place {
   bytes: Uint8Array;
 }
 
-/** So many entries, acknowledged from `first` on; the log as it should be. */
+/** Returns a tracker with `count` entries acknowledged from index `first`, and the matching log. */
 function written(count = COUNT, first = 11): { all: Written; log: Place[] } {
   const all = new Written(FORM);
   const log = Array.from({ length: count }, (_, at) => {
@@ -28,20 +30,20 @@ async function verdict(all: Written, log: readonly Place[]) {
   return all.verify(read());
 }
 
-describe("a log that holds what was acknowledged", () => {
-  it("is found right", async () => {
+describe("EntryTracker.verify with a correct log", () => {
+  it("verifies every acknowledged entry and reports no problems", async () => {
     const { all, log } = written();
     expect(await verdict(all, log)).toEqual({ verified: COUNT, problems: [], problemCount: 0 });
   });
 
-  it("may hold entries of others, also of another load", async () => {
+  it("ignores entries from other clients and other benchmark runs", async () => {
     const { all, log } = written();
     const others = [new TextEncoder().encode("hello"), new EntryForm("zzzzz", 30).blank()];
     const more = others.map((bytes, at) => ({ index: 111 + at, bytes }));
     expect(await verdict(all, [...log, ...more])).toMatchObject({ verified: COUNT, problems: [] });
   });
 
-  it("may hold an entry once that was never acknowledged", async () => {
+  it("allows an unacknowledged entry to be absent or present once, but not twice", async () => {
     const { all, log } = written();
     const open = { index: 111, bytes: FORM.blank() };
     all.next(open.bytes);
@@ -54,37 +56,37 @@ describe("a log that holds what was acknowledged", () => {
   });
 });
 
-describe("a log is found wrong when an acknowledged entry", () => {
-  const spoilt: [what: string, spoil: (log: Place[]) => Place[], problem: string][] = [
+describe("EntryTracker.verify with an incorrect log", () => {
+  const spoilt: [title: string, corrupt: (log: Place[]) => Place[], problem: string][] = [
     [
-      "is missing",
+      "reports an acknowledged entry that is missing",
       (log) => log.toSpliced(40, 1),
       "Benchmark entry 40 was acknowledged at index 51, but is not in the log.",
     ],
     [
-      "is there twice",
+      "reports an entry that appears twice",
       (log) => [...log, { index: 111, bytes: FORM.blank() }],
       "Benchmark entry 0 is in the log twice, at index 11 and at index 111.",
     ],
     [
-      "has moved",
+      "reports an entry that is not at its acknowledged index",
       (log) => log.map((place, at) => (at === 7 ? { ...place, index: 118 } : place)),
       "Benchmark entry 7 is at index 118, but was acknowledged at index 18.",
     ],
     [
-      "has other bytes",
+      "reports an entry whose content has changed",
       (log) =>
         log.map((place, at) => (at === 7 ? { ...place, bytes: changed(place.bytes) } : place)),
       "Benchmark entry 7 at index 18 is corrupt.",
     ],
     [
-      "is cut short",
+      "reports a truncated entry",
       (log) =>
         log.map((place, at) => (at === 7 ? { ...place, bytes: place.bytes.slice(0, 29) } : place)),
       "Benchmark entry 7 at index 18 is corrupt.",
     ],
     [
-      "has become one that was never sent",
+      "reports an entry that was never sent",
       (log) => {
         const bytes = FORM.blank();
         FORM.number(bytes, 1_000);
@@ -101,21 +103,23 @@ describe("a log is found wrong when an acknowledged entry", () => {
     expect(verified).toBeGreaterThanOrEqual(COUNT - 1);
   });
 
-  it("is missing with many others, of which a few are told", async () => {
+  it("counts all problems but describes only the first five", async () => {
     const { all } = written();
     const { problems, problemCount, verified } = await verdict(all, []);
     expect([problems.length, problemCount, verified]).toEqual([5, COUNT, 0]);
   });
 });
 
-it("more entries than one piece of its memory holds are told apart", async () => {
-  const { all, log } = written(70_000, 7);
-  expect(await verdict(all, log)).toMatchObject({ verified: 70_000, problemCount: 0 });
-  expect(await verdict(all, log.toSpliced(69_000, 1))).toMatchObject({ problemCount: 1 });
+describe("EntryTracker", () => {
+  it("tracks more entries than fit in one 65,536-entry chunk of its index table", async () => {
+    const { all, log } = written(70_000, 7);
+    expect(await verdict(all, log)).toMatchObject({ verified: 70_000, problemCount: 0 });
+    expect(await verdict(all, log.toSpliced(69_000, 1))).toMatchObject({ problemCount: 1 });
+  });
 });
 
-describe("an entry", () => {
-  it("tells its number, whatever it is", () => {
+describe("EntryFormat", () => {
+  it("writes and reads back sequence numbers of up to ten digits", () => {
     const form = new EntryForm("00000", 16);
     const entry = form.blank();
     for (const number of [0, 1, 9, 10, 4_711, 2 ** 31, 2 ** 32 + 5, 9_999_999_999]) {
@@ -125,7 +129,7 @@ describe("an entry", () => {
     }
   });
 
-  it("is nobody's whose mark, run or digits differ", () => {
+  it("does not recognize an entry with a wrong marker, run ID or digit, or a short entry", () => {
     const entry = FORM.blank();
     for (let at = 0; at < 16; at++) {
       const bytes = entry.slice();
@@ -134,8 +138,10 @@ describe("an entry", () => {
     }
     expect(FORM.numberOf(entry.slice(0, 15))).toBe(null);
   });
+});
 
-  it("belongs to a run whose name is made of any bytes", () => {
+describe("createRunId", () => {
+  it("maps arbitrary bytes to five letters and digits", () => {
     expect(runName(Uint8Array.of(0, 31, 32, 255, 7))).toBe("0z0z7");
   });
 });
