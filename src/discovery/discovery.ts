@@ -239,9 +239,7 @@ export class Discovery {
       problems: [
         ...(problem === null ? [] : [problem]),
         ...this.#specifiedPeers.problems,
-        ...unresolved.map(
-          ([name]) => `cannot resolve the --peers host "${name}" to an IPv4 address`,
-        ),
+        ...unresolved.map(([name]) => `cannot resolve the peer "${name}" to an IPv4 address`),
       ],
     };
   }

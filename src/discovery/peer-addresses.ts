@@ -20,11 +20,9 @@ export function parsePeers(texts: readonly string[]): {
 } {
   const peers = texts.flatMap((text) => parsePeer(text) ?? []);
   const invalid = texts.filter((text) => parsePeer(text) === null);
-  const problems = invalid.map(
-    (text) => `invalid --peers value "${text}": expected ${PEER_SYNTAX}`,
-  );
+  const problems = invalid.map((text) => `invalid peer "${text}": expected ${PEER_SYNTAX}`);
   if (peers.length > MAX_PEERS)
-    problems.push(`--peers lists ${peers.length} hosts, but only the first ${MAX_PEERS} are used`);
+    problems.push(`${peers.length} peers are specified, but only the first ${MAX_PEERS} are used`);
   return { peers: peers.slice(0, MAX_PEERS), problems };
 }
 

@@ -142,12 +142,7 @@ describe("the advice that client commands print", () => {
   });
 
   it("reports a --peers host name that cannot be resolved", () =>
-    expectAdvice(
-      createFixture(),
-      /annot resolve the --peers host "nosuchhost"/,
-      "--peers",
-      "nosuchhost",
-    ));
+    expectAdvice(createFixture(), /annot resolve the peer "nosuchhost"/, "--peers", "nosuchhost"));
 
   it("suggests a longer --timeout if the timeout was too short for any response", () =>
     expectAdvice(createFixture(), /To wait longer.*:\n +\S+ .*--timeout 2s/, "--timeout", "5ms"));

@@ -34,9 +34,7 @@ describe.skipIf(noLanReason !== null)("host names in --peers", () => {
       first.up(1, "--size", "2", "--peers", "lab-02"),
       second.up(2, "--size", "2", "--peers", "lab-01"),
     ];
-    await Promise.all(
-      nodes.map((node) => node.waitForLine(/cannot resolve the --peers host "lab-0/)),
-    );
+    await Promise.all(nodes.map((node) => node.waitForLine(/cannot resolve the peer "lab-0/)));
     for (const machine of [first, second])
       machine.setHostNames({ "lab-01": first.address, "lab-02": second.address });
     await Promise.all(nodes.map((node) => node.ready()));

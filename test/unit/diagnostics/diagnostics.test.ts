@@ -68,7 +68,7 @@ const EXAMPLES: readonly Diagnostic[] = [
   { type: "key mismatch", host, cause: "no remote key" },
   { type: "key mismatch", host, cause: "client key rejected" },
   { type: "multicast blocked", interface: "10.0.0.7", suggestedHost: null },
-  { type: "discovery failed", text: 'cannot resolve the --peers host "lab-8" to an IPv4 address' },
+  { type: "discovery failed", text: 'cannot resolve the peer "lab-8" to an IPv4 address' },
   { type: "peer blocked", reachableFrom: 2, blockedId: 3 },
   { type: "not bootstrapped", ids: [2, 3] },
   {

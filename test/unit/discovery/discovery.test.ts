@@ -131,9 +131,9 @@ describe("Discovery with --peers and remembered addresses", () => {
     expect(reported[0]).toEqual(remembered[0]);
     expect(reported.at(-1)).toEqual({ host: "10.0.0.7", port: 7_409 });
     const unresolved = (name: string): string =>
-      `cannot resolve the --peers host "${name}" to an IPv4 address`;
+      `cannot resolve the peer "${name}" to an IPv4 address`;
     expect(discovery.report().problems).toEqual([
-      expect.stringContaining('invalid --peers value "a b": expected HOST'),
+      expect.stringContaining('invalid peer "a b": expected HOST'),
       unresolved("lab-08"),
       unresolved("nowhere"),
     ]);
