@@ -41,7 +41,7 @@ describe("key file", () => {
       // Beacons carry a tag that identifies the sender's key. During a rotation, processes with the
       // previous key or with both keys must recognize that tag. A client key file omits the
       // previous key.
-      expect([previous, both].map((value) => hasKeyTag(value, keyTagOf(both)))).toEqual([
+      expect([previous, both].map((candidate) => hasKeyTag(candidate, keyTagOf(both)))).toEqual([
         true,
         true,
       ]);

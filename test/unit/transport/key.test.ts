@@ -20,16 +20,16 @@ describe("key derivation", () => {
 
   it("produces different session keys if any one input changes", () => {
     const inputs = [1, 2, 3, 4, 5].map((byte) => new Uint8Array(32).fill(byte));
-    const keysOf = ([role, value, other, responderKey, cleartext]: readonly Uint8Array[]) =>
-      deriveSessionKeys(role!, [value!, other!], [responderKey!, cleartext!]);
+    const keysOf = ([role, ee, es, responderKey, cleartext]: readonly Uint8Array[]) =>
+      deriveSessionKeys(role!, [ee!, es!], [responderKey!, cleartext!]);
     const changed = inputs.map((_, i) => inputs.with(i, new Uint8Array(32).fill(9)));
-    const all = [inputs, ...changed].flatMap(keysOf).map((value) => toHex(value.export()));
+    const all = [inputs, ...changed].flatMap(keysOf).map((key) => toHex(key.export()));
     expect(new Set(all).size).toBe(12);
   });
 
   it("returns no shared secret for an all-zero or other low-order public key", () => {
-    const value = new Uint8Array(32).with(0, 1);
-    for (const point of [new Uint8Array(32), value])
+    const lowOrderPoint = new Uint8Array(32).with(0, 1);
+    for (const point of [new Uint8Array(32), lowOrderPoint])
       expect(sharedSecret(keyPairFrom(new Uint8Array(32).fill(7)), point)).toBeNull();
   });
 });
