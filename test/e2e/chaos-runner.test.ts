@@ -174,14 +174,14 @@ describe("the simulator script", () => {
 });
 
 describe("check-history", () => {
-  /** The lines of the example history in test/README.md. */
-  const exampleHistory = readFileSync(join(root, "test/README.md"), "utf8").match(
+  /** The lines of the example history in the simulator's README. */
+  const exampleHistory = readFileSync(join(root, "test/support/simulator/README.md"), "utf8").match(
     /(?<=^ {4}){"kind":.*$/gm,
   )!;
 
   it.each([
     [
-      "accepts the example history in test/README.md",
+      "accepts the example history in the simulator's README",
       exampleHistory,
       0,
       "the history is linearizable, and no entry is lost or duplicated",
