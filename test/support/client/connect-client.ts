@@ -37,7 +37,7 @@ export async function createClientWithEntry(entry: string): ReturnType<typeof cr
  */
 export async function createClientWithEntries(count: number): ReturnType<typeof createClient> {
   const { cluster, client } = await createClient();
-  for (let at = 0; at < count; at++) await cluster.time.settled(client.send(`e${at}`));
+  for (let i = 0; i < count; i++) await cluster.time.settled(client.send(`e${i}`));
   cluster.requests.length = 0;
   return { cluster, client };
 }
@@ -46,8 +46,8 @@ export async function createClientWithEntries(count: number): ReturnType<typeof 
  * Creates a client for an existing fake cluster. The new client replaces any earlier client as the
  * receiver of the cluster's events.
  */
-export function connectClient({ environment: world }: FakeCluster): Promise<RaftClient> {
-  return RaftClient.connect({ key: KEY, userHost: "ana@lab-07" }, world);
+export function connectClient({ environment }: FakeCluster): Promise<RaftClient> {
+  return RaftClient.connect({ key: KEY, userHost: "ana@lab-07" }, environment);
 }
 
 /**

@@ -72,7 +72,7 @@ interface FakeNode {
  * Chooses a node's response to a request. Returns "drop" to send no response, or undefined to let
  * the node handle the request normally.
  */
-type Script<R = Request> = (request: R, hops: number) => Response | "silence" | undefined;
+type Script<R = Request> = (request: R, hops: number) => Response | "drop" | undefined;
 
 /** A group of fake nodes and the network that connects them to a client. */
 export class FakeCluster {
@@ -165,7 +165,7 @@ export class FakeCluster {
    * @param evictedUpTo - The index up to which the cluster has evicted sessions.
    */
   evictSession(clientId: string, evictedUpTo: number): void {
-    for (let at = 0; at < 20; at++) this.log.appendNoop();
+    for (let count = 0; count < 20; count++) this.log.appendNoop();
     this.log.commitIndex = this.log.lastIndex;
     this.log.evictedSessions.add(clientId);
     this.log.evictedUpTo = evictedUpTo;
@@ -174,9 +174,9 @@ export class FakeCluster {
   /**
    * Makes all nodes reject reads that start before `firstIndex`, as if the log had been trimmed.
    */
-  trim(first: number): void {
-    this.answer("read", ({ from }) =>
-      from < first ? rejectionOf("trimmed", "", { number: first }) : undefined,
+  trim(firstIndex: number): void {
+    this.intercept("read", ({ from }) =>
+      from < firstIndex ? rejectionOf("trimmed", "", { number: firstIndex }) : undefined,
     );
   }
 
@@ -186,17 +186,17 @@ export class FakeCluster {
    *
    * @param id - The node whose responses change, or 0 for all nodes.
    */
-  answer<T extends Request["type"]>(
+  intercept<T extends Request["type"]>(
     type: T,
     script: Script<Extract<Request, { type: T }>>,
     id = 0,
   ): void {
     for (const node of id === 0 ? this.nodes.values() : [this.node(id)]) {
-      const before = node.script;
+      const previousScript = node.script;
       const hasType = (request: Request): request is Extract<Request, { type: T }> =>
         request.type === type;
       node.script = (request, hops) =>
-        (hasType(request) ? script(request, hops) : undefined) ?? before?.(request, hops);
+        (hasType(request) ? script(request, hops) : undefined) ?? previousScript?.(request, hops);
     }
   }
 
@@ -217,7 +217,7 @@ export class FakeCluster {
   pushLeaderHint(id: number): void {
     const node = this.node(id);
     const connection = this.#connectionTo(id);
-    if (connection === undefined) throw new Error(`node ${id} is not met`);
+    if (connection === undefined) throw new Error(`node ${id} is not connected to the client`);
     const body = encodeResponse(this.#leaderResponse(node));
     const frame = { type: "response", requestId: 0, body } as const;
     this.#listener?.onFrame(connection, frame, this.time.nowMs);
@@ -338,8 +338,9 @@ export class FakeCluster {
 
   #completeHandshake(node: FakeNode): void {
     if (!node.alive || !node.receivesFromClient || !node.reachesClient) return;
-    const known = this.#connectionTo(node.id);
-    if (known?.remote.kind === "node" && known.remote.identity.bootId === bootIdOf(node)) return;
+    const existing = this.#connectionTo(node.id);
+    if (existing?.remote.kind === "node" && existing.remote.identity.bootId === bootIdOf(node))
+      return;
     const hello = helloOf(node);
     const { incarnation, bootId } = hello;
     const connection: Connection = {
@@ -353,7 +354,7 @@ export class FakeCluster {
       lastContactMs: this.time.nowMs,
       unansweredSinceMs: Infinity,
     };
-    this.connections = [...this.connections.filter((other) => other !== known), connection];
+    this.connections = [...this.connections.filter((other) => other !== existing), connection];
     this.#listener?.onConnected(connection);
   }
 
@@ -386,9 +387,13 @@ export class FakeCluster {
     // Save the current listener, because a second client that uses the same request IDs may connect
     // before the response arrives.
     const listener = this.#listener;
-    const answer = (response: Response): void => {
+    const respond = (response: Response): void => {
       const body = encodeResponse(response);
-      for (let copy = this.#random() < this.duplication ? 2 : 1; copy > 0; copy--) {
+      for (
+        let deliveries = this.#random() < this.duplication ? 2 : 1;
+        deliveries > 0;
+        deliveries--
+      ) {
         this.#deliver(() => {
           if (!node.alive || !node.reachesClient) return;
           Object.assign(connection, {
@@ -401,42 +406,42 @@ export class FakeCluster {
       }
     };
     const scripted = node.script?.(request, frame.hops);
-    if (scripted === "silence") return;
-    if (scripted !== undefined) return answer(scripted);
-    this.#handleRequest(node, request, frame.hops, answer);
+    if (scripted === "drop") return;
+    if (scripted !== undefined) return respond(scripted);
+    this.#handleRequest(node, request, frame.hops, respond);
   }
 
   #handleRequest(
     node: FakeNode,
     request: Request,
     hops: number,
-    answer: (response: Response) => void,
+    respond: (response: Response) => void,
   ): void {
     const isLeader = this.leader === node.id;
     switch (request.type) {
       case "leader":
-        return answer(this.#leaderResponse(node));
+        return respond(this.#leaderResponse(node));
       case "status":
-        return answer({ type: "status", report: this.report(node) });
+        return respond({ type: "status", report: this.report(node) });
       case "append":
-        if (isLeader) return this.#handleAppend(request, answer);
+        if (isLeader) return this.#handleAppend(request, respond);
         if (hops > 0 && this.leader !== null) {
           const leader = this.leader;
           return void this.time.after(
             this.latencyMs,
-            () => this.leader === leader && this.#handleAppend(request, answer),
+            () => this.leader === leader && this.#handleAppend(request, respond),
           );
         }
-        return answer(rejectionOf(node.leader === null ? "no leader" : "not leader", "", node));
+        return respond(rejectionOf(node.leader === null ? "no leader" : "not leader", "", node));
       case "read":
-        return this.#handleRead(node, request, answer);
+        return this.#handleRead(node, request, respond);
       case "stop":
         if (request.bootId !== bootIdOf(node))
-          return answer(rejectionOf("outdated", "that process has ended already"));
-        answer({ type: "done", text: "stopping", configuration: null });
+          return respond(rejectionOf("outdated", "that process has ended already"));
+        respond({ type: "done", text: "stopping", configuration: null });
         return void this.time.after(2, () => this.kill(node.id));
       default:
-        return answer(rejectionOf("bad request", "not scripted"));
+        return respond(rejectionOf("bad request", "not scripted"));
     }
   }
 
@@ -450,9 +455,9 @@ export class FakeCluster {
     };
   }
 
-  #handleAppend(request: AppendRequest, answer: (response: Response) => void): void {
+  #handleAppend(request: AppendRequest, respond: (response: Response) => void): void {
     const respondWithLeader = (response: Response): void =>
-      answer(response.type === "rejected" ? { ...response, leader: this.#leaderHint } : response);
+      respond(response.type === "rejected" ? { ...response, leader: this.#leaderHint } : response);
     this.#queue.handleRequest(request, respondWithLeader, this.time.nowMs);
     this.#scheduleCommit();
     const dueMs = this.#queue.nextDeadlineMs();
@@ -478,18 +483,18 @@ export class FakeCluster {
   #handleRead(
     node: FakeNode,
     request: ReadRequest,
-    answer: (response: Response) => void,
+    respond: (response: Response) => void,
     untilMs = this.time.nowMs + request.waitMs,
   ): void {
     if (!node.alive) return;
     if (this.leader === null && request.consistency === "linearizable") {
-      return answer(rejectionOf("no leader"));
+      return respond(rejectionOf("no leader"));
     }
     const commitLag = request.consistency === "stale" ? node.commitLag : 0;
     const commitIndex = Math.max(0, this.log.commitIndex - commitLag);
     const { from } = request;
     if (from > commitIndex && this.time.nowMs < untilMs) {
-      return void this.time.after(5, () => this.#handleRead(node, request, answer, untilMs));
+      return void this.time.after(5, () => this.#handleRead(node, request, respond, untilMs));
     }
     const headers = this.log.headers
       .filter((header) => header.lastIndex >= from && header.lastIndex <= commitIndex)
@@ -503,7 +508,7 @@ export class FakeCluster {
       records.push(record);
     }
     const bytes = Uint8Array.from(records.flatMap((record) => [...record]));
-    answer({
+    respond({
       type: "records",
       bytes,
       firstIndex: headers[0]?.firstIndex ?? from,

@@ -54,7 +54,7 @@ export class FakeTime extends Scheduler {
     const markSettled = (): void => void (done = true);
     promise.then(markSettled, markSettled);
     await this.run(ms, () => done);
-    if (!done) throw new Error(`nothing settled within ${ms} virtual ms`);
+    if (!done) throw new Error(`the promise is still pending after ${ms} ms of virtual time`);
     return promise;
   }
 }

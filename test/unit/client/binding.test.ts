@@ -1,4 +1,4 @@
-/** A client uses one cluster ID only. Scripted nodes on virtual time. */
+/** Tests that a client binds to one cluster ID and never switches to another cluster. */
 
 import { describe, expect, it } from "vitest";
 import type { BootstrapRecord } from "../../../src/base/types.ts";
@@ -18,7 +18,7 @@ const NEW_CLUSTER_ID = "77".repeat(16);
 const REPLACED = { code: "CLUSTER_REPLACED" };
 const HOLDER = { holderId: "ab".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
 
-/** Stops all nodes and starts those with the given IDs as another cluster. */
+/** Stops all nodes, and restarts the nodes with the given IDs as a new cluster. */
 function replaceCluster(cluster: FakeCluster, ids: readonly [number, ...number[]]): void {
   for (const id of cluster.nodes.keys()) cluster.kill(id);
   for (const id of ids) Object.assign(cluster.node(id), { alive: true, clusterId: NEW_CLUSTER_ID });
@@ -26,7 +26,7 @@ function replaceCluster(cluster: FakeCluster, ids: readonly [number, ...number[]
   cluster.requests.length = 0;
 }
 
-/** The requests that nodes received, apart from those that only ask for their state. */
+/** Returns the types of the requests that the nodes received, except leader and status queries. */
 function nonQueryRequestTypes({ requests }: FakeCluster): readonly string[] {
   return requests
     .map(({ request }) => request.type)
@@ -36,34 +36,37 @@ function nonQueryRequestTypes({ requests }: FakeCluster): readonly string[] {
 const CALLS: Readonly<Record<string, (client: RaftClient) => Promise<unknown>>> = {
   log: (client) => client.log().next(),
   "stale log": (client) => client.log({ stale: true }).next(),
-  "log at a node": (client) => client.log({ node: 1 }).next(),
+  "log on a given node": (client) => client.log({ node: 1 }).next(),
   records: (client) => client.records().next(),
   follow: (client) => client.follow({ from: 50 }).next(),
   status: (client) => client.status(),
   leader: (client) => client.leader({ wait: true }),
   members: (client) => client.members(),
   removeMember: (client) => client.removeMember(2),
-  transfer: (client) => client.transferLeadership(),
-  stop: (client) => client.stopNode(1),
-  keep: (client) => client.setRetention({ bytes: 1e6, ageMs: null }),
-  claim: (client) => client.acquire("vip", "lock", HOLDER),
-  holds: (client) => client.renew("vip", 2, { ttlMs: 5_000, timeoutMs: 2_500 }),
+  transferLeadership: (client) => client.transferLeadership(),
+  stopNode: (client) => client.stopNode(1),
+  setRetention: (client) => client.setRetention({ bytes: 1e6, ageMs: null }),
+  acquire: (client) => client.acquire("vip", "lock", HOLDER),
+  renew: (client) => client.renew("vip", 2, { ttlMs: 5_000, timeoutMs: 2_500 }),
 };
 
 describe.each([
   ["with the same node IDs", [1, 2, 3]],
   ["with one node", [1]],
-  ["on a former follower", [3]],
-] as const)("a client whose cluster was replaced %s", (_, ids) => {
-  it.each(Object.entries(CALLS))("fails %s and sends the new cluster nothing", async (_, call) => {
-    const { cluster, client } = await createClientWithEntry("before");
-    replaceCluster(cluster, ids);
-    expect(await expectFailure(cluster, call(client))).toMatchObject(REPLACED);
-    expect(nonQueryRequestTypes(cluster)).toEqual([]);
-    expect(client.clusterId).toBe(OLD_CLUSTER_ID);
-  });
+  ["on the machine of a follower", [3]],
+] as const)("RaftClient after its cluster was replaced by a new cluster %s", (_, ids) => {
+  it.each(Object.entries(CALLS))(
+    "fails a call to %s with CLUSTER_REPLACED and sends the new cluster only queries",
+    async (_, call) => {
+      const { cluster, client } = await createClientWithEntry("before");
+      replaceCluster(cluster, ids);
+      expect(await expectFailure(cluster, call(client))).toMatchObject(REPLACED);
+      expect(nonQueryRequestTypes(cluster)).toEqual([]);
+      expect(client.clusterId).toBe(OLD_CLUSTER_ID);
+    },
+  );
 
-  it("reports an unknown outcome for a write in flight, and rejects later ones", async () => {
+  it("reports an unknown outcome for a write in flight, and rejects later writes", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     replaceCluster(cluster, ids);
     const inFlight = await expectFailure(cluster, client.send("in flight"));
@@ -82,7 +85,7 @@ describe.each([
   });
 });
 
-describe("a client that connects before bootstrap", () => {
+describe("RaftClient that connects before the cluster is bootstrapped", () => {
   async function connectEarly(): ReturnType<typeof createClientWithEntry> {
     const cluster = new FakeCluster(3);
     for (const node of cluster.nodes.values()) node.clusterId = null;
@@ -98,21 +101,24 @@ describe("a client that connects before bootstrap", () => {
     ["stale log", CALLS["stale log"]!],
     ["status", CALLS["status"]!],
     ["leader", CALLS["leader"]!],
-  ])("binds with its first %s, and never uses a later cluster", async (_, call) => {
-    const { cluster, client } = await connectEarly();
-    for (const node of cluster.nodes.values()) node.clusterId = OLD_CLUSTER_ID;
-    cluster.elect(1);
-    await cluster.time.run(10);
-    await cluster.time.settled<unknown>(call(client));
-    expect(client.clusterId).toBe(OLD_CLUSTER_ID);
-    replaceCluster(cluster, [1, 2, 3]);
-    expect(isClusterReplaced(await expectFailure(cluster, client.send("after")))).toBe(true);
-    expect(nonQueryRequestTypes(cluster)).toEqual([]);
-  });
+  ])(
+    "binds to the cluster on its first call to %s, and never uses a replacement cluster",
+    async (_, call) => {
+      const { cluster, client } = await connectEarly();
+      for (const node of cluster.nodes.values()) node.clusterId = OLD_CLUSTER_ID;
+      cluster.elect(1);
+      await cluster.time.run(10);
+      await cluster.time.settled<unknown>(call(client));
+      expect(client.clusterId).toBe(OLD_CLUSTER_ID);
+      replaceCluster(cluster, [1, 2, 3]);
+      expect(isClusterReplaced(await expectFailure(cluster, client.send("after")))).toBe(true);
+      expect(nonQueryRequestTypes(cluster)).toEqual([]);
+    },
+  );
 });
 
-describe("a bound client", () => {
-  it("fails pending calls as soon as it knows of the replacement", async () => {
+describe("RaftClient that is bound to a cluster ID", () => {
+  it("fails pending calls before their timeout when it learns that the cluster was replaced", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     replaceCluster(cluster, [1]);
     const longTimeout = { timeoutMs: 3_600_000 };
@@ -126,7 +132,7 @@ describe("a bound client", () => {
     expect(reasons.map(isClusterReplaced)).toEqual(calls.map(() => true));
   });
 
-  it("does not mistake its dead nodes for a second cluster just after it meets the new one", async () => {
+  it("reports a replaced cluster, not two clusters, right after it connects to a new node while the old nodes are dead", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     await cluster.time.run(5_000);
     replaceCluster(cluster, [3]);
@@ -135,7 +141,7 @@ describe("a bound client", () => {
     expect(await expectFailure(cluster, client.log().next())).toMatchObject(REPLACED);
   });
 
-  it("does not read from a node that was empty when they met and joined another cluster", async () => {
+  it("does not read from a node that was empty at the handshake and later joined another cluster", async () => {
     const cluster = new FakeCluster(4);
     cluster.elect(1);
     Object.assign(cluster.node(4), { clusterId: null, leader: null });
@@ -162,7 +168,7 @@ describe("a bound client", () => {
     expect(nonQueryRequestTypes(cluster)).toEqual([]);
   });
 
-  it("works again when its own cluster is back and the other one has stopped", async () => {
+  it("resumes writing when its own cluster is back and the other cluster has stopped", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     replaceCluster(cluster, [3]);
     expect(await expectFailure(cluster, client.leader({ wait: true }))).toMatchObject(REPLACED);
@@ -175,7 +181,7 @@ describe("a bound client", () => {
   });
 });
 
-describe("a long-running client whose node 3 was recovered while node 2 keeps running", () => {
+describe("RaftClient after node 3 was recovered into a new cluster while node 2 still runs the old cluster", () => {
   const originalRecord: BootstrapRecord = {
     cluster: "raft",
     initialMembers: [],
@@ -206,7 +212,7 @@ describe("a long-running client whose node 3 was recovered while node 2 keeps ru
     return { cluster, client };
   }
 
-  it("reports a replacement when node 2 begins to wait for the recovered cluster", async () => {
+  it("reports CLUSTER_REPLACED when node 2 says that the old cluster is superseded", async () => {
     const { cluster, client } = await recoverNode3();
     cluster.node(2).hello = supersededHello;
     expect(await expectFailure(cluster, client.follow({ from: 50 }).next())).toMatchObject(
@@ -214,7 +220,7 @@ describe("a long-running client whose node 3 was recovered while node 2 keeps ru
     );
   });
 
-  it("reports a replacement if it discovers the recovered node before node 2 does", async () => {
+  it("reports CLUSTER_REPLACED even if the client discovers the recovered node before node 2 does", async () => {
     const { cluster, client } = await recoverNode3();
     cluster.announce(3);
     cluster.time.after(300, () => (cluster.node(2).hello = supersededHello));
@@ -224,7 +230,7 @@ describe("a long-running client whose node 3 was recovered while node 2 keeps ru
     );
   });
 
-  it("reports two clusters if node 2 never discovers the recovered node", async () => {
+  it("reports AMBIGUOUS_CLUSTER if node 2 never discovers the recovered node", async () => {
     const { cluster, client } = await recoverNode3();
     cluster.announce(3);
     const error = await expectFailure(cluster, client.follow({ from: 50 }).next());
@@ -232,33 +238,33 @@ describe("a long-running client whose node 3 was recovered while node 2 keeps ru
   });
 });
 
-describe("a new client", () => {
-  it("reads from the successor although a superseded node responds first", async () => {
+describe("RaftClient that has not used a cluster yet", () => {
+  it("reads from the successor cluster even if a node of the superseded cluster responds first", async () => {
     const cluster = new FakeCluster(2);
     cluster.elect(2);
     const successors = [{ clusterId: NEW_CLUSTER_ID, resumed: false }];
     Object.assign(cluster.node(1), { leader: null, hello: { successors } });
-    cluster.answer("read", () => rejectionOf("bad request", "read from the old cluster"), 1);
+    cluster.intercept("read", () => rejectionOf("bad request", "read from the old cluster"), 1);
     cluster.node(2).clusterId = NEW_CLUSTER_ID;
     const client = await connectClient(cluster);
     await cluster.time.settled(client.log({ stale: true }).next());
     expect(client.clusterId).toBe(NEW_CLUSTER_ID);
   });
 
-  it("accepts only the cluster ID that its options name", async () => {
+  it("writes only to the cluster whose ID is given in the clusterId option", async () => {
     const cluster = new FakeCluster(3);
     cluster.elect(1);
-    const wrong = await RaftClient.connect(
+    const mismatched = await RaftClient.connect(
       { key: KEY, clusterId: NEW_CLUSTER_ID },
       cluster.environment,
     );
-    expect(await expectFailure(cluster, wrong.send("never"))).toMatchObject(REPLACED);
-    await wrong.close();
-    const right = await RaftClient.connect(
+    expect(await expectFailure(cluster, mismatched.send("never"))).toMatchObject(REPLACED);
+    await mismatched.close();
+    const matching = await RaftClient.connect(
       { key: KEY, clusterId: OLD_CLUSTER_ID },
       cluster.environment,
     );
-    await cluster.time.settled(right.send("added"));
+    await cluster.time.settled(matching.send("added"));
     expect(cluster.committed()).toEqual(["added"]);
   });
 });

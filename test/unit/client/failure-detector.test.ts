@@ -23,7 +23,7 @@ describe("FailureDetector", () => {
     expect([1_999, 2_000].map((nowMs) => detector.isDown(node, nowMs))).toEqual([false, true]);
   });
 
-  it("considers a node down as soon as it announces its shutdown", () => {
+  it("considers a node down as soon as the node announces its shutdown", () => {
     const node = { unansweredSinceMs: Infinity, rttMs: 1 };
     const detector = new FailureDetector();
     detector.handleShutdown(node);
@@ -31,7 +31,7 @@ describe("FailureDetector", () => {
     expect(detector.isAvailable(node, 0)).toBe(false);
   });
 
-  it("does not apply a shutdown to a new connection to the same node", () => {
+  it("considers a node available again on a new connection after a shutdown", () => {
     const node = { unansweredSinceMs: Infinity, rttMs: 1 };
     const detector = new FailureDetector();
     detector.handleShutdown(node);

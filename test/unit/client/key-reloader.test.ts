@@ -1,4 +1,5 @@
-/** When a running client switches to a reloaded key. */
+/** Tests when a running client switches to a reloaded key. */
+
 import { describe, expect, it } from "vitest";
 import { KeyReloader } from "../../../src/client/key-reloader.ts";
 import {
@@ -16,7 +17,7 @@ const NEW_KEY_WITH_PREVIOUS = withPreviousKey(NEW_KEY, OLD_KEY);
 const beaconOf = (key: ClusterKey) => ({ cluster: key.cluster, keyTag: keyTagOf(key) });
 
 describe("KeyReloader", () => {
-  it("keeps the old key until a node announces the new one", () => {
+  it("keeps the old key until a node announces the new key", () => {
     const key = toClientKey(NEW_KEY);
     const reloader = new KeyReloader({ key: toClientKey(OLD_KEY), reloadKey: () => key }, 0);
     expect(reloader.handleBeacon(beaconOf(OLD_KEY), 1_000)).toBeNull();
@@ -24,13 +25,13 @@ describe("KeyReloader", () => {
     expect(reloader.handleBeacon(beaconOf(NEW_KEY), 2_000)).toBeNull();
   });
 
-  it("stops trusting the previous key when the file no longer has it", () => {
+  it("stops trusting the previous key when the key file no longer contains that key", () => {
     const reloader = new KeyReloader({ key: NEW_KEY_WITH_PREVIOUS, reloadKey: () => NEW_KEY }, 0);
     expect(reloader.handleBeacon(beaconOf(NEW_KEY), 1_000)).toBe(NEW_KEY);
     expect(reloader.handleBeacon(beaconOf(OLD_KEY), 2_000)).toBeNull();
   });
 
-  it("reloads five times a second at most, and keeps its key while none is available", () => {
+  it("reloads at most five times per second, and keeps the current key if reloading finds no key", () => {
     let reloads = 0;
     const reloadKey = (): null => {
       reloads++;

@@ -1,4 +1,4 @@
-/** How soon a client goes on when another node leads, against scripted nodes on virtual time. */
+/** Tests how quickly a client recovers from a leader change, and how many requests it sends. */
 
 import { describe, expect, it } from "vitest";
 import { RaftClient } from "../../../src/client/client.ts";
@@ -8,14 +8,17 @@ import { FakeCluster } from "../../support/client/fake-cluster.ts";
 import { KEY } from "../../support/client/sample-messages.ts";
 import { createClientWithEntry } from "../../support/client/connect-client.ts";
 
-/** Of the last request for an entry. */
+/** Returns the session start index of the most recent append request. */
 function lastSessionStartIndex({ requests }: FakeCluster): number | undefined {
   return requests
     .flatMap(({ request }) => (request.type === "append" ? [request.sessionStartIndex] : []))
     .at(-1);
 }
 
-/** Node 2 leads after a while, node 3 tells the client, and what it was sending is added then. */
+/**
+ * Starts an append while there is no leader, elects node 2, and has node 3 announce the result.
+ * Checks that the append then completes within 10 ms.
+ */
 async function expectFastFailover(cluster: FakeCluster, client: RaftClient): Promise<void> {
   const sent = client.send("after");
   await cluster.time.run(300);
@@ -27,28 +30,33 @@ async function expectFastFailover(cluster: FakeCluster, client: RaftClient): Pro
   expect(cluster.committed()).toEqual(["before", "after"]);
 }
 
-it.each([
-  ["is silent", 120, ["append"]],
-  ["is silent", 600, ["append", "leader"]],
-  ["is silent", 3_000, ["append", "leader"]],
-  ["is slow", 3_000, ["append"]],
-  ["is slow", 4_900, ["append", "status"]],
-  ["is followed by a slow one", 900, ["append", "leader"]],
-])("a client whose leader %s has sent after %i ms only %j", async (condition, elapsedMs, types) => {
-  const { cluster, client } = await createClientWithEntry("before");
-  const before = cluster.requests.length;
-  cluster.commitDelayMs = 10_000;
-  cluster.node(1).reachesClient = condition === "is slow";
-  client.send("late").catch(() => {});
-  if (condition.includes("followed"))
-    cluster.time.after(600, () => (cluster.elect(2), cluster.pushLeaderHint(3)));
-  await cluster.time.run(elapsedMs);
-  const requests = cluster.requests.slice(before).map(({ request }) => request.type);
-  expect([...new Set(requests)]).toEqual(types);
+describe("RaftClient with a pending append", () => {
+  it.each([
+    ["is unresponsive", 120, ["append"]],
+    ["is unresponsive", 600, ["append", "leader"]],
+    ["is unresponsive", 3_000, ["append", "leader"]],
+    ["is slow", 3_000, ["append"]],
+    ["is slow", 4_900, ["append", "status"]],
+    ["is replaced by a slow leader", 900, ["append", "leader"]],
+  ])(
+    "limits its queries if the leader %s: after %i ms, it has sent only %j requests",
+    async (condition, elapsedMs, types) => {
+      const { cluster, client } = await createClientWithEntry("before");
+      const before = cluster.requests.length;
+      cluster.commitDelayMs = 10_000;
+      cluster.node(1).reachesClient = condition === "is slow";
+      client.send("late").catch(() => {});
+      if (condition.includes("replaced"))
+        cluster.time.after(600, () => (cluster.elect(2), cluster.pushLeaderHint(3)));
+      await cluster.time.run(elapsedMs);
+      const requests = cluster.requests.slice(before).map(({ request }) => request.type);
+      expect([...new Set(requests)]).toEqual(types);
+    },
+  );
 });
 
-describe("a client whose leader has died", () => {
-  it("sends a few datagrams a second while nobody leads, however long", async () => {
+describe("RaftClient when the leader fails or changes", () => {
+  it("sends fewer than five requests per second while the cluster has no leader", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     cluster.kill(1);
     for (const id of [2, 3]) cluster.node(id).leader = null;
@@ -59,7 +67,7 @@ describe("a client whose leader has died", () => {
     expect(cluster.requests.length - before).toBeLessThan(50);
   });
 
-  it("spends no copies of an old call on a new leader that has been silent for long", async () => {
+  it("completes a waiting append within 100 ms if the new leader has long been unreachable from the client", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     cluster.kill(1);
     for (const id of [2, 3]) cluster.node(id).leader = null;
@@ -72,13 +80,13 @@ describe("a client whose leader has died", () => {
     await cluster.time.settled(sent, 100);
   });
 
-  it("goes on at once when a node tells who leads now, unasked", async () => {
+  it("resends a pending append immediately when a node announces the new leader", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     cluster.kill(1);
     await expectFastFailover(cluster, client);
   });
 
-  it("goes on as soon as it has met the new process of a node that was started anew and leads now", async () => {
+  it("reconnects and resends a pending append immediately if the new leader is a restarted node", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     cluster.kill(2);
     cluster.node(2).alive = true;
@@ -86,7 +94,7 @@ describe("a client whose leader has died", () => {
     await expectFastFailover(cluster, client);
   });
 
-  it("sends to the new one directly, however long the one before was silent", async () => {
+  it("sends directly to the new leader, however long the old leader was unresponsive", async () => {
     for (let leaderlessMs = 60; leaderlessMs < 900; leaderlessMs += 60) {
       const { cluster, client } = await createClientWithEntry("before");
       cluster.kill(1);
@@ -105,7 +113,7 @@ describe("a client whose leader has died", () => {
   });
 
   it.each([2, 3])(
-    "goes through the only node that hears it, within a second and from then on at once (not %i)",
+    "forwards appends through the only reachable node if the leader and node %i are unreachable",
     async (unreachableId) => {
       const { cluster, client } = await createClientWithEntry("before");
       for (const id of [1, unreachableId]) cluster.node(id).receivesFromClient = false;
@@ -121,11 +129,11 @@ describe("a client whose leader has died", () => {
     },
   );
 
-  it("asks around ever less while another node serves it", async () => {
+  it("requests status reports only rarely while another node forwards its appends", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     cluster.node(1).receivesFromClient = false;
     for (let second = 0; second < 120; second++) {
-      await cluster.time.settled(client.send("passed on"));
+      await cluster.time.settled(client.send("forwarded"));
       await cluster.time.run(1_000);
     }
     const requests = cluster.requests.filter(({ request }) => request.type === "status");
@@ -134,7 +142,7 @@ describe("a client whose leader has died", () => {
     );
   });
 
-  it("does not take a redirect for the reason why a slow leader has not finished", async () => {
+  it("blames the slow leader, not an earlier redirect, when an append times out", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     cluster.elect(2);
     cluster.commitDelayMs = 10_000;
@@ -144,7 +152,7 @@ describe("a client whose leader has died", () => {
     );
   });
 
-  it("asks every node now and then, so that none forgets it while only the leader is needed", async () => {
+  it("queries every node occasionally while idle, so that no node drops the connection", async () => {
     const { cluster, client } = await createClientWithEntry("first");
     const startMs = cluster.time.nowMs;
     await cluster.time.run(60_000);
@@ -157,22 +165,22 @@ describe("a client whose leader has died", () => {
   });
 });
 
-describe("a client that meets a second cluster of the same name", () => {
+describe("RaftClient that discovers a second cluster with the same name", () => {
   it.each(["order 67", undefined])(
-    "asks it for nothing that is under way, and believes nothing of it (id: %s)",
+    "sends the second cluster no pending append and ignores its leader and commit index (request ID: %s)",
     async (requestId) => {
       const cluster = new FakeCluster(4);
       const other = cluster.node(4);
       Object.assign(other, { alive: false, clusterId: "77".repeat(16), leader: null });
       cluster.elect(1);
       other.leader = null;
-      const { environment: world } = cluster;
+      const { environment } = cluster;
       let discover: (node: DiscoveredNode) => void = () => {};
       const openNetwork: ClientEnvironment["openNetwork"] = (options, listener) => {
         discover = (node) => listener.onDiscovered(node);
-        return world.openNetwork(options, listener);
+        return environment.openNetwork(options, listener);
       };
-      const client = await RaftClient.connect({ key: KEY }, { ...world, openNetwork });
+      const client = await RaftClient.connect({ key: KEY }, { ...environment, openNetwork });
       await cluster.time.settled(client.send("before"));
       let appends = 0;
       other.script = (request) => {
@@ -186,7 +194,7 @@ describe("a client that meets a second cluster of the same name", () => {
           configurationIndex: 0,
         };
       };
-      for (const id of [1, 2, 3]) cluster.answer("append", () => "silence", id);
+      for (const id of [1, 2, 3]) cluster.intercept("append", () => "drop", id);
       const sent = client.send("meanwhile", requestId === undefined ? {} : { requestId });
       await cluster.time.run(20);
       other.alive = true;
@@ -197,7 +205,7 @@ describe("a client that meets a second cluster of the same name", () => {
         message: expect.stringContaining("(ana@lab-01, 10.0.0.1), and the other includes node 4"),
       });
       expect(appends).toBe(0);
-      // It ends, and what is under way goes on where it began.
+      // Stop the second cluster. The pending append must then complete in the original cluster.
       cluster.kill(4);
       cluster.connections = cluster.connections.filter(
         ({ remote }) => remote.address !== other.address,

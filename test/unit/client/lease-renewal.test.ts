@@ -1,4 +1,4 @@
-/** Tests how the client retransmits lease renewals, against scripted nodes on virtual time. */
+/** Tests how the client retransmits lease renewals. */
 
 import { describe, expect, it } from "vitest";
 import { createClientWithEntry, expectFailure } from "../../support/client/connect-client.ts";
@@ -7,7 +7,7 @@ describe("RaftClient.renew", () => {
   it("retransmits an unanswered renewal every hundredth of the TTL, without backoff", async () => {
     const { cluster, client } = await createClientWithEntry("x");
     for (const node of cluster.nodes.values())
-      node.script = ({ type }) => (type === "leases" ? "silence" : undefined);
+      node.script = ({ type }) => (type === "leases" ? "drop" : undefined);
     await expectFailure(cluster, client.renew("vip", 2, { ttlMs: 1_000, timeoutMs: 500 }));
     const renewals = cluster.requests.filter(({ request }) => request.type === "leases");
     expect(renewals.length).toBeGreaterThanOrEqual(45);

@@ -1,6 +1,7 @@
-/** Calls that share a request or a session must not harm each other when some of them time out and
- *  are retried under their request IDs. Scripted nodes with the real append queue, on virtual
- *  time. */
+/**
+ * Tests that `send` calls that share a request or a session do not affect each other when some of
+ * the calls time out and are retried with their request IDs.
+ */
 
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -18,14 +19,14 @@ import {
   expectFailure,
 } from "../../support/client/connect-client.ts";
 
-/** Longer than any outage in this file. */
+/** A timeout that is longer than any outage in this file. */
 const LONG_TIMEOUT_MS = 60_000;
 
-describe("a call that was merged with one that timed out", () => {
-  it("is appended although the other call was retried under its request ID first", async () => {
+describe("RaftClient.send for a call that shares a request with a call that timed out", () => {
+  it("appends the entry even if the timed-out call is first retried with its request ID", async () => {
     const { cluster, client } = await createClientWithEntry("first");
     let isLost = true;
-    cluster.answer("append", ({ count }) => (isLost && count > 1 ? "silence" : undefined));
+    cluster.intercept("append", ({ count }) => (isLost && count > 1 ? "drop" : undefined));
     const short = client.send("short", { timeoutMs: 100 });
     const plain = client.send("plain");
     const { requestId } = await expectFailure(cluster, short);
@@ -35,10 +36,10 @@ describe("a call that was merged with one that timed out", () => {
     expect(cluster.committed()).toEqual(["first", "short", "plain"]);
   });
 
-  it("does not append what a failed call's buffer holds after its caller has reused it", async () => {
+  it("appends the original bytes of the timed-out call even if its caller has reused the buffer", async () => {
     const { cluster, client } = await createClientWithEntry("first");
     let isLost = true;
-    cluster.answer("append", ({ count }) => (isLost && count > 1 ? "silence" : undefined));
+    cluster.intercept("append", ({ count }) => (isLost && count > 1 ? "drop" : undefined));
     const buffer = new TextEncoder().encode("reused");
     const retried = client.send("retried", { timeoutMs: 100 });
     const reused = client.send(buffer, { timeoutMs: 100 }).catch(() => buffer.fill(0x78));
@@ -52,7 +53,7 @@ describe("a call that was merged with one that timed out", () => {
   });
 });
 
-describe("a call after one of unknown outcome that is never retried", () => {
+describe("RaftClient.send after an earlier call had an unknown outcome and was never retried", () => {
   async function loseTwoCalls(timeoutMs: number) {
     const { cluster, client } = await createClientWithEntry("first");
     cluster.loss = 1;
@@ -67,14 +68,14 @@ describe("a call after one of unknown outcome that is never retried", () => {
     return { cluster, client, later };
   }
 
-  it("is appended when the network returns", async () => {
+  it("appends the entries of both calls in order when the network recovers", async () => {
     const { cluster, later } = await loseTwoCalls(5_000);
     cluster.loss = 0;
     await cluster.time.settled(later);
     expect(cluster.committed()).toEqual(["first", "earlier", "later"]);
   });
 
-  it("is finished by a retry under its request ID", async () => {
+  it("appends the entries of both calls when the later call is retried with its request ID", async () => {
     const { cluster, client, later } = await loseTwoCalls(200);
     const { requestId } = await expectFailure(cluster, later);
     cluster.loss = 0;
@@ -82,7 +83,7 @@ describe("a call after one of unknown outcome that is never retried", () => {
     expect(cluster.committed()).toEqual(["first", "earlier", "later"]);
   });
 
-  it("tells another client that retries it what is missing", async () => {
+  it("reports the missing earlier append if another client retries the later call", async () => {
     const { cluster, client, later } = await loseTwoCalls(200);
     const { requestId } = await expectFailure(cluster, later);
     await client.close();
@@ -97,15 +98,18 @@ describe("a call after one of unknown outcome that is never retried", () => {
 
 const calls = fc.array(
   fc.record({
-    /** 0 merges the call with the previous one. */
+    /** The delay before the call. A delay of 0 merges the call with the previous call. */
     pauseMs: fc.constantFrom(0, 0, 0, 0.5, 20, 150),
-    /** A merged request holds at most 1,000 entries and 256 KiB. */
+    /**
+     * The number of entries and the minimum bytes per entry. The large values are near the limits
+     * of a merged request, which are 1,000 entries and 256 KiB.
+     */
     size: fc.oneof(
       { weight: 12, arbitrary: fc.tuple(fc.integer({ min: 1, max: 3 }), fc.constant(0)) },
       fc.constantFrom([998, 0], [999, 0], [1_000, 0], [1, 128 << 10], [1, 256 << 10]),
     ),
     timeoutMs: fc.constantFrom(1, 5, 30, 100, 400, LONG_TIMEOUT_MS, LONG_TIMEOUT_MS),
-    /** Delay before a retry after an unknown outcome; null means no retry. */
+    /** The delay before a retry after an unknown outcome. Null if the call is not retried. */
     retryMs: fc.constantFrom(null, 0, 0, 50, 1_000),
   }),
   { minLength: 2, maxLength: 12, size: "max" },
@@ -114,19 +118,28 @@ const scenarios = fc.record({
   calls,
   seed: fc.nat(),
   loss: fc.constantFrom(0, 0.1, 0.4, 0.7, 1),
-  /** Requests of several entries are lost during the outage, as on a link with a small MTU. */
+  /**
+   * Whether requests with several entries are lost during the outage, as on a link with a small
+   * MTU.
+   */
   dropsLarge: fc.boolean(),
-  /** Requests of one entry are rejected during the outage, so that some calls certainly fail. */
+  /**
+   * Whether requests with one entry are rejected during the outage, so that some calls are certain
+   * to fail.
+   */
   rejectsSmall: fc.boolean(),
   outageMs: fc.constantFrom(50, 200, 1_500),
   electionMs: fc.constantFrom(null, 3, 120),
 });
 type Scenario = typeof scenarios extends fc.Arbitrary<infer T> ? T : never;
 
-it("reports outcomes that match the log for any mix of merged calls and retries", async () => {
-  await fc.assert(fc.asyncProperty(scenarios, checkScenario), { numRuns: 300 });
-}, 120_000);
+describe("RaftClient.send with random faults", () => {
+  it("reports outcomes that match the log for any mix of merged calls, timeouts and retries", async () => {
+    await fc.assert(fc.asyncProperty(scenarios, checkScenario), { numRuns: 300 });
+  }, 120_000);
+});
 
+/** Runs the calls of a scenario, and checks the outcome of each call against the final log. */
 async function checkScenario(scenario: Scenario): Promise<void> {
   const { cluster, client } = await createClient(3, 1, scenario.seed);
   const { time } = cluster;
@@ -135,9 +148,9 @@ async function checkScenario(scenario: Scenario): Promise<void> {
   Object.assign(cluster, { loss: scenario.loss, duplication: 0.1 });
   time.after(scenario.outageMs, () => (cluster.loss = 0));
   if (scenario.electionMs !== null) time.after(scenario.electionMs, () => cluster.elect(2, 1));
-  cluster.answer("append", ({ count }) => {
+  cluster.intercept("append", ({ count }) => {
     if (time.nowMs >= endMs) return undefined;
-    if (count > 1) return scenario.dropsLarge ? "silence" : undefined;
+    if (count > 1) return scenario.dropsLarge ? "drop" : undefined;
     return scenario.rejectsSmall ? rejectionOf("busy") : undefined;
   });
   const pending = [];
@@ -160,7 +173,7 @@ async function checkScenario(scenario: Scenario): Promise<void> {
       expect(indexes).toEqual(indexesFrom(outcome.index));
       continue;
     }
-    // Only a short timeout may fail a call, and a retry always finishes it.
+    // A call may fail only if its timeout is short. A call that was retried must have succeeded.
     expect(timeoutMs, outcome.message).toBeLessThan(LONG_TIMEOUT_MS);
     const isUnknown = outcome.code === "OUTCOME_UNKNOWN";
     expect(outcome.isRetryable || (isUnknown && retryMs === null), outcome.message).toBe(true);
@@ -169,6 +182,7 @@ async function checkScenario(scenario: Scenario): Promise<void> {
   }
 }
 
+/** Sends entries, and retries once with the request ID if the outcome is unknown. */
 async function sendAndRetry(
   { time }: FakeCluster,
   client: RaftClient,
@@ -183,7 +197,7 @@ async function sendAndRetry(
   return client.send(entries, options).catch(({ message }: Error) => outcomeUnknownError(message));
 }
 
-/** Maps each committed entry to all indexes at which it occurs. */
+/** Maps each committed entry to all indexes at which the entry occurs. */
 function indexesByEntry(cluster: FakeCluster): Map<string, number[]> {
   const indexes = cluster.log.headers
     .filter(({ kind }) => kind === RECORD_KIND.user)

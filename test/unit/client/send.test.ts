@@ -1,4 +1,4 @@
-/** Sending against scripted nodes, on virtual time: redirects, losses, leader changes, outcomes. */
+/** Tests `RaftClient.send`: batching, routing to the leader, and the errors of failed calls. */
 
 import { describe, expect, it } from "vitest";
 import type { AppendResult } from "../../../src/client/types.ts";
@@ -12,7 +12,9 @@ import {
   expectFailure,
 } from "../../support/client/connect-client.ts";
 
-/** Node `id` leads, and there is no way between it and the client. */
+/**
+ * Creates a three-node cluster whose leader, node `id`, cannot exchange messages with the client.
+ */
 function clusterWithUnreachableLeader(id: number): FakeCluster {
   const cluster = new FakeCluster(3);
   cluster.elect(id);
@@ -20,15 +22,15 @@ function clusterWithUnreachableLeader(id: number): FakeCluster {
   return cluster;
 }
 
-describe("send", () => {
-  it("several entries of one call are one record", async () => {
+describe("RaftClient.send", () => {
+  it("stores all entries of one call in a single record", async () => {
     const { cluster, client } = await createClient();
     const result = await cluster.time.settled(client.send(["a", "", "c"]));
     expect(result).toMatchObject({ index: 2, count: 3 });
     expect(cluster.log.headers).toHaveLength(2);
   });
 
-  it("calls of one turn share a record, in the order of the calls, and at most four requests are under way", async () => {
+  it("merges concurrent calls into records in call order, with at most four requests in flight", async () => {
     const { cluster, client } = await createClientWithEntry("warm");
     cluster.commitDelayMs = 1_000;
     const all: Promise<AppendResult>[] = [];
@@ -41,26 +43,26 @@ describe("send", () => {
     );
     expect(sequences.size).toBeLessThanOrEqual(2 + 4);
     const results = await cluster.time.settled(Promise.all(all));
-    expect(results.map(({ index }) => index)).toEqual(results.map((_, at) => 3 + at));
-    expect(cluster.committed().slice(1)).toEqual(results.map((_, at) => `${at}`));
+    expect(results.map(({ index }) => index)).toEqual(results.map((_, i) => 3 + i));
+    expect(cluster.committed().slice(1)).toEqual(results.map((_, i) => `${i}`));
     expect(cluster.log.headers.length).toBe(2 + 5);
   });
 
   it.each([0, 1, 2])(
-    "goes through another node to a leader that cannot be met, one hop, and not through one that does not hear it either (node %i)",
+    "reaches an unreachable leader in one hop through a follower that knows the leader (isolated follower: %i)",
     async (isolatedId) => {
       const cluster = clusterWithUnreachableLeader(3);
-      if (isolatedId > 0) cluster.answer("append", () => rejectionOf("no leader"), isolatedId);
+      if (isolatedId > 0) cluster.intercept("append", () => rejectionOf("no leader"), isolatedId);
       const client = await connectClient(cluster);
-      await cluster.time.settled(client.send("over a friend"));
+      await cluster.time.settled(client.send("forwarded"));
       expect(cluster.time.nowMs).toBeLessThan(isolatedId === 0 ? 700 : 1_000);
       const appends = cluster.requests.filter(({ request }) => request.type === "append");
       expect(new Set(appends.map(({ hops }) => hops))).toEqual(new Set([1]));
-      expect(cluster.committed()).toEqual(["over a friend"]);
+      expect(cluster.committed()).toEqual(["forwarded"]);
     },
   );
 
-  it("two nodes that name each other as leader do not make a loop", async () => {
+  it("backs off instead of looping if two nodes name each other as the leader", async () => {
     const cluster = new FakeCluster(2);
     const hint = (id: number) => ({ id, term: 5, address: cluster.node(id).address });
     cluster.node(1).leader = hint(2);
@@ -73,7 +75,7 @@ describe("send", () => {
     );
   });
 
-  it("a stale hint of an older term loses against a newer one", async () => {
+  it("prefers the leader hint of a newer term to hints of an older term", async () => {
     const cluster = new FakeCluster(3);
     cluster.elect(1);
     cluster.elect(2);
@@ -84,19 +86,19 @@ describe("send", () => {
     expect(cluster.committed()).toEqual(["x"]);
   });
 
-  describe("outcomes", () => {
+  describe("errors and outcomes", () => {
     it.each([
       [[], "the leader, node 3, did not respond within 20 ms"],
       [["status"], "the leader, node 3, did not respond within 20 ms"],
       [["status", "leader"], "the timeout of 20 ms was too short to find the leader"],
     ])(
-      "no time to find a leader is not called no leader (silence: %j)",
+      "reports NO_RESPONSE, not NO_LEADER, if the timeout is too short to reach the leader (ignored requests: %j)",
       async (ignoredTypes, reason) => {
         const cluster = new FakeCluster(3);
         cluster.elect(3);
         cluster.node(3).reachesClient = false;
         for (const node of cluster.nodes.values())
-          node.script = ({ type }) => (ignoredTypes.includes(type) ? "silence" : undefined);
+          node.script = ({ type }) => (ignoredTypes.includes(type) ? "drop" : undefined);
         const client = await connectClient(cluster);
         const error = await expectFailure(cluster, client.send("x", { timeoutMs: 20 }));
         const message = `the entry was not appended: ${reason} (nodes 1 and 2 are reachable)\nIt is safe to retry.`;
@@ -104,15 +106,15 @@ describe("send", () => {
       },
     );
 
-    it("a copy handed on counts as sent until its refusal came back", async () => {
+    it("reports an unknown outcome if a forwarded request gets no response", async () => {
       const cluster = clusterWithUnreachableLeader(3);
-      cluster.answer("append", () => "silence");
+      cluster.intercept("append", () => "drop");
       const client = await connectClient(cluster);
       const error = await expectFailure(cluster, client.send("x", { timeoutMs: 2_000 }));
       expect(error.code).toBe("OUTCOME_UNKNOWN");
     });
 
-    it("what was printed for a session that was forgotten is refused", async () => {
+    it("rejects a generated request ID whose session has been evicted", async () => {
       const { cluster, client } = await createClientWithEntry("first");
       const { clientId = "" } = cluster.log.headers.at(-1) ?? {};
       cluster.evictSession(clientId, 2);
@@ -122,7 +124,7 @@ describe("send", () => {
       expect(cluster.committed()).toEqual(["first"]);
     });
 
-    it("a session is born anew after what the leader has committed, when all that was heard is older", async () => {
+    it("starts a new session at the leader's commit index if the client's known index is older than the last eviction", async () => {
       const { cluster, client } = await createClientWithEntry("first");
       const { clientId = "" } = cluster.log.headers.at(-1) ?? {};
       cluster.evictSession(clientId, 15);
@@ -135,10 +137,10 @@ describe("send", () => {
       expect(cluster.committed()).toEqual(["first", "second", "third"]);
     });
 
-    it("what failed as safe is not added later, and the calls behind it still are", async () => {
+    it("never appends a call that failed as retryable, but still appends later calls", async () => {
       const { cluster, client } = await createClient(1);
       await cluster.time.settled(client.send("0"));
-      cluster.answer("append", () => rejectionOf("busy"));
+      cluster.intercept("append", () => rejectionOf("busy"));
       const short = client.send("short", { timeoutMs: 500 });
       const long = client.send("long", { timeoutMs: 5_000 });
       const error = await expectFailure(cluster, short);
@@ -150,10 +152,10 @@ describe("send", () => {
     });
 
     it.each([
-      ["in one request", 0],
+      ["in the same request", 0],
       ["in the next request", 1],
     ])(
-      "a call %s with one of unknown outcome waits on, and both are added once",
+      "keeps waiting when an earlier call has an unknown outcome, and appends both entries once (sent %s)",
       async (_, pauseMs) => {
         const { cluster, client } = await createClient(1);
         await cluster.time.settled(client.send("0"));
@@ -170,7 +172,7 @@ describe("send", () => {
       },
     );
 
-    it("an abort before anything was sent is safe, after that unknown", async () => {
+    it("reports NO_RESPONSE if aborted before the request is sent, and OUTCOME_UNKNOWN if aborted afterward", async () => {
       const { cluster, client } = await createClient(1, null);
       const early = new AbortController();
       const first = client.send("x", { signal: early.signal });
@@ -188,7 +190,15 @@ describe("send", () => {
       expect(error.requestId).not.toBe(null);
     });
 
-    it("refuses what no record can hold", async () => {
+    it("names the unreachable nodes if the client is closed long before the call times out", async () => {
+      const { cluster, client } = await createClient(3, null);
+      for (const id of [2, 3]) cluster.node(id).alive = false;
+      const sent = client.send("x", { timeoutMs: 60_000 });
+      cluster.time.after(3_000, () => void client.close());
+      expect((await expectFailure(cluster, sent)).message).toContain("but nodes 2 and 3 are not");
+    });
+
+    it("rejects an oversized entry and an empty list of entries", async () => {
       const { cluster, client } = await createClient(1, null);
       expect((await expectFailure(cluster, client.send(new Uint8Array(1_048_577)))).code).toBe(
         "INVALID_ARGUMENT",
@@ -198,85 +208,26 @@ describe("send", () => {
   });
 });
 
-it("a call that is given up long before its time is over knows why it waited", async () => {
-  const { cluster, client } = await createClient(3, null);
-  for (const id of [2, 3]) cluster.node(id).alive = false;
-  const sent = client.send("x", { timeoutMs: 60_000 });
-  cluster.time.after(3_000, () => void client.close());
-  expect((await expectFailure(cluster, sent)).message).toContain("but nodes 2 and 3 are not");
-});
-
-it("a call that is not over yet says for whom it waits, and for nobody who is heard", async () => {
-  const { cluster, client } = await createClient(3, null);
-  for (const node of cluster.nodes.values()) node.alive = false;
-  const diagnose = (id: number | null) =>
-    cluster.time.settled(client.diagnoseDelay(id, 1_200).then((reason) => reason?.summary ?? null));
-  const sent = client.send("x", { timeoutMs: 60_000 });
-  await cluster.time.run(1_200);
-  expect(await diagnose(null)).toBe('no node of cluster "raft" has responded yet');
-  cluster.node(1).alive = true;
-  await cluster.time.run(1_200);
-  expect(await diagnose(null)).toBe(
-    "no leader is reachable from this machine\nElecting a leader requires a quorum of 2 out of 3 voters. Node 1 is reachable, but nodes 2 and 3 are not. If the network is partitioned, the unreachable nodes may still have a leader and accept writes.",
-  );
-  expect(await diagnose(2)).toMatch(/^node 2 has not/);
-  cluster.node(2).alive = true;
-  cluster.elect(2);
-  await cluster.time.settled(sent);
-  expect(await diagnose(null)).toBe(null);
-});
-
-// ---------------------------------------------------------------------------------------------
-// Large entries: what is on its way, or waits for its turn there, is not sent beside itself.
-
-const LARGE_ENTRY = new Uint8Array(300_000);
-
-/** When a large request leaves for a leader that answers no append; it is heard until `responsiveMs`,
- *  and the request has not arrived whole before `uploadMs`. */
-async function largeRequestAttemptTimes(
-  uploadMs: number,
-  responsiveMs: number,
-): Promise<readonly number[]> {
-  const { cluster, client } = await createClientWithEntry("found");
-  const startMs = cluster.time.nowMs;
-  const elapsedMs = (): number => cluster.time.nowMs - startMs;
-  const sent: number[] = [];
-  cluster.answer("append", () => {
-    sent.push(elapsedMs());
-    return "silence";
+describe("RaftClient.diagnoseDelay", () => {
+  it("names the nodes that a pending call is waiting for, and returns null once the leader responds", async () => {
+    const { cluster, client } = await createClient(3, null);
+    for (const node of cluster.nodes.values()) node.alive = false;
+    const diagnose = (id: number | null) =>
+      cluster.time.settled(
+        client.diagnoseDelay(id, 1_200).then((reason) => reason?.summary ?? null),
+      );
+    const sent = client.send("x", { timeoutMs: 60_000 });
+    await cluster.time.run(1_200);
+    expect(await diagnose(null)).toBe('no node of cluster "raft" has responded yet');
+    cluster.node(1).alive = true;
+    await cluster.time.run(1_200);
+    expect(await diagnose(null)).toBe(
+      "no leader is reachable from this machine\nElecting a leader requires a quorum of 2 out of 3 voters. Node 1 is reachable, but nodes 2 and 3 are not. If the network is partitioned, the unreachable nodes may still have a leader and accept writes.",
+    );
+    expect(await diagnose(2)).toMatch(/^node 2 has not/);
+    cluster.node(2).alive = true;
+    cluster.elect(2);
+    await cluster.time.settled(sent);
+    expect(await diagnose(null)).toBe(null);
   });
-  cluster.isSending = () => elapsedMs() < uploadMs;
-  void client.send(LARGE_ENTRY, { timeoutMs: 60_000 }).catch(() => undefined);
-  while (elapsedMs() < 8_000) {
-    if (elapsedMs() >= responsiveMs) cluster.node(1).reachesClient = false;
-    else
-      for (const connection of cluster.connections)
-        Object.assign(connection, { lastContactMs: cluster.time.nowMs });
-    await cluster.time.run(200);
-  }
-  return sent;
-}
-
-it("a large request that has not arrived whole at a living node is not sent again", async () => {
-  expect(await largeRequestAttemptTimes(Infinity, Infinity)).toHaveLength(1);
-});
-
-it("a large request on its way is not sent through another node for a moment's silence", async () => {
-  const { cluster, client } = await createClientWithEntry("found");
-  await cluster.time.run(60);
-  const before = cluster.requests.length;
-  cluster.isSending = () => true;
-  cluster.node(1).receivesFromClient = false;
-  void client.send(LARGE_ENTRY).catch(() => undefined);
-  await cluster.time.run(900);
-  expect(cluster.requests.slice(before).filter(({ hops }) => hops > 0)).toEqual([]);
-});
-
-it("and has the time of an answer once it has arrived, before it is sent again", async () => {
-  const [, second] = await largeRequestAttemptTimes(5_000, Infinity);
-  expect(second).toBeGreaterThan(5_200);
-});
-
-it("but goes again when nothing is heard of that node any more", async () => {
-  expect((await largeRequestAttemptTimes(Infinity, 0)).length).toBeGreaterThan(1);
 });

@@ -16,7 +16,7 @@ async function sendAndStall(step: number, { isResponseLost }: { isResponseLost: 
   const { cluster, client } = await createClientWithEntry("first");
   const { time } = cluster;
   cluster.latencyMs = ONE_WAY_LATENCY_MS;
-  if (isResponseLost) cluster.answer("append", () => "silence");
+  if (isResponseLost) cluster.intercept("append", () => "drop");
   const sent = client.send("second", { timeoutMs: TIMEOUT_MS });
   const appends = () => cluster.requests.filter(({ request }) => request.type === "append");
   const appendsBefore = appends().length;
@@ -34,17 +34,23 @@ async function sendAndStall(step: number, { isResponseLost }: { isResponseLost: 
   return { cluster, sent, stalls, appends };
 }
 
-describe("a client in a program that stalls past the deadline of a call", () => {
-  it.each([1, 2])("returns the response that arrived during a stall in step %i", async (step) => {
-    const { cluster, sent, stalls } = await sendAndStall(step, { isResponseLost: false });
-    expect(await cluster.time.settled(sent)).toMatchObject({ count: 1 });
-    expect(stalls).toHaveLength(1);
-  });
+describe("RaftClient in a program that blocks its event loop past the deadline of a call", () => {
+  it.each([1, 2])(
+    "returns a response that arrived while the event loop was blocked (in deferred callback %i)",
+    async (step) => {
+      const { cluster, sent, stalls } = await sendAndStall(step, { isResponseLost: false });
+      expect(await cluster.time.settled(sent)).toMatchObject({ count: 1 });
+      expect(stalls).toHaveLength(1);
+    },
+  );
 
-  it.each([1, 2])("times out without retransmitting after a stall in step %i", async (step) => {
-    const { cluster, sent, stalls, appends } = await sendAndStall(step, { isResponseLost: true });
-    expect(await expectFailure(cluster, sent)).toMatchObject({ code: "OUTCOME_UNKNOWN" });
-    await cluster.time.run(2 * ONE_WAY_LATENCY_MS);
-    expect(appends().filter(({ atMs }) => atMs > stalls[0]!)).toEqual([]);
-  });
+  it.each([1, 2])(
+    "times out without retransmitting if no response arrived (blocked in deferred callback %i)",
+    async (step) => {
+      const { cluster, sent, stalls, appends } = await sendAndStall(step, { isResponseLost: true });
+      expect(await expectFailure(cluster, sent)).toMatchObject({ code: "OUTCOME_UNKNOWN" });
+      await cluster.time.run(2 * ONE_WAY_LATENCY_MS);
+      expect(appends().filter(({ atMs }) => atMs > stalls[0]!)).toEqual([]);
+    },
+  );
 });

@@ -1,4 +1,4 @@
-/** How the reports of nodes become one table. */
+/** Tests how the client merges the status reports of the nodes into one `ClusterStatus`. */
 
 import { describe, expect, it } from "vitest";
 import { diagnoseJoining, diagnoseCluster } from "../../../src/client/status-diagnostics.ts";
@@ -32,170 +32,14 @@ const leader = report(1, {
   peers: [peer(2, { lastContactMs: 130_000, matchIndex: 42, term: 1 }), peer(3)],
 });
 
-it("a member that said goodbye is shown as stopped, with its place, and not waited for", () => {
-  const stoppedPeer = peer(2, { stopped: true, dataDir: "/srv/d2", lastContactMs: 50 });
-  const leaderReport = { ...leader, peers: [stoppedPeer, peer(3)] };
-  const row = merge(leaderReport, report(3)).nodes.find(({ id }) => id === 2);
-  expect(row).toMatchObject({ role: "unreachable", stopped: true, dataDir: "/srv/d2" });
-  expect(isCompleteWith(leaderReport, report(3))).toBe(true);
-});
-
-it("a member that is silent was there when anybody heard it last, not only the leader", () => {
-  const early = peer(2, { lastContactMs: 20_000, lastContactWallMs: 1_000, matchIndex: 42 });
-  const late = peer(2, { lastContactMs: 13_000, lastContactWallMs: 8_000, stopped: true });
-  const leaderReport = { ...leader, peers: [early, peer(3)] };
-  const row = merge(leaderReport, report(3, { peers: [late] })).nodes.find(({ id }) => id === 2);
-  expect(row).toMatchObject({ lastContactMs: 13_000, lastContactWallMs: 8_000, stopped: true });
-  expect(row?.lastIndex).toBe(42);
-});
-
-it.each([
-  [50, { lastContactMs: 390 }, true],
-  [50, { lastContactMs: 600 }, false],
-  [1_000, { lastContactMs: 600 }, true],
-  [1_000, { lastContactMs: 600, stopped: true }, false],
-  [1_000, { lastContactMs: null }, false],
-])(
-  "with a heartbeat of %d ms a voter that the leader knows by %j is there: %s",
-  (heartbeatMs, peerFields, there) => {
-    const leaderReport = { ...leader, peers: [peer(2, peerFields), peer(3)] };
-    const received = asReceived([leaderReport, report(3)], heartbeatMs);
-    const row = mergeStatus(received, KEY).nodes.find(({ id }) => id === 2);
-    expect(row).toMatchObject({ role: "unreachable", reachable: there });
-    // Whoever is there will answer, so it is worth waiting for.
-    expect(isComplete(received)).toBe(!there);
-  },
-);
-
-it.each([
-  ["the leader does not hear", 3_000, 12],
-  ["that does not hear the leader", 12, 3_000],
-])("a voter that answers and %s is none that may be counted on", (_, there, followerContactMs) => {
-  const leaderReport = { ...leader, peers: [peer(2), peer(3, { lastContactMs: there })] };
-  const cutOffReport = report(3, { peers: [peer(1, { lastContactMs: followerContactMs })] });
-  const status = merge(leaderReport, report(2, { peers: [peer(3)] }), cutOffReport);
-  expect(status).toMatchObject({ healthy: false, reachableVoters: 2, failureTolerance: 0 });
-  expect(status.nodes[2]).toMatchObject({ role: "follower" });
-  expect(status.nodes[2]?.cutOff).toContain(2);
-  // A new leader has yet to hear from everybody, and a slow one seldom does.
-  expect(merge({ ...leaderReport, leaderSinceMs: 500 }, report(2), cutOffReport).healthy).toBe(
-    true,
-  );
-  expect(mergeStatus(asReceived([leaderReport, report(2), cutOffReport], 500), KEY).healthy).toBe(
-    true,
-  );
-});
-
-it("a cluster that was founded anew is well once it can lose a voter, if the one before could", () => {
-  const isHealthy = (voters: number, predecessorVoters: number): boolean => {
-    const configuration = { index: 0, members: MEMBERS.slice(0, voters) };
-    const [nodeReport, ...others] = [1, 2, 3].slice(0, voters);
-    const peers = others.map((id) => peer(id));
-    const leaderFields = { role: "leader", leaderSinceMs: 500, peers } as const;
-    const told = others.map((id) => report(id, { configuration, predecessorVoters }));
-    return merge(
-      report(nodeReport!, { configuration, predecessorVoters, ...leaderFields }),
-      ...told,
-    ).healthy;
-  };
-  expect([1, 2, 3].map((voters) => isHealthy(voters, 3))).toEqual([false, false, true]);
-  expect([isHealthy(1, 0), isHealthy(1, 1), isHealthy(3, 5)]).toEqual([true, true, true]);
-});
-
-describe("another process under a member's id", () => {
-  const nonMember = peer(2, { incarnation: incarnationOf(9), member: false, lastContactMs: 6_000 });
-  const leaderReport = { ...leader, peers: [...leader.peers, nonMember] };
-  const wiped = report(2, {
-    incarnation: incarnationOf(9),
-    state: "non-member",
-    configuration: null,
-  });
-
-  it("has a row of its own, and says nothing about the member", () => {
-    const status = merge(leaderReport, report(3), wiped);
-    const rows = status.nodes.filter(({ id }) => id === 2);
-    expect(rows.map(({ member, role, lastContactMs }) => [member, role, lastContactMs])).toEqual([
-      ["voter", "unreachable", 130_000],
-      ["none", "non-member", 6_000],
-    ]);
-  });
-
-  it("is shown as the leader hears it when it does not answer", () => {
-    expect(formatRows(leaderReport, report(3)).at(-1)).toBe("2 none non-member null null");
-  });
-
-  it("is not seen in the one that the member has replaced, which was silent before it began", () => {
-    const rows = (uptimeMs: number) =>
-      merge(leaderReport, report(2, { uptimeMs }), report(3)).nodes.map(({ id }) => id);
-    expect([rows(5_000), rows(60_000)]).toEqual([
-      [1, 2, 3],
-      [1, 2, 3, 2],
-    ]);
-  });
-
-  it("is waited for", () => {
-    expect(isCompleteWith(leader, report(3))).toBe(true);
-    expect(isCompleteWith(leaderReport, report(3))).toBe(false);
-    expect(isCompleteWith(leaderReport, report(3), wiped)).toBe(true);
-  });
-});
-
-describe("before founding", () => {
-  const waiting = { state: "waiting", configuration: null, clusterId: null, term: 0 } as const;
-
-  it("what most were told counts, and the others are told apart", () => {
-    const dissenter = report(3, { ...waiting, initialVoters: [1, 2, 3, 4, 5] });
-    const status = merge(dissenter, report(1, waiting), report(2, waiting));
-    expect(status).toMatchObject({
-      waitingFor: [],
-      disagreement: [
-        { initialVoters: [1, 2, 3], nodeIds: [1, 2] },
-        { initialVoters: [1, 2, 3, 4, 5], nodeIds: [3] },
-      ],
-    });
-    expect(status.nodes.map(({ id }) => id)).toEqual([1, 2, 3]);
-  });
-
-  it("a founder is waited for that says little, as all do until then", () => {
-    const complete = (lastContactMs: number): boolean =>
-      isCompleteWith(report(1, { ...waiting, peers: [peer(2, { lastContactMs })] }));
-    expect([complete(4_000), complete(60_000)]).toEqual([false, true]);
-  });
-
-  it("a node outside knows for whom everybody waits", () => {
-    const status = merge(report(5, { ...waiting, state: "non-member" }));
-    expect(status).toMatchObject({ waitingFor: [1, 2, 3], disagreement: null });
-    expect(status.nodes.map(({ id, role }) => `${id} ${role}`)).toEqual([
-      "1 undiscovered",
-      "2 undiscovered",
-      "3 undiscovered",
-      "5 non-member",
-    ]);
-  });
-});
-
-it("voters that came back without their data are lost when the others are no majority", () => {
-  const wipedReport = (id: number): NodeReport =>
-    report(id, { incarnation: incarnationOf(70 + id), state: "waiting", configuration: null });
-  const alone = report(3, { leader: null, role: "pre-candidate" });
-  expect(merge(alone, wipedReport(1), wipedReport(2)).votersWithoutData).toEqual([1, 2]);
-  expect(merge(alone, wipedReport(1)).votersWithoutData).toEqual([]);
-  expect(merge(leader, report(3), wipedReport(2)).votersWithoutData).toEqual([]);
-});
-
-it("a node that was removed stands outside, whatever it takes itself for", () => {
-  const removed = report(4, { role: "pre-candidate", leader: null });
-  expect(formatRows(leader, report(3), removed).at(-1)).toBe("4 none non-member 57 null");
-});
-
-describe("status", () => {
-  it("a deposed leader that has not heard of it yet is not the leader", () => {
+describe("mergeStatus", () => {
+  it("ignores a deposed leader that still reports itself as the leader", () => {
     const deposed = report(2, { role: "leader", term: 1, leader: 2 });
     expect(merge(deposed, leader).leader).toBe(1);
     expect(merge(deposed, report(3)).leader).toBe(null);
   });
 
-  it("the newest committed configuration counts, not one that is only appended", () => {
+  it("uses the newest committed configuration and ignores an uncommitted configuration", () => {
     const grown = { index: 60, members: [...MEMBERS, memberOf(4, "learner")] };
     expect(merge({ ...leader, configuration: grown }, report(3)).nodes).toHaveLength(3);
     expect(
@@ -205,7 +49,7 @@ describe("status", () => {
     ).toContain("4 learner");
   });
 
-  it("strangers come after the members: those that answer, and those that only the leader hears", () => {
+  it("lists non-members after the members, including non-members that only the leader has contact with", () => {
     const nonMemberReport = report(22, {
       state: "non-member",
       clusterId: null,
@@ -226,21 +70,24 @@ describe("status", () => {
     ]);
   });
 
-  it("a voter that does not vote is reachable but does not count", () => {
-    const status = merge(leader, report(2, { votingDisabledReason: "damage" }), report(3));
+  it("does not count a responding voter toward the quorum if its voting is disabled", () => {
+    const status = merge(leader, report(2, { votingDisabledReason: "corruption" }), report(3));
     expect(status).toMatchObject({ healthy: false, reachableVoters: 2, failureTolerance: 0 });
   });
 
-  it("a joining member is a voter that is missing, and on its way as its leader knows it", () => {
+  it("reports the cluster as unhealthy while a member is joining, with the progress that the leader knows", () => {
     const configuration = { index: 9, members: [...MEMBERS, memberOf(4, "joining")] };
-    const told = (entries: number, lastContactsMs: readonly number[] = []): NodeReport => {
+    const leaderReportWith = (
+      entries: number,
+      lastContactsMs: readonly number[] = [],
+    ): NodeReport => {
       const peers = [2, 3, 4].map((id, position) =>
         peer(id, { lastContactMs: lastContactsMs[position] ?? 12, matchIndex: entries }),
       );
       return { ...leader, configuration, peers };
     };
     const diagnostic = { type: "joining", id: 4, entries: 35, totalEntries: 57, waitingFor: [] };
-    const status = merge(told(35), report(2), report(3), report(4));
+    const status = merge(leaderReportWith(35), report(2), report(3), report(4));
     expect(status).toMatchObject({
       healthy: false,
       voters: 3,
@@ -248,14 +95,25 @@ describe("status", () => {
       failureTolerance: 1,
     });
     expect(diagnoseCluster(status)).toEqual([diagnostic]);
-    expect(diagnoseJoining(4, told(35, [9_000]))).toEqual({ ...diagnostic, waitingFor: [2] });
-    expect(diagnoseJoining(4, told(35, [0, 0, 9_000]))).toEqual({ ...diagnostic, waitingFor: [4] });
-    // Outside it says little.
-    expect(diagnoseJoining(4, told(0, [0, 0, 9_000]))).toEqual({ ...diagnostic, entries: 0 });
-    expect(diagnoseJoining(3, told(35))).toBeNull();
-    // No entry has a number between the log that a cluster was founded on and its own.
+    expect(diagnoseJoining(4, leaderReportWith(35, [9_000]))).toEqual({
+      ...diagnostic,
+      waitingFor: [2],
+    });
+    expect(diagnoseJoining(4, leaderReportWith(35, [0, 0, 9_000]))).toEqual({
+      ...diagnostic,
+      waitingFor: [4],
+    });
+    // A node that has copied nothing yet does not count as missing, because it rarely sent messages
+    // as a non-member.
+    expect(diagnoseJoining(4, leaderReportWith(0, [0, 0, 9_000]))).toEqual({
+      ...diagnostic,
+      entries: 0,
+    });
+    expect(diagnoseJoining(3, leaderReportWith(35))).toBeNull();
+    // The index gap between a predecessor's log and the new cluster's own entries does not count as
+    // entries.
     const predecessor = { clusterId: "", index: 57, term: 2, checksum: 0, earlierIndexes: [] };
-    const successor = { ...told(35), predecessor, commitIndex: 1_000_000_003 };
+    const successor = { ...leaderReportWith(35), predecessor, commitIndex: 1_000_000_003 };
     expect(diagnoseJoining(4, successor)).toEqual({ ...diagnostic, totalEntries: 60 });
     expect(merge(successor).nodes.find(({ id }) => id === 4)?.lag).toBe(25);
     // The backup of a second restore began after the gap of the first one, so that gap is unknown.
@@ -268,7 +126,172 @@ describe("status", () => {
     expect(merge(trimmed).nodes.find(({ id }) => id === 4)?.lag).toBe(8);
   });
 
-  it("waits for a learner that was let in just now, which is heard seldom outside, and not for long", () => {
+  it("shows a member that shut down gracefully as stopped, and does not wait for its report", () => {
+    const stoppedPeer = peer(2, { stopped: true, dataDir: "/srv/d2", lastContactMs: 50 });
+    const leaderReport = { ...leader, peers: [stoppedPeer, peer(3)] };
+    const row = merge(leaderReport, report(3)).nodes.find(({ id }) => id === 2);
+    expect(row).toMatchObject({ role: "unreachable", stopped: true, dataDir: "/srv/d2" });
+    expect(isCompleteWith(leaderReport, report(3))).toBe(true);
+  });
+
+  it("takes the last contact with an unreachable member from any node, not only from the leader", () => {
+    const early = peer(2, { lastContactMs: 20_000, lastContactWallMs: 1_000, matchIndex: 42 });
+    const late = peer(2, { lastContactMs: 13_000, lastContactWallMs: 8_000, stopped: true });
+    const leaderReport = { ...leader, peers: [early, peer(3)] };
+    const row = merge(leaderReport, report(3, { peers: [late] })).nodes.find(({ id }) => id === 2);
+    expect(row).toMatchObject({ lastContactMs: 13_000, lastContactWallMs: 8_000, stopped: true });
+    expect(row?.lastIndex).toBe(42);
+  });
+
+  it.each([
+    [50, { lastContactMs: 390 }, true],
+    [50, { lastContactMs: 600 }, false],
+    [1_000, { lastContactMs: 600 }, true],
+    [1_000, { lastContactMs: 600, stopped: true }, false],
+    [1_000, { lastContactMs: null }, false],
+  ])(
+    "with a %d ms heartbeat and the leader's peer report %j, sets a voter's reachable flag to %s",
+    (heartbeatMs, peerFields, isReachable) => {
+      const leaderReport = { ...leader, peers: [peer(2, peerFields), peer(3)] };
+      const received = asReceived([leaderReport, report(3)], heartbeatMs);
+      const row = mergeStatus(received, KEY).nodes.find(({ id }) => id === 2);
+      expect(row).toMatchObject({ role: "unreachable", reachable: isReachable });
+      // The client waits for the report of a reachable voter, because that voter will respond.
+      expect(isComplete(received)).toBe(!isReachable);
+    },
+  );
+
+  it.each([
+    ["the leader receives nothing from the voter", 3_000, 12],
+    ["the voter receives nothing from the leader", 12, 3_000],
+  ])(
+    "does not count a responding voter toward the quorum if %s",
+    (_, leaderContactMs, followerContactMs) => {
+      const leaderReport = {
+        ...leader,
+        peers: [peer(2), peer(3, { lastContactMs: leaderContactMs })],
+      };
+      const cutOffReport = report(3, { peers: [peer(1, { lastContactMs: followerContactMs })] });
+      const status = merge(leaderReport, report(2, { peers: [peer(3)] }), cutOffReport);
+      expect(status).toMatchObject({ healthy: false, reachableVoters: 2, failureTolerance: 0 });
+      expect(status.nodes[2]).toMatchObject({ role: "follower" });
+      expect(status.nodes[2]?.cutOff).toContain(2);
+      // The voter does not count as cut off if the leader was just elected or has a long heartbeat
+      // interval.
+      expect(merge({ ...leaderReport, leaderSinceMs: 500 }, report(2), cutOffReport).healthy).toBe(
+        true,
+      );
+      expect(
+        mergeStatus(asReceived([leaderReport, report(2), cutOffReport], 500), KEY).healthy,
+      ).toBe(true);
+    },
+  );
+
+  it("considers a recovered cluster healthy only if it tolerates a failure or its predecessor did not", () => {
+    const isHealthy = (voters: number, predecessorVoters: number): boolean => {
+      const configuration = { index: 0, members: MEMBERS.slice(0, voters) };
+      const [leaderId, ...others] = [1, 2, 3].slice(0, voters);
+      const peers = others.map((id) => peer(id));
+      const leaderFields = { role: "leader", leaderSinceMs: 500, peers } as const;
+      const followers = others.map((id) => report(id, { configuration, predecessorVoters }));
+      return merge(
+        report(leaderId!, { configuration, predecessorVoters, ...leaderFields }),
+        ...followers,
+      ).healthy;
+    };
+    expect([1, 2, 3].map((voters) => isHealthy(voters, 3))).toEqual([false, false, true]);
+    expect([isHealthy(1, 0), isHealthy(1, 1), isHealthy(3, 5)]).toEqual([true, true, true]);
+  });
+
+  it("lists the wiped voters only if the remaining voters cannot form a quorum", () => {
+    const wipedReport = (id: number): NodeReport =>
+      report(id, { incarnation: incarnationOf(70 + id), state: "waiting", configuration: null });
+    const alone = report(3, { leader: null, role: "pre-candidate" });
+    expect(merge(alone, wipedReport(1), wipedReport(2)).votersWithoutData).toEqual([1, 2]);
+    expect(merge(alone, wipedReport(1)).votersWithoutData).toEqual([]);
+    expect(merge(leader, report(3), wipedReport(2)).votersWithoutData).toEqual([]);
+  });
+
+  it("shows a removed node as a non-member, whatever role the node itself reports", () => {
+    const removed = report(4, { role: "pre-candidate", leader: null });
+    expect(formatRows(leader, report(3), removed).at(-1)).toBe("4 none non-member 57 null");
+  });
+});
+
+describe("mergeStatus with a non-member that uses a member's ID", () => {
+  const nonMember = peer(2, { incarnation: incarnationOf(9), member: false, lastContactMs: 6_000 });
+  const leaderReport = { ...leader, peers: [...leader.peers, nonMember] };
+  const wiped = report(2, {
+    incarnation: incarnationOf(9),
+    state: "non-member",
+    configuration: null,
+  });
+
+  it("shows the non-member in a separate row and leaves the member's row unchanged", () => {
+    const status = merge(leaderReport, report(3), wiped);
+    const rows = status.nodes.filter(({ id }) => id === 2);
+    expect(rows.map(({ member, role, lastContactMs }) => [member, role, lastContactMs])).toEqual([
+      ["voter", "unreachable", 130_000],
+      ["none", "non-member", 6_000],
+    ]);
+  });
+
+  it("shows the non-member from the leader's report if the non-member does not respond", () => {
+    expect(formatRows(leaderReport, report(3)).at(-1)).toBe("2 none non-member null null");
+  });
+
+  it("omits the non-member if its last contact was before the member started", () => {
+    const rows = (uptimeMs: number) =>
+      merge(leaderReport, report(2, { uptimeMs }), report(3)).nodes.map(({ id }) => id);
+    expect([rows(5_000), rows(60_000)]).toEqual([
+      [1, 2, 3],
+      [1, 2, 3, 2],
+    ]);
+  });
+
+  it("considers the status incomplete until the non-member has reported", () => {
+    expect(isCompleteWith(leader, report(3))).toBe(true);
+    expect(isCompleteWith(leaderReport, report(3))).toBe(false);
+    expect(isCompleteWith(leaderReport, report(3), wiped)).toBe(true);
+  });
+});
+
+describe("mergeStatus before bootstrap", () => {
+  const waiting = { state: "waiting", configuration: null, clusterId: null, term: 0 } as const;
+
+  it("uses the list of initial members that most nodes have, and reports the disagreement", () => {
+    const dissenter = report(3, { ...waiting, initialVoters: [1, 2, 3, 4, 5] });
+    const status = merge(dissenter, report(1, waiting), report(2, waiting));
+    expect(status).toMatchObject({
+      waitingFor: [],
+      disagreement: [
+        { initialVoters: [1, 2, 3], nodeIds: [1, 2] },
+        { initialVoters: [1, 2, 3, 4, 5], nodeIds: [3] },
+      ],
+    });
+    expect(status.nodes.map(({ id }) => id)).toEqual([1, 2, 3]);
+  });
+
+  it("waits for the report of an initial member whose last contact was a few seconds ago", () => {
+    const complete = (lastContactMs: number): boolean =>
+      isCompleteWith(report(1, { ...waiting, peers: [peer(2, { lastContactMs })] }));
+    expect([complete(4_000), complete(60_000)]).toEqual([false, true]);
+  });
+
+  it("takes the list of missing initial members from a non-member's report", () => {
+    const status = merge(report(5, { ...waiting, state: "non-member" }));
+    expect(status).toMatchObject({ waitingFor: [1, 2, 3], disagreement: null });
+    expect(status.nodes.map(({ id, role }) => `${id} ${role}`)).toEqual([
+      "1 undiscovered",
+      "2 undiscovered",
+      "3 undiscovered",
+      "5 non-member",
+    ]);
+  });
+});
+
+describe("isComplete", () => {
+  it("waits for the report of a newly added learner unless its last contact was long ago", () => {
     const configuration = { index: 9, members: [...MEMBERS, memberOf(4, "learner")] };
     const complete = (fields: Partial<PeerReport>, ...more: NodeReport[]): boolean => {
       const leaderReport = { ...leader, configuration, peers: [...leader.peers, peer(4, fields)] };
@@ -281,7 +304,7 @@ describe("status", () => {
     expect(complete({ matchIndex: 57, lastContactMs: 4_000 })).toBe(true);
   });
 
-  it("waits for nobody that the leader has not heard lately", () => {
+  it("waits for every member's report, except for members that have no recent contact with the leader", () => {
     expect(isCompleteWith()).toBe(false);
     expect(isCompleteWith(leader)).toBe(false);
     expect(isCompleteWith(leader, report(3))).toBe(true);

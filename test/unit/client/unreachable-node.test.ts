@@ -1,4 +1,4 @@
-/** What a long-lived client does with writes when the nodes that it knows no longer respond. */
+/** Tests how a long-lived client handles writes when the nodes that it knows stop responding. */
 
 import { describe, expect, it } from "vitest";
 import {
@@ -7,15 +7,15 @@ import {
   expectFailure,
 } from "../../support/client/connect-client.ts";
 
-describe("a write", () => {
-  it("is not applied if all nodes have said goodbye", async () => {
+describe("RaftClient when nodes stop responding", () => {
+  it("fails writes with UNREACHABLE if all nodes have announced their shutdown", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     for (const id of [1, 2, 3]) cluster.stop(id);
     expect((await expectFailure(cluster, client.send("after"))).code).toBe("UNREACHABLE");
     expect((await expectFailure(cluster, client.release("api", 7))).code).toBe("UNREACHABLE");
   });
 
-  it("has an unknown outcome only until the client has noticed that all nodes are silent", async () => {
+  it("reports an unknown outcome for a write only until it notices that all nodes are down", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     for (const id of [1, 2, 3]) cluster.kill(id);
     const first = await expectFailure(cluster, client.send("first"));
@@ -26,7 +26,7 @@ describe("a write", () => {
     expect((await expectFailure(cluster, client.send("second"))).code).toBe("UNREACHABLE");
   });
 
-  it("is withheld from a silent leader, and sent as soon as that leader answers a probe", async () => {
+  it("sends no write to an unresponsive leader until that leader responds to a probe", async () => {
     const { cluster, client } = await createClient(1);
     await cluster.time.settled(client.send("before"));
     cluster.node(1).reachesClient = false;
@@ -43,7 +43,7 @@ describe("a write", () => {
     expect(cluster.committed()).toEqual(["before", "unknown", "after"]);
   });
 
-  it("goes to the next leader as soon as the client hears of it", async () => {
+  it("sends a waiting write to the new leader as soon as a node announces that leader", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     cluster.stop(1);
     const sent = client.send("after");

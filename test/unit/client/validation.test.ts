@@ -37,7 +37,7 @@ const INVALID_CALLS: readonly [argument: string, call: (client: RaftClient) => u
   ["result.exit", (client) => client.completeJob("job", 1, { exit: 256, tookMs: 1 })],
 ];
 
-describe("RaftClient", () => {
+describe("RaftClient argument validation", () => {
   it.each(INVALID_CALLS)("rejects an invalid %s and names the argument", async (argument, call) => {
     const { client } = await createClientWithEntry("before");
     await expect(async () => call(client)).rejects.toMatchObject({
@@ -47,7 +47,7 @@ describe("RaftClient", () => {
     });
   });
 
-  it("says what is expected and what was passed", async () => {
+  it("states the expected value and the actual value in the error message", async () => {
     const { client } = await createClientWithEntry("before");
     await expect(client.stopNode(untyped("2"))).rejects.toThrow(
       'invalid argument: id must be an integer from 1 to 999, but is "2"',

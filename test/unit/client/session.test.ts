@@ -1,5 +1,7 @@
-/** Many sessions over one client, against scripted nodes on virtual time: each has its own order
- *  and its own fate, and they share everything else. */
+/**
+ * Tests many sessions on one client. Each session orders its own calls and fails independently, but
+ * all sessions share the client's connections and queue.
+ */
 
 import { describe, expect, it } from "vitest";
 import { RaftError } from "../../../src/client/errors.ts";
@@ -17,13 +19,13 @@ function codeOf(sent: Promise<AppendResult>): Promise<string> {
   );
 }
 
-/** The entries of one session, in the order of the log. */
+/** Returns the committed entries of one session, in log order. */
 function entriesOf(cluster: FakeCluster, session: number): string[] {
   return cluster.committed().filter((text) => text.startsWith(`${session}:`));
 }
 
-describe("sessions of one client", () => {
-  it("are a client of the cluster each, and the requests of one turn leave together", async () => {
+describe("RaftClient.session", () => {
+  it("gives each session its own client ID, and sends the concurrent requests of all sessions together", async () => {
     const { cluster, client } = await createClient();
     const sessions = Array.from({ length: SESSION_COUNT }, () => client.session());
     const all = sessions.map((session, position) => session.send(`${position}:0`));
@@ -34,12 +36,13 @@ describe("sessions of one client", () => {
     expect(new Set(clientIds).size).toBe(SESSION_COUNT);
     const leaderQueries = cluster.requests.filter(({ request }) => request.type === "leader");
     expect(leaderQueries.length).toBeLessThan(SESSION_COUNT / 5);
-    // The wire delays each by 1 to 2 ms.
+    // The fake network delays each request by 1 to 2 ms, so requests that were sent together arrive
+    // within 1 ms.
     const times = appends.map(({ atMs }) => atMs);
     expect(Math.max(...times) - Math.min(...times)).toBeLessThan(1);
   });
 
-  it("lose nothing, double nothing and keep each its order through loss, copies and a new leader", async () => {
+  it("appends every entry once and in session order despite message loss, duplication and a leader change", async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const { cluster, client } = await createClient(3, 1, seed);
       cluster.loss = 0.1;
@@ -53,21 +56,22 @@ describe("sessions of one client", () => {
       await cluster.time.run(20);
       cluster.elect(2, 0);
       const results = await cluster.time.settled(Promise.all(all));
-      // What was there already were their own copies.
+      // No result may be marked as a duplicate, because only the client's own retransmissions
+      // repeated an entry.
       expect(results.filter(({ duplicate }) => duplicate)).toEqual([]);
       for (let session = 0; session < SESSION_COUNT; session++) {
-        const expected = Array.from({ length: 20 }, (_, at) => `${session}:${at}`);
+        const expected = Array.from({ length: 20 }, (_, i) => `${session}:${i}`);
         expect(entriesOf(cluster, session), `seed ${seed}`).toEqual(expected);
       }
     }
   });
 
-  it("fail each for itself: an unknown outcome in one holds up no other", async () => {
+  it("does not block other sessions when one session has an unknown outcome", async () => {
     const { cluster, client } = await createClient();
     const [first, second] = [client.session(), client.session()];
     await cluster.time.settled(Promise.all([first.send("1:0"), second.send("2:0")]));
-    cluster.answer("append", ({ payloads }) =>
-      new TextDecoder().decode(payloads).endsWith("1:1") ? "silence" : undefined,
+    cluster.intercept("append", ({ payloads }) =>
+      new TextDecoder().decode(payloads).endsWith("1:1") ? "drop" : undefined,
     );
     const lost = codeOf(first.send("1:1", { timeoutMs: 500 }));
     for (let position = 1; position <= 5; position++)
@@ -78,7 +82,7 @@ describe("sessions of one client", () => {
     expect(entriesOf(cluster, 2)).toHaveLength(6);
   });
 
-  it("that the cluster forgot begin anew, and those that it knows go on meanwhile", async () => {
+  it("restarts an evicted session without delaying the other sessions", async () => {
     const { cluster, client } = await createClient();
     const [idle, busy] = [client.session(), client.session()];
     await cluster.time.settled(idle.send("1:0"));
@@ -89,11 +93,12 @@ describe("sessions of one client", () => {
     await cluster.time.settled(Promise.all([idle.send("1:1"), busy.send("2:1")]));
     expect(cluster.committed()).toEqual(["1:0", "2:0", "2:1", "1:1"]);
     const laterRequests = cluster.requests.slice(before);
-    // What was heard of the log until then may be too old as well.
+    // Allow an extra attempt, because the commit index at which the client restarts the session may
+    // also be older than the eviction.
     expect(laterRequests.filter(({ request }) => request.type === "append").length).toBeLessThan(5);
   });
 
-  it("that the cluster forgot with several requests under way keep the order of the calls", async () => {
+  it("preserves the call order if a session is evicted while several requests are in flight", async () => {
     for (let seed = 1; seed <= 50; seed++) {
       const { cluster, client } = await createClient(3, 1, seed);
       await cluster.time.settled(client.send("0"));
@@ -108,14 +113,14 @@ describe("sessions of one client", () => {
     }
   });
 
-  it("close each for itself: what waits in it is rejected, the others go on", async () => {
+  it("fails only the calls of a closed session, and the calls of all sessions when the client closes", async () => {
     const { cluster, client } = await createClient();
     const [first, second] = [client.session(), client.session()];
     await cluster.time.settled(Promise.all([first.send("1:0"), second.send("2:0")]));
     cluster.node(1).receivesFromClient = false;
     const inFlight = codeOf(first.send("1:1"));
     await cluster.time.run(5);
-    // Of this one nothing has left.
+    // This call is still unsent when the session closes.
     const unsent = codeOf(first.send("1:2"));
     first.close();
     const codes = Promise.all([inFlight, unsent, codeOf(first.send("1:3"))]);
@@ -131,13 +136,13 @@ describe("sessions of one client", () => {
     expect(await codeOf(second.send("2:3"))).toBe("CLOSED");
   });
 
-  it("share what their client may hold: more is refused, and taken once there is room", async () => {
+  it("shares one queue limit among all sessions, and fails with QUEUE_FULL until the queue drains", async () => {
     const { cluster, client } = await createClientWithEntry("0:0");
     cluster.node(1).receivesFromClient = false;
     const entry = new Uint8Array(1 << 20);
     const sendLargeEntry = (): Promise<string> => codeOf(client.session().send(entry));
     const accepted = Array.from({ length: 64 }, sendLargeEntry);
-    // Held as well when all of it is on its way.
+    // Let the client send the requests, because requests in flight also count toward the limit.
     await cluster.time.run(100);
     expect(await cluster.time.settled(sendLargeEntry())).toBe("QUEUE_FULL");
     expect(await cluster.time.settled(sendLargeEntry())).toBe("QUEUE_FULL");

@@ -1,4 +1,4 @@
-/** What an operator asks of a cluster, against scripted nodes, on virtual time. */
+/** Tests the administrative methods of `RaftClient`, such as membership changes and transfers. */
 
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../../src/client/client.ts";
@@ -14,57 +14,66 @@ import { createClient, expectFailure } from "../../support/client/connect-client
 
 const TRANSFER_STARTED: Response = { type: "done", text: "node 2 takes over", configuration: null };
 
+/**
+ * Creates a cluster and a client. The returned functions run a call to its end: `succeed` returns
+ * the result of the call, and `fail` returns its error.
+ */
 async function setUp() {
   const { cluster, client } = await createClient();
   return {
     cluster,
-    done: <T>(call: (client: RaftClient) => Promise<T>) => cluster.time.settled(call(client)),
-    fails: (call: (client: RaftClient) => Promise<unknown>): Promise<RaftError> =>
+    succeed: <T>(call: (client: RaftClient) => Promise<T>) => cluster.time.settled(call(client)),
+    fail: (call: (client: RaftClient) => Promise<unknown>): Promise<RaftError> =>
       expectFailure(cluster, call(client)),
   };
 }
 
 type ReportChange = (report: NodeReport) => Partial<NodeReport>;
 
-/** Node `id` reports with these changes from now on; 0: all do, and as node 1. */
+/**
+ * Applies `change` to all future status reports of node `id`. If `id` is 0, every node responds
+ * with the changed report of node 1.
+ */
 function alterReport(cluster: FakeCluster, id: number, change: ReportChange): void {
   const altered = (): Response => {
     const report = cluster.report(cluster.node(id === 0 ? 1 : id));
     return { type: "status", report: { ...report, ...change(report) } };
   };
-  cluster.answer("status", altered, id);
+  cluster.intercept("status", altered, id);
 }
 
-describe("an operator", () => {
-  it("never stops the successor: a repeated request is bound to the boot id", async () => {
-    const { cluster, done } = await setUp();
+describe("RaftClient.stopNode", () => {
+  it("does not stop a restarted node when the stop request is retransmitted", async () => {
+    const { cluster, succeed } = await setUp();
     await cluster.time.run(20);
     let attempts = 0;
-    cluster.answer(
+    cluster.intercept(
       "stop",
       () => {
         if (attempts++ > 0) return undefined;
-        // It stops, its answer is lost, and another process takes its place.
+        // Simulate a node that stops and restarts, and whose response to the stop request is lost.
         cluster.node(2).bootCount++;
-        return "silence";
+        return "drop";
       },
       2,
     );
-    await done((client) => client.stopNode(2));
+    await succeed((client) => client.stopNode(2));
     expect(cluster.node(2).alive).toBe(true);
   });
 
-  it("is told which node is no member, which one fell silent, and where such requests are taken", async () => {
-    const { cluster, fails } = await setUp();
-    expect(await fails((client) => client.stopNode(9))).toMatchObject({
+  it("explains the failure if the node is not a member, denies permission, or is unresponsive", async () => {
+    const { cluster, fail } = await setUp();
+    expect(await fail((client) => client.stopNode(9))).toMatchObject({
       code: "NOT_A_MEMBER",
       summary: "node 9 is not a member of the cluster (member IDs: 1, 2, 3)",
     });
-    cluster.answer("stop", () => rejectionOf("forbidden", "make a key, or type it there"));
-    expect(await fails((client) => client.stopNode(2))).toMatchObject({
+    cluster.intercept("stop", () =>
+      rejectionOf("forbidden", "this request requires the cluster key"),
+    );
+    expect(await fail((client) => client.stopNode(2))).toMatchObject({
       code: "PERMISSION_DENIED",
       message:
-        "node 2 rejected the request: make a key, or type it there\nNothing was changed. Retrying will not help until this is resolved.",
+        "node 2 rejected the request: this request requires the cluster key\nNothing was changed. Retrying will not help until this is resolved.",
     });
     cluster.node(3).alive = false;
     const calls = [
@@ -72,94 +81,98 @@ describe("an operator", () => {
       (client: RaftClient) => client.log({ node: 3, stale: true }).next(),
     ];
     for (const call of calls)
-      expect((await fails(call)).summary).toMatch(
-        /^node 3 has not responded since \d\d:\d\d:\d\d$/,
-      );
+      expect((await fail(call)).summary).toMatch(/^node 3 has not responded since \d\d:\d\d:\d\d$/);
   });
+});
 
-  it("transfers to a term that is new, binds the order to the old one, and is told soon", async () => {
-    const { cluster, done } = await setUp();
+describe("RaftClient.transferLeadership", () => {
+  it("sends the current term with the request, and returns the new leader right after the election", async () => {
+    const { cluster, succeed } = await setUp();
     const terms: number[] = [];
     let electedMs = Infinity;
-    cluster.answer("transfer", ({ term }) => {
+    cluster.intercept("transfer", ({ term }) => {
       terms.push(term);
       electedMs = cluster.time.nowMs + 12;
       cluster.time.after(12, () => cluster.elect(2));
       return TRANSFER_STARTED;
     });
-    const leader = await done((client) => client.transferLeadership(2));
+    const leader = await succeed((client) => client.transferLeadership(2));
     expect(leader).toMatchObject({ id: 2, term: 3, wasAlreadyLeader: false });
     expect(terms).toEqual([2]);
     expect(cluster.time.nowMs - electedMs).toBeLessThan(10);
   });
 
   it.each([
-    ["by the node that was meant: an answer was lost", 2, null],
     [
-      "by another one, which is not done",
+      "succeeds if the request is rejected as outdated because the transferee has already won",
+      2,
+      null,
+    ],
+    [
+      "fails if the request is rejected as outdated because another node has won the election",
       3,
       "leadership was not transferred as requested: node 3 won the election for term 3\nIt is safe to retry.",
     ],
-  ])("finds a transfer overtaken %s", async (_, winner, message) => {
-    const { cluster, done, fails } = await setUp();
-    cluster.answer("transfer", () => {
+  ])("%s", async (_, winner, message) => {
+    const { cluster, succeed, fail } = await setUp();
+    cluster.intercept("transfer", () => {
       cluster.elect(winner);
       return rejectionOf("outdated", "the leader changed meanwhile");
     });
     if (message === null)
-      expect(await done((client) => client.transferLeadership(2))).toMatchObject({
+      expect(await succeed((client) => client.transferLeadership(2))).toMatchObject({
         id: 2,
         term: 3,
       });
     else
-      expect(await fails((client) => client.transferLeadership(2))).toMatchObject({
+      expect(await fail((client) => client.transferLeadership(2))).toMatchObject({
         code: "TRANSFER_FAILED",
         message,
       });
   });
 
-  it("orders a transfer again that the leader gave up, for the same term, three times at most", async () => {
+  it("repeats a transfer that the leader abandoned, up to three attempts for the same term", async () => {
     for (const succeeds of [true, false]) {
-      const { cluster, done, fails } = await setUp();
+      const { cluster, succeed, fail } = await setUp();
       const terms: number[] = [];
-      cluster.answer("transfer", ({ term }) => {
+      cluster.intercept("transfer", ({ term }) => {
         if (terms.push(term) === 3 && succeeds) cluster.elect(2);
         return TRANSFER_STARTED;
       });
       const transfer = (client: RaftClient) => client.transferLeadership(2, { timeoutMs: 20_000 });
-      if (succeeds) expect(await done(transfer)).toMatchObject({ id: 2, term: 3 });
-      else expect((await fails(transfer)).code).toBe("TRANSFER_FAILED");
+      if (succeeds) expect(await succeed(transfer)).toMatchObject({ id: 2, term: 3 });
+      else expect((await fail(transfer)).code).toBe("TRANSFER_FAILED");
       expect(terms).toEqual([2, 2, 2]);
     }
   });
 
-  it("is told why the last order was refused where a transfer comes to nothing", async () => {
-    const { cluster, fails } = await setUp();
-    const reason = "node 2 does not answer, or cannot take over now";
+  it("reports the reason for the last rejection if the transfer fails", async () => {
+    const { cluster, fail } = await setUp();
+    const reason = "node 2 is unreachable or cannot become the leader now";
     let transferRequests = 0;
-    cluster.answer("transfer", () =>
+    cluster.intercept("transfer", () =>
       transferRequests++ === 0 ? TRANSFER_STARTED : rejectionOf("bad request", reason),
     );
-    expect(await fails((client) => client.transferLeadership(2))).toMatchObject({
+    expect(await fail((client) => client.transferLeadership(2))).toMatchObject({
       code: "TRANSFER_FAILED",
       message: `leadership was not transferred: ${reason}\nNode 1 is still the leader. It is safe to retry.`,
     });
   });
 
-  it("does not deny a transfer that is still in progress at the timeout", async () => {
-    const { cluster, done, fails } = await setUp();
-    await done((client) => client.leader());
-    cluster.answer("transfer", () => TRANSFER_STARTED);
-    expect(await fails((client) => client.transferLeadership(2, { timeoutMs: 200 }))).toMatchObject(
-      {
-        code: "OUTCOME_UNKNOWN",
-        summary: expect.stringContaining("transfer started, but its result is not known"),
-      },
-    );
+  it("reports an unknown outcome if the transfer is still in progress at the timeout", async () => {
+    const { cluster, succeed, fail } = await setUp();
+    await succeed((client) => client.leader());
+    cluster.intercept("transfer", () => TRANSFER_STARTED);
+    expect(await fail((client) => client.transferLeadership(2, { timeoutMs: 200 }))).toMatchObject({
+      code: "OUTCOME_UNKNOWN",
+      summary: expect.stringContaining("transfer started, but its result is not known"),
+    });
   });
+});
 
-  it("recognises a change whose answer was lost in the newer configuration", async () => {
-    const { cluster, done } = await setUp();
+describe("RaftClient.removeMember", () => {
+  it("succeeds if the response was lost but the committed configuration shows the removal", async () => {
+    const { cluster, succeed } = await setUp();
     const members = [1, 2, 3].map((id) => memberOf(id));
     let index = 0;
     const received: number[] = [];
@@ -167,65 +180,67 @@ describe("an operator", () => {
       configuration: { index, members: index === 0 ? members : members.slice(0, 2) },
       commitIndex: index,
     }));
-    cluster.answer("members", ({ configurationIndex }) => {
+    cluster.intercept("members", ({ configurationIndex }) => {
       received.push(configurationIndex);
       if (configurationIndex !== index)
         return rejectionOf("configuration changed", "the members changed meanwhile");
       index = 7;
-      return "silence";
+      return "drop";
     });
-    const changed = await done((client) => client.removeMember(3));
+    const changed = await succeed((client) => client.removeMember(3));
     expect(changed).toMatchObject({ index: 7, members: [{ id: 1 }, { id: 2 }] });
     expect(new Set(received)).toEqual(new Set([0]));
   });
 
-  it("calls no change done that is in force and not committed: it may be taken back", async () => {
-    const { cluster, fails } = await setUp();
+  it("reports an unknown outcome if the response was lost and the new configuration is not committed", async () => {
+    const { cluster, fail } = await setUp();
     const members = [1, 2, 3].map((id) => memberOf(id));
     const changed = { index: 7, members: members.slice(0, 2) };
     let configuration = { index: 0, members };
     alterReport(cluster, 0, () => ({ configuration, commitIndex: 6 }));
-    cluster.answer("members", () => {
+    cluster.intercept("members", () => {
       if (configuration === changed)
         return rejectionOf("configuration changed", "the change at index 7 is not committed yet");
       configuration = changed;
-      // Nobody hears this leader any more, and it does not know that yet.
-      return "silence";
+      // Simulate a leader that has been cut off from the other nodes but has not noticed yet.
+      return "drop";
     });
-    expect((await fails((client) => client.removeMember(3))).code).toBe("OUTCOME_UNKNOWN");
+    expect((await fail((client) => client.removeMember(3))).code).toBe("OUTCOME_UNKNOWN");
     expect(cluster.time.nowMs).toBeLessThan(2_500);
   });
 
-  it("waits a moment while the leader is not ready for a change, and says why when that lasts", async () => {
-    const { cluster, done, fails } = await setUp();
-    const reason = "only 1 of 2 voters would be left that answer";
+  it("retries while the leader is not ready for a change, and reports the reason if the rejections continue", async () => {
+    const { cluster, succeed, fail } = await setUp();
+    const reason = "only 1 of the 2 remaining voters is reachable";
     let remainingRejections = 3;
-    cluster.answer("members", () => {
+    cluster.intercept("members", () => {
       if (remainingRejections-- > 0) return rejectionOf("configuration changed", reason);
       return { type: "done", text: "", configuration: { index: 9, members: [] } };
     });
     const remove = (client: RaftClient) => client.removeMember(3);
-    expect(await done(remove)).toMatchObject({ index: 9 });
+    expect(await succeed(remove)).toMatchObject({ index: 9 });
     remainingRejections = Infinity;
-    expect(await fails(remove)).toMatchObject({
+    expect(await fail(remove)).toMatchObject({
       code: "CONCURRENT_CHANGE",
       message: `${reason}\nNothing was changed. It is safe to retry.`,
     });
   });
+});
 
-  it("binds a rule of keeping to the one before it, and one that is tried to none", async () => {
-    const { cluster, done, fails } = await setUp();
+describe("RaftClient.setRetention", () => {
+  it("makes the change conditional on the current policy's index, except in a dry run", async () => {
+    const { cluster, succeed, fail } = await setUp();
     const policy = { bytes: 5, ageMs: null };
     const reason = "another client changed the retention policy in the meantime, at index 9";
     const received: Request[] = [];
-    cluster.answer("retention", (request) =>
+    cluster.intercept("retention", (request) =>
       received.push(request) < 3
         ? { type: "retained", firstEntry: 7 }
         : rejectionOf("outdated", reason),
     );
-    expect(await done((client) => client.setRetention(policy, { dryRun: true }))).toBe(7);
-    expect(await done((client) => client.setRetention(policy))).toBe(7);
-    expect(await fails((client) => client.setRetention(policy))).toMatchObject({
+    expect(await succeed((client) => client.setRetention(policy, { dryRun: true }))).toBe(7);
+    expect(await succeed((client) => client.setRetention(policy))).toBe(7);
+    expect(await fail((client) => client.setRetention(policy))).toMatchObject({
       code: "CONCURRENT_CHANGE",
       message: `${reason}\nNothing was changed. It is safe to retry.`,
     });
@@ -236,8 +251,11 @@ describe("an operator", () => {
   });
 });
 
-describe("an operator who lets a member in", () => {
-  /** `joiningNode`: what the leader says of node 4, and how many of 100 entries that holds. */
+describe("RaftClient.addMember and RaftClient.replaceMember", () => {
+  /**
+   * Creates a cluster in which node 4 is joining. A test changes `joiningNode` to set the role that
+   * the leader reports for node 4, and how many of the 100 entries node 4 has copied.
+   */
   async function setUpJoiningNode() {
     const { cluster, client } = await createClient(4);
     const joiningNode: { role: Member["role"] | null; entries: number } = {
@@ -248,7 +266,7 @@ describe("an operator who lets a member in", () => {
       const last = joiningNode.role === null ? [] : [memberOf(4, joiningNode.role)];
       return { index: 7, members: [...[1, 2, 3].map((id) => memberOf(id)), ...last] };
     };
-    cluster.answer("members", () => ({
+    cluster.intercept("members", () => ({
       type: "done",
       text: "",
       configuration: configuration(),
@@ -260,11 +278,11 @@ describe("an operator who lets a member in", () => {
     return { cluster, client, told: joiningNode };
   }
 
-  it("looks on until it has a vote, and is told how far it is", async () => {
+  it("waits until the new member is a voter, and reports its progress", async () => {
     const { cluster, client, told: joiningNode } = await setUpJoiningNode();
     const progress = new Set<number>();
-    const onJoining = ({ entries, totalEntries: of }: JoiningDiagnostic): void =>
-      void progress.add(entries / of);
+    const onJoining = ({ entries, totalEntries }: JoiningDiagnostic): void =>
+      void progress.add(entries / totalEntries);
     const adding = client.addMember(4, { onProgress: onJoining });
     await cluster.time.run(500);
     joiningNode.entries = 61;
@@ -274,7 +292,7 @@ describe("an operator who lets a member in", () => {
     expect([...progress]).toEqual([0, 0.61]);
   });
 
-  it("is told the same reason whenever the time is over", async () => {
+  it("fails with JOIN_INCOMPLETE and the progress so far, whenever the timeout expires", async () => {
     for (let timeoutMs = 400; timeoutMs < 500; timeoutMs += 3) {
       const { cluster, client, told: joiningNode } = await setUpJoiningNode();
       joiningNode.entries = 61;
@@ -286,7 +304,7 @@ describe("an operator who lets a member in", () => {
     }
   });
 
-  it("looks on while there is progress, and for a minute more", async () => {
+  it("keeps waiting while the new member makes progress, and gives up after a minute without progress", async () => {
     const { cluster, client, told: joiningNode } = await setUpJoiningNode();
     const adding = client.addMember(4).catch(String);
     for (; joiningNode.entries < 20; joiningNode.entries += 10) await cluster.time.run(50_000);
@@ -294,7 +312,7 @@ describe("an operator who lets a member in", () => {
     expect(cluster.time.nowMs).toBeGreaterThan(150_000);
   });
 
-  it("waits for a leader as long as for the member", async () => {
+  it("uses the full timeout to wait for a leader", async () => {
     const { cluster, client, told: joiningNode } = await setUpJoiningNode();
     joiningNode.role = "voter";
     cluster.clearLeader();
@@ -314,18 +332,18 @@ describe("an operator who lets a member in", () => {
     expect(message).not.toContain("Nothing was changed");
   });
 
-  it("is told to replace a member under whose id another one waits", async () => {
-    const { cluster, fails } = await setUp();
-    cluster.answer("members", () => rejectionOf("bad request", "node 3 is already a member"));
+  it("advises replacing the member if a non-member with the same ID is waiting to join", async () => {
+    const { cluster, fail } = await setUp();
+    cluster.intercept("members", () => rejectionOf("bad request", "node 3 is already a member"));
     alterReport(cluster, 0, ({ peers }) => ({
       peers: [...peers, ...peers.map((peer) => ({ ...peer, member: false }))],
     }));
-    const { code, message } = await fails((client) => client.addMember(3));
+    const { code, message } = await fail((client) => client.addMember(3));
     expect(code).toBe("MEMBER_EXISTS");
     expect(message).toContain("until it replaces that old member");
   });
 
-  it("is told when it was removed meanwhile", async () => {
+  it("fails if the new member is removed before it becomes a voter", async () => {
     const { cluster, client, told: joiningNode } = await setUpJoiningNode();
     const adding = expectFailure(cluster, client.addMember(4));
     cluster.time.after(500, () => (joiningNode.role = null));
@@ -335,34 +353,36 @@ describe("an operator who lets a member in", () => {
   });
 });
 
-describe("leader and status", () => {
-  it("name the leader of the highest term, whoever is asked", async () => {
-    const { cluster, done } = await setUp();
+describe("RaftClient.leader", () => {
+  it("returns the leader of the highest term even if a node names an older leader", async () => {
+    const { cluster, succeed } = await setUp();
     cluster.elect(3);
     cluster.node(1).leader = { id: 1, term: 2, address: cluster.node(1).address };
     const { address } = cluster.node(3);
-    expect(await done((client) => client.leader())).toEqual({ id: 3, term: 3, address });
+    expect(await succeed((client) => client.leader())).toEqual({ id: 3, term: 3, address });
   });
 
-  it("do not wait for a leader unless told to, and say why there is none", async () => {
-    const { cluster, fails } = await setUp();
+  it("fails quickly with NO_LEADER and an explanation if there is no leader", async () => {
+    const { cluster, fail } = await setUp();
     cluster.kill(1);
-    const { code, message } = await fails((client) => client.leader());
+    const { code, message } = await fail((client) => client.leader());
     expect([code, message]).toEqual([
       "NO_LEADER",
       expect.stringMatching(/^the cluster has no leader\n.*quorum of 2 .*\nNothing was changed/),
     ]);
     expect(cluster.time.nowMs).toBeLessThan(1_800);
   });
+});
 
-  it("count no voter whose disk is full among those that the cluster can lose", async () => {
-    const { cluster, done } = await setUp();
+describe("RaftClient.status", () => {
+  it("excludes a voter with a full disk from the failure tolerance", async () => {
+    const { cluster, succeed } = await setUp();
     alterReport(cluster, 3, () => ({ acceptsEntries: false }));
-    const status = await done((client) => client.status());
+    const status = await succeed((client) => client.status());
     expect(status).toMatchObject({ reachableVoters: 3, healthy: false, failureTolerance: 0 });
   });
 
-  it("wait for a second cluster of that name, of which there is only a beacon yet", async () => {
+  it("waits for a discovered second cluster with the same name, and fails with AMBIGUOUS_CLUSTER", async () => {
     const { cluster, client } = await createClient(2);
     const otherClusterNode = cluster.node(2);
     const members = [memberOf(1)];

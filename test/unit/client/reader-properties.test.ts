@@ -1,18 +1,22 @@
-/** Every reader, over many pages, against a log that grows and changes its leader between two of
- *  them: what it gives is held against the log itself. */
+/**
+ * Tests `log` and `follow` with random options while the log grows and the leader changes between
+ * pages. Compares the entries that the client returns with the cluster's log.
+ */
 
 import { seededRandom } from "../../../src/base/random.ts";
 import * as fc from "fast-check";
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import type { LogEntry } from "../../../src/client/types.ts";
 import type { LogOptions } from "../../../src/client/options.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import { FakeCluster } from "../../support/client/fake-cluster.ts";
 import { connectClient } from "../../support/client/connect-client.ts";
 
-/** Pages of the scripted nodes hold five records. */
+/**
+ * The number of records before the read starts. A page holds five, so a read takes several pages.
+ */
 const INITIAL_RECORD_COUNT = 24;
-/** How often the log changes while it is read. */
+/** The maximum number of times that the log changes during a read. */
 const MAX_LOG_CHANGES = 12;
 
 interface Scenario {
@@ -38,24 +42,31 @@ const scenarios: fc.Arbitrary<Scenario> = fc.record({
   ),
 });
 
-it("gives what is asked for of the log, once and in order", { timeout: 120_000 }, async () => {
-  await fc.assert(fc.asyncProperty(scenarios, checkScenario), { numRuns: 1_000 });
+describe("RaftClient.log and RaftClient.follow", () => {
+  it(
+    "return exactly the requested entries in order while the log grows and the leader changes",
+    { timeout: 120_000 },
+    async () => {
+      await fc.assert(fc.asyncProperty(scenarios, checkScenario), { numRuns: 1_000 });
+    },
+  );
 });
 
+/** Runs one read while the log changes, and checks the entries that the read returns. */
 async function checkScenario({ seed, follows, options }: Scenario): Promise<void> {
   const cluster = new FakeCluster(3, seed);
   const random = seededRandom(seed);
   cluster.loss = 0.05;
   cluster.elect(1);
   for (let count = 0; count < INITIAL_RECORD_COUNT; count++) changeLog(cluster, random);
-  const before = cluster.log.commitIndex;
-  let asked = 0;
+  const initialCommitIndex = cluster.log.commitIndex;
+  let readCount = 0;
   let changes = 0;
   for (const node of cluster.nodes.values()) {
     node.script = ({ type }) => {
-      // A node may know less to be committed than the one that answered before.
-      node.commitLag = asked < MAX_LOG_CHANGES ? Math.floor(random() * 8) : 0;
-      if (type !== "read" || ++asked > MAX_LOG_CHANGES) return undefined;
+      // Let this node's commit index lag behind that of the node that responded before.
+      node.commitLag = readCount < MAX_LOG_CHANGES ? Math.floor(random() * 8) : 0;
+      if (type !== "read" || ++readCount > MAX_LOG_CHANGES) return undefined;
       cluster.time.after(4 * random(), () => {
         changeLog(cluster, random);
         changes += 1;
@@ -81,44 +92,52 @@ async function checkScenario({ seed, follows, options }: Scenario): Promise<void
   await cluster.time.settled(reading);
   await client.close();
 
-  // It stands for one moment between the call and its end.
+  // The result must match the log as it was at some moment between the start and the end of the
+  // read.
   const validResults: string[][] = [];
-  const first = options.stale === true ? 0 : before;
+  const first = options.stale === true ? 0 : initialCommitIndex;
   for (let snapshotIndex = first; snapshotIndex <= cluster.log.commitIndex; snapshotIndex++)
     validResults.push(
       expectedEntries(cluster, options, snapshotIndex, follows ? Infinity : snapshotIndex),
     );
-  const match = validResults.find((moment) => moment.join() === received.join());
+  const match = validResults.find((result) => result.join() === received.join());
   expect(received).toEqual(match ?? validResults.at(-1));
 }
 
-/** What the options mean: the last ones as of `moment`, and all others up to `end`. */
+/**
+ * Computes the entries that a read with the given options should return.
+ *
+ * @param moment - The commit index from which the `last` option counts backward.
+ * @param end - The highest index that the read can return.
+ */
 function expectedEntries(
-  { log: host }: FakeCluster,
+  { log }: FakeCluster,
   { from = 1, to = Infinity, last = Infinity, all = false }: LogOptions,
   snapshotIndex: number,
   end: number,
 ): string[] {
-  const entries = host.headers.flatMap((header) => {
+  const entries = log.headers.flatMap((header) => {
     const isUser = header.kind === RECORD_KIND.user;
     if (!isUser && !all) return [];
-    return Array.from({ length: header.count }, (_, at) => ({
-      index: header.firstIndex + at,
-      text: isUser ? `${header.firstIndex}+${at}` : "",
+    return Array.from({ length: header.count }, (_, offset) => ({
+      index: header.firstIndex + offset,
+      text: isUser ? `${header.firstIndex}+${offset}` : "",
     }));
   });
   const first = from === "oldest" ? 1 : from;
-  const asked = entries.filter(({ index }) => index >= first && index <= Math.min(to, end));
-  const before = asked.filter(({ index }) => index <= snapshotIndex).length;
-  return asked.slice(Math.max(0, before - last)).map(({ index, text }) => `${index} ${text}`);
+  const inRange = entries.filter(({ index }) => index >= first && index <= Math.min(to, end));
+  const countAtMoment = inRange.filter(({ index }) => index <= snapshotIndex).length;
+  return inRange
+    .slice(Math.max(0, countAtMoment - last))
+    .map(({ index, text }) => `${index} ${text}`);
 }
 
-/** Another client's entries commit, or another node leads. */
+/** Commits one to three entries from another client, sometimes after electing a new leader. */
 function changeLog(cluster: FakeCluster, random: () => number): void {
   if (random() < 0.2) cluster.elect(1 + Math.floor(random() * 3));
-  const at = cluster.log.lastIndex + 1;
+  const firstIndex = cluster.log.lastIndex + 1;
   const count = 1 + Math.floor(random() * 3);
-  cluster.commit(Array.from({ length: count }, (_, offset) => `${at}+${offset}`));
+  cluster.commit(Array.from({ length: count }, (_, offset) => `${firstIndex}+${offset}`));
 }
 
 function textOf({ bytes }: LogEntry): string {

@@ -1,10 +1,9 @@
-/** Reading and following the log against scripted nodes, on virtual time. */
+/** Tests the methods of `RaftClient` that read the log: `log`, `pages`, `entry` and `follow`. */
 
 import { describe, expect, it } from "vitest";
 import type { FollowOptions, LogOptions } from "../../../src/client/options.ts";
-import { ReadCursor, type RecordsResponse } from "../../../src/client/read-cursor.ts";
 import type { LogEntry } from "../../../src/client/types.ts";
-import { encodePayloads, encodeRecord, RECORD_KIND } from "../../../src/protocol/record.ts";
+import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import { FakeCluster } from "../../support/client/fake-cluster.ts";
 import { rejectionOf } from "../../support/client/sample-messages.ts";
 import { connectClient, createClientWithEntries } from "../../support/client/connect-client.ts";
@@ -12,7 +11,10 @@ import { connectClient, createClientWithEntries } from "../../support/client/con
 const formatEntry = ({ index, bytes }: LogEntry): string =>
   `${index} ${new TextDecoder().decode(bytes)}`;
 
-/** A log that holds e0, e1, ... from 2 on. */
+/**
+ * Creates a client and a cluster whose log has `count` entries ("e0", "e1", ...) starting at index
+ * 2. Also returns helpers that collect the entries of a read as text.
+ */
 async function setUp(count: number) {
   const { cluster, client } = await createClientWithEntries(count);
   const collect = async (entries: AsyncIterable<LogEntry>, seen: string[]): Promise<string[]> => {
@@ -21,7 +23,7 @@ async function setUp(count: number) {
   };
   const read = (options?: LogOptions): Promise<string[]> =>
     cluster.time.settled(collect(client.log(options), []));
-  /** Adds to `seen` until it is stopped. */
+  /** Follows the log and adds each entry to `seen` until the test calls `end`. */
   const follow = (options: FollowOptions = {}) => {
     const seen: string[] = [];
     const stop = new AbortController();
@@ -35,7 +37,10 @@ async function setUp(count: number) {
   return { cluster, client, read, follow };
 }
 
-/** A member other than the leader is asked first for what is committed. */
+/**
+ * Makes node 3 the leader, so that node 1, which the client tries first for committed entries, is a
+ * follower.
+ */
 async function electNode3(cluster: FakeCluster): Promise<void> {
   cluster.elect(3);
   cluster.pushLeaderHint(3);
@@ -43,15 +48,15 @@ async function electNode3(cluster: FakeCluster): Promise<void> {
   cluster.requests.length = 0;
 }
 
-describe("log", () => {
-  it("asks for the next page while one is looked at, and for none behind it", async () => {
+describe("RaftClient.log", () => {
+  it("prefetches exactly one page while the caller processes the current page", async () => {
     const { cluster, client } = await setUp(12);
     await cluster.time.settled(client.log().next());
     await cluster.time.run(1_000);
     expect(cluster.requests.map(({ request }) => request.type)).toEqual(["read", "read"]);
   });
 
-  it("asks the leader how far it goes, and has the rest from one member as long as that lives", async () => {
+  it("reads the first page from the leader and later pages from one follower, switching if that follower dies", async () => {
     const { cluster, client } = await setUp(40);
     await electNode3(cluster);
     const seen: string[] = [];
@@ -70,15 +75,15 @@ describe("log", () => {
     expect([...new Set(reads)]).toEqual(["node 3, linearizable", "node 1, stale", "node 2, stale"]);
   });
 
-  it("has from the leader what another member refuses", async () => {
+  it("falls back to the leader if a follower rejects a read", async () => {
     const { cluster, read } = await setUp(20);
     await electNode3(cluster);
     const expected = Array.from({ length: 20 }, (_, position) => `${position + 2} e${position}`);
-    cluster.answer("read", () => rejectionOf("trimmed", "", { number: 20 }), 1);
+    cluster.intercept("read", () => rejectionOf("trimmed", "", { number: 20 }), 1);
     expect(await read()).toEqual(expected);
   });
 
-  it("steps over a gap to the last N, and reads little of what is before it", async () => {
+  it("returns the last N entries across an index gap with only a few requests", async () => {
     const { cluster, read } = await setUp(100);
     cluster.log.appendRecord("0".repeat(32), 1e9, 1e9 - 101, RECORD_KIND.configuration);
     cluster.commit(["end"]);
@@ -86,7 +91,7 @@ describe("log", () => {
     expect(cluster.requests.length).toBeLessThan(6);
   });
 
-  it("skips trimmed entries only with from: oldest or last", async () => {
+  it("fails on a trimmed log unless the read starts at the oldest entry or asks for the last N entries", async () => {
     const { cluster, read } = await setUp(5);
     cluster.trim(4);
     await expect(read()).rejects.toMatchObject({ code: "TRIMMED", details: { firstIndex: 4 } });
@@ -104,8 +109,8 @@ describe("log", () => {
   });
 });
 
-describe("pages", () => {
-  it("continues after a gap if the requested range ends inside it", async () => {
+describe("RaftClient.pages", () => {
+  it("sets the next index after an index gap if the requested range ends inside the gap", async () => {
     const { cluster, client } = await setUp(100);
     cluster.log.appendRecord("0".repeat(32), 1e9, 1e9 - 101, RECORD_KIND.configuration);
     cluster.commit(["end"]);
@@ -114,10 +119,10 @@ describe("pages", () => {
   });
 });
 
-describe("entry", () => {
-  it("merges concurrent reads, and fails only those whose entries are trimmed", async () => {
+describe("RaftClient.entry", () => {
+  it("merges concurrent reads into one request, and fails only the reads of trimmed entries", async () => {
     const { cluster, client } = await setUp(5);
-    cluster.answer("readEntries", ({ indexes }) =>
+    cluster.intercept("readEntries", ({ indexes }) =>
       indexes[0]! < 3
         ? rejectionOf("trimmed", "", { number: 3 })
         : { type: "entries", payloads: indexes.slice(0, 2).map((index) => Uint8Array.of(index)) },
@@ -130,24 +135,24 @@ describe("entry", () => {
     expect(sent).toEqual([[2, 3, 4, 5], [3, 4, 5], [5]]);
   });
 
-  it("reads a page instead if the leader does not know the request", async () => {
+  it("falls back to reading a page if the leader does not support readEntries requests", async () => {
     const { cluster, client } = await setUp(5);
-    cluster.answer("readEntries", () => rejectionOf("bad request", "unknown type"));
+    cluster.intercept("readEntries", () => rejectionOf("bad request", "unknown type"));
     const bytes = await cluster.time.settled(client.entry(4));
     expect(new TextDecoder().decode(bytes!)).toBe("e2");
     for (const index of [1, 7]) expect(await cluster.time.settled(client.entry(index))).toBeNull();
   });
 });
 
-describe("follow", () => {
-  it("fails at the start if the log was trimmed and no start is given", async () => {
+describe("RaftClient.follow", () => {
+  it("fails with TRIMMED if the log was trimmed and no start index is given", async () => {
     const { cluster, client } = await setUp(5);
     cluster.trim(4);
     const first = cluster.time.settled(client.follow().next());
     await expect(first).rejects.toMatchObject({ code: "TRIMMED", details: { firstIndex: 4 } });
   });
 
-  it("fails if a trim overtakes it after it started at the oldest entry", async () => {
+  it("fails with TRIMMED if unread entries are trimmed after it started at the oldest entry", async () => {
     const { cluster, client } = await setUp(5);
     cluster.trim(6);
     const followed = client.follow({ from: "oldest" });
@@ -160,9 +165,9 @@ describe("follow", () => {
     });
   });
 
-  it("ends where what comes next is gone from the log, and skips nothing", async () => {
+  it("fails with TRIMMED instead of skipping entries if the next entry has been trimmed", async () => {
     const { cluster, client } = await setUp(5);
-    cluster.answer("read", ({ from }) =>
+    cluster.intercept("read", ({ from }) =>
       from === 7 ? rejectionOf("trimmed", "", { number: 9 }) : undefined,
     );
     const followed = client.follow({ last: 2 });
@@ -175,7 +180,7 @@ describe("follow", () => {
     });
   });
 
-  it("goes on within a second when the leader does not hear it any more", async () => {
+  it("resumes within a second if its requests stop reaching the leader", async () => {
     const { cluster, follow } = await setUp(1);
     const { seen, end } = follow();
     await cluster.time.run(100);
@@ -189,11 +194,11 @@ describe("follow", () => {
     await end();
   });
 
-  it("tells of a silence and of its end, and goes on where it was", async () => {
+  it("calls onUnavailable when an outage starts and ends, and then resumes at the next entry", async () => {
     const { cluster, client, follow } = await setUp(1);
     const notifications: string[] = [];
     const { end } = follow({
-      onUnavailable: (reason) => void notifications.push(reason?.summary ?? "heard"),
+      onUnavailable: (reason) => void notifications.push(reason?.summary ?? "available"),
     });
     await cluster.time.run(100);
     cluster.kill(1);
@@ -204,11 +209,11 @@ describe("follow", () => {
     cluster.elect(2);
     await cluster.time.settled(client.send("f0"));
     await cluster.time.run(5_000);
-    expect(notifications.at(-1)).toBe("heard");
+    expect(notifications.at(-1)).toBe("available");
     expect(await end()).toEqual(["2 e0", "4 f0"]);
   });
 
-  it("tells nothing any more to whoever has left", async () => {
+  it("stops calling onUnavailable after the caller has closed the iterator", async () => {
     const { cluster, client } = await setUp(1);
     const notifications: unknown[] = [];
     const following = client.follow({ onUnavailable: (reason) => void notifications.push(reason) });
@@ -220,7 +225,7 @@ describe("follow", () => {
     expect(notifications).toEqual([]);
   });
 
-  it("begins while a slow election is under way", async () => {
+  it("waits for a leader if it starts during a slow election", async () => {
     const { cluster, follow } = await setUp(1);
     cluster.kill(1);
     const { end } = follow();
@@ -230,69 +235,9 @@ describe("follow", () => {
     expect(await end()).toEqual(["2 e0"]);
   });
 
-  it("says that nobody answers when it never reached anybody", async () => {
+  it("fails with UNREACHABLE if no node has ever responded", async () => {
     const cluster = new FakeCluster(0);
     const first = (await connectClient(cluster)).follow().next();
     await expect(cluster.time.settled(first)).rejects.toMatchObject({ code: "UNREACHABLE" });
-  });
-});
-
-describe("a page", () => {
-  const fields = { term: 1, kind: RECORD_KIND.user, timeMs: 1, clientId: "a".repeat(32) };
-  /** Entries first..last, each a record of its own, behind `prevChecksum`. */
-  function createPage(
-    first: number,
-    last: number,
-    prevChecksum: number,
-  ): RecordsResponse & { readonly chain: number } {
-    const records: number[] = [];
-    let checksum = prevChecksum;
-    for (let index = first; index <= last; index++) {
-      const position = { ...fields, firstIndex: index, firstSequence: index };
-      const record = encodeRecord(position, encodePayloads([Uint8Array.of(index)]), checksum);
-      checksum = new DataView(record.buffer).getUint32(0);
-      records.push(...record);
-    }
-    return {
-      type: "records",
-      bytes: Uint8Array.from(records),
-      firstIndex: first,
-      lastIndex: last,
-      prevChecksum,
-      commitIndex: last,
-      staleMs: 0,
-      chain: checksum,
-    };
-  }
-  const firstPage = createPage(1, 5, 7);
-  const secondPage = createPage(6, 9, firstPage.chain);
-
-  it("is entries, or their bytes with a newline behind each", () => {
-    const texts = [0, 1, 255, 0, 65_536, 256, 9].map((length, position) =>
-      `${position}`.repeat(length),
-    );
-    const payloads = encodePayloads(texts.map((text) => Buffer.from(text)));
-    const record = encodeRecord({ ...fields, firstIndex: 1, firstSequence: 1 }, payloads, 7);
-    const page = new ReadCursor(2).advance({ ...firstPage, bytes: Buffer.from(record) }, 6);
-    const entries = page.entries();
-    const expected = texts.slice(1, 6);
-    expect(Buffer.from(page.lines()).toString()).toBe(`${expected.join("\n")}\n`);
-    // Theirs is other memory.
-    expect(entries.map(({ bytes }) => Buffer.from(bytes).toString())).toEqual(expected);
-  });
-
-  it("that is damaged, leaves a gap, or contradicts the one before is an error", () => {
-    const corrupt = new Uint8Array(firstPage.bytes);
-    corrupt[90] = (corrupt[90] ?? 0) ^ 1;
-    expect(() => new ReadCursor(1).advance({ ...firstPage, bytes: corrupt })).toThrow(
-      /are corrupt/,
-    );
-    expect(() => new ReadCursor(1).advance(secondPage)).toThrow(/but index 1 was requested/);
-    const cursor = new ReadCursor(1);
-    cursor.advance(firstPage);
-    expect(() => cursor.advance(createPage(6, 9, (firstPage.chain ^ 1) >>> 0))).toThrow(
-      /logs of two nodes differ/,
-    );
-    expect(cursor.next).toBe(6);
   });
 });

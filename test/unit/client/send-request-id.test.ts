@@ -1,4 +1,6 @@
-/** Requests under a name of the user's own, against scripted nodes on virtual time. */
+/**
+ * Tests `RaftClient.send` with the `requestId` option, which makes a retry safe across processes.
+ */
 
 import { describe, expect, it } from "vitest";
 import { parseRequestId } from "../../../src/client/request-id.ts";
@@ -12,8 +14,8 @@ import {
 
 const CUSTOM_ID = { requestId: "order 66" };
 
-describe("a name of the user's own", () => {
-  it("is added once, in whichever process", async () => {
+describe("RaftClient.send with a request ID", () => {
+  it("appends the entry only once if two clients use the same request ID", async () => {
     const { cluster, client } = await createClient();
     expect(await cluster.time.settled(client.send("x", CUSTOM_ID))).toMatchObject({
       duplicate: false,
@@ -26,7 +28,7 @@ describe("a name of the user's own", () => {
     expect(cluster.committed()).toEqual(["x"]);
   });
 
-  it("is what an unknown outcome tells to repeat, and the repetition finishes it once", async () => {
+  it("returns the caller's request ID after an unknown outcome, and a retry appends no duplicate", async () => {
     const { cluster, client } = await createClient();
     cluster.commitDelayMs = 60_000;
     const error = await expectFailure(cluster, client.send("x", { ...CUSTOM_ID, timeoutMs: 300 }));
@@ -40,10 +42,10 @@ describe("a name of the user's own", () => {
   });
 
   it.each([
-    ["a name", true],
-    ["a printed id", false],
+    ["custom request ID", true],
+    ["generated request ID", false],
   ])(
-    "that was not sent again is not called absent: an earlier call may have added it (%s)",
+    "warns that an earlier attempt may have succeeded if a retry finds no leader (%s)",
     async (_, isCustomId) => {
       const { cluster, client } = await createClient();
       cluster.commitDelayMs = 2_000;
@@ -73,33 +75,33 @@ describe("a name of the user's own", () => {
     },
   );
 
-  it("never enters again by a late copy of one call, when it was forgotten meanwhile", async () => {
+  it("fails with REQUEST_ID_EXPIRED and appends no duplicate if the session is evicted during the call", async () => {
     const { cluster, client } = await createClient();
     cluster.commitDelayMs = 60_000;
     const sent = client.send("x", { ...CUSTOM_ID, timeoutMs: 5_000 });
     await cluster.time.run(20);
-    const at = cluster.log.lastIndex;
+    const entryIndex = cluster.log.lastIndex;
     const { clientId } = parseRequestId(CUSTOM_ID.requestId);
     expect(cluster.log.headers.at(-1)?.clientId).toBe(clientId);
     cluster.log.evictedSessions.add(clientId);
-    cluster.log.evictedUpTo = at;
-    cluster.log.commitIndex = at;
+    cluster.log.evictedUpTo = entryIndex;
+    cluster.log.commitIndex = entryIndex;
     const error = await expectFailure(cluster, sent);
     expect(error.code).toBe("REQUEST_ID_EXPIRED");
     expect(error.message).toContain("Check the log before you retry");
-    expect(cluster.log.lastIndex).toBe(at);
+    expect(cluster.log.lastIndex).toBe(entryIndex);
   });
 
-  it("is born anew where nothing of it is open and all that was heard is too old", async () => {
+  it("starts the session at a newer index if the client's known commit index is older than the last eviction", async () => {
     const { cluster, client } = await createClientWithEntry("first");
-    for (let at = 0; at < 20; at++) cluster.log.appendNoop();
+    for (let i = 0; i < 20; i++) cluster.log.appendNoop();
     cluster.log.commitIndex = cluster.log.lastIndex;
     cluster.log.evictedUpTo = cluster.log.lastIndex;
     await cluster.time.settled(client.send("x", CUSTOM_ID));
     expect(cluster.committed()).toEqual(["first", "x"]);
   });
 
-  it("waits for a session start where nobody knows of anything committed, and asks 50 times a second at most", async () => {
+  it("waits until an entry is committed before it starts a session, and polls the cluster at a limited rate", async () => {
     const cluster = new FakeCluster(3);
     cluster.commitDelayMs = 300;
     cluster.elect(1);

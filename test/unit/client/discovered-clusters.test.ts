@@ -1,0 +1,49 @@
+/** Tests how the client groups discovered nodes into clusters. */
+
+import { describe, expect, it } from "vitest";
+import { groupByCluster } from "../../../src/client/discovered-clusters.ts";
+import type { Beacon } from "../../../src/discovery/beacon.ts";
+import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
+import { systemEntropy } from "../../../src/os/entropy.ts";
+import { WIRE_VERSION } from "../../../src/transport/datagram.ts";
+import { keyTagOf, generateKey, unauthenticatedKey } from "../../../src/transport/key.ts";
+import { discoveredNodeOf } from "../../support/client/sample-messages.ts";
+
+describe("groupByCluster", () => {
+  const clientKey = unauthenticatedKey("raft");
+  const discovered = (
+    id: number,
+    state: Beacon["state"],
+    fields: Partial<Beacon> = {},
+  ): DiscoveredNode => discoveredNodeOf(id, { state, ...fields });
+
+  it("returns one row per cluster name and key, with its newest leader and the nodes that it waits for", () => {
+    const otherKey = generateKey("raft", systemEntropy);
+    const clusters = groupByCluster(
+      [
+        discovered(2, { type: "leader", term: 7 }),
+        discovered(1, { type: "member", term: 6, leader: 3 }),
+        discovered(3, { type: "leader", term: 5 }, { isShuttingDown: true }),
+        discovered(1, { type: "waiting", for: [2, 3] }, { cluster: "g5" }),
+        discovered(2, { type: "waiting", for: [3] }, { cluster: "g5" }),
+        discovered(9, { type: "nonMember" }, { auth: "key", keyTag: keyTagOf(otherKey) }),
+        discovered(8, { type: "nonMember" }, { keyTag: 8, wireVersion: WIRE_VERSION + 1 }),
+      ],
+      clientKey,
+    );
+    expect(
+      clusters.map(({ cluster, keyDiffers, version, leader, waitingFor, nodes }) => [
+        cluster,
+        keyDiffers ? version : "ours",
+        leader?.id,
+        waitingFor,
+        nodes.map(({ id }) => id),
+      ]),
+    ).toEqual([
+      ["g5", "ours", undefined, [3], [1, 2]],
+      ["raft", "ours", 2, [], [1, 2]],
+      ["raft", "same", undefined, [], [9]],
+      ["raft", "newer", undefined, [], [8]],
+    ]);
+  });
+});
