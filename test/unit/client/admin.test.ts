@@ -8,7 +8,7 @@ import type { Request } from "../../../src/protocol/requests.ts";
 import type { Response } from "../../../src/protocol/responses.ts";
 import type { NodeReport } from "../../../src/protocol/status-report.ts";
 import type { Member } from "../../../src/raft/types.ts";
-import { type FakeCluster } from "../../support/client/fake-cluster.ts";
+import type { FakeCluster } from "../../support/client/fake-cluster.ts";
 import { memberOf, rejectionOf } from "../../support/client/sample-messages.ts";
 import { createClient, expectFailure } from "../../support/client/connect-client.ts";
 

@@ -13,7 +13,8 @@ import { FakeCluster } from "../../support/client/fake-cluster.ts";
 import { connectClient } from "../../support/client/connect-client.ts";
 
 /**
- * The number of records before the read starts. A page holds five, so a read takes several pages.
+ * The number of records before the read starts. A page holds five records, so a read takes
+ * several pages.
  */
 const INITIAL_RECORD_COUNT = 24;
 /** The maximum number of times that the log changes during a read. */
@@ -64,7 +65,8 @@ async function checkScenario({ seed, follows, options }: Scenario): Promise<void
   let changes = 0;
   for (const node of cluster.nodes.values()) {
     node.script = ({ type }) => {
-      // Let this node's commit index lag behind that of the node that responded before.
+      // Vary the commit lag, because a node may know of fewer committed entries than the node that
+      // responded before.
       node.commitLag = readCount < MAX_LOG_CHANGES ? Math.floor(random() * 8) : 0;
       if (type !== "read" || ++readCount > MAX_LOG_CHANGES) return undefined;
       cluster.time.after(4 * random(), () => {
@@ -107,7 +109,7 @@ async function checkScenario({ seed, follows, options }: Scenario): Promise<void
 /**
  * Computes the entries that a read with the given options should return.
  *
- * @param moment - The commit index from which the `last` option counts backward.
+ * @param snapshotIndex - The commit index from which the `last` option counts backward.
  * @param end - The highest index that the read can return.
  */
 function expectedEntries(
@@ -126,9 +128,9 @@ function expectedEntries(
   });
   const first = from === "oldest" ? 1 : from;
   const inRange = entries.filter(({ index }) => index >= first && index <= Math.min(to, end));
-  const countAtMoment = inRange.filter(({ index }) => index <= snapshotIndex).length;
+  const snapshotCount = inRange.filter(({ index }) => index <= snapshotIndex).length;
   return inRange
-    .slice(Math.max(0, countAtMoment - last))
+    .slice(Math.max(0, snapshotCount - last))
     .map(({ index, text }) => `${index} ${text}`);
 }
 

@@ -38,8 +38,8 @@ async function setUp(count: number) {
 }
 
 /**
- * Makes node 3 the leader, so that node 1, which the client tries first for committed entries, is a
- * follower.
+ * Makes node 3 the leader, so that the leader differs from node 1, the follower from which
+ * the client reads committed entries.
  */
 async function electNode3(cluster: FakeCluster): Promise<void> {
   cluster.elect(3);
@@ -66,9 +66,7 @@ describe("RaftClient.log", () => {
       }
     })();
     await cluster.time.settled(reading);
-    expect(seen).toEqual(
-      Array.from({ length: 40 }, (_, position) => `${position + 2} e${position}`),
-    );
+    expect(seen).toEqual(Array.from({ length: 40 }, (_, i) => `${i + 2} e${i}`));
     const reads = cluster.requests.flatMap(({ node, request }) =>
       request.type === "read" ? [`node ${node}, ${request.consistency}`] : [],
     );
@@ -78,7 +76,7 @@ describe("RaftClient.log", () => {
   it("falls back to the leader if a follower rejects a read", async () => {
     const { cluster, read } = await setUp(20);
     await electNode3(cluster);
-    const expected = Array.from({ length: 20 }, (_, position) => `${position + 2} e${position}`);
+    const expected = Array.from({ length: 20 }, (_, i) => `${i + 2} e${i}`);
     cluster.intercept("read", () => rejectionOf("trimmed", "", { number: 20 }), 1);
     expect(await read()).toEqual(expected);
   });
@@ -185,7 +183,8 @@ describe("RaftClient.follow", () => {
     const { seen, end } = follow();
     await cluster.time.run(100);
     cluster.node(1).receivesFromClient = false;
-    // This one is the answer to the question that had arrived, the next one to none.
+    // The leader returns "f0" for a read request that arrived before the fault. The client's next
+    // request is lost, so it must get "f1" another way.
     cluster.commit(["f0"]);
     await cluster.time.run(50);
     cluster.commit(["f1"]);

@@ -34,7 +34,7 @@ describe("RaftClient.send", () => {
     const { cluster, client } = await createClientWithEntry("warm");
     cluster.commitDelayMs = 1_000;
     const all: Promise<AppendResult>[] = [];
-    for (let position = 0; position < 5_000; position++) all.push(client.send(`${position}`));
+    for (let i = 0; i < 5_000; i++) all.push(client.send(`${i}`));
     await cluster.time.run(50);
     const sequences = new Set(
       cluster.requests.map(({ request }) =>
@@ -49,7 +49,7 @@ describe("RaftClient.send", () => {
   });
 
   it.each([0, 1, 2])(
-    "reaches an unreachable leader in one hop through a follower that knows the leader (isolated follower: %i)",
+    "reaches an unreachable leader in one hop through a follower that knows the leader (ID of a follower without a leader, or 0: %i)",
     async (isolatedId) => {
       const cluster = clusterWithUnreachableLeader(3);
       if (isolatedId > 0) cluster.intercept("append", () => rejectionOf("no leader"), isolatedId);
@@ -130,7 +130,7 @@ describe("RaftClient.send", () => {
       cluster.evictSession(clientId, 15);
       await cluster.time.settled(client.send("second"));
       cluster.log.evictedUpTo = cluster.log.lastIndex + 5;
-      for (let position = 0; position < 20; position++) cluster.log.appendNoop();
+      for (let i = 0; i < 20; i++) cluster.log.appendNoop();
       cluster.log.commitIndex = cluster.log.lastIndex;
       const last = cluster.log.headers.findLast(({ kind }) => kind === RECORD_KIND.user)?.lastIndex;
       await cluster.time.settled(client.send("third", { ifLast: last ?? 0 }));

@@ -28,7 +28,7 @@ describe("RaftClient.session", () => {
   it("gives each session its own client ID, and sends the concurrent requests of all sessions together", async () => {
     const { cluster, client } = await createClient();
     const sessions = Array.from({ length: SESSION_COUNT }, () => client.session());
-    const all = sessions.map((session, position) => session.send(`${position}:0`));
+    const all = sessions.map((session, i) => session.send(`${i}:0`));
     await cluster.time.settled(Promise.all(all));
     const appends = cluster.requests.filter(({ request }) => request.type === "append");
     expect(appends).toHaveLength(SESSION_COUNT);
@@ -50,8 +50,8 @@ describe("RaftClient.session", () => {
       const all: Promise<AppendResult>[] = [];
       for (let session = 0; session < SESSION_COUNT; session++) {
         const writer = client.session();
-        for (let position = 0; position < 20; position++)
-          all.push(writer.send(`${session}:${position}`, { timeoutMs: 30_000 }));
+        for (let i = 0; i < 20; i++)
+          all.push(writer.send(`${session}:${i}`, { timeoutMs: 30_000 }));
       }
       await cluster.time.run(20);
       cluster.elect(2, 0);
@@ -74,8 +74,8 @@ describe("RaftClient.session", () => {
       new TextDecoder().decode(payloads).endsWith("1:1") ? "drop" : undefined,
     );
     const lost = codeOf(first.send("1:1", { timeoutMs: 500 }));
-    for (let position = 1; position <= 5; position++)
-      await cluster.time.settled(second.send(`2:${position}`, { timeoutMs: 100 }));
+    for (let i = 1; i <= 5; i++)
+      await cluster.time.settled(second.send(`2:${i}`, { timeoutMs: 100 }));
     expect(await cluster.time.settled(lost)).toBe("OUTCOME_UNKNOWN");
     await cluster.time.settled(first.send("1:2"));
     expect(entriesOf(cluster, 1)).toEqual(["1:0", "1:2"]);

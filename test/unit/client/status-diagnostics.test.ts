@@ -46,7 +46,8 @@ describe("diagnoseCluster", () => {
   });
 
   it("distinguishes a node that was never added from a node that uses a member's ID", () => {
-    const diagnose = (...rows: readonly NodeStatus[]): unknown => diagnoseCluster(clusterStatus(rows));
+    const diagnose = (...rows: readonly NodeStatus[]): unknown =>
+      diagnoseCluster(clusterStatus(rows));
     const members = [1, 2, 3];
     expect(diagnose(...voters, nonMemberRow(4))).toEqual([{ type: "non-member", id: 4, members }]);
     expect(diagnose(...voters, nonMemberRow(2))).toEqual([
@@ -54,9 +55,9 @@ describe("diagnoseCluster", () => {
     ]);
     // Expect only the data mismatch. A second diagnostic would wrongly advise starting the
     // unreachable member.
-    expect(diagnose(nodeStatus(1, {}), unreachableRow(2), nodeStatus(3, {}), nonMemberRow(2))).toEqual([
-      { type: "data mismatch", id: 2, createdAtMs: null },
-    ]);
+    expect(
+      diagnose(nodeStatus(1, {}), unreachableRow(2), nodeStatus(3, {}), nonMemberRow(2)),
+    ).toEqual([{ type: "data mismatch", id: 2, createdAtMs: null }]);
   });
 
   it("reports which voters lost their data and which node has the longest log if no quorum remains", () => {
@@ -67,7 +68,9 @@ describe("diagnoseCluster", () => {
     const dataLost = { type: "quorum data lost", ids: [2, 3], needed: 1 };
     const longestLog = { id: 1, entries: 57, knowsCommitted: true };
     const diagnose = (commitIndex: number): unknown =>
-      diagnoseCluster(clusterStatus(rows(commitIndex), { leader: null, votersWithoutData: [2, 3] }));
+      diagnoseCluster(
+        clusterStatus(rows(commitIndex), { leader: null, votersWithoutData: [2, 3] }),
+      );
     expect(diagnose(57)).toEqual([{ ...dataLost, longestLog }]);
     expect(diagnose(0)).toEqual([
       { ...dataLost, longestLog: { ...longestLog, knowsCommitted: false } },

@@ -16,6 +16,9 @@ import {
 
 const MEMBERS = [1, 2, 3].map((id) => memberOf(id));
 
+/** The report fields of a node that is waiting for the bootstrap. */
+const WAITING = { state: "waiting", configuration: null, clusterId: null, term: 0 } as const;
+
 const asReceived = (reports: readonly NodeReport[], heartbeatMs = 50): readonly ReceivedReport[] =>
   reports.map((nodeReport) => ({ report: nodeReport, rttMs: 1, heartbeatMs }));
 const merge = (...reports: NodeReport[]): ClusterStatus => mergeStatus(asReceived(reports), KEY);
@@ -116,7 +119,8 @@ describe("mergeStatus", () => {
     const successor = { ...leaderReportWith(35), predecessor, commitIndex: 1_000_000_003 };
     expect(diagnoseJoining(4, successor)).toEqual({ ...diagnostic, totalEntries: 60 });
     expect(merge(successor).nodes.find(({ id }) => id === 4)?.lag).toBe(25);
-    // The backup of a second restore began after the gap of the first one, so that gap is unknown.
+    // This cluster was restored twice. Its backup starts after the index gap of the first restore,
+    // so the lag cannot take that gap into account and counts only retained entries.
     const trimmed = {
       ...successor,
       predecessor: { ...predecessor, index: 1_000_000_009 },
@@ -150,7 +154,7 @@ describe("mergeStatus", () => {
     [1_000, { lastContactMs: 600, stopped: true }, false],
     [1_000, { lastContactMs: null }, false],
   ])(
-    "with a %d ms heartbeat and the leader's peer report %j, sets a voter's reachable flag to %s",
+    "infers from the leader's last contact whether a voter that sent no report is reachable (heartbeat %d ms, %j: %s)",
     (heartbeatMs, peerFields, isReachable) => {
       const leaderReport = { ...leader, peers: [peer(2, peerFields), peer(3)] };
       const received = asReceived([leaderReport, report(3)], heartbeatMs);
@@ -257,11 +261,9 @@ describe("mergeStatus with a non-member that uses a member's ID", () => {
 });
 
 describe("mergeStatus before bootstrap", () => {
-  const waiting = { state: "waiting", configuration: null, clusterId: null, term: 0 } as const;
-
   it("uses the list of initial members that most nodes have, and reports the disagreement", () => {
-    const dissenter = report(3, { ...waiting, initialVoters: [1, 2, 3, 4, 5] });
-    const status = merge(dissenter, report(1, waiting), report(2, waiting));
+    const dissenter = report(3, { ...WAITING, initialVoters: [1, 2, 3, 4, 5] });
+    const status = merge(dissenter, report(1, WAITING), report(2, WAITING));
     expect(status).toMatchObject({
       waitingFor: [],
       disagreement: [
@@ -272,14 +274,8 @@ describe("mergeStatus before bootstrap", () => {
     expect(status.nodes.map(({ id }) => id)).toEqual([1, 2, 3]);
   });
 
-  it("waits for the report of an initial member whose last contact was a few seconds ago", () => {
-    const complete = (lastContactMs: number): boolean =>
-      isCompleteWith(report(1, { ...waiting, peers: [peer(2, { lastContactMs })] }));
-    expect([complete(4_000), complete(60_000)]).toEqual([false, true]);
-  });
-
   it("takes the list of missing initial members from a non-member's report", () => {
-    const status = merge(report(5, { ...waiting, state: "non-member" }));
+    const status = merge(report(5, { ...WAITING, state: "non-member" }));
     expect(status).toMatchObject({ waitingFor: [1, 2, 3], disagreement: null });
     expect(status.nodes.map(({ id, role }) => `${id} ${role}`)).toEqual([
       "1 undiscovered",
@@ -291,6 +287,12 @@ describe("mergeStatus before bootstrap", () => {
 });
 
 describe("isComplete", () => {
+  it("waits for the report of an initial member whose last contact was a few seconds ago, before bootstrap", () => {
+    const complete = (lastContactMs: number): boolean =>
+      isCompleteWith(report(1, { ...WAITING, peers: [peer(2, { lastContactMs })] }));
+    expect([complete(4_000), complete(60_000)]).toEqual([false, true]);
+  });
+
   it("waits for the report of a newly added learner unless its last contact was long ago", () => {
     const configuration = { index: 9, members: [...MEMBERS, memberOf(4, "learner")] };
     const complete = (fields: Partial<PeerReport>, ...more: NodeReport[]): boolean => {
