@@ -9,33 +9,33 @@
 
 import type { LogIndex } from "../base/types.ts";
 
-const MARK = "b";
-const RUN_CHARACTERS = 5;
-const DIGITS = 10;
-const DIGITS_FROM = MARK.length + RUN_CHARACTERS;
-const ZERO = 0x30;
+const MARKER = "b";
+const RUN_ID_LENGTH = 5;
+const SEQUENCE_DIGITS = 10;
+const SEQUENCE_OFFSET = MARKER.length + RUN_ID_LENGTH;
+const ASCII_ZERO = 0x30;
 const FILLER = "abcdefghijklmnopqrstuvwxyz";
 const ALPHABET = "0123456789abcdefghjkmnpqrstvwxyz";
 
 /** The size of the smallest benchmark entry, which has no filler after its sequence number. */
-export const ENTRY_BYTES_LEAST = DIGITS_FROM + DIGITS;
+export const MIN_BENCH_ENTRY_BYTES = SEQUENCE_OFFSET + SEQUENCE_DIGITS;
 
 /**
  * Converts five random bytes to a five-character ID that distinguishes one benchmark run from
  * others.
  */
-export function runName(random: Uint8Array): string {
+export function createRunId(random: Uint8Array): string {
   return Array.from(
-    { length: RUN_CHARACTERS },
-    (_, at) => ALPHABET[(random[at] ?? 0) % ALPHABET.length],
+    { length: RUN_ID_LENGTH },
+    (_, i) => ALPHABET[(random[i] ?? 0) % ALPHABET.length],
   ).join("");
 }
 
 /**
  * Creates and recognizes the entries of one benchmark run. All of the entries have the same size.
  */
-export class EntryForm {
-  readonly #model: Buffer;
+export class EntryFormat {
+  readonly #template: Buffer;
 
   /**
    * Creates the format for one benchmark run.
@@ -45,32 +45,32 @@ export class EntryForm {
    * @throws {RangeError} If `runId` has the wrong length, or `size` is below
    *   `MIN_BENCH_ENTRY_BYTES`.
    */
-  constructor(run: string, size: number) {
-    if (run.length !== RUN_CHARACTERS || size < ENTRY_BYTES_LEAST)
-      throw new RangeError(`cannot create benchmark entries of ${size} bytes for run "${run}"`);
-    this.#model = Buffer.alloc(size, FILLER);
-    this.#model.write(`${MARK}${run}${"0".repeat(DIGITS)}`);
+  constructor(runId: string, size: number) {
+    if (runId.length !== RUN_ID_LENGTH || size < MIN_BENCH_ENTRY_BYTES)
+      throw new RangeError(`cannot create benchmark entries of ${size} bytes for run "${runId}"`);
+    this.#template = Buffer.alloc(size, FILLER);
+    this.#template.write(`${MARKER}${runId}${"0".repeat(SEQUENCE_DIGITS)}`);
   }
 
   /** The size of each entry in bytes. */
   get size(): number {
-    return this.#model.length;
+    return this.#template.length;
   }
 
   /**
    * Allocates an entry with sequence number 0. Once the entry is acknowledged, the caller may reuse
    * the buffer with another sequence number.
    */
-  blank(): Uint8Array {
-    return new Uint8Array(this.#model);
+  createEntry(): Uint8Array {
+    return new Uint8Array(this.#template);
   }
 
   /** Writes a sequence number, which must be less than 10^10, into `entry`. */
-  number(entry: Uint8Array, number: number): void {
-    let rest = number;
-    for (let at = DIGITS_FROM + DIGITS - 1; at >= DIGITS_FROM; at--) {
+  writeSequence(entry: Uint8Array, sequence: number): void {
+    let rest = sequence;
+    for (let i = SEQUENCE_OFFSET + SEQUENCE_DIGITS - 1; i >= SEQUENCE_OFFSET; i--) {
       const tens = Math.floor(rest / 10);
-      entry[at] = ZERO + (rest - tens * 10);
+      entry[i] = ASCII_ZERO + (rest - tens * 10);
       rest = tens;
     }
   }
@@ -78,24 +78,24 @@ export class EntryForm {
   /**
    * Returns the sequence number of an entry, or null if the entry is not from this benchmark run.
    */
-  numberOf(bytes: Uint8Array): number | null {
-    if (bytes.length < ENTRY_BYTES_LEAST) return null;
-    for (let at = 0; at < DIGITS_FROM; at++) if (bytes[at] !== this.#model[at]) return null;
-    let number = 0;
-    for (let at = DIGITS_FROM; at < DIGITS_FROM + DIGITS; at++) {
-      const digit = (bytes[at] ?? 0) - ZERO;
+  readSequence(bytes: Uint8Array): number | null {
+    if (bytes.length < MIN_BENCH_ENTRY_BYTES) return null;
+    for (let i = 0; i < SEQUENCE_OFFSET; i++) if (bytes[i] !== this.#template[i]) return null;
+    let sequence = 0;
+    for (let i = SEQUENCE_OFFSET; i < SEQUENCE_OFFSET + SEQUENCE_DIGITS; i++) {
+      const digit = (bytes[i] ?? 0) - ASCII_ZERO;
       if (digit < 0 || digit > 9) return null;
-      number = number * 10 + digit;
+      sequence = sequence * 10 + digit;
     }
-    return number;
+    return sequence;
   }
 
   /** Reports whether an entry still has the size and the filler with which it was sent. */
-  isWhole(bytes: Uint8Array): boolean {
-    const model = this.#model;
+  isIntact(bytes: Uint8Array): boolean {
+    const template = this.#template;
     return (
-      bytes.length === model.length &&
-      model.compare(bytes, ENTRY_BYTES_LEAST, bytes.length, ENTRY_BYTES_LEAST) === 0
+      bytes.length === template.length &&
+      template.compare(bytes, MIN_BENCH_ENTRY_BYTES, bytes.length, MIN_BENCH_ENTRY_BYTES) === 0
     );
   }
 }
@@ -118,34 +118,34 @@ export interface Verification {
  * The default limit on the entries of one benchmark run. Each entry needs 8 bytes of memory during
  * the run and another 8 during verification.
  */
-const ENTRIES_MAX = 50_000_000;
+const DEFAULT_MAX_ENTRIES = 50_000_000;
 const CHUNK_BITS = 16;
-const CHUNK = 1 << CHUNK_BITS;
-const PROBLEMS_TOLD_MAX = 5;
+const CHUNK_LENGTH = 1 << CHUNK_BITS;
+const MAX_REPORTED_PROBLEMS = 5;
 
 /**
  * Assigns sequence numbers to benchmark entries and records the log index at which each entry was
  * acknowledged.
  */
-export class Written {
-  readonly #form: EntryForm;
-  readonly #entriesMax: number;
+export class EntryTracker {
+  readonly #format: EntryFormat;
+  readonly #maxEntries: number;
   /** The log index of each entry by sequence number, or 0 if the entry is not acknowledged. */
-  readonly #acknowledgedAt = new Indexes();
+  readonly #acknowledgedAt = new IndexTable();
   #sent = 0;
   /** The number of entries that have been acknowledged. */
   acknowledged = 0;
   #firstIndex: LogIndex = Infinity;
   #lastIndex: LogIndex = 0;
 
-  constructor(form: EntryForm, entriesMax = ENTRIES_MAX) {
-    this.#form = form;
-    this.#entriesMax = entriesMax;
+  constructor(format: EntryFormat, maxEntries = DEFAULT_MAX_ENTRIES) {
+    this.#format = format;
+    this.#maxEntries = maxEntries;
   }
 
   /** True if the limit on the number of entries has been reached, so the benchmark must stop. */
   get isFull(): boolean {
-    return this.#sent >= this.#entriesMax;
+    return this.#sent >= this.#maxEntries;
   }
 
   /**
@@ -158,15 +158,15 @@ export class Written {
   }
 
   /** Writes the next sequence number into `entry` and returns that number. */
-  next(entry: Uint8Array): number {
-    const number = this.#sent++;
-    this.#form.number(entry, number);
-    return number;
+  assignSequence(entry: Uint8Array): number {
+    const sequence = this.#sent++;
+    this.#format.writeSequence(entry, sequence);
+    return sequence;
   }
 
   /** Records that the cluster acknowledged an entry at log index `index`. */
-  acknowledge(number: number, index: LogIndex): void {
-    this.#acknowledgedAt.set(number, index);
+  acknowledge(sequence: number, index: LogIndex): void {
+    this.#acknowledgedAt.set(sequence, index);
     this.acknowledged++;
     if (index < this.#firstIndex) this.#firstIndex = index;
     if (index > this.#lastIndex) this.#lastIndex = index;
@@ -181,40 +181,40 @@ export class Written {
   async verify(
     log: AsyncIterable<{ readonly index: LogIndex; readonly bytes: Uint8Array }>,
   ): Promise<Verification> {
-    const seenAt = new Indexes();
+    const seenAt = new IndexTable();
     const problems: string[] = [];
     let problemCount = 0;
-    const note = (text: string): void => {
-      if (problemCount++ < PROBLEMS_TOLD_MAX) problems.push(text);
+    const reportProblem = (text: string): void => {
+      if (problemCount++ < MAX_REPORTED_PROBLEMS) problems.push(text);
     };
     let verified = 0;
     for await (const { index, bytes } of log) {
-      const number = this.#form.numberOf(bytes);
-      if (number === null) continue;
-      if (number >= this.#sent) {
-        note(`Benchmark entry ${number} is at index ${index}, but was never sent.`);
+      const sequence = this.#format.readSequence(bytes);
+      if (sequence === null) continue;
+      if (sequence >= this.#sent) {
+        reportProblem(`Benchmark entry ${sequence} is at index ${index}, but was never sent.`);
         continue;
       }
-      const before = seenAt.get(number);
-      const acknowledgedAt = this.#acknowledgedAt.get(number);
-      seenAt.set(number, index);
-      if (before !== 0)
-        note(
-          `Benchmark entry ${number} is in the log twice, at index ${before} and at index ${index}.`,
+      const previousIndex = seenAt.get(sequence);
+      const acknowledgedAt = this.#acknowledgedAt.get(sequence);
+      seenAt.set(sequence, index);
+      if (previousIndex !== 0)
+        reportProblem(
+          `Benchmark entry ${sequence} is in the log twice, at index ${previousIndex} and at index ${index}.`,
         );
-      else if (!this.#form.isWhole(bytes))
-        note(`Benchmark entry ${number} at index ${index} is corrupt.`);
+      else if (!this.#format.isIntact(bytes))
+        reportProblem(`Benchmark entry ${sequence} at index ${index} is corrupt.`);
       else if (acknowledgedAt === index) verified++;
       else if (acknowledgedAt !== 0)
-        note(
-          `Benchmark entry ${number} is at index ${index}, but was acknowledged at index ${acknowledgedAt}.`,
+        reportProblem(
+          `Benchmark entry ${sequence} is at index ${index}, but was acknowledged at index ${acknowledgedAt}.`,
         );
     }
-    for (let number = 0; number < this.#sent; number++) {
-      const index = this.#acknowledgedAt.get(number);
-      if (index !== 0 && seenAt.get(number) === 0)
-        note(
-          `Benchmark entry ${number} was acknowledged at index ${index}, but is not in the log.`,
+    for (let sequence = 0; sequence < this.#sent; sequence++) {
+      const index = this.#acknowledgedAt.get(sequence);
+      if (index !== 0 && seenAt.get(sequence) === 0)
+        reportProblem(
+          `Benchmark entry ${sequence} was acknowledged at index ${index}, but is not in the log.`,
         );
     }
     return { verified, problems, problemCount };
@@ -225,16 +225,16 @@ export class Written {
  * Maps sequence numbers to log indexes, with 0 as the default. The table is allocated in chunks, so
  * that growing never copies existing values.
  */
-class Indexes {
+class IndexTable {
   readonly #chunks: (Float64Array | undefined)[] = [];
 
-  get(number: number): LogIndex {
-    return this.#chunks[number >>> CHUNK_BITS]?.[number & (CHUNK - 1)] ?? 0;
+  get(sequence: number): LogIndex {
+    return this.#chunks[sequence >>> CHUNK_BITS]?.[sequence & (CHUNK_LENGTH - 1)] ?? 0;
   }
 
-  set(number: number, index: LogIndex): void {
-    const at = number >>> CHUNK_BITS;
-    const chunk = (this.#chunks[at] ??= new Float64Array(CHUNK));
-    chunk[number & (CHUNK - 1)] = index;
+  set(sequence: number, index: LogIndex): void {
+    const i = sequence >>> CHUNK_BITS;
+    const chunk = (this.#chunks[i] ??= new Float64Array(CHUNK_LENGTH));
+    chunk[sequence & (CHUNK_LENGTH - 1)] = index;
   }
 }

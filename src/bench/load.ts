@@ -12,32 +12,32 @@
 import { exponentialBounds, Histogram } from "../base/histogram.ts";
 import type { LogIndex, MonotonicMs, Term } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
-import { type EntryForm, Written } from "./entries.ts";
+import { type EntryFormat, EntryTracker } from "./entries.ts";
 
 /** The part of an append result that the benchmark uses. Only some systems report a term. */
-interface Landed {
+interface Acknowledgment {
   readonly index: LogIndex;
   readonly term?: Term;
 }
 
 /** A client session through which the benchmark appends entries. */
 export interface LoadTarget {
-  send(entry: Uint8Array, options: { readonly timeoutMs: number }): Promise<Landed>;
+  send(entry: Uint8Array, options: { readonly timeoutMs: number }): Promise<Acknowledgment>;
 }
 
 /** The dependencies and limits of a load generator. */
 interface LoadOptions {
   readonly targets: readonly LoadTarget[];
-  readonly form: EntryForm;
+  readonly format: EntryFormat;
   readonly clock: Clock;
   /** The timeout for appending one entry. Defaults to 30 seconds. */
   readonly timeoutMs?: number;
   /** The number of entries after which the load stops early. Defaults to 50 million. */
-  readonly entriesMax?: number;
+  readonly maxEntries?: number;
 }
 
 /** The duration of a load. */
-interface Span {
+interface LoadDuration {
   /** The duration of the measurement, excluding the warm-up. */
   readonly seconds: number;
   /**
@@ -47,12 +47,12 @@ interface Span {
   readonly warmUpSeconds?: number;
 }
 
-interface ClosedSpan extends Span {
+interface ClosedLoopOptions extends LoadDuration {
   /** The total number of entries in flight, which is divided evenly among the client sessions. */
   readonly outstanding: number;
 }
 
-interface OpenSpan extends Span {
+interface OpenLoopOptions extends LoadDuration {
   /** The total number of entries to send per second. */
   readonly rate: number;
 }
@@ -61,7 +61,7 @@ interface OpenSpan extends Span {
  * The measurements of one load. In a closed loop, latency is the time from an append to its
  * acknowledgment.
  */
-export interface LoadFigures extends Percentiles, PauseFigures {
+export interface LoadStats extends Percentiles, PauseStats {
   /** The duration of the measurement. Shorter than requested if the load stopped early. */
   readonly seconds: number;
   /** The number of entries that were acknowledged during the measurement. */
@@ -69,10 +69,10 @@ export interface LoadFigures extends Percentiles, PauseFigures {
   readonly entriesPerSecond: number;
   readonly bytesPerSecond: number;
   /**
-   * The number of latencies behind the percentiles. A closed loop samples every entry that was in
+   * The number of latencies from which the percentiles were calculated. A closed loop samples every entry that was in
    * flight during the measurement, and an open loop every entry that was due.
    */
-  readonly timed: number;
+  readonly latencySamples: number;
   /**
    * The number of entries that were due but never sent, because the open loop was stopped or fell
    * too far behind. The time that such an entry had waited counts as its latency.
@@ -82,7 +82,7 @@ export interface LoadFigures extends Percentiles, PauseFigures {
    * The median delay from when an entry was due until the open loop sent it. Some delay is
    * unavoidable, because timers have a resolution of one millisecond.
    */
-  readonly lateP50Us: number;
+  readonly sendDelayP50Us: number;
   /** The error that stopped the load early, or null if no append failed. */
   readonly failure: Error | null;
 }
@@ -90,22 +90,22 @@ export interface LoadFigures extends Percentiles, PauseFigures {
 /** The phase of a running load, as shown in progress messages. */
 export type LoadPhase = "warming up" | "measuring" | "waiting for the last acknowledgments";
 
-const TIMEOUT_MS = 30_000;
-const WARM_UP_SECONDS = 1;
+const DEFAULT_APPEND_TIMEOUT_MS = 30_000;
+const DEFAULT_WARM_UP_SECONDS = 1;
 /**
  * The maximum number of unacknowledged entries in an open loop. Further entries wait in the load
  * generator, and the wait counts toward their latency.
  */
-const UNDER_WAY_MAX = 50_000;
+const MAX_IN_FLIGHT_ENTRIES = 50_000;
 /** The maximum total size of the unacknowledged entries in an open loop. */
-const UNDER_WAY_BYTES_MAX = 48 << 20;
+const MAX_IN_FLIGHT_BYTES = 48 << 20;
 
 /** Runs closed-loop and open-loop loads against a cluster, one at a time. */
-export class Load {
+export class LoadGenerator {
   /**
    * The record of sent and acknowledged entries, for verifying all loads of this generator at once.
    */
-  readonly written: Written;
+  readonly tracker: EntryTracker;
   /** A callback that is invoked at the start of each phase. */
   onPhase: (phase: LoadPhase) => void = () => undefined;
   readonly #options: LoadOptions;
@@ -113,20 +113,20 @@ export class Load {
 
   constructor(options: LoadOptions) {
     this.#options = options;
-    this.written = new Written(options.form, options.entriesMax);
+    this.tracker = new EntryTracker(options.format, options.maxEntries);
   }
 
   /**
    * Keeps a fixed number of entries in flight. A failed append stops the load and is reported in
    * `failure`.
    */
-  closed(span: ClosedSpan): Promise<LoadFigures> {
-    return this.#run(span, new ClosedLoop(this.#options, this.written, span.outstanding));
+  runClosedLoop(options: ClosedLoopOptions): Promise<LoadStats> {
+    return this.#run(options, new ClosedLoop(this.#options, this.tracker, options.outstanding));
   }
 
   /** Sends entries at a fixed rate. A failed append stops the load and is reported in `failure`. */
-  open(span: OpenSpan): Promise<LoadFigures> {
-    return this.#run(span, new OpenLoop(this.#options, this.written, span.rate));
+  runOpenLoop(options: OpenLoopOptions): Promise<LoadStats> {
+    return this.#run(options, new OpenLoop(this.#options, this.tracker, options.rate));
   }
 
   /** Stops the running load early. Its statistics then cover the time measured so far. */
@@ -134,19 +134,22 @@ export class Load {
     this.#loop?.stop();
   }
 
-  async #run({ seconds, warmUpSeconds = WARM_UP_SECONDS }: Span, loop: Loop): Promise<LoadFigures> {
+  async #run(
+    { seconds, warmUpSeconds = DEFAULT_WARM_UP_SECONDS }: LoadDuration,
+    loop: Loop,
+  ): Promise<LoadStats> {
     const { clock } = this.#options;
     const warmUpMs = Math.min(warmUpSeconds, seconds / 2) * 1_000;
-    const last: LoadPhase = "waiting for the last acknowledgments";
-    let isLast = false;
-    const enter = (phase: LoadPhase): void => {
-      isLast = phase === last;
+    const lastPhase: LoadPhase = "waiting for the last acknowledgments";
+    let isInLastPhase = false;
+    const enterPhase = (phase: LoadPhase): void => {
+      isInLastPhase = phase === lastPhase;
       this.onPhase(phase);
     };
-    enter("warming up");
+    enterPhase("warming up");
     const cancels = [
-      clock.after(warmUpMs, () => enter("measuring")),
-      clock.after(warmUpMs + seconds * 1_000, () => enter(last)),
+      clock.after(warmUpMs, () => enterPhase("measuring")),
+      clock.after(warmUpMs + seconds * 1_000, () => enterPhase(lastPhase)),
     ];
     this.#loop = loop;
     try {
@@ -154,7 +157,7 @@ export class Load {
     } finally {
       for (const cancel of cancels) cancel();
       // The load may have finished before the timer for the last phase fired.
-      if (!isLast) enter(last);
+      if (!isInLastPhase) enterPhase(lastPhase);
       this.#loop = null;
     }
   }
@@ -164,11 +167,11 @@ export class Load {
 interface Slot {
   readonly entry: Uint8Array;
   readonly target: LoadTarget;
-  number: number;
+  sequence: number;
   /** The time from which the latency of the entry is measured. */
-  fromMs: MonotonicMs;
-  readonly landed: (receipt: Landed) => void;
-  readonly failed: (error: unknown) => void;
+  startMs: MonotonicMs;
+  readonly onAcknowledged: (acknowledgment: Acknowledgment) => void;
+  readonly onFailed: (error: unknown) => void;
 }
 
 /** The logic that closed and open loops share: sending entries and collecting statistics. */
@@ -176,44 +179,46 @@ abstract class Loop {
   #entries = 0;
   protected readonly options: LoadOptions;
   protected readonly latencies = createLatencyHistogram();
-  protected readonly lateness = createLatencyHistogram();
+  protected readonly sendDelays = createLatencyHistogram();
+  /** The start of the measurement, which is the end of the warm-up. */
   protected fromMs: MonotonicMs = 0;
+  /** The end of the measurement. */
   protected untilMs: MonotonicMs = 0;
-  protected underWay = 0;
+  protected inFlight = 0;
   protected unsent = 0;
   protected stopped = false;
-  readonly #written: Written;
+  readonly #tracker: EntryTracker;
   readonly #sendOptions: { readonly timeoutMs: number };
-  readonly #pauses = new Pauses();
+  readonly #pauses = new PauseTracker();
   #failure: Error | null = null;
   readonly #finished = Promise.withResolvers<void>();
 
-  constructor(options: LoadOptions, written: Written) {
+  constructor(options: LoadOptions, tracker: EntryTracker) {
     this.options = options;
-    this.#written = written;
-    this.#sendOptions = { timeoutMs: options.timeoutMs ?? TIMEOUT_MS };
+    this.#tracker = tracker;
+    this.#sendOptions = { timeoutMs: options.timeoutMs ?? DEFAULT_APPEND_TIMEOUT_MS };
   }
 
   /** Sends the first entries. */
-  protected abstract begin(nowMs: MonotonicMs): void;
+  protected abstract startSending(nowMs: MonotonicMs): void;
 
   /** Records the latency of an acknowledged entry, then reuses or releases its slot. */
-  protected abstract goOn(slot: Slot, nowMs: MonotonicMs): void;
+  protected abstract continueAfterAcknowledgment(slot: Slot, nowMs: MonotonicMs): void;
 
   /** Stops sending entries. */
-  protected abstract end(nowMs: MonotonicMs): void;
+  protected abstract stopSending(nowMs: MonotonicMs): void;
 
   /** True if the loop has no more entries to send. */
-  protected abstract get isOver(): boolean;
+  protected abstract get isDoneSending(): boolean;
 
   /** Runs the warm-up and the measurement, and resolves once no entry is in flight. */
-  async run(warmUpMs: number, measureMs: number): Promise<LoadFigures> {
+  async run(warmUpMs: number, measureMs: number): Promise<LoadStats> {
     const startMs = this.options.clock.monotonicMs();
     this.fromMs = startMs + warmUpMs;
     this.untilMs = this.fromMs + measureMs;
-    this.begin(startMs);
+    this.startSending(startMs);
     await this.#finished.promise;
-    return this.#figures();
+    return this.#stats();
   }
 
   /** Ends the measurement now and stops sending. Entries in flight are still awaited. */
@@ -221,63 +226,63 @@ abstract class Loop {
     const nowMs = this.options.clock.monotonicMs();
     this.untilMs = Math.min(this.untilMs, Math.max(this.fromMs, nowMs));
     this.fromMs = Math.min(this.fromMs, this.untilMs);
-    this.end(nowMs);
+    this.stopSending(nowMs);
     this.maybeFinish();
   }
 
   protected maybeFinish(): void {
-    if (this.underWay === 0 && this.isOver) this.#finished.resolve();
+    if (this.inFlight === 0 && this.isDoneSending) this.#finished.resolve();
   }
 
-  protected slot(target: LoadTarget): Slot {
+  protected createSlot(target: LoadTarget): Slot {
     const slot: Slot = {
-      entry: this.options.form.blank(),
+      entry: this.options.format.createEntry(),
       target,
-      number: 0,
-      fromMs: 0,
-      landed: (receipt) => this.#landed(slot, receipt),
-      failed: (error) => this.#failed(error),
+      sequence: 0,
+      startMs: 0,
+      onAcknowledged: (acknowledgment) => this.#handleAcknowledgment(slot, acknowledgment),
+      onFailed: (error) => this.#handleFailure(error),
     };
     return slot;
   }
 
   protected send(slot: Slot, fromMs: MonotonicMs): void {
-    slot.fromMs = fromMs;
-    slot.number = this.#written.next(slot.entry);
-    this.underWay++;
-    slot.target.send(slot.entry, this.#sendOptions).then(slot.landed, slot.failed);
+    slot.startMs = fromMs;
+    slot.sequence = this.#tracker.assignSequence(slot.entry);
+    this.inFlight++;
+    slot.target.send(slot.entry, this.#sendOptions).then(slot.onAcknowledged, slot.onFailed);
   }
 
-  #landed(slot: Slot, { index, term }: Landed): void {
+  #handleAcknowledgment(slot: Slot, { index, term }: Acknowledgment): void {
     const nowMs = this.options.clock.monotonicMs();
-    this.#written.acknowledge(slot.number, index);
-    this.#pauses.landed(nowMs, term, this.fromMs, this.untilMs);
+    this.#tracker.acknowledge(slot.sequence, index);
+    this.#pauses.recordAcknowledgment(nowMs, term, this.fromMs, this.untilMs);
     if (nowMs >= this.fromMs && nowMs < this.untilMs) this.#entries++;
-    this.underWay--;
-    if (this.#written.isFull) this.stop();
-    this.goOn(slot, nowMs);
+    this.inFlight--;
+    if (this.#tracker.isFull) this.stop();
+    this.continueAfterAcknowledgment(slot, nowMs);
     this.maybeFinish();
   }
 
-  #failed(error: unknown): void {
-    this.underWay--;
+  #handleFailure(error: unknown): void {
+    this.inFlight--;
     this.#failure ??= error instanceof Error ? error : new Error(String(error));
     this.stop();
   }
 
-  #figures(): LoadFigures {
+  #stats(): LoadStats {
     const seconds = Math.round(this.untilMs - this.fromMs) / 1_000;
     const entriesPerSecond = seconds > 0 ? this.#entries / seconds : 0;
     return {
       ...percentilesOf(this.latencies),
-      ...this.#pauses.figures(this.fromMs, this.untilMs),
+      ...this.#pauses.stats(this.fromMs, this.untilMs),
       seconds,
       entries: this.#entries,
       entriesPerSecond,
-      bytesPerSecond: entriesPerSecond * this.options.form.size,
-      timed: this.latencies.count,
+      bytesPerSecond: entriesPerSecond * this.options.format.size,
+      latencySamples: this.latencies.count,
       unsent: this.unsent,
-      lateP50Us: percentilesOf(this.lateness).p50Us,
+      sendDelayP50Us: percentilesOf(this.sendDelays).p50Us,
       failure: this.#failure,
     };
   }
@@ -287,20 +292,20 @@ abstract class Loop {
 class ClosedLoop extends Loop {
   readonly #outstanding: number;
 
-  constructor(options: LoadOptions, written: Written, outstanding: number) {
-    super(options, written);
+  constructor(options: LoadOptions, tracker: EntryTracker, outstanding: number) {
+    super(options, tracker);
     this.#outstanding = outstanding;
   }
 
-  protected get isOver(): boolean {
+  protected get isDoneSending(): boolean {
     return this.stopped;
   }
 
-  protected begin(nowMs: MonotonicMs): void {
+  protected startSending(nowMs: MonotonicMs): void {
     const { targets } = this.options;
-    for (let at = 0; at < this.#outstanding; at++) {
-      const target = targets[at % targets.length];
-      if (target !== undefined) this.send(this.slot(target), nowMs);
+    for (let i = 0; i < this.#outstanding; i++) {
+      const target = targets[i % targets.length];
+      if (target !== undefined) this.send(this.createSlot(target), nowMs);
     }
   }
 
@@ -308,13 +313,14 @@ class ClosedLoop extends Loop {
    * Records the latency of every entry that was in flight during the measurement, even if its
    * acknowledgment arrives afterward, so that a pause at the end is counted.
    */
-  protected goOn(slot: Slot, nowMs: MonotonicMs): void {
-    if (nowMs >= this.fromMs && slot.fromMs < this.untilMs) this.latencies.add(nowMs - slot.fromMs);
+  protected continueAfterAcknowledgment(slot: Slot, nowMs: MonotonicMs): void {
+    if (nowMs >= this.fromMs && slot.startMs < this.untilMs)
+      this.latencies.add(nowMs - slot.startMs);
     this.stopped ||= nowMs >= this.untilMs;
     if (!this.stopped) this.send(slot, nowMs);
   }
 
-  protected end(): void {
+  protected stopSending(): void {
     this.stopped = true;
   }
 }
@@ -322,8 +328,8 @@ class ClosedLoop extends Loop {
 /** A loop that sends entries on a fixed schedule, regardless of acknowledgments. */
 class OpenLoop extends Loop {
   readonly #rate: number;
-  readonly #underWayMax: number;
-  readonly #free: Slot[] = [];
+  readonly #maxInFlight: number;
+  readonly #freeSlots: Slot[] = [];
   #startMs: MonotonicMs = 0;
   /**
    * The number of entries sent so far, which is also the position of the next entry in the
@@ -334,33 +340,33 @@ class OpenLoop extends Loop {
   #giveUpMs: MonotonicMs = Infinity;
   #cancelTick: () => void = () => undefined;
 
-  constructor(options: LoadOptions, written: Written, rate: number) {
-    super(options, written);
+  constructor(options: LoadOptions, tracker: EntryTracker, rate: number) {
+    super(options, tracker);
     this.#rate = rate;
-    const fit = Math.floor(UNDER_WAY_BYTES_MAX / options.form.size);
-    this.#underWayMax = Math.max(1, Math.min(UNDER_WAY_MAX, fit));
+    const maxEntriesBySize = Math.floor(MAX_IN_FLIGHT_BYTES / options.format.size);
+    this.#maxInFlight = Math.max(1, Math.min(MAX_IN_FLIGHT_ENTRIES, maxEntriesBySize));
   }
 
-  protected get isOver(): boolean {
+  protected get isDoneSending(): boolean {
     return this.stopped || this.#dueMs(this.#sent) >= this.untilMs;
   }
 
-  protected begin(nowMs: MonotonicMs): void {
+  protected startSending(nowMs: MonotonicMs): void {
     this.#startMs = nowMs;
     this.#giveUpMs = this.untilMs + (this.untilMs - this.fromMs);
     this.#tick();
   }
 
-  protected goOn(slot: Slot, nowMs: MonotonicMs): void {
-    if (slot.fromMs >= this.fromMs && slot.fromMs < this.untilMs)
-      this.latencies.add(nowMs - slot.fromMs);
-    this.#free.push(slot);
+  protected continueAfterAcknowledgment(slot: Slot, nowMs: MonotonicMs): void {
+    if (slot.startMs >= this.fromMs && slot.startMs < this.untilMs)
+      this.latencies.add(nowMs - slot.startMs);
+    this.#freeSlots.push(slot);
     // No timer runs while the loop is at its limit of entries in flight, so resume sending here.
-    if (this.underWay === this.#underWayMax - 1) this.#tick();
+    if (this.inFlight === this.#maxInFlight - 1) this.#tick();
   }
 
   /** Stops sending, and records the waiting time of each overdue, unsent entry as its latency. */
-  protected end(nowMs: MonotonicMs): void {
+  protected stopSending(nowMs: MonotonicMs): void {
     if (this.stopped) return;
     this.stopped = true;
     this.#cancelTick();
@@ -370,35 +376,35 @@ class OpenLoop extends Loop {
     }
   }
 
-  #dueMs(number: number): MonotonicMs {
-    return this.#startMs + (number * 1_000) / this.#rate;
+  #dueMs(position: number): MonotonicMs {
+    return this.#startMs + (position * 1_000) / this.#rate;
   }
 
   #tick(): void {
     this.#cancelTick();
     const { clock } = this.options;
     const nowMs = clock.monotonicMs();
-    if (nowMs >= this.#giveUpMs) this.end(nowMs);
-    while (!this.isOver && this.underWay < this.#underWayMax) {
+    if (nowMs >= this.#giveUpMs) this.stopSending(nowMs);
+    while (!this.isDoneSending && this.inFlight < this.#maxInFlight) {
       const dueMs = this.#dueMs(this.#sent);
       if (dueMs > nowMs) {
         this.#cancelTick = clock.after(dueMs - nowMs, () => this.#tick());
         return;
       }
-      this.lateness.add(nowMs - dueMs);
-      this.send(this.#slot(), dueMs);
+      this.sendDelays.add(nowMs - dueMs);
+      this.send(this.#acquireSlot(), dueMs);
       this.#sent++;
     }
     this.maybeFinish();
   }
 
-  #slot(): Slot {
+  #acquireSlot(): Slot {
     const { targets } = this.options;
-    const free = this.#free.pop();
-    if (free !== undefined) return free;
+    const freeSlot = this.#freeSlots.pop();
+    if (freeSlot !== undefined) return freeSlot;
     const target = targets[this.#sent % targets.length];
     if (target === undefined) throw new RangeError("the benchmark has no clients");
-    return this.slot(target);
+    return this.createSlot(target);
   }
 }
 
@@ -410,9 +416,9 @@ class OpenLoop extends Loop {
  * Statistics about pauses and leader changes. They complement the latencies, in which a leader
  * change may show only as a high maximum.
  */
-interface PauseFigures {
+interface PauseStats {
   /** The number of times that an acknowledgment had a higher term than all earlier ones. */
-  readonly leaderMoves: number;
+  readonly leaderChanges: number;
   /**
    * The longest time without an acknowledgment that began during the measurement. The pause may end
    * after the measurement.
@@ -423,43 +429,43 @@ interface PauseFigures {
 }
 
 /** Finds the longest time without an acknowledgment, and counts leader changes. */
-class Pauses {
+class PauseTracker {
   #term: Term = 0;
-  #moves = 0;
-  #lastMs: MonotonicMs = 0;
+  #leaderChanges = 0;
+  #lastAcknowledgmentMs: MonotonicMs = 0;
   #longestMs = 0;
   #longestFromMs: MonotonicMs = 0;
 
   /** Records an acknowledgment. `fromMs` and `untilMs` are the start and end of the measurement. */
-  landed(
+  recordAcknowledgment(
     nowMs: MonotonicMs,
     term: Term | undefined,
     fromMs: MonotonicMs,
     untilMs: MonotonicMs,
   ): void {
-    if (nowMs >= fromMs && this.#lastMs < untilMs) this.#standstill(nowMs, fromMs);
-    this.#lastMs = nowMs;
+    if (nowMs >= fromMs && this.#lastAcknowledgmentMs < untilMs) this.#recordPause(nowMs, fromMs);
+    this.#lastAcknowledgmentMs = nowMs;
     if (term === undefined || term <= this.#term) return;
-    if (this.#term > 0 && nowMs >= fromMs) this.#moves++;
+    if (this.#term > 0 && nowMs >= fromMs) this.#leaderChanges++;
     this.#term = term;
   }
 
   /** Returns the statistics of a measurement that lasted from `fromMs` to `untilMs`. */
-  figures(fromMs: MonotonicMs, untilMs: MonotonicMs): PauseFigures {
-    if (this.#lastMs < untilMs) this.#standstill(untilMs, fromMs);
+  stats(fromMs: MonotonicMs, untilMs: MonotonicMs): PauseStats {
+    if (this.#lastAcknowledgmentMs < untilMs) this.#recordPause(untilMs, fromMs);
     return {
-      leaderMoves: this.#moves,
+      leaderChanges: this.#leaderChanges,
       longestPauseMs: this.#longestMs,
       longestPauseAtMs: this.#longestMs === 0 ? 0 : this.#longestFromMs - fromMs,
     };
   }
 
-  #standstill(nowMs: MonotonicMs, fromMs: MonotonicMs): void {
-    const since = this.#lastMs > fromMs ? this.#lastMs : fromMs;
-    const lastedMs = nowMs - since;
-    if (lastedMs <= this.#longestMs) return;
-    this.#longestMs = lastedMs;
-    this.#longestFromMs = since;
+  #recordPause(nowMs: MonotonicMs, fromMs: MonotonicMs): void {
+    const startMs = this.#lastAcknowledgmentMs > fromMs ? this.#lastAcknowledgmentMs : fromMs;
+    const durationMs = nowMs - startMs;
+    if (durationMs <= this.#longestMs) return;
+    this.#longestMs = durationMs;
+    this.#longestFromMs = startMs;
   }
 }
 

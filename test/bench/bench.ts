@@ -34,10 +34,10 @@ import {
   UsageError,
   parseInteger,
 } from "../support/command-line.ts";
-import { ONLY_AGAINST, sideBySide } from "./against/side-by-side.ts";
-import { fileSystemOf, settingOf } from "./machine.ts";
+import { COMPARISON_FLAGS, runComparison } from "./against/side-by-side.ts";
+import { fileSystemOf, collectConditions } from "./machine.ts";
 import { noProcReason } from "./process-use.ts";
-import { renderReport, type Report } from "./report.ts";
+import { formatReport, type BenchReport } from "./report.ts";
 import { runAll } from "./runner.ts";
 import type { Scenario } from "./scenario.ts";
 import { SCENARIOS } from "./scenarios/index.ts";
@@ -47,31 +47,31 @@ const root = fileURLToPath(new URL("../..", import.meta.url));
  * The default directory for data: the temporary directory, or the build output directory if the
  * temporary directory is in memory.
  */
-const realDisk = fileSystemOf(tmpdir()) === "tmpfs" ? join(root, "build/out") : tmpdir();
+const defaultDirectory = fileSystemOf(tmpdir()) === "tmpfs" ? join(root, "build/out") : tmpdir();
 
-const isAgainst = process.argv.some((word) => /^--against(=|$)/.test(word));
+const isComparison = process.argv.some((arg) => /^--against(=|$)/.test(arg));
 await runScript(
-  isAgainst ? new URL("against/side-by-side.ts", import.meta.url).href : import.meta.url,
+  isComparison ? new URL("against/side-by-side.ts", import.meta.url).href : import.meta.url,
   async () => {
     const reason = noProcReason();
     if (reason !== null)
       throw new UsageError(`cannot run the benchmark on this machine: ${reason}`);
-    return isAgainst ? sideBySide(process.argv.slice(2), realDisk) : main();
+    return isComparison ? runComparison(process.argv.slice(2), defaultDirectory) : main();
   },
-  () => (isAgainst ? "" : `\nScenarios:\n\n${SCENARIOS.map(render).join("\n")}`),
+  () => (isComparison ? "" : `\nScenarios:\n\n${SCENARIOS.map(formatScenario).join("\n")}`),
 );
 
 async function main(): Promise<number> {
-  const { json, ...asked } = typed();
-  const { seconds, seed } = asked;
-  const setting = settingOf({ executable, ...asked });
-  const report: Report = { setting, seed, seconds, ...(await runAll(asked)) };
-  console.log(json ? JSON.stringify(report) : renderReport(report));
+  const { json, ...options } = parseOptions();
+  const { seconds, seed } = options;
+  const conditions = collectConditions({ executable, ...options });
+  const report: BenchReport = { conditions, seed, seconds, ...(await runAll(options)) };
+  console.log(json ? JSON.stringify(report) : formatReport(report));
   if (report.isInterrupted) return 130;
   return report.failures.length > 0 ? 1 : 0;
 }
 
-function typed() {
+function parseOptions() {
   const { values, positionals } = parseArgs({
     allowPositionals: true,
     options: {
@@ -79,13 +79,13 @@ function typed() {
       runs: { type: "string", default: "3" },
       seconds: { type: "string", default: "2" },
       seed: { type: "string", default: "1" },
-      dir: { type: "string", default: realDisk },
+      dir: { type: "string", default: defaultDirectory },
       before: { type: "string" },
       json: { type: "boolean", default: false },
-      ...ONLY_AGAINST,
+      ...COMPARISON_FLAGS,
     },
   });
-  for (const flag of Object.keys(ONLY_AGAINST))
+  for (const flag of Object.keys(COMPARISON_FLAGS))
     if (flag in values) throw new UsageError(`--${flag} requires --against`);
   if (!existsSync(values.dir)) throw new UsageError(`--dir ${values.dir}: directory not found`);
   if (!existsSync(executable))
@@ -94,13 +94,13 @@ function typed() {
   if (before !== undefined && !existsSync(before))
     throw new UsageError(`--before ${values.before}: file not found`);
   const known = SCENARIOS.map(({ name }) => name);
-  const named = positionals.flatMap((word) => parseNames("scenario", word, known));
+  const named = positionals.flatMap((arg) => parseNames("scenario", arg, known));
   if (named.length > 0 && values.all)
     throw new UsageError(`--all cannot be combined with scenario names (${named.join(" ")})`);
-  const isMeant = ({ name, main: isMain }: Scenario) =>
-    named.length > 0 ? named.includes(name) : isMain || values.all;
+  const isSelected = ({ name, isDefault }: Scenario) =>
+    named.length > 0 ? named.includes(name) : isDefault || values.all;
   return {
-    scenarios: SCENARIOS.filter(isMeant),
+    scenarios: SCENARIOS.filter(isSelected),
     runs: parseInteger("--runs", values.runs, 1),
     seconds: parsePositiveNumber("--seconds", values.seconds),
     seed: parseInteger("--seed", values.seed),
@@ -110,6 +110,6 @@ function typed() {
   };
 }
 
-function render({ name, about, main: isMain }: Scenario): string {
-  return `    ${name.padEnd(20)} ${about}${isMain ? "" : " (not run by default)"}`;
+function formatScenario({ name, description, isDefault }: Scenario): string {
+  return `    ${name.padEnd(20)} ${description}${isDefault ? "" : " (not run by default)"}`;
 }

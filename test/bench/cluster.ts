@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { ProcessFixture } from "../support/e2e/process-fixture.ts";
 
 /** Options for starting a benchmark cluster. */
-export interface ClusterOptions {
+export interface BenchClusterOptions {
   /** Additional `raft up` flags for every node, such as `--mtu 1200`. */
   readonly args?: readonly string[];
   /** The port on which node 1 serves the HTTP API. By default, no node serves HTTP. */
@@ -16,16 +16,16 @@ export interface ClusterOptions {
 }
 
 /** A cluster of three node processes. */
-export class Cluster extends ProcessFixture {
+export class BenchCluster extends ProcessFixture {
   /**
    * Starts three nodes and waits until all are ready. Node N stores its data in
    * `DIRECTORY/CLUSTER/N`.
    */
   static async start(
     directory: string,
-    { args = [], http, ...build }: ClusterOptions = {},
-  ): Promise<Cluster> {
-    const cluster = new Cluster(build);
+    { args = [], http, ...build }: BenchClusterOptions = {},
+  ): Promise<BenchCluster> {
+    const cluster = new BenchCluster(build);
     try {
       for (const id of [1, 2, 3]) {
         const gateway = id === 1 && http !== undefined ? ["--http", String(http)] : [];

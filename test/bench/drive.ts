@@ -1,10 +1,10 @@
 /** Runs `raft bench` against a cluster as a child process, and parses its results. */
 import type { RunningProcess } from "../support/e2e/running-process.ts";
-import type { Cluster } from "./cluster.ts";
-import { figure, type RunResult } from "./scenario.ts";
+import type { BenchCluster } from "./cluster.ts";
+import { measurement, type RunResult } from "./scenario.ts";
 
 /** The command-line options for one run of `raft bench`. */
-export interface LoadOptions {
+export interface RaftBenchOptions {
   /** The duration of the measurement. A warm-up of up to one second comes first. */
   readonly seconds: number;
   /** The number of entries in flight. Defaults to 64 or one per client, whichever is more. */
@@ -21,12 +21,15 @@ export interface LoadOptions {
  *
  * @throws If an append failed, or the log does not match the acknowledgments.
  */
-export function drive(cluster: Cluster, options: LoadOptions): Promise<RunResult> {
-  return resultOf(startLoad(cluster, options));
+export function runRaftBench(cluster: BenchCluster, options: RaftBenchOptions): Promise<RunResult> {
+  return waitForResult(startRaftBench(cluster, options));
 }
 
 /** Starts `raft bench`. The process always exits by itself, because every append has a timeout. */
-export function startLoad(cluster: Cluster, { size, ...options }: LoadOptions): RunningProcess {
+export function startRaftBench(
+  cluster: BenchCluster,
+  { size, ...options }: RaftBenchOptions,
+): RunningProcess {
   const flags = Object.entries(options).flatMap(([name, value]) => [`--${name}`, String(value)]);
   return cluster.start(["bench", "--json", "--entry-size", String(size), ...flags], { stdin: "" });
 }
@@ -36,19 +39,23 @@ export function startLoad(cluster: Cluster, { size, ...options }: LoadOptions): 
  *
  * @throws If an append failed, or the log does not match the acknowledgments.
  */
-export async function resultOf({ exited, lines, stdoutLines }: RunningProcess): Promise<RunResult> {
+export async function waitForResult({
+  exited,
+  lines,
+  stdoutLines,
+}: RunningProcess): Promise<RunResult> {
   if ((await exited).code !== 0) throw new Error(`raft bench failed:\n${lines.join("\n")}`);
   const text = stdoutLines.join("");
-  const told = JSON.parse(text) as Record<string, number | boolean>;
-  if (told["verified"] !== true)
+  const output = JSON.parse(text) as Record<string, number | boolean>;
+  if (output["verified"] !== true)
     throw new Error(`raft bench could not verify its entries: ${text}`);
-  const of = (name: string) => Number(told[name]);
-  const latencies = ["p50", "p90", "p99", "p999", "max"].map((part) =>
-    figure(part === "p999" ? "p99.9" : part, of(`${part}Us`) / 1_000, "ms"),
+  const field = (name: string) => Number(output[name]);
+  const latencies = ["p50", "p90", "p99", "p999", "max"].map((statistic) =>
+    measurement(statistic === "p999" ? "p99.9" : statistic, field(`${statistic}Us`) / 1_000, "ms"),
   );
   const rates = [
-    figure("entries", of("entriesPerSecond"), "/s"),
-    figure("log", of("bytesPerSecond") / 1e6, "MB/s"),
+    measurement("entries", field("entriesPerSecond"), "/s"),
+    measurement("log", field("bytesPerSecond") / 1e6, "MB/s"),
   ];
-  return { figures: [...rates, ...latencies], verified: of("acknowledged") };
+  return { measurements: [...rates, ...latencies], verified: field("acknowledged") };
 }

@@ -23,45 +23,45 @@ import { RunningProcess } from "../support/e2e/running-process.ts";
 import { median } from "../support/quantile.ts";
 
 /** The cost of the basic operations on this machine, which sets a lower bound on append latency. */
-export interface Floors {
+export interface Baselines {
   /** The median duration of an fdatasync while three processes write concurrently. */
-  readonly fdatasyncOfThreeMs: number;
+  readonly fdatasyncMs: number;
   /** The median duration of an encrypted round trip between two processes. */
-  readonly sealedRoundTripMs: number;
+  readonly roundTripMs: number;
   /** The CPU time to encrypt and decrypt one datagram, in microseconds. */
-  readonly sealedDatagramUs: number;
+  readonly encryptionUs: number;
   /** The lower bound on the latency of an append: one fdatasync plus two round trips. */
-  readonly entryMs: number;
+  readonly minAppendMs: number;
 }
 
-const ROUNDS = 300;
+const ITERATIONS = 300;
 const BLOCK = Buffer.alloc(4_096, 1);
 /** The size of a datagram body that carries one 100-byte entry, including all headers. */
 const BODY_BYTES = 160;
 const WRITERS = 3;
-const WRITERS_MS = 600;
-const SEAL_BURSTS = 10;
-const SEALS_PER_BURST = 2_000;
+const WRITE_DURATION_MS = 600;
+const ENCRYPTION_BURSTS = 10;
+const DATAGRAMS_PER_BURST = 2_000;
 
 /**
  * Measures all baselines, which takes about two seconds. No cluster may run at the same time. The
  * test files stay in `directory`, because deleting them would disturb the next measurement.
  */
-export async function measureFloors(directory: string): Promise<Floors> {
-  const fdatasyncOfThreeMs = await measureWriters(directory);
-  const sealedRoundTripMs = await measureRoundTrip();
+export async function measureBaselines(directory: string): Promise<Baselines> {
+  const fdatasyncMs = await measureFdatasync(directory);
+  const roundTripMs = await measureRoundTrip();
   return {
-    fdatasyncOfThreeMs,
-    sealedRoundTripMs,
-    sealedDatagramUs: measureSeal(),
-    entryMs: fdatasyncOfThreeMs + 2 * sealedRoundTripMs,
+    fdatasyncMs,
+    roundTripMs,
+    encryptionUs: measureEncryption(),
+    minAppendMs: fdatasyncMs + 2 * roundTripMs,
   };
 }
 
 /** Creates a file of `ITERATIONS` blocks, syncs it to disk and returns its descriptor. */
-function preparedFile(path: string): number {
+function preallocateFile(path: string): number {
   const file = openSync(path, "w");
-  for (let number = 0; number < ROUNDS; number++) writeSync(file, BLOCK);
+  for (let i = 0; i < ITERATIONS; i++) writeSync(file, BLOCK);
   fsyncSync(file);
   return file;
 }
@@ -70,62 +70,62 @@ function preparedFile(path: string): number {
  * Repeatedly overwrites one block of a file and syncs it, for `WRITE_DURATION_MS`. Returns the
  * duration of each fdatasync.
  */
-function syncSpansMs(file: number): number[] {
-  const spansMs: number[] = [];
+function timeSyncs(file: number): number[] {
+  const durationsMs: number[] = [];
   const fromMs = performance.now();
-  for (let number = 0; performance.now() - fromMs < WRITERS_MS; number++) {
-    writeSync(file, BLOCK, 0, BLOCK.length, (number % ROUNDS) * BLOCK.length);
+  for (let i = 0; performance.now() - fromMs < WRITE_DURATION_MS; i++) {
+    writeSync(file, BLOCK, 0, BLOCK.length, (i % ITERATIONS) * BLOCK.length);
     const startedMs = performance.now();
     fdatasyncSync(file);
-    spansMs.push(performance.now() - startedMs);
+    durationsMs.push(performance.now() - startedMs);
   }
   closeSync(file);
-  return spansMs;
+  return durationsMs;
 }
 
 /**
  * Returns the median fdatasync time, in milliseconds, of three processes that write to separate
  * files concurrently.
  */
-async function measureWriters(directory: string): Promise<number> {
-  const writers = Array.from({ length: WRITERS }, (_, at) =>
-    other("writer", join(directory, `floor-${at + 1}`)),
+async function measureFdatasync(directory: string): Promise<number> {
+  const writers = Array.from({ length: WRITERS }, (_, i) =>
+    spawnHelper("writer", join(directory, `floor-${i + 1}`)),
   );
   try {
     for (const writer of writers) await writer.waitForLine(/^ready$/);
     for (const writer of writers) writer.write("start\n");
-    const spansMs: number[] = [];
+    const durationsMs: number[] = [];
     for (const writer of writers) {
       const [line] = await writer.waitForLine(/^\[.*\]$/);
-      spansMs.push(...(JSON.parse(line) as number[]));
+      durationsMs.push(...(JSON.parse(line) as number[]));
     }
-    return median(spansMs);
+    return median(durationsMs);
   } finally {
     await Promise.all(writers.map((writer) => writer.kill()));
   }
 }
 
 async function measureRoundTrip(): Promise<number> {
-  const echo = other("echo");
+  const echo = spawnHelper("echo");
   const socket = createSocket("udp4");
   try {
     const port = Number((await echo.waitForLine(/^\d+$/))[0]);
-    const spansMs: number[] = [];
-    for (let number = 0; number < ROUNDS; number++) {
+    const durationsMs: number[] = [];
+    for (let i = 0; i < ITERATIONS; i++) {
       const startedMs = performance.now();
       await new Promise<void>((resolve, reject) => {
         socket.once("error", reject);
         socket.once("message", (datagram) => {
-          opened(datagram);
+          decrypt(datagram);
           resolve();
         });
-        const datagram = sealed();
+        const datagram = encrypt();
         socket.send(datagram, port, "127.0.0.1", () => releaseBuffer(datagram));
       });
       socket.removeAllListeners("error");
-      spansMs.push(performance.now() - startedMs);
+      durationsMs.push(performance.now() - startedMs);
     }
-    return median(spansMs);
+    return median(durationsMs);
   } finally {
     socket.close();
     await echo.kill();
@@ -139,26 +139,26 @@ async function measureRoundTrip(): Promise<number> {
  * The result comes from the fastest of several bursts, because other processes and the runtime's
  * background threads can only slow a burst down. The first half of the bursts is a warm-up.
  */
-export function measureSeal(): number {
-  let leastUs = Infinity;
-  for (let burst = -SEAL_BURSTS; burst < SEAL_BURSTS; burst++) {
+export function measureEncryption(): number {
+  let minUs = Infinity;
+  for (let burst = -ENCRYPTION_BURSTS; burst < ENCRYPTION_BURSTS; burst++) {
     const before = process.cpuUsage();
-    for (let number = 0; number < SEALS_PER_BURST; number++) {
-      const datagram = sealed();
-      opened(datagram);
+    for (let i = 0; i < DATAGRAMS_PER_BURST; i++) {
+      const datagram = encrypt();
+      decrypt(datagram);
       releaseBuffer(datagram);
     }
     const { user, system } = process.cpuUsage(before);
-    if (burst >= 0) leastUs = Math.min(leastUs, user + system);
+    if (burst >= 0) minUs = Math.min(minUs, user + system);
   }
-  return leastUs / SEALS_PER_BURST;
+  return minUs / DATAGRAMS_PER_BURST;
 }
 
 const KEY = createSecretKey(Buffer.alloc(32, 1));
 const BODY = Buffer.alloc(BODY_BYTES, 3);
 let counter = 0;
 
-function sealed(): Uint8Array {
+function encrypt(): Uint8Array {
   return encryptDatagram(
     KEY,
     { type: MESSAGE_TYPE.data, sessionIndex: 1, counter: ++counter },
@@ -166,14 +166,14 @@ function sealed(): Uint8Array {
   );
 }
 
-function opened(datagram: Uint8Array): void {
+function decrypt(datagram: Uint8Array): void {
   const header = readHeader(datagram);
   if (typeof header === "string") throw new Error(`invalid datagram header: ${header}`);
   if (decryptDatagram(KEY, datagram, header) === null)
     throw new Error("the datagram could not be decrypted");
 }
 
-function other(...args: string[]): RunningProcess {
+function spawnHelper(...args: string[]): RunningProcess {
   return new RunningProcess(
     spawn(process.execPath, [import.meta.path, ...args], { stdio: "pipe" }),
   );
@@ -183,9 +183,9 @@ function other(...args: string[]): RunningProcess {
 function echo(): void {
   const socket = createSocket("udp4");
   socket.on("message", (datagram, from) => {
-    opened(datagram);
-    const answer = sealed();
-    socket.send(answer, from.port, from.address, () => releaseBuffer(answer));
+    decrypt(datagram);
+    const reply = encrypt();
+    socket.send(reply, from.port, from.address, () => releaseBuffer(reply));
   });
   socket.bind(0, "127.0.0.1", () => console.log(socket.address().port));
 }
@@ -194,10 +194,10 @@ function echo(): void {
  * Runs a helper process for the fdatasync measurement. The process prints "ready", waits for input,
  * and then prints its timings as JSON.
  */
-function write(path: string): void {
-  const file = preparedFile(path);
+function runWriter(path: string): void {
+  const file = preallocateFile(path);
   process.stdin.once("data", () => {
-    console.log(JSON.stringify(syncSpansMs(file)));
+    console.log(JSON.stringify(timeSyncs(file)));
     process.stdin.destroy();
   });
   console.log("ready");
@@ -206,5 +206,5 @@ function write(path: string): void {
 if (import.meta.main) {
   const [role, path = ""] = process.argv.slice(2);
   if (role === "echo") echo();
-  if (role === "writer") write(path);
+  if (role === "writer") runWriter(path);
 }

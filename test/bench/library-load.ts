@@ -2,18 +2,23 @@
  * Generates load from within this process, through our client library or through one of the clients
  * in `against/`.
  */
-import { EntryForm, runName } from "../../src/bench/entries.ts";
-import { Load, type LoadFigures, type LoadPhase, type LoadTarget } from "../../src/bench/load.ts";
+import { EntryFormat, createRunId } from "../../src/bench/entries.ts";
+import {
+  LoadGenerator,
+  type LoadStats,
+  type LoadPhase,
+  type LoadTarget,
+} from "../../src/bench/load.ts";
 import type { LogIndex } from "../../src/index.ts";
 import { systemClock } from "../../src/os/clock.ts";
 import { systemEntropy } from "../../src/os/entropy.ts";
 
 const READ_TIMEOUT_MS = 30_000;
 /** The time after which a load from `start` ends if the caller never stops it. */
-const SECONDS_MAX = 86_400;
+const MAX_DURATION_SECONDS = 86_400;
 
 /** A client that can append entries and read the log from a given index. */
-export interface Readable extends LoadTarget {
+export interface ReadableTarget extends LoadTarget {
   log(options: {
     readonly from: LogIndex;
     readonly timeoutMs: number;
@@ -22,8 +27,8 @@ export interface Readable extends LoadTarget {
 
 /** A closed-loop load that runs in this process and can verify its entries afterward. */
 export class LibraryLoad {
-  readonly #reader: Readable;
-  readonly #load: Load;
+  readonly #reader: ReadableTarget;
+  readonly #load: LoadGenerator;
 
   /**
    * Creates a load that divides its entries among `targets`.
@@ -31,25 +36,34 @@ export class LibraryLoad {
    * @param size - The size of each entry in bytes, at least 16.
    * @param maxEntries - The number of entries after which the load stops early.
    */
-  constructor(targets: readonly [Readable, ...LoadTarget[]], size: number, entriesMax?: number) {
+  constructor(
+    targets: readonly [ReadableTarget, ...LoadTarget[]],
+    size: number,
+    maxEntries?: number,
+  ) {
     [this.#reader] = targets;
-    const form = new EntryForm(runName(systemEntropy(5)), size);
-    this.#load = new Load({ targets, form, clock: systemClock, entriesMax });
+    const format = new EntryFormat(createRunId(systemEntropy(5)), size);
+    this.#load = new LoadGenerator({
+      targets,
+      format,
+      clock: systemClock,
+      maxEntries,
+    });
   }
 
   /** The number of entries that have been acknowledged. */
   get count(): number {
-    return this.#load.written.acknowledged;
+    return this.#load.tracker.acknowledged;
   }
 
   /** The highest index of an acknowledged entry, or 0 if none was acknowledged. */
   get lastIndex(): LogIndex {
-    return this.#load.written.span?.lastIndex ?? 0;
+    return this.#load.tracker.span?.lastIndex ?? 0;
   }
 
   /** A callback that is invoked at the start of each phase of the load. */
-  set onPhase(told: (phase: LoadPhase) => void) {
-    this.#load.onPhase = told;
+  set onPhase(callback: (phase: LoadPhase) => void) {
+    this.#load.onPhase = callback;
   }
 
   /**
@@ -57,8 +71,8 @@ export class LibraryLoad {
    *
    * @throws If an append fails.
    */
-  async run(outstanding: number, seconds: number, warmUpSeconds = 1): Promise<LoadFigures> {
-    return whole(await this.#load.closed({ outstanding, seconds, warmUpSeconds }));
+  async run(outstanding: number, seconds: number, warmUpSeconds = 1): Promise<LoadStats> {
+    return throwIfFailed(await this.#load.runClosedLoop({ outstanding, seconds, warmUpSeconds }));
   }
 
   /**
@@ -68,11 +82,15 @@ export class LibraryLoad {
    * @returns A function that stops the load and returns its statistics, or throws if an append
    *   failed.
    */
-  start(outstanding: number): () => Promise<LoadFigures> {
-    const running = this.#load.closed({ outstanding, seconds: SECONDS_MAX, warmUpSeconds: 0 });
+  start(outstanding: number): () => Promise<LoadStats> {
+    const running = this.#load.runClosedLoop({
+      outstanding,
+      seconds: MAX_DURATION_SECONDS,
+      warmUpSeconds: 0,
+    });
     return async () => {
       this.#load.stop();
-      return whole(await running);
+      return throwIfFailed(await running);
     };
   }
 
@@ -82,7 +100,7 @@ export class LibraryLoad {
    * @throws Unless every acknowledged entry is in the log exactly once, intact and at its index.
    */
   async verify(): Promise<number> {
-    const { written } = this.#load;
+    const { tracker: written } = this.#load;
     const from = written.span?.firstIndex ?? 1;
     const log = this.#reader.log({ from, timeoutMs: READ_TIMEOUT_MS });
     const { verified, problems, problemCount } = await written.verify(log);
@@ -94,7 +112,7 @@ export class LibraryLoad {
   }
 }
 
-function whole(figures: LoadFigures): LoadFigures {
-  if (figures.failure !== null) throw figures.failure;
-  return figures;
+function throwIfFailed(stats: LoadStats): LoadStats {
+  if (stats.failure !== null) throw stats.failure;
+  return stats;
 }

@@ -9,7 +9,7 @@ import { cpus, release, totalmem, type } from "node:os";
 import type { Scenario } from "./scenario.ts";
 
 /** The conditions under which a benchmark ran. */
-export interface Setting {
+export interface BenchConditions {
   readonly machine: string;
   /** The output of `raft version`, which includes the commit that the executable was built from. */
   readonly version: string;
@@ -21,33 +21,33 @@ export interface Setting {
    * A hash of the scenarios, duration and seed. Two reports with the same hash ran the same
    * workload.
    */
-  readonly work: string;
+  readonly workloadHash: string;
 }
 
 const HASH_DIGITS = 12;
 
 /** Collects the conditions under which the given scenarios are about to run. */
-export function settingOf(options: {
+export function collectConditions(options: {
   readonly directory: string;
   readonly executable: string;
   readonly scenarios: readonly Scenario[];
   readonly seconds: number;
   readonly seed: number;
-}): Setting {
+}): BenchConditions {
   const { directory, executable, seconds, seed } = options;
   const scenarios = options.scenarios.map(({ name, settings }) => ({ name, settings }));
   return {
-    machine: `${machineText()}, ${fileSystemOf(directory)}`,
+    machine: `${formatMachine()}, ${fileSystemOf(directory)}`,
     version: execFileSync(executable, ["version"], { encoding: "utf8" }).trim(),
-    commit: commitHere(),
+    commit: currentCommit(),
     executable: digest(readFileSync(executable)),
-    work: digest(JSON.stringify({ scenarios, seconds, seed })),
+    workloadHash: digest(JSON.stringify({ scenarios, seconds, seed })),
   };
 }
 
 /** Formats the first lines of a report, which identify the machine and the executable. */
-export function headLines(setting: Setting): readonly string[] {
-  const { machine, version, executable, commit } = setting;
+export function formatConditions(conditions: BenchConditions): readonly string[] {
+  const { machine, version, executable, commit } = conditions;
   return [
     `machine:    ${machine}`,
     `executable: ${version}, SHA-256 ${executable}...; benchmark scripts from commit ${commit}`,
@@ -57,7 +57,7 @@ export function headLines(setting: Setting): readonly string[] {
 /**
  * Describes the processors, memory, operating system and Bun version of this machine in one line.
  */
-export function machineText(): string {
+export function formatMachine(): string {
   const processors = cpus();
   const model = processors[0]?.model.trim() ?? "unknown processor";
   const gib = Math.round(totalmem() / 2 ** 30);
@@ -75,15 +75,15 @@ export function fileSystemOf(directory: string): string {
     0x2fc12fc1: "zfs",
     0x6969: "nfs",
   };
-  const number = statfsSync(directory).type;
-  return names[number] ?? `0x${number.toString(16)}`;
+  const magicNumber = statfsSync(directory).type;
+  return names[magicNumber] ?? `0x${magicNumber.toString(16)}`;
 }
 
 /**
  * Returns the short hash of the current commit, followed by "+" if tracked files have been
  * modified.
  */
-export function commitHere(): string {
+export function currentCommit(): string {
   const git = (...args: string[]) =>
     execFileSync("git", args, { cwd: import.meta.dir, encoding: "utf8", stdio: "pipe" }).trim();
   try {

@@ -10,13 +10,13 @@ import { sleep } from "../support/e2e/wait.ts";
 // ---------------------------------------------------------------------------------------------
 
 /** The initial wait, because the disk may stay busy for this long after files were deleted. */
-const REST_MS = 1_000;
+const DISK_SETTLE_MS = 1_000;
 const SAMPLE_MS = 250;
 /** The machine counts as idle if its cores were idle for at least this fraction of a sample. */
-const IDLE_PART = 0.9;
+const MIN_IDLE_FRACTION = 0.9;
 /** The timeout for the machine to become idle, as a multiple of the measurement's duration. */
-const PATIENCE_TIMES = 5;
-const PATIENCE_MS_MAX = 10_000;
+const TIMEOUT_FACTOR = 5;
+const MAX_TIMEOUT_MS = 10_000;
 
 /**
  * Flushes pending disk writes and waits until the CPUs are idle.
@@ -24,35 +24,34 @@ const PATIENCE_MS_MAX = 10_000;
  * @param seconds - The duration of the next measurement. A short measurement gets a short timeout.
  * @returns False if the wait timed out or was aborted.
  */
-export async function settle(signal: AbortSignal, seconds: number): Promise<boolean> {
+export async function waitForIdleMachine(signal: AbortSignal, seconds: number): Promise<boolean> {
   spawnSync("sync");
-  await sleep(REST_MS);
-  const deadlineMs =
-    performance.now() + Math.min(PATIENCE_MS_MAX, seconds * 1_000 * PATIENCE_TIMES);
+  await sleep(DISK_SETTLE_MS);
+  const deadlineMs = performance.now() + Math.min(MAX_TIMEOUT_MS, seconds * 1_000 * TIMEOUT_FACTOR);
   while (performance.now() < deadlineMs && !signal.aborted) {
-    const before = times();
+    const before = readCpuTicks();
     await sleep(SAMPLE_MS);
-    const after = times();
+    const after = readCpuTicks();
     const idle = (after.idle - before.idle) / (after.all - before.all);
-    if (!(idle < IDLE_PART)) return true;
+    if (!(idle < MIN_IDLE_FRACTION)) return true;
   }
   return false;
 }
 
 /** Returns the idle and total CPU ticks since boot. Time spent waiting for the disk is not idle. */
-function times(): { readonly idle: number; readonly all: number } {
+function readCpuTicks(): { readonly idle: number; readonly all: number } {
   const line = readFileSync("/proc/stat", "utf8").split("\n")[0] ?? "";
   const [user = 0, nice = 0, system = 0, idle = 0, ...rest] = line
     .split(/\s+/)
     .slice(1, 9)
     .map(Number);
-  return { idle, all: [user, nice, system, idle, ...rest].reduce((sum, one) => sum + one, 0) };
+  return { idle, all: [user, nice, system, idle, ...rest].reduce((sum, ticks) => sum + ticks, 0) };
 }
 
 // ---------------------------------------------------------------------------------------------
 
 /** Settles like `running`, but rejects immediately if `signal` is aborted first. */
-export function orAborted<T>(running: Promise<T>, signal: AbortSignal): Promise<T> {
+export function rejectOnAbort<T>(running: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     const abort = () => reject(new Error("interrupted"));
     if (signal.aborted) abort();

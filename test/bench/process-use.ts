@@ -19,7 +19,7 @@ const TICKS_PER_SECOND = 100;
  * The position of utime among the fields that follow the process name in /proc/PID/stat. The next
  * field is stime.
  */
-const UTIME_AT = 11;
+const UTIME_FIELD = 11;
 
 /**
  * Returns the reason why process statistics are unavailable on this machine, or null if /proc
@@ -38,19 +38,19 @@ export function noProcReason(): string | null {
 export function processUse(pid: number): ProcessUse {
   const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-  const ticks = Number(fields[UTIME_AT]) + Number(fields[UTIME_AT + 1]);
+  const ticks = Number(fields[UTIME_FIELD]) + Number(fields[UTIME_FIELD + 1]);
   const status = readFileSync(`/proc/${pid}/status`, "utf8");
   return {
     cpuSeconds: ticks / TICKS_PER_SECOND,
-    rssBytes: numberOf(status, "VmRSS") * 1_024,
-    rssPeakBytes: numberOf(status, "VmHWM") * 1_024,
+    rssBytes: parseField(status, "VmRSS") * 1_024,
+    rssPeakBytes: parseField(status, "VmHWM") * 1_024,
   };
 }
 
 /** Returns the IDs of the child processes of `parent`. */
 export function childPids(parent: number): number[] {
   const pids = readdirSync("/proc").map(Number).filter(Number.isInteger);
-  return pids.filter((pid) => numberOf(statusOf(pid), "PPid") === parent);
+  return pids.filter((pid) => parseField(statusOf(pid), "PPid") === parent);
 }
 
 /** Reports whether a process exists and is not a zombie. */
@@ -67,6 +67,6 @@ function statusOf(pid: number): string {
   }
 }
 
-function numberOf(text: string, name: string): number {
+function parseField(text: string, name: string): number {
   return Number(new RegExp(`^${name}:\\s+(\\d+)`, "m").exec(text)?.[1] ?? Number.NaN);
 }

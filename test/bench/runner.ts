@@ -6,10 +6,10 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { seededRandom } from "../../src/base/random.ts";
 import { shuffled } from "../../src/sim/random-streams.ts";
-import { Cluster } from "./cluster.ts";
-import { orAborted, settle } from "./plan.ts";
-import { numberText } from "./report.ts";
-import type { Bench, RunResult, Scenario } from "./scenario.ts";
+import { BenchCluster } from "./cluster.ts";
+import { rejectOnAbort, waitForIdleMachine } from "./plan.ts";
+import { formatNumber } from "./report.ts";
+import type { ScenarioContext, RunResult, Scenario } from "./scenario.ts";
 
 /** The scenarios to run, and how to run them. */
 export interface RunnerOptions {
@@ -34,18 +34,18 @@ export interface RunnerOptions {
 }
 
 /** The result of running one scenario once. */
-export interface Run extends RunResult {
+export interface ScenarioRun extends RunResult {
   readonly scenario: string;
   readonly round: number;
   /** True if the run used the executable given with `--before`. */
   readonly isBefore: boolean;
   /** True if the machine was idle when the run started. */
-  readonly isQuiet: boolean;
+  readonly wasIdle: boolean;
 }
 
 /** The results of all rounds of a benchmark. */
-export interface Ran {
-  readonly runs: readonly Run[];
+export interface BenchResults {
+  readonly runs: readonly ScenarioRun[];
   /** An error message for each run that failed. */
   readonly failures: readonly string[];
   readonly isInterrupted: boolean;
@@ -55,7 +55,7 @@ export interface Ran {
  * Runs all rounds. After Ctrl-C, SIGTERM or SIGHUP, returns early with the runs that have
  * completed.
  */
-export async function runAll(options: RunnerOptions): Promise<Ran> {
+export async function runAll(options: RunnerOptions): Promise<BenchResults> {
   const { scenarios, seconds, before, keepsFiles = false } = options;
   const interrupted = new AbortController();
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
@@ -63,54 +63,62 @@ export async function runAll(options: RunnerOptions): Promise<Ran> {
   const { signal } = interrupted;
   const random = seededRandom(options.seed);
   const builds = before === undefined ? [{}] : [{}, { executable: before }];
-  const turns = Array.from({ length: options.runs }, (_, round) =>
+  const schedule = Array.from({ length: options.runs }, (_, round) =>
     shuffled(random, scenarios).flatMap((scenario) =>
       shuffled(random, builds).map((build) => ({ scenario, build, round })),
     ),
   ).flat();
-  const runs: Run[] = [];
+  const runs: ScenarioRun[] = [];
   const failures: string[] = [];
-  const own = mkdtempSync(join(options.directory, "raft-bench-"));
-  for (const [at, { scenario, build, round }] of turns.entries()) {
+  const rootDirectory = mkdtempSync(join(options.directory, "raft-bench-"));
+  for (const [position, { scenario, build, round }] of schedule.entries()) {
     if (signal.aborted) break;
     const { name } = scenario;
     const isBefore = "executable" in build;
-    const which = `${name}${isBefore ? " before" : ""}, round ${round + 1}`;
-    const say = (line: string) =>
-      process.stderr.write(`${at + 1}/${turns.length} ${which}: ${line}\n`);
-    const isQuiet = await settle(signal, seconds);
-    if (!isQuiet && !signal.aborted) say("the machine is still busy; starting anyway");
-    const directory = mkdtempSync(join(own, "run-"));
-    const ends: (() => unknown)[] = [];
-    const defer = (end: () => unknown) => void ends.unshift(end);
-    const cluster: Bench["cluster"] = (wanted) => {
+    const label = `${name}${isBefore ? " before" : ""}, round ${round + 1}`;
+    const reportProgress = (line: string) =>
+      process.stderr.write(`${position + 1}/${schedule.length} ${label}: ${line}\n`);
+    const wasIdle = await waitForIdleMachine(signal, seconds);
+    if (!wasIdle && !signal.aborted) reportProgress("the machine is still busy; starting anyway");
+    const directory = mkdtempSync(join(rootDirectory, "run-"));
+    const cleanups: (() => unknown)[] = [];
+    const defer = (cleanup: () => unknown) => void cleanups.unshift(cleanup);
+    const startCluster: ScenarioContext["startCluster"] = (clusterOptions) => {
       signal.throwIfAborted();
-      const starting = Cluster.start(directory, { ...wanted, ...build });
+      const starting = BenchCluster.start(directory, { ...clusterOptions, ...build });
       defer(() => starting.then((started) => started.end()).catch(() => undefined));
       return starting;
     };
     try {
-      const bench = { seconds, directory, before, signal, say, cluster, defer };
-      const result = await orAborted(scenario.run(bench, round), signal);
-      const run = { scenario: name, round, isBefore, isQuiet, ...result };
+      const context = {
+        seconds,
+        directory,
+        before,
+        signal,
+        reportProgress,
+        startCluster,
+        defer,
+      };
+      const result = await rejectOnAbort(scenario.run(context, round), signal);
+      const run = { scenario: name, round, isBefore, wasIdle, ...result };
       runs.push(run);
       // If the run had several workloads, show only the first measurement of each workload.
-      const shown = run.figures.filter(
-        ({ load }, place, all) => load === undefined || load !== all[place - 1]?.load,
+      const shown = run.measurements.filter(
+        ({ workload }, i, all) => workload === undefined || workload !== all[i - 1]?.workload,
       );
-      const told = shown.map(
-        (one) => `${one.load ?? one.name} ${numberText(one.value)} ${one.unit}`,
+      const summaries = shown.map(
+        (item) => `${item.workload ?? item.name} ${formatNumber(item.value)} ${item.unit}`,
       );
-      say(told.join(", "));
+      reportProgress(summaries.join(", "));
     } catch (error) {
       if (signal.aborted) break;
-      failures.push(`${which}: ${String(error)}`);
-      say(`FAILED: ${String(error)}`);
+      failures.push(`${label}: ${String(error)}`);
+      reportProgress(`FAILED: ${String(error)}`);
     } finally {
-      for (const end of ends) await end();
+      for (const cleanup of cleanups) await cleanup();
       if (!keepsFiles) rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
     }
   }
-  rmSync(own, { recursive: true, force: true, maxRetries: 5 });
+  rmSync(rootDirectory, { recursive: true, force: true, maxRetries: 5 });
   return { runs, failures, isInterrupted: signal.aborted };
 }

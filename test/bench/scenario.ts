@@ -3,24 +3,24 @@
  * measurements. The standard scenarios are in `scenarios/`. The code in `against/` creates one
  * scenario for each system in a comparison.
  */
-import type { Cluster, ClusterOptions } from "./cluster.ts";
+import type { BenchCluster, BenchClusterOptions } from "./cluster.ts";
 
 /**
  * One measured value. Its name is unique within a scenario and workload, and is the same in every
  * run.
  */
-export interface Measured {
+export interface Measurement {
   readonly name: string;
   /** The unit that is printed after the value, such as "/s", "ms" or "MB/s". */
   readonly unit: string;
   readonly value: number;
   /** The name of the workload, if the scenario runs more than one. */
-  readonly load?: string;
+  readonly workload?: string;
 }
 
 /** The value that a scenario returns from one run. */
 export interface RunResult {
-  readonly figures: readonly Measured[];
+  readonly measurements: readonly Measurement[];
   /**
    * The number of acknowledged entries that were read back and verified. Zero if the scenario
    * appends nothing.
@@ -33,20 +33,20 @@ export interface Scenario {
   /** The name that selects the scenario on the command line, such as "closed-64". */
   readonly name: string;
   /** A one-line description for `--help`. */
-  readonly about: string;
+  readonly description: string;
   /** True if `npm run bench` runs the scenario when no scenario is named. */
-  readonly main: boolean;
+  readonly isDefault: boolean;
   /** The parameters of the scenario, which are included in the report's workload hash. */
   readonly settings: Readonly<Record<string, unknown>>;
   /**
    * Runs the scenario once. Must read back every entry that it appended, and throw if one is
    * missing.
    */
-  readonly run: (bench: Bench, round: number) => Promise<RunResult>;
+  readonly run: (context: ScenarioContext, round: number) => Promise<RunResult>;
 }
 
 /** The resources available to one run of a scenario. The runner releases them when the run ends. */
-export interface Bench {
+export interface ScenarioContext {
   /** The requested duration of a measurement. Scenarios with a fixed amount of work ignore it. */
   readonly seconds: number;
   /** An empty directory on a real disk, for this run only. */
@@ -56,17 +56,17 @@ export interface Bench {
   /** A signal that is aborted when the user interrupts the benchmark. */
   readonly signal: AbortSignal;
   /** Prints a line of progress to standard error. */
-  readonly say: (line: string) => void;
+  readonly reportProgress: (line: string) => void;
   /** Starts three nodes and waits until they accept entries. */
-  readonly cluster: (options?: ClusterOptions) => Promise<Cluster>;
+  readonly startCluster: (options?: BenchClusterOptions) => Promise<BenchCluster>;
   /**
    * Registers a cleanup function. Cleanups run in reverse order when the run ends, even if it
    * failed.
    */
-  readonly defer: (end: () => unknown) => void;
+  readonly defer: (cleanup: () => unknown) => void;
 }
 
 /** Creates a named measurement with its unit. */
-export function figure(name: string, value: number, unit: string): Measured {
+export function measurement(name: string, value: number, unit: string): Measurement {
   return { name, unit, value };
 }

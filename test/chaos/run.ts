@@ -23,7 +23,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { commitHere } from "../bench/machine.ts";
+import { currentCommit } from "../bench/machine.ts";
 import { GATE_SEED } from "../runner/seeds.ts";
 import { type CampaignResult, mayRetry, type Campaign } from "./campaign.ts";
 import { SERIAL_CAMPAIGNS, PARALLEL_GROUPS, CAMPAIGNS } from "./schedule.ts";
@@ -150,7 +150,7 @@ class CampaignRunner {
   async run(): Promise<number> {
     const { selected, minutes, seconds, seed, json, scoreboardMode } = this.#options;
     // Read the commit now, because the checkout may change while the campaigns are running.
-    const commit = commitHere();
+    const commit = currentCommit();
     const total = minutes === null ? "no time limit" : `time limit: ${minutes} min in total`;
     const time = seconds === null ? total : `time limit: ${seconds} s each`;
     console.log(`campaigns: ${selected.length}; ${time}; seed: ${seed}`);

@@ -1,6 +1,6 @@
 /** Formats the results of the fault campaigns for test/SCOREBOARD.md and for the console. */
 
-import { machineText } from "../bench/machine.ts";
+import { formatMachine } from "../bench/machine.ts";
 import type { CampaignResult, Campaign } from "./campaign.ts";
 
 /** A campaign together with the budget and the result of one run. */
@@ -38,7 +38,7 @@ export function renderScoreboard({ commit, minutes, runs }: Scoreboard): string 
     "`npm run chaos` runs all campaigns and generates this page.",
     "",
     `- Commit: ${commit} (measured on ${date})`,
-    `- Machine: ${machineText()}`,
+    `- Machine: ${formatMachine()}`,
     `- Duration: ${minutes} minutes`,
     "",
     "| Campaign | Completed | Verdict |",

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { noProcReason } from "../bench/process-use.ts";
-import type { Report } from "../bench/report.ts";
+import type { BenchReport } from "../bench/report.ts";
 import { RunningProcess, until } from "../support/e2e/cluster-fixture.ts";
 import { executable } from "../support/e2e/process-fixture.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
@@ -41,13 +41,13 @@ describe.skipIf(skipReason !== null)("npm run bench", () => {
   it("measures a cluster and verifies the entries that were written", async () => {
     const { running, directory } = startBenchmark("--seconds", "0.3", "--json");
     expect((await running.exited).code, running.lines.join("\n")).toBe(0);
-    const { setting, runs } = JSON.parse(running.stdoutLines.join("\n")) as Report;
+    const { conditions: setting, runs } = JSON.parse(running.stdoutLines.join("\n")) as BenchReport;
     expect(setting.executable).toMatch(/^[0-9a-f]{12}$/);
     const [run] = runs;
     expect(run).toMatchObject({ scenario: "closed-64", round: 0 });
     expect(run?.verified).toBeGreaterThan(0);
     const value = (name: string) =>
-      run?.figures.find((figure) => figure.name === name)?.value ?? NaN;
+      run?.measurements.find((figure) => figure.name === name)?.value ?? NaN;
     expect(value("entries")).toBeGreaterThan(0);
     expect(value("p99")).toBeGreaterThanOrEqual(value("p50"));
     expect(value("max")).toBeGreaterThanOrEqual(value("p99.9"));

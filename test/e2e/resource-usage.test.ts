@@ -6,7 +6,7 @@ import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { describe, expect, it, onTestFinished } from "vitest";
 import type { RaftClient } from "../../src/index.ts";
-import { measureSeal } from "../bench/floor.ts";
+import { measureEncryption } from "../bench/floor.ts";
 import { LibraryLoad } from "../bench/library-load.ts";
 import { processUse } from "../bench/process-use.ts";
 import { median } from "../support/quantile.ts";
@@ -117,7 +117,7 @@ describe.skipIf(!hasProc)("resource usage of nodes under load", () => {
     await load.run(1_000, 1);
     const ratios: number[] = [];
     for (let attempt = 0; attempt < 5; attempt++) {
-      const encryptionUs = measureSeal();
+      const encryptionUs = measureEncryption();
       const [beforeUs, before] = [cpuUs(), load.count];
       await load.run(1_000, 0.7);
       ratios.push((cpuUs() - beforeUs) / (load.count - before) / encryptionUs);

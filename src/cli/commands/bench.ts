@@ -4,8 +4,13 @@
  */
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
-import { ENTRY_BYTES_LEAST, EntryForm, runName, type Verification } from "../../bench/entries.ts";
-import { Load, type LoadFigures } from "../../bench/load.ts";
+import {
+  MIN_BENCH_ENTRY_BYTES,
+  EntryFormat,
+  createRunId,
+  type Verification,
+} from "../../bench/entries.ts";
+import { LoadGenerator, type LoadStats } from "../../bench/load.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { capitalize, formatCount, formatEntryCount, formatSize } from "../../diagnostics/format.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
@@ -87,8 +92,12 @@ export function readBenchOptions(args: ArgumentReader): BenchOptions {
     BENCH.maxOutstanding,
   );
   const size =
-    args.readInteger("entry-size", "the entry size in bytes", ENTRY_BYTES_LEAST, MAX_ENTRY_BYTES) ??
-    BENCH.defaultEntryBytes;
+    args.readInteger(
+      "entry-size",
+      "the entry size in bytes",
+      MIN_BENCH_ENTRY_BYTES,
+      MAX_ENTRY_BYTES,
+    ) ?? BENCH.defaultEntryBytes;
   const rate = args.readInteger("rate", "the number of entries per second", 1, BENCH.maxRate);
   const seconds = args.read(
     "seconds",
@@ -131,20 +140,20 @@ async function runBenchmark(
     )
       return 4;
   }
-  const load = new Load({
+  const load = new LoadGenerator({
     targets: Array.from({ length: options.clients }, () => client.session()),
-    form: new EntryForm(runName(systemEntropy(5)), options.size),
+    format: new EntryFormat(createRunId(systemEntropy(5)), options.size),
     clock,
     timeoutMs: session.timeoutMs,
   });
   const stats = await run(load, options, context);
-  const { acknowledged, span } = load.written;
+  const { acknowledged, span } = load.tracker;
   let verification: Verification | null = null;
   let failure: unknown = stats.failure;
   try {
     showPhase("verifying the log", context);
     const from = lastIndex === 0 ? "oldest" : lastIndex + 1;
-    verification = await load.written.verify(client.log({ from }));
+    verification = await load.tracker.verify(client.log({ from }));
   } catch (error) {
     // If the cluster stopped responding during the benchmark, reading the log fails too. Report the
     // earlier failure, because it shows the cause.
@@ -171,18 +180,18 @@ async function readLastEntryIndex({
  * Appends entries for the requested time and returns the statistics. Ctrl-C stops the run early.
  */
 async function run(
-  load: Load,
+  load: LoadGenerator,
   { outstanding, rate, seconds }: BenchOptions,
   context: CommandContext,
-): Promise<LoadFigures> {
+): Promise<LoadStats> {
   const { clock, signal } = context;
   load.onPhase = (phase) => showPhase(phase, context);
   const stop = (): void => load.stop();
   signal.addEventListener("abort", stop, { once: true });
   if (signal.aborted) clock.defer(stop);
   return rate === null
-    ? load.closed({ outstanding: outstanding ?? BENCH.defaultOutstanding, seconds })
-    : load.open({ rate, seconds });
+    ? load.runClosedLoop({ outstanding: outstanding ?? BENCH.defaultOutstanding, seconds })
+    : load.runOpenLoop({ rate, seconds });
 }
 
 /** Shows the current phase of the benchmark on standard error. */
@@ -251,7 +260,7 @@ export interface BenchOptions {
 /** The measurements of one benchmark run, and the result of verifying its entries. */
 export interface BenchResult {
   readonly cluster: string;
-  readonly stats: LoadFigures;
+  readonly stats: LoadStats;
   /** The result of checking the acknowledged entries. Null if the log could not be read. */
   readonly verification: Verification | null;
   /** The number of acknowledged entries, including those of the warm-up. */
@@ -268,7 +277,7 @@ const MIN_RATE_FRACTION = 0.99;
  */
 const MIN_REPORTED_PAUSE_MS = DEFAULT_TIMINGS.electionMinMs;
 
-const COLUMNS: readonly Column<LoadFigures>[] = [
+const COLUMNS: readonly Column<LoadStats>[] = [
   right("ENTRIES/S", (stats) => String(Math.round(stats.entriesPerSecond))),
   right("BYTES/S", (stats) => formatSize(stats.bytesPerSecond)),
   right("P50", (stats) => formatLatencyCell(stats.p50Us)),
@@ -286,7 +295,7 @@ export function formatBenchReport(options: BenchOptions, result: BenchResult): s
   return [
     formatLoad(options, result),
     "",
-    ...(stats.timed === 0 ? [] : measurements),
+    ...(stats.latencySamples === 0 ? [] : measurements),
     ...formatVerification(options, result),
   ].join("\n");
 }
@@ -298,7 +307,7 @@ export function benchJson(
   interrupted: boolean,
 ): Record<string, unknown> {
   const { stats, verification, acknowledged, span, cluster } = result;
-  const measured = (value: number): number | null => (stats.timed === 0 ? null : value);
+  const measured = (value: number): number | null => (stats.latencySamples === 0 ? null : value);
   return {
     entriesPerSecond: Math.round(stats.entriesPerSecond),
     bytesPerSecond: Math.round(stats.bytesPerSecond),
@@ -307,7 +316,7 @@ export function benchJson(
     p99Us: measured(stats.p99Us),
     p999Us: measured(stats.p999Us),
     maxUs: measured(stats.maxUs),
-    leaderChanges: stats.leaderMoves,
+    leaderChanges: stats.leaderChanges,
     longestPauseUs: measured(Math.round(stats.longestPauseMs * 1_000)),
     longestPauseAtSeconds: measured(Math.round(stats.longestPauseAtMs) / 1_000),
     verified: verification?.problemCount === 0 && verification.verified === acknowledged,
@@ -320,7 +329,9 @@ export function benchJson(
     acknowledged,
     firstIndex: span?.firstIndex ?? null,
     lastIndex: span?.lastIndex ?? null,
-    ...(options.rate === null ? {} : { unsent: stats.unsent, sendDelayP50Us: stats.lateP50Us }),
+    ...(options.rate === null
+      ? {}
+      : { unsent: stats.unsent, sendDelayP50Us: stats.sendDelayP50Us }),
     interrupted,
   };
 }
@@ -335,7 +346,7 @@ function formatLoad(options: BenchOptions, result: BenchResult): string {
       : `${formatEntryCount(rate)} per second`;
   const shortfall = stats.seconds < options.seconds ? ` of the requested ${options.seconds} s` : "";
   const duration =
-    stats.timed === 0
+    stats.latencySamples === 0
       ? "Nothing was measured."
       : `Measured for ${stats.seconds.toFixed(1)} s${shortfall}.`;
   return `Cluster "${cluster}": ${from}, ${load}, ${size} bytes per entry. ${duration}`;
@@ -345,7 +356,7 @@ function formatLoad(options: BenchOptions, result: BenchResult): string {
  * Formats the notes for a run with `--rate`. They include a warning if the cluster or this machine
  * could not keep up with the rate.
  */
-function formatRateNotes({ rate }: BenchOptions, stats: LoadFigures): readonly string[] {
+function formatRateNotes({ rate }: BenchOptions, stats: LoadStats): readonly string[] {
   if (rate === null) return [];
   const requestedEntries = rate * stats.seconds;
   const unsent =
@@ -364,11 +375,11 @@ function formatRateNotes({ rate }: BenchOptions, stats: LoadFigures): readonly s
  * Formats a note about leader changes and the longest time without an acknowledgment. Returns no
  * lines if the leader did not change and there was no long pause.
  */
-function formatPauseNotes(stats: LoadFigures): readonly string[] {
-  const { leaderMoves, longestPauseMs, longestPauseAtMs } = stats;
-  if (leaderMoves === 0 && longestPauseMs < MIN_REPORTED_PAUSE_MS) return [];
-  const times = leaderMoves === 1 ? "once" : `${leaderMoves} times`;
-  const leaderChangeNote = leaderMoves === 0 ? "" : `The leader changed ${times}. `;
+function formatPauseNotes(stats: LoadStats): readonly string[] {
+  const { leaderChanges, longestPauseMs, longestPauseAtMs } = stats;
+  if (leaderChanges === 0 && longestPauseMs < MIN_REPORTED_PAUSE_MS) return [];
+  const times = leaderChanges === 1 ? "once" : `${leaderChanges} times`;
+  const leaderChangeNote = leaderChanges === 0 ? "" : `The leader changed ${times}. `;
   const startSeconds = (longestPauseAtMs / 1_000).toFixed(1);
   return [
     `${leaderChangeNote}The longest time without an acknowledgment was ${formatLatency(longestPauseMs)}, starting ${startSeconds} s into the measurement.`,

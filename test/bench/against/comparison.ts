@@ -2,9 +2,9 @@
  * Formats the tables that compare raft with other systems. Each ratio is calculated within a round,
  * and the median is then taken over the rounds. Performs no I/O.
  */
-import { aligned, spreadText } from "../report.ts";
-import type { Run } from "../runner.ts";
-import { FLOOR_OF_ONE, FLOORS, type Level } from "./turns.ts";
+import { alignColumns, formatSpread } from "../report.ts";
+import type { ScenarioRun } from "../runner.ts";
+import { MIN_APPEND_LABEL, BASELINES, type Workload } from "./turns.ts";
 
 /**
  * Formats one table per workload, followed by the machine's baselines. A round in which a system
@@ -12,65 +12,75 @@ import { FLOOR_OF_ONE, FLOORS, type Level } from "./turns.ts";
  *
  * @param systems - The names of the systems, with raft first.
  */
-export function renderComparison(
-  runs: readonly Run[],
-  sides: readonly string[],
-  levels: readonly Level[],
+export function formatComparison(
+  runs: readonly ScenarioRun[],
+  systems: readonly string[],
+  workloads: readonly Workload[],
 ): readonly string[] {
-  const [own = ""] = sides;
+  const [raft = ""] = systems;
   const rounds = [...new Set(runs.map(({ round }) => round))];
   /** Returns one value per round, or NaN for a round without that measurement. */
-  const valuesOf = (side: string, name: string, load?: string): readonly number[] =>
+  const valuesOf = (system: string, name: string, workloadName?: string): readonly number[] =>
     rounds.map((round) => {
-      const run = runs.find((one) => one.round === round && one.scenario === side);
-      const isIt = run?.figures.find((one) => one.name === name && one.load === load);
-      return isIt?.value ?? NaN;
+      const run = runs.find((item) => item.round === round && item.scenario === system);
+      const found = run?.measurements.find(
+        (item) => item.name === name && item.workload === workloadName,
+      );
+      return found?.value ?? NaN;
     });
-  const over = (values: readonly number[], base: readonly number[]) =>
-    spreadText(values.map((value, at) => value / base[at]!));
+  const formatRatio = (values: readonly number[], base: readonly number[]) =>
+    formatSpread(values.map((value, i) => value / base[i]!));
 
-  const tables = levels.flatMap(({ name: load }) => {
+  const tables = workloads.flatMap(({ name: workloadName }) => {
     const names = ["entries/s", "p50 ms", "p99 ms", "server cores", "client cores"];
-    const rows = sides.map((side) => [
-      `  ${side}`,
-      ...names.map((name) => spreadText(valuesOf(side, name, load))),
+    const rows = systems.map((system) => [
+      `  ${system}`,
+      ...names.map((name) => formatSpread(valuesOf(system, name, workloadName))),
     ]);
-    const ratios = sides
+    const ratios = systems
       .slice(1)
-      .map((to) => [
-        `  ${own} / ${to}`,
+      .map((other) => [
+        `  ${raft} / ${other}`,
         ...names
           .slice(0, 3)
-          .map((name) => over(valuesOf(own, name, load), valuesOf(to, name, load))),
+          .map((name) =>
+            formatRatio(valuesOf(raft, name, workloadName), valuesOf(other, name, workloadName)),
+          ),
       ]);
     // Omit the rows of systems that completed no run.
-    const told = [...rows, ...ratios].filter(([, rate]) => rate !== "-");
-    return told.length === 0 ? [] : [...aligned([[load, ...names], ...told], 1), ""];
+    const completedRows = [...rows, ...ratios].filter(([, rate]) => rate !== "-");
+    return completedRows.length === 0
+      ? []
+      : [...alignColumns([[workloadName, ...names], ...completedRows], 1), ""];
   });
 
-  const floors = FLOORS.map(
-    ([, about, unit]) =>
-      `  ${about.padEnd(66)} ${spreadText(valuesOf("baselines", about))} ${unit}`,
+  const baselines = BASELINES.map(
+    ([, label, unit]) =>
+      `  ${label.padEnd(66)} ${formatSpread(valuesOf("baselines", label))} ${unit}`,
   );
-  const one = levels.find(({ outstanding }) => outstanding === 1)?.name;
-  const ofOne = over(valuesOf(own, "p50 ms", one), valuesOf("baselines", FLOOR_OF_ONE));
+  const singleEntry = workloads.find(({ outstanding }) => outstanding === 1)?.name;
+  const latencyRatio = formatRatio(
+    valuesOf(raft, "p50 ms", singleEntry),
+    valuesOf("baselines", MIN_APPEND_LABEL),
+  );
 
-  const many = levels.find(({ processes }) => processes > 1);
-  const alone = levels.find(
-    ({ outstanding, processes }) => processes === 1 && outstanding === many?.outstanding,
+  const multiProcess = workloads.find(({ processes }) => processes > 1);
+  const singleProcess = workloads.find(
+    ({ outstanding, processes }) => processes === 1 && outstanding === multiProcess?.outstanding,
   );
-  const rates = (side: string, level?: Level) => valuesOf(side, "entries/s", level?.name);
-  const processes = sides.flatMap((side) => {
-    const ratio = over(rates(side, many), rates(side, alone));
-    return ratio === "-" ? [] : [`  ${side.padEnd(6)} ${ratio}`];
+  const rates = (system: string, workload?: Workload) =>
+    valuesOf(system, "entries/s", workload?.name);
+  const processes = systems.flatMap((system) => {
+    const ratio = formatRatio(rates(system, multiProcess), rates(system, singleProcess));
+    return ratio === "-" ? [] : [`  ${system.padEnd(6)} ${ratio}`];
   });
   return [
     ...tables,
     "baselines of this machine, measured in the same rounds",
-    ...floors,
-    ...(ofOne === "-"
+    ...baselines,
+    ...(latencyRatio === "-"
       ? []
-      : [`${own}, 1 in flight: p50 is ${ofOne} times the minimum append latency`]),
+      : [`${raft}, 1 in flight: p50 is ${latencyRatio} times the minimum append latency`]),
     ...(processes.length === 0
       ? []
       : [

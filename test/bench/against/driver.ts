@@ -6,22 +6,22 @@
 import { createInterface } from "node:readline";
 import type { LoadTarget } from "../../../src/bench/load.ts";
 import { unauthenticatedKey, RaftClient } from "../../../src/index.ts";
-import { LibraryLoad, type Readable } from "../library-load.ts";
+import { LibraryLoad, type ReadableTarget } from "../library-load.ts";
 import { processUse } from "../process-use.ts";
 import { EtcdClient } from "./etcd-client.ts";
 import { HttpClient } from "./http-client.ts";
 import { NatsClient } from "./nats-client.ts";
-import type { Target } from "./side.ts";
+import type { ClusterTarget } from "./side.ts";
 
 /** The description of one load that a client process is asked to run. */
-export interface DriverWork {
-  readonly target: Target;
+export interface DriverRequest {
+  readonly target: ClusterTarget;
   /** The process IDs of the servers. */
   readonly pids: readonly number[];
   readonly outstanding: number;
   /** The number of connections among which the entries in flight are divided. */
   readonly connections: number;
-  readonly clientsEach: number;
+  readonly clientsPerConnection: number;
   readonly seconds: number;
   /** The size of each entry in bytes. */
   readonly size: number;
@@ -39,27 +39,30 @@ export interface DriverResult {
   readonly verified: number;
 }
 
-async function drive(work: DriverWork): Promise<DriverResult> {
-  const clients: (Readable & { close(): unknown })[] = [];
-  for (let number = 0; number < work.connections; number++) clients.push(await open(work.target));
+async function runRequest(request: DriverRequest): Promise<DriverResult> {
+  const clients: (ReadableTarget & { close(): unknown })[] = [];
+  for (let i = 0; i < request.connections; i++) clients.push(await connect(request.target));
   const targets = clients.flatMap((client): readonly LoadTarget[] =>
     client instanceof RaftClient
-      ? [client, ...Array.from({ length: work.clientsEach - 1 }, () => client.session())]
+      ? [
+          client,
+          ...Array.from({ length: request.clientsPerConnection - 1 }, () => client.session()),
+        ]
       : [client],
   );
-  const load = new LibraryLoad(targets as [Readable, ...LoadTarget[]], work.size);
+  const load = new LibraryLoad(targets as [ReadableTarget, ...LoadTarget[]], request.size);
   /** The CPU seconds that the client and the servers had used at the start of each phase. */
-  const used: (readonly number[])[] = [];
+  const cpuSamples: (readonly number[])[] = [];
   load.onPhase = () =>
-    used.push(
-      [[process.pid], work.pids].map((pids) =>
+    cpuSamples.push(
+      [[process.pid], request.pids].map((pids) =>
         pids.reduce((sum, pid) => sum + processUse(pid).cpuSeconds, 0),
       ),
     );
-  const { entriesPerSecond, p50Us, p99Us } = await load.run(work.outstanding, work.seconds);
-  const [, before = [], after = []] = used;
+  const { entriesPerSecond, p50Us, p99Us } = await load.run(request.outstanding, request.seconds);
+  const [, before = [], after = []] = cpuSamples;
   const [clientCores = NaN, serverCores = NaN] = after.map(
-    (cpu, at) => (cpu - before[at]!) / work.seconds,
+    (cpu, i) => (cpu - before[i]!) / request.seconds,
   );
   const verified = await load.verify();
   for (const client of clients) await client.close();
@@ -67,8 +70,8 @@ async function drive(work: DriverWork): Promise<DriverResult> {
   return { entriesPerSecond, ...latencies, clientCores, serverCores, verified };
 }
 
-async function open(target: Target) {
-  if (target.side === "raft") {
+async function connect(target: ClusterTarget) {
+  if (target.system === "raft") {
     const { cluster, multicastPort } = target;
     return RaftClient.connect({
       key: unauthenticatedKey(cluster),
@@ -76,11 +79,11 @@ async function open(target: Target) {
       loopbackOnly: true,
     });
   }
-  const { side, port } = target;
-  if (side === "nats") return new NatsClient(port);
-  if (side === "etcd") return new EtcdClient(port);
-  return new HttpClient(side === "raft over HTTP" ? "raft" : "etcd", port);
+  const { system, port } = target;
+  if (system === "nats") return new NatsClient(port);
+  if (system === "etcd") return new EtcdClient(port);
+  return new HttpClient(system === "raft over HTTP" ? "raft" : "etcd", port);
 }
 
 for await (const line of createInterface({ input: process.stdin }))
-  console.log(JSON.stringify(await drive(JSON.parse(line) as DriverWork)));
+  console.log(JSON.stringify(await runRequest(JSON.parse(line) as DriverRequest)));

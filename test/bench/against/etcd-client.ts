@@ -11,12 +11,12 @@
  * An error response has no DATA frame, so the client does not need to decode response headers. The
  * entries are read back afterward by `readEtcd`.
  */
-import { ENTRY_BYTES_LEAST } from "../../../src/bench/entries.ts";
-import type { Readable } from "../library-load.ts";
-import { placeOf, readEtcd } from "./etcd.ts";
-import { type Place, Wire } from "./wire.ts";
+import { MIN_BENCH_ENTRY_BYTES } from "../../../src/bench/entries.ts";
+import type { ReadableTarget } from "../library-load.ts";
+import { indexOf, readEtcd } from "./etcd.ts";
+import { type EntryPosition, TcpClient } from "./wire.ts";
 
-const frames = {
+const FRAME_TYPE = {
   data: 0,
   headers: 1,
   reset: 3,
@@ -27,29 +27,29 @@ const frames = {
 } as const;
 const END_STREAM = 1;
 const END_HEADERS = 4;
-const ACKNOWLEDGEMENT = 1;
-const FRAME_BYTES = 9;
-const FRAME_HEAD = Buffer.alloc(FRAME_BYTES);
+const ACK = 1;
+const FRAME_HEADER_BYTES = 9;
+const FRAME_HEADER = Buffer.alloc(FRAME_HEADER_BYTES);
 
-const settings = { headerTableSize: 1, concurrentStreamsMax: 3, initialWindowSize: 4 } as const;
-const WINDOW_BYTES = 65_535;
+const SETTING_ID = { headerTableSize: 1, maxConcurrentStreams: 3, initialWindowSize: 4 } as const;
+const DEFAULT_WINDOW_BYTES = 65_535;
 /** The largest frame payload that every HTTP/2 server must accept. */
-const FRAME_BYTES_MAX = 16_384;
+const MAX_FRAME_PAYLOAD_BYTES = 16_384;
 /**
  * The flow-control window that this client grants the server. Each response uses 40 bytes of it.
  */
-const OUR_WINDOW_BYTES = 0x3fff_ffff;
+const RECEIVE_WINDOW_BYTES = 0x3fff_ffff;
 const PREFACE = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
 
 /**
  * A Put request that is not yet fully sent. Flow control may delay a request, and a large request
  * takes several frames.
  */
-interface Waiting {
+interface QueuedPut {
   readonly stream: number;
   readonly message: Buffer;
   /** The number of bytes of `message` that have been sent. */
-  at: number;
+  sentBytes: number;
   /**
    * The remaining flow-control window of the stream in bytes. Null if the stream is not yet open.
    */
@@ -57,129 +57,131 @@ interface Waiting {
 }
 
 /** A benchmark client that stores each entry in etcd under a unique key. */
-export class EtcdClient extends Wire<void> implements Readable {
-  #first = "";
-  readonly #waiting: Waiting[] = [];
+export class EtcdClient extends TcpClient<void> implements ReadableTarget {
+  #firstEntry = "";
+  readonly #queue: QueuedPut[] = [];
   #nextStream = 1;
   /** The number of streams that have been opened and have not yet ended. */
-  #open = 0;
+  #openStreams = 0;
   /** The open streams that have received a DATA frame, which means that the request succeeded. */
-  readonly #told = new Set<number>();
+  readonly #succeededStreams = new Set<number>();
   /** The number of DATA bytes that the server currently accepts on this connection. */
-  #window = WINDOW_BYTES;
+  #window = DEFAULT_WINDOW_BYTES;
   /** The number of DATA bytes that the server accepts on a new stream. */
-  #streamWindow = WINDOW_BYTES;
-  #streamsMax = Infinity;
+  #streamWindow = DEFAULT_WINDOW_BYTES;
+  #maxStreams = Infinity;
 
   constructor(port: number) {
     super(port);
     this.write(PREFACE);
-    this.#frame(frames.settings, 0, 0, settingsPayload());
-    const more = Buffer.alloc(4);
-    more.writeUInt32BE(OUR_WINDOW_BYTES - WINDOW_BYTES);
-    this.#frame(frames.windowUpdate, 0, 0, more);
+    this.#writeFrame(FRAME_TYPE.settings, 0, 0, settingsPayload());
+    const increment = Buffer.alloc(4);
+    increment.writeUInt32BE(RECEIVE_WINDOW_BYTES - DEFAULT_WINDOW_BYTES);
+    this.#writeFrame(FRAME_TYPE.windowUpdate, 0, 0, increment);
   }
 
   /** Stores an entry, and resolves when etcd has acknowledged it. */
-  async send(entry: Uint8Array): Promise<Place> {
-    this.#first ||= Buffer.from(entry).toString("latin1");
-    const key = Buffer.from(entry.buffer, entry.byteOffset, ENTRY_BYTES_LEAST).toString("latin1");
+  async send(entry: Uint8Array): Promise<EntryPosition> {
+    this.#firstEntry ||= Buffer.from(entry).toString("latin1");
+    const key = Buffer.from(entry.buffer, entry.byteOffset, MIN_BENCH_ENTRY_BYTES).toString(
+      "latin1",
+    );
     const stream = this.#nextStream;
     this.#nextStream += 2;
-    const message = putMessage(key, entry);
-    this.#waiting.push({ stream, message, at: 0, window: null });
-    this.leaveSoon();
-    await this.answerTo(stream);
-    return { index: placeOf(key) };
+    const message = encodePut(key, entry);
+    this.#queue.push({ stream, message, sentBytes: 0, window: null });
+    this.scheduleFlush();
+    await this.waitForResponse(stream);
+    return { index: indexOf(key) };
   }
 
   /** Reads back all entries of the benchmark run. */
   log() {
-    return readEtcd(this.port, this.#first);
+    return readEtcd(this.port, this.#firstEntry);
   }
 
-  #frame(type: number, flags: number, stream: number, payload: Uint8Array): void {
-    FRAME_HEAD.writeUIntBE(payload.length, 0, 3);
-    FRAME_HEAD[3] = type;
-    FRAME_HEAD[4] = flags;
-    FRAME_HEAD.writeUInt32BE(stream, 5);
-    this.write(FRAME_HEAD);
+  #writeFrame(type: number, flags: number, stream: number, payload: Uint8Array): void {
+    FRAME_HEADER.writeUIntBE(payload.length, 0, 3);
+    FRAME_HEADER[3] = type;
+    FRAME_HEADER[4] = flags;
+    FRAME_HEADER.writeUInt32BE(stream, 5);
+    this.write(FRAME_HEADER);
     this.write(payload);
   }
 
   /** Writes as many queued requests as the flow-control windows allow. */
-  protected override fill(): void {
-    for (let put = this.#waiting[0]; put !== undefined; put = this.#waiting[0]) {
+  protected override writeQueued(): void {
+    for (let put = this.#queue[0]; put !== undefined; put = this.#queue[0]) {
       const { message, stream } = put;
       if (put.window === null) {
-        if (this.#window <= 0 || this.#open >= this.#streamsMax) return;
+        if (this.#window <= 0 || this.#openStreams >= this.#maxStreams) return;
         put.window = this.#streamWindow;
-        this.#open += 1;
+        this.#openStreams += 1;
         const headers = stream === 1 ? firstHeaders(`127.0.0.1:${this.port}`) : LATER_HEADERS;
-        this.#frame(frames.headers, END_HEADERS, stream, headers);
+        this.#writeFrame(FRAME_TYPE.headers, END_HEADERS, stream, headers);
       }
-      while (put.at < message.length) {
-        const left = message.length - put.at;
-        const length = Math.min(left, FRAME_BYTES_MAX, this.#window, put.window);
+      while (put.sentBytes < message.length) {
+        const remaining = message.length - put.sentBytes;
+        const length = Math.min(remaining, MAX_FRAME_PAYLOAD_BYTES, this.#window, put.window);
         if (length <= 0) return;
-        const part = message.subarray(put.at, put.at + length);
-        this.#frame(frames.data, length === left ? END_STREAM : 0, stream, part);
-        put.at += length;
+        const chunk = message.subarray(put.sentBytes, put.sentBytes + length);
+        this.#writeFrame(FRAME_TYPE.data, length === remaining ? END_STREAM : 0, stream, chunk);
+        put.sentBytes += length;
         put.window -= length;
         this.#window -= length;
       }
-      this.#waiting.shift();
+      this.#queue.shift();
     }
   }
 
   #handleSettings(payload: Buffer): void {
-    for (let at = 0; at + 6 <= payload.length; at += 6) {
-      const value = payload.readUInt32BE(at + 2);
-      const setting = payload.readUInt16BE(at);
-      if (setting === settings.concurrentStreamsMax) this.#streamsMax = value;
-      if (setting !== settings.initialWindowSize) continue;
-      this.#widen(value - this.#streamWindow);
+    for (let offset = 0; offset + 6 <= payload.length; offset += 6) {
+      const value = payload.readUInt32BE(offset + 2);
+      const setting = payload.readUInt16BE(offset);
+      if (setting === SETTING_ID.maxConcurrentStreams) this.#maxStreams = value;
+      if (setting !== SETTING_ID.initialWindowSize) continue;
+      this.#growStreamWindow(value - this.#streamWindow);
       this.#streamWindow = value;
     }
-    this.#frame(frames.settings, ACKNOWLEDGEMENT, 0, new Uint8Array(0));
+    this.#writeFrame(FRAME_TYPE.settings, ACK, 0, new Uint8Array(0));
   }
 
   /** Enlarges the flow-control window of the request that is currently being sent. */
-  #widen(more: number): void {
-    const [put] = this.#waiting;
-    if (put !== undefined && put.window !== null) put.window += more;
+  #growStreamWindow(increment: number): void {
+    const [put] = this.#queue;
+    if (put !== undefined && put.window !== null) put.window += increment;
   }
 
   #handleFrame(type: number, flags: number, stream: number, payload: Buffer): void {
-    if (type === frames.data) this.#told.add(stream);
-    if ((type === frames.data || type === frames.headers) && (flags & END_STREAM) !== 0) {
-      this.#open -= 1;
-      if (this.#told.delete(stream)) this.answered(stream, undefined);
+    if (type === FRAME_TYPE.data) this.#succeededStreams.add(stream);
+    if ((type === FRAME_TYPE.data || type === FRAME_TYPE.headers) && (flags & END_STREAM) !== 0) {
+      this.#openStreams -= 1;
+      if (this.#succeededStreams.delete(stream)) this.resolveRequest(stream, undefined);
       else this.fail(`etcd rejected a Put request: ${payload.toString("latin1")}`);
-    } else if (type === frames.settings && (flags & ACKNOWLEDGEMENT) === 0) {
+    } else if (type === FRAME_TYPE.settings && (flags & ACK) === 0) {
       this.#handleSettings(payload);
-    } else if (type === frames.ping && (flags & ACKNOWLEDGEMENT) === 0) {
-      this.#frame(frames.ping, ACKNOWLEDGEMENT, 0, payload);
-    } else if (type === frames.windowUpdate) {
-      const more = payload.readUInt32BE(0);
-      if (stream === 0) this.#window += more;
-      else if (stream === this.#waiting[0]?.stream) this.#widen(more);
-    } else if (type === frames.reset || type === frames.goAway) {
+    } else if (type === FRAME_TYPE.ping && (flags & ACK) === 0) {
+      this.#writeFrame(FRAME_TYPE.ping, ACK, 0, payload);
+    } else if (type === FRAME_TYPE.windowUpdate) {
+      const increment = payload.readUInt32BE(0);
+      if (stream === 0) this.#window += increment;
+      else if (stream === this.#queue[0]?.stream) this.#growStreamWindow(increment);
+    } else if (type === FRAME_TYPE.reset || type === FRAME_TYPE.goAway) {
       this.fail(
         `etcd closed the stream or connection (frame type ${type}): ${payload.toString("latin1")}`,
       );
     }
   }
 
-  protected hear(bytes: Buffer): number {
-    for (let at = 0; ;) {
-      if (bytes.length - at < FRAME_BYTES) return at;
-      const end = at + FRAME_BYTES + bytes.readUIntBE(at, 3);
-      if (end > bytes.length) return at;
-      const stream = bytes.readUInt32BE(at + 5) & 0x7fff_ffff;
-      const payload = bytes.subarray(at + FRAME_BYTES, end);
-      this.#handleFrame(bytes[at + 3]!, bytes[at + 4]!, stream, payload);
-      at = end;
+  protected handleData(bytes: Buffer): number {
+    for (let offset = 0; ;) {
+      if (bytes.length - offset < FRAME_HEADER_BYTES) return offset;
+      const end = offset + FRAME_HEADER_BYTES + bytes.readUIntBE(offset, 3);
+      if (end > bytes.length) return offset;
+      const stream = bytes.readUInt32BE(offset + 5) & 0x7fff_ffff;
+      const payload = bytes.subarray(offset + FRAME_HEADER_BYTES, end);
+      this.#handleFrame(bytes[offset + 3]!, bytes[offset + 4]!, stream, payload);
+      offset = end;
     }
   }
 }
@@ -190,10 +192,10 @@ export class EtcdClient extends Wire<void> implements Readable {
  */
 function settingsPayload(): Uint8Array {
   const payload = Buffer.alloc(12);
-  payload.writeUInt16BE(settings.headerTableSize, 0);
+  payload.writeUInt16BE(SETTING_ID.headerTableSize, 0);
   payload.writeUInt32BE(0, 2);
-  payload.writeUInt16BE(settings.initialWindowSize, 6);
-  payload.writeUInt32BE(OUR_WINDOW_BYTES, 8);
+  payload.writeUInt16BE(SETTING_ID.initialWindowSize, 6);
+  payload.writeUInt32BE(RECEIVE_WINDOW_BYTES, 8);
   return payload;
 }
 
@@ -216,19 +218,19 @@ function firstHeaders(authority: string): Uint8Array {
 const LATER_HEADERS = Uint8Array.of(0x83, 0x86, 0x80 + 65, 0x80 + 64, 0x80 + 63, 0x80 + 62);
 
 /** The size of the prefix that gRPC puts before each message. */
-const GRPC_BYTES = 5;
+const GRPC_PREFIX_BYTES = 5;
 
 /**
  * Encodes the gRPC message `PutRequest { bytes key = 1; bytes value = 2; }`. The key must be
  * shorter than 128 bytes.
  */
-function putMessage(key: string, value: Uint8Array): Buffer {
+function encodePut(key: string, value: Uint8Array): Buffer {
   let length = "";
   let rest = value.length;
   for (; rest > 0x7f; rest >>>= 7) length += String.fromCharCode((rest & 0x7f) | 0x80);
   length += String.fromCharCode(rest);
-  const head = `${"\0".repeat(GRPC_BYTES)}\x0a${String.fromCharCode(key.length)}${key}\x12${length}`;
-  const message = Buffer.concat([Buffer.from(head, "latin1"), value]);
-  message.writeUInt32BE(message.length - GRPC_BYTES, 1);
+  const header = `${"\0".repeat(GRPC_PREFIX_BYTES)}\x0a${String.fromCharCode(key.length)}${key}\x12${length}`;
+  const message = Buffer.concat([Buffer.from(header, "latin1"), value]);
+  message.writeUInt32BE(message.length - GRPC_PREFIX_BYTES, 1);
   return message;
 }

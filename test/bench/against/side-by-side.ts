@@ -29,7 +29,7 @@
 import { existsSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { MAX_ENTRY_BYTES } from "../../../src/base/limits.ts";
-import { ENTRY_BYTES_LEAST } from "../../../src/bench/entries.ts";
+import { MIN_BENCH_ENTRY_BYTES } from "../../../src/bench/entries.ts";
 import { BENCH } from "../../../src/cli/args/options.ts";
 import { executable } from "../../support/e2e/process-fixture.ts";
 import {
@@ -38,24 +38,24 @@ import {
   UsageError,
   parseInteger,
 } from "../../support/command-line.ts";
-import { headLines, type Setting, settingOf } from "../machine.ts";
-import { counted, quietLines } from "../report.ts";
-import { type Run, runAll } from "../runner.ts";
-import { renderComparison } from "./comparison.ts";
+import { formatConditions, type BenchConditions, collectConditions } from "../machine.ts";
+import { formatCount, formatBusyWarning } from "../report.ts";
+import { type ScenarioRun, runAll } from "../runner.ts";
+import { formatComparison } from "./comparison.ts";
 import { etcd, etcdOverHttp } from "./etcd.ts";
 import { nats, natsSynced } from "./nats.ts";
-import { ours, oursOverHttp } from "./ours.ts";
-import type { Side } from "./side.ts";
-import { floorsTurn, type Level, turnOf } from "./turns.ts";
+import { raft, raftOverHttp } from "./ours.ts";
+import type { ComparedSystem } from "./side.ts";
+import { baselineScenario, type Workload, systemScenario } from "./turns.ts";
 
-const PEERS: readonly Side[] = [etcd, nats, natsSynced];
+const OTHER_SYSTEMS: readonly ComparedSystem[] = [etcd, nats, natsSynced];
 /** The number of entries per request in the batched HTTP workload. The limit of etcd is 128. */
-const BATCH = 100;
+const HTTP_BATCH_ENTRIES = 100;
 /** The report warns that its medians are unreliable if there were fewer rounds than this. */
-const ROUNDS_TELLING = 5;
+const MIN_RELIABLE_ROUNDS = 5;
 
 /** The flags that are valid only together with `--against`. */
-export const ONLY_AGAINST = {
+export const COMPARISON_FLAGS = {
   outstanding: { type: "string" },
   clients: { type: "string" },
   size: { type: "string" },
@@ -67,26 +67,30 @@ export const ONLY_AGAINST = {
  *
  * @param directory - The default for `--dir`.
  */
-export async function sideBySide(words: readonly string[], directory: string): Promise<number> {
-  const asked = typed(words, directory);
-  const { sides, levels, measure } = asked;
-  const scenarios = [floorsTurn, ...sides.map((side) => turnOf(side, levels, measure))];
-  const work = { scenarios, seconds: measure.seconds, directory: asked.directory };
-  const setting = settingOf({ ...work, executable, seed: 0 });
-  const rounds = { runs: asked.rounds, seed: asked.seed, keepsFiles: true };
+export async function runComparison(args: readonly string[], directory: string): Promise<number> {
+  const options = parseOptions(args, directory);
+  const { systems, workloads, measurementOptions } = options;
+  const scenarios = [
+    baselineScenario,
+    ...systems.map((system) => systemScenario(system, workloads, measurementOptions)),
+  ];
+  const work = { scenarios, seconds: measurementOptions.seconds, directory: options.directory };
+  const conditions = collectConditions({ ...work, executable, seed: 0 });
+  const rounds = { runs: options.rounds, seed: options.seed, keepsFiles: true };
   const { runs, failures, isInterrupted } = await runAll({ ...work, ...rounds });
-  if (asked.json) console.log(JSON.stringify({ setting, levels, measure, runs, failures }));
-  else console.log(render(setting, asked, runs));
+  if (options.json)
+    console.log(JSON.stringify({ conditions, workloads, measurementOptions, runs, failures }));
+  else console.log(formatComparisonReport(conditions, options, runs));
   for (const failure of failures) console.error(`FAILED: ${failure}`);
   if (isInterrupted) return 130;
   return failures.length > 0 ? 1 : 0;
 }
 
-type Asked = ReturnType<typeof typed>;
+type ComparisonOptions = ReturnType<typeof parseOptions>;
 
-function typed(words: readonly string[], directory: string) {
+function parseOptions(args: readonly string[], directory: string) {
   const { values, positionals } = parseArgs({
-    args: [...words],
+    args: [...args],
     allowPositionals: true,
     options: {
       against: { type: "string", default: "" },
@@ -103,33 +107,35 @@ function typed(words: readonly string[], directory: string) {
   });
   if (positionals.length > 0)
     throw new UsageError(
-      `${positionals.join(" ")}: beside others no scenario is run; --outstanding and --clients say what is`,
+      `${positionals.join(" ")}: beside others no scenario is run; --outstanding and --clients reportProgress what is`,
     );
-  const known = values.http ? [etcdOverHttp] : PEERS;
+  const known = values.http ? [etcdOverHttp] : OTHER_SYSTEMS;
   const names = parseNames(
     "--against",
     values.against,
     known.map(({ name }) => name),
   );
-  const peers = known.filter(({ name }) => names.includes(name));
-  const missing = peers.map((peer) => peer.unavailable()).filter((reason) => reason !== null);
+  const others = known.filter(({ name }) => names.includes(name));
+  const missing = others
+    .map((system) => system.unavailableReason())
+    .filter((reason) => reason !== null);
   if (missing.length > 0) throw new UsageError(missing.join("\n"));
   if (!existsSync(values.dir)) throw new UsageError(`--dir ${values.dir}: directory not found`);
   if (!existsSync(executable))
     throw new UsageError(`${executable} is missing; run 'npm run build' first`);
   const outstanding = values.outstanding
     .split(",")
-    .map((word) => parseInteger("--outstanding", word, 1, BENCH.maxOutstanding))
+    .map((text) => parseInteger("--outstanding", text, 1, BENCH.maxOutstanding))
     .toSorted((a, b) => a - b);
   const clients = parseInteger("--clients", values.clients, 0, BENCH.maxClients);
-  const size = parseInteger("--size", values.size, ENTRY_BYTES_LEAST, MAX_ENTRY_BYTES);
-  needRoom("--outstanding", outstanding.at(-1) ?? 1, size);
-  needRoom("--clients", clients, size);
+  const size = parseInteger("--size", values.size, MIN_BENCH_ENTRY_BYTES, MAX_ENTRY_BYTES);
+  checkBytesInFlight("--outstanding", outstanding.at(-1) ?? 1, size);
+  checkBytesInFlight("--clients", clients, size);
   const seconds = parsePositiveNumber("--seconds", values.seconds);
   return {
-    sides: [values.http ? oursOverHttp : ours, ...peers],
-    levels: levelsOf(outstanding, clients, values.http),
-    measure: { seconds, size },
+    systems: [values.http ? raftOverHttp : raft, ...others],
+    workloads: createWorkloads(outstanding, clients, values.http),
+    measurementOptions: { seconds, size },
     rounds: parseInteger("--runs", values.runs, 1),
     seed: parseInteger("--seed", values.seed),
     directory: values.dir,
@@ -140,56 +146,82 @@ function typed(words: readonly string[], directory: string) {
 /**
  * Throws a usage error if the entries in flight would exceed the client library's limit in bytes.
  */
-function needRoom(flag: string, entries: number, size: number): void {
-  const most = Math.floor(BENCH.maxOutstandingBytes / size);
-  if (entries > most)
+function checkBytesInFlight(flag: string, entries: number, size: number): void {
+  const maxEntries = Math.floor(BENCH.maxOutstandingBytes / size);
+  if (entries > maxEntries)
     throw new UsageError(
-      `${flag} ${entries} is too high: the limit of ${BENCH.maxOutstandingBytes} bytes in flight allows ${most} entries of ${size} bytes`,
+      `${flag} ${entries} is too high: the limit of ${BENCH.maxOutstandingBytes} bytes in flight allows ${maxEntries} entries of ${size} bytes`,
     );
 }
 
-function levelsOf(outstanding: readonly number[], clients: number, isHttp: boolean): Level[] {
-  const level = (name: string, entries: number, shares: number, processes = 1): Level => ({
-    ...{ name, outstanding: entries, clients: shares, processes },
+function createWorkloads(
+  outstanding: readonly number[],
+  clients: number,
+  isHttp: boolean,
+): Workload[] {
+  const workload = (
+    name: string,
+    entries: number,
+    clientCount: number,
+    processes = 1,
+  ): Workload => ({
+    ...{ name, outstanding: entries, clients: clientCount, processes },
   });
-  const most = outstanding.at(-1) ?? 1;
-  const number = (value: number) => value.toLocaleString("en");
+  const maxEntries = outstanding.at(-1) ?? 1;
+  const format = (value: number) => value.toLocaleString("en");
   if (isHttp)
     return [
-      ...outstanding.map((one) => level(counted(one, "connection"), one, one)),
-      ...(most < 2 ? [] : [level(`${counted(most, "connection")}, two processes`, most, most, 2)]),
-      level(`${BATCH} entries per request`, BATCH, 1),
+      ...outstanding.map((count) => workload(formatCount(count, "connection"), count, count)),
+      ...(maxEntries < 2
+        ? []
+        : [
+            workload(
+              `${formatCount(maxEntries, "connection")}, two processes`,
+              maxEntries,
+              maxEntries,
+              2,
+            ),
+          ]),
+      workload(`${HTTP_BATCH_ENTRIES} entries per request`, HTTP_BATCH_ENTRIES, 1),
     ];
   return [
-    ...outstanding.map((one) => level(`${number(one)} in flight`, one, 1)),
-    ...(most < 2 ? [] : [level(`${number(most)} in flight, two processes`, most, 2, 2)]),
-    ...(clients === 0 ? [] : [level(`${number(clients)} clients`, clients, clients)]),
+    ...outstanding.map((count) => workload(`${format(count)} in flight`, count, 1)),
+    ...(maxEntries < 2
+      ? []
+      : [workload(`${format(maxEntries)} in flight, two processes`, maxEntries, 2, 2)]),
+    ...(clients === 0 ? [] : [workload(`${format(clients)} clients`, clients, clients)]),
   ];
 }
 
-function render(setting: Setting, { measure, sides, levels }: Asked, runs: readonly Run[]): string {
-  const names = sides.map(({ name }) => name);
+function formatComparisonReport(
+  conditions: BenchConditions,
+  { measurementOptions, systems, workloads }: ComparisonOptions,
+  runs: readonly ScenarioRun[],
+): string {
+  const names = systems.map(({ name }) => name);
   const sizes = [...Map.groupBy(runs, ({ round }) => round).values()].map(({ length }) => length);
-  const whole = sizes.filter((size) => size > sides.length).length;
-  const part = sizes.length > whole ? " and one incomplete round" : "";
+  const completeRounds = sizes.filter((size) => size > systems.length).length;
+  const incompleteNote = sizes.length > completeRounds ? " and one incomplete round" : "";
   return [
-    ...headLines(setting),
-    `workload:   ${setting.work}: entries of ${measure.size} bytes, ${measure.seconds} s per measurement, ${counted(whole, "round")}${part}.`,
+    ...formatConditions(conditions),
+    `workload:   ${conditions.workloadHash}: entries of ${measurementOptions.size} bytes, ${measurementOptions.seconds} s per measurement, ${formatCount(completeRounds, "round")}${incompleteNote}.`,
     "            The systems run one at a time, in random order. Values are median (range).",
-    ...sides.map((side) => `${`${side.name}:`.padEnd(12)}${side.version()}; ${side.about}`),
+    ...systems.map(
+      (system) => `${`${system.name}:`.padEnd(12)}${system.version()}; ${system.description}`,
+    ),
     "",
-    ...(runs.length === 0 ? [] : [...renderComparison(runs, names, levels), ""]),
-    ...(runs.length > 0 && whole < ROUNDS_TELLING
+    ...(runs.length === 0 ? [] : [...formatComparison(runs, names, workloads), ""]),
+    ...(runs.length > 0 && completeRounds < MIN_RELIABLE_ROUNDS
       ? [
-          `warning: only ${counted(whole, "complete round")}; use --runs ${ROUNDS_TELLING} or more for reliable medians`,
+          `warning: only ${formatCount(completeRounds, "complete round")}; use --runs ${MIN_RELIABLE_ROUNDS} or more for reliable medians`,
           "",
         ]
       : []),
-    ...quietLines(runs),
-    ...sides.map(({ name }) => {
-      const own = runs.filter(({ scenario }) => scenario === name);
-      const verified = own.reduce((sum, run) => sum + run.verified, 0).toLocaleString("en");
-      return own.length === 0
+    ...formatBusyWarning(runs),
+    ...systems.map(({ name }) => {
+      const systemRuns = runs.filter(({ scenario }) => scenario === name);
+      const verified = systemRuns.reduce((sum, run) => sum + run.verified, 0).toLocaleString("en");
+      return systemRuns.length === 0
         ? `${name}: no run completed`
         : `verified: ${name}: all ${verified} entries were read back exactly once and intact`;
     }),

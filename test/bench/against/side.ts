@@ -8,15 +8,15 @@ import { delimiter, join } from "node:path";
 import { RunningProcess } from "../../support/e2e/running-process.ts";
 
 /** A system that the benchmark can start and measure, such as raft or etcd. */
-export interface Side {
+export interface ComparedSystem {
   /** The name of the system in `--against` and in the report. */
   readonly name: string;
   /** The settings and durability guarantees of the system, for the report. */
-  readonly about: string;
+  readonly description: string;
   /**
    * Returns a message that explains what to install, or null if the system can run on this machine.
    */
-  unavailable(): string | null;
+  unavailableReason(): string | null;
   version(): string;
   /**
    * Starts three servers with their data under `directory`, and resolves once they accept entries.
@@ -32,7 +32,7 @@ export interface Servers {
    * The address that clients connect to. For third-party systems this is the leader, so that no
    * entry has to be forwarded.
    */
-  readonly target: Target;
+  readonly target: ClusterTarget;
   /** Stops the servers without deleting their data. */
   stop(): Promise<void>;
 }
@@ -40,9 +40,12 @@ export interface Servers {
 /**
  * The protocol and address of a cluster, in a form that can be sent to a client process as JSON.
  */
-export type Target =
-  | { readonly side: "etcd" | "nats" | "etcd over HTTP" | "raft over HTTP"; readonly port: number }
-  | { readonly side: "raft"; readonly cluster: string; readonly multicastPort: number };
+export type ClusterTarget =
+  | {
+      readonly system: "etcd" | "nats" | "etcd over HTTP" | "raft over HTTP";
+      readonly port: number;
+    }
+  | { readonly system: "raft"; readonly cluster: string; readonly multicastPort: number };
 
 const IDS = [1, 2, 3];
 
@@ -55,45 +58,47 @@ const IDS = [1, 2, 3];
 export async function startServers(
   command: string,
   directory: string,
-  argumentsOf: (id: number, own: string) => readonly string[],
-  targetOf: () => Promise<Target>,
+  argumentsOf: (id: number, serverDirectory: string) => readonly string[],
+  waitForTarget: () => Promise<ClusterTarget>,
 ): Promise<Servers> {
-  const path = installed(command) ?? command;
+  const path = findCommand(command) ?? command;
   const servers = IDS.map((id) => {
-    const own = join(directory, String(id));
-    mkdirSync(own, { recursive: true });
-    return new RunningProcess(spawn(path, argumentsOf(id, own), { cwd: own, stdio: "pipe" }));
+    const serverDirectory = join(directory, String(id));
+    mkdirSync(serverDirectory, { recursive: true });
+    return new RunningProcess(
+      spawn(path, argumentsOf(id, serverDirectory), { cwd: serverDirectory, stdio: "pipe" }),
+    );
   });
   const stop = async () => void (await Promise.all(servers.map((server) => server.stop())));
   try {
-    return { target: await targetOf(), pids: servers.map(({ pid }) => pid), stop };
+    return { target: await waitForTarget(), pids: servers.map(({ pid }) => pid), stop };
   } catch (error) {
     await stop();
-    const last = servers[0]?.lines.slice(-5).join("\n");
-    throw new Error(`${command} did not start:\n${last}`, { cause: error });
+    const lastLines = servers[0]?.lines.slice(-5).join("\n");
+    throw new Error(`${command} did not start:\n${lastLines}`, { cause: error });
   }
 }
 
 /**
  * Returns a message that names the Debian package to install, or null if `command` is installed.
  */
-export function whyMissing(command: string, debian: string): string | null {
-  return installed(command) === null
-    ? `${command} is not installed; run 'apt-get install ${debian}'`
+export function checkInstalled(command: string, debianPackage: string): string | null {
+  return findCommand(command) === null
+    ? `${command} is not installed; run 'apt-get install ${debianPackage}'`
     : null;
 }
 
 /** Runs `command --version` and returns the first capture group of `pattern` in the output. */
 export function versionOf(command: string, pattern: RegExp): string {
-  const said = execFileSync(installed(command) ?? command, ["--version"], { encoding: "utf8" });
-  return pattern.exec(said)?.[1] ?? "unknown";
+  const output = execFileSync(findCommand(command) ?? command, ["--version"], { encoding: "utf8" });
+  return pattern.exec(output)?.[1] ?? "unknown";
 }
 
 /**
  * Returns the path of a command, or null if it is not installed. Also searches the `sbin` directory
  * next to each `bin` in PATH, because a regular user's PATH omits them.
  */
-function installed(command: string): string | null {
+function findCommand(command: string): string | null {
   const folders = (process.env["PATH"] ?? "").split(delimiter);
   const all = folders.flatMap((folder) => [folder, folder.replace(/bin\/?$/, "sbin")]);
   return Bun.which(command, { PATH: all.join(delimiter) });

@@ -5,14 +5,14 @@
 import { seededRandom } from "../../../src/base/random.ts";
 import { shuffled } from "../../../src/sim/random-streams.ts";
 import type { RunningProcess } from "../../support/e2e/running-process.ts";
-import { type Floors, measureFloors } from "../floor.ts";
-import { figure, type Scenario } from "../scenario.ts";
-import type { DriverWork } from "./driver.ts";
-import { runLevel } from "./drivers.ts";
-import type { Side } from "./side.ts";
+import { type Baselines, measureBaselines } from "../floor.ts";
+import { measurement, type Scenario } from "../scenario.ts";
+import type { DriverRequest } from "./driver.ts";
+import { runWorkload } from "./drivers.ts";
+import type { ComparedSystem } from "./side.ts";
 
 /** One combination of entries in flight, clients and client processes. */
-export interface Level {
+export interface Workload {
   readonly name: string;
   readonly outstanding: number;
   /** The number of clients among which the entries in flight are divided. */
@@ -22,35 +22,39 @@ export interface Level {
 }
 
 /** The duration and entry size, which are the same for all workloads of a comparison. */
-export type Measure = Pick<DriverWork, "seconds" | "size">;
+export type MeasurementOptions = Pick<DriverRequest, "seconds" | "size">;
 
 /**
  * The duration of each workload's warm-up, as a multiple of its measurement. All systems get the
  * same warm-up. A raft node needs about 20 seconds for the runtime to compile its code, and reaches
  * only two thirds of its full speed until then.
  */
-const WARM_UP_TIMES = 2;
+const WARM_UP_FACTOR = 2;
 
 /** The report's label for the lower bound on the latency of one append. */
-export const FLOOR_OF_ONE = "minimum append latency (one fdatasync + two round trips)";
+export const MIN_APPEND_LABEL = "minimum append latency (one fdatasync + two round trips)";
 /** The baseline measurements of the machine, in the order in which the report shows them. */
-export const FLOORS: readonly (readonly [key: keyof Floors, about: string, unit: string])[] = [
-  ["fdatasyncOfThreeMs", "fdatasync of a preallocated file, with three concurrent writers", "ms"],
-  ["sealedRoundTripMs", "encrypted round trip", "ms"],
-  ["entryMs", FLOOR_OF_ONE, "ms"],
-  ["sealedDatagramUs", "CPU time to encrypt and decrypt one datagram", "us"],
+export const BASELINES: readonly (readonly [
+  key: keyof Baselines,
+  description: string,
+  unit: string,
+])[] = [
+  ["fdatasyncMs", "fdatasync of a preallocated file, with three concurrent writers", "ms"],
+  ["roundTripMs", "encrypted round trip", "ms"],
+  ["minAppendMs", MIN_APPEND_LABEL, "ms"],
+  ["encryptionUs", "CPU time to encrypt and decrypt one datagram", "us"],
 ];
 
 /** The scenario that measures the cost of fdatasync, round trips and encryption on this machine. */
-export const floorsTurn: Scenario = {
+export const baselineScenario: Scenario = {
   name: "baselines",
-  about: "the minimum cost of an append on this machine",
-  main: true,
+  description: "the minimum cost of an append on this machine",
+  isDefault: true,
   settings: {},
   async run({ directory }) {
-    const floors = await measureFloors(directory);
+    const baselines = await measureBaselines(directory);
     return {
-      figures: FLOORS.map(([key, about, unit]) => figure(about, floors[key], unit)),
+      measurements: BASELINES.map(([key, label, unit]) => measurement(label, baselines[key], unit)),
       verified: 0,
     };
   },
@@ -60,29 +64,33 @@ export const floorsTurn: Scenario = {
  * Creates the scenario that runs all workloads against one system. The scenario fails if an
  * acknowledged entry is missing.
  */
-export function turnOf(side: Side, levels: readonly Level[], measure: Measure): Scenario {
+export function systemScenario(
+  system: ComparedSystem,
+  workloads: readonly Workload[],
+  options: MeasurementOptions,
+): Scenario {
   return {
-    name: side.name,
-    about: side.about,
-    main: true,
-    settings: { levels, measure },
+    name: system.name,
+    description: system.description,
+    isDefault: true,
+    settings: { workloads, options },
     async run({ directory, defer }, round) {
-      const starting = side.start(directory);
+      const starting = system.start(directory);
       defer(() => starting.then((servers) => servers.stop()).catch(() => undefined));
       const servers = await starting;
       const drivers: RunningProcess[] = [];
       defer(() => Promise.all(drivers.map((driver) => driver.kill())));
-      const first = { ...measure, seconds: WARM_UP_TIMES * measure.seconds };
+      const warmUp = { ...options, seconds: WARM_UP_FACTOR * options.seconds };
       let verified = 0;
-      for (const level of levels)
-        verified += (await runLevel(drivers, servers, level, first)).verified;
-      const figures = [];
-      for (const level of shuffled(seededRandom(round), levels)) {
-        const run = await runLevel(drivers, servers, level, measure);
-        figures.push(...run.figures);
+      for (const workload of workloads)
+        verified += (await runWorkload(drivers, servers, workload, warmUp)).verified;
+      const measurements = [];
+      for (const workload of shuffled(seededRandom(round), workloads)) {
+        const run = await runWorkload(drivers, servers, workload, options);
+        measurements.push(...run.measurements);
         verified += run.verified;
       }
-      return { figures, verified };
+      return { measurements, verified };
     },
   };
 }

@@ -4,47 +4,47 @@
  */
 import type { RunningProcess } from "../../support/e2e/running-process.ts";
 import { sleep } from "../../support/e2e/wait.ts";
-import { drive, type LoadOptions, resultOf, startLoad } from "../drive.ts";
-import { figure, type Scenario } from "../scenario.ts";
+import { runRaftBench, type RaftBenchOptions, waitForResult, startRaftBench } from "../drive.ts";
+import { measurement, type Scenario } from "../scenario.ts";
 
 /**
  * The load that warms up a new cluster. The runtime compiles code as it runs, so nodes keep getting
  * faster for about 500,000 entries. Three consecutive loads of 3 seconds reached 84,000, 110,000
  * and 137,000 entries per second, and later loads were no faster.
  */
-const FIRST_LOAD = { outstanding: 1_000, size: 100, seconds: 4 } as const;
+const WARM_UP_LOAD = { outstanding: 1_000, size: 100, seconds: 4 } as const;
 /**
  * The time for which each of two alternating loads runs. With this value, each load gets exactly
  * half of any multiple of 500 ms, regardless of when the measurement starts.
  */
-const TURN_MS = 250;
+const TIME_SLICE_MS = 250;
 
 /** The throughput and latency scenarios. */
-export const loads: readonly Scenario[] = [
-  closed("closed-1", 1, 100, true),
-  closed("closed-64", 64, 100, true),
-  closed("closed-1000", 1_000, 100, true),
-  closed("closed-10000", 10_000, 100, true),
-  scenario(
+export const throughputScenarios: readonly Scenario[] = [
+  closedLoopScenario("closed-1", 1, 100, true),
+  closedLoopScenario("closed-64", 64, 100, true),
+  closedLoopScenario("closed-1000", 1_000, 100, true),
+  closedLoopScenario("closed-10000", 10_000, 100, true),
+  loadScenario(
     "clients-1000",
     "1,000 sessions, each with one entry of 100 B in flight",
     { clients: 1_000, outstanding: 1_000, size: 100 },
     true,
   ),
-  scenario(
+  loadScenario(
     "open-5000",
     "5,000 entries of 100 B per second, sent on a fixed schedule",
     { rate: 5_000, size: 100 },
     false,
   ),
-  closed("size-16", 1_000, 16, false),
-  closed("size-1k", 1_000, 1_024, true),
-  closed("size-1k-64", 64, 1_024, false),
-  closed("size-64k", 64, 65_536, false),
-  closed("size-64k-1000", 1_000, 65_536, false),
-  closed("size-1m", 16, 1_048_576, false),
+  closedLoopScenario("size-16", 1_000, 16, false),
+  closedLoopScenario("size-1k", 1_000, 1_024, true),
+  closedLoopScenario("size-1k-64", 64, 1_024, false),
+  closedLoopScenario("size-64k", 64, 65_536, false),
+  closedLoopScenario("size-64k-1000", 1_000, 65_536, false),
+  closedLoopScenario("size-1m", 16, 1_048_576, false),
   ...[1, 64, 1_000].map((outstanding) =>
-    scenario(
+    loadScenario(
       `mtu-1200-${outstanding}`,
       `closed-${outstanding} with datagrams of 1,200 bytes between nodes, as on a LAN`,
       { outstanding, size: 100 },
@@ -52,34 +52,42 @@ export const loads: readonly Scenario[] = [
       ["--mtu", "1200"],
     ),
   ),
-  alternating("alternating", []),
-  alternating("alternating-1200", ["--mtu", "1200"]),
+  alternatingScenario("alternating", []),
+  alternatingScenario("alternating-1200", ["--mtu", "1200"]),
 ];
 
-function closed(name: string, outstanding: number, size: number, main: boolean): Scenario {
+function closedLoopScenario(
+  name: string,
+  outstanding: number,
+  size: number,
+  isDefault: boolean,
+): Scenario {
   const power = Math.floor(Math.log2(size) / 10);
   const bytes = `${size / 1_024 ** power} ${["B", "KiB", "MiB"][power]}`;
-  const about = `entries of ${bytes}, ${outstanding.toLocaleString("en")} in flight`;
-  return scenario(name, about, { outstanding, size }, main);
+  const description = `entries of ${bytes}, ${outstanding.toLocaleString("en")} in flight`;
+  return loadScenario(name, description, { outstanding, size }, isDefault);
 }
 
-function scenario(
+function loadScenario(
   name: string,
-  about: string,
-  load: Omit<LoadOptions, "seconds">,
-  main: boolean,
+  description: string,
+  load: Omit<RaftBenchOptions, "seconds">,
+  isDefault: boolean,
   args: readonly string[] = [],
 ): Scenario {
   return {
     name,
-    about,
-    main,
+    description,
+    isDefault,
     settings: { ...load, args },
-    async run(bench) {
-      const cluster = await bench.cluster({ args });
-      const first = await drive(cluster, FIRST_LOAD);
-      const { figures, verified } = await drive(cluster, { ...load, seconds: bench.seconds });
-      return { figures, verified: first.verified + verified };
+    async run(context) {
+      const cluster = await context.startCluster({ args });
+      const warmUp = await runRaftBench(cluster, WARM_UP_LOAD);
+      const { measurements, verified } = await runRaftBench(cluster, {
+        ...load,
+        seconds: context.seconds,
+      });
+      return { measurements, verified: warmUp.verified + verified };
     },
   };
 }
@@ -89,34 +97,47 @@ function scenario(
  * their loads. Consecutive runs are less precise, because the speed of a shared machine varies
  * within seconds by more than the builds differ.
  */
-function alternating(name: string, args: readonly string[]): Scenario {
-  const about = "throughput relative to --before, alternating between the two builds";
-  const run: Scenario["run"] = async (bench, round) => {
-    const own = await bench.cluster({ args });
-    const pair = [own, await bench.cluster({ args, executable: bench.before })];
+function alternatingScenario(name: string, args: readonly string[]): Scenario {
+  const description = "throughput relative to --before, alternating between the two builds";
+  const run: Scenario["run"] = async (context, round) => {
+    const current = await context.startCluster({ args });
+    const pair = [current, await context.startCluster({ args, executable: context.before })];
     if (round % 2 === 1) pair.reverse();
     let verified = 0;
-    for (const cluster of pair) verified += (await drive(cluster, FIRST_LOAD)).verified;
-    const figures = [];
+    for (const cluster of pair) verified += (await runRaftBench(cluster, WARM_UP_LOAD)).verified;
+    const measurements = [];
     for (const outstanding of [64, 1, 1_000]) {
-      const load = { outstanding, size: 100, seconds: Math.ceil(2 * bench.seconds) };
-      const running = pair.map((cluster) => startLoad(cluster, load));
-      const [results] = await Promise.all([Promise.all(running.map(resultOf)), alternate(running)]);
-      if (pair[0] !== own) results.reverse();
-      const [ours = NaN, theirs = NaN] = results.map((one) => one.figures[0]?.value);
-      figures.push(figure(`${outstanding} in flight`, ours / theirs, "times"));
+      const load = { outstanding, size: 100, seconds: Math.ceil(2 * context.seconds) };
+      const running = pair.map((cluster) => startRaftBench(cluster, load));
+      const [results] = await Promise.all([
+        Promise.all(running.map(waitForResult)),
+        alternate(running),
+      ]);
+      if (pair[0] !== current) results.reverse();
+      const [currentRate = NaN, beforeRate = NaN] = results.map(
+        (item) => item.measurements[0]?.value,
+      );
+      measurements.push(measurement(`${outstanding} in flight`, currentRate / beforeRate, "times"));
       for (const result of results) verified += result.verified;
     }
-    return { figures, verified };
+    return { measurements, verified };
   };
-  return { name, about, main: false, settings: { args, TURN_MS }, run };
+  return {
+    name,
+    description,
+    isDefault: false,
+    settings: { args, TIME_SLICE_MS },
+    run,
+  };
 }
 
 /** Pauses and resumes the processes so that only one runs at a time, until all have exited. */
-async function alternate(all: readonly RunningProcess[]): Promise<void> {
+async function alternate(processes: readonly RunningProcess[]): Promise<void> {
   const startMs = performance.now();
-  for (let turn = 0; all.some(({ isRunning }) => isRunning); turn++) {
-    all.forEach((one, at) => one.signal(at === turn % all.length ? "SIGCONT" : "SIGSTOP"));
-    await sleep(startMs + (turn + 1) * TURN_MS - performance.now());
+  for (let slice = 0; processes.some(({ isRunning }) => isRunning); slice++) {
+    processes.forEach((item, i) =>
+      item.signal(i === slice % processes.length ? "SIGCONT" : "SIGSTOP"),
+    );
+    await sleep(startMs + (slice + 1) * TIME_SLICE_MS - performance.now());
   }
 }

@@ -5,10 +5,10 @@
 import { readdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { sleep } from "../../support/e2e/wait.ts";
-import type { Cluster } from "../cluster.ts";
-import { drive } from "../drive.ts";
+import type { BenchCluster } from "../cluster.ts";
+import { runRaftBench } from "../drive.ts";
 import { processUse } from "../process-use.ts";
-import { figure, type Measured, type RunResult, type Scenario } from "../scenario.ts";
+import { measurement, type Measurement, type RunResult, type Scenario } from "../scenario.ts";
 
 /**
  * The number of consecutive loads. Each load verifies its entries while the next load runs, before
@@ -19,71 +19,85 @@ const LOADS = 180;
  * The loads at which a follower stops, the follower restarts, and the leader is replaced. In a
  * one-hour run, these are minutes 10, 20 and 35.
  */
-const [AWAY, BACK, REPLACED] = [30, 60, 105];
-const KEPT_MB = 2_000;
+const [STOP_FOLLOWER_AT, RESTART_FOLLOWER_AT, REPLACE_LEADER_AT] = [30, 60, 105];
+const RETENTION_MB = 2_000;
 /**
  * The allowed ratio of a process's final resource use to its initial use, and of disk use to the
  * retention limit.
  */
-const GROWTH_MAX = 1.25;
+const MAX_GROWTH_FACTOR = 1.25;
 /** The number of loads at the start and at the end whose peak resource use is compared. */
-const SIXTH = LOADS / 6;
+const WINDOW_LOADS = LOADS / 6;
 
-type Use = ReturnType<typeof useOf>;
+type NodeUsage = ReturnType<typeof readUsage>;
 
 /** The scenario that looks for resource leaks under an hour of load. */
-export const soak: Scenario = {
+export const soakScenario: Scenario = {
   name: "soak",
-  about: "one hour at half the peak rate with 2 GB retention, an outage and a replacement",
-  main: false,
-  settings: { LOADS, AWAY, BACK, REPLACED, KEPT_MB },
-  async run({ cluster: start, seconds, signal, say }) {
-    const cluster = await start();
-    await cluster.mustRun(["retention", `${KEPT_MB}MB`, "--yes"]);
-    let highest = 0;
+  description: "one hour at half the peak rate with 2 GB retention, an outage and a replacement",
+  isDefault: false,
+  settings: {
+    LOADS,
+    STOP_FOLLOWER_AT,
+    RESTART_FOLLOWER_AT,
+    REPLACE_LEADER_AT,
+    RETENTION_MB,
+  },
+  async run({ startCluster, seconds, signal, reportProgress }) {
+    const cluster = await startCluster();
+    await cluster.mustRun(["retention", `${RETENTION_MB}MB`, "--yes"]);
+    let peakRate = 0;
     for (const outstanding of [1_000, 10_000, 1_000, 10_000]) {
-      const { figures } = await drive(cluster, { outstanding, size: 100, seconds: 2 * seconds });
-      highest = Math.max(highest, figures[0]!.value);
+      const { measurements } = await runRaftBench(cluster, {
+        outstanding,
+        size: 100,
+        seconds: 2 * seconds,
+      });
+      peakRate = Math.max(peakRate, measurements[0]!.value);
     }
     // Each load lasts `10 * seconds` in total, so subtract its warm-up to get the measured time.
-    const measured = Number(Math.max(10 * seconds - 1, (20 * seconds) / 3).toFixed(1));
-    const load = { rate: Math.round(highest / 2), size: 100, seconds: measured };
+    const measuredSeconds = Number(Math.max(10 * seconds - 1, (20 * seconds) / 3).toFixed(1));
+    const load = { rate: Math.round(peakRate / 2), size: 100, seconds: measuredSeconds };
     const loads: RunResult[] = [];
-    const uses: (readonly Use[])[] = [];
-    const underWay: Promise<unknown>[] = [];
+    const samples: (readonly NodeUsage[])[] = [];
+    const pending: Promise<unknown>[] = [];
     const failed = Promise.withResolvers<never>();
-    const [, away = 0] = await cluster.roles();
-    for (let at = 0; at < LOADS; at++) {
+    const [, followerId = 0] = await cluster.roles();
+    for (let i = 0; i < LOADS; i++) {
       signal.throwIfAborted();
-      underWay.push(drive(cluster, load).then((done) => loads.push(done), failed.reject));
-      if (at === AWAY) underWay.push(cluster.node(away).stop().catch(failed.reject));
-      if (at === BACK) cluster.restart(away);
-      if (at === REPLACED) underWay.push(replaceLeader(cluster).catch(failed.reject));
+      pending.push(runRaftBench(cluster, load).then((done) => loads.push(done), failed.reject));
+      if (i === STOP_FOLLOWER_AT)
+        pending.push(cluster.node(followerId).stop().catch(failed.reject));
+      if (i === RESTART_FOLLOWER_AT) cluster.restart(followerId);
+      if (i === REPLACE_LEADER_AT) pending.push(replaceLeader(cluster).catch(failed.reject));
       await Promise.race([sleep(10_000 * seconds), failed.promise]);
-      const now = cluster.ids
+      const sample = cluster.ids
         .filter((id) => cluster.node(id).isRunning)
-        .map((id) => useOf(cluster, id));
-      uses.push(now);
-      const told = now.map(
-        (use) => `${use.memory} MB, ${use.descriptors} descriptors, disk ${use.disk} MB`,
+        .map((id) => readUsage(cluster, id));
+      samples.push(sample);
+      const summaries = sample.map(
+        (usage) => `${usage.memory} MB, ${usage.descriptors} descriptors, disk ${usage.disk} MB`,
       );
-      say(`${at + 1} of ${LOADS}: ${told.join("; ")}`);
+      reportProgress(`${i + 1} of ${LOADS}: ${summaries.join("; ")}`);
     }
-    await Promise.race([Promise.all(underWay), failed.promise]);
+    await Promise.race([Promise.all(pending), failed.promise]);
     await cluster.waitUntilHealthy();
-    const of = (name: string) =>
-      loads.map(({ figures }) => figures.find((one) => one.name === name)!.value);
-    const figures = [
-      figure("peak rate", highest, "/s"),
-      figure("mean rate", of("entries").reduce((sum, rate) => sum + rate) / LOADS, "/s"),
-      figure("max latency", Math.max(...of("max")), "ms"),
-      ...flat(uses),
+    const valuesOf = (name: string) =>
+      loads.map(({ measurements }) => measurements.find((item) => item.name === name)!.value);
+    const measurements = [
+      measurement("peak rate", peakRate, "/s"),
+      measurement("mean rate", valuesOf("entries").reduce((sum, rate) => sum + rate) / LOADS, "/s"),
+      measurement("max latency", Math.max(...valuesOf("max")), "ms"),
+      ...checkNoGrowth(samples),
     ];
-    return { figures, verified: loads.reduce((sum, { verified }) => sum + verified, 0) };
+    return {
+      measurements,
+      verified: loads.reduce((sum, { verified }) => sum + verified, 0),
+    };
   },
 };
 
-async function replaceLeader(cluster: Cluster): Promise<void> {
+async function replaceLeader(cluster: BenchCluster): Promise<void> {
   const { id } = await cluster.leader();
   await cluster.node(id).kill();
   rmSync(cluster.dataDirOf(id), { recursive: true });
@@ -92,7 +106,7 @@ async function replaceLeader(cluster: Cluster): Promise<void> {
 }
 
 /** Returns the memory (MB), open file descriptors and disk use (MB) of a node. */
-function useOf(cluster: Cluster, id: number) {
+function readUsage(cluster: BenchCluster, id: number) {
   const { pid } = cluster.node(id);
   const bytesOf = (name: string) =>
     statSync(join(cluster.dataDirOf(id), name), { throwIfNoEntry: false })?.size ?? 0;
@@ -109,26 +123,32 @@ function useOf(cluster: Cluster, id: number) {
  * @param samples - The resource use of every running node after each load.
  * @throws If memory, file descriptors or disk use exceeded `MAX_GROWTH_FACTOR`.
  */
-function flat(uses: readonly (readonly Use[])[]): readonly Measured[] {
-  const disk = Math.max(...uses.flat().map((use) => use.disk));
-  if (disk > GROWTH_MAX * KEPT_MB) throw new Error(`a node had ${disk} MB on its disk`);
-  const compared = (["memory", "descriptors"] as const).flatMap((what) => {
-    const most = (some: typeof uses, pid?: number) =>
-      Math.max(...some.flat().map((use) => (use.pid === (pid ?? use.pid) ? use[what] : 0)));
-    for (const part of [uses.slice(0, REPLACED), uses.slice(REPLACED)]) {
-      for (const { pid } of part[SIXTH - 1]!) {
-        const [first, last] = [most(part.slice(0, SIXTH), pid), most(part.slice(-SIXTH), pid)];
-        if (last > GROWTH_MAX * first) throw new Error(`${what} grew from ${first} to ${last}`);
+function checkNoGrowth(samples: readonly (readonly NodeUsage[])[]): readonly Measurement[] {
+  const disk = Math.max(...samples.flat().map((usage) => usage.disk));
+  if (disk > MAX_GROWTH_FACTOR * RETENTION_MB) throw new Error(`a node had ${disk} MB on its disk`);
+  const compared = (["memory", "descriptors"] as const).flatMap((resource) => {
+    const peak = (window: typeof samples, pid?: number) =>
+      Math.max(
+        ...window.flat().map((usage) => (usage.pid === (pid ?? usage.pid) ? usage[resource] : 0)),
+      );
+    for (const period of [samples.slice(0, REPLACE_LEADER_AT), samples.slice(REPLACE_LEADER_AT)]) {
+      for (const { pid } of period[WINDOW_LOADS - 1]!) {
+        const [first, last] = [
+          peak(period.slice(0, WINDOW_LOADS), pid),
+          peak(period.slice(-WINDOW_LOADS), pid),
+        ];
+        if (last > MAX_GROWTH_FACTOR * first)
+          throw new Error(`${resource} grew from ${first} to ${last}`);
       }
     }
-    const spans = {
-      "at start": uses.slice(0, SIXTH),
-      "at end": uses.slice(-SIXTH),
-      "at peak": uses,
+    const windows = {
+      "at start": samples.slice(0, WINDOW_LOADS),
+      "at end": samples.slice(-WINDOW_LOADS),
+      "at peak": samples,
     };
-    return Object.entries(spans).map(([when, some]) =>
-      figure(`${what} ${when}`, most(some), what === "memory" ? "MB" : ""),
+    return Object.entries(windows).map(([when, window]) =>
+      measurement(`${resource} ${when}`, peak(window), resource === "memory" ? "MB" : ""),
     );
   });
-  return [...compared, figure("disk at peak", disk, "MB")];
+  return [...compared, measurement("disk at peak", disk, "MB")];
 }

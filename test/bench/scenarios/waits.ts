@@ -4,7 +4,7 @@
  */
 import { sleep, until } from "../../support/e2e/wait.ts";
 import { median } from "../../support/quantile.ts";
-import { figure, type Scenario } from "../scenario.ts";
+import { measurement, type Scenario } from "../scenario.ts";
 
 /** The number of times that one run measures `raft send`. The run reports the median. */
 const SENDS = 21;
@@ -13,47 +13,49 @@ const KILLS = 7;
 /**
  * The wait before killing the leader, which lets the most recently started node receive heartbeats.
  */
-const QUIET_MS = 300;
-const RECEIPT_MS_MAX = 30_000;
+const SETTLE_MS = 300;
+const APPEND_TIMEOUT_MS = 30_000;
 
 /** The scenario that measures command, failover and restart times. */
-export const waits: Scenario = {
+export const waitsScenario: Scenario = {
   name: "waits",
-  about: "duration of raft send, of a failover after kill -9, and of a node restart",
-  main: false,
+  description: "duration of raft send, of a failover after kill -9, and of a node restart",
+  isDefault: false,
   settings: { sends: SENDS, kills: KILLS },
-  async run(bench) {
-    const cluster = await bench.cluster();
-    const took = { send: [] as number[], kill: [] as number[], restart: [] as number[] };
-    const timed = async (into: number[], work: () => Promise<unknown>): Promise<void> => {
+  async run(context) {
+    const cluster = await context.startCluster();
+    const durationsMs = { send: [] as number[], kill: [] as number[], restart: [] as number[] };
+    const timed = async (results: number[], work: () => Promise<unknown>): Promise<void> => {
       const startedMs = performance.now();
       await work();
-      into.push(performance.now() - startedMs);
+      results.push(performance.now() - startedMs);
     };
     for (let i = 0; i < SENDS; i++)
-      await timed(took.send, () => cluster.mustRun(["send", "entry"]));
+      await timed(durationsMs.send, () => cluster.mustRun(["send", "entry"]));
     const sender = cluster.start(["send", "-"]);
     const send = (): Promise<unknown> => {
-      const receipts = sender.stdoutLines.length;
+      const acknowledged = sender.stdoutLines.length;
       sender.write("entry\n");
       return until(
         "the entry is acknowledged",
-        () => sender.stdoutLines.length > receipts,
-        RECEIPT_MS_MAX,
+        () => sender.stdoutLines.length > acknowledged,
+        APPEND_TIMEOUT_MS,
         1,
       );
     };
     for (let i = 0; i < KILLS; i++) {
-      await sleep(QUIET_MS);
+      await sleep(SETTLE_MS);
       await send();
       const { id } = await cluster.leader();
-      await timed(took.kill, () => cluster.node(id).kill().then(send));
-      await timed(took.restart, () => cluster.restart(id).ready());
+      await timed(durationsMs.kill, () => cluster.node(id).kill().then(send));
+      await timed(durationsMs.restart, () => cluster.restart(id).ready());
     }
     const verified = SENDS + 2 * KILLS;
     if ((await cluster.mustRun(["log", "--raw"])) !== "entry\n".repeat(verified))
       throw new Error("the log does not match the entries that were sent");
-    const figures = Object.entries(took).map(([name, ms]) => figure(name, median(ms), "ms"));
-    return { figures, verified };
+    const measurements = Object.entries(durationsMs).map(([name, ms]) =>
+      measurement(name, median(ms), "ms"),
+    );
+    return { measurements, verified };
   },
 };

@@ -8,14 +8,14 @@ describe("percentilesOf", () => {
     const histogram = createLatencyHistogram();
     for (let value = 1; value <= 100_000; value++) histogram.add(value / 1_000);
     const { p50Us, p90Us, p99Us, p999Us, maxUs } = percentilesOf(histogram);
-    for (const [found, right] of [
+    for (const [actual, expected] of [
       [p50Us, 50_000],
       [p90Us, 90_000],
       [p99Us, 99_000],
       [p999Us, 99_900],
       [maxUs, 100_000],
     ] as const)
-      expect(Math.abs(found - right) / right).toBeLessThan(0.001);
+      expect(Math.abs(actual - expected) / expected).toBeLessThan(0.001);
     expect(histogram.count).toBe(100_000);
   });
 
@@ -47,7 +47,7 @@ describe("median", () => {
 describe("quantile", () => {
   it("interpolates linearly between the two nearest values", () => {
     const values = [30, 10, 20];
-    expect([0, 0.25, 0.5, 0.9, 1].map((part) => quantile(values, part))).toEqual([
+    expect([0, 0.25, 0.5, 0.9, 1].map((fraction) => quantile(values, fraction))).toEqual([
       ...[10, 15, 20, 28, 30],
     ]);
   });

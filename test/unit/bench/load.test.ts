@@ -1,13 +1,13 @@
 /** Tests the load generator in virtual time against a fake cluster. */
 import { describe, expect, it } from "vitest";
-import { EntryForm } from "../../../src/bench/entries.ts";
-import { Load, type LoadTarget } from "../../../src/bench/load.ts";
+import { EntryFormat } from "../../../src/bench/entries.ts";
+import { LoadGenerator, type LoadTarget } from "../../../src/bench/load.ts";
 import { FakeTime } from "../../support/client/fake-time.ts";
 
 const SIZE = 40;
 /** An entry size at which the open loop's byte limit allows only 96 entries in flight. */
-const LARGE = 512 << 10;
-const LARGE_UNDER_WAY = 96;
+const LARGE_SIZE = 512 << 10;
+const MAX_LARGE_IN_FLIGHT = 96;
 
 /**
  * A cluster that acknowledges each entry after `latencyMs`. During `pause`, it holds all
@@ -17,26 +17,26 @@ class FakeCluster implements LoadTarget {
   readonly time = new FakeTime();
   readonly log: { index: number; bytes: Uint8Array }[] = [];
   readonly latencyMs: number;
-  still: { readonly fromMs: number; readonly toMs: number } | null = null;
+  pause: { readonly fromMs: number; readonly toMs: number } | null = null;
   /** The log index from which appends fail. */
   failsAt = Infinity;
-  underWay = 0;
-  underWayMost = 0;
+  inFlight = 0;
+  peakInFlight = 0;
 
   constructor(latencyMs: number) {
     this.latencyMs = latencyMs;
   }
 
   send(entry: Uint8Array): Promise<{ index: number; term: number }> {
-    this.underWay++;
-    this.underWayMost = Math.max(this.underWayMost, this.underWay);
+    this.inFlight++;
+    this.peakInFlight = Math.max(this.peakInFlight, this.inFlight);
     const bytes = entry.slice(0, SIZE);
     const doneMs = this.time.nowMs + this.latencyMs;
-    const { fromMs, toMs } = this.still ?? { fromMs: Infinity, toMs: Infinity };
+    const { fromMs, toMs } = this.pause ?? { fromMs: Infinity, toMs: Infinity };
     const atMs = doneMs >= fromMs && doneMs < toMs ? toMs : doneMs;
     return new Promise((resolve, reject) => {
       this.time.after(atMs - this.time.nowMs, () => {
-        this.underWay--;
+        this.inFlight--;
         const index = this.log.length + 1;
         if (index >= this.failsAt) return reject(new Error("no leader"));
         this.log.push({ index, bytes });
@@ -45,9 +45,14 @@ class FakeCluster implements LoadTarget {
     });
   }
 
-  load(targets: readonly LoadTarget[] = [this], size = SIZE, entriesMax = 1e9): Load {
-    const form = new EntryForm("k3f9q", size);
-    return new Load({ targets, form, clock: this.time.clock, entriesMax });
+  load(targets: readonly LoadTarget[] = [this], size = SIZE, maxEntries = 1e9): LoadGenerator {
+    const format = new EntryFormat("k3f9q", size);
+    return new LoadGenerator({
+      targets,
+      format,
+      clock: this.time.clock,
+      maxEntries,
+    });
   }
 
   async *read() {
@@ -59,16 +64,16 @@ describe("LoadGenerator.runClosedLoop", () => {
   it("keeps the requested number of entries in flight and excludes the warm-up from the throughput", async () => {
     const cluster = new FakeCluster(2);
     const load = cluster.load();
-    const figures = await cluster.time.settled(load.closed({ outstanding: 8, seconds: 1 }));
-    expect(cluster.underWayMost).toBe(8);
+    const stats = await cluster.time.settled(load.runClosedLoop({ outstanding: 8, seconds: 1 }));
+    expect(cluster.peakInFlight).toBe(8);
     // The cluster acknowledges 8 entries every 2 ms. The warm-up of half a second is not counted.
-    expect(figures).toMatchObject({ seconds: 1, entries: 4_000, entriesPerSecond: 4_000 });
-    expect(figures.bytesPerSecond).toBe(4_000 * SIZE);
-    expect(figures.p50Us).toBeCloseTo(2_000, -1);
+    expect(stats).toMatchObject({ seconds: 1, entries: 4_000, entriesPerSecond: 4_000 });
+    expect(stats.bytesPerSecond).toBe(4_000 * SIZE);
+    expect(stats.p50Us).toBeCloseTo(2_000, -1);
     // The latencies also include the 8 entries that were in flight when the measurement ended.
-    expect(figures.timed).toBe(4_008);
-    expect(load.written.acknowledged).toBe(cluster.log.length);
-    expect(load.written.acknowledged).toBe(6_000);
+    expect(stats.latencySamples).toBe(4_008);
+    expect(load.tracker.acknowledged).toBe(cluster.log.length);
+    expect(load.tracker.acknowledged).toBe(6_000);
   });
 
   it("includes a pause that overlaps the start or end of the measurement in the maximum latency", async () => {
@@ -78,33 +83,39 @@ describe("LoadGenerator.runClosedLoop", () => {
       const run = () =>
         cluster.time.settled(
           isOpen
-            ? load.open({ rate: 1_000, seconds: 1 })
-            : load.closed({ outstanding: 8, seconds: 1 }),
+            ? load.runOpenLoop({ rate: 1_000, seconds: 1 })
+            : load.runClosedLoop({ outstanding: 8, seconds: 1 }),
         );
-      cluster.still = { fromMs: 1_400, toMs: 2_000 };
-      const last = await run();
-      expect(last).toMatchObject({ seconds: 1, leaderMoves: 1, entries: isOpen ? 900 : 3_600 });
-      expect(last.longestPauseMs).toBeCloseTo(602, -1);
-      expect(last.longestPauseAtMs).toBeCloseTo(898, -1);
-      expect(last.maxUs / 1_000).toBeCloseTo(602, -1);
+      cluster.pause = { fromMs: 1_400, toMs: 2_000 };
+      const pausedAtEnd = await run();
+      expect(pausedAtEnd).toMatchObject({
+        seconds: 1,
+        leaderChanges: 1,
+        entries: isOpen ? 900 : 3_600,
+      });
+      expect(pausedAtEnd.longestPauseMs).toBeCloseTo(602, -1);
+      expect(pausedAtEnd.longestPauseAtMs).toBeCloseTo(898, -1);
+      expect(pausedAtEnd.maxUs / 1_000).toBeCloseTo(602, -1);
       const startMs = cluster.time.nowMs + 500;
-      cluster.still = { fromMs: startMs - 300, toMs: startMs + 100 };
+      cluster.pause = { fromMs: startMs - 300, toMs: startMs + 100 };
       // An open loop does not sample the entries that were due before the measurement started.
-      const [first, heldMs] = [await run(), isOpen ? 100 : 402];
-      expect(first.maxUs / 1_000).toBeCloseTo(heldMs, -1);
+      const [pausedAtStart, heldMs] = [await run(), isOpen ? 100 : 402];
+      expect(pausedAtStart.maxUs / 1_000).toBeCloseTo(heldMs, -1);
     }
   });
 
   it("divides the entries evenly among the client sessions", async () => {
     const cluster = new FakeCluster(1);
     const shares = [0, 0, 0];
-    const targets = shares.map((_, at) => ({
+    const targets = shares.map((_, i) => ({
       send(entry: Uint8Array) {
-        shares[at] = (shares[at] ?? 0) + 1;
+        shares[i] = (shares[i] ?? 0) + 1;
         return cluster.send(entry);
       },
     }));
-    await cluster.time.settled(cluster.load(targets).closed({ outstanding: 6, seconds: 0.1 }));
+    await cluster.time.settled(
+      cluster.load(targets).runClosedLoop({ outstanding: 6, seconds: 0.1 }),
+    );
     expect(Math.max(...shares)).toBe(Math.min(...shares));
   });
 
@@ -113,13 +124,13 @@ describe("LoadGenerator.runClosedLoop", () => {
       const cluster = new FakeCluster(1);
       const load = cluster.load([cluster], SIZE, 5_000);
       const running = isOpen
-        ? load.open({ rate: 10_000, seconds: 10 })
-        : load.closed({ outstanding: 10, seconds: 10 });
-      const figures = await cluster.time.settled(running);
-      expect(load.written.acknowledged).toBeGreaterThanOrEqual(5_000);
-      expect(load.written.acknowledged).toBeLessThan(5_020);
-      expect(figures.seconds).toBe(0);
-      expect(figures.failure).toBe(null);
+        ? load.runOpenLoop({ rate: 10_000, seconds: 10 })
+        : load.runClosedLoop({ outstanding: 10, seconds: 10 });
+      const stats = await cluster.time.settled(running);
+      expect(load.tracker.acknowledged).toBeGreaterThanOrEqual(5_000);
+      expect(load.tracker.acknowledged).toBeLessThan(5_020);
+      expect(stats.seconds).toBe(0);
+      expect(stats.failure).toBe(null);
     }
   });
 
@@ -127,72 +138,81 @@ describe("LoadGenerator.runClosedLoop", () => {
     const cluster = new FakeCluster(1);
     cluster.failsAt = 2_000;
     const load = cluster.load();
-    const figures = await cluster.time.settled(load.closed({ outstanding: 1, seconds: 10 }));
-    expect(figures.failure?.message).toBe("no leader");
-    expect(figures.entries).toBeGreaterThan(900);
-    expect(load.written.acknowledged).toBe(1_999);
-    expect(await load.written.verify(cluster.read())).toMatchObject({ verified: 1_999 });
+    const stats = await cluster.time.settled(load.runClosedLoop({ outstanding: 1, seconds: 10 }));
+    expect(stats.failure?.message).toBe("no leader");
+    expect(stats.entries).toBeGreaterThan(900);
+    expect(load.tracker.acknowledged).toBe(1_999);
+    expect(await load.tracker.verify(cluster.read())).toMatchObject({ verified: 1_999 });
   });
 
   it("measures nothing if the load is stopped during the warm-up", async () => {
     const cluster = new FakeCluster(1);
     const load = cluster.load();
     cluster.time.after(100, () => load.stop());
-    const figures = await cluster.time.settled(load.closed({ outstanding: 1, seconds: 10 }));
-    expect(figures).toMatchObject({ seconds: 0, entries: 0, entriesPerSecond: 0, p50Us: 0 });
+    const stats = await cluster.time.settled(load.runClosedLoop({ outstanding: 1, seconds: 10 }));
+    expect(stats).toMatchObject({ seconds: 0, entries: 0, entriesPerSecond: 0, p50Us: 0 });
   });
 
   it("records a cluster pause as a single slow entry, which does not affect p99", async () => {
     const cluster = new FakeCluster(1);
-    cluster.still = { fromMs: 1_000, toMs: 1_200 };
-    const figures = await cluster.time.settled(
-      cluster.load().closed({ outstanding: 1, seconds: 1 }),
+    cluster.pause = { fromMs: 1_000, toMs: 1_200 };
+    const stats = await cluster.time.settled(
+      cluster.load().runClosedLoop({ outstanding: 1, seconds: 1 }),
     );
-    expect(figures.p99Us).toBeLessThan(1_100);
-    expect(figures.maxUs).toBeGreaterThan(199_000);
+    expect(stats.p99Us).toBeLessThan(1_100);
+    expect(stats.maxUs).toBeGreaterThan(199_000);
   });
 });
 
 describe("LoadGenerator.runOpenLoop", () => {
   it("sends entries at the requested rate", async () => {
     const cluster = new FakeCluster(2);
-    const figures = await cluster.time.settled(cluster.load().open({ rate: 500, seconds: 2 }));
-    expect(figures).toMatchObject({ timed: 1_000, unsent: 0 });
-    expect(figures.entriesPerSecond).toBeCloseTo(500, -1);
-    expect(figures.p999Us).toBeCloseTo(2_000, -1);
+    const stats = await cluster.time.settled(cluster.load().runOpenLoop({ rate: 500, seconds: 2 }));
+    expect(stats).toMatchObject({ latencySamples: 1_000, unsent: 0 });
+    expect(stats.entriesPerSecond).toBeCloseTo(500, -1);
+    expect(stats.p999Us).toBeCloseTo(2_000, -1);
   });
 
   it("adds a 200 ms cluster pause to the latency of every entry that was due during the pause", async () => {
     const cluster = new FakeCluster(1);
-    cluster.still = { fromMs: 1_000, toMs: 1_200 };
-    const figures = await cluster.time.settled(cluster.load().open({ rate: 1_000, seconds: 1 }));
+    cluster.pause = { fromMs: 1_000, toMs: 1_200 };
+    const stats = await cluster.time.settled(
+      cluster.load().runOpenLoop({ rate: 1_000, seconds: 1 }),
+    );
     // Of the 1,000 entries, 200 were due during the pause and waited between 1 and 200 ms.
-    expect(figures.timed).toBe(1_000);
-    expect(figures.maxUs).toBeGreaterThan(199_000);
-    expect(figures.p99Us).toBeGreaterThan(185_000);
-    expect(figures.p90Us).toBeGreaterThan(90_000);
-    expect(figures.p50Us).toBeLessThan(1_100);
+    expect(stats.latencySamples).toBe(1_000);
+    expect(stats.maxUs).toBeGreaterThan(199_000);
+    expect(stats.p99Us).toBeGreaterThan(185_000);
+    expect(stats.p90Us).toBeGreaterThan(90_000);
+    expect(stats.p50Us).toBeLessThan(1_100);
   });
 
   it("samples the latency of entries that were never sent because too many were in flight", async () => {
     const cluster = new FakeCluster(1);
-    cluster.still = { fromMs: 1_000, toMs: 61_000 };
-    const load = cluster.load([cluster], LARGE);
+    cluster.pause = { fromMs: 1_000, toMs: 61_000 };
+    const load = cluster.load([cluster], LARGE_SIZE);
     cluster.time.after(3_000, () => load.stop());
-    const figures = await cluster.time.settled(load.open({ rate: 200, seconds: 4 }), 100_000);
-    expect(cluster.underWayMost).toBe(LARGE_UNDER_WAY);
+    const stats = await cluster.time.settled(load.runOpenLoop({ rate: 200, seconds: 4 }), 100_000);
+    expect(cluster.peakInFlight).toBe(MAX_LARGE_IN_FLIGHT);
     // All 400 entries that were due in the two measured seconds are sampled, even the unsent ones.
-    expect(figures).toMatchObject({ seconds: 2, timed: 400, unsent: 400 - LARGE_UNDER_WAY });
-    expect(figures.p50Us).toBeGreaterThan(990_000);
+    expect(stats).toMatchObject({
+      seconds: 2,
+      latencySamples: 400,
+      unsent: 400 - MAX_LARGE_IN_FLIGHT,
+    });
+    expect(stats.p50Us).toBeGreaterThan(990_000);
   });
 
   it("abandons overdue entries once the load has overrun by the duration of the measurement", async () => {
     const cluster = new FakeCluster(500);
-    const load = cluster.load([cluster], LARGE);
-    const figures = await cluster.time.settled(load.open({ rate: 1_000, seconds: 2 }), 100_000);
+    const load = cluster.load([cluster], LARGE_SIZE);
+    const stats = await cluster.time.settled(
+      load.runOpenLoop({ rate: 1_000, seconds: 2 }),
+      100_000,
+    );
     // The loop sends 96 entries every half second for five seconds, and abandons the rest.
-    expect(figures).toMatchObject({ seconds: 2, timed: 2_000, entriesPerSecond: 192 });
-    expect(figures.unsent).toBe(3_000 - 10 * LARGE_UNDER_WAY);
-    expect(figures.maxUs).toBeGreaterThan(3_000_000);
+    expect(stats).toMatchObject({ seconds: 2, latencySamples: 2_000, entriesPerSecond: 192 });
+    expect(stats.unsent).toBe(3_000 - 10 * MAX_LARGE_IN_FLIGHT);
+    expect(stats.maxUs).toBeGreaterThan(3_000_000);
   });
 });

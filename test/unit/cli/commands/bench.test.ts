@@ -1,6 +1,6 @@
 /** Tests the text and JSON reports of `raft bench`. */
 import { describe, expect, it } from "vitest";
-import type { LoadFigures } from "../../../../src/bench/load.ts";
+import type { LoadStats } from "../../../../src/bench/load.ts";
 import {
   benchJson,
   type BenchResult,
@@ -10,7 +10,7 @@ import {
 const CLOSED_LOOP = { outstanding: 64, rate: null, size: 100, seconds: 5, clients: 1 };
 const OPEN_LOOP = { ...CLOSED_LOOP, outstanding: null, rate: 5_000, clients: 3 };
 
-function benchResult(changes: Partial<LoadFigures> = {}, problems: string[] = []): BenchResult {
+function benchResult(changes: Partial<LoadStats> = {}, problems: string[] = []): BenchResult {
   return {
     cluster: "raft",
     stats: {
@@ -18,11 +18,11 @@ function benchResult(changes: Partial<LoadFigures> = {}, problems: string[] = []
       entries: 156_021,
       entriesPerSecond: 31_204.2,
       bytesPerSecond: 3_120_420,
-      timed: 156_021,
+      latencySamples: 156_021,
       unsent: 0,
-      lateP50Us: 410,
+      sendDelayP50Us: 410,
       failure: null,
-      ...{ leaderMoves: 0, longestPauseMs: 12.4, longestPauseAtMs: 3_104 },
+      ...{ leaderChanges: 0, longestPauseMs: 12.4, longestPauseAtMs: 3_104 },
       ...{ p50Us: 1_720.4, p90Us: 4_440, p99Us: 10_900, p999Us: 161_300, maxUs: 1_900_000 },
       ...changes,
     },
@@ -36,7 +36,7 @@ describe("raft bench report", () => {
   it("reports the shortfall if the benchmark did not reach the requested rate", () => {
     const text = formatBenchReport(
       OPEN_LOOP,
-      benchResult({ entries: 20_000, timed: 25_000, unsent: 300 }),
+      benchResult({ entries: 20_000, latencySamples: 25_000, unsent: 300 }),
     );
     expect(text).toContain("3 clients, 5000 entries per second, 100 bytes per entry");
     expect(text).toContain("from the time at which each entry was scheduled");
@@ -75,7 +75,7 @@ describe("raft bench report", () => {
   });
 
   it("shows no statistics if nothing was measured", () => {
-    const empty = { ...benchResult({ timed: 0 }), acknowledged: 0, span: null };
+    const empty = { ...benchResult({ latencySamples: 0 }), acknowledged: 0, span: null };
     expect(formatBenchReport(CLOSED_LOOP, empty)).toBe(
       [
         `Cluster "raft": 1 client, 64 entries in flight, 100 bytes per entry. Nothing was measured.`,
