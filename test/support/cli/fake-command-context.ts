@@ -1,4 +1,4 @@
-/** Provides a fake host and a fake terminal, so that tests can run commands in their own process. */
+/** Provides a fake host and a fake terminal, so that commands can run in the test process. */
 
 import type { CommandContext } from "../../../src/cli/command.ts";
 import type { HostEnvironment } from "../../../src/cli/host/paths.ts";

@@ -55,8 +55,6 @@ describe("raft status with an unreachable cluster", () => {
   });
 });
 
-// ---------------------------------------------------------------------------------------------
-
 const other: DiscoveredCluster = {
   cluster: "raft",
   clusterId: null,

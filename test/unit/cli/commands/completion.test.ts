@@ -8,8 +8,6 @@ import type { CommandContext } from "../../../../src/cli/command.ts";
 import { loadCommand } from "../../../../src/cli/registry.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 
-// ---------------------------------------------------------------------------------------------
-
 /** Returns the script that `raft completion` prints for `shell`. */
 async function scriptFor(shell: string): Promise<string> {
   let script = "";

@@ -137,8 +137,8 @@ const olderLog = confirmed([0, 0], { id: 3, userHost: "ana@lab-09", lastIndex: 9
 
 describe("raft recover", () => {
   /**
-   * Each row has the title, the user's answer, the leader found by each discovery, the scenario, the
-   * expected exit code (null if the command throws), and the expected message.
+   * Each row has the title, the user's answer, the leader found by each discovery, the scenario,
+   * the expected exit code (null if the command throws), and the expected message.
    */
   it.each<[string, string | null, (number | null)[], Scenario, number | null, RegExp]>([
     ["recovers the cluster if the user enters the cluster's name", "raft", [], {}, 0, LOCAL_NODE],

@@ -26,19 +26,17 @@ describe("withoutDetach", () => {
   });
 });
 
-// ---------------------------------------------------------------------------------------------
-
-const root = temporaryDirectory("sudo", afterAll);
-
-const machine = fakeHost({
-  environment: { SUDO_USER: "ana", RAFT_LOOPBACK: "1" },
-  homeDirectory: (user = "root") => join(root, user),
-  workingDirectory: root,
-});
-const home = join(root, "ana", ".local", "state", "raft");
-const userDirectory = createNodeDirectory(join(home, "g4", "2"), { cluster: "g4", id: 2 });
-
 describe("raft up with sudo", () => {
+  const root = temporaryDirectory("sudo", afterAll);
+
+  const machine = fakeHost({
+    environment: { SUDO_USER: "ana", RAFT_LOOPBACK: "1" },
+    homeDirectory: (user = "root") => join(root, user),
+    workingDirectory: root,
+  });
+  const home = join(root, "ana", ".local", "state", "raft");
+  const userDirectory = createNodeDirectory(join(home, "g4", "2"), { cluster: "g4", id: 2 });
+
   it.each([
     ["--id", "2"],
     ["--local", "3"],

@@ -41,8 +41,8 @@ describe("default data directory", () => {
 
 describe("formatExecutable", () => {
   it.each([
-    // On Windows, cmd passes the executable's name as the user entered it, but PowerShell passes the
-    // full path.
+    // On Windows, cmd passes the executable's name as the user entered it, but PowerShell passes
+    // the full path.
     [".\\raft.exe", ".\\raft.exe"],
     ["C:\\lab\\raft.exe", ".\\raft.exe"],
     ["C:\\other\\raft.exe", "C:\\other\\raft.exe"],

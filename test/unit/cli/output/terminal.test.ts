@@ -73,8 +73,6 @@ describe("a command whose standard output is a full disk", () => {
   });
 });
 
-// ---------------------------------------------------------------------------------------------
-
 const LINE_COUNT = 20_000;
 const SPAWN_OPTIONS = { encoding: "utf8", timeout: 30_000 } as const;
 const source = fileURLToPath(new URL("../../../../src/cli/output/terminal.ts", import.meta.url));
@@ -83,9 +81,9 @@ describe("OutputThread", () => {
   it("counts the messages that could not be written, and reports the count when writing works again", () => {
     const directory = temporaryDirectory("output");
     const [readyFile, log] = [join(directory, "ready"), join(directory, "log")];
-    // The program closes standard output to make writes fail, as they do on a full disk. Before that,
-    // the program waits for a first write, because the output thread can be slow to start on a busy
-    // machine.
+    // The program closes standard output to make writes fail, as they do on a full disk. Before
+    // that, the program waits for a first write, because the output thread can be slow to start on
+    // a busy machine.
     const program = `
     import { closeSync, fstatSync, openSync } from "node:fs";
     import { OutputThread } from ${JSON.stringify(source)};
@@ -105,8 +103,8 @@ describe("OutputThread", () => {
     });
     closeSync(stdout);
     const written = readFileSync(log, "utf8");
-    // A flush reports the messages dropped so far on standard error, so the count is spread over both
-    // outputs.
+    // A flush reports the messages dropped so far on standard error, so the count is spread over
+    // both outputs.
     expect(countDropped(stderr + written)).toBe(5);
     expect(written.endsWith("there\n")).toBe(true);
   });
@@ -119,7 +117,7 @@ describe("OutputThread", () => {
       const program = `
       import { OutputThread } from ${JSON.stringify(source)};
       const output = new OutputThread();
-      for (let at = 0; at < ${LINE_COUNT}; at += 1) output.write(1, "a line that has not been read\\n");
+      for (let at = 0; at < ${LINE_COUNT}; at += 1) output.write(1, "a line not yet read\\n");
       await Bun.write(${JSON.stringify(readyFile)}, "");
       process.exit(0);`;
       const reader = `{ until [ -e '${readyFile}' ]; do sleep 0.02; done; cat; }`;
