@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import type { LogEntry } from "../../../src/client/types.ts";
 import { moveConsumer, runConsumer } from "../../../src/supervisor/consumer.ts";
-import { type LeaseClient, Supervisor } from "../../../src/supervisor/supervisor.ts";
+import type { LeaseClient, Supervisor } from "../../../src/supervisor/supervisor.ts";
 import { pageOf } from "../../support/http/fake-log-client.ts";
 import {
   TTL_MS,
