@@ -2,13 +2,9 @@
  * Generates load from within this process, through our client library or through one of the clients
  * in `against/`.
  */
-import { EntryFormat, createRunId } from "../../src/bench/entries.ts";
-import {
-  LoadGenerator,
-  type LoadStats,
-  type LoadPhase,
-  type LoadTarget,
-} from "../../src/bench/load.ts";
+import { EntryFormat, createRunId } from "../../src/bench/entry-format.ts";
+import { LoadGenerator, type LoadPhase } from "../../src/bench/load-generator.ts";
+import type { LoadStats, LoadTarget } from "../../src/bench/types.ts";
 import type { LogIndex } from "../../src/index.ts";
 import { systemClock } from "../../src/os/clock.ts";
 import { systemEntropy } from "../../src/os/entropy.ts";

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { seededRandom } from "../../src/base/random.ts";
 import { shuffled } from "../../src/sim/random-streams.ts";
 import { BenchCluster } from "./cluster.ts";
-import { rejectOnAbort, waitForIdleMachine } from "./plan.ts";
+import { waitForIdleMachine } from "./idle-machine.ts";
 import { formatNumber } from "./report.ts";
 import type { ScenarioContext, RunResult, Scenario } from "./scenario.ts";
 
@@ -121,4 +121,14 @@ export async function runAll(options: RunnerOptions): Promise<BenchResults> {
   }
   rmSync(rootDirectory, { recursive: true, force: true, maxRetries: 5 });
   return { runs, failures, isInterrupted: signal.aborted };
+}
+
+/** Settles like `running`, but rejects immediately if `signal` is aborted first. */
+function rejectOnAbort<T>(running: Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const abort = () => reject(new Error("interrupted"));
+    if (signal.aborted) abort();
+    signal.addEventListener("abort", abort, { once: true });
+    running.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
+  });
 }

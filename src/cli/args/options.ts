@@ -7,7 +7,7 @@ import type { ArgDef } from "citty";
 import { DISCOVERY_PORT, defaultPort } from "../../base/hosts.ts";
 import { MAX_ENTRY_BYTES, MAX_MEMBERS, MAX_NODE_ID } from "../../base/limits.ts";
 import { formatDurationArgument } from "../../base/parse.ts";
-import { MIN_BENCH_ENTRY_BYTES } from "../../bench/entries.ts";
+import { MIN_BENCH_ENTRY_BYTES } from "../../bench/entry-format.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
 import { LOOPBACK_DATAGRAM_BYTES, NETWORK_DATAGRAM_BYTES } from "../../os/host.ts";

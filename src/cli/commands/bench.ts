@@ -4,13 +4,10 @@
  */
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
-import {
-  MIN_BENCH_ENTRY_BYTES,
-  EntryFormat,
-  createRunId,
-  type Verification,
-} from "../../bench/entries.ts";
-import { LoadGenerator, type LoadStats } from "../../bench/load.ts";
+import { MIN_BENCH_ENTRY_BYTES, EntryFormat, createRunId } from "../../bench/entry-format.ts";
+import type { Verification } from "../../bench/entry-tracker.ts";
+import { LoadGenerator } from "../../bench/load-generator.ts";
+import type { LoadStats } from "../../bench/types.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { capitalize, formatCount, formatEntryCount, formatSize } from "../../diagnostics/format.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";

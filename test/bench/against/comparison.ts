@@ -4,7 +4,7 @@
  */
 import { alignColumns, formatSpread } from "../report.ts";
 import type { ScenarioRun } from "../runner.ts";
-import { MIN_APPEND_LABEL, BASELINES, type Workload } from "./turns.ts";
+import { MIN_APPEND_LABEL, BASELINES, type Workload } from "./scenarios.ts";
 
 /**
  * Formats one table per workload, followed by the machine's baselines. A round in which a system

@@ -4,14 +4,14 @@
  * one `DriverResult` for each, and exits when the input ends.
  */
 import { createInterface } from "node:readline";
-import type { LoadTarget } from "../../../src/bench/load.ts";
+import type { LoadTarget } from "../../../src/bench/types.ts";
 import { unauthenticatedKey, RaftClient } from "../../../src/index.ts";
 import { LibraryLoad, type ReadableTarget } from "../library-load.ts";
 import { processUse } from "../process-use.ts";
 import { EtcdClient } from "./etcd-client.ts";
 import { HttpClient } from "./http-client.ts";
 import { NatsClient } from "./nats-client.ts";
-import type { ClusterTarget } from "./side.ts";
+import type { ClusterTarget } from "./system.ts";
 
 /** The description of one load that a client process is asked to run. */
 export interface DriverRequest {

@@ -11,10 +11,10 @@
  * An error response has no DATA frame, so the client does not need to decode response headers. The
  * entries are read back afterward by `readEtcd`.
  */
-import { MIN_BENCH_ENTRY_BYTES } from "../../../src/bench/entries.ts";
+import { MIN_BENCH_ENTRY_BYTES } from "../../../src/bench/entry-format.ts";
 import type { ReadableTarget } from "../library-load.ts";
 import { indexOf, readEtcd } from "./etcd.ts";
-import { type EntryPosition, TcpClient } from "./wire.ts";
+import { type EntryPosition, TcpClient } from "./tcp-client.ts";
 
 const FRAME_TYPE = {
   data: 0,

@@ -2,7 +2,7 @@
  * Runs three etcd members on the loopback interface with default settings. Like raft, etcd syncs
  * its log before it acknowledges a write. Unlike raft, it does not encrypt its traffic.
  */
-import { MIN_BENCH_ENTRY_BYTES } from "../../../src/bench/entries.ts";
+import { MIN_BENCH_ENTRY_BYTES } from "../../../src/bench/entry-format.ts";
 import type { LogIndex } from "../../../src/index.ts";
 import { until } from "../../support/e2e/wait.ts";
 import { freePorts } from "../free-ports.ts";
@@ -12,7 +12,7 @@ import {
   startServers,
   versionOf,
   checkInstalled,
-} from "./side.ts";
+} from "./system.ts";
 
 const READY_TIMEOUT_MS = 30_000;
 /**

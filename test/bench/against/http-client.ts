@@ -5,7 +5,7 @@
 import type { LogIndex } from "../../../src/index.ts";
 import type { ReadableTarget } from "../library-load.ts";
 import { keyOf, indexOf, readEtcd } from "./etcd.ts";
-import { type EntryPosition, TcpClient } from "./wire.ts";
+import { type EntryPosition, TcpClient } from "./tcp-client.ts";
 
 /**
  * One HTTP connection with at most one request in flight. Entries that are queued in the meantime

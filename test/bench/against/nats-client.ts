@@ -6,7 +6,7 @@
  *     MSG <subject> <subscription> <bytes>\r\n{"stream":"...","seq":7}\r\n
  */
 import type { LogIndex } from "../../../src/index.ts";
-import { type EntryPosition, TcpClient } from "./wire.ts";
+import { type EntryPosition, TcpClient } from "./tcp-client.ts";
 
 const STREAM = "BENCH";
 const SUBJECT = "bench";

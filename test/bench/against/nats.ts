@@ -15,7 +15,7 @@ import {
   startServers,
   versionOf,
   checkInstalled,
-} from "./side.ts";
+} from "./system.ts";
 
 const READY_TIMEOUT_MS = 30_000;
 /**

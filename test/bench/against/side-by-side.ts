@@ -29,24 +29,24 @@
 import { existsSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { MAX_ENTRY_BYTES } from "../../../src/base/limits.ts";
-import { MIN_BENCH_ENTRY_BYTES } from "../../../src/bench/entries.ts";
+import { MIN_BENCH_ENTRY_BYTES } from "../../../src/bench/entry-format.ts";
 import { BENCH } from "../../../src/cli/args/options.ts";
-import { executable } from "../../support/e2e/process-fixture.ts";
 import {
   parsePositiveNumber,
   parseNames,
   UsageError,
   parseInteger,
 } from "../../support/command-line.ts";
+import { executable } from "../../support/e2e/process-fixture.ts";
 import { formatConditions, type BenchConditions, collectConditions } from "../machine.ts";
 import { formatCount, formatBusyWarning } from "../report.ts";
 import { type ScenarioRun, runAll } from "../runner.ts";
 import { formatComparison } from "./comparison.ts";
 import { etcd, etcdOverHttp } from "./etcd.ts";
 import { nats, natsSynced } from "./nats.ts";
-import { raft, raftOverHttp } from "./ours.ts";
-import type { ComparedSystem } from "./side.ts";
-import { baselineScenario, type Workload, systemScenario } from "./turns.ts";
+import { raft, raftOverHttp } from "./raft.ts";
+import { baselineScenario, type Workload, systemScenario } from "./scenarios.ts";
+import type { ComparedSystem } from "./system.ts";
 
 const OTHER_SYSTEMS: readonly ComparedSystem[] = [etcd, nats, natsSynced];
 /** The number of entries per request in the batched HTTP workload. The limit of etcd is 128. */
@@ -107,7 +107,7 @@ function parseOptions(args: readonly string[], directory: string) {
   });
   if (positionals.length > 0)
     throw new UsageError(
-      `${positionals.join(" ")}: beside others no scenario is run; --outstanding and --clients reportProgress what is`,
+      `${positionals.join(" ")}: scenarios cannot be combined with --against; set the load with --outstanding and --clients`,
     );
   const known = values.http ? [etcdOverHttp] : OTHER_SYSTEMS;
   const names = parseNames(

@@ -6,8 +6,8 @@ import { readdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { sleep } from "../../support/e2e/wait.ts";
 import type { BenchCluster } from "../cluster.ts";
-import { runRaftBench } from "../drive.ts";
 import { processUse } from "../process-use.ts";
+import { runRaftBench } from "../raft-bench.ts";
 import { measurement, type Measurement, type RunResult, type Scenario } from "../scenario.ts";
 
 /**

@@ -4,8 +4,8 @@ import { fileURLToPath } from "node:url";
 import { RunningProcess } from "../../support/e2e/running-process.ts";
 import { measurement, type RunResult } from "../scenario.ts";
 import type { DriverResult, DriverRequest } from "./driver.ts";
-import type { Servers } from "./side.ts";
-import type { Workload, MeasurementOptions } from "./turns.ts";
+import type { Workload, MeasurementOptions } from "./scenarios.ts";
+import type { Servers } from "./system.ts";
 
 const script = fileURLToPath(new URL("driver.ts", import.meta.url));
 /** The time that a client process may take in addition to the measurement itself. */

@@ -49,13 +49,3 @@ function readCpuTicks(): { readonly idle: number; readonly all: number } {
 }
 
 // ---------------------------------------------------------------------------------------------
-
-/** Settles like `running`, but rejects immediately if `signal` is aborted first. */
-export function rejectOnAbort<T>(running: Promise<T>, signal: AbortSignal): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const abort = () => reject(new Error("interrupted"));
-    if (signal.aborted) abort();
-    signal.addEventListener("abort", abort, { once: true });
-    running.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
-  });
-}

@@ -1,7 +1,8 @@
 /** Tests the load generator in virtual time against a fake cluster. */
 import { describe, expect, it } from "vitest";
-import { EntryFormat } from "../../../src/bench/entries.ts";
-import { LoadGenerator, type LoadTarget } from "../../../src/bench/load.ts";
+import { EntryFormat } from "../../../src/bench/entry-format.ts";
+import { LoadGenerator } from "../../../src/bench/load-generator.ts";
+import type { LoadTarget } from "../../../src/bench/types.ts";
 import { FakeTime } from "../../support/client/fake-time.ts";
 
 const SIZE = 40;

@@ -14,7 +14,7 @@ import { AttackerSocket, flood } from "../../support/e2e/attacker.ts";
 import { sleep, until } from "../../support/e2e/wait.ts";
 import { median } from "../../support/quantile.ts";
 import type { BenchCluster } from "../cluster.ts";
-import { runRaftBench } from "../drive.ts";
+import { runRaftBench } from "../raft-bench.ts";
 import { type ScenarioContext, measurement, type Scenario } from "../scenario.ts";
 
 const CLIENTS = 4_000;

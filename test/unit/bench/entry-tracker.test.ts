@@ -1,8 +1,7 @@
-/**
- * Tests the format of benchmark entries, and their verification against correct and incorrect logs.
- */
+/** Tests the verification of benchmark entries against correct and incorrect logs. */
 import { describe, expect, it } from "vitest";
-import { EntryFormat, createRunId, EntryTracker } from "../../../src/bench/entries.ts";
+import { EntryFormat } from "../../../src/bench/entry-format.ts";
+import { EntryTracker } from "../../../src/bench/entry-tracker.ts";
 
 const FORMAT = new EntryFormat("k3f9q", 30);
 const COUNT = 100;
@@ -126,34 +125,6 @@ describe("EntryTracker", () => {
     const { all: tracker, log } = createAcknowledged(70_000, 7);
     expect(await verify(tracker, log)).toMatchObject({ verified: 70_000, problemCount: 0 });
     expect(await verify(tracker, log.toSpliced(69_000, 1))).toMatchObject({ problemCount: 1 });
-  });
-});
-
-describe("EntryFormat", () => {
-  it("writes and reads back sequence numbers of up to ten digits", () => {
-    const format = new EntryFormat("00000", 16);
-    const entry = format.createEntry();
-    for (const sequence of [0, 1, 9, 10, 4_711, 2 ** 31, 2 ** 32 + 5, 9_999_999_999]) {
-      format.writeSequence(entry, sequence);
-      expect(format.readSequence(entry)).toBe(sequence);
-      expect(new TextDecoder().decode(entry)).toBe(`b00000${String(sequence).padStart(10, "0")}`);
-    }
-  });
-
-  it("does not recognize an entry with a wrong marker, run ID or digit, or a short entry", () => {
-    const entry = FORMAT.createEntry();
-    for (let i = 0; i < 16; i++) {
-      const bytes = entry.slice();
-      bytes[i] = 0x21;
-      expect(FORMAT.readSequence(bytes)).toBe(null);
-    }
-    expect(FORMAT.readSequence(entry.slice(0, 15))).toBe(null);
-  });
-});
-
-describe("createRunId", () => {
-  it("maps arbitrary bytes to five letters and digits", () => {
-    expect(createRunId(Uint8Array.of(0, 31, 32, 255, 7))).toBe("0z0z7");
   });
 });
 

@@ -1,6 +1,6 @@
 /** Tests the latency percentiles of the benchmark, and the median and quantile helpers. */
 import { describe, expect, it } from "vitest";
-import { createLatencyHistogram, percentilesOf } from "../../../src/bench/load.ts";
+import { createLatencyHistogram, percentilesOf } from "../../../src/bench/latency.ts";
 import { median, quantile } from "../../support/quantile.ts";
 
 describe("percentilesOf", () => {

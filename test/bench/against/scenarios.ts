@@ -5,11 +5,11 @@
 import { seededRandom } from "../../../src/base/random.ts";
 import { shuffled } from "../../../src/sim/random-streams.ts";
 import type { RunningProcess } from "../../support/e2e/running-process.ts";
-import { type Baselines, measureBaselines } from "../floor.ts";
+import { type Baselines, measureBaselines } from "../baselines.ts";
 import { measurement, type Scenario } from "../scenario.ts";
 import type { DriverRequest } from "./driver.ts";
-import { runWorkload } from "./drivers.ts";
-import type { ComparedSystem } from "./side.ts";
+import { runWorkload } from "./run-workload.ts";
+import type { ComparedSystem } from "./system.ts";
 
 /** One combination of entries in flight, clients and client processes. */
 export interface Workload {

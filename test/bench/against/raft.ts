@@ -4,7 +4,7 @@ import { executable } from "../../support/e2e/process-fixture.ts";
 import { BenchCluster } from "../cluster.ts";
 import { freePorts } from "../free-ports.ts";
 import { childPids } from "../process-use.ts";
-import type { ComparedSystem } from "./side.ts";
+import type { ComparedSystem } from "./system.ts";
 
 /** The raft cluster, accessed through the client library. */
 export const raft: ComparedSystem = {

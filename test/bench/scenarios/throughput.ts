@@ -4,7 +4,12 @@
  */
 import type { RunningProcess } from "../../support/e2e/running-process.ts";
 import { sleep } from "../../support/e2e/wait.ts";
-import { runRaftBench, type RaftBenchOptions, waitForResult, startRaftBench } from "../drive.ts";
+import {
+  runRaftBench,
+  type RaftBenchOptions,
+  waitForResult,
+  startRaftBench,
+} from "../raft-bench.ts";
 import { measurement, type Scenario } from "../scenario.ts";
 
 /**
