@@ -7,8 +7,6 @@ import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { sleep } from "../support/e2e/wait.ts";
 
-// ---------------------------------------------------------------------------------------------
-
 /** The initial wait, because the disk may stay busy for this long after files were deleted. */
 const DISK_SETTLE_MS = 1_000;
 const SAMPLE_MS = 250;
@@ -47,5 +45,3 @@ function readCpuTicks(): { readonly idle: number; readonly all: number } {
     .map(Number);
   return { idle, all: [user, nice, system, idle, ...rest].reduce((sum, ticks) => sum + ticks, 0) };
 }
-
-// ---------------------------------------------------------------------------------------------
