@@ -1,6 +1,6 @@
 /**
- * Tests I/O errors while a node starts. The campaign in test/chaos/campaigns/disk-faults.ts covers errors in
- * nodes that are already running.
+ * Tests I/O errors while a node starts. The campaign in test/chaos/campaigns/disk-faults.ts covers
+ * errors in nodes that are already running.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
