@@ -1,22 +1,29 @@
-/** Just enough reading of TypeScript for the tidy rules: no parser, sources formatted by oxfmt. */
+/**
+ * Extracts code and imports from TypeScript source for the project rules. Regular expressions are
+ * sufficient for this, because the formatter gives all files the same layout.
+ */
 
-/** The text without comments and without what stands in strings, import paths kept; line numbers
- *  stay. Regular expressions with quotes in them may be misread: the rules stay simple. */
-export function codeOf(text: string): string {
+/**
+ * Returns the source with comments blanked and string literals emptied, except for import paths.
+ * Line numbers are preserved. A regular expression that contains a quote may be misread.
+ */
+export function stripCommentsAndStrings(text: string): string {
   const token =
     /\/\*[\s\S]*?\*\/|(?<![:"'`\\])\/\/[^\n]*|(?:from|import\()\s*"[^"\n]*"|"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'/g;
-  return text.replace(token, (found) => {
-    if (/^(from|import)/.test(found)) return found;
-    return found.startsWith("/") ? found.replace(/[^\n]/g, " ") : '""';
+  return text.replace(token, (match) => {
+    if (/^(from|import)/.test(match)) return match;
+    return match.startsWith("/") ? match.replace(/[^\n]/g, " ") : '""';
   });
 }
 
-/** The specifiers of all imports and re-exports, dynamic ones too. */
-export function importsOf(text: string): string[] {
+/** Returns the specifiers of all imports and re-exports, including dynamic imports. */
+export function importSpecifiers(text: string): string[] {
   const pattern = /(?:^|[\s;}])(?:from|import)\s*\(?\s*"([^"\n]+)"/g;
-  return [...text.matchAll(pattern)].map((match) => match[1] ?? "");
+  const code = text.replace(/^\s*(\/\/|\/?\*).*$/gm, "");
+  return [...code.matchAll(pattern)].map((match) => match[1]!);
 }
 
-export function matches(text: string, pattern: RegExp): string[] {
+/** Returns the text of every match of a global pattern. */
+export function findAll(text: string, pattern: RegExp): string[] {
   return [...text.matchAll(pattern)].map((match) => match[0].trim());
 }

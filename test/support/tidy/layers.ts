@@ -1,0 +1,120 @@
+/** Rules about the architecture: which folders may import which, and which code must be pure. */
+
+import { dirname, join } from "node:path/posix";
+import { forEachFile, type Rule } from "./rule.ts";
+import { findAll, importSpecifiers, stripCommentsAndStrings } from "./source-text.ts";
+
+const FOUNDATION = ["protocol", "raft", "os", "base"];
+const NETWORK = ["discovery", "transport"];
+
+/** The other folders of src that each folder may import. `src/README.md` draws these layers. */
+const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
+  base: [],
+  os: ["base"],
+  raft: ["base"],
+  protocol: ["raft", "base"],
+  state: ["protocol", "raft", "base"],
+  storage: ["state", ...FOUNDATION],
+  transport: FOUNDATION,
+  discovery: ["transport", ...FOUNDATION],
+  bench: FOUNDATION,
+  diagnostics: ["storage", ...NETWORK, ...FOUNDATION],
+  node: ["diagnostics", "storage", "state", ...NETWORK, ...FOUNDATION],
+  client: ["diagnostics", "storage", ...NETWORK, ...FOUNDATION],
+  supervisor: ["client", ...FOUNDATION],
+  library: ["node", "client", "transport", ...FOUNDATION],
+  http: ["node", "client", "diagnostics", "transport", ...FOUNDATION],
+  sim: ["node", "client", "storage", "state", ...NETWORK, ...FOUNDATION],
+  cli: [
+    ...["http", "supervisor", "sim", "bench", "docs", "node", "client", "diagnostics"],
+    ...["storage", "state", ...NETWORK, ...FOUNDATION],
+  ],
+};
+
+const RUNTIME_GLOBALS = [
+  ...["Date", "Buffer", "process", "performance", "console", "Bun", "globalThis", "fetch"],
+  ...["crypto", "setTimeout", "setInterval", "setImmediate", "queueMicrotask"],
+];
+
+/** Any use of the runtime or of asynchronous code, which would make a function impure. */
+const RUNTIME_USE = new RegExp(
+  `\\b(${RUNTIME_GLOBALS.join("|")})\\s*[.([]|\\bMath\\.random\\b|\\bawait\\b|from "(node|bun):`,
+  "g",
+);
+
+/** The rules about layers. */
+export const LAYER_RULES: readonly Rule[] = [
+  {
+    title: "a folder imports only the layers below it",
+    check: forEachFile(/^src\/.*\.ts$/, (text, path) =>
+      importSpecifiers(text).flatMap((specifier) => checkImport(path, specifier)),
+    ),
+    invalid: [
+      { "src/raft/a.ts": 'import { b } from "../storage/b.ts";' },
+      { "src/base/a.ts": 'import type { b } from "../raft/b.ts";' },
+      { "src/storage/a.ts": 'export { b } from "../transport/b.ts";' },
+      { "src/node/a.ts": 'const b = await import("../cli/b.ts");' },
+      { "src/raft/a.ts": 'import { unpack } from "msgpackr/unpack";' },
+      { "src/base/a.ts": 'import { pack } from "msgpackr/pack";' },
+      { "src/transport/a.ts": 'import {\n  a,\n  b,\n} from "../node/b.ts";' },
+      { "src/cli/a.ts": 'import { b } from "../../test/b.ts";' },
+      { "src/cli/a.ts": 'import { b } from "./b";' },
+    ],
+    valid: [
+      { "src/raft/a.ts": 'import { assert } from "../base/assert.ts";' },
+      { "src/cli/commands/a.ts": 'import { b } from "../../node/b.ts";' },
+      { "src/discovery/a.ts": 'import { b } from "../transport/b.ts";' },
+    ],
+  },
+  {
+    title: "src/raft and src/base do not use the runtime",
+    check: forEachFile(/^src\/(raft|base)\/.*\.ts$/, (text) =>
+      findAll(stripCommentsAndStrings(text), RUNTIME_USE),
+    ),
+    invalid: [
+      { "src/raft/a.ts": "const now = Date.now();" },
+      { "src/raft/a.ts": "const t = setTimeout(f, 1);" },
+      { "src/base/a.ts": "const b = Buffer.alloc(1);" },
+      { "src/base/a.ts": 'import { crc32 } from "node:zlib";' },
+      { "src/raft/a.ts": "const r = Math.random();" },
+    ],
+    valid: [
+      { "src/raft/a.ts": "// A comment may mention Date.now().\nconst process1 = 1;" },
+      { "src/node/a.ts": "const b = Buffer.alloc(1);" },
+    ],
+  },
+  {
+    title: "code that the simulator runs uses no function that Node 20 lacks",
+    check: forEachFile(/^src\/(?!(cli|http|bench|supervisor|os\/posix)\/).*\.ts$/, (text) =>
+      findAll(
+        stripCommentsAndStrings(text),
+        /\b(Map|Object)\.groupBy|\.withResolvers|Array\.fromAsync/g,
+      ),
+    ),
+    invalid: [{ "src/client/a.ts": "const groups = Map.groupBy(items, keyOf);" }],
+    valid: [{ "src/cli/a.ts": "const groups = Map.groupBy(items, keyOf);" }],
+  },
+];
+
+function checkImport(path: string, specifier: string): string[] {
+  const from = topFolderOf(path);
+  if (!specifier.startsWith(".")) return checkPackageImport(from, specifier);
+  if (!/\.(ts|json|md|yml)$/.test(specifier)) return [`${specifier} has no file extension`];
+  const target = join(dirname(path), specifier);
+  const to = topFolderOf(target);
+  if (from === undefined || to === from) return [];
+  if (target === "package.json" && (from === "cli" || from === "library")) return [];
+  if (to === undefined) return [`${specifier} is not in a folder of src`];
+  return ALLOWED_IMPORTS[from]?.includes(to) ? [] : [`${from} must not import ${specifier}`];
+}
+
+function checkPackageImport(from: string | undefined, specifier: string): string[] {
+  if (/^(node|bun):/.test(specifier)) return [];
+  // msgpackr's decoder is pure, and only sees bytes that src/base has already validated.
+  if (from === "base" && specifier === "msgpackr/unpack") return [];
+  return from === "raft" || from === "base" ? [`${from} must not import ${specifier}`] : [];
+}
+
+function topFolderOf(path: string): string | undefined {
+  return /^src\/(\w+)\//.exec(path)?.[1];
+}
