@@ -96,10 +96,10 @@ export class LibraryLoad {
    * @throws Unless every acknowledged entry is in the log exactly once, intact and at its index.
    */
   async verify(): Promise<number> {
-    const { tracker: written } = this.#load;
-    const from = written.span?.firstIndex ?? 1;
+    const { tracker } = this.#load;
+    const from = tracker.span?.firstIndex ?? 1;
     const log = this.#reader.log({ from, timeoutMs: READ_TIMEOUT_MS });
-    const { verified, problems, problemCount } = await written.verify(log);
+    const { verified, problems, problemCount } = await tracker.verify(log);
     if (problemCount > 0)
       throw new Error(`verification failed (problems: ${problemCount}): ${problems.join(" ")}`);
     if (verified !== this.count)
