@@ -6,6 +6,7 @@ import type { RaftClient } from "../client/client.ts";
 import { entryJson } from "../client/json.ts";
 import type { LogOptions } from "../client/options.ts";
 import type { LogEntry } from "../client/types.ts";
+import { MAX_INDEX } from "./query.ts";
 
 /** The maximum size of a page. A page that holds a single entry may exceed `bytes`. */
 export interface PageLimits {
@@ -71,7 +72,7 @@ export async function readPage(
   signal: AbortSignal,
   limits = RESPONSE_PAGE_LIMITS,
 ): Promise<EncodedPage> {
-  const to = from === undefined ? Infinity : from + limits.entries - 1;
+  const to = from === undefined ? Infinity : Math.min(from + limits.entries - 1, MAX_INDEX);
   return encodePage(await readBatch(client, { from, to, signal }, limits), limits);
 }
 
