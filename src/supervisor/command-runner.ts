@@ -31,6 +31,8 @@ import type {
   RunResult,
 } from "./types.ts";
 import {
+  decodeMessage,
+  encodeMessage,
   type MessageFromWatchdog,
   KILL_INTERVAL_MS,
   type MessageToWatchdog,
@@ -155,7 +157,7 @@ class WatchdogProcess {
       serialization: "advanced",
       env,
     });
-    this.#child.on("message", (message: MessageFromWatchdog) => this.#handleMessage(message));
+    this.#child.on("message", (encoded) => this.#handleMessage(decodeMessage(encoded)));
     this.#child.on("error", (error) => void this.#handleExit(error.message));
     this.#child.on("exit", (code, signal) => void this.#handleExit(signal ?? `exit code ${code}`));
   }
@@ -193,7 +195,7 @@ class WatchdogProcess {
 
   #send(message: MessageToWatchdog): void {
     if (this.#queue !== null) this.#queue.push(message);
-    else if (this.isConnected) this.#child.send(message, () => undefined);
+    else if (this.isConnected) this.#child.send(encodeMessage(message), () => undefined);
   }
 
   #handleMessage(message: MessageFromWatchdog): void {

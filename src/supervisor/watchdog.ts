@@ -27,6 +27,8 @@ import { killWhenThisProcessDies, spawnCommand } from "../os/posix/spawn.ts";
 import { LeaseDeadlines } from "./lease-deadlines.ts";
 import type { RunResult } from "./types.ts";
 import {
+  decodeMessage,
+  encodeMessage,
   KILL_INTERVAL_MS,
   type MessageFromWatchdog,
   type MessageToWatchdog,
@@ -55,7 +57,8 @@ export async function runWatchdog(clock: Clock): Promise<void> {
 
   let run: SupervisedRun | undefined;
   process.on("SIGCHLD", () => run?.reap());
-  process.on("message", (message: MessageToWatchdog) => {
+  process.on("message", (encoded) => {
+    const message = decodeMessage<MessageToWatchdog>(encoded);
     if (message.type === "run") run = new SupervisedRun(message, clock, receivedSignals);
     else run?.handleMessage(message);
   });
@@ -66,7 +69,7 @@ export async function runWatchdog(clock: Clock): Promise<void> {
 }
 
 function send(message: MessageFromWatchdog): void {
-  if (process.connected) process.send?.(message, () => undefined);
+  if (process.connected) process.send?.(encodeMessage(message), () => undefined);
 }
 
 /**
