@@ -12,18 +12,16 @@
 
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
-import { DecodeError, toJsonValue } from "../../base/schema.ts";
 import type { ClusterId, NodeId } from "../../base/types.ts";
 import type { NodeSnapshot, SnapshotKind } from "../../http/parent-node.ts";
 import type { RunningNode } from "../../node/types.ts";
 import { sleep } from "../../os/clock.ts";
 import { dieWithParent } from "../../os/posix/process-tree.ts";
-import { type RejectionCode, rejectionCode } from "../../protocol/responses.ts";
-import { nodeReport } from "../../protocol/status-report.ts";
 import { LOOPBACK_VARIABLE } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
 import type { LogLevel } from "../output/log-events.ts";
 import { type Logger, type LogRecord, parseChildLine } from "../output/logger.ts";
+import { decodeSnapshot, encodeSnapshot } from "./snapshot-json.ts";
 
 /** The environment variable in which the gateway process receives its `ParentInfo` as JSON. */
 const PARENT_VARIABLE = "RAFT_GATEWAY_OF";
@@ -244,36 +242,4 @@ export function connectToParent({ machine, terminal }: CommandContext): ParentLi
       return pending.get(kind)!.promise;
     },
   };
-}
-
-/** Encodes a snapshot as one line of JSON. All keys in it are frozen, because the child process may
- *  be of a later release than its parent. */
-function encodeSnapshot(snapshot: NodeSnapshot): string {
-  const report = toJsonValue(nodeReport, snapshot.report);
-  const toJsonCode = (code: string) => toJsonValue(rejectionCode, code as RejectionCode);
-  return JSON.stringify({ ...mapRejectionCodes(snapshot, toJsonCode), report });
-}
-
-/** Decodes a line from `encodeSnapshot`. Returns null if its status report is invalid. */
-function decodeSnapshot(line: string): NodeSnapshot | null {
-  const parsed = JSON.parse(line) as Omit<NodeSnapshot, "report"> & { readonly report: unknown };
-  const report = nodeReport.read(parsed.report);
-  if (report instanceof DecodeError) return null;
-  return mapRejectionCodes({ ...parsed, report }, (code) => rejectionCode.read(code));
-}
-
-/**
- * Converts the keys of the snapshot's counters of rejected appends. Drops a counter if `convert`
- * does not return a string for its key.
- */
-function mapRejectionCodes(
-  snapshot: NodeSnapshot,
-  convert: (code: string) => unknown,
-): NodeSnapshot {
-  const { metrics } = snapshot;
-  if (metrics === undefined) return snapshot;
-  const counters = Object.entries(metrics.rejectedAppends)
-    .map(([code, count]) => [convert(code), count])
-    .filter(([code]) => typeof code === "string");
-  return { ...snapshot, metrics: { ...metrics, rejectedAppends: Object.fromEntries(counters) } };
 }
