@@ -74,7 +74,7 @@ describe("the advice that client commands print", () => {
     );
   });
 
-  it("suggests a new key to separate two unauthenticated clusters with the same name", async () => {
+  it("suggests creating a key to separate two clusters that have the same name and no key", async () => {
     const fixture = createFixture();
     const key = await createKeyFile(fixture, "own");
     await fixture.up(1, "--size", "1").ready();
@@ -113,13 +113,13 @@ describe("the advice that client commands print", () => {
     for (const flags of [shared, separate]) await fixture.mustRun(["send", "x", ...flags]);
   });
 
-  it("names the initial members that the bootstrap is waiting for", async () => {
+  it("names the members that must still start before a new cluster can be bootstrapped", async () => {
     const fixture = createFixture();
     await fixture.up(1).waitForLine(/waiting for nodes 2 and 3/);
     await expectAdvice(fixture, /Waiting for nodes 2 and 3 to start\.\n.*\n.*\n +\S+ up --id 2 /);
   });
 
-  it("shows the --size of each node if the nodes disagree on the initial members", async () => {
+  it("shows each node's --size option if the nodes of a new cluster were started with different sizes", async () => {
     const fixture = createFixture();
     const nodes = [fixture.up(1), fixture.up(2, "--size", "5")];
     const advice =

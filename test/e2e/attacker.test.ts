@@ -40,7 +40,7 @@ async function startVictimCluster(): Promise<{
 }
 
 describe("an attacker on the network", () => {
-  it("can relay the handshake between two nodes, but does not receive their data", async () => {
+  it("receives no data by relaying the connection handshake between two nodes", async () => {
     const { fixture, client, ports } = await startVictimCluster();
     const before = await fixture.leader();
     const relayedDataCounts: number[] = [];
@@ -57,7 +57,7 @@ describe("an attacker on the network", () => {
     expect(await fixture.leader()).toEqual(before);
   });
 
-  it("cannot amplify traffic by replaying captured datagrams or forging beacons", async () => {
+  it("cannot use the nodes for traffic amplification by replaying datagrams or forging discovery responses", async () => {
     const { ports } = await startVictimCluster();
     const relay = await Relay.between(ports[1], ports[0]);
     await until(

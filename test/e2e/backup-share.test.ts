@@ -40,7 +40,7 @@ describe.skipIf(!canTrace)("raft backup on a network share", () => {
   afterAll(() => fixture.end());
 
   it.each(["EINVAL", "EOPNOTSUPP"])(
-    "succeeds if every optional system call fails with %s",
+    "succeeds if the share rejects optional system calls such as fsync and flock (error %s)",
     async (code) => {
       const share = newShare();
       const calls = "fsync,fdatasync,fallocate,flock,ftruncate,fchmod,fchmodat,linkat,symlinkat";
@@ -85,17 +85,20 @@ describe.skipIf(!canTrace)("raft backup on a network share", () => {
     ["EIO", 7],
     ["ENOSPC", 4],
     ["ESTALE", 4],
-  ])("fails and leaves no file if a sync fails with %s", async (error, code) => {
-    const share = newShare();
-    const result = await fixture.run(
-      ["backup", share],
-      withFailingSyscalls({ fdatasync: `error=${error}` }),
-    );
-    expect(result).toMatchObject({ code, stderr: expect.stringContaining(error) });
-    expect(readdirSync(share)).toEqual([]);
-  });
+  ])(
+    "fails and leaves no partial file if syncing the backup fails (error %s)",
+    async (error, code) => {
+      const share = newShare();
+      const result = await fixture.run(
+        ["backup", share],
+        withFailingSyscalls({ fdatasync: `error=${error}` }),
+      );
+      expect(result).toMatchObject({ code, stderr: expect.stringContaining(error) });
+      expect(readdirSync(share)).toEqual([]);
+    },
+  );
 
-  it("still rejects a file system without directory sync as a node's data directory", async () => {
+  it("tolerates a failing directory fsync, whereas raft up and raft restore reject such a data directory", async () => {
     const [backup, share] = [newShare(), newShare()];
     const options = withFailingSyscalls({ fsync: "error=EINVAL" }, share);
     const nodeFlags = ["--id", "1", "--cluster", "strict", "--data-dir", share];

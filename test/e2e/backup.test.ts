@@ -88,7 +88,7 @@ describe("raft backup and raft restore", () => {
     expect(await fixture.run(readAfterCorruption)).toMatchObject({ code: 7, stdout: rest, stderr });
   });
 
-  it("restores a backup as a new cluster that skips ahead in index and accepts new members", async () => {
+  it("restores a backup as a new cluster that continues at a much higher log index and accepts new members", async () => {
     const fixture = await startCluster(1);
     await fixture.mustRun(["send", "one", "two"]);
     const directory = join(fixture.directory, "backup");
@@ -116,7 +116,7 @@ describe("raft backup and raft restore", () => {
     expect(await fixture.mustRun(["log", "-n", "2", "--raw"])).toBe("two\nthree\n");
   });
 
-  it("preserves consumer offsets, locks and completed jobs in the backup of a trimmed log", async () => {
+  it("preserves consumer offsets, locks and finished run-once jobs, even if their log entries were trimmed", async () => {
     const fixture = await startCluster(1);
     const client = await fixture.client();
     const options = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 600_000 };

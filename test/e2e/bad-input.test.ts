@@ -48,7 +48,7 @@ describe("an invalid command line", () => {
     ["retention 30GB 20GB", /"30GB 20GB": specify a size, an age, one of each, or "unlimited"/],
     ["retention all", /"all".* or "unlimited"/],
     ["trim", /--before INDEX is required/],
-  ])("exits with code 2 and a clear message for raft %s", async (commandLine, message) => {
+  ])("exits with code 2 and a clear error message: raft %s", async (commandLine, message) => {
     await expectFailure(createFixture(), commandLine.split(" "), 2, message);
   });
 
@@ -67,7 +67,7 @@ describe("an invalid command line", () => {
   });
 });
 
-describe("key files", () => {
+describe("a command that uses a key file", () => {
   /** Returns a new fixture, a path for a key file in its directory, and the flag for that path. */
   function createKeyFixture() {
     const fixture = createFixture();
@@ -79,11 +79,14 @@ describe("key files", () => {
     ["does not exist", () => {}, /key file \S+raft\.key does not exist/],
     ["cannot be read", (path) => mkdirSync(path), /cannot read the key file/],
     ["contains no key", (path) => writeFileSync(path, "hunter2\n", { mode: 0o600 }), /raft\.key: /],
-  ])("exits with code 2 and a clear message if the key file %s", async (_, prepare, message) => {
-    const { fixture, path, keyFlag } = createKeyFixture();
-    prepare(path);
-    await expectFailure(fixture, ["up", "--id", "1", ...keyFlag], 2, message);
-  });
+  ])(
+    "exits with code 2 and a clear message if the key file is unusable (the file %s)",
+    async (_, prepare, message) => {
+      const { fixture, path, keyFlag } = createKeyFixture();
+      prepare(path);
+      await expectFailure(fixture, ["up", "--id", "1", ...keyFlag], 2, message);
+    },
+  );
 
   it("refuses to overwrite a key file, or to use one that all users can read", async () => {
     const { fixture, path, keyFlag } = createKeyFixture();
@@ -100,7 +103,7 @@ describe("key files", () => {
       await expectFailure(fixture, [...command, ...keyFlag], 8, message);
   });
 
-  it("allows appends and reads with a client key, but rejects administrative commands", async () => {
+  it("can append and read with the restricted client key, but cannot administer the cluster", async () => {
     const { fixture, keyFlag } = createKeyFixture();
     await fixture.mustRun(["key", "new", "--cluster", fixture.cluster, ...keyFlag]);
     const clientKeyFlag = [
@@ -143,8 +146,8 @@ describe("key files", () => {
   });
 });
 
-describe("connection and port errors", () => {
-  it("reports which side is newer if two executables use different wire protocol versions", async () => {
+describe("the raft executable", () => {
+  it("reports which node is newer if two nodes use different wire protocol versions", async () => {
     const fixture = createFixture();
     const newWire = ["src/transport/datagram.ts", /(WIRE_VERSION = )\d+/, "$19"] as const;
     const newer = createFixture({
@@ -176,7 +179,7 @@ describe("connection and port errors", () => {
     );
   });
 
-  it("exits with code 8 if the given --port is in use, but starts without --port", async () => {
+  it("exits with code 8 if the port given to raft up --port is in use", async () => {
     const socket = await boundSocket();
     onTestFinished(() => void socket.close());
     const { port } = socket.address();
@@ -189,7 +192,7 @@ describe("connection and port errors", () => {
   });
 });
 
-describe("commands on a single-node cluster", () => {
+describe("a command on a single-node cluster", () => {
   let fixture: ProcessFixture;
   beforeAll(async () => {
     fixture = new ProcessFixture();
@@ -197,12 +200,12 @@ describe("commands on a single-node cluster", () => {
   });
   afterAll(() => fixture.end());
 
-  it("reports that the target of a leadership transfer is already the leader", async () => {
+  it("reports that the node is already the leader if asked to transfer leadership to it", async () => {
     const { code, stderr } = await fixture.run(["transfer-leader", "1"]);
     expect([code, stderr]).toEqual([0, "Node 1 is already the leader.\n"]);
   });
 
-  it("rejects an unknown node ID in every command that takes a node ID", async () => {
+  it("fails with a clear error if it is given an unknown node ID", async () => {
     const cases: [string, number, RegExp][] = [
       ["stop 9", 8, /node 9 is not a member .*\(member IDs: 1\)/],
       ["log --node 9", 8, /node 9 is not a member .*\(member IDs: 1\)/],
@@ -220,7 +223,7 @@ describe("commands on a single-node cluster", () => {
     );
   });
 
-  it("appends a 1 MiB input line, and stops with an error at a line one byte longer", async () => {
+  it("appends an input line of exactly 1 MiB, but fails at a line that is one byte longer", async () => {
     const entry = "y".repeat(MAX_ENTRY_BYTES);
     const stdin = `${entry}\n${entry}z\nafter\n`;
     const stderr = await expectFailure(
@@ -236,7 +239,7 @@ describe("commands on a single-node cluster", () => {
     expect(await fixture.mustRun(["log", "--raw", "-n", "1"])).toBe(`${entry}\n`);
   });
 
-  it("returns a binary entry unchanged or as base64, and escapes it in text output", async () => {
+  it("prints a binary entry unchanged with --raw, as base64 with --json, and escaped by default", async () => {
     const bytes = Uint8Array.from({ length: 256 }, (_, byte) => byte).filter((byte) => byte !== 10);
     await fixture.mustRun(["send", "-"], { stdin: bytes });
     const [logged] = parseLog(await fixture.mustRun(["log", "--json", "-n", "1"]));
@@ -249,7 +252,7 @@ describe("commands on a single-node cluster", () => {
 });
 
 describe("cluster bootstrap", () => {
-  it("rejects appends with exit code 4 and names the missing nodes before the bootstrap", async () => {
+  it("must finish before raft send works, so an earlier send fails and names the missing nodes", async () => {
     const fixture = createFixture();
     await fixture.up(1).waitForLine(/waiting for nodes 2 and 3/);
     await expectFailure(
@@ -263,7 +266,7 @@ describe("cluster bootstrap", () => {
     expect(status.stdout).toMatch(/not bootstrapped: .*\n.*\n\nWaiting for nodes 2 and 3/);
   });
 
-  it("ignores a different --size after the bootstrap, and logs one line about it", async () => {
+  it("fixes the cluster size, so a node restarted with a different --size ignores the option and logs one line", async () => {
     const fixture = await startCluster(1);
     expect(await fixture.node(1).stop()).toBe(0);
     const restarted = fixture.up(1, "--size", "3");

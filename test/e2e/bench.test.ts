@@ -54,7 +54,7 @@ describe.skipIf(skipReason !== null)("npm run bench", () => {
     expect(readdirSync(directory)).toEqual([]);
   });
 
-  it("prints the ratio to a second executable given with --before", async () => {
+  it("prints the throughput relative to a baseline executable given with --before", async () => {
     const { running } = startBenchmark("--seconds", "0.3", "--before", executable);
     expect((await running.exited).code, running.lines.join("\n")).toBe(0);
     const row = running.stdoutLines.find((line) => line.startsWith("closed-64")) ?? "";

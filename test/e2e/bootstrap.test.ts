@@ -49,8 +49,8 @@ describe("cluster bootstrap", () => {
   });
 });
 
-describe("raft up --local", () => {
-  it("is found by a client without --cluster, which suggests it again once the nodes stop", async () => {
+describe("raft up --local (several nodes on one machine)", () => {
+  it("starts a cluster that clients find without --cluster, and is the command they suggest after the cluster stops", async () => {
     const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
     const early = fixture.start(["leader", "--wait"]);
     const up = fixture.start(["up", "--local", "3"]);
@@ -68,7 +68,7 @@ describe("raft up --local", () => {
     );
   });
 
-  it("stops its nodes when it is killed, and starts only the nodes that are not running", async () => {
+  it("stops its nodes when it is killed, and starts no duplicates if the nodes are already running", async () => {
     const fixture = createFixture();
     const up = fixture.start(["up", "--local", "4"]);
     await up.ready();
@@ -85,7 +85,7 @@ describe("raft up --local", () => {
 });
 
 describe("raft members add and remove", () => {
-  it("adds a waiting node as a voter and removes it again, and the node logs each change", async () => {
+  it("adds a running non-member as a voter and removes it again, and that node logs both changes", async () => {
     const fixture = createFixture();
     const newNode = fixture.up(17);
     for (const id of [1, 2, 3])

@@ -13,7 +13,7 @@ import { SIMILAR_NAMES } from "../support/similar-names.ts";
 
 const timeoutMs = 30_000;
 
-describe("boundary cases on a real cluster", () => {
+describe("a real cluster at its limits", () => {
   it("replicates appends that are exactly at each size limit, and rejects larger ones", async () => {
     const fixture = await startCluster(2);
     const client = await fixture.client({ timeoutMs });
@@ -40,7 +40,7 @@ describe("boundary cases on a real cluster", () => {
     }
   });
 
-  it("distinguishes similar lock names and request IDs, also after a restart", async () => {
+  it("treats lock names and request IDs that look alike as distinct, even after a restart", async () => {
     const fixture = await startCluster(1);
     const client = await fixture.client({ timeoutMs });
     const leaseOptions = { userHost: "ana@lab-07", ttlMs: 600_000 };

@@ -55,11 +55,14 @@ describe("the build script", () => {
       `import { existsSync } from "node:fs"; console.log(existsSync("${name}") ? "yes" : "no");`,
       new RegExp(`must not trust.*${name}`),
     ]),
-  ] as [string, string, RegExp][])("rejects a program that %s", (_, program, message) => {
-    const result = createBuilder()(program);
-    expect(result).toMatchObject({ code: 1, hasExecutable: false });
-    expect(result.output).toMatch(message);
-  });
+  ] as [string, string, RegExp][])(
+    "fails and leaves no executable for a faulty program (one that %s)",
+    (_, program, message) => {
+      const result = createBuilder()(program);
+      expect(result).toMatchObject({ code: 1, hasExecutable: false });
+      expect(result.output).toMatch(message);
+    },
+  );
 });
 
 describe("wrapComments", () => {
@@ -96,7 +99,7 @@ function macExecutable(): Uint8Array {
 }
 
 describe("signMacExecutable", () => {
-  it("writes a signature with the correct hash of every page", () => {
+  it("writes a macOS code signature with the correct hash of every page of the executable", () => {
     const signed = signMacExecutable(macExecutable());
     const view = new DataView(signed.buffer);
     const signature = view.getUint32(176 + 8, true);

@@ -34,29 +34,33 @@ async function expectNoViolation(name: string, target: number, seconds = Infinit
   expect(result.summary).toMatch(/\d/);
 }
 
-describe.concurrent("short runs of the chaos campaigns", () => {
+describe.concurrent("a short chaos test on real processes", () => {
   it.each([
     ["kill", 5],
     ["linearizable", 400],
     ["pause", 1],
     ["power-cuts", 3],
     ["disk-faults", 3],
-  ])("finds no violation in the %s campaign", (name, target) => expectNoViolation(name, target));
+  ])("finds no violation of the cluster's guarantees (campaign: %s)", (name, target) =>
+    expectNoViolation(name, target),
+  );
 
   it.each(["wiped disk", "wiped during bootstrap"])(
-    'recovers from the identity fault "%s"',
+    "shows that the cluster recovers after a node's data is deleted (scenario: %s)",
     (kind) => runScenario(kind, 7),
   );
 });
 
 // These campaigns measure time, so they must not run concurrently.
-describe("short runs of the timing-sensitive chaos campaigns", () => {
-  it("finds no violation in the failover campaign", () => expectNoViolation("failover", 2));
+describe("a short chaos test that measures time", () => {
+  it("finds no violation of the cluster's guarantees during leader failover", () =>
+    expectNoViolation("failover", 2));
 
-  it("finds no violation in the packet loss campaign", () => expectNoViolation("loss", 1, 0.2));
+  it("finds no violation of the cluster's guarantees under packet loss", () =>
+    expectNoViolation("loss", 1, 0.2));
 
   it.skipIf(noLanReason !== null)(
-    "finds no violation in one topology of the partial connectivity campaign",
+    "finds no violation of the cluster's guarantees if only some nodes can reach each other",
     async () => {
       const lan = await startLanCluster(3);
       onTestFinished(() => lan.end());
@@ -70,9 +74,9 @@ const SECTOR_COUNT = 2_000;
 const noLoopDisk = loopDiskSkipReason(tmpdir());
 if (noLoopDisk !== null) console.warn(`skipped: simulated power cuts (${noLoopDisk})`);
 
-describe("LoopDisk", () => {
+describe("LoopDisk (a loop device that simulates power cuts)", () => {
   it.skipIf(noLoopDisk !== null)(
-    "keeps synced data, fails further writes and loses unsynced sectors after a power cut",
+    "keeps synced data and loses unsynced data after a power cut",
     async () => {
       const disk = LoopDisk.create(temporaryDirectory("loop"), 16);
       onTestFinished(() => disk.removeSync());
@@ -117,7 +121,7 @@ describe("LoopDisk", () => {
 });
 
 describe("RunningProcess", () => {
-  it("reports an exit as unexpected unless stop or kill caused it", async () => {
+  it("reports a child process's exit as unexpected unless the test called stop() or kill()", async () => {
     const fixture = await startCluster(3);
     await fixture.node(1).kill();
     expect(await fixture.node(2).stop()).toBe(0);

@@ -42,7 +42,7 @@ async function runScript(...args: string[]) {
   return { code, out: running.stdoutLines.join("\n"), errors: running.stderrLines };
 }
 
-describe("the command lines of the chaos, simulator and mutation scripts", () => {
+describe("a chaos, simulator or mutation test script", () => {
   it.each([
     [[CHAOS_SCRIPT, "--seconds", "x"], "--seconds x: expected a number above 0"],
     [[CHAOS_SCRIPT, "--bogus"], "Unknown option '--bogus'"],
@@ -53,13 +53,13 @@ describe("the command lines of the chaos, simulator and mutation scripts", () =>
       "--only comit-older-term: unknown name; did you mean commit-older-term?",
     ],
     [[CHECK_HISTORY_SCRIPT, "no/such"], "no/such: no such file"],
-  ])("exits with code 2 and a clear message for %j", async (args, message) => {
+  ])("exits with code 2 and a clear message for invalid arguments: %j", async (args, message) => {
     const errors = [message, "Use --help to list the options."];
     expect(await runScript(...args)).toEqual({ code: 2, out: "", errors });
   });
 });
 
-describe("the chaos runner", () => {
+describe("the chaos test runner", () => {
   it("lists every campaign and every option in --help", async () => {
     const { code, out } = await runScript(CHAOS_SCRIPT, "--help");
     expect(code).toBe(0);
@@ -92,7 +92,7 @@ describe("the chaos runner", () => {
     expect(readdirSync(directory)).toEqual([]);
   });
 
-  it("divides 60 minutes among the campaigns of each parallel group", () => {
+  it("plans 60 minutes in total for each group of test campaigns that runs in parallel", () => {
     const sums = PARALLEL_GROUPS.map((list) =>
       [...SERIAL_CAMPAIGNS, ...list].reduce((sum, { minutes }) => sum + minutes, 0),
     );
@@ -113,14 +113,17 @@ describe("the chaos runner", () => {
     ["passed so far", { completed: 1 }, 2],
     ["too slow", { completed: 1, isTooSlow: true, failures: ["slow"] }],
     ["FAILED", { completed: 1, isTooSlow: true, failures: ["slow"], failed: 1 }],
-  ])('gives the verdict "%s" to the result %j', (verdict, changes, target = 1) => {
-    const result = { failed: 0, summary: "", failures: [], ...changes };
-    const run = { campaign: CAMPAIGNS[0]!, seconds: 1, elapsedSeconds: 1, seed: 1 };
-    expect(verdictOf({ ...run, target, result })).toBe(verdict);
-  });
+  ])(
+    'derives a campaign\'s verdict from its result (verdict "%s" for %j)',
+    (verdict, changes, target = 1) => {
+      const result = { failed: 0, summary: "", failures: [], ...changes };
+      const run = { campaign: CAMPAIGNS[0]!, seconds: 1, elapsedSeconds: 1, seed: 1 };
+      expect(verdictOf({ ...run, target, result })).toBe(verdict);
+    },
+  );
 });
 
-describe("the scoreboard", () => {
+describe("the scoreboard (the Markdown report of the chaos tests)", () => {
   const runOf = (index: number, failures: readonly string[]): CampaignRun => {
     const result = {
       completed: 100,
@@ -138,16 +141,19 @@ describe("the scoreboard", () => {
     };
   };
 
-  it.each([0, 1])("replaces only the row and section of campaign %i when it is rerun", (index) => {
-    const page = (runs: readonly CampaignRun[]) =>
-      renderScoreboard({ commit: "a", minutes: 1, runs });
-    const failed = page([0, 1].map((row) => runOf(row, row === index ? ["lost entry 7"] : [])));
-    expect(failed).toContain("lost entry 7");
-    const updated = updateScoreboard(failed, [runOf(index, [])], "b");
-    const note = "- **Commit:** b (this campaign was rerun separately).\n";
-    expect(updated).toContain(note);
-    expect(updated.replace(note, "")).toBe(page([runOf(0, []), runOf(1, [])]));
-  });
+  it.each([0, 1])(
+    "updates only the results of the campaign that was rerun (campaign %i)",
+    (index) => {
+      const page = (runs: readonly CampaignRun[]) =>
+        renderScoreboard({ commit: "a", minutes: 1, runs });
+      const failed = page([0, 1].map((row) => runOf(row, row === index ? ["lost entry 7"] : [])));
+      expect(failed).toContain("lost entry 7");
+      const updated = updateScoreboard(failed, [runOf(index, [])], "b");
+      const note = "- **Commit:** b (this campaign was rerun separately).\n";
+      expect(updated).toContain(note);
+      expect(updated.replace(note, "")).toBe(page([runOf(0, []), runOf(1, [])]));
+    },
+  );
 
   it("has a section with the current description of every campaign", () => {
     const page = readFileSync(join(root, "test/SCOREBOARD.md"), "utf8");
@@ -173,7 +179,7 @@ describe("the simulator script", () => {
   });
 });
 
-describe("check-history", () => {
+describe("the check-history script (a linearizability checker)", () => {
   /** The lines of the example history in the simulator's README. */
   const exampleHistory = readFileSync(join(root, "test/support/simulator/README.md"), "utf8").match(
     /(?<=^ {4}){"kind":.*$/gm,

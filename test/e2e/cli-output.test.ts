@@ -52,7 +52,7 @@ async function waitForStatus(fixture: ProcessFixture, verdict: RegExp): Promise<
 }
 
 describe("the output of raft up", () => {
-  it("logs the missing nodes, each connection, the bootstrap and the next steps", async () => {
+  it("reports each step of a bootstrap, from waiting for the other nodes to being ready", async () => {
     const fixture = createFixture();
     const firstNode = fixture.up(1);
     await expectLines(firstNode, fixture, [
@@ -113,7 +113,7 @@ describe("the output of raft up", () => {
     );
   });
 
-  it("logs a failed node, its return, a new leader and the loss of the quorum", async () => {
+  it("reports when a node fails or returns, when a new leader is elected, and when the quorum is lost", async () => {
     const fixture = await startCluster(3);
     await fixture.mustRun(["send", "one"]);
     const { id: leader, term } = await fixture.leader();
@@ -163,7 +163,7 @@ describe("the output of raft up", () => {
 });
 
 describe("the output of raft status", () => {
-  it("describes an unreachable, unbootstrapped, healthy, degraded and leaderless cluster", async () => {
+  it("describes each state of a cluster: unreachable, not bootstrapped, healthy, degraded and without a leader", async () => {
     const fixture = createFixture();
     const unreachable = await expectFailure(
       fixture,
@@ -258,7 +258,7 @@ describe("the output of raft status", () => {
 });
 
 describe("the output of raft send", () => {
-  it("prints the index of each entry, and reports an entry that was already committed", async () => {
+  it("shows the index of each entry, and says so if a retried entry was already committed", async () => {
     const fixture = await startCluster(3);
     const send = async (...args: string[]) =>
       normalizeOutput((await fixture.mustRun(["send", ...args])).replaceAll("\n", "|"), fixture);

@@ -47,7 +47,7 @@ function setClock(fixture: ProcessFixture, id: number, hours: number): void {
 
 describe("a cluster with wrong wall clocks", () => {
   it.skipIf(library === null)(
-    "bootstraps, appends, changes leaders and restarts while the clocks differ and jump",
+    "keeps working while the nodes' clocks differ by decades and jump by hours",
     async () => {
       // Simulate a machine without a clock battery, a correct clock, and a mistyped year.
       const hours = [-56, 0, 99].map((years) => years * HOURS_PER_YEAR);

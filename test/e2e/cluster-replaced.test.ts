@@ -9,8 +9,8 @@ import { startCluster, executable, until, createFixture } from "../support/e2e/c
 
 const REPLACED = /has been replaced by a new cluster with the same name/;
 
-describe("replacing a cluster by a restore or a recovery", () => {
-  it("ends every long-running command with an error after a restore", async () => {
+describe("replacing a cluster with a restored or recovered one", () => {
+  it("makes long-running clients of the old cluster, such as raft log --follow, exit with an error", async () => {
     const fixture = await startCluster(1);
     const backup = join(fixture.directory, "backup");
     await fixture.mustRun(["send", "kept"]);
@@ -44,7 +44,7 @@ describe("replacing a cluster by a restore or a recovery", () => {
     expect(sender.lines.join("\n")).toContain("may lack any line, even an acknowledged one");
   });
 
-  it("warns against blindly retrying an append that was pending in the old cluster", async () => {
+  it("makes a pending raft send fail, with advice to check the new cluster before retrying", async () => {
     const fixture = await startCluster(2, "--election-timeout", "3s");
     const backup = join(fixture.directory, "backup");
     await fixture.mustRun(["backup", backup]);
@@ -86,7 +86,7 @@ describe("replacing a cluster by a restore or a recovery", () => {
     expect(await fixture.mustRun(["log", "--raw"])).toBe("");
   });
 
-  it("does not apply the cluster ID of a lock to commands for a cluster with another name", async () => {
+  it("is not falsely reported when a command under raft lock writes to an unrelated cluster with another name", async () => {
     const fixture = await startCluster(1);
     const other = createFixture({ sameNetworkAs: fixture });
     await other.bootstrap(1);
@@ -98,7 +98,7 @@ describe("replacing a cluster by a restore or a recovery", () => {
     expect(await other.mustRun(["log", "--raw"])).toBe("flag\nvariable\nnested\n");
   });
 
-  it("fails the calls of a client that connected before the old cluster was bootstrapped", async () => {
+  it("makes an existing client's calls fail, even if that client connected before the old cluster was bootstrapped", async () => {
     const fixture = createFixture();
     fixture.up(1, "--size", "2");
     const client = await fixture.client({ timeoutMs: 20_000 });
@@ -123,7 +123,7 @@ describe("replacing a cluster by a restore or a recovery", () => {
     expect(await fixture.mustRun(["log", "--raw"])).toBe("before\n");
   });
 
-  it("skips the index gap of a restored cluster when counting and reading entries", async () => {
+  it("makes the log index jump ahead, and readers and consumer lag counts skip the unused indexes", async () => {
     const fixture = await startCluster(1);
     const backup = join(fixture.directory, "backup");
     await fixture.mustRun(["send", "one", "two"]);

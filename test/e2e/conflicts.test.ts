@@ -47,7 +47,7 @@ describe("raft up with a conflicting node ID or data directory", () => {
     expect(message).not.toMatch(/elsewhere/);
   });
 
-  it("names the process or cluster that owns a data directory, and protects its data", async () => {
+  it("names the process or cluster that already owns the data directory, and leaves the data intact", async () => {
     const fixture = await startCluster(1);
     const failureOf = async (...args: string[]) =>
       normalizeOutput(await expectFailure(fixture, args, 8, String(fixture.node(1).pid)), fixture);
@@ -74,19 +74,22 @@ describe("raft up with a conflicting node ID or data directory", () => {
     ["/proc/raft", /\/proc\/raft/],
     ["taken", /^error: cannot use .*\/taken.* is a file, not a directory\n.* --data-dir DIR\.\n$/],
     ["taken/1", /^error: cannot use .*\/taken.* is a file, not a directory\n.* --data-dir DIR/],
-  ])("reports that the data directory %s cannot be created", async (directory, message) => {
-    const fixture = createFixture();
-    const file = join(fixture.directory, "work", "taken");
-    writeFileSync(file, "precious");
-    for (const flags of [[], ["-d"]])
-      await expectFailure(
-        fixture,
-        ["up", "--id", "1", "--data-dir", directory, ...flags],
-        8,
-        message,
-      );
-    expect(readFileSync(file, "utf8")).toBe("precious");
-  });
+  ])(
+    "fails with a clear error if the data directory cannot be created (path: %s)",
+    async (directory, message) => {
+      const fixture = createFixture();
+      const file = join(fixture.directory, "work", "taken");
+      writeFileSync(file, "precious");
+      for (const flags of [[], ["-d"]])
+        await expectFailure(
+          fixture,
+          ["up", "--id", "1", "--data-dir", directory, ...flags],
+          8,
+          message,
+        );
+      expect(readFileSync(file, "utf8")).toBe("precious");
+    },
+  );
 
   it("lets only one of four simultaneously started nodes use a data directory", async () => {
     const fixture = createFixture();

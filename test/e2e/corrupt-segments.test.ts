@@ -15,8 +15,8 @@ function corruptFirstHeader(fixture: ProcessFixture, id: number): void {
   writeFileSync(path, bytes, { flag: "r+" });
 }
 
-describe("a corrupt segment header", () => {
-  it("is repaired by a running leader, and by a follower when it starts", async () => {
+describe("a corrupt header in a log segment file", () => {
+  it("is repaired by a leader while it runs, and by a follower at startup", async () => {
     const fixture = await startCluster(3);
     await fixture.mustRun(["transfer-leader", "1"]);
     await fixture.node(3).stop();
@@ -43,8 +43,8 @@ describe("a corrupt segment header", () => {
   });
 });
 
-describe("a single voter with a corrupt entry in its newest segment", () => {
-  it("suggests a working offline read, and does not claim that no entry is lost", async () => {
+describe("raft status on a single-node cluster with a corrupt log entry", () => {
+  it("suggests a working command to read the intact entries, and does not claim that nothing was lost", async () => {
     const fixture = await startCluster(1);
     for (const entry of ["first", "second", "third"]) await fixture.mustRun(["send", entry]);
     await fixture.node(1).stop();

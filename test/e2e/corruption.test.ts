@@ -69,8 +69,8 @@ function readLogAt(fixture: ProcessFixture, id: number): Promise<string> {
   return fixture.runUntil(["log", "--node", String(id), "--raw", "--timeout", "10s"], 0);
 }
 
-describe("a corrupt record in an old segment", () => {
-  it("is found without a client read, repaired, and reported by raft status", async () => {
+describe("a corrupt record in an old log segment", () => {
+  it("is detected and repaired even if no client reads it, and raft status reports the repair", async () => {
     const fixture = await createStoppedCluster(3, OLD_ENTRY_BYTES);
     corruptText(fixture, 2, "old 20; ");
     await expectVerifyResult(fixture, 2, 7, /repairs them from another member/);
@@ -115,7 +115,7 @@ describe("a corrupt record in an old segment", () => {
     await expectAcknowledgedEntries(fixture, writer.acknowledged);
   });
 
-  it("is repaired on each of two nodes from the other node, while the third node is down", async () => {
+  it("is repaired even if two nodes each have a different corrupt record and the third node is down", async () => {
     const fixture = await createStoppedCluster(3, OLD_ENTRY_BYTES);
     for (const id of [1, 2]) {
       expect(corruptText(fixture, id, `old ${id * 10}; `)).toBe("0000000001.log");
@@ -134,8 +134,8 @@ describe("a corrupt record in an old segment", () => {
   });
 });
 
-describe("raft recover of a corrupt log", () => {
-  it("requires --discard-corrupt, and new members can join after the suggested trim", async () => {
+describe("raft recover (which creates a new cluster from a surviving node's log)", () => {
+  it("requires --discard-corrupt for a corrupt log, and new members can join once the corrupt entries are trimmed", async () => {
     const fixture = await createStoppedCluster(3, OLD_ENTRY_BYTES);
     corruptText(fixture, 3, "old 0; ");
     const recover = ["recover", "--yes", "--data-dir", fixture.dataDirOf(3)];
@@ -157,7 +157,7 @@ describe("raft recover of a corrupt log", () => {
   });
 });
 
-describe("a corrupt last batch in the log of a stopped node", () => {
+describe("corruption in the last write to a stopped node's log", () => {
   it("is reported and repaired, not discarded as an incomplete write", async () => {
     const fixture = await createStoppedCluster(3);
     corruptText(fixture, 2, "the last");
@@ -209,7 +209,7 @@ describe("a node with a corrupt metadata file or segment header", () => {
       /corrupt data in .*0000000001\.log at byte 0: .*\n.*Nothing was changed/,
     ],
   ] as const)(
-    "exits with code 7 and leaves the file unchanged if the start of %s is corrupt",
+    "exits with code 7 and does not modify a file that it cannot repair (file: %s)",
     async (name, offset, expected) => {
       const fixture = await createStoppedCluster(1);
       const file = join(fixture.dataDirOf(1), name);

@@ -50,17 +50,20 @@ describe.skipIf(!canMount)("raft up on an unusable disk", () => {
       "nr_inodes=2",
       "the disk has no free inodes (ENOSPC)\n  Delete some unrelated files from that disk.",
     ],
-  ])("reports that the disk %s, also with -d", async (_condition, option, reason) => {
-    const { fixture, disk, dataDirFlag } = createSmallDisk(1, option);
-    if (option === "nr_inodes=0") fillDisk(disk);
-    else writeFileSync(join(disk, "filling"), "");
-    for (const flags of [[], ["-d"]])
-      expect(
-        await expectFailure(fixture, ["up", "--id", "1", ...dataDirFlag, ...flags], 8, reason),
-      ).toBe(`error: cannot use the data directory ${disk}/1: ${reason}\n`);
-  });
+  ])(
+    "fails with a clear error, in the foreground and in the background (the disk %s)",
+    async (_condition, option, reason) => {
+      const { fixture, disk, dataDirFlag } = createSmallDisk(1, option);
+      if (option === "nr_inodes=0") fillDisk(disk);
+      else writeFileSync(join(disk, "filling"), "");
+      for (const flags of [[], ["-d"]])
+        expect(
+          await expectFailure(fixture, ["up", "--id", "1", ...dataDirFlag, ...flags], 8, reason),
+        ).toBe(`error: cannot use the data directory ${disk}/1: ${reason}\n`);
+    },
+  );
 
-  it("suggests how to remount a read-only disk, whose data can still be verified", async () => {
+  it("suggests a working command to remount a read-only disk", async () => {
     const { fixture, disk, dataDirFlag } = createSmallDisk(100);
     await fixture.bootstrap(1, ...dataDirFlag);
     await fixture.node(1).stop();
@@ -81,7 +84,7 @@ describe.skipIf(!canMount)("raft up on an unusable disk", () => {
 });
 
 describe.skipIf(!canMount)("a full disk", () => {
-  it("prevents a node from starting, but its log can still be read offline and wiped", async () => {
+  it("prevents a node from starting, but not from having its log read offline or its data deleted", async () => {
     const { fixture, disk, dataDirFlag } = createSmallDisk(100);
     await fixture.bootstrap(1, ...dataDirFlag);
     await fixture.mustRun(["send", "kept"]);
@@ -113,7 +116,7 @@ describe.skipIf(!canMount)("a full disk", () => {
     );
   });
 
-  it("does not cause a crashed process to be reported as the holder of a directory lock", () => {
+  it("does not leave a crashed process reported as the holder of a data directory's lock after another process takes it", () => {
     const { disk } = createSmallDisk(1);
     const node = join(disk, "1");
     const holder = { user: "ana", host: "lab-07", address: "", machineBootId: null, sinceMs: 0 };
@@ -127,7 +130,7 @@ describe.skipIf(!canMount)("a full disk", () => {
     if (next.ok) next.lock.release();
   });
 
-  it("makes a node reject appends but serve reads until the suggested retention policy is set", async () => {
+  it("makes a node reject appends but serve reads, until a retention policy frees space", async () => {
     const { fixture, dataDirFlag } = createSmallDisk(40);
     await fixture.bootstrap(1, ...dataDirFlag);
     const entry = "x".repeat(1_000_000);
@@ -153,7 +156,7 @@ describe.skipIf(!canMount)("a full disk", () => {
     expect(await fixture.node(1).stop()).toBe(0);
   });
 
-  it("is reported by raft status and by the node if unrelated files filled it", async () => {
+  it("is reported by the node and by raft status, which explain that trimming cannot help if other files filled the disk", async () => {
     const { fixture, disk, dataDirFlag } = createSmallDisk(40);
     fixture.up(1, ...dataDirFlag);
     for (const id of [2, 3]) fixture.up(id);

@@ -10,8 +10,8 @@ const ELECTION_FLAGS = ["--election-timeout", "1s"];
  */
 const SUSPENDED_MS = 2_000;
 
-describe("leader stability", () => {
-  it("keeps the leader when followers are stopped with raft stop or raft down --kill", async () => {
+describe("a three-node cluster", () => {
+  it("keeps its leader when one follower at a time is stopped or killed", async () => {
     const fixture = await startCluster(3, ...ELECTION_FLAGS);
     const before = await fixture.leader();
     const [, first = 0, second = 0] = await fixture.roles();
@@ -30,7 +30,7 @@ describe("leader stability", () => {
     expect(await fixture.leader()).toEqual(before);
   });
 
-  it("starts no pre-vote when a follower resumes after a suspension longer than its timeout", async () => {
+  it("starts no pre-vote when a follower process resumes after being suspended for longer than the election timeout", async () => {
     const fixture = await startCluster(3, "--verbose", ...ELECTION_FLAGS);
     const before = await fixture.leader();
     const [, id = 0] = await fixture.roles();

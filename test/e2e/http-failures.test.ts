@@ -4,8 +4,8 @@ import { describe, expect, it } from "vitest";
 import { startCluster, until, createFixture } from "../support/e2e/cluster-fixture.ts";
 import { startGateway, startWithGateway } from "../support/e2e/http-fixture.ts";
 
-describe("the HTTP gateway during an outage", () => {
-  it("ends follow streams, and explains whether a timed-out append is safe to retry", async () => {
+describe("the HTTP gateway during a cluster outage", () => {
+  it("ends streaming reads, and tells the client whether a timed-out append is safe to retry", async () => {
     const fixture = await startCluster(1);
     const { api } = await startGateway(fixture, "--timeout", "2s");
     const { index } = await api.post("before");
@@ -29,7 +29,7 @@ describe("the HTTP gateway during an outage", () => {
     await api.follow(index + 1).waitFor("keyed");
   });
 
-  it("responds to pending appends when it is stopped", async () => {
+  it("responds to pending appends with an error before it shuts down", async () => {
     const fixture = await startCluster(1);
     const { api, gateway } = await startGateway(fixture, "--timeout", "60s");
     await api.post("before");
@@ -44,8 +44,8 @@ describe("the HTTP gateway during an outage", () => {
   });
 });
 
-describe("the HTTP gateway after a restore", () => {
-  it("rejects requests for the old cluster, and reads across the index gap of the new one", async () => {
+describe("the HTTP gateway after a cluster is restored from a backup", () => {
+  it("rejects requests that carry the old cluster's ID, and serves both the restored and the new entries", async () => {
     const fixture = await startCluster(1);
     const { api: old } = await startGateway(fixture);
     const { index } = await old.post("old entry");

@@ -13,7 +13,7 @@ const noProc = noProcReason();
 if (noProc !== null) console.warn(`skipped: the gateway's process (${noProc})`);
 
 describe.skipIf(noProc !== null)("the HTTP gateway process", () => {
-  it("keeps a flood of pipelined requests away from the node", async () => {
+  it("answers a flood of pipelined /metrics requests without using up the node's CPU time", async () => {
     const fixture = createFixture();
     const { api, node } = await startWithGateway(fixture);
     const before = processUse(node.pid).cpuSeconds;
@@ -24,7 +24,7 @@ describe.skipIf(noProc !== null)("the HTTP gateway process", () => {
     expect(await api.post("after")).toMatchObject({ status: 200 });
   });
 
-  it("is restarted after a crash, and reports a frozen node as not live", async () => {
+  it("is restarted after a crash, and fails its health checks while the node process is suspended", async () => {
     const { api, node } = await startWithGateway(createFixture());
     const first = gatewayPid(node);
     process.kill(first, "SIGKILL");
@@ -42,7 +42,7 @@ describe.skipIf(noProc !== null)("the HTTP gateway process", () => {
   });
 
   it.each(["SIGKILL", "SIGTERM"] as const)(
-    "neither blocks nor outlives a node that receives %s, even while the gateway is paused",
+    "does not block its node while suspended, and exits when the node exits (signal: %s)",
     async (signal) => {
       const fixture = createFixture();
       const { node } = await startWithGateway(fixture);
@@ -54,7 +54,7 @@ describe.skipIf(noProc !== null)("the HTTP gateway process", () => {
     },
   );
 
-  it("bounds the memory of unfinished uploads, and recovers without a restart", async () => {
+  it("limits the memory that unfinished uploads use, and later accepts large entries again without a restart", async () => {
     const { api, node } = await startWithGateway(createFixture());
     const pids = [node.pid, ...childPids(node.pid)];
     const memory = (): number => pids.reduce((sum, pid) => sum + processUse(pid).rssBytes, 0);
@@ -79,7 +79,7 @@ describe.skipIf(noProc !== null)("the HTTP gateway process", () => {
     expect(gatewayPid(node)).toBe(pids[1]);
   });
 
-  it("disconnects clients that do not read large responses if memory is short", async () => {
+  it("frees memory by disconnecting clients that do not read their large responses", async () => {
     const { api } = await startWithGateway(createFixture());
     // JSON escapes each zero byte as six characters, so the response exceeds any socket buffer.
     const { index } = await api.post(new Uint8Array(1 << 20));
@@ -113,7 +113,7 @@ describe.skipIf(noProc !== null)("the HTTP gateway process", () => {
 
 describe("graceful shutdown of a node with an HTTP gateway", () => {
   it.each(["a signal", "raft stop"])(
-    "responds to every request that was appended, if triggered by %s",
+    "responds to every HTTP request whose entry was appended (shutdown by %s)",
     async (trigger) => {
       const fixture = createFixture();
       const { api, node } = await startWithGateway(fixture);

@@ -35,7 +35,7 @@ describe("the HTTP gateway", () => {
     "GET /log?from=1 HTTP/1.0",
     "GET /log?from=1 HTTP/1.0\r\nHost: localhost:99999",
     "GET http://localhost/log?from=1 HTTP/1.1\r\nHost: localhost\r\nConnection: close",
-  ])("accepts the request %j", async (requestStart) => {
+  ])("accepts an unusual but valid request: %j", async (requestStart) => {
     expect(await api.exchange(`${requestStart}\r\n\r\n`)).toMatch(/^HTTP\/1.1 200 /);
   });
 
@@ -64,14 +64,17 @@ describe("the HTTP gateway", () => {
   it.each([
     ["a Content-Length that counts characters", "Content-Length: 5\r\n\r\nhéllö"],
     ["a trailer field", "Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\nX-Sum: 1\r\n\r\n"],
-  ])("appends nothing if the HTTP parser rejects %s", async (_, rest) => {
-    const { index } = await api.post("before");
-    const response = await api.exchange(`POST /log HTTP/1.1\r\nHost: localhost\r\n${rest}`);
-    expect(response).toMatch(/^HTTP\/1.1 400 /);
-    expect(await api.post("after")).toMatchObject({ index: index + 1 });
-  });
+  ])(
+    "responds with 400 and appends nothing if a request is malformed (it has %s)",
+    async (_, rest) => {
+      const { index } = await api.post("before");
+      const response = await api.exchange(`POST /log HTTP/1.1\r\nHost: localhost\r\n${rest}`);
+      expect(response).toMatch(/^HTTP\/1.1 400 /);
+      expect(await api.post("after")).toMatchObject({ index: index + 1 });
+    },
+  );
 
-  it("applies the size limit to a repeated Content-Length", async () => {
+  it("enforces the body size limit even if the Content-Length header appears twice", async () => {
     const requestStart = "POST /log HTTP/1.0\r\n";
     const twice = (length: number): string => `Content-Length: ${length}\r\n`.repeat(2);
     expect(await api.exchange(`${requestStart}${twice(2)}\r\nab`)).toMatch(/^HTTP\/1.1 200 /);
@@ -79,7 +82,7 @@ describe("the HTTP gateway", () => {
     expect(String(response)).toMatch(/^HTTP\/1.1 413 /);
   });
 
-  it("responds to HEAD with the length of the body", async () => {
+  it("responds to a HEAD request for an entry with the entry's Content-Length", async () => {
     const { index } = await api.post("12345");
     const response = await api.exchange(`HEAD /log/${index} HTTP/1.0\r\n\r\n`);
     expect(response).toMatch(/^HTTP\/1.1 200 .*\r\ncontent-length: 5\r\n(.+\r\n)?\r\n$/is);
@@ -108,7 +111,7 @@ describe("GET /log/INDEX", () => {
   });
 
   it.skipIf(noNamespace !== null)(
-    "transfers only the requested entry, not the other entries of its record",
+    "fetches only the requested entry from the node, not the whole batch that it was appended in",
     async () => {
       const [host] = createLan(1);
       const node = host!.up(1, "--size", "1", "--http", "8080");
@@ -139,7 +142,7 @@ describe("--http-token-file", () => {
     return join(directory, "token");
   };
 
-  it("is recommended if the cluster has a key, and protects everything except monitoring", async () => {
+  it("requires a bearer token for every endpoint except monitoring, and silences the warning about unprotected access", async () => {
     const keyed = createFixture();
     const keyFile = ["--key-file", "raft.key"];
     await keyed.mustRun(["key", "new", ...keyFile]);
@@ -174,7 +177,7 @@ describe("--http-token-file", () => {
   });
 
   it.skipIf(noNamespace !== null)(
-    "lets other machines use the gateway at the printed addresses",
+    "lets clients on other machines access the log through the HTTP gateway if they send the token",
     async () => {
       const [server, other] = createLan(2);
       const flags = ["--http", "0.0.0.0:8080", "--http-token-file", writeToken(server!)];
@@ -233,7 +236,7 @@ describe("the HTTP gateway with a reverse proxy", () => {
     if (program === null) console.warn(`skipped: the gateway behind ${name} (it is not installed)`);
 
     it.skipIf(program === null)(
-      `serves appends, reads and follow streams through ${name}`,
+      `serves appends, reads and streaming reads (proxy: ${name})`,
       async () => {
         const proxy = await GatewayClient.onFreePort();
         const file = join(fixture.directory, `${name}.conf`);

@@ -51,7 +51,7 @@ describe("the examples in `raft help http`", () => {
   };
 
   const hasCurl = Bun.which("curl") !== null;
-  it.skipIf(!hasCurl)("shows the actual output of every curl command", async () => {
+  it.skipIf(!hasCurl)("show the actual output of every curl command", async () => {
     const fresh = createFixture();
     const { api } = await startWithGateway(fresh);
     const sessions = text.toString().match(/(?<=^```console\n)[^]*?(?=^```)/gm) ?? [];
@@ -85,7 +85,7 @@ describe("the examples in `raft help http`", () => {
     const isMissing = spawnSync("which", [command]).status !== 0;
     if (isMissing) console.warn(`skipped: the program in ${heading} (there is no ${command} here)`);
     it.skipIf(isMissing)(
-      `has a ${heading} program that appends an entry and receives the next one`,
+      `include a working program that appends an entry and receives the next one (language: ${heading})`,
       async () => {
         const [first = "", ...rest] = run(programOf(heading));
         const running = new RunningProcess(
@@ -101,7 +101,7 @@ describe("the examples in `raft help http`", () => {
 });
 
 describe("the HTTP API", () => {
-  it("deduplicates a retry across a leader change, and enforces the if-last condition", async () => {
+  it("appends a retried request only once across a leader change, and rejects a conditional append with an outdated last index", async () => {
     const key = { "idempotency-key": "invoice 17" };
     const first = await post("paid", key);
     expect(first).toMatchObject({ status: 200, duplicate: false });
@@ -114,7 +114,7 @@ describe("the HTTP API", () => {
     expect(await fixture.mustRun(["log", "--from", String(index)])).toBe(`${index}  paid\n`);
   });
 
-  it("is served by a standalone raft http process", async () => {
+  it("can be served by a separate raft http process that runs no node", async () => {
     const [other] = await freePorts(1);
     const gateway = fixture.start(["http", String(other)]);
     await gateway.waitForLine(/serving the log of cluster ".*" at http/);
@@ -131,7 +131,7 @@ describe("the HTTP API", () => {
     await mistyped.waitForLine(/cannot reach cluster/);
   });
 
-  it("stores all entries of the benchmark's load, over one connection or over many", async () => {
+  it("stores every entry that the benchmark's HTTP client sends, over one connection or over many", async () => {
     for (const connections of [0, 19]) {
       const others = Array.from({ length: connections }, () => new HttpClient("raft", port));
       const clients = [new HttpClient("raft", port), ...others] as const;
@@ -158,11 +158,14 @@ describe("the HTTP API", () => {
   it.each([
     ["a foreign Host header", { host: "evil.example" }],
     ["a foreign Origin header", { origin: "https://evil.example" }],
-  ])("responds with 403 and appends nothing for a request with %s", async (_, headers) => {
-    const { index } = await post("before");
-    expect(await post("evil", headers)).toMatchObject({ status: 403 });
-    expect(await (await fetch(`${logUrl}?from=${index}`)).text()).toMatch(/^\{.*"before"\}\n$/);
-  });
+  ])(
+    "rejects a possible cross-site request with 403 and appends nothing (it has %s)",
+    async (_, headers) => {
+      const { index } = await post("before");
+      expect(await post("evil", headers)).toMatchObject({ status: 403 });
+      expect(await (await fetch(`${logUrl}?from=${index}`)).text()).toMatch(/^\{.*"before"\}\n$/);
+    },
+  );
 });
 
 /** Opens a connection, sends `text`, and closes the connection when the current test ends. */
@@ -228,22 +231,25 @@ describe("the HTTP gateway with slow, broken or hostile clients", () => {
 
   const hasProc = existsSync("/proc/self/status");
   if (!hasProc) console.warn("skipped: the memory of slow readers (there is no /proc)");
-  it.skipIf(!hasProc)("does not buffer the log for readers that are stalled", async () => {
-    const { index } = await post("begin");
-    for (let i = 0; i < 10; i++) await post(`${"x".repeat(999)}\n`.repeat(1_000), NDJSON);
-    const pid = gatewayPid(fixture.node(1));
-    const before = processUse(pid).rssBytes;
-    const slow = Array.from({ length: 50 }, () =>
-      openRaw(`GET /log?follow=1&from=${index} ${REQUEST_END}`),
-    );
-    for (const socket of slow) socket.pause();
-    const reader = openRaw(`GET /log?follow=1&from=${index} ${REQUEST_END}`);
-    await readResponse(reader, /"entry":"x{999}"/);
-    await post("the end");
-    await readResponse(reader, /"the end"/);
-    // Buffering the log for all 50 stalled readers would take 500 MB.
-    expect((processUse(pid).rssBytes - before) / 1e6).toBeLessThan(200);
-  });
+  it.skipIf(!hasProc)(
+    "does not buffer the log in memory for clients that have stopped reading",
+    async () => {
+      const { index } = await post("begin");
+      for (let i = 0; i < 10; i++) await post(`${"x".repeat(999)}\n`.repeat(1_000), NDJSON);
+      const pid = gatewayPid(fixture.node(1));
+      const before = processUse(pid).rssBytes;
+      const slow = Array.from({ length: 50 }, () =>
+        openRaw(`GET /log?follow=1&from=${index} ${REQUEST_END}`),
+      );
+      for (const socket of slow) socket.pause();
+      const reader = openRaw(`GET /log?follow=1&from=${index} ${REQUEST_END}`);
+      await readResponse(reader, /"entry":"x{999}"/);
+      await post("the end");
+      await readResponse(reader, /"the end"/);
+      // Buffering the log for all 50 stalled readers would take 500 MB.
+      expect((processUse(pid).rssBytes - before) / 1e6).toBeLessThan(200);
+    },
+  );
 });
 
 const prlimit = Bun.which("prlimit");

@@ -33,7 +33,7 @@ describe("a node with a copied data directory", () => {
     return { fixture, id, copy };
   }
 
-  it("exits if the original node is running, and otherwise joins after raft members replace", async () => {
+  it("exits if the original node is running, and can otherwise take its place after raft members replace", async () => {
     const { fixture, id, copy } = await startClusterWithCopy();
     expect(await fixture.mustRun(["verify", copy])).toMatch(
       /until you add it to the cluster again\n[^]*^No corruption found\.$/m,
@@ -59,7 +59,7 @@ describe("a node with a copied data directory", () => {
     await fixture.waitUntilHealthy();
   });
 
-  it("exits, as does the original node, if the copy cannot be told from the original", async () => {
+  it("exits together with the original node if both run and the copy is indistinguishable, as after a disk clone", async () => {
     const { fixture, id, copy } = await startClusterWithCopy();
     // A hard link gives both identity files the same inode, as a clone of the whole disk would.
     rmSync(join(copy, "identity"));
@@ -163,8 +163,8 @@ describe("bootstrap", () => {
   });
 });
 
-describe("raft recover", () => {
-  it("creates a new cluster from the last surviving node, which a returning node joins after a wipe", async () => {
+describe("raft recover after a permanent loss of quorum", () => {
+  it("creates a new cluster from the last surviving node, and an old member can join after deleting its data", async () => {
     const fixture = await startCluster(3);
     await fixture.mustRun(["send", "one", "two"]);
     await expectFailure(

@@ -50,7 +50,7 @@ describe("raft key rotate", () => {
     expect(log).toBe(Array.from({ length: sent }, (_, i) => `entry ${i + 1}\n`).join(""));
   });
 
-  it("is suggested in place of the obsolete key new --add, which writes no key", async () => {
+  it("is suggested if the user runs the obsolete command raft key new --add", async () => {
     const fixture = createFixture();
     const path = join(fixture.directory, "raft.key");
     await expectFailure(

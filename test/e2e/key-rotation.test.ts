@@ -21,7 +21,7 @@ function attributesOf(path: string): string {
 }
 
 describe("key rotation", () => {
-  it("writes through symbolic and hard links, and preserves a read-only mode", async () => {
+  it("updates the key file in place, so that links to the file and its read-only mode are preserved", async () => {
     const fixture = createFixture();
     const path = join(fixture.directory, "raft.key");
     await fixture.mustRun(["key", "new", "--key-file", path]);
@@ -35,7 +35,7 @@ describe("key rotation", () => {
     expect(attributesOf(path)).toBe(before);
   });
 
-  it("keeps long-running clients working while a cluster gets its first key and then a second", async () => {
+  it("keeps long-running clients working while a cluster gets its first key and later replaces that key", async () => {
     const fixture = createFixture();
     const [nodeConfigDir = "", clientConfigDir = ""] = ["config", "clients"].map((name) => {
       fs.mkdirSync(join(fixture.directory, name, "raft"), { recursive: true });
@@ -88,7 +88,7 @@ describe("key rotation", () => {
 });
 
 describe.skipIf(!isRoot)("commands run as root", () => {
-  it("preserve the owner of a key file, and give client.key the same owner", async () => {
+  it("preserve the owner of the cluster key file, and give the client key file the same owner", async () => {
     const fixture = createFixture();
     const path = join(fixture.directory, "raft.key");
     const key = (...args: string[]) => fixture.mustRun(["key", ...args, "--key-file", path]);
@@ -124,25 +124,29 @@ describe.skipIf(!isRoot)("commands run as root", () => {
     await run("restore", join(home, "backups", "raft"), "--id", "1", ...data);
   });
 
-  it.each(["an empty file", "a device"])("write no key through a link to %s", async (kind) => {
-    const fixture = createFixture();
-    const [home = "", target = ""] = ["home", "target"].map((name) =>
-      join(fixture.directory, name),
-    );
-    fs.mkdirSync(home);
-    fs.chownSync(home, OTHER_UID, OTHER_GID);
-    // Device 1,3 is /dev/null on Linux. If mknod is not permitted, the test uses a FIFO instead.
-    if (kind === "an empty file") fs.writeFileSync(target, "");
-    else execSync(`mknod target c 1 3 || mkfifo target`, { cwd: fixture.directory, stdio: "pipe" });
-    fs.chmodSync(target, 0o666);
-    const link = join(home, "raft.key");
-    fs.symlinkSync(target, link);
-    const { stderr } = await fixture.run(["key", "rotate", "--key-file", link]);
-    expect([attributesOf(target), fs.statSync(target).size]).toEqual(["0:0 666", 0]);
-    expect(stderr).toContain("does not contain a raft key");
-  });
+  it.each(["an empty file", "a device"])(
+    "do not write a key through a symbolic link in another user's directory (target: %s)",
+    async (kind) => {
+      const fixture = createFixture();
+      const [home = "", target = ""] = ["home", "target"].map((name) =>
+        join(fixture.directory, name),
+      );
+      fs.mkdirSync(home);
+      fs.chownSync(home, OTHER_UID, OTHER_GID);
+      // Device 1,3 is /dev/null on Linux. If mknod is not permitted, the test uses a FIFO instead.
+      if (kind === "an empty file") fs.writeFileSync(target, "");
+      else
+        execSync(`mknod target c 1 3 || mkfifo target`, { cwd: fixture.directory, stdio: "pipe" });
+      fs.chmodSync(target, 0o666);
+      const link = join(home, "raft.key");
+      fs.symlinkSync(target, link);
+      const { stderr } = await fixture.run(["key", "rotate", "--key-file", link]);
+      expect([attributesOf(target), fs.statSync(target).size]).toEqual(["0:0 666", 0]);
+      expect(stderr).toContain("does not contain a raft key");
+    },
+  );
 
-  it("do not follow a symbolic link in a data directory to open a file or to find a process", async () => {
+  it("do not follow symbolic links that another user could have planted in a data directory", async () => {
     const fixture = createFixture();
     await fixture.bootstrap(1);
     const data = join(fixture.directory, "data");

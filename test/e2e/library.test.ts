@@ -40,29 +40,32 @@ if (python === undefined)
 describe.skipIf(python === undefined)(
   "a Python client that follows the protocol description in CLIENT.md",
   () => {
-    it.each(["no key", "a client key"])("appends and reads an entry with %s", async (auth) => {
-      const fixture = createFixture();
-      const isUnauthenticated = auth === "no key";
-      const flags = isUnauthenticated ? [] : ["--key-file", join(fixture.directory, "raft.key")];
-      if (!isUnauthenticated) {
-        await fixture.mustRun(["key", "new", "--cluster", fixture.cluster, ...flags]);
-        await fixture.mustRun(["key", "client", ...flags]);
-      }
-      await fixture.bootstrap(3, ...flags);
-      // The client gets only the followers' addresses, so it must learn the leader from a follower.
-      const [, ...followers] = await fixture.roles();
-      const status = await fixture.mustRun(["status", ...flags]);
-      const addresses = followers.map(
-        (id) => new RegExp(`^ *${id} .*?(\\S+:\\d+)`, "m").exec(status)?.[1] ?? "",
-      );
-      const key = isUnauthenticated ? fixture.cluster : join(fixture.directory, "client.key");
-      const program = fileURLToPath(new URL("../support/e2e/client.py", import.meta.url));
-      const args = [program, "olá", key, ...addresses];
-      const run = spawnSync(python as string, args, { encoding: "utf8", timeout: 30_000 });
-      expect(run.stderr).toBe("");
-      expect(run.stdout).toMatch(/^\d+ olá\n$/);
-      expect(await fixture.mustRun(["log", "--raw", ...flags])).toBe("olá\n");
-    });
+    it.each(["no key", "a client key"])(
+      "appends an entry and reads it back (authentication: %s)",
+      async (auth) => {
+        const fixture = createFixture();
+        const isUnauthenticated = auth === "no key";
+        const flags = isUnauthenticated ? [] : ["--key-file", join(fixture.directory, "raft.key")];
+        if (!isUnauthenticated) {
+          await fixture.mustRun(["key", "new", "--cluster", fixture.cluster, ...flags]);
+          await fixture.mustRun(["key", "client", ...flags]);
+        }
+        await fixture.bootstrap(3, ...flags);
+        // The client gets only the followers' addresses, so it must learn the leader from a follower.
+        const [, ...followers] = await fixture.roles();
+        const status = await fixture.mustRun(["status", ...flags]);
+        const addresses = followers.map(
+          (id) => new RegExp(`^ *${id} .*?(\\S+:\\d+)`, "m").exec(status)?.[1] ?? "",
+        );
+        const key = isUnauthenticated ? fixture.cluster : join(fixture.directory, "client.key");
+        const program = fileURLToPath(new URL("../support/e2e/client.py", import.meta.url));
+        const args = [program, "olá", key, ...addresses];
+        const run = spawnSync(python as string, args, { encoding: "utf8", timeout: 30_000 });
+        expect(run.stderr).toBe("");
+        expect(run.stdout).toMatch(/^\d+ olá\n$/);
+        expect(await fixture.mustRun(["log", "--raw", ...flags])).toBe("olá\n");
+      },
+    );
   },
 );
 
@@ -96,7 +99,7 @@ describe("RaftClient", () => {
     expect((await client.send("d")).term).toBeGreaterThan(before.term);
   });
 
-  it("resolves a send whose response arrived while the program was blocked beyond the timeout", async () => {
+  it("does not time out a send whose response arrived in time while the event loop was blocked", async () => {
     const fixture = await startCluster(1);
     const client = await fixture.client();
     await client.send("first");

@@ -43,8 +43,8 @@ async function startInBackground(
   return { pid, stderr };
 }
 
-describe("several clusters on one machine", () => {
-  it("lists all running clusters, and requires --cluster only if more than one is running", async () => {
+describe("a client command on a machine with several clusters", () => {
+  it("requires --cluster only if more than one of the clusters is running", async () => {
     const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
     for (const name of ["old-1", "old-2"]) await (await startSingleNode(fixture, name)).stop();
     await startSingleNode(fixture, "one");
@@ -74,7 +74,7 @@ describe("several clusters on one machine", () => {
   });
 });
 
-describe("commands for the nodes on this machine", () => {
+describe("a command that manages the nodes on this machine", () => {
   it("stops and wipes all nodes of one cluster, without affecting another cluster", async () => {
     const fixture = createFixture();
     await startSingleNode(fixture, "other");
@@ -96,7 +96,7 @@ describe("commands for the nodes on this machine", () => {
   });
 
   it.each(["1", "leader"])(
-    "infers the cluster of `raft stop %s` from the running node",
+    "needs no --cluster option if only one node is running (raft stop %s)",
     async (target) => {
       const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
       const node = await startSingleNode(fixture, fixture.cluster);
@@ -105,7 +105,7 @@ describe("commands for the nodes on this machine", () => {
     },
   );
 
-  it("stops a node despite a different key or a custom data directory, and reports if none runs", async () => {
+  it("stops a local node even if that node uses a different key or a custom data directory", async () => {
     const fixture = createFixture();
     const keylessNode = await startSingleNode(fixture, fixture.cluster);
     const keyFile = ["--key-file", join(fixture.directory, "raft.key")];
@@ -123,7 +123,7 @@ describe("commands for the nodes on this machine", () => {
     expect(await stop("all")).toMatch(/^No node of cluster \S+ is running on this machine\.\n$/);
   });
 
-  it("reports both the stopped nodes and a suspended node that could not be stopped", async () => {
+  it("reports which nodes raft stop all has stopped, and which suspended node it could not stop", async () => {
     const fixture = await startCluster(3);
     // Keep the suspended node from being the leader, because a leaderless cluster has no quorum to
     // lose.
@@ -153,7 +153,7 @@ describe("commands for the nodes on this machine", () => {
   });
 });
 
-describe("raft up -d", () => {
+describe("raft up -d (start in the background)", () => {
   it("fails if the node is already running, and leaves the log file of that node unchanged", async () => {
     const fixture = createFixture();
     const upFlags = ["--id", "1", "--size", "1"];
@@ -177,7 +177,7 @@ describe("raft up -d", () => {
     expect(log()).toBe(before);
   });
 
-  it("returns once the node is waiting or ready, and prints the node's output until then", async () => {
+  it("prints the node's output and returns once the node is ready or is waiting for other nodes", async () => {
     const fixture = createFixture();
     const waiting = await startInBackground(fixture, ["--id", "2"]);
     expect(waiting.stderr).toMatch(/[Ww]aiting for nodes 1 and 3 to start/);

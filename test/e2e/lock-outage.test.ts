@@ -11,60 +11,63 @@ const CTRL_S = "\u0013";
 /** A script that ignores SIGTERM and appends its process ID to the file `$0`. */
 const IGNORE_SIGTERM_SCRIPT = 'trap "" TERM; echo $$ >>"$0"; exec sleep 600';
 
-describe.skipIf(process.platform !== "linux")("the watchdog of raft lock and raft consume", () => {
-  it("kills the command during an outage, even if Ctrl-S blocks the terminal or the command does not read its input", async () => {
-    const fixture = await startCluster(1);
-    const files = ["stopped", "unread"].map((name) => join(fixture.directory, name));
-    const [stopped = "", unread = ""] = files;
-    const terminal = runInTerminal(fixture, [
-      "lock",
-      "stopped",
-      "--",
-      "sh",
-      "-c",
-      IGNORE_SIGTERM_SCRIPT,
-      stopped,
-    ]);
-    // The entry is larger than a pipe's buffer.
-    await fixture.mustRun(["send", "-"], { stdin: "x".repeat(500_000) });
-    fixture.start([
-      "consume",
-      "unread",
-      "--from",
-      "1",
-      "--",
-      "sh",
-      "-c",
-      IGNORE_SIGTERM_SCRIPT,
-      unread,
-    ]);
-    const pids = await Promise.all(
-      files.map((file) => until("the command runs", () => readLines(file)[0])),
-    );
+describe.skipIf(process.platform !== "linux")(
+  "the watchdog process that supervises a command under raft lock or raft consume",
+  () => {
+    it("kills the command during a cluster outage, even if terminal output or the command's input pipe is blocked", async () => {
+      const fixture = await startCluster(1);
+      const files = ["stopped", "unread"].map((name) => join(fixture.directory, name));
+      const [stopped = "", unread = ""] = files;
+      const terminal = runInTerminal(fixture, [
+        "lock",
+        "stopped",
+        "--",
+        "sh",
+        "-c",
+        IGNORE_SIGTERM_SCRIPT,
+        stopped,
+      ]);
+      // The entry is larger than a pipe's buffer.
+      await fixture.mustRun(["send", "-"], { stdin: "x".repeat(500_000) });
+      fixture.start([
+        "consume",
+        "unread",
+        "--from",
+        "1",
+        "--",
+        "sh",
+        "-c",
+        IGNORE_SIGTERM_SCRIPT,
+        unread,
+      ]);
+      const pids = await Promise.all(
+        files.map((file) => until("the command runs", () => readLines(file)[0])),
+      );
 
-    terminal.type(CTRL_S);
-    await fixture.node(1).pause();
+      terminal.type(CTRL_S);
+      await fixture.node(1).pause();
 
-    await until("both commands have been killed", () => !pids.map(Number).some(isAlive));
-  });
+      await until("both commands have been killed", () => !pids.map(Number).some(isAlive));
+    });
 
-  it("kills the command during an outage, even if the watchdog itself has received SIGSTOP", async () => {
-    const fixture = await startCluster(1);
-    const script = "echo $PPID $$; exec sleep 600";
-    const holder = fixture.start(["lock", "stopped", "--", "sh", "-c", script]);
-    const [line = ""] = await holder.waitForLine(/^\d+ \d+$/);
-    const [watchdog = NaN, command = NaN] = line.split(" ").map(Number);
+    it("kills the command during a cluster outage, even if the watchdog itself was sent SIGSTOP", async () => {
+      const fixture = await startCluster(1);
+      const script = "echo $PPID $$; exec sleep 600";
+      const holder = fixture.start(["lock", "stopped", "--", "sh", "-c", script]);
+      const [line = ""] = await holder.waitForLine(/^\d+ \d+$/);
+      const [watchdog = NaN, command = NaN] = line.split(" ").map(Number);
 
-    process.kill(watchdog, "SIGSTOP");
-    onTestFinished(() => void (isAlive(watchdog) && process.kill(watchdog, "SIGCONT")));
-    await fixture.node(1).pause();
+      process.kill(watchdog, "SIGSTOP");
+      onTestFinished(() => void (isAlive(watchdog) && process.kill(watchdog, "SIGCONT")));
+      await fixture.node(1).pause();
 
-    await until("the command has been killed", () => !isAlive(command));
-  });
-});
+      await until("the command has been killed", () => !isAlive(command));
+    });
+  },
+);
 
 describe.skipIf(process.platform !== "linux")("raft lock --restart", () => {
-  it("runs the command again after an outage, but not in a recovered cluster", async () => {
+  it("runs the command again after an outage, but exits if raft recover has replaced the cluster", async () => {
     const fixture = await startCluster(1);
     const command = ["sh", "-c", 'echo "$RAFT_LOCK_TOKEN"; exec sleep 600'];
     const service = fixture.start(["lock", "api", "--restart", "--", ...command]);

@@ -68,7 +68,7 @@ async function compare(script: string, references: readonly Wrapper[]): Promise<
   return expected;
 }
 
-describe.skipIf(!isSupported)("a command under raft lock and raft once", () => {
+describe.skipIf(!isSupported)("a command run by raft lock or raft once", () => {
   it.each<[string, string, string | RegExp]>([
     [
       "empty, flag-like and non-UTF-8 arguments",
@@ -130,9 +130,12 @@ describe.skipIf(!isSupported)("a command under raft lock and raft once", () => {
       `("$@" echo hello > >(cat >copy; sleep 0.3; cat copy)); :`,
       "hello\n",
     ],
-  ])("gets %s, as under flock and timeout", async (_, script, expected) => {
-    expect(await compare(script, ["flock", "timeout"])).toMatch(expected);
-  });
+  ])(
+    "behaves as it does under flock(1) and timeout(1): it gets %s",
+    async (_, script, expected) => {
+      expect(await compare(script, ["flock", "timeout"])).toMatch(expected);
+    },
+  );
 
   it.skipIf(!hasStrace)(
     "inherits no file descriptor from raft on a kernel without close_range",
@@ -143,12 +146,12 @@ describe.skipIf(!isSupported)("a command under raft lock and raft once", () => {
     },
   );
 
-  it("inherits ignored signals, as under flock", async () => {
+  it("inherits the caller's ignored signals, as it does under flock(1)", async () => {
     const script = `trap '' HUP INT QUIT USR1 TERM 40; "$@" grep SigIgn /proc/self/status`;
     expect(await compare(script, ["flock"])).toMatch(/SigIgn:\t0000008000004207/);
   });
 
-  it("fails with 126 or 127 if it cannot be run, as under timeout, and can be retried with the same name", async () => {
+  it("yields exit code 126 or 127 if it cannot be executed, as under timeout(1), and can then be retried", async () => {
     const script = String.raw`touch plain; printf '#!/missing\n' >orphan; chmod +x orphan
       for file in '' missing ./missing ./orphan ./plain plain . ./plain/x; do
         PATH=$PATH:. "$@" "$file" --json; echo $?
@@ -180,7 +183,7 @@ async function reportedSignals(wrapper: Wrapper, signals: readonly number[], toG
   return { reported: reported(), code: child.exitCode };
 }
 
-describe.skipIf(!isSupported)("a signal to raft lock", () => {
+describe.skipIf(!isSupported)("a signal sent to raft lock", () => {
   const SIGNAL_NAMES = "HUP INT QUIT ABRT USR1 USR2 ALRM CONT URG XCPU VTALRM PROF WINCH IO".split(
     " ",
   );
@@ -188,30 +191,30 @@ describe.skipIf(!isSupported)("a signal to raft lock", () => {
     (name) => constants.signals[`SIG${name}` as NodeJS.Signals],
   );
 
-  it("reaches the command as under timeout", async () => {
+  it("is forwarded to the wrapped command, just as timeout(1) forwards it", async () => {
     const signals = SIGNAL_NUMBERS.slice(0, 3);
     const expected = await reportedSignals("timeout", signals, false);
     expect(await reportedSignals("lock", signals, false)).toEqual(expected);
   });
 
-  it("reaches the command exactly once", async () => {
+  it("reaches the wrapped command exactly once", async () => {
     const { reported, code } = await reportedSignals("lock", SIGNAL_NUMBERS, false);
     expect([reported, code]).toEqual([[...SIGNAL_NAMES, "TERM"], 7]);
   });
 
-  it("reaches the command exactly once if it is sent to the process group", async () => {
+  it("reaches the wrapped command exactly once, even if the whole process group is signaled", async () => {
     const { reported, code } = await reportedSignals("lock", [...SIGNAL_NUMBERS, 13, 16, 40], true);
     expect([reported, code]).toEqual([[...SIGNAL_NAMES, "PIPE", "STKFLT", "NUM40", "TERM"], 7]);
   });
 
-  it("reaches a command that has left the process group", async () => {
+  it("reaches the wrapped command even if that command has left the process group", async () => {
     const { pid, output, result } = startScript("lock", `exec "$@" setsid ${SIGNAL_REPORTER}`);
     await until("the command is ready", () => output() !== "");
     process.kill(-pid, "SIGTERM");
     expect(await result).toBe("ready\nTERM\n");
   });
 
-  it("terminates raft lock while it waits for the lock, unless the signal is ignored", async () => {
+  it("terminates a raft lock that is still waiting for the lock, unless the caller has set the signal to be ignored", async () => {
     const holder = fixture.start(["lock", "busy", "--", "sleep", "600"]);
     await holder.waitForLine(/^Acquired lock/);
     const ignoreSigint = ["bash", "-c", `trap '' INT; exec "$0" "$@"`];
@@ -226,7 +229,7 @@ describe.skipIf(!isSupported)("a signal to raft lock", () => {
 
 describe.skipIf(!isSupported)("job control on a terminal", () => {
   it.each<Wrapper>(["flock", "lock"])(
-    "supports Ctrl-Z, fg, Ctrl-C and stty for a command under %s",
+    "supports Ctrl-Z, fg, Ctrl-C and stty for a command that runs under a lock (wrapper: %s)",
     async (wrapper) => {
       let text = "";
       const cwd = newDirectory();
@@ -260,46 +263,49 @@ describe.skipIf(!isSupported)("job control on a terminal", () => {
   );
 });
 
-describe.skipIf(!isSupported)("background processes of a supervised command", () => {
-  const WAIT_FOR_GO = "until [ -e go ]; do sleep 0.05; done";
+describe.skipIf(!isSupported)(
+  "background processes left by a command under raft lock or raft consume",
+  () => {
+    const WAIT_FOR_GO = "until [ -e go ]; do sleep 0.05; done";
 
-  it("keep the lock until they exit if the command succeeded", async () => {
-    const cwd = newDirectory();
-    const script = `setsid sh -c '${WAIT_FOR_GO}; touch delivered' &`;
-    const running = fixture.start(["lock", "daemon", "--", "sh", "-c", script], { cwd });
-    await running.waitForLine(
-      /^note: the command "sh" has exited, but .* still running \(PID \d+\)$/,
-    );
-    expect((await fixture.run(["lock", "daemon", "--no-wait", "--", "true"])).code).toBe(124);
-    writeFileSync(join(cwd, "go"), "");
-    expect((await running.exited).code).toBe(0);
-    expect(existsSync(join(cwd, "delivered"))).toBe(true);
-  });
+    it("keep the lock held until they exit, if the command itself succeeded", async () => {
+      const cwd = newDirectory();
+      const script = `setsid sh -c '${WAIT_FOR_GO}; touch delivered' &`;
+      const running = fixture.start(["lock", "daemon", "--", "sh", "-c", script], { cwd });
+      await running.waitForLine(
+        /^note: the command "sh" has exited, but .* still running \(PID \d+\)$/,
+      );
+      expect((await fixture.run(["lock", "daemon", "--no-wait", "--", "true"])).code).toBe(124);
+      writeFileSync(join(cwd, "go"), "");
+      expect((await running.exited).code).toBe(0);
+      expect(existsSync(join(cwd, "delivered"))).toBe(true);
+    });
 
-  it("are terminated if raft lock is stopped while it waits for them", async () => {
-    const running = fixture.start(["lock", "stopped", "--", "sh", "-c", "sleep 600 &"]);
-    const [, pid] = await running.waitForLine(/\(PID (\d+)\)$/);
-    expect(await running.stop()).toBe(0);
-    expect(existsSync(`/proc/${pid}`)).toBe(false);
-  });
+    it("are terminated if raft lock is stopped while it waits for them", async () => {
+      const running = fixture.start(["lock", "stopped", "--", "sh", "-c", "sleep 600 &"]);
+      const [, pid] = await running.waitForLine(/\(PID (\d+)\)$/);
+      expect(await running.stop()).toBe(0);
+      expect(existsSync(`/proc/${pid}`)).toBe(false);
+    });
 
-  it("finish before raft consume starts the command for the next entry", async () => {
-    const cwd = newDirectory();
-    const { index } = await (await fixture.client()).send(["one", "two"]);
-    const script = `entry=$(cat /dev/stdin); echo "start $entry" >>log
+    it("finish before raft consume starts the command for the next entry", async () => {
+      const cwd = newDirectory();
+      const { index } = await (await fixture.client()).send(["one", "two"]);
+      const script = `entry=$(cat /dev/stdin); echo "start $entry" >>log
       { sleep 0.2; echo "deliver $entry" >>log; } &`;
-    const args = ["consume", "mailer", "--from", String(index), "--", "sh", "-c", script];
-    const running = fixture.start(args, { cwd });
-    await until("four lines are written", () => readLines(join(cwd, "log")).length === 4);
-    const log = readFileSync(join(cwd, "log"), "utf8");
-    expect(log).toBe("start one\ndeliver one\nstart two\ndeliver two\n");
-    running.signal("SIGUSR1");
-    expect(await running.stop()).toBe(143);
-  });
-});
+      const args = ["consume", "mailer", "--from", String(index), "--", "sh", "-c", script];
+      const running = fixture.start(args, { cwd });
+      await until("four lines are written", () => readLines(join(cwd, "log")).length === 4);
+      const log = readFileSync(join(cwd, "log"), "utf8");
+      expect(log).toBe("start one\ndeliver one\nstart two\ndeliver two\n");
+      running.signal("SIGUSR1");
+      expect(await running.stop()).toBe(143);
+    });
+  },
+);
 
-describe.skipIf(!isSupported)("SIGKILL to raft lock", () => {
-  it("makes the watchdog kill the command's children, and killing raft by name cannot match the watchdog", async () => {
+describe.skipIf(!isSupported)("killing raft lock with SIGKILL", () => {
+  it("also ends the wrapped command's children, through a watchdog process that pkill raft would not match", async () => {
     const running = fixture.start([
       "lock",
       "named",

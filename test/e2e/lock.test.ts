@@ -66,18 +66,21 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
   it.each<HolderFault>([
     ["the holder receives SIGTERM", [0], "SIGTERM"],
     ["the holder's watchdog is killed", [1], "SIGKILL"],
-  ])("passes the lock to a waiter without overlapping commands if %s", expectTakeover);
+  ])(
+    "passes the lock to a waiting client, and never runs both clients' commands at once (fault: %s)",
+    expectTakeover,
+  );
 
   it.concurrent.each<HolderFault>([
     ["the holder is killed", [0], "SIGKILL"],
     ["the holder and its watchdog are killed", [0, 1], "SIGKILL"],
     ["the holder is suspended and its command ignores SIGTERM", [0], "SIGSTOP"],
   ])(
-    "passes the lock to a waiter after the TTL, without overlapping commands, if %s",
+    "passes an expired lock to a waiting client, and never runs both clients' commands at once (fault: %s)",
     expectTakeover,
   );
 
-  it("keeps the command running through a leader change, and stops it when all nodes are down", async () => {
+  it("keeps the wrapped command running through a leader change, but stops the command when all nodes are down", async () => {
     const cluster = await startCluster(3);
     const running = startWriter(cluster, "steady");
     const written = (): number[] => readTokens(cluster, "steady");
@@ -117,7 +120,7 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
     expect(right.stderrLines.join("\n")).not.toContain("background processes");
   });
 
-  it("exits with the command's exit code, or with its own if the command cannot run or the lock is held", async () => {
+  it("exits with the wrapped command's exit code, or with a reserved code if the command cannot run or the lock is taken", async () => {
     const lock = async (...args: string[]) => (await fixture.run(["lock", ...args])).code;
     expect(await lock("a", "--", "sh", "-c", "exit 3")).toBe(3);
     expect(await lock("a b/c", "sh", "-c", "kill -9 $$")).toBe(137);
@@ -133,7 +136,7 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
     await holder.kill();
   });
 
-  it("terminates what a failed command left running, even in another session", async () => {
+  it("terminates the background processes of a failed command, even those that called setsid", async () => {
     const file = join(fixture.directory, "away");
     const script = `setsid sh -c '${WRITER_SCRIPT}' "$0" & until [ -s "$0" ]; do sleep 0.05; done; exit 3`;
     const { code, stderr } = await fixture.run(["lock", "away", "--", "sh", "-c", script, file]);
@@ -146,7 +149,7 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
     expect([before > 0, readLines(file).length]).toEqual([true, before]);
   });
 
-  it("lets the command read from the terminal, and delivers Ctrl-C to it exactly once", async () => {
+  it("lets the wrapped command read from the terminal and receive Ctrl-C exactly once", async () => {
     const script =
       'trap "echo interrupted" INT; read -r word </dev/tty; echo "received $word"; read -r x';
     const { child, text, type } = runInTerminal(fixture, ["lock", "tty", "--", "sh", "-c", script]);
@@ -213,7 +216,7 @@ describe.skipIf(Bun.which("python3") === null)("the example programs in raft hel
 });
 
 describe.skipIf(process.platform === "win32")("raft once", () => {
-  it("runs a job only once among concurrent callers, and runs a killed job again after --delete", async () => {
+  it("runs a job only once among concurrent callers, and reruns a killed job after its record is removed with --delete", async () => {
     const file = join(fixture.directory, "once");
     const job = ["once", "backup 1", "--", "sh", "-c", 'echo ran >>"$0"; exit 3', file];
     const results = await Promise.all([fixture.run(job), fixture.run(job), fixture.run(job)]);
@@ -241,7 +244,7 @@ describe.skipIf(process.platform === "win32")("raft once", () => {
 });
 
 describe.skipIf(process.platform !== "linux")("raft consume", () => {
-  it("passes every entry to the command in order, and resumes at the saved offset after a kill", async () => {
+  it("runs a command for every log entry in order, and resumes at the saved offset after being killed", async () => {
     const entries = Array.from({ length: 6 }, (_, i) => `entry ${i + 1}`);
     const file = join(fixture.directory, "each");
     const appendEntry = 'echo "$RAFT_INDEX $(cat)" >>"$0"';

@@ -35,7 +35,7 @@ function waitForEvent(running: RunningProcess, name: string, term?: number): Pro
 }
 
 describe("JSON logs", () => {
-  it("record a crash, an election, a quorum loss, the recovery and who removed a member", async () => {
+  it("record the main events of an incident, such as a crash, an election and the loss of the quorum", async () => {
     const fixture = createFixture(JSON_LOGS);
     await fixture.bootstrap(3, "--election-timeout", "600ms");
     const first = await fixture.leader();
@@ -122,7 +122,7 @@ describe("JSON logs", () => {
     expect(unclean).toMatchObject({ rebooted: false });
   });
 
-  it("record from which cluster and up to which index a cluster was restored", async () => {
+  it("record a restored cluster's origin: the ID of the original cluster and the last restored index", async () => {
     const fixture = createFixture(JSON_LOGS);
     await fixture.bootstrap(1);
     const { clusterId: originalClusterId } = await waitForEvent(
@@ -144,7 +144,7 @@ describe("JSON logs", () => {
     expect(origin).toMatchObject({ clusterId, originalClusterId, lastInheritedIndex: index });
   });
 
-  it("include the gateway, every node of --local, and the error that ends a process", async () => {
+  it("are also used by the HTTP gateway, by all nodes of raft up --local, and for fatal errors", async () => {
     const fixture = createFixture(JSON_LOGS);
     const portBlocker = Bun.listen({ hostname: "127.0.0.1", port: 0, socket: { data() {} } });
     const local = fixture.start(["up", "--local", "2", "--http", `${portBlocker.port}`]);
@@ -171,7 +171,7 @@ describe("JSON logs", () => {
 });
 
 describe("text logs", () => {
-  it("have a timestamp and a level on every line, and suggest nothing destructive", async () => {
+  it("have a timestamp and a level on every line, and do not suggest deleting data after a crash", async () => {
     const fixture = createFixture({ env: { TZ: "Asia/Kolkata" } });
     await fixture.bootstrap(1);
     await fixture.node(1).kill();

@@ -63,7 +63,7 @@ describe("the metrics of a healthy cluster", () => {
     await until("the series is gone", async () => !(series in (await scrape(1))));
   });
 
-  it.skipIf(noProc !== null)("are exactly those on the reference page", async () => {
+  it.skipIf(noProc !== null)("match the list in the metrics documentation exactly", async () => {
     const consumer = fixture.start(["consume", "audit", "--", "true"]);
     const text = await until("a consumer is reported", async () => {
       const scraped = await scrapeText((await fixture.leader()).id);
@@ -104,18 +104,21 @@ describe("the metrics of a healthy cluster", () => {
     },
   );
 
-  it.skipIf(noProc !== null)("describe the node's process and not the gateway's", async () => {
-    const { pid } = fixture.node(1);
-    const before = processUse(pid).cpuSeconds;
-    const values = await scrape(1);
-    // The kernel reports user and system time in steps of 10 ms each.
-    expect(values["process_cpu_seconds_total"]).toBeGreaterThan(before - 0.03);
-    expect(values["process_cpu_seconds_total"]).toBeLessThan(processUse(pid).cpuSeconds + 0.03);
-    await until("the number of open files is the node's", async () => {
-      const reported = (await scrape(1))["process_open_fds"];
-      return reported === readdirSync(`/proc/${pid}/fd`).length;
-    });
-  });
+  it.skipIf(noProc !== null)(
+    "report the CPU time and open files of the node process, not of the HTTP gateway process that serves them",
+    async () => {
+      const { pid } = fixture.node(1);
+      const before = processUse(pid).cpuSeconds;
+      const values = await scrape(1);
+      // The kernel reports user and system time in steps of 10 ms each.
+      expect(values["process_cpu_seconds_total"]).toBeGreaterThan(before - 0.03);
+      expect(values["process_cpu_seconds_total"]).toBeLessThan(processUse(pid).cpuSeconds + 0.03);
+      await until("the number of open files is the node's", async () => {
+        const reported = (await scrape(1))["process_open_fds"];
+        return reported === readdirSync(`/proc/${pid}/fd`).length;
+      });
+    },
+  );
 
   it("count rejected appends by reason", async () => {
     const total = async (reason: string): Promise<number> => {
@@ -156,7 +159,7 @@ describe("the metrics of a healthy cluster", () => {
 });
 
 describe("the metrics of a failing cluster", () => {
-  it("show a crashed voter as soon as raft status does, then the voter's lag, then the loss of the leader", async () => {
+  it("reflect a follower's crash, its growing lag, and the later loss of the leader", async () => {
     await fixture.waitUntilHealthy();
     const client = await fixture.client({ timeoutMs: 30_000 });
     const [leader, survivor = 0, victim = 0] = await fixture.roles();
@@ -213,7 +216,7 @@ describe("the metrics of a failing cluster", () => {
     await waitForMetrics(2, counts("entries", 1, 1));
   });
 
-  it("show the first index after a trim", async () => {
+  it("show the log's new first index after old entries are trimmed", async () => {
     expect(await scrape(1)).toMatchObject({ raft_first_index: 1 });
     const client = await fixture.client({ timeoutMs: 30_000 });
     const { index } = await client.send("retained");

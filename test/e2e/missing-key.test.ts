@@ -31,8 +31,8 @@ function suggestedArgs(name: string, text: string): string[] {
   return args.split(" ");
 }
 
-describe("a node that was started without the key", () => {
-  it("is reported in its own log and its peer's, and can still be stopped after the key is copied", async () => {
+describe("a node that was started without the cluster's key file", () => {
+  it("causes a warning on itself and on its peer, and can still be stopped after the key file is copied to its machine", async () => {
     const keyed = await createMachineWithKey();
     const keyless = createMachine(keyed);
     const [first, third] = [keyed.up(1, "--voters", "1,3"), keyless.up(3, "--voters", "1,3")];
@@ -52,7 +52,7 @@ describe("a node that was started without the key", () => {
   });
 });
 
-describe("raft restore on a machine without the key", () => {
+describe("raft restore on a machine without the cluster's key file", () => {
   /** Backs up a cluster that has a key and one entry, and stops it. */
   async function backUpAndStopCluster(): Promise<{
     lost: ProcessFixture;
@@ -90,7 +90,7 @@ describe("raft restore on a machine without the key", () => {
     expect(withKey.stderr).toBe("");
   });
 
-  it("creates a cluster that raft up points to, if the backup has no cluster name and the key is copied later", async () => {
+  it('names the cluster "raft" if the backup has no name, and raft up still points to that data after the key file is added', async () => {
     const { lost, backup, restore } = await backUpAndStopCluster();
     rmSync(join(backup, "cluster-name"));
     const fresh = createMachine(lost);

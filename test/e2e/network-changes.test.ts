@@ -76,7 +76,7 @@ const CHANGES: readonly NetworkChange[] = [
 
 describe.skipIf(noLanReason !== null)("raft send and raft log --follow", () => {
   it.each(CHANGES)(
-    "deliver every entry in order and report no error when $description",
+    "deliver every entry in order and without errors across a network change: $description",
     async ({ description, isClientOnNodeHost, prepare, change }) => {
       const machines = createLan(4);
       prepare?.(machines);

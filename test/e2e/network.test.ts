@@ -27,7 +27,7 @@ describe.skipIf(noLanReason !== null)("nodes on a LAN", () => {
   });
 
   it.each([2, 3])(
-    "form a cluster with --peers on %i hosts whose firewalls drop unsolicited packets",
+    "form a cluster with --peers even if firewalls drop unsolicited packets (%i hosts)",
     async (count) => {
       const machines = createLan(count);
       for (const machine of machines) machine.dropUnsolicited();
@@ -63,7 +63,7 @@ describe.skipIf(noLanReason !== null)("nodes on a LAN", () => {
     expect(JSON.parse(result ?? "")).toMatchObject({ leaderChanges: 0, verified: true });
   });
 
-  it("replace a disconnected leader, advise checking the network, and let the old leader rejoin", async () => {
+  it("elect a new leader when the leader is disconnected, and let the old leader rejoin later", async () => {
     const machines = createLan(3);
     const { leader: disconnected, others } = await bootstrapLan(machines);
     const [other] = others;
@@ -112,7 +112,7 @@ describe.skipIf(noLanReason !== null).concurrent("raft on a LAN with connectivit
     expect(output).not.toContain("172.17.0.1");
   });
 
-  it("names the two nodes that cannot communicate, and the node that reaches both", async ({
+  it("reports which follower cannot reach the leader, and which node can still reach both", async ({
     onTestFinished,
   }) => {
     const machines = createLan(3, onTestFinished);
@@ -167,7 +167,7 @@ describe.skipIf(noLanReason !== null).concurrent("raft on a LAN with connectivit
     await Promise.all(nodes.map((node, i) => node.waitForLine(expected(i), 40_000)));
   });
 
-  it("blames the client's firewall if discovery fails, and reaches the cluster with --peers", async ({
+  it("points to the client's firewall if it blocks discovery, and still reaches the cluster with --peers", async ({
     onTestFinished,
   }) => {
     const [one, client] = createLan(2, onTestFinished) as [LanHost, LanHost];
@@ -182,7 +182,7 @@ describe.skipIf(noLanReason !== null).concurrent("raft on a LAN with connectivit
     await Promise.all(commands);
   });
 
-  it("waits for a missing --listen address, and resumes whenever the address is assigned", async ({
+  it("waits while the machine lacks the IP address given with --listen, and resumes once the address is assigned", async ({
     onTestFinished,
   }) => {
     const [one, two] = createLan(2, onTestFinished) as [LanHost, LanHost];

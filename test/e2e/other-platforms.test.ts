@@ -101,7 +101,7 @@ describe("a cross-compiled executable", () => {
     const reason = skipReason(platform);
     if (reason !== null) console.warn(`skipped: the executable for ${machine}: ${reason}`);
     it.skipIf(reason !== null)(
-      `runs a node, appends an entry and reads it back on ${machine}`,
+      `runs a node, appends an entry and reads it back under an emulator (platform: ${machine})`,
       async () => {
         const env = prepare();
         const fixture = createFixture({

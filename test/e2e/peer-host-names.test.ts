@@ -24,7 +24,7 @@ describe.skipIf(noLanReason !== null)("host names in --peers", () => {
     }
   });
 
-  it("let nodes with firewalls connect as soon as the names can be resolved", async () => {
+  it("let nodes behind firewalls connect as soon as DNS starts to resolve the names", async () => {
     const [first, second] = createLan(2) as [LanHost, LanHost];
     for (const machine of [first, second]) {
       machine.dropUnsolicited();

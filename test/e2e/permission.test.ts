@@ -86,7 +86,7 @@ describe.skipIf(!canDropPrivileges)("data that belongs to another user", () => {
     ["in an empty home", false],
     ["on the user's existing data", true],
   ])(
-    "is not created by sudo raft up %s, and root-owned data is fixed by the suggested chown",
+    "is not left behind by sudo raft up, and can be reclaimed with the suggested chown command (sudo %s)",
     async (_, hasUserData) => {
       const fixture = createReadableFixture();
       chownSync(fixture.directory, UNPRIVILEGED_UID, UNPRIVILEGED_UID);

@@ -35,7 +35,7 @@ function startBystander(fixture: ProcessFixture) {
 }
 
 describe.skipIf(!hasNamespaces)("a node in another PID namespace", () => {
-  it("is reported and killed by the PID that it has on the host", async () => {
+  it("is identified and killed by its PID on the host, not by its PID inside the container", async () => {
     const fixture = createFixture();
     const container = fixture.start(["up", "--id", "1", "--size", "1"], { wrapper: CONTAINER });
     await container.ready();
@@ -56,7 +56,7 @@ describe.skipIf(!hasNamespaces)("a node in another PID namespace", () => {
     expect(bystander.signalCode).toBeNull();
   });
 
-  it("is not signaled, and no kill command is suggested, from a namespace that cannot see it", async () => {
+  it("is never signaled by a raft stop --kill that runs in a container and cannot see the node's process", async () => {
     const fixture = await startCluster(1);
     const inside = { wrapper: CONTAINER };
     await expectFailure(fixture, ["wipe", "1", "--yes"], 8, "in another PID namespace", inside);

@@ -25,7 +25,7 @@ describe.skipIf(noLanReason !== null)("raft up", () => {
     expect(large).toBe(7_409);
   });
 
-  it("leaves a node with a large ID on the port that an earlier version gave it", async () => {
+  it("keeps the UDP port that an older version of raft chose for a node with a large ID", async () => {
     const machine = createLan(1)[0]!;
     await machine.up(150, "--voters", "150").ready();
     await machine.node(150).stop();
@@ -35,7 +35,7 @@ describe.skipIf(noLanReason !== null)("raft up", () => {
     expect(await portOf(machine.restart(150))).toBe(7_550);
   });
 
-  it("logs that the link is down, warns about unauthenticated access, and logs when the link is up", async () => {
+  it("starts without a network connection, and logs both that the network is down and when it comes up", async () => {
     const machine = createLan(1)[0]!;
     machine.setLinkUp(false);
     const node = machine.up(1, "--size", "1");

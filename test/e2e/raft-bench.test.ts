@@ -113,7 +113,10 @@ describe("raft bench", () => {
       /--outstanding 9 is too low, because each of the 10 clients needs at least one entry in flight/,
     ],
     ["--entry-size 65536 --outstanding 10000", 2, /exceed the limit of 64 MiB in flight/],
-  ])("fails for %s with exit code %i and an explanation", async (commandLine, code, message) => {
-    await expectFailure(createFixture(), ["bench", ...commandLine.split(" ")], code, message);
-  });
+  ])(
+    "rejects unusable options with an explanation (%s, exit code %i)",
+    async (commandLine, code, message) => {
+      await expectFailure(createFixture(), ["bench", ...commandLine.split(" ")], code, message);
+    },
+  );
 });

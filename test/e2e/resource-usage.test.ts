@@ -18,7 +18,7 @@ if (!hasProc) console.warn("skipped: resource usage of processes (there is no /p
 
 const peakMegabytes = (pid: number) => processUse(pid).rssPeakBytes / 1e6;
 
-describe.skipIf(!hasProc)("resource usage of nodes under load", () => {
+describe.skipIf(!hasProc)("a cluster under heavy load", () => {
   /**
    * The data to write before measuring, so that each node has allocated its buffers and compiled
    * its code.
@@ -50,7 +50,7 @@ describe.skipIf(!hasProc)("resource usage of nodes under load", () => {
     }
   }
 
-  it("keeps memory bounded while a follower is down and a reader does not read its output", async () => {
+  it("keeps its memory bounded while a follower is down and a raft log --follow client is stalled", async () => {
     const fixture = await startCluster(3);
     const client = await fixture.client();
     await write(client, WARM_UP_MEGABYTES);
@@ -76,7 +76,7 @@ describe.skipIf(!hasProc)("resource usage of nodes under load", () => {
     expect(await fixture.leader()).toEqual(before);
   });
 
-  it("keeps the leader and commits small entries while 15 clients flood it with 1 MiB entries", async () => {
+  it("keeps its leader and still commits small entries while 15 clients flood it with 1 MiB entries", async () => {
     // Each client has four requests in flight at a time, and queues its other appends.
     const [clients, inFlight] = [15, 90];
     const fixture = await startCluster(3);
@@ -109,7 +109,7 @@ describe.skipIf(!hasProc)("resource usage of nodes under load", () => {
    * and decrypt one datagram, so that a busy machine does not distort the result. With only one
    * append in flight the disk dominates; test/simulation/costs.test.ts covers that case.
    */
-  it("stores every entry with 1,000 appends in flight, and notes a high CPU time per entry", async () => {
+  it("stores every entry with 1,000 appends in flight (high CPU time per entry is only reported)", async () => {
     const fixture = await startCluster(3);
     const load = new LibraryLoad([await fixture.client()], 100);
     const cpuUs = () =>

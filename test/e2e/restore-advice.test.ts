@@ -27,8 +27,8 @@ function corrupt(file: string, location: number | string): void {
   writeFileSync(file, bytes, { flag: "r+" });
 }
 
-describe("a node whose cluster was recovered from another node's corrupt log", () => {
-  it("advises exporting its log before a wipe, and the export contains the lost entry", async () => {
+describe("an old member of a cluster that raft recover rebuilt from another node's corrupt log", () => {
+  it("advises exporting its own log before deleting its data, because it may have the only intact copy of an entry", async () => {
     const fixture = await startClusterWithLongTimeout(3);
     const client = await fixture.client({ timeoutMs: 30_000 });
     await client.send("precious");
@@ -57,7 +57,7 @@ describe("a node whose cluster was recovered from another node's corrupt log", (
   });
 });
 
-describe("a restored cluster", () => {
+describe("a cluster restored from a backup", () => {
   it("is degraded until it has three voters again, if the original cluster had three", async () => {
     const fixture = await startClusterWithLongTimeout(3);
     const backup = join(fixture.directory, "backup");
@@ -74,7 +74,7 @@ describe("a restored cluster", () => {
     await fixture.runUntil(["status", "--check"], 0);
   });
 
-  it("does not count the index gap of an earlier restore as entries", async () => {
+  it("does not count the indexes that an earlier restore skipped when it reports corrupt entries or consumer lag", async () => {
     const fixture = await startClusterWithLongTimeout(1);
     const [first, second] = [join(fixture.directory, "first"), join(fixture.directory, "second")];
     const client = await fixture.client({ timeoutMs: 20_000 });
@@ -111,7 +111,7 @@ describe("a restored cluster", () => {
 });
 
 describe("raft restore of a corrupt backup", () => {
-  it("names the files that can be restored and the entries that can be read", async () => {
+  it("fails, and lists the backup files that can still be restored and the entries that can still be read", async () => {
     const fixture = await startClusterWithLongTimeout(1);
     const backup = join(fixture.directory, "backup");
     for (const entry of ["alpha", "beta", "gamma"]) {
@@ -172,7 +172,7 @@ describe("raft restore of a corrupt backup", () => {
 });
 
 describe("raft trim", () => {
-  it("names the consumers that have not processed the entries it would delete", async () => {
+  it("warns about consumers that have not yet processed the entries to be deleted", async () => {
     const fixture = await startClusterWithLongTimeout(1);
     const client = await fixture.client({ timeoutMs: 20_000 });
     await client.acquire("slow", "consumer", HOLDER);

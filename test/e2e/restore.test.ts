@@ -62,8 +62,8 @@ describe("a backup directory", () => {
   });
 });
 
-describe("a restored cluster", () => {
-  it("remembers request IDs, including those of trimmed entries", async () => {
+describe("a cluster restored from a backup", () => {
+  it("still deduplicates retried appends by request ID, even if the original entries were trimmed", async () => {
     const fixture = await startSingleNode();
     const backup = join(fixture.directory, "backup");
     const client = await fixture.client({ timeoutMs: 20_000 });
@@ -96,7 +96,7 @@ describe("a restored cluster", () => {
     );
   });
 
-  it("waits one TTL before it grants a lock that was acquired after the backup", async () => {
+  it("waits one lock TTL before granting a lock, because the old cluster may have granted it after the backup", async () => {
     const fixture = await startSingleNode();
     const backup = join(fixture.directory, "backup");
     await fixture.mustRun(["backup", backup]);

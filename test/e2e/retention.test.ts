@@ -9,7 +9,7 @@ import { startCluster, until } from "../support/e2e/cluster-fixture.ts";
 const LARGE_ENTRY = "x".repeat(900_000);
 
 describe("raft retention", () => {
-  it("permanently trims the oldest entries on every node, and reads of those entries fail", async () => {
+  it("permanently deletes the oldest entries on every node once a size limit is set", async () => {
     const fixture = await startCluster(3);
     const client = await fixture.client({ timeoutMs: 20_000 });
     const sent: number[] = [];

@@ -11,7 +11,7 @@ import { normalizeOutput } from "../support/e2e/normalize-output.ts";
 
 const MEBIBYTE = 1_048_576;
 
-describe("raft send -", () => {
+describe("raft send - (one entry per line of standard input)", () => {
   it("appends 100,000 lines in order and reports their indexes", async () => {
     // An election would put a no-op entry between the lines, so a busy machine must not cause one.
     const fixture = await startCluster(3, "--election-timeout", "2s");

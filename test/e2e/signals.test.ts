@@ -28,20 +28,23 @@ describe("raft up", () => {
     ["SIGTERM", 0],
     ["SIGHUP", 0],
     ["raft stop leader", 0],
-  ] as const)("transfers leadership on %s and exits with code %i", async (trigger, code) => {
-    const fixture = await startCluster(3);
-    const { id, term } = await fixture.leader();
-    const leader = fixture.node(id);
-    if (trigger !== "raft stop leader") expect(await leader.stop(trigger)).toBe(code);
-    else await fixture.mustRun(["stop", "leader"]);
-    await leader.exited;
-    const output = normalizeLines(leader.lines, fixture).join("\n");
-    if (trigger === "raft stop leader")
-      expect(output).toContain(`ana@HOST (A.B.C.D) asked this node to stop (${trigger})\n`);
-    expect(output).toMatch(/^shutting down after transferring leadership to node \d in T$/m);
-    expect(await fixture.leader(term)).toMatchObject({ term: term + 1 });
-    await fixture.mustRun(["send", "after"]);
-  });
+  ] as const)(
+    "transfers leadership before a leader shuts down (trigger: %s, exit code %i)",
+    async (trigger, code) => {
+      const fixture = await startCluster(3);
+      const { id, term } = await fixture.leader();
+      const leader = fixture.node(id);
+      if (trigger !== "raft stop leader") expect(await leader.stop(trigger)).toBe(code);
+      else await fixture.mustRun(["stop", "leader"]);
+      await leader.exited;
+      const output = normalizeLines(leader.lines, fixture).join("\n");
+      if (trigger === "raft stop leader")
+        expect(output).toContain(`ana@HOST (A.B.C.D) asked this node to stop (${trigger})\n`);
+      expect(output).toMatch(/^shutting down after transferring leadership to node \d in T$/m);
+      expect(await fixture.leader(term)).toMatchObject({ term: term + 1 });
+      await fixture.mustRun(["send", "after"]);
+    },
+  );
 
   it("keeps running after SIGHUP if it was started with nohup", async () => {
     const fixture = createFixture();

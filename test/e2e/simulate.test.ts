@@ -36,7 +36,7 @@ describe("raft simulate", () => {
     expect(await simulate(repeatOptions)).toBe(withRandomSeed);
   });
 
-  it("traces an election and an entry with the names of the Raft paper", async () => {
+  it("prints messages with the RPC and field names of the Raft paper under --trace", async () => {
     const output = await simulate("--seed 5 --entries 1 --trace");
     const messages = [...output.matchAll(/ \d -> \d {2}(.*)$/gm)].map(([, message]) => message);
     expect(messages).toEqual(
@@ -61,7 +61,7 @@ describe("raft simulate", () => {
     expect(output).toMatch(/client -> \d {2}DROPPED \(packet loss\): client request$/m);
   });
 
-  it("shows that a partitioned leader's entries are dropped and later truncated", async () => {
+  it("shows a partitioned leader failing to replicate its entries and later truncating them", async () => {
     const output = await simulate("--seed 1 --partition 6 --entries 120 --trace");
     const truncation =
       /node (\d) truncates its log, deleting uncommitted entries (\d+) to \d+: its entry at index \2 has term (\d+), but the leader's has term (\d+)$/m;
@@ -96,7 +96,7 @@ describe("raft simulate", () => {
       '"often" for --crash: the number of crashes must be an integer from 0 to 1000',
     ],
     ["--nodes 1 --partition 1", "--partition requires at least two nodes"],
-  ])("rejects %s with an explanation", async (commandLine, message) => {
+  ])("rejects an invalid option with an explanation: %s", async (commandLine, message) => {
     await expectFailure(createFixture(), ["simulate", ...commandLine.split(" ")], 2, message);
   });
 });

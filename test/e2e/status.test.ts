@@ -3,8 +3,8 @@ import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { startCluster, sleep, until } from "../support/e2e/cluster-fixture.ts";
 
-describe("a node that was suspended", () => {
-  it("logs the cause of the pause, and reports its duration in the status", async () => {
+describe("a node whose process was suspended and resumed", () => {
+  it("logs why it was unresponsive, and reports the length of the pause in its status", async () => {
     const fixture = await startCluster(3);
     const node = fixture.node(1);
     const pauseWarning =
@@ -23,7 +23,7 @@ describe("a node that was suspended", () => {
 });
 
 describe("raft stop", () => {
-  it("warns when the cluster loses its quorum, and raft status then reports no quorum", async () => {
+  it("warns if stopping a node makes the cluster lose its quorum", async () => {
     const fixture = await startCluster(3);
     const [leader, first = 0, second = 0] = await fixture.roles();
     expect(JSON.parse(await fixture.mustRun(["stop", String(first), "--json"]))).toEqual({

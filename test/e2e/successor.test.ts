@@ -56,7 +56,7 @@ function savedEntries(machine: LanHost, clusterId: string): (string | undefined)
 }
 
 describe("raft resume", () => {
-  it("puts a superseded cluster back into service, but only after its restored successor is deleted", async () => {
+  it("reactivates a cluster that was replaced by a restore from backup, but only after the restored cluster is deleted", async () => {
     const fixture = await startCluster(3);
     allowSlowCommands(fixture);
     const [backup, trial] = [
@@ -100,8 +100,8 @@ describe("raft resume", () => {
   });
 });
 
-describe("a member whose ID a restored cluster has used", () => {
-  it("is reported as belonging to the restored cluster, even after the other members restart", async () => {
+describe("a stopped member whose node ID was reused by a cluster restored from a backup", () => {
+  it("is shown by raft status as belonging to the restored cluster, even after the remaining members restart", async () => {
     const fixture = await startCluster(3);
     allowSlowCommands(fixture);
     // Restore on a separate machine, so that `raft status` can learn of it only from the members.
@@ -135,106 +135,111 @@ describe("a member whose ID a restored cluster has used", () => {
   });
 });
 
-describe.skipIf(noLanReason !== null)("raft recover on a disconnected machine", () => {
-  /** Starts three machines and recovers the node of a disconnected follower. */
-  async function recoverStray(whileUnplugged?: (stray: LanHost) => Promise<void>) {
-    const machines = createLan(3);
-    allowSlowCommands(...machines);
-    const { leader, others } = await bootstrapLan(machines);
-    const [stray] = others;
-    await leader.mustRun(["send", "shared"]);
-    await stray.runUntil(["log", "--stale", "--raw", "--node", `${stray.id}`], /shared/);
-    const identity = join(stray.dataDirOf(stray.id), "identity");
-    await until("addresses are saved", () => readFileSync(identity, "utf8").includes("10.77.0."));
-    stray.setLinkUp(false);
-    await leader.mustRun(["send", "only in the majority"]);
-    await stray.runUntil(["status", "--check"], 4);
-    await whileUnplugged?.(stray);
-    await stray.mustRun(["recover", "--yes", "--ignore-network"]);
-    const hostFor = (heading: string): LanHost =>
-      machines.find(({ address }) => heading.includes(address)) ?? leader;
-    return { leader, stray, hostFor };
-  }
+describe.skipIf(noLanReason !== null)(
+  "raft recover, run by mistake on a disconnected follower",
+  () => {
+    /** Starts three machines and recovers the node of a disconnected follower. */
+    async function recoverStray(whileUnplugged?: (stray: LanHost) => Promise<void>) {
+      const machines = createLan(3);
+      allowSlowCommands(...machines);
+      const { leader, others } = await bootstrapLan(machines);
+      const [stray] = others;
+      await leader.mustRun(["send", "shared"]);
+      await stray.runUntil(["log", "--stale", "--raw", "--node", `${stray.id}`], /shared/);
+      const identity = join(stray.dataDirOf(stray.id), "identity");
+      await until("addresses are saved", () => readFileSync(identity, "utf8").includes("10.77.0."));
+      stray.setLinkUp(false);
+      await leader.mustRun(["send", "only in the majority"]);
+      await stray.runUntil(["status", "--check"], 4);
+      await whileUnplugged?.(stray);
+      await stray.mustRun(["recover", "--yes", "--ignore-network"]);
+      const hostFor = (heading: string): LanHost =>
+        machines.find(({ address }) => heading.includes(address)) ?? leader;
+      return { leader, stray, hostFor };
+    }
 
-  /** Starts the recovered node, reconnects it, and returns what `status` reports. */
-  async function reconnect(stray: LanHost, leader: LanHost): Promise<string> {
-    await stray.restart(stray.id).ready();
-    await stray.mustRun(["send", "only in the stray"]);
-    stray.setLinkUp(true);
-    return until("two clusters are compared", async () => {
-      const { code, stderr } = await leader.run(["status"]);
-      return code === 8 && parseChoices(stderr).length === 2 && stderr;
+    /** Starts the recovered node, reconnects it, and returns what `status` reports. */
+    async function reconnect(stray: LanHost, leader: LanHost): Promise<string> {
+      await stray.restart(stray.id).ready();
+      await stray.mustRun(["send", "only in the stray"]);
+      stray.setLinkUp(true);
+      return until("two clusters are compared", async () => {
+        const { code, stderr } = await leader.run(["status"]);
+        return code === 8 && parseChoices(stderr).length === 2 && stderr;
+      });
+    }
+
+    it("creates a second cluster that interrupts a raft lock --restart service only until the recovered node is stopped", async () => {
+      const { leader, stray } = await recoverStray();
+      const command = ["sh", "-c", "echo started; exec sleep 600"];
+      const service = leader.start(["lock", "api", "--restart", "--", ...command]);
+      await until("the command runs", () => service.stdoutLines.length === 1);
+      await reconnect(stray, leader);
+      await service.waitForLine(/two clusters are named/);
+      await stray.node(stray.id).stop();
+      await until("the command runs again", () => service.stdoutLines.length >= 2);
     });
-  }
 
-  it("interrupts a service under lock --restart only until the stray node is stopped", async () => {
-    const { leader, stray } = await recoverStray();
-    const command = ["sh", "-c", "echo started; exec sleep 600"];
-    const service = leader.start(["lock", "api", "--restart", "--", ...command]);
-    await until("the command runs", () => service.stdoutLines.length === 1);
-    await reconnect(stray, leader);
-    await service.waitForLine(/two clusters are named/);
-    await stray.node(stray.id).stop();
-    await until("the command runs again", () => service.stdoutLines.length >= 2);
-  });
-
-  it("refuses by default, and after a forced recovery the suggested steps restore the original cluster", async () => {
-    const { leader, stray, hostFor } = await recoverStray(async (machine) => {
-      machine.bridge("docker0", "172.17.0.1/16");
-      await expectFailure(
-        machine,
-        ["recover", "--yes"],
-        8,
-        /no network connection[^]*--ignore-network/,
+    it("is refused unless forced, and can be undone with the steps that raft status suggests", async () => {
+      const { leader, stray, hostFor } = await recoverStray(async (machine) => {
+        machine.bridge("docker0", "172.17.0.1/16");
+        await expectFailure(
+          machine,
+          ["recover", "--yes"],
+          8,
+          /no network connection[^]*--ignore-network/,
+        );
+        expect(await machine.mustRun(["status"])).toMatch(/this machine has no network connection/);
+        const leave = machine.joinOtherNetwork("192.168.9.5/24");
+        await expectFailure(
+          machine,
+          ["recover", "--yes"],
+          8,
+          /192\.168\.9\.5\) is not on the same network/,
+        );
+        leave();
+      });
+      // The other members have not seen the recovered node, so only its own machine can warn.
+      stray.setLinkUp(true);
+      await stray.runUntil(["status"], /now belongs to cluster/);
+      stray.setLinkUp(false);
+      const comparison = await reconnect(stray, leader);
+      expect(comparison).toMatch(/^ *\w{8} +1,2,3 +\d +\d /m);
+      expect(comparison).toMatch(
+        new RegExp(`^ *\\w{8} +${stray.id} +${stray.id} +1000000002 `, "m"),
       );
-      expect(await machine.mustRun(["status"])).toMatch(/this machine has no network connection/);
-      const leave = machine.joinOtherNetwork("192.168.9.5/24");
-      await expectFailure(
-        machine,
-        ["recover", "--yes"],
-        8,
-        /192\.168\.9\.5\) is not on the same network/,
+      const { clusters } = JSON.parse(await leader.mustRun(["clusters", "--json"]));
+      expect(clusters).toHaveLength(2);
+      expect(clusters).toContainEqual(
+        expect.objectContaining({ voters: [stray.id], lastIndex: 1_000_000_002 }),
       );
-      leave();
-    });
-    // The other members have not seen the recovered node, so only its own machine can warn.
-    stray.setLinkUp(true);
-    await stray.runUntil(["status"], /now belongs to cluster/);
-    stray.setLinkUp(false);
-    const comparison = await reconnect(stray, leader);
-    expect(comparison).toMatch(/^ *\w{8} +1,2,3 +\d +\d /m);
-    expect(comparison).toMatch(new RegExp(`^ *\\w{8} +${stray.id} +${stray.id} +1000000002 `, "m"));
-    const { clusters } = JSON.parse(await leader.mustRun(["clusters", "--json"]));
-    expect(clusters).toHaveLength(2);
-    expect(clusters).toContainEqual(
-      expect.objectContaining({ voters: [stray.id], lastIndex: 1_000_000_002 }),
-    );
 
-    const [original, recovered] = parseChoices(comparison);
-    const [stop = "", ...rest] = original!.steps.split(/(?<=raft stop .*\n)/);
-    await followAdvice(stop, hostFor);
-    // A user who has run only the first step must not be told to start the stray node again.
-    await leader.runUntil(["status"], new RegExp(`now belongs to cluster ${recovered!.id}`));
-    await followAdvice(`  on ${stray.address}:\n${rest.join("")}`, hostFor);
-    await leader.waitUntilHealthy();
-    expect(await stray.mustRun(["log", "--raw"])).toBe("shared\nonly in the majority\n");
-    expect(savedEntries(stray, recovered!.id)).toEqual(["shared", "only in the stray"]);
-  }, 120_000);
+      const [original, recovered] = parseChoices(comparison);
+      const [stop = "", ...rest] = original!.steps.split(/(?<=raft stop .*\n)/);
+      await followAdvice(stop, hostFor);
+      // A user who has run only the first step must not be told to start the stray node again.
+      await leader.runUntil(["status"], new RegExp(`now belongs to cluster ${recovered!.id}`));
+      await followAdvice(`  on ${stray.address}:\n${rest.join("")}`, hostFor);
+      await leader.waitUntilHealthy();
+      expect(await stray.mustRun(["log", "--raw"])).toBe("shared\nonly in the majority\n");
+      expect(savedEntries(stray, recovered!.id)).toEqual(["shared", "only in the stray"]);
+    }, 120_000);
 
-  it("leads to suggested steps that keep the recovered cluster and export the original log", async () => {
-    const { leader, stray, hostFor } = await recoverStray();
-    const [original, recovered] = parseChoices(await reconnect(stray, leader));
-    await followAdvice(recovered!.steps, hostFor);
-    await stray.waitUntilHealthy();
-    expect(await leader.mustRun(["log", "--raw"])).toBe("shared\nonly in the stray\n");
-    expect(savedEntries(leader, original!.id)).toEqual(["shared", "only in the majority"]);
-  }, 120_000);
-});
+    it("creates a second cluster, which the user can keep by following the steps that raft status suggests", async () => {
+      const { leader, stray, hostFor } = await recoverStray();
+      const [original, recovered] = parseChoices(await reconnect(stray, leader));
+      await followAdvice(recovered!.steps, hostFor);
+      await stray.waitUntilHealthy();
+      expect(await leader.mustRun(["log", "--raw"])).toBe("shared\nonly in the stray\n");
+      expect(savedEntries(leader, original!.id)).toEqual(["shared", "only in the majority"]);
+    }, 120_000);
+  },
+);
 
 describe.skipIf(noLanReason !== null)(
-  "a superseded node whose ID the restored cluster uses",
+  "a node of an old cluster that has the same ID as a node of the restored cluster",
   () => {
-    it("is stopped by raft stop on its own machine, and the restored node keeps running", async () => {
+    it("is the only one of the two that stops when raft stop runs on its machine", async () => {
       const [old, restored] = createLan(2) as [LanHost, LanHost];
       allowSlowCommands(old, restored);
       const backup = join(old.directory, "backup");

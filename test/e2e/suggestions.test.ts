@@ -75,11 +75,14 @@ describe("the command line", () => {
     ["up --id 1 --http :8080", /the host is missing\n.*'0\.0\.0\.0:8080'.*'8080'/],
     ["http :8080", /the host is missing\n.*'0\.0\.0\.0:8080'.*'8080'/],
     ["http :99999", /expected PORT or HOST:PORT/],
-  ])("explains what to use instead of %s", async (commandLine, advice) => {
-    await expectFailure(createFixture(), commandLine.split(" "), 2, advice);
-  });
+  ])(
+    "explains what to use instead of an unsupported option or address: raft %s",
+    async (commandLine, advice) => {
+      await expectFailure(createFixture(), commandLine.split(" "), 2, advice);
+    },
+  );
 
-  it("prints the same help with no arguments, with --help and with help", async () => {
+  it("prints the same help for raft, raft --help and raft help", async () => {
     const fixture = createFixture();
     const help = await fixture.mustRun([]);
     expect(help).toContain("Basic commands:");

@@ -18,7 +18,7 @@ async function install(host: SystemdFixture, flags: string): Promise<void> {
   await host.mustRun("sudo raft leader --wait --timeout 30s");
 }
 
-describe.skipIf(noSystemdReason !== null)("a node installed as a service", () => {
+describe.skipIf(noSystemdReason !== null)("a node installed as a systemd service", () => {
   it("runs in a sandbox, and commands run as root find its data and key", async () => {
     const host = await bootSystemd();
     await host.mustRun("./raft key new --cluster lab; (umask 077; echo secret >token)");
@@ -60,7 +60,7 @@ describe.skipIf(noSystemdReason !== null)("a node installed as a service", () =>
     expect(await host.mustRun(restart)).toBe("first\nsecond\n");
   });
 
-  it("takes over a node that runs in a home directory, and can be given a key", async () => {
+  it("keeps the log of the node that previously ran from a home directory, and can be given a cluster key later", async () => {
     const host = await bootSystemd();
     await host.mustRun("./raft up --id 1 --size 1 -d; ./raft send --timeout 30s first");
     await install(host, "--id 1");
@@ -74,7 +74,7 @@ describe.skipIf(noSystemdReason !== null)("a node installed as a service", () =>
     expect(await host.mustRun("sudo ls .local/state/raft/raft/1")).toBe("");
   });
 
-  it("mounts the disk of its data directory, and does not start without it", async () => {
+  it("mounts the disk that holds its data directory, and does not start if that disk cannot be mounted", async () => {
     const host = await bootSystemd();
     const mountUnit = "/etc/systemd/system/srv-disk.mount";
     const lines = "[Mount] What=/srv/device Where=/srv/disk Options=bind";

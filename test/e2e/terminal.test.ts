@@ -10,7 +10,7 @@ const CTRL_S = "\u0013";
 const CTRL_Q = "\u0011";
 
 describe.skipIf(process.platform === "win32")("raft on a terminal", () => {
-  it("wraps a long command between words, so that it is still one line when copied", async () => {
+  it("wraps a long suggested command with spaces instead of newlines, so that it can be copied as one line", async () => {
     const fixture = createFixture();
     const node = runInTerminal(fixture, ["up", "--id", "1", "--election-timeout", "300ms"]);
     const line = await until(
@@ -66,7 +66,7 @@ describe.skipIf(process.platform === "win32")("raft on a terminal", () => {
     expect(await child.exited).toBe(0);
   });
 
-  it("shuts down up --local 3 on SIGTERM while Ctrl-S blocks its output", async () => {
+  it("shuts down the nodes of raft up --local on SIGTERM, even while Ctrl-S blocks the output", async () => {
     const fixture = createFixture();
     const { child, type } = runInTerminal(fixture, ["up", "--local", "3"]);
     type(CTRL_S);

@@ -13,7 +13,7 @@ async function readEntries(
 }
 
 describe("raft trim and raft retention", () => {
-  it("removes the deleted entries from online reads, offline reads and backups of an idle log", async () => {
+  it("hide deleted entries from online reads, offline reads and backups, even if no more entries are appended", async () => {
     const fixture = await startCluster(1);
     const client = await fixture.client();
     const { index } = await client.send(["first", "second", "third"]);

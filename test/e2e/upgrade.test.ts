@@ -45,8 +45,8 @@ function hashFiles(directory: string): readonly (readonly [string, string])[] {
   return names.map((name) => [name, Bun.hash(readFileSync(join(directory, name))).toString()]);
 }
 
-describe("an upgrade to a release with a newer format", () => {
-  it("fails no send during rolling restarts, and can be rolled back until the last node is upgraded", async () => {
+describe("an upgrade to a release with a newer data format", () => {
+  it("lets every append succeed during rolling restarts, and can be rolled back until the last node is upgraded", async () => {
     const current = await startCluster(3);
     const next = createNextRelease(current);
     const writer = new BackgroundWriter(await current.client());
@@ -79,7 +79,7 @@ describe("an upgrade to a release with a newer format", () => {
     expect(log).toEqual([...writer.acknowledged.keys()]);
   });
 
-  it("can recover a moved data directory that still has the old format", async () => {
+  it("still lets raft recover use an old-format data directory that was moved to another path", async () => {
     const current = await startCluster(1);
     await current.mustRun(["send", "before"]);
     await current.node(1).stop();

@@ -27,7 +27,7 @@ const decoders = {
   decodePeerInfo: (bytes: Uint8Array) => decode(peerInfoSchema, bytes),
 };
 
-describe("Endpoint under DatagramFuzzer", () => {
+describe("a UDP transport endpoint under fuzzing", () => {
   it("drops and counts hostile datagrams while honest traffic continues", () => {
     const fuzzer = new DatagramFuzzer(1);
     while (fuzzer.total < 16_000 && fuzzer.next());
@@ -36,7 +36,7 @@ describe("Endpoint under DatagramFuzzer", () => {
     expect(fuzzer.fixture.decoded).toBeGreaterThan(100);
   });
 
-  it("fails the fuzzer's checks if it is modified to drop datagrams without counting them", () => {
+  it("fails the fuzzer's checks if a planted bug drops datagrams without counting them", () => {
     const fuzzer = new DatagramFuzzer(1);
     const { endpoint } = fuzzer.fixture.node;
     const receive = endpoint.receive.bind(endpoint);
@@ -50,7 +50,7 @@ describe("Endpoint under DatagramFuzzer", () => {
 
 describe("message decoders", () => {
   it.each(Object.entries(decoders))(
-    "%s does not throw on random bytes or on arbitrary MessagePack",
+    "do not throw on random bytes or on arbitrary MessagePack (decoder: %s)",
     (_, decode) => {
       const random = new FuzzRandom(1);
       for (let round = 0; round < 1_000; round++) {
@@ -61,8 +61,8 @@ describe("message decoders", () => {
   );
 });
 
-describe("RaftClient with malformed responses", () => {
-  it("ends every call in time with a result or a RaftError", () => fuzzClient(20));
+describe("RaftClient, when nodes send malformed responses", () => {
+  it("finishes every call within its timeout, with a result or a RaftError", () => fuzzClient(20));
 });
 
 describe("startup with a randomly corrupted data directory", () => {

@@ -37,7 +37,7 @@ async function loadProjects(ci: string): Promise<Project[]> {
 afterEach(() => vi.unstubAllEnvs());
 
 describe("the Vitest projects", () => {
-  it("contain every test file exactly once, under a name that test:full selects", async () => {
+  it("contain every test file exactly once, so that npm run test:full runs them all", async () => {
     const projects = await loadProjects("");
     for (const file of testFiles) {
       const matches = (pattern: string) => new Bun.Glob(pattern).match(file);
@@ -59,17 +59,17 @@ describe("the Vitest projects", () => {
   });
 });
 
-describe("the seeds of the test gate", () => {
-  it("make every property test generate the same values in each run", () => {
+describe("the random seeds of the test suite", () => {
+  it("are fixed, so that every property test generates the same values in each run", () => {
     expect(fc.sample(fc.nat(), 20)).toEqual(fc.sample(fc.nat(), 20));
   });
 
-  it("name only test files and campaigns that exist in the regression list", () => {
+  it("refer only to test files and chaos campaigns that exist, if they are saved as regression seeds", () => {
     const suites = [...testFiles, ...CAMPAIGNS.map(({ name }) => name)];
     expect(REGRESSION_SEEDS.filter(({ suite }) => !suites.includes(suite))).toEqual([]);
   });
 
-  it("are passed from the regression list to their test file or campaign", () => {
+  it("are passed to their test file or chaos campaign, if they are saved as regression seeds", () => {
     const commandOf = (suite: string) => regressionStage({ suite, seed: 7, bug: "" }).command("r");
     expect(commandOf("test/unit/base/text.test.ts").env).toMatchObject({
       [PROPERTY_SEED_VARIABLE]: "7",
@@ -78,7 +78,7 @@ describe("the seeds of the test gate", () => {
   });
 });
 
-describe("the closing lines of a test run", () => {
+describe("the summary at the end of a test run", () => {
   /**
    * Runs Vitest with one retry on a test file that contains `source`, and returns the closing lines
    * that summarize the run.
@@ -93,7 +93,7 @@ describe("the closing lines of a test run", () => {
     return formatClosingLines(runStage(stage));
   }
 
-  it("report a test as flaky if its retry passes, and as failed otherwise", () => {
+  it("reports a failed test as flaky if its retry passes, and as failed otherwise", () => {
     const lines = closingLinesOf(`
       let runs = 0;
       it("steady", () => {});
@@ -109,11 +109,11 @@ describe("the closing lines of a test run", () => {
     ]);
   });
 
-  it("count a test file that cannot be loaded as a failure", () => {
+  it("counts a test file that cannot be loaded as a failure", () => {
     expect(closingLinesOf("throw new Error('at import');")).toMatch(/0 passed, 1 failed/);
   });
 
-  it("count a campaign that only misses a speed target as passed", () => {
+  it("counts a chaos campaign as passed if it only missed a speed target", () => {
     const outcomes = outcomesOfCampaigns([
       { name: "failover", verdict: "too slow", result: { failures: ["p50 700 ms"] } },
       { name: "pause", verdict: "passed", result: { failures: [] }, flakyFailure: "no leader" },
@@ -127,7 +127,7 @@ describe("the closing lines of a test run", () => {
   });
 });
 
-describe("mayRetry", () => {
+describe("mayRetry (the retry policy for chaos test campaigns)", () => {
   it.each([
     ["retries a campaign on real processes that failed", "kill", { failed: 1 }, true],
     ["does not retry a safety violation", "kill", { failed: 1, isUnsafe: true }, false],

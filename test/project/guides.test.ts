@@ -51,7 +51,7 @@ function brokenLinks(path: string, markdown: string): string[] {
   });
 }
 
-describe.each(["README.md", ...guidePaths])("%s", (path) => {
+describe.each(["README.md", ...guidePaths])("the document %s", (path) => {
   const markdown = readDocument(path);
 
   it("shows only command lines that the argument parser accepts", async () => {
@@ -104,12 +104,12 @@ describe("the helpers that check the guides", () => {
     ['./raft send "a b" # raft log', [["send", "a b"]]],
     ["0 3 * * *  s=$(/usr/local/bin/raft status --check 2>&1) || true", [["status", "--check"]]],
     ["cd /mnt/raft && sudo raft log --cluster raft -f > x", [["log", "--cluster", "raft", "-f"]]],
-  ])("extract the raft commands from the shell line %s", (line, expected) => {
+  ])("extract the raft commands from a line of shell code: %s", (line, expected) => {
     expect(commandsOf(`\`\`\`sh\n${line}\n\`\`\``)).toEqual(expected);
   });
 
   it.each(["keep 30GB", "up --id 1 --unit", "members evict 3", "backup", "help running"])(
-    'reject the invalid command line "raft %s"',
+    "reject an invalid command line: raft %s",
     async (line) => {
       expect(await problemsOf(line.split(" "))).not.toEqual([]);
     },

@@ -10,23 +10,23 @@ import { CAMPAIGNS } from "../chaos/schedule.ts";
 import { BUGS, editsOf } from "../mutation/bugs.ts";
 import { applyEdit, root } from "../mutation/suites.ts";
 
-describe.each(BUGS)("the bug $name", (bug) => {
+describe.each(BUGS)("a deliberate bug for mutation testing ($name)", (bug) => {
   it.each(editsOf(bug))(
-    "has a patch that matches $file exactly once and leaves valid syntax",
+    "has a patch that matches the source exactly once and leaves valid syntax (file: $file)",
     (edit) => {
       const text = applyEdit(edit, readFileSync(join(root, edit.file), "utf8"));
       new Bun.Transpiler({ loader: "ts" }).transformSync(text);
     },
   );
 
-  it("lists only suites that exist", () => {
+  it("names only existing test suites as the ones that should detect it", () => {
     const names = ["simulator", "simulator under load", ...CAMPAIGNS.map(({ name }) => name)];
     for (const suite of bug.detectedBy)
       expect(names.includes(suite) || existsSync(join(root, suite)), suite).toBe(true);
   });
 });
 
-describe("summarizeBugResults", () => {
+describe("summarizeBugResults (mutation testing)", () => {
   const [bug] = BUGS;
   const detected = { suite: "simulator", failedCheck: "Chain", seconds: 1 };
   const missed = { ...detected, suite: "kill", failedCheck: null };
@@ -34,11 +34,14 @@ describe("summarizeBugResults", () => {
   it.each([
     [[detected], 0],
     [[detected, missed], 1],
-  ])("given the suite results %j, counts %d bugs as missed", (suiteResults, failed) => {
-    if (bug === undefined) throw new Error("there are no bugs");
-    expect(summarizeBugResults([{ bug, suiteResults }])).toMatchObject({
-      completed: 1,
-      failed,
-    });
-  });
+  ])(
+    "counts a planted bug as missed if any expected suite fails to detect it (results: %j, missed: %d)",
+    (suiteResults, failed) => {
+      if (bug === undefined) throw new Error("there are no bugs");
+      expect(summarizeBugResults([{ bug, suiteResults }])).toMatchObject({
+        completed: 1,
+        failed,
+      });
+    },
+  );
 });

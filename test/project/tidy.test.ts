@@ -30,27 +30,30 @@ const TOP_LEVEL = [
 
 const files: Files = Object.fromEntries([...TOP_LEVEL, ".ci", ".github"].flatMap(readFiles));
 
-describe.each(RULES.map((rule) => [rule.title, rule] as const))("the rule that %s", (_, rule) => {
-  it("holds for all files of the project", () => {
-    expect(rule.check(files).join("\n")).toBe("");
-  });
+describe.each(RULES.map((rule) => [rule.title, rule] as const))(
+  "the lint rule that %s",
+  (_, rule) => {
+    it("holds for all files of the project", () => {
+      expect(rule.check(files).join("\n")).toBe("");
+    });
 
-  it.each(rule.invalid)("rejects invalid example %$", (example) => {
-    expect(rule.check(example)).not.toEqual([]);
-  });
+    it.each(rule.invalid)("reports an example that breaks the rule (example %$)", (example) => {
+      expect(rule.check(example)).not.toEqual([]);
+    });
 
-  it.each(rule.valid)("accepts valid example %$", (example) => {
-    expect(rule.check(example)).toEqual([]);
-  });
-});
+    it.each(rule.valid)("accepts an example that follows the rule (example %$)", (example) => {
+      expect(rule.check(example)).toEqual([]);
+    });
+  },
+);
 
 describe("the project directory", () => {
-  it("contains only the expected entries at its top level", () => {
+  it("contains only the expected files and folders at its top level", () => {
     const names = readdirSync(root).filter((name) => !/^(\.|node_modules$)/.test(name));
     expect(names.toSorted()).toEqual(TOP_LEVEL.toSorted());
   });
 
-  it("is read recursively, so that the rules see files in nested folders", () => {
+  it("is read recursively, so that the lint rules also check files in nested folders", () => {
     expect(files["src/node/replica/replica.ts"]).toContain("export class Replica");
   });
 });

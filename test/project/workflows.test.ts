@@ -19,7 +19,7 @@ function actionlint(args: readonly string[], input = ""): { status: number | nul
 }
 
 describe.skipIf(!hasActionlint)("actionlint", () => {
-  it.each(workflows)("finds no problem in %s", (workflow) => {
+  it.each(workflows)("finds no problem in a GitHub workflow file: %s", (workflow) => {
     expect(actionlint([workflow])).toEqual({ status: 0, out: "" });
   });
 

@@ -14,7 +14,7 @@ describe("an exhaustive search of the bootstrap protocol", () => {
     { wipes: 0, crashes: 2, states: 34_054 },
     { wipes: 1, crashes: 0, states: 23_239 },
   ])(
-    "finds no split among three nodes with $wipes wipes and $crashes crashes",
+    "finds no order of events in which three nodes form two clusters (disk wipes: $wipes, crashes: $crashes)",
     (options) => {
       const result = searchBootstrapStates(options);
       expect(result.path).toEqual([]);
@@ -23,7 +23,7 @@ describe("an exhaustive search of the bootstrap protocol", () => {
     30_000,
   );
 
-  it("finds no split in the first 150,000 states with two wipes and one crash", () => {
+  it("never sees two clusters form in the first 150,000 states with two disk wipes and one crash", () => {
     const shouldStop = (states: number): boolean => states >= 150_000;
     const result = searchBootstrapStates({ wipes: 2, crashes: 1, shouldStop });
     expect(result.path).toEqual([]);

@@ -93,7 +93,7 @@ function countFromNow(fixture: ScenarioFixture): {
   return counts;
 }
 
-describe("the cost per entry", () => {
+describe("the network and disk cost of appending an entry", () => {
   it.each([
     // With one entry in flight, each entry takes a request and a response per follower, and one
     // sync per node.
@@ -105,7 +105,7 @@ describe("the cost per entry", () => {
     // datagram.
     [3, 50, 1, { datagrams: 0.092, wireBytes: 400, syncs: 0.07, logBytes: 173 }],
   ])(
-    "stays within its limits with %i nodes and %i clients that each have %i entries in flight",
+    "stays within budget (nodes: %i, clients: %i, entries in flight per client: %i)",
     async (nodes, clients, outstanding, maxCosts) => {
       const costs = await measureCosts(nodes, clients, outstanding);
       const exceeded = Object.entries(maxCosts).filter(([name, limit]) => {

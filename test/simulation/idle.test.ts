@@ -32,7 +32,7 @@ function countWakeups(machine: FaultyMachine): () => number {
 }
 
 describe("an idle cluster", () => {
-  it("rarely wakes a follower by timer, and checks for problems once a second", async () => {
+  it("fires fewer than three timers per second on a follower, and runs each node's health check about once a second", async () => {
     const fixture = await startIdleCluster();
     const wakeups = countWakeups(fixture.follower());
     const checks = vi.spyOn(MemberWatch.prototype, "check");
@@ -45,7 +45,7 @@ describe("an idle cluster", () => {
   });
 
   it.each([0, 250, 500, 750])(
-    "reports a follower that crashes after %i ms as soon as the election timeout has passed",
+    "reports a crashed follower about one election timeout after the crash (crash at %i ms)",
     async (delayMs) => {
       const fixture = await startIdleCluster();
       const { cluster } = fixture;

@@ -14,8 +14,8 @@ function voteFor(id: number): Vote {
   return { id, incarnation: incarnationOf(id), bootId: "b".repeat(32) };
 }
 
-describe("the Figure 3 invariants", () => {
-  it("report two leaders in the same term", () => {
+describe("the simulator's check of Raft's safety properties", () => {
+  it("reports two leaders in the same term", () => {
     const fixture = new InvariantFixture(paper.figure3);
     expect(fixture.onStateChange(new FakeReplica({ role: "leader" }))).toBeNull();
     const violation = fixture.onStateChange(new FakeReplica({ role: "leader" }), 2);
@@ -23,8 +23,8 @@ describe("the Figure 3 invariants", () => {
   });
 });
 
-describe("the durable votes invariant", () => {
-  it("reports a leader whose votes are not on the disks of a quorum", () => {
+describe("the simulator's check that votes are durable", () => {
+  it("reports a leader that was elected before a quorum had persisted their votes", () => {
     const fixture = new InvariantFixture(paper.durableVotes);
     fixture.votes.set(1, new Map([[1, [voteFor(1)]]]));
     expect(fixture.onStateChange(new FakeReplica({ role: "leader" }))).toContain(
@@ -35,8 +35,8 @@ describe("the durable votes invariant", () => {
   });
 });
 
-describe("the one vote per term invariant", () => {
-  it("reports a forgotten vote, and votes for two candidates in the same term", () => {
+describe("the simulator's check of one vote per term", () => {
+  it("reports a node that forgets its vote or votes for two candidates in the same term", () => {
     const fixture = new InvariantFixture(paper.oneVotePerTerm);
     fixture.votes.set(1, new Map([[3, [voteFor(1)]]]));
     fixture.hardState = { term: 3, votedFor: voteFor(1) };
@@ -48,7 +48,7 @@ describe("the one vote per term invariant", () => {
   });
 });
 
-describe("the Log Matching invariant", () => {
+describe("the simulator's Log Matching check", () => {
   it.each([
     ["its contents", recordOf(5, 2, 51), recordOf(5, 2, 52)],
     ["its checksum", recordOf(5, 2, 51, { bodyHash: "" }), recordOf(5, 2, 52, { bodyHash: "" })],
@@ -58,7 +58,7 @@ describe("the Log Matching invariant", () => {
       recordOf(5, 2, 51, { previous: recordOf(4, 2, 42) }),
     ],
   ])(
-    "reports two entries with the same index and term that differ in %s",
+    "reports two copies of an entry that have the same index and term but differ (difference: %s)",
     (difference, ...records) => {
       const fixture = new InvariantFixture(paper.logMatching);
       expect(fixture.onSync()).toBeNull();
@@ -68,8 +68,8 @@ describe("the Log Matching invariant", () => {
   );
 });
 
-describe("the invariant that committed entries are durable", () => {
-  it("reports a committed entry that is not on a quorum of disks, and a partly committed record", () => {
+describe("the simulator's check that committed entries are durable", () => {
+  it("reports a committed entry that is not on a quorum of disks, and a batch of entries that is only partly committed", () => {
     const fixture = new InvariantFixture(paper.committedIsDurable);
     const record = recordOf(1, 1, 11);
     const commit = { record, newRecords: [record] };
@@ -82,8 +82,8 @@ describe("the invariant that committed entries are durable", () => {
   });
 });
 
-describe("the durable index invariant", () => {
-  it("reports a durable index whose entry is not on the node's disk", () => {
+describe("the simulator's check of the durable index", () => {
+  it("reports a node that considers an entry persisted although the entry is not on its disk", () => {
     const fixture = new InvariantFixture(paper.durableIndex);
     fixture.logs.set(1, [recordOf(1, 1, 11)]);
     const replica = new FakeReplica({ durableIndex: 1, checksums: [11, 12] });
@@ -93,8 +93,8 @@ describe("the durable index invariant", () => {
   });
 });
 
-describe("the known terms invariant", () => {
-  it("reports an entry whose term in the core differs from its term on disk", () => {
+describe("the simulator's check of entry terms", () => {
+  it("reports an entry whose term in a node's memory differs from its term on disk", () => {
     const fixture = new InvariantFixture(implementation.knownTerms);
     fixture.logs.set(1, [recordOf(1, 1, 11), recordOf(2, 2, 12)]);
     const replica = new FakeReplica({ durableIndex: 1, checksums: [11, 12] });
@@ -111,9 +111,9 @@ describe("the known terms invariant", () => {
   });
 });
 
-describe("an invariant that reads the log", () => {
+describe("a simulator check that reads a node's log", () => {
   it.each([paper.durableIndex, paper.matchIndex, paper.committedIsDurable])(
-    "reports an unreadable entry if no corruption is known ($name)",
+    "reports an entry that the node cannot read although the node has detected no corruption (check: $name)",
     (invariant) => {
       const fixture = new InvariantFixture(invariant);
       fixture.logs.set(1, [recordOf(1, 1, 11)]);
@@ -132,7 +132,7 @@ describe("an invariant that reads the log", () => {
   );
 });
 
-describe("the matchIndex invariant", () => {
+describe("the simulator's matchIndex check", () => {
   it("reports a matchIndex that decreases, or whose entry is not on the follower's disk", () => {
     const fixture = new InvariantFixture(paper.matchIndex);
     fixture.logs.set(2, [recordOf(1, 1, 11), recordOf(2, 1, 12)]);
@@ -146,7 +146,7 @@ describe("the matchIndex invariant", () => {
   });
 });
 
-describe("the monotonicity invariant", () => {
+describe("the simulator's monotonicity check", () => {
   it("reports a term or commit index that decreases", () => {
     const fixture = new InvariantFixture(paper.monotonic);
     const replica = new FakeReplica({ term: 4, commitIndex: 7 });
@@ -162,8 +162,8 @@ describe("the monotonicity invariant", () => {
   });
 });
 
-describe("the first entry invariant", () => {
-  it("reports a first index that decreases, or that is beyond the last committed trim", () => {
+describe("the simulator's check of log trimming", () => {
+  it("reports a node whose first log index decreases, or that trims more entries than the cluster agreed to trim", () => {
     const fixture = new InvariantFixture(implementation.firstEntry);
     const replica = new FakeReplica({ firstEntry: 5 });
     fixture.onCommit({ newRecords: [recordOf(9, 1, 9, { firstEntry: 5 })] });
@@ -176,7 +176,7 @@ describe("the first entry invariant", () => {
   });
 });
 
-describe("the session invariant", () => {
+describe("the simulator's check of client sessions", () => {
   it("reports a repeated or skipped sequence number", () => {
     const fixture = new InvariantFixture(paper.sessions);
     const commitSequence = (index: number, sequence: number) =>
@@ -187,8 +187,8 @@ describe("the session invariant", () => {
   });
 });
 
-describe("the invariant for membership changes", () => {
-  it("reports a change of two voters at once, and a change that the leader makes too early", () => {
+describe("the simulator's check of membership changes", () => {
+  it("reports a change of two voters at once, or one made before the previous change or an entry of the leader's term has committed", () => {
     const fixture = new InvariantFixture(paper.singleVoterChange);
     const initial = recordOf(1, 2, 11, { configuration: configurationOf(0, 1, 2, 3) });
     fixture.tip = initial;
@@ -207,8 +207,8 @@ describe("the invariant for membership changes", () => {
   });
 });
 
-describe("the bounded memory invariant", () => {
-  it("reports too many sessions or too many held requests", () => {
+describe("the simulator's check that memory is bounded", () => {
+  it("reports a node with too many client sessions or too many waiting requests", () => {
     const fixture = new InvariantFixture(implementation.boundedMemory);
     const sampled = (sizes: FakeReplica["sizes"]) => fixture.onSample(new FakeReplica({ sizes }));
     expect(sampled({ sessions: 64 })).toBeNull();
@@ -217,8 +217,8 @@ describe("the bounded memory invariant", () => {
   });
 });
 
-describe("the bounded traffic invariant", () => {
-  it("reports a flood of datagrams, but allows for the traffic of entries that were in flight", () => {
+describe("the simulator's check that network traffic is bounded", () => {
+  it("reports a node that sends a flood of datagrams, unless replicating entries explains the traffic", () => {
     const fixture = new InvariantFixture(implementation.boundedTraffic);
     const sampleAfter = (replica: FakeReplica, ms: number, datagramsOut: number) => {
       fixture.nowMs += ms;
@@ -236,8 +236,8 @@ describe("the bounded traffic invariant", () => {
   });
 });
 
-describe("the invariant that an attacker has no effect", () => {
-  it("reports a security breach during a run and at its end", () => {
+describe("the simulator's check that an attacker has no effect", () => {
+  it("reports a security breach, both during a run and at the end of the run", () => {
     const fixture = new InvariantFixture(implementation.attackerHasNoEffect);
     const violations = () => [fixture.onSample(new FakeReplica()), fixture.onRunEnd()];
     expect(violations()).toEqual([null, null]);

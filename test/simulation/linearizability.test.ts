@@ -29,7 +29,7 @@ function formatHistory({ operations, finalLog }: GeneratedHistory): string {
   return [...operations, ...finals].map((line) => `${encodeLine(line)}\n`).join("");
 }
 
-describe("checkHistory, for violations other than non-linearizability", () => {
+describe("checkHistory (the linearizability checker)", () => {
   it.each<[label: string, operations: readonly Operation[], message: RegExp]>([
     [
       "one request acknowledged at two different indexes",
@@ -51,7 +51,7 @@ describe("checkHistory, for violations other than non-linearizability", () => {
       [a, b, c, send({ payloads: ["c"], outcome: "unknown", index: null })],
       /^lines 3 and 4 send equal entries/,
     ],
-  ])("reports %s", (_, operations, message) => {
+  ])("reports an inconsistent history: %s", (_, operations, message) => {
     const violations = checkHistory(operations, log);
     expect(violations.filter((violation) => message.test(violation))).toHaveLength(1);
   });
@@ -66,7 +66,7 @@ describe("checkHistory, for violations other than non-linearizability", () => {
   });
 });
 
-describe("checkHistory, for valid histories", () => {
+describe("checkHistory (the linearizability checker), given a valid history", () => {
   it("accepts a retry with the same request ID that returns the index of the first attempt", () => {
     const request = { payloads: ["a"], requestId: "x" } as const;
     const unknown = send({ ...request, outcome: "unknown", index: null, callNs: 0, returnNs: 5 });
@@ -94,7 +94,7 @@ describe("checkHistory, for valid histories", () => {
   });
 });
 
-describe("checkHistory, compared with other checkers", () => {
+describe("checkHistory (the linearizability checker), compared with other checkers", () => {
   it("agrees with a brute-force linearizability check on small valid and mutated histories", () => {
     const verdicts = { valid: 0, invalid: 0 };
     fc.assert(

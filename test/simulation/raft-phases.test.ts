@@ -107,8 +107,8 @@ function sendRequest(cluster: ClusterFixture, clients: FakeClients, request: str
   return rejection ?? "ok";
 }
 
-describe("Raft leader in each phase of its term", () => {
-  it("accepts or rejects writes, reads, transfers and membership changes according to its phase", () => {
+describe("a Raft leader", () => {
+  it("accepts or rejects each kind of request depending on its state, such as newly elected, removed or transferring leadership", () => {
     const table = Object.entries(PHASES).flatMap(([phase, enter]) => {
       const responses = REQUESTS.map((request) => {
         const cluster = new ClusterFixture(CLUSTER);
@@ -163,7 +163,7 @@ describe("Raft leader in each phase of its term", () => {
   });
 
   it.each([2, 3, 5])(
-    "keeps committing after any membership request while node %s is down",
+    "keeps committing after any requested membership change while one node is down (node %s)",
     (crashedId) => {
       for (const request of Object.keys(CHANGES))
         for (const waitMs of [0, TIMINGS.electionMaxMs]) {
@@ -187,7 +187,7 @@ describe("Raft leader in each phase of its term", () => {
   );
 
   it.each(Object.keys(PHASES))(
-    "stays linearizable and recovers for every request and partition in the phase: %s",
+    "keeps the history linearizable for every combination of request and network partition (leader state: %s)",
     (phase) => {
       for (const partition of Object.keys(PARTITIONS))
         for (const first of REQUESTS)

@@ -24,7 +24,7 @@ const STEPS = 1200;
 const REPLAY_SLOTS = 20;
 
 describe("Raft cluster under random faults", () => {
-  it(`keeps the safety properties of Figure 3 and recovers in ${REPLAY_SEED === undefined ? RUNS : 1} seeded runs`, () => {
+  it(`keeps Raft's five safety properties, and commits again after the faults stop (${REPLAY_SEED === undefined ? RUNS : 1} seeded runs)`, () => {
     const seeds =
       REPLAY_SEED === undefined
         ? Array.from({ length: RUNS }, (_, position) => position + 1)

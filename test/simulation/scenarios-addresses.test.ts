@@ -73,7 +73,7 @@ describe("a client that has a list of peer addresses and no multicast", () => {
     return { fixture, cluster, network, clientHost, client, leader, followers };
   }
 
-  it("finds a node at its new address within a second, even if each call is aborted early", async () => {
+  it("finds a node at its new IP address within a second, even if the application aborts each call after 300 ms", async () => {
     const { fixture, cluster, network, clientHost, client, leader } = await startWithClient(1);
     network.changeHost(leader.host, NEW_ADDRESS);
     const movedMs = cluster.nowMs;
@@ -85,7 +85,7 @@ describe("a client that has a list of peer addresses and no multicast", () => {
     }
   });
 
-  it("retransmits a long-pending request as soon as it finds the node's new address", async () => {
+  it("resends a pending request immediately when it finds a node that has changed its IP address", async () => {
     const { fixture, cluster, network, clientHost, client, leader } = await startWithClient(1);
     network.cut(clientHost.host, leader.host);
     const sent = client.send("second", { timeoutMs: 10_000 });
@@ -99,7 +99,7 @@ describe("a client that has a list of peer addresses and no multicast", () => {
     expect(cluster.nowMs - foundMs).toBeLessThan(20);
   });
 
-  it("reconnects to a majority whose connections have expired, even though one node still responds", async () => {
+  it("finds the new leader among nodes whose connections have expired, even though an isolated node still responds", async () => {
     const { fixture, cluster, network, clientHost, client, leader, followers } =
       await startWithClient(5);
     const [known, ...expired] = followers.map(({ host }) => host);
@@ -112,7 +112,7 @@ describe("a client that has a list of peer addresses and no multicast", () => {
     expect(await fixture.send(client, "second")).toBeGreaterThan(0);
   });
 
-  it("names the node that it sent an entry to, sends no more to that dead node, and lists the unreachable nodes", async () => {
+  it("says in its errors which node received the entry and which nodes are unreachable after the leader and a follower crash", async () => {
     const { fixture, client, leader, followers } = await startWithClient(3);
     for (const machine of [leader, followers[0]!]) machine.kill();
     await expect(fixture.send(client, "second")).rejects.toThrow(`sent to node ${leader.id},`);

@@ -18,7 +18,7 @@ async function startCluster() {
 }
 
 describe("the leader's audit events", () => {
-  it("report the leader's own removal as done, with the address of the client", async () => {
+  it("record that the leader removed itself from the cluster, and which client requested it", async () => {
     const { fixture, host, client, eventsOf } = await startCluster();
     const { id } = fixture.leader()!;
     await fixture.waitFor("the removal", client.removeMember(id));
@@ -31,7 +31,7 @@ describe("the leader's audit events", () => {
     ]);
   });
 
-  it("report a rejection only after the client has stopped retrying", async () => {
+  it("record a rejected membership change only after the client has stopped retrying", async () => {
     const { fixture, client, eventsOf } = await startCluster();
     await expect(fixture.waitFor("the failure", client.addMember(9))).rejects.toThrow("node 9");
     expect(eventsOf("admin")).toEqual([]);
@@ -39,7 +39,7 @@ describe("the leader's audit events", () => {
     expect(eventsOf("admin")).toMatchObject([{ outcome: { type: "rejected" } }]);
   });
 
-  it("report a leadership transfer from the request to the election", async () => {
+  it("record each step of a leadership transfer, from the request to the new leader's election", async () => {
     const { fixture, client, eventsOf } = await startCluster();
     const { id } = fixture.follower();
     await fixture.waitFor("the transfer", client.transferLeadership(id));

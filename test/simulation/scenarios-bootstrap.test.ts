@@ -10,7 +10,7 @@ import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 const STRIDE = Number(process.env["RAFT_STRIDE"] ?? 23);
 
 describe("bootstrap", () => {
-  it("never creates two clusters if an initial member is wiped at any point", async () => {
+  it("never creates two clusters, no matter when one of the bootstrapping nodes loses its data", async () => {
     const baseline = await ScenarioFixture.bootstrapped();
     const events = baseline.cluster.scheduler.eventCount;
     const outcomes = new Map<string, number>();

@@ -79,8 +79,8 @@ describe("a cluster that shares its name, key and node IDs with another cluster"
   });
 });
 
-describe("an initial member whose ID a newer node also uses", () => {
-  it("keeps its ID and reports the duplicate once, while the newer node exits", async () => {
+describe("a node that is waiting for the bootstrap when a second node starts with the same ID", () => {
+  it("keeps its ID and reports the duplicate once, while the second node exits", async () => {
     fixture = new ScenarioFixture();
     const { cluster } = fixture;
     const events: NodeEvent[] = [];

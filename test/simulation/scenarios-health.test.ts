@@ -77,7 +77,7 @@ describe("cluster health", () => {
     ["a follower to the leader", "followerA", "leader", /cannot communicate with the leader/],
     ["one follower to the other", "followerA", "followerB", /cannot reach each other/],
   ] as const)(
-    "is degraded while all datagrams from %s are dropped",
+    "is degraded while one direction of a link drops all datagrams (from %s)",
     async (_, from, to, advice) => {
       const scenario = await startCluster();
       const { fixture, runForSeconds, status } = scenario;
@@ -104,7 +104,7 @@ describe("cluster health", () => {
     }
   });
 
-  it("stays healthy when the first entry follows a long idle period", async () => {
+  it("stays healthy if a follower is slow to sync the first entry after a long idle period", async () => {
     const { fixture, client, followerA, runForSeconds, status } = await startCluster();
     await runForSeconds(10);
     setSyncMs(followerA, 2_000);
@@ -113,7 +113,7 @@ describe("cluster health", () => {
     expect(await status()).toMatchObject({ healthy: true, failureTolerance: 1 });
   });
 
-  it("is degraded while the only copies of a follower's missing entries are corrupt", async () => {
+  it("is degraded while a follower cannot catch up because every copy of an entry that it needs is corrupt", async () => {
     const { fixture, client, leader, followerA, followerB, runForSeconds, status } =
       await startCluster();
     followerB.kill();
@@ -137,7 +137,7 @@ describe("cluster health", () => {
   });
 });
 
-describe("a corrupt header in the leader's first segment", () => {
+describe("a corrupt header in the leader's oldest log segment", () => {
   /** Leaves one follower stopped and so far behind that it needs the leader's snapshot. */
   async function trimPastFollower() {
     const scenario = await startCluster();
@@ -153,7 +153,7 @@ describe("a corrupt header in the leader's first segment", () => {
     return { ...scenario, file, hasCaughtUp };
   }
 
-  it("is repaired, so a follower that needs the snapshot catches up", async () => {
+  it("is repaired, so that a lagging follower can still receive a snapshot and catch up", async () => {
     const { fixture, leader, followerB, file, hasCaughtUp, runForSeconds, status } =
       await trimPastFollower();
     leader.disk.flipBit(file, 800);
@@ -167,7 +167,7 @@ describe("a corrupt header in the leader's first segment", () => {
     );
   });
 
-  it("makes the leader give up leadership and degrades the cluster if the header's copy is corrupt too", async () => {
+  it("degrades the cluster if the header's backup copy is corrupt too, but a lagging follower still catches up", async () => {
     const { fixture, leader, followerB, file, hasCaughtUp, status } = await trimPastFollower();
     for (const name of [file, headerCopyName(parseSegmentName(file)!)])
       leader.disk.flipBit(name, 800);
@@ -180,7 +180,7 @@ describe("a corrupt header in the leader's first segment", () => {
   });
 });
 
-describe("a corrupt identity file", () => {
+describe("a corrupt identity file (which stores a node's ID)", () => {
   it("is rewritten by the running node, which can then restart after a crash", async () => {
     const { fixture, followerA, runForSeconds, status } = await startCluster();
     await runForSeconds(3);
@@ -240,7 +240,7 @@ describe("a former leader whose uncommitted entries are corrupt", () => {
     return scenario;
   }
 
-  it("is not told to run transfer-leader if the other voters could not win the election", async () => {
+  it("is reported as not voting, but raft status suggests no leadership transfer if too few voters remain for an election", async () => {
     const { fixture, leader, runForSeconds, status } = await restartInNewTerm(5);
     const followers = fixture.cluster.others(leader).filter((other) => other !== fixture.leader());
     for (const machine of followers.slice(0, 2)) machine.kill();
@@ -251,7 +251,7 @@ describe("a former leader whose uncommitted entries are corrupt", () => {
     expect(text).not.toContain("raft transfer-leader");
   });
 
-  it("needs the suggested transfer-leader to vote again if it restarted after learning of the new term", async () => {
+  it("votes again only after a leadership transfer if it restarted between learning the new term and catching up", async () => {
     const { fixture, client, runForSeconds, status } = await restartInNewTerm();
     const degraded = await status();
     expect(degraded).toMatchObject({ healthy: false, failureTolerance: 0 });

@@ -62,7 +62,7 @@ describe("a lock", () => {
     expect(responses).toMatchObject([{ code: "unknown" }]);
   });
 
-  it("is returned with the same token if the holder retries after a lost response", async () => {
+  it("is granted again with the same fencing token if the client retries after a lost response", async () => {
     fixture = await ScenarioFixture.bootstrapped();
     const host = "10.0.1.201";
     const ana = await fixture.connectClient(host);
@@ -76,7 +76,7 @@ describe("a lock", () => {
     expect(await acquireLock(ana, ANA)).toMatchObject({ acquired: true, lease: { token } });
   });
 
-  it("rejects appends with a released token, and the error names the current holder", async () => {
+  it("causes appends with an outdated fencing token to be rejected, with an error that names the current holder", async () => {
     fixture = await ScenarioFixture.bootstrapped();
     const client = await fixture.connectClient();
     const { token } = (await acquireLock(client, ANA)).lease;

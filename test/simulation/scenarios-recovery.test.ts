@@ -10,9 +10,9 @@ import {
   runDisasterRecovery,
 } from "../support/simulator/disaster-recovery.ts";
 
-describe("a recovered cluster", () => {
+describe("a cluster that raft recover created from one node's log", () => {
   it.each(MAJORITY_LOSS_MODES)(
-    "stays separate from the original cluster if its majority was not really lost (mode: %s)",
+    "never mixes with the original cluster if the original majority was not really lost (mode: %s)",
     async (loss) => {
       // With this seed, a delayed message from the old leader reaches a partitioned node.
       const fixture = await ScenarioFixture.bootstrapped({ seed: 2 });
@@ -21,7 +21,7 @@ describe("a recovered cluster", () => {
     },
   );
 
-  it("stays separate from the original's only voter, which was off while its learner was recovered", async () => {
+  it("never mixes with the original cluster if it was created from a learner while the only voter was powered off", async () => {
     const fixture = await ScenarioFixture.bootstrapped({ nodes: 1 });
     fixture.cluster.addMachine(2).start();
     const client = await fixture.connectClient(fixture.machine(1).host);

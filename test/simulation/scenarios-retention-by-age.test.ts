@@ -51,7 +51,7 @@ describe("retention by age", () => {
     expect(fixture.replica(1).log.lastIndex).toBe(lastIndex);
   });
 
-  it("stops appending trim entries once all entries have expired, even if they expired at different times", async () => {
+  it("stops writing to an idle log once all entries have expired, even if they expired at different times", async () => {
     const { fixture, client, runForMs, read } = await startCluster();
     await fixture.waitFor("a policy", client.setRetention(POLICY));
     await fixture.send(client, "older");
@@ -64,7 +64,7 @@ describe("retention by age", () => {
     expect(fixture.replica(1).log.lastIndex).toBe(lastIndex);
   });
 
-  it("has trimmed exactly up to the returned index when setRetention resolves", async () => {
+  it("deletes all expired entries, and no others, before setRetention() returns the new first index", async () => {
     const { fixture, client, runForMs, read } = await startCluster();
     // Append more data than one step of the search for expired entries can read.
     for (let count = 0; count < 3; count += 1) await fixture.send(client, "old".repeat(50_000));
@@ -80,7 +80,7 @@ describe("retention by age", () => {
     expect(await read()).toEqual(["new"]);
   });
 
-  it("does not trim past a consumer that has processed every entry", async () => {
+  it("does not trim beyond the offset of a consumer that is caught up, even after all entries have expired", async () => {
     const { fixture, client, runForMs, read } = await startCluster();
     await fixture.waitFor("a policy", client.setRetention(POLICY));
     const offset = await fixture.send(client, "processed");
@@ -97,8 +97,8 @@ describe("retention by age", () => {
   });
 });
 
-describe("AgeLimitSearches", () => {
-  it("advances its result at most once per 1% of the age limit, even if segments expire in between", () => {
+describe("AgeLimitSearches (finds the oldest unexpired entry)", () => {
+  it("returns a new result at most once per 1% of the maximum age, even if more entries expire in between", () => {
     const log = { commitIndex: 0, read: () => null, isReadPending: () => false };
     const searches = new AgeLimitSearches(log);
     const ageMs = 1_000_000;

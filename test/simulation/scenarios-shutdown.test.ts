@@ -6,8 +6,8 @@ import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
 let fixture: ScenarioFixture;
 
-describe("the shutdown notification of a node", () => {
-  it("counts as the last contact, even on a follower that rarely receives messages from that node", async () => {
+describe("the notification that a node sends when it shuts down", () => {
+  it("updates the time at which a follower last heard from that node", async () => {
     fixture = await ScenarioFixture.bootstrapped();
     const [stopped, observer] = fixture.cluster.others(fixture.leader()!) as [
       FaultyMachine,
@@ -25,7 +25,7 @@ describe("the shutdown notification of a node", () => {
     expect(contactMs).toBeGreaterThanOrEqual(stoppedMs);
   });
 
-  it("completes a client's stop request whose response was lost", async () => {
+  it("lets a client's request to stop the node succeed even if the response was lost", async () => {
     fixture = await ScenarioFixture.bootstrapped();
     const follower = fixture.follower();
     const { host, id } = follower;

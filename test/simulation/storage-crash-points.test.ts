@@ -144,7 +144,7 @@ function checkCrashPoint({ disk: crashed, expectation }: CrashPoint, depth: numb
 
 describe("LogStore under a random workload", () => {
   it(
-    "recovers all acknowledged entries after a crash before any disk operation",
+    "recovers all acknowledged entries, no matter at which disk operation a crash occurs",
     { timeout: 120_000 * 20 ** (RECOVERY_DEPTH - 1) },
     () => {
       let count = 0;
@@ -158,7 +158,7 @@ describe("LogStore under a random workload", () => {
     },
   );
 
-  it("matches the model after random operations, and again after a clean shutdown", () => {
+  it("matches an in-memory reference model after random operations, and again after a clean restart", () => {
     for (let seed = 1; seed <= 15 * SEEDS; seed++) {
       const model = new LogModel(seededRandom(seed));
       for (let restart = 0; restart < RESTARTS; restart++) {

@@ -132,13 +132,13 @@ describe("verify, restore, recover and offline reads", { timeout: 120_000 }, () 
   });
 
   it.each([5, 14])(
-    "agree on whether a backup with %d entries per file is corrupt after a bit flip",
+    "agree on whether a backup is corrupt after a bit flip (%d entries per file)",
     async (count) => {
       expectAgreementOnEveryByte(await backup(count));
     },
   );
 
-  it("agree that a log is corrupt while its corruption marker shows missing entries", async () => {
+  it("all treat a log as corrupt while the node has recorded that it lost entries and has not yet repaired them", async () => {
     const disk = await stoppedNode();
     CorruptionMarker.open(disk, true, 5_000);
     expect(expectAgreement(disk, "an intact marker")).toBe(false);
@@ -149,7 +149,7 @@ describe("verify, restore, recover and offline reads", { timeout: 120_000 }, () 
     expect(expectAgreement(disk, "a marker whose entries have been repaired")).toBe(true);
   });
 
-  it("agree that a moved directory with a missing segment is corrupt", async () => {
+  it("all treat a data directory with a missing log segment as corrupt, even if the directory was moved", async () => {
     const moved = (await stoppedNode()).copy();
     openIdentity(moved, { ...MEMBER_IDENTITY, nowMs: 1, freshIncarnation: "9".repeat(32) });
     moved.remove(listSegmentNames(moved)[1]!);
@@ -157,7 +157,7 @@ describe("verify, restore, recover and offline reads", { timeout: 120_000 }, () 
   });
 });
 
-describe("backup and restore of a log that was trimmed in the middle of a record", () => {
+describe("backup and restore of a log that was trimmed in the middle of a batch of entries", () => {
   it("do not bring back the trimmed entries", async () => {
     const { disk, log } = createLogFixture(LIMITS);
     writeIdentity(disk, MEMBER_IDENTITY);

@@ -15,7 +15,7 @@ const stats = new SwarmStats();
 
 describe("a simulated cluster under random faults", () => {
   it.each(Array.from({ length: SEEDS }, (_, i) => i + 1))(
-    "violates no invariant with seed %i",
+    "violates no invariant (seed %i)",
     { timeout: 120_000 },
     async (seed) => {
       const options = { elections: DURATION_ELECTION_TIMEOUTS, intensity: INTENSITY, quiet: true };
