@@ -50,24 +50,24 @@ function reportedOutcomes(
 }
 
 describe("AdminAudit", () => {
-  it("reports each outcome of a retransmitted request once", () => {
+  it("logs the outcome of an admin request only once, even if the client retransmits the request", () => {
     const [busy, invalid] = [rejection("busy"), rejection("bad request")];
     const responses = [rejection("not leader"), busy, busy, done(9), done(9), invalid];
     expect(reportedOutcomes(REMOVE, ...responses)).toEqual(["done"]);
     expect(reportedOutcomes(REMOVE, invalid, invalid)).toEqual(["rejected"]);
   });
 
-  it("reports a rejection that the client retries only if the client gives up", () => {
+  it("logs a 'busy' rejection of an admin request only if the client stops retrying", () => {
     const retries = Array.from({ length: 5 }, () => rejection("busy"));
     expect(reportedOutcomes(REMOVE, ...retries, done(9))).toEqual(["done"]);
     expect(reportedOutcomes(REMOVE, ...retries)).toEqual(["rejected"]);
   });
 
-  it("distinguishes an unknown outcome from a rejection", () => {
+  it("logs an admin request with an unknown outcome as unknown, not as rejected", () => {
     expect(reportedOutcomes(REMOVE, rejection("unknown"))).toEqual(["unknown"]);
   });
 
-  it("does not report a request that changed nothing", () => {
+  it("does not log an admin request that changed nothing", () => {
     expect(reportedOutcomes(REMOVE, done(4))).toEqual([]);
     const dryRun = {
       type: "retention",
@@ -77,7 +77,7 @@ describe("AdminAudit", () => {
     expect(reportedOutcomes(dryRun, { type: "retained", firstEntry: 5 })).toEqual([]);
   });
 
-  it("applies a caller's name only to its own request, and trusts a stated address only from a node", () => {
+  it("attributes a request to the user that it names, but trusts a claimed client address only from a forwarding node", () => {
     const audit = new AdminAudit(
       () => {},
       () => 0,

@@ -75,7 +75,7 @@ const segmentNameOf = (disk: Disk): string =>
   disk.list().find((name) => name.endsWith("log")) ?? "";
 
 describe("DataDirectory", () => {
-  it("computes the available space as the free space minus the reserve and recent writes", async () => {
+  it("computes the available disk space as the free space minus a safety reserve and the bytes written since the last check", async () => {
     const space = { freeBytes: 1_000_000, diskBytes: 4_000_000 };
     const directory = open(new FakeDisk(), SMALL_LIMITS, space);
     directory.writeBootstrapRecord(BOOTSTRAP_RECORD, 0);
@@ -127,7 +127,7 @@ describe("DataDirectory", () => {
     },
   );
 
-  it("tolerates a new inode number for a file that is not open, as happens on FAT", () => {
+  it("does not treat a closed file as replaced if its inode number changes, as happens on FAT file systems", () => {
     const disk = new FakeDisk();
     const directory = openAsMember(disk);
     const bytes = disk.open("identity", false).readSync(0, disk.open("identity", false).size());
@@ -137,7 +137,7 @@ describe("DataDirectory", () => {
     directory.abandon();
   });
 
-  it("saves a changed peer address without blocking the event loop on a sync", async () => {
+  it("saves a peer's new address without blocking the event loop on a disk sync", async () => {
     const disk = new FakeDisk();
     const directory = open(disk);
     directory.rememberAddress(2, { host: "10.0.0.8", port: 7_402 });
@@ -177,7 +177,7 @@ describe("DataDirectory", () => {
   }
 
   it.each(["crash", "power cut"])(
-    "reports a full disk at any point of the first start, and starts once there is space after a %s",
+    "reports a disk that fills up at any point of the first start, and starts later once there is space (after a %s)",
     (failure) => {
       let failures = 0;
       for (let bytes = 0, hasSucceeded = false; !hasSucceeded; bytes += 250) {
@@ -200,7 +200,7 @@ describe("DataDirectory", () => {
 });
 
 describe("startNode", () => {
-  it("removes a new data directory but leaves existing files unchanged if the start fails", async () => {
+  it("removes a data directory that it has just created if the start fails, but never removes existing files", async () => {
     const folder = temporaryDirectory("refused");
     const other = await boundSocket("127.0.0.1");
     onTestFinished(() => void other.close());

@@ -36,7 +36,7 @@ describe("DiagnosticTracker", () => {
     expect(reportTimes(61, () => undiscovered)).toEqual([10, 60]);
   });
 
-  it("restarts the delay if a problem disappears, and never reports a problem that lasts under 2 s", () => {
+  it("reports a problem only after it has lasted 2 s without interruption", () => {
     expect(reportTimes(13, (second) => (second === 5 ? null : NON_MEMBER))).toEqual([2, 7.5]);
     expect(reportTimes(13, (second) => (second % 2 === 0 ? null : NON_MEMBER))).toEqual([]);
   });
@@ -51,7 +51,7 @@ describe("DiagnosticTracker", () => {
     ]);
   });
 
-  it("lists a problem from its first report until it is resolved", () => {
+  it("lists a problem as active from its first report until it is resolved", () => {
     const tracker = new DiagnosticTracker();
     const reported = [0, 1_900, 2_000].map((nowMs) => {
       tracker.update([NON_MEMBER], nowMs);
@@ -64,7 +64,7 @@ describe("DiagnosticTracker", () => {
     ]);
   });
 
-  it("reports a changed diagnostic again only if it concerns different nodes", () => {
+  it("reports a problem as new if the affected nodes change, but not if other details change", () => {
     const dataMismatch = (createdAtMs: number): Diagnostic => ({
       type: "data mismatch",
       id: 2,

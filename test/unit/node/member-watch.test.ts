@@ -92,7 +92,7 @@ describe("MemberWatch on the leader", () => {
     expect(fixture.checkEvents(600)).toMatchObject([{ type: "peer recovered" }]);
   });
 
-  it("waits one keep-alive interval before reporting a new learner as unreachable, and does not count it as a voter", () => {
+  it("gives a new learner time to connect before reporting it as unreachable, and omits it from the voter count", () => {
     const [first, second, third] = leaderOfThree.configuration.members;
     const members = [first!, { ...second!, role: "learner" as const }, third!];
     const fixture = new MemberWatchFixture(1, {
@@ -129,7 +129,7 @@ describe("MemberWatch on the leader", () => {
 });
 
 describe("MemberWatch", () => {
-  it("reports the leader again if contact with it is restored after a short loss", () => {
+  it("reports the leader again when a follower regains contact with the same leader", () => {
     const leaderKnown: CoreEvent = { type: "leader", leader: 1, term: 2, reason: "" };
     const preCandidate: CoreEvent = {
       type: "role",
@@ -159,7 +159,7 @@ describe("MemberWatch", () => {
     ]);
   });
 
-  it("reports only the latest configuration while a follower catches up", () => {
+  it("reports only the latest membership change while a follower catches up on old entries", () => {
     const fixture = new MemberWatchFixture(2, { role: "follower" });
     const commit = (index: number) => {
       const configuration = { ...leaderOfThree.configuration, index };
@@ -185,7 +185,7 @@ describe("MemberWatch", () => {
     expect(commit(91)).toEqual(["members changed"]);
   });
 
-  it("reports lost entries on both the affected node and the leader", () => {
+  it("reports a member's data loss both on that member and on the leader", () => {
     const expected = { type: "voting disabled", peer: { id: 3 }, lostData: true };
     expect(
       new MemberWatchFixture(1, { peers: [progress(3, 0, "lost data")] }).checkDiagnostics(0),
@@ -218,7 +218,7 @@ describe("MemberWatch without a quorum", () => {
     [true, ["leader changed", "quorum restored", "ready"]],
     [false, ["leader changed", "ready"]],
   ])(
-    "reports a restored quorum on a follower only if the loss was logged (logged: %s)",
+    "reports a restored quorum on a follower only if the follower had logged the loss of the quorum (logged: %s)",
     (isLogged, types) => {
       const fixture = new MemberWatchFixture(1, { role: "follower", leader: null });
       expect(fixture.checkEvents(4_000)).toEqual([]);

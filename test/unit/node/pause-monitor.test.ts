@@ -36,7 +36,7 @@ describe("PauseMonitor", () => {
     [1_010, 490, "It was busy processing its log."],
     [1_010, 3, "It was waiting for the disk or for a CPU."],
   ])(
-    "names the cause of a pause whose iteration started at %i ms and used %i ms of CPU: %s",
+    "infers the cause of an event loop pause from its timing and CPU use (resumed at %i ms, %i ms of CPU): %s",
     (startMs, cpuMs, cause) => {
       expect(warningFor(startMs, cpuMs)).toBe(
         `this node was unresponsive for 0.50 s, which is long enough to trigger an election\n${cause}`,
@@ -44,7 +44,7 @@ describe("PauseMonitor", () => {
     },
   );
 
-  it("does not report a short pause, or a pause that is no longer than a recently reported pause", () => {
+  it("does not report an event loop pause that is short, or no longer than a recently reported pause", () => {
     const pauses = new PauseMonitor(200, () => 0);
     expect(isReported(pauses, -9_900, -9_000, false)).toBe(false);
     expect(isReported(pauses, 1_000, 1_199)).toBe(false);
@@ -55,7 +55,7 @@ describe("PauseMonitor", () => {
     expect(pauses.longestMs).toBe(900);
   });
 
-  it("does not report a pause just after the node has started or become a member", () => {
+  it("does not report an event loop pause just after the node has started or become a member", () => {
     const pauses = new PauseMonitor(200, () => 0);
     expect(isReported(pauses, 0, 700)).toBe(false);
     expect(isReported(pauses, 2_000, 2_700)).toBe(false);

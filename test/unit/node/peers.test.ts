@@ -73,7 +73,7 @@ describe("Peers.isAdmin", () => {
     ["a member", [{ id: 2, incarnation: "2a" }]],
     ["a non-member", null],
   ])(
-    "lets %s of a cluster without a key accept admin requests only from its own host and from members' hosts",
+    "accepts admin requests only from the local host and from members' hosts if the cluster has no key (on %s)",
     (_, members) => {
       const { peers } = setUp(
         [connectionOf(2, "10.0.0.2", { isMember: true }), connectionOf(5)],
@@ -86,7 +86,7 @@ describe("Peers.isAdmin", () => {
   );
 
   it.each([true, false])(
-    "accepts admin requests from any host if and only if the client has the cluster key (has key: %s)",
+    "accepts admin requests from any host, but only with the cluster key (client has the key: %s)",
     (hasNodeKey) => {
       const remote = {
         kind: "client",
@@ -107,7 +107,7 @@ describe("Peers.statusOf", () => {
       true,
     ],
     [
-      "reports a node as stopped even if a delayed hello arrives after its shutdown",
+      "reports a node as stopped even if a delayed message from it arrives after its shutdown",
       ["hello 1", "bye 1", "hello 1"],
       true,
     ],
@@ -117,7 +117,7 @@ describe("Peers.statusOf", () => {
       false,
     ],
     [
-      "reports a node as running if the old process's shutdown arrives after the new process's hello",
+      "reports a restarted node as running even if the shutdown notice of its old process arrives late",
       ["hello 1", "hello 2", "bye 1"],
       false,
     ],
@@ -138,9 +138,9 @@ describe("Peers.statusOf", () => {
   });
 });
 
-describe("Peers.liveIncarnation", () => {
+describe("Peers.liveIncarnation (the ID of the data directory that a node is running on)", () => {
   it.each([
-    ["returns the new incarnation of a node that was wiped and restarted", [900, 100], null, "b1"],
+    ["returns the new ID of a node that was wiped and restarted", [900, 100], null, "b1"],
     [
       "returns null if the only process with the node ID has not responded recently",
       [900],
@@ -148,13 +148,13 @@ describe("Peers.liveIncarnation", () => {
       null,
     ],
     [
-      "prefers the member's incarnation if the member has been unresponsive only briefly",
+      "prefers a member to another process with the same node ID if the member has been unresponsive only briefly",
       [900, 100],
       "b0",
       "b0",
     ],
     [
-      "returns another process's incarnation if the member has been unresponsive for a long time",
+      "prefers another process with the same node ID if the member has been unresponsive for a long time",
       [5_000, 100],
       "b0",
       "b1",
@@ -173,10 +173,15 @@ describe("Peers.liveIncarnation", () => {
 
 describe("Peers.findFreeId", () => {
   it.each([
-    ["returns the ID of a missing initial voter if no cluster exists yet", null, null, 3],
+    [
+      "returns the ID of an initial voter that has not connected if no cluster exists yet",
+      null,
+      null,
+      3,
+    ],
     ["skips the IDs of the initial members of an existing cluster", [1, 2, 3], null, 4],
     [
-      "skips the configured initial voters if a recovered cluster lists only one member",
+      "skips the IDs of the configured initial voters even if the cluster was recovered from a single node",
       [1],
       null,
       4,
@@ -198,7 +203,7 @@ describe("peerReports", () => {
   const { members } = leaderOfThree.configuration;
   const address = { host: "10.0.0.2", port: 7_402 };
 
-  it("lists a member and another process with the same node ID separately, each with its last contact", () => {
+  it("lists a member and another process with the same node ID as two peers, each with its own time of last contact", () => {
     const connections = [
       connectionOf(2, "10.0.0.2", { incarnation: "2b" }, 9_500),
       connectionOf(3, "10.0.0.3", {}, 9_990),
@@ -212,7 +217,7 @@ describe("peerReports", () => {
     ]);
   });
 
-  it("reports the same address for a peer on the local machine, regardless of how it connected", () => {
+  it("reports the same address for a peer on the local machine, whether or not the peer connected over loopback", () => {
     const loopback = { host: "127.0.0.1", port: 7_402 };
     for (const connectedAddress of [loopback, address]) {
       const { peers, reportDeps } = setUp([], members);
@@ -224,8 +229,11 @@ describe("peerReports", () => {
   it.each([
     ["127.0.0.1", "10.0.0.1"],
     ["10.0.0.2", "10.0.0.2"],
-  ])("reports a peer whose address was saved as %s before a restart at %s", (remembered, host) => {
-    const { reportDeps } = setUp([], members, remembered);
-    expect(peerReports(reportDeps, leaderOfThree)[0]).toMatchObject({ id: 2, address: { host } });
-  });
+  ])(
+    "reports a peer's saved address after a restart, with loopback replaced by the network address (saved: %s, reported: %s)",
+    (remembered, host) => {
+      const { reportDeps } = setUp([], members, remembered);
+      expect(peerReports(reportDeps, leaderOfThree)[0]).toMatchObject({ id: 2, address: { host } });
+    },
+  );
 });

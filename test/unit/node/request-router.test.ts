@@ -65,7 +65,7 @@ function responseTo(request: Request, options: RouterOptions): Response | string
 }
 
 describe("RequestRouter", () => {
-  it("sends an unsolicited response with the new leader to every client, but not to other nodes", () => {
+  it("announces a new leader to every connected client, but not to other nodes", () => {
     const sent: { readonly to: Connection; readonly frame: OutgoingFrame }[] = [];
     const clients = [1, 2].map((connection) => ({
       remote: { kind: "client" as const, connection },
@@ -97,7 +97,7 @@ describe("RequestRouter", () => {
     [1, "forwarded"],
     [0, "rejected"],
   ])(
-    "forwards a request to the leader only if it has a hop left (hops: %i, %s)",
+    "forwards a request to the leader only if the request's hop limit allows it (hops left: %i, %s)",
     (hops, outcome) => {
       const sent: unknown[] = [];
       const endpoint = {
@@ -127,7 +127,7 @@ describe("RequestRouter", () => {
     },
   );
 
-  it("accepts lease requests and locked appends from a client without admin rights", () => {
+  it("accepts lease requests, and appends that require a lock, from a client without admin rights", () => {
     const handled: string[] = [];
     const replica = {
       handleLeaseRequest: ({ type }: { type: string }) => void handled.push(type),
@@ -156,7 +156,7 @@ describe("RequestRouter", () => {
     [2, "done"],
     [3, "rejected"],
   ])(
-    "treats a transfer request as a retry only if it matches the running transfer to node 2 (target: %s, response: %s)",
+    "accepts a request during a leadership transfer to node 2 unless it names a different target (target: %s, response: %s)",
     (to, type) => {
       const inProgress = {
         ok: false,
@@ -230,31 +230,31 @@ describe("RequestRouter with a membership change", () => {
   }
 
   it.each([2, 3])(
-    "responds with busy to a request to replace node %i, which still has its original data",
+    "responds with 'busy' to a request to replace a member that still has its original data (node %i)",
     (id) => {
       const text = `there is nothing to replace: node ${id} is already a member with its current data directory`;
       expect(requestChange("replace", id)).toMatchObject({ code: "busy", text });
     },
   );
 
-  it("reports success for a member that was already replaced, unless that member is unresponsive", () => {
+  it("reports success for a request to replace an already replaced member, unless that member is unresponsive", () => {
     const initialIds = [1, 2];
     expect(requestChange("replace", 3, 1, { initialIds })).toMatchObject({ type: "done" });
     const unresponsive = { initialIds, hasJustResponded: false };
     expect(requestChange("replace", 3, 1, unresponsive)).toMatchObject({ code: "busy" });
   });
 
-  it("passes a replacement that refers to an older configuration on to the replica's index check", () => {
+  it("leaves it to the replica to reject a member replacement that is based on an outdated configuration", () => {
     expect(requestChange("replace", 3, 0)).toMatchObject({ text: "compared with 0" });
   });
 
-  it("responds with busy and tells the user to start the node if the replacement is not connected", () => {
+  it("tells the user to start the replacement node if that node is not connected to the leader", () => {
     const text =
       "node 1 is not connected to the leader; start the node first. If it is already running, it needs the same key and cluster name as the other nodes; its log output says more";
     expect(requestChange("replace", 1)).toMatchObject({ code: "busy", text });
   });
 
-  it("reports success without a change if the member is already a voter or is joining as a voter", () => {
+  it("reports success and changes nothing if the node to add or promote is already a voter or is becoming one", () => {
     const done = { type: "done", text: "", configuration: { index: 1 } };
     for (const type of ["add", "promote", "replace"] as const)
       expect(requestChange(type, 4, 0)).toMatchObject(done);

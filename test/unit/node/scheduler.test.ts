@@ -33,7 +33,7 @@ describe("LoopScheduler", () => {
     ["was requested", (scheduler: LoopScheduler) => scheduler.schedule(), 1_200],
     ["became due", (scheduler: LoopScheduler) => scheduler.scheduleBy(200, 0), 1_000],
   ])(
-    "handles waiting input before an iteration that %s while the process was suspended",
+    "processes received messages before the next loop iteration when a suspended process resumes (the iteration %s)",
     async (_, prepare, pauseMs) => {
       expect(await runScheduler(prepare, 1_200)).toEqual({
         events: ["heartbeat", "iteration at 1200"],
@@ -44,17 +44,17 @@ describe("LoopScheduler", () => {
 
   it.each<[string, (scheduler: LoopScheduler) => void, readonly string[]]>([
     [
-      "runs a requested iteration immediately, and runs another if the first one requests it",
+      "runs a requested loop iteration immediately, and a second iteration if the first requests one",
       (scheduler) => scheduler.schedule(),
       ["iteration at 0", "heartbeat", "iteration at 0"],
     ],
     [
-      "runs an iteration at the earliest of several deadlines",
+      "runs a loop iteration at the earliest of several deadlines",
       (scheduler) => [100, 150, 50].forEach((dueMs) => scheduler.scheduleBy(dueMs, 0)),
       ["heartbeat", "iteration at 50"],
     ],
     [
-      "runs no iteration after it has been stopped",
+      "runs no loop iteration after the scheduler has been stopped",
       (scheduler) => {
         scheduler.scheduleBy(100, 0);
         scheduler.schedule();
@@ -67,7 +67,7 @@ describe("LoopScheduler", () => {
     expect(await runScheduler(prepare, 0)).toEqual({ events, pauseMs: 0 });
   });
 
-  it("does not measure a pause for a deadline that had already passed when it was set", async () => {
+  it("does not mistake a deadline that was set in the past for a pause of the event loop", async () => {
     expect((await runScheduler((scheduler) => scheduler.scheduleBy(-20_000, 0), 0)).pauseMs).toBe(
       0,
     );

@@ -54,7 +54,7 @@ describe("Shutdown of a new node whose ID is also used by another process", () =
 
   it.each([
     [
-      "exits immediately if the other process runs on a copy of its data directory",
+      "exits immediately if the other process runs on a copy of the node's data directory",
       { uptimeMs: 0 },
       null,
       0,
@@ -66,13 +66,13 @@ describe("Shutdown of a new node whose ID is also used by another process", () =
       ID_CONFLICT_EXIT_DELAY_MS,
     ],
     [
-      "keeps running if it accepts a bootstrap record during the exit delay",
+      "keeps running if the node is included in a cluster bootstrap while it waits to exit",
       older,
       RECORD,
       Infinity,
     ],
     [
-      "keeps running if the uptimes are equal and it has the larger incarnation",
+      "keeps running if both processes started together and this node has the larger data directory ID",
       sameUptime,
       null,
       Infinity,
@@ -146,7 +146,7 @@ const FAULTS: readonly (readonly [string, InjectFault])[] = [
 
 describe("RaftNode", () => {
   it.each(FAULTS)(
-    "stops with the error, without crashing the host program, if an invariant fails when %s",
+    "stops and reports a failed invariant without crashing the host program (failure when %s)",
     async (_, injectFault) => {
       const dataDir = temporaryDirectory("broken");
       const network = {

@@ -83,14 +83,14 @@ describe("Raft catch-up rate limit", () => {
     expect(fixture.lastTo3 - first).toBeLessThan(310);
   });
 
-  it("sends each record to a lagging follower only once, however long it is delayed", () => {
+  it("sends each entry to a lagging follower only once, however long the limit delays the entry", () => {
     const fixture = new CatchUpFixture(2);
     for (let ms = 0; ms < 2_000; ms++) fixture.advanceOneMs(ms % 40 === 0 ? 1 : 0);
     expect(Math.max(...fixture.sentTo3.values())).toBe(1);
     expect(fixture.lastTo3).toBeLessThan(200);
   });
 
-  it("sends the whole backlog once no entry has committed for 50 ms", () => {
+  it("lifts the limit for a lagging follower once no entry has committed for 50 ms", () => {
     const fixture = new CatchUpFixture(2);
     fixture.advanceOneMs(1);
     expect(fixture.lastTo3).toBeLessThan(100);
@@ -98,7 +98,7 @@ describe("Raft catch-up rate limit", () => {
     expect(fixture.lastTo3).toBe(BACKLOG_ENTRIES + 2);
   });
 
-  it("sends the whole backlog if the quorum depends on the lagging follower", () => {
+  it("lifts the limit if the quorum depends on the lagging follower", () => {
     const fixture = new CatchUpFixture(2);
     for (let ms = 0; ms < 60; ms++) fixture.advanceOneMs(1, false);
     fixture.advanceOneMs(0, false);
@@ -127,7 +127,7 @@ describe("Raft catch-up rate limit", () => {
     expect(Math.max(...fixture.sentTo3.values())).toBe(1);
   });
 
-  it("sets a deadline for a delayed send, and sends the entry at that deadline", () => {
+  it("sets a timer for an entry that the limit delays, and sends the entry when the timer fires", () => {
     const fixture = new CatchUpFixture(50);
     fixture.advanceOneMs(1);
     const { node, lastTo3 } = fixture;
@@ -140,8 +140,8 @@ describe("Raft catch-up rate limit", () => {
   });
 });
 
-describe("CatchUpLimiter", () => {
-  it("saves at most 64 ms of unused rate, and expires tokens from log growth within a second", () => {
+describe("CatchUpLimiter (token bucket for a lagging follower)", () => {
+  it("expires unused tokens: after 64 ms if granted by the base rate, and within a second if granted for log growth", () => {
     const limiter = new CatchUpLimiter();
     limiter.reset(0, 0);
     expect(limiter.readyAtMs(10, 0, 1_000)).toBe(1_000);
@@ -155,7 +155,7 @@ describe("CatchUpLimiter", () => {
     expect(limiter.readyAtMs(10, 10_640, 2_010)).toBeGreaterThan(2_050);
   });
 
-  it("limits the burst to a follower that used only part of its rate for a minute", () => {
+  it("allows only a bounded burst after the follower has used less than its rate for a minute", () => {
     const growthBytesPerMs = 100_000;
     const limiter = new CatchUpLimiter();
     limiter.reset(0, 0);
@@ -171,7 +171,7 @@ describe("CatchUpLimiter", () => {
     expect(bytes).toBeLessThan(MAX_BURST_MS * 65_536 + 1_000 * growthBytesPerMs);
   });
 
-  it("delays sending by at most 100 ms after an unlimited burst", () => {
+  it("delays sending by at most 100 ms after a burst that far exceeded the rate", () => {
     const limiter = new CatchUpLimiter();
     limiter.reset(0, 0);
     limiter.consume(1_000_000, 10, 0, 0);

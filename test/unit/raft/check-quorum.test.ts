@@ -39,7 +39,7 @@ describe("Raft CheckQuorum (thesis §6.2)", () => {
 });
 
 describe("Core.nextDeadlineMs", () => {
-  it("returns a time before which a tick does nothing, and a later time after that tick", () => {
+  it("returns the earliest time at which a tick has work to do, which is always in the future", () => {
     const node = new CoreFixture().becomeLeader();
     node.ack(2, 1);
     node.ack(3, 1);
@@ -56,7 +56,7 @@ describe("Core.nextDeadlineMs", () => {
     expect(node.core.role).toBe("leader");
   });
 
-  it("returns the one-hour idle deadline for a learner that knows no leader", () => {
+  it("returns a deadline one hour away for a learner that knows no leader, because the learner has nothing to do", () => {
     const node = new CoreFixture({ id: 4, learners: [4] });
     expect(node.core.nextDeadlineMs() - node.nowMs).toBe(3_600_000);
   });
@@ -99,7 +99,7 @@ describe("Raft elections with slow disks (§5.6)", () => {
     [[1, 2, 3], 1],
     [[1, 2, 3, 4, 5], 1],
   ])(
-    "elects a leader among voters %j when a disk sync takes %d election timeouts",
+    "elects a leader even if disk syncs take about an election timeout (voters: %j, timeouts per sync: %d)",
     (voters, timeouts) => {
       const syncMs = timeouts * TIMINGS.electionMaxMs;
       expect(committedAfterMs(voters, syncMs)).toBeLessThan(20 * TIMINGS.electionMaxMs);

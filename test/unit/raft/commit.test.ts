@@ -13,7 +13,7 @@ describe("Raft commit rule (§5.4.2)", () => {
     expect(node.core.commitIndex).toBe(4);
   });
 
-  it("commits an entry that a quorum of followers has synced before the leader has", () => {
+  it("commits an entry once a quorum of followers has synced it, even if the leader has not", () => {
     const node = new CoreFixture().becomeLeader();
     node.autoSync = false;
     node.core.propose(1, 100);
@@ -34,7 +34,7 @@ describe("Raft commit rule (§5.4.2)", () => {
     return node;
   }
 
-  it("discards a no-op that the caller has not appended yet if the leader steps down", () => {
+  it("discards a new leader's no-op entry if the leader steps down before the entry reaches the log", () => {
     const { core, nowMs } = justElected();
     core.step(identityOf(2), heartbeat(9, 0), nowMs);
     expect([core.role, core.lastIndex, core.takeReady().internalEntry]).toEqual([
@@ -44,7 +44,7 @@ describe("Raft commit rule (§5.4.2)", () => {
     ]);
   });
 
-  it("does not count a no-op as synced by a write that started before it was appended", () => {
+  it("does not count a new leader's no-op entry as synced by a disk write that started before the entry was appended", () => {
     const node = justElected();
     expect(node.core.propose(1, 1)).toMatchObject({ ok: false, reason: "busy" });
     node.core.reportLogWriteDone(node.core.reportLogWriteStarted(), node.nowMs);
@@ -65,7 +65,7 @@ describe("Core.propose", () => {
     expect(node.core.propose(1, 1)).toEqual({ ok: true, firstIndex: 101, term: 1 });
   });
 
-  it("accepts one record above the byte limit, and rejects further proposals until it commits", () => {
+  it("accepts one proposal that exceeds the limit on uncommitted bytes, and rejects others until that proposal commits", () => {
     const node = new CoreFixture().becomeLeader();
     expect(node.core.propose(1, 50_000).ok).toBe(true);
     expect(node.core.propose(1, 1)).toMatchObject({ ok: false, reason: "busy" });
@@ -91,7 +91,7 @@ describe("Core.persistedOn", () => {
 });
 
 describe("Raft divergence detection", () => {
-  it("rejects further entries and keeps the log if a committed entry conflicts with the leader's", () => {
+  it("makes a follower keep its log and reject further entries if a committed entry conflicts with the leader's log", () => {
     const node = new CoreFixture({ log: [1, 1, 1], commitIndex: 3 });
     expect(node.step(2, append(2, 1, 1, [2]))).toMatchObject([
       { result: "diverged", matchIndex: 2 },
@@ -106,7 +106,7 @@ describe("Raft divergence detection", () => {
     expect(node.core.lastIndex).toBe(3);
   });
 
-  it("stops voting and informs the leader if checksums differ at the same index and term", () => {
+  it("makes a follower stop voting and inform the leader if their entries have the same index and term but different checksums", () => {
     const node = new CoreFixture({ log: [1, 1] });
     expect(node.step(2, append(2, 2, 1, [2]), 2)).toMatchObject([
       { result: "diverged", matchIndex: 2 },

@@ -49,7 +49,7 @@ describe("Raft leader election (§5.2)", () => {
     expect([cluster.core(1).term, cluster.core(1).commitIndex]).toEqual([2, 3]);
   });
 
-  it("elects a leader within four timeouts with four of seven voters and 30% message loss", () => {
+  it("elects a leader within four election timeouts when three of seven voters are down and 30% of messages are lost", () => {
     const late = Array.from({ length: 2_000 }, (_, seed) => seed).filter((seed) => {
       const cluster = new ClusterFixture({ voters: [1, 2, 3, 4, 5, 6, 7], seed });
       for (const id of [5, 6, 7]) cluster.crash(id);
@@ -89,7 +89,7 @@ describe("Raft election restriction (§5.4.1)", () => {
 });
 
 describe("Raft pre-vote (thesis §9.6)", () => {
-  it("rejects a pre-vote for an old term with the current term, which the requester adopts", () => {
+  it("rejects a pre-vote request for an old term, and the requester adopts the newer term from the reply", () => {
     const node = new CoreFixture({ term: 8 });
     expect(node.step(2, preVote(6, 0, 0))).toMatchObject([
       { result: "rejected", term: 8, requestTerm: 6 },
@@ -112,7 +112,7 @@ describe("Raft pre-vote (thesis §9.6)", () => {
     ["the requester is not a voter", TIMINGS.electionMinMs, 9, preVote(2, 1, 1)],
     ["the requester's term is too old", TIMINGS.electionMinMs, 2, preVote(1, 1, 1)],
   ])(
-    "does not campaign early after denying a pre-vote if %s",
+    "does not start an election early after denying a pre-vote to a node with a shorter log if %s",
     (_, elapsedMs, requester, request) => {
       const node = new CoreFixture({ log: [1, 1] });
       if (elapsedMs > 0) node.step(3, heartbeat(1, 0));
@@ -122,7 +122,7 @@ describe("Raft pre-vote (thesis §9.6)", () => {
     },
   );
 
-  it("yields to a pre-candidate with a lower ID only once, for one heartbeat interval", () => {
+  it("makes a pre-candidate wait once, for one heartbeat interval, if a node with a lower ID is also campaigning", () => {
     const node = new CoreFixture({ id: 2 });
     node.advance(TIMINGS.electionMaxMs);
     node.step(1, preVote(1, 0, 0));
@@ -136,7 +136,7 @@ describe("Raft pre-vote (thesis §9.6)", () => {
 });
 
 describe("Raft protection against disruptive candidates (thesis §4.2.3)", () => {
-  it("defers votes and pre-votes, and keeps its term, while the node has a live leader", () => {
+  it("grants no vote or pre-vote, and keeps its term, while a follower is in contact with its leader", () => {
     const node = new CoreFixture();
     node.step(2, heartbeat(1, 0));
     expect(node.step(3, preVote(2, 9, 9))).toMatchObject([{ result: "deferred" }]);
@@ -167,7 +167,7 @@ describe("Raft eligibility to vote and campaign", () => {
     expect(new CoreFixture().step(9, vote(1, 0, 0))).toMatchObject([{ result: "granted" }]);
   });
 
-  it("lets a node with a corrupt log replicate, but not vote or campaign until its entries are committed", () => {
+  it("lets a node with a corrupt log replicate, but not vote or campaign until the commit index covers the corrupt entries", () => {
     const node = new CoreFixture({ log: [1, 1], minCommitIndexToVote: 2 });
     expect(node.core.status().votingDisabledReason).toMatch(/corrupt/);
     expect(node.step(2, vote(2, 2, 1))).toMatchObject([{ result: "rejected", term: 2 }]);
@@ -181,7 +181,7 @@ describe("Raft eligibility to vote and campaign", () => {
     expect(node.core.role).toBe("pre-candidate");
   });
 
-  it("disables voting and campaigning until repair if corruption may hide a membership change", () => {
+  it("stops a node from voting and campaigning until its log is repaired if a corrupt entry may be a membership change", () => {
     const initial = { index: 0, members: membersOf([1, 2, 3, 4, 5]) };
     const later = { index: 1, members: membersOf([1, 2, 3, 4]) };
     const configurations = [initial];
@@ -206,7 +206,7 @@ describe("Raft eligibility to vote and campaign", () => {
     expect(node.lastTo(5, "preVote")).toBeUndefined();
   });
 
-  it("ends a campaign, and disables voting until repair, when corruption is reported at run time", () => {
+  it("makes a node that finds corruption during a campaign end the campaign and stop voting until its log is repaired", () => {
     const node = new CoreFixture({ log: [1, 1] });
     const { core } = node;
     node.advance(TIMINGS.electionMaxMs);
@@ -221,7 +221,7 @@ describe("Raft eligibility to vote and campaign", () => {
     expect(core.role).not.toBe("follower");
   });
 
-  it("replaces entries whose terms were estimated because of corruption with the leader's entries", () => {
+  it("overwrites corrupt entries, whose terms a follower can only estimate, with the leader's entries", () => {
     // Entries 2 and 3 are corrupt, so the node can only estimate their terms.
     const runs = [
       { firstIndex: 1, term: 1 },
@@ -238,7 +238,7 @@ describe("Raft eligibility to vote and campaign", () => {
     expect([node.core.termAt(4), node.core.lastIndex]).toEqual([1, 4]);
   });
 
-  it("enables voting after a complete repair, even if the commit index has not advanced", () => {
+  it("lets a node vote again once its corrupt log is fully repaired, even if the commit index has not advanced", () => {
     const node = new CoreFixture({ log: [1, 1], minCommitIndexToVote: 2 });
     const { core } = node;
     core.reportLogRepaired([{ firstIndex: 1, term: 1 }], [core.configuration], false);
@@ -249,7 +249,7 @@ describe("Raft eligibility to vote and campaign", () => {
 });
 
 describe("CoreStatus.longestContactGapMs", () => {
-  it("reports the longest time between two messages from the leader, and resets in a new term", () => {
+  it("is the longest time between two messages from the leader in the current term", () => {
     const node = new CoreFixture();
     node.step(2, heartbeat(1, 0));
     for (const [ms, longestMs] of [
@@ -266,7 +266,7 @@ describe("CoreStatus.longestContactGapMs", () => {
     expect(node.core.status().longestContactGapMs).toBe(0);
   });
 
-  it("includes a gap during which the follower started an unsuccessful pre-vote", () => {
+  it("includes a silence of the leader that was long enough to make the follower start a pre-vote", () => {
     const node = new CoreFixture();
     node.step(2, heartbeat(1, 0));
     node.advance(TIMINGS.electionMaxMs);

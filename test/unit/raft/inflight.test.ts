@@ -22,7 +22,7 @@ function retransmitLost(inflight: Inflight, round: number): number[] {
 }
 
 describe("Inflight", () => {
-  it("retransmits entries that an earlier reply confirmed if a later reply shows them missing", () => {
+  it("retransmits entries that a follower reported as received if a later reply shows that they are missing", () => {
     const inflight = createInflight();
     // A late reply from the follower's previous process reports all five entries, unsynced.
     inflight.handleReply(15, 5, false);
@@ -33,7 +33,7 @@ describe("Inflight", () => {
     expect(inflight.bytes).toBe(600);
   });
 
-  it("keeps an exact byte count over 3,000 ranges when the queue never empties", () => {
+  it("keeps an exact count of the unacknowledged bytes over 3,000 overlapping messages", () => {
     const inflight = new Inflight();
     const uncommitted = new RangeQueue();
     const bytesOf = (index: number): number => (index < 1 ? 0 : 100 + (index % 7));
@@ -49,7 +49,7 @@ describe("Inflight", () => {
     expect(retransmitLost(inflight, 3_001)).toEqual([2_998, 2_999]);
   });
 
-  it("counts a lost range of unknown size as 0 bytes until it is retransmitted", () => {
+  it("counts lost entries of unknown size as 0 bytes in flight until they are retransmitted", () => {
     const inflight = new Inflight();
     inflight.pushVerified(1, 4, 10);
     inflight.push(5, 5, 100, 11);
@@ -63,7 +63,7 @@ describe("Inflight", () => {
     expect(inflight.bytes).toBe(0);
   });
 
-  it("does not retransmit a lost range that has since been acknowledged", () => {
+  it("does not retransmit entries that were presumed lost but have since been acknowledged", () => {
     const inflight = createInflight();
     inflight.handleReply(15, 0, true);
     inflight.dropThrough(3);
@@ -72,7 +72,7 @@ describe("Inflight", () => {
     expect([inflight.isEmpty, inflight.bytes, inflight.nextLost()]).toEqual([true, 0, null]);
   });
 
-  it("keeps the rest of a lost range scheduled after a partial retransmission", () => {
+  it("still retransmits the rest of a lost batch after only part of the batch was retransmitted", () => {
     const inflight = new Inflight();
     inflight.push(1, 10, 1_000, 1);
     inflight.markFirstUnconfirmedLost();

@@ -19,7 +19,7 @@ import {
 } from "../../support/raft/core-fixture.ts";
 
 describe("Raft voting", () => {
-  it("writes the term and vote together, one write at a time, before it grants the vote", () => {
+  it("persists the term and the vote in a single write before it grants the vote", () => {
     const node = new CoreFixture();
     node.autoSync = false;
     node.step(2, vote(1, 0, 0));
@@ -47,7 +47,7 @@ describe("Raft voting", () => {
     expect(node.core.role).toBe("candidate");
   });
 
-  it("grants a repeated request from the same process, but not from another with the same node ID", () => {
+  it("grants a repeated vote request from the same process, but not from another process with the same node ID", () => {
     const node = new CoreFixture();
     for (let i = 0; i < 3; i++)
       expect(node.step(2, vote(1, 0, 0))).toMatchObject([{ result: "granted" }]);
@@ -64,7 +64,7 @@ describe("Raft follower", () => {
     expect([node.core.commitIndex, node.core.lastIndex]).toEqual([2, 4]);
   });
 
-  it("acknowledges only the entries known to match the leader's log, not its last index", () => {
+  it("acknowledges only the entries known to match the leader's log, not the whole local log", () => {
     const node = new CoreFixture({ log: [1, 1, 2, 2] });
     expect(node.step(3, append(3, 1, 1, []))).toMatchObject([
       { result: "matched", matchIndex: 1, durableIndex: 4 },
@@ -102,7 +102,7 @@ describe("Raft node identity", () => {
     expect(cluster.core(4).term).toBe(1);
   });
 
-  it("ignores the votes and acknowledgments of a wiped voter, which also does not campaign", () => {
+  it("never counts the votes or acknowledgments of a wiped voter, and never lets that voter campaign", () => {
     const node = new CoreFixture({ voters: [1, 2, 3] });
     node.advance(TIMINGS.electionMaxMs);
     const wiped = identityOf(2, "wiped", "b9");
@@ -153,7 +153,7 @@ describe("Raft timers and late messages", () => {
     expect(node.core.nextDeadlineMs()).not.toBe(deadlineMs);
   });
 
-  it("keeps its role and deadline if the clock goes backward", () => {
+  it("keeps a leader's role and timers unchanged if the clock goes backward", () => {
     const node = new CoreFixture().becomeLeader();
     const deadlineMs = node.core.nextDeadlineMs();
     node.core.tick(-1e9);
@@ -174,7 +174,7 @@ describe("Raft timers and late messages", () => {
     expect(node.core.role).toBe("follower");
   });
 
-  it("makes a leader step down and append the entries when they come from a higher term", () => {
+  it("makes a leader that receives AppendEntries from a higher term step down and append the entries", () => {
     const node = createLeader(2);
     expect(node.step(3, append(9, 1, 1, [9], 2))).toMatchObject([
       { type: "appendReply", term: 9, matchIndex: 2 },
@@ -186,7 +186,7 @@ describe("Raft timers and late messages", () => {
     ]);
   });
 
-  it("acknowledges a late snapshot without changing the log", () => {
+  it("acknowledges a delayed snapshot of entries that the follower already has, without changing the log", () => {
     const node = new CoreFixture({ log: [1, 1, 1, 2], commitIndex: 2 });
     for (const matchIndex of [2, 3]) {
       const reply = { result: "matched", matchIndex };

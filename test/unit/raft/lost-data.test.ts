@@ -41,7 +41,7 @@ function follower(options: ConstructorParameters<typeof CoreFixture>[0] = {}): C
 }
 
 describe("Raft leader with a follower that lost data", () => {
-  it("stops counting a follower that reports fewer synced entries than it acknowledged", () => {
+  it("excludes a follower from the commit quorum if it reports fewer synced entries than it has acknowledged", () => {
     const node = leaderWith(1);
     node.advance(50);
     node.step(2, heartbeatReply(node.lastRound(), 0));
@@ -64,7 +64,7 @@ describe("Raft leader with a follower that lost data", () => {
     });
   });
 
-  it("does not infer data loss from a reply that is older than the acknowledgment", () => {
+  it("does not infer data loss from a delayed reply that was sent before the follower's last acknowledgment", () => {
     const node = new CoreFixture().becomeLeader();
     const old = node.lastRound();
     node.advance(50);
@@ -73,7 +73,7 @@ describe("Raft leader with a follower that lost data", () => {
     expect(node.core.status().peers[0]?.state).not.toBe("lost data");
   });
 
-  it("does not infer data loss from a late reply of the follower's previous process", () => {
+  it("does not infer data loss from a delayed reply that the follower sent before it restarted", () => {
     const node = new CoreFixture().becomeLeader();
     const first = node.lastRound();
     node.advance(50);
@@ -89,7 +89,7 @@ describe("Raft leader with a follower that lost data", () => {
     expect(node.core.status().peers[0]?.state).toBe("lost data");
   });
 
-  it("sends LostData to the process that replied, for every reply that proves the loss", () => {
+  it("notifies the follower of its data loss after every reply that proves the loss", () => {
     const node = leaderWith(2);
     const old = node.lastRound();
     node.advance(50);
@@ -170,7 +170,7 @@ describe("Raft follower that has lost data", () => {
     expect(node.step(3, heartbeat(3, 0))).toMatchObject([{ type: "heartbeatReply" }]);
   });
 
-  it("does not acknowledge a write that completes after the LostData notice", () => {
+  it("does not acknowledge a disk write that completes after the leader has reported the loss", () => {
     const node = follower();
     node.autoSync = false;
     node.step(1, append(2, 3, 1, [2]));
@@ -180,7 +180,7 @@ describe("Raft follower that has lost data", () => {
     expect(node.drain()).toEqual([]);
   });
 
-  it("ends its pre-vote when it receives a LostData notice", () => {
+  it("abandons its pre-vote when the leader reports the loss", () => {
     const node = follower();
     node.advance(TIMINGS.electionMaxMs);
     node.advance(TIMINGS.electionMaxMs);
@@ -190,7 +190,7 @@ describe("Raft follower that has lost data", () => {
   });
 });
 
-describe("Raft follower that receives an incorrect LostData notice", () => {
+describe("Raft follower that a leader wrongly notifies of data loss", () => {
   function expectNoDataLoss(node: CoreFixture): void {
     expect(node.core.status()).toMatchObject({ votingDisabledReason: null, hasLostData: false });
     expect(node.events.filter(({ type }) => type === "lostData")).toEqual([]);
@@ -211,7 +211,7 @@ describe("Raft follower that receives an incorrect LostData notice", () => {
     expectNoDataLoss(node);
   });
 
-  it("ignores a notice while it is writing a snapshot that covers the entries", () => {
+  it("ignores the notice while it is writing a snapshot that covers the supposedly lost entries", () => {
     const node = follower();
     node.autoSync = false;
     node.step(1, snapshot(2, 9, 2));
@@ -220,7 +220,7 @@ describe("Raft follower that receives an incorrect LostData notice", () => {
     expectNoDataLoss(node);
   });
 
-  it("ignores a notice about entries that it knows are corrupt, and keeps voting disabled", () => {
+  it("ignores a notice about entries that it already knows are corrupt, and keeps accepting new entries", () => {
     for (const corruption of [{ minCommitIndexToVote: 5 }, { isMembershipKnown: false }]) {
       const node = follower(corruption);
       node.step(1, lostDataNotice(5));

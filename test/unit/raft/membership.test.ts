@@ -27,7 +27,7 @@ describe("changeMembers", () => {
       "node 2 is already a member with its current data directory",
       { type: "replace", id: 2, incarnation: "i2" },
     ],
-  ])("rejects a change with the reason: %s", (reason, change) => {
+  ])("rejects an invalid membership change and gives the reason: %s", (reason, change) => {
     expect(problem(three, change)).toBe(reason);
   });
 
@@ -50,16 +50,19 @@ describe("changeMembers", () => {
     [2, "joining", "voter"],
     [4, "learner", "learner"],
     [5, "joining", "joining"],
-  ])("replaces node %i with a new incarnation in role %s if the old role was %s", (id, role) => {
-    const before = { index: 0, members: membersOf([1, 2, 3], [4], [5]) };
-    const changed = changeMembers(before, { type: "replace", id, incarnation: "new" });
-    const members = before.members.map((member) =>
-      member.id === id ? { id, incarnation: "new", role } : member,
-    );
-    expect(changed).toEqual({ members });
-  });
+  ])(
+    "makes the replacement of a voter catch up before it votes, and keeps other roles (node %i, new role: %s, old role: %s)",
+    (id, role) => {
+      const before = { index: 0, members: membersOf([1, 2, 3], [4], [5]) };
+      const changed = changeMembers(before, { type: "replace", id, incarnation: "new" });
+      const members = before.members.map((member) =>
+        member.id === id ? { id, incarnation: "new", role } : member,
+      );
+      expect(changed).toEqual({ members });
+    },
+  );
 
-  it("demotes a joining member to a learner", () => {
+  it("demotes a member that is still catching up to become a voter to a permanent learner", () => {
     const before = { index: 0, members: membersOf([1, 2, 3], [], [4]) };
     const members = membersOf([1, 2, 3], [4]);
     expect(changeMembers(before, { type: "demote", id: 4 })).toEqual({ members });
@@ -101,7 +104,7 @@ describe("changeMembers", () => {
   });
 });
 
-describe("Raft promotion of a joining member (thesis §4.2.1)", () => {
+describe("Raft automatic promotion of a new member to voter (thesis §4.2.1)", () => {
   it("promotes a caught-up member only after the leader has committed an entry in its term", () => {
     const node = new CoreFixture({ voters: [1, 2, 3, 5], joining: [4] }).becomeLeader([2, 3]);
     for (const id of [2, 3]) node.replyToHeartbeat(id);
@@ -135,13 +138,16 @@ describe("Raft promotion of a joining member (thesis §4.2.1)", () => {
   it.each([
     [[1, 2, 3], [2, 4], "only after the last voter replies, because the quorum grows"],
     [[1, 2, 3, 5], [2, 3, 4], "immediately, because the quorum stays the same"],
-  ])("promotes the member with voters %j and replies from %j %s", (voters, responders, when) => {
-    const node = new CoreFixture({ voters, joining: [4] }).becomeLeader([2, 3]);
-    for (const id of responders) node.ack(id, 1);
-    expect(voterIds(node.core).includes(4)).toBe(when.startsWith("immediately"));
-    node.ack(voters.at(-1) ?? 0, 1);
-    expect(voterIds(node.core)).toContain(4);
-  });
+  ])(
+    "waits for all voters to reply only if the promotion enlarges the quorum (voters: %j, replies: %j, promoted %s)",
+    (voters, responders, when) => {
+      const node = new CoreFixture({ voters, joining: [4] }).becomeLeader([2, 3]);
+      for (const id of responders) node.ack(id, 1);
+      expect(voterIds(node.core).includes(4)).toBe(when.startsWith("immediately"));
+      node.ack(voters.at(-1) ?? 0, 1);
+      expect(voterIds(node.core)).toContain(4);
+    },
+  );
 
   it("promotes a second member only after the first promotion is committed", () => {
     const node = new CoreFixture({ joining: [4, 5] }).becomeLeader();
@@ -162,7 +168,7 @@ describe("Raft promotion of a joining member (thesis §4.2.1)", () => {
     expect(voterIds(node.core)).toEqual([1, 2, 3]);
   });
 
-  it("promotes the member once an unreachable voter has been removed", () => {
+  it("postpones the promotion while a voter is unreachable, and completes it once that voter is removed", () => {
     const cluster = new ClusterFixture({ voters: [1, 2, 3], nonMembers: [4] });
     cluster.elect(1);
     cluster.crash(3);
@@ -186,7 +192,7 @@ describe("Raft membership changes (§6)", () => {
     });
   });
 
-  it("keeps a removed leader until its removal commits, and sends no TimeoutNow to a lagging voter", () => {
+  it("keeps a leader that removes itself in office until the removal commits, without handing over to a lagging voter", () => {
     const node = createLeader(1);
     node.ack(3, 1);
     expect(node.core.proposeConfiguration({ type: "remove", id: 1 }, 0).ok).toBe(true);
@@ -227,7 +233,7 @@ describe("Raft membership changes (§6)", () => {
     expect(node.core.role).toBe("pre-candidate");
   });
 
-  it("ignores acknowledgments from the old incarnation of a replaced voter", () => {
+  it("ignores acknowledgments from a voter's old process after the voter has been replaced", () => {
     const node = new CoreFixture().becomeLeader();
     node.ack(2, 1);
     const change = { type: "replace", id: 3, incarnation: "new" } as const;
@@ -247,7 +253,10 @@ describe("majorityOf", () => {
     [3, 2],
     [4, 3],
     [5, 3],
-  ])("returns for %i voters a quorum of %i", (voters, majority) => {
-    expect(majorityOf(voters)).toBe(majority);
-  });
+  ])(
+    "returns the quorum size for a number of voters (voters: %i, quorum: %i)",
+    (voters, majority) => {
+      expect(majorityOf(voters)).toBe(majority);
+    },
+  );
 });

@@ -17,7 +17,7 @@ describe("Core.readIndex (thesis §6.4)", () => {
     expect([...node.reads]).toEqual([[1, 1]]);
   });
 
-  it("completes a read immediately on the only voter, once its no-op is committed", () => {
+  it("completes a read immediately in a one-voter cluster once the leader's no-op entry is committed", () => {
     const node = new CoreFixture({ voters: [1] });
     node.advance(1);
     expect(node.core.commitIndex).toBe(1);

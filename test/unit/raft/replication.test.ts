@@ -28,7 +28,7 @@ describe("Raft replication on the leader (§5.3)", () => {
     expect(node.sends).toEqual([]);
   });
 
-  it("sends a new commit index in a heartbeat only if no AppendEntries has carried it in time", () => {
+  it("sends an extra heartbeat to announce a new commit index only if no AppendEntries message follows soon", () => {
     const node = new CoreFixture().becomeLeader();
     for (let index = 1; index <= 10; index++) {
       node.sendAll();
@@ -41,7 +41,7 @@ describe("Raft replication on the leader (§5.3)", () => {
     expect(node.advance(3)).toMatchObject([{ leaderCommit: 10 }, { leaderCommit: 10 }]);
   });
 
-  it("probes a restarted follower at the no-op's index if it has acknowledged nothing yet", () => {
+  it("probes a restarted follower that has acknowledged nothing yet from the first entry of the leader's term", () => {
     const node = new CoreFixture({ log: [1, 1, 1] }).becomeLeader();
     node.sendAll();
     for (const id of [2, 3])
@@ -64,7 +64,7 @@ describe("Raft replication on the leader (§5.3)", () => {
     expect(node.sends).toMatchObject([{ to: 2, fromIndex: 7, maxBytes: 200 }]);
   });
 
-  it("retransmits a large message only after a heartbeat reply fails to confirm it", () => {
+  it("retransmits a large message only after a later heartbeat reply shows that the follower lacks the entries", () => {
     const node = createLeader(1);
     node.sendAll(2_000);
     node.advance(5);
@@ -80,14 +80,14 @@ describe("Raft replication on the leader (§5.3)", () => {
     expect(node.core.status().peers[0]).toMatchObject({ state: "replicate" });
   });
 
-  it("repeats a SendAction that the caller never reported as sent", () => {
+  it("asks the caller again to send entries if the caller never confirmed sending them", () => {
     const node = new CoreFixture().becomeLeader();
     node.sends = [];
     node.advance(250);
     expect(node.sends.map((send) => send.to)).toEqual([2, 3]);
   });
 
-  it("repeats a SendAction after a delay if the caller could not read the entries", () => {
+  it("asks the caller again to send entries, after a delay, if the caller could not read them from the log", () => {
     const node = createLeader(1);
     const action = node.sends.pop();
     expect(action).toMatchObject({ to: 2, fromIndex: 2 });

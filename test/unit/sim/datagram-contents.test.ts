@@ -35,7 +35,7 @@ describe("DatagramContents", () => {
     ]);
   });
 
-  it("labels every fragment of a large AppendEntries message, but not the fragments of other messages", () => {
+  it("names the message type for the fragments of a large AppendEntries message, but not for other fragments", () => {
     const contents = new DatagramContents();
     const bytes = new Uint8Array(2_500);
     const fields = { prevLogIndex: 1, prevLogTerm: 1, leaderCommit: 1, records: [] };
@@ -50,7 +50,7 @@ describe("DatagramContents", () => {
     ]);
   });
 
-  it("does not report the previous contents of a reused buffer", () => {
+  it("describes the new datagram, not the previous one, when a buffer is reused", () => {
     const contents = new DatagramContents();
     const datagram = new Uint8Array(64);
     contents.record(FROM, TO, datagram, pack([0, null]));

@@ -27,7 +27,7 @@ describe("SafetyChecker", () => {
       { checksums: [11, 12], commitIndex: 2 },
       { checksums: [11, 22, 23], commitIndex: 2 },
     ],
-  ])("detects a violation of %s", (violation, node1, node2) => {
+  ])("detects a violation of a Raft safety property (%s)", (violation, node1, node2) => {
     const violations: string[] = [];
     const checker = new SafetyChecker((message) => violations.push(message));
     expect(violations).toEqual([]);
@@ -37,7 +37,7 @@ describe("SafetyChecker", () => {
     expect(violations).toEqual([violation]);
   });
 
-  it("detects a leader that lacks a committed entry inherited from the predecessor cluster", () => {
+  it("detects a leader of a restored or recovered cluster that lacks an entry committed by the original cluster", () => {
     const violations: string[] = [];
     const predecessor = { clusterId: "", index: 2, term: 1, checksum: 12, earlierIndexes: [] };
     const checker = new SafetyChecker((message) => violations.push(message), predecessor);

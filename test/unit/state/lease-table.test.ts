@@ -72,16 +72,16 @@ describe("LeaseTable.apply", () => {
       undefined,
     ],
     [
-      "does not grant a lock with the name of a running consumer",
+      "does not grant a lock whose name is in use by a running log consumer",
       "ana consumer, ben lock",
       { kind: "consumer" },
     ],
     [
-      "does not grant a lock with the name of an idle consumer",
+      "does not grant a lock whose name is in use by an idle log consumer",
       "ana consumer, release, ben lock",
       { holder: null },
     ],
-    ["starts a new consumer after the entry that created it", "ana consumer", { offset: 11 }],
+    ["starts a new log consumer at the end of the log by default", "ana consumer", { offset: 11 }],
     ["starts a new consumer at the requested offset", "ana consumer from 0", { offset: 0 }],
     [
       "limits the initial offset of a consumer to the end of the log",
@@ -89,7 +89,7 @@ describe("LeaseTable.apply", () => {
       { offset: 11 },
     ],
     [
-      "resumes a consumer at its saved offset if another client acquires it",
+      "resumes a log consumer at its saved offset when another client takes over the consumer",
       "ana consumer from 2, offset 7, release, ben consumer from 0",
       { offset: 7 },
     ],
@@ -162,7 +162,7 @@ describe("a full LeaseTable", () => {
     expect([...table.active]).toHaveLength(2_048);
   });
 
-  it("evicts the oldest finished job when another finishes, and restores it on rollback", () => {
+  it("evicts the oldest finished job when another job finishes, and restores the evicted job if the log is truncated", () => {
     const before = table.snapshotAt(next - 1);
     const [first, second] = before.rows.filter((row) => row.done !== null);
     const { name, token } = [...table.active].find((row) => row.kind === "once")!;
@@ -176,7 +176,7 @@ describe("a full LeaseTable", () => {
     expect(doneNames(table.snapshotAt(next))).toEqual(doneNames(before));
   });
 
-  it("fits into a segment header with a full session table, and the header fits into a frame", () => {
+  it("fits, together with the maximum number of client sessions, into a segment header and an InstallSnapshot message", () => {
     const leases = table.snapshotAt(next);
     const sessions = new Uint8Array(LOG_LIMITS.maxSessions * 32);
     const header = {
@@ -224,7 +224,7 @@ function sorted({ rows, maxReleasedToken }: LeaseSnapshot): LeaseSnapshot {
 }
 
 describe("LeaseTable history", () => {
-  it("applies 300,000 uncommitted offset changes, as a restart may, within the test timeout", () => {
+  it("replays 300,000 uncommitted changes of a consumer's offset, as after a restart, without taking quadratic time", () => {
     const table = new LeaseTable(NO_LEASES);
     table.apply(acquire("consumer", ANA, { offset: 0 }), 1, 1);
     // With this many changes, scanning all earlier changes for each new one would take minutes.

@@ -62,8 +62,8 @@ function diagnoseAfter(
   return diagnosePeers(state, cluster);
 }
 
-describe("BootstrapState", () => {
-  it("does not count a wiped node's new data directory as having accepted the bootstrap record", () => {
+describe("BootstrapState (agreement on the bootstrap record, which lists a new cluster's members)", () => {
+  it("does not count an acceptance from a node that was wiped after the record was created", () => {
     const node1 = nodeOf(1, RECORD);
     receiveHellos(node1, acceptedHello(3));
     receiveHellos(
@@ -75,7 +75,7 @@ describe("BootstrapState", () => {
     expect(node1.isMember).toBe(true);
   });
 
-  it("creates a record only when all initial members are connected to it and none sees a duplicate ID", () => {
+  it("creates a record only when all initial members are connected and none of them sees a duplicate node ID", () => {
     const node1 = nodeOf(1);
     const [self, node2, duplicate] = ["1a", "2a", "2b"].map((incarnation) => {
       return { id: Number.parseInt(incarnation, 10), incarnation };
@@ -90,7 +90,7 @@ describe("BootstrapState", () => {
     expect(node1.record).toEqual(RECORD);
   });
 
-  it("creates no record, and reports both lists, if the nodes disagree about the initial voters", () => {
+  it("creates no record if the nodes disagree about the initial voters, and reports both lists of voters", () => {
     const node1 = nodeOf(1);
     const groups = [
       { initialVoters: [1, 2, 3], nodeIds: [1, 3] },
@@ -107,7 +107,7 @@ describe("BootstrapState", () => {
     expect(node1.record).toBeNull();
   });
 
-  it("neither adopts nor creates a record if a peer has a record for another incarnation or cluster", () => {
+  it("neither adopts nor creates a record if a peer's record names another data directory or another cluster", () => {
     const node3 = nodeOf(3);
     const other = helloOf({ id: 1, bootstrapRecord: recordOf("1a", "2a", "3b") });
     expect(diagnoseAfter(node3, [helloOf({ id: 2 }), other])).toMatchObject([
@@ -128,7 +128,7 @@ describe("BootstrapState", () => {
     ]);
   });
 
-  it("joins a cluster only if it has no record of another cluster, and can finish joining after a crash", () => {
+  it("lets a node that crashed while joining a cluster finish joining that cluster, but no other", () => {
     expect(nodeOf(4).canJoin(RECORD)).toBe(true);
     // Node 4 crashed after writing the bootstrap record, but before creating its log.
     const node4 = nodeOf(4, RECORD);
@@ -156,13 +156,13 @@ describe("diagnosePeers", () => {
       [{ type: "peer blocked", reachableFrom: 2, blockedId: 3 }],
     ],
     [
-      "tells a wiped node about the older cluster if it is connected to only one member",
+      "tells a wiped node that an older cluster exists if the node reaches only one member of that cluster",
       wipedNode2(),
       [memberHello(1)],
       [{ ...olderCluster, peer: nameOf(memberHello(1)), selfIsOlder: false, otherMembers: [3] }],
     ],
     [
-      "tells a wiped node that its data does not match if it is connected to a quorum of members",
+      "tells a wiped node that its data does not match the cluster if the node reaches a quorum of the members",
       wipedNode2(),
       [memberHello(1), memberHello(3)],
       [{ type: "data mismatch", id: 2, createdAtMs: null }],
@@ -174,13 +174,13 @@ describe("diagnosePeers", () => {
       [{ ...olderCluster, peer: nameOf(memberHello(1)), otherMembers: [], lost: [2, 3] }],
     ],
     [
-      "reports a conflict to a wiped node if a peer has accepted a record for its old data directory",
+      "reports a bootstrap conflict to a wiped node if a peer has already agreed to a cluster with the node's old data directory",
       wipedNode2(),
       [acceptedHello(1)],
       [{ type: "bootstrap conflict" }],
     ],
     [
-      "reports a conflict if an initial member is wiped after this node has accepted the record",
+      "reports a bootstrap conflict if an initial member is wiped after this node has agreed to create the cluster",
       nodeOf(1, RECORD),
       [node2],
       [{ type: "bootstrap conflict" }],
@@ -205,7 +205,7 @@ describe("diagnosePeers", () => {
       activeCluster,
     ],
     [
-      "tells a wiped node that its data does not match if the cluster has had a leader",
+      "tells a wiped node that its data does not match the cluster if the cluster has had a leader",
       wipedNode2(),
       [memberHello(1)],
       [{ type: "data mismatch" }],
@@ -230,7 +230,7 @@ describe("diagnosePeers", () => {
       [{ type: "data copied", id: 3, lost: [2, 3] }],
     ],
     [
-      "tells a wiped node about the older cluster if a peer runs on a copy of a member's data",
+      "tells a wiped node that an older cluster exists if a peer runs on a copy of a member's data directory",
       wipedNode2(),
       [helloOf({ id: 3, incarnation: "3b", bootstrapRecord: RECORD })],
       [olderCluster],
@@ -239,7 +239,7 @@ describe("diagnosePeers", () => {
     expect(diagnoseAfter(state, hellos, cluster)).toMatchObject(diagnostics);
   });
 
-  it("reports nothing about a wiped node's old process once its new process has accepted the record", () => {
+  it("reports no conflict if a node is wiped during the bootstrap and then joins the bootstrap with its new data directory", () => {
     const bootstrapRecord = recordOf("1a", "2b", "3a");
     const replacement = helloOf({
       id: 2,
@@ -258,7 +258,7 @@ describe("diagnosePeers", () => {
     ]);
   });
 
-  it("uses the current members of the cluster instead of its initial members", () => {
+  it("decides whether a quorum remains from the current members of the cluster, not from the initial members", () => {
     const members = currentMembers.map((row) =>
       row.id === 2 ? { ...row, incarnation: "2b" } : row,
     );

@@ -122,7 +122,7 @@ function setUp(
 }
 
 describe("Bootstrapper", () => {
-  it("sends a new hello immediately when a peer disconnects", () => {
+  it("announces the node's changed list of connections immediately when a peer disconnects", () => {
     const { bootstrapper, bootstrapState, events, connected, receiveHello } = setUp(1);
     const peers = [2, 3].map((id) => helloOf({ id }));
     for (const trigger of [() => bootstrapper.advance(), () => receiveHello(peers[0]!)]) {
@@ -134,7 +134,7 @@ describe("Bootstrapper", () => {
     }
   });
 
-  it("reports the connected peers before it reports the bootstrap, even if both happen at once", () => {
+  it("emits 'peer connected' before 'bootstrapped', even if both happen at once", () => {
     const { events, receiveHello } = setUp(1);
     for (const record of [null, RECORD])
       for (const id of [2, 3])
@@ -148,7 +148,7 @@ describe("Bootstrapper", () => {
     ]);
   });
 
-  it("joins through one cluster's membership notice even if another cluster sent a higher index", () => {
+  it("joins a cluster that adds this node, even if another cluster has sent a configuration with a higher index", () => {
     const { identity, receiveNotice } = setUp(4);
     receiveNotice("A", configuration(50, [1, 2, 3]));
     receiveNotice("B", configuration(7, [1, 2, 3]));
@@ -157,7 +157,7 @@ describe("Bootstrapper", () => {
     expect(identity.createdAtMs).toBe(42);
   });
 
-  it("considers a cluster active once a connected member of that cluster has announced a leader", () => {
+  it("changes a wiped node's diagnostic from 'older cluster' to 'data mismatch' once a connected member announces a leader", () => {
     const { receiveHello, receiveNotice, diagnose } = setUp(2, null, "2b");
     const diagnoseBeacon = (bootId: string, leader: number | null): string | undefined => {
       const state = { type: "member", term: 1, leader } as const;
@@ -179,7 +179,7 @@ describe("Bootstrapper", () => {
     expect(types).toEqual([older, older, older, "data mismatch", "data mismatch"]);
   });
 
-  it("clears the non-member diagnostic when a node is added again, and reports a second removal", () => {
+  it("reports a node as a non-member after each removal, but not after the node has been added again", () => {
     const { receiveNotice, diagnose, core } = setUp(4, configuration(0, [1, 2, 3, 4]));
     const removed = { type: "non-member", id: 4, members: [1, 2, 3] };
     receiveNotice("A", configuration(5, [1, 2, 3]));

@@ -18,7 +18,7 @@ function recordOf(...incarnations: string[]): BootstrapRecord {
 const RECORD = recordOf("1a", "2a", "3a");
 
 describe("resolveIdConflict", () => {
-  it("gives both processes a consistent result for every combination of their states", () => {
+  it("makes two processes with the same node ID agree on which one keeps the ID, whatever their states", () => {
     const contenders = [null, RECORD, recordOf("1b", "2b", "3b")].flatMap((bootstrapRecord) =>
       [false, true].flatMap((isMember) =>
         ["2a", "2b", "2c"].flatMap((incarnation) =>
@@ -68,21 +68,16 @@ describe("resolveIdConflict", () => {
   const sameUptime = helloOf({ id: 2, bootId: "w", incarnation: "2w", uptimeMs: 60_500 });
 
   it.each([
-    [
-      "a member rather than a node that has only accepted a bootstrap record",
-      member,
-      accepted,
-      "local",
-    ],
+    ["a member rather than a node that is still bootstrapping", member, accepted, "local"],
     ["a member rather than a new node", member, newNode, "local"],
+    ["a node that has agreed to a bootstrap rather than a new node", accepted, newNode, "local"],
+    ["the new node that has run longer", newNode, younger, "local"],
     [
-      "a node that has accepted a bootstrap record rather than a new node",
-      accepted,
+      "the node with the larger data directory ID if both started together",
       newNode,
+      sameUptime,
       "local",
     ],
-    ["the new node that has run longer", newNode, younger, "local"],
-    ["the node with the larger incarnation if both started together", newNode, sameUptime, "local"],
     [
       "a replacement member rather than the initial member that it replaced",
       member,
@@ -101,7 +96,7 @@ describe("resolveIdConflict", () => {
       copiedDirectory,
       "neither",
     ],
-    ["both sides if the two hellos come from the same process", newNode, newNode, "both"],
+    ["both sides if they are in fact the same process", newNode, newNode, "both"],
     [
       "both members if one was added to a cluster that was recovered from the other's cluster",
       initialMember,
@@ -114,8 +109,11 @@ describe("resolveIdConflict", () => {
       recoveredFromCopy,
       "local",
     ],
-  ] as const)("gives a duplicate node ID to %s", (_, local, remote, outcome) => {
-    expect(resolveIdConflict(local, remote)).toBe(outcome);
-    expect(resolveIdConflict(remote, local)).toBe(outcome === "local" ? "remote" : outcome);
-  });
+  ] as const)(
+    "chooses which process keeps a duplicate node ID: %s",
+    (_, local, remote, outcome) => {
+      expect(resolveIdConflict(local, remote)).toBe(outcome);
+      expect(resolveIdConflict(remote, local)).toBe(outcome === "local" ? "remote" : outcome);
+    },
+  );
 });

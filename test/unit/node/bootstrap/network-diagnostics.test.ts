@@ -67,7 +67,7 @@ describe("diagnoseBootstrap", () => {
     ]);
   });
 
-  it("suggests the address of another machine, never a local address, if multicast is blocked", () => {
+  it("suggests another machine's address to connect to, never a local address, if multicast is blocked", () => {
     const diagnoseBlocked = (...discovered: readonly DiscoveredNode[]): unknown =>
       diagnose(newNode(1), { ...reportOf(...discovered), multicastBlocked: ["10.0.0.7"] });
     const local = [discoveredAt("127.0.0.1"), discoveredAt("10.0.0.7")];
@@ -78,7 +78,7 @@ describe("diagnoseBootstrap", () => {
     ]);
   });
 
-  it("reports an initial member that disconnected before accepting the bootstrap record as undiscovered", () => {
+  it("reports an initial member as undiscovered if it disconnected in the middle of the bootstrap", () => {
     const initialMembers = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a` }));
     const state = newNode(1);
     receiveHellos(
@@ -88,7 +88,7 @@ describe("diagnoseBootstrap", () => {
     expect(diagnose(state, EMPTY_REPORT)).toEqual([{ ...UNDISCOVERED, ids: [3] }]);
   });
 
-  it("reports that a node is not an initial member, unless it has discovered an existing cluster", () => {
+  it("tells a node that it is not an initial member, unless the node has discovered an existing cluster", () => {
     const discovered = discoveredAt("10.0.0.8", { clusterId: "5f".repeat(16) });
     expect(diagnose(newNode(5), EMPTY_REPORT)).toEqual([
       { type: "not initial member", id: 5, initialVoters: [1, 2, 3] },
@@ -96,7 +96,7 @@ describe("diagnoseBootstrap", () => {
     expect(diagnose(newNode(5), reportOf(discovered))).toEqual([]);
   });
 
-  it("reports a key mismatch to a member only if it has no peers or the mismatched node is in its cluster", () => {
+  it("warns a member about a node with a different key only if the member has no peers or that node belongs to the same cluster", () => {
     const initialMembers = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a` }));
     const record = createBootstrapRecord(CLUSTER, initialMembers);
     const options = { cluster: CLUSTER, id: 1, incarnation: "1a", initialVoters: [1, 2, 3] };

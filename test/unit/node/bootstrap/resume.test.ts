@@ -28,14 +28,14 @@ function waitingNode(ageMs: number) {
   return { bootstrapper, identity };
 }
 
-describe("Bootstrapper.resume", () => {
-  it("changes nothing if the successor cluster responded within one keep-alive interval", () => {
+describe("Bootstrapper.resume (reactivates a cluster that was replaced by restore or recovery)", () => {
+  it("refuses to resume if a replacement cluster has responded recently", () => {
     const { bootstrapper, identity } = waitingNode(8_000);
     expect(bootstrapper.resume(["A", "B"], NOW_MS)).toBe("A");
     expect(identity.successors).toEqual(WAITING);
   });
 
-  it("keeps waiting for a successor cluster that the user did not confirm", () => {
+  it("ignores only the replacement clusters that the user has confirmed", () => {
     const { bootstrapper, identity } = waitingNode(10_000);
     expect(bootstrapper.resume(["A"], NOW_MS)).toBeNull();
     expect(identity.successors).toEqual([{ clusterId: "A", resumed: true }, WAITING[1]]);

@@ -35,15 +35,15 @@ const helloWith = (bootstrapRecord: BootstrapRecord): HelloFields => ({
 const WAITING = [{ clusterId: SUCCESSOR_ID, resumed: false }];
 const RESUMED = [{ clusterId: SUCCESSOR_ID, resumed: true }];
 
-describe("mergeSuccessors", () => {
-  it("makes a non-leader wait for a successor cluster, even after the successor becomes unreachable", () => {
+describe("mergeSuccessors (suspends voting in a cluster that was replaced by restore or recovery)", () => {
+  it("keeps a follower suspended even after the replacement cluster becomes unreachable", () => {
     const waiting = mergeSuccessors([], BOOTSTRAP_RECORD, false, [helloWith(SUCCESSOR)]);
     expect(waiting).toEqual(WAITING);
     expect(mergeSuccessors(waiting, BOOTSTRAP_RECORD, false, [])).toEqual(WAITING);
     expect(awaitedSuccessorOf(waiting)?.clusterId).toBe(SUCCESSOR_ID);
   });
 
-  it("never waits for a successor cluster that the node discovered while it was the leader", () => {
+  it("never suspends a node that was the leader when it discovered the replacement cluster", () => {
     const resumed = mergeSuccessors([], BOOTSTRAP_RECORD, true, [helloWith(SUCCESSOR)]);
     expect(resumed).toEqual(RESUMED);
     expect(mergeSuccessors(resumed, BOOTSTRAP_RECORD, false, [helloWith(SUCCESSOR)])).toEqual(
@@ -52,7 +52,7 @@ describe("mergeSuccessors", () => {
     expect(awaitedSuccessorOf(resumed)).toBeUndefined();
   });
 
-  it("waits for a successor cluster that another member reports", () => {
+  it("suspends a node that learns of the replacement cluster from another member", () => {
     expect(
       mergeSuccessors([], BOOTSTRAP_RECORD, false, [
         { bootstrapRecord: BOOTSTRAP_RECORD, successors: WAITING },
@@ -60,7 +60,7 @@ describe("mergeSuccessors", () => {
     ).toEqual(WAITING);
   });
 
-  it("stops waiting for a successor cluster if this node is the leader or another member has resumed", () => {
+  it("ends the suspension if this node is the leader or another member has resumed voting", () => {
     expect(mergeSuccessors(WAITING, BOOTSTRAP_RECORD, true, [])).toEqual(RESUMED);
     const member = { bootstrapRecord: BOOTSTRAP_RECORD, successors: RESUMED };
     expect(
@@ -70,7 +70,7 @@ describe("mergeSuccessors", () => {
     expect(mergeSuccessors(WAITING, BOOTSTRAP_RECORD, false, [otherCluster])).toEqual(WAITING);
   });
 
-  it("waits for the successor of a successor cluster, but not for a predecessor or sibling cluster", () => {
+  it("suspends a node only for a cluster that descends from the node's own cluster, directly or indirectly", () => {
     const secondSuccessor = successorOf(SUCCESSOR, 1_000_000_005, "8");
     const sibling = successorOf(BOOTSTRAP_RECORD, 25, "9");
     expect(mergeSuccessors([], BOOTSTRAP_RECORD, false, [helloWith(secondSuccessor)])).toHaveLength(

@@ -27,7 +27,7 @@ import { stub } from "../../../support/stub.ts";
 const MIB = 1_048_576;
 
 describe("AppendQueue", () => {
-  it("responds once to each append and bounds its memory, even if an entry is always uncommitted", () => {
+  it("keeps its list of waiting requests bounded under a continuous stream of appends", () => {
     const { queue, send, commit, takeResponses } = new AppendQueueFixture();
     send(CLIENT_A, 1);
     for (let sequence = 2; sequence <= 3_000; sequence++) {
@@ -38,7 +38,7 @@ describe("AppendQueue", () => {
     }
   });
 
-  it("responds to a retry of part of a record with the index of that part", () => {
+  it("responds to a retry of some entries of a batch with the original index of those entries", () => {
     const { leader, send, commit, takeResponses } = new AppendQueueFixture();
     const encode = (...texts: string[]) => encodePayloads(texts.map((text) => Buffer.from(text)));
     send(CLIENT_A, 1, { count: 3, payloads: encode("", "b", "c") });
@@ -68,7 +68,7 @@ describe("AppendQueue", () => {
     });
   });
 
-  it("reports an unknown outcome for a duplicate that is too old to find, until the client's last entry commits", () => {
+  it("reports an unknown outcome for a retry whose original entry is too old to find, until the client's last entry commits", () => {
     const { leader, send, commit, takeResponses } = new AppendQueueFixture();
     leader.appendRecord(CLIENT_A, 1, 1);
     for (let other = 1; other <= 4_200; other++) leader.appendRecord(CLIENT_B, other, 1);
@@ -82,7 +82,7 @@ describe("AppendQueue", () => {
     expect(takeResponses()).toEqual(["late session expired 2"]);
   });
 
-  it("finds the original of a duplicate among the large requests of many concurrent clients", () => {
+  it("finds the original entries of a retried request among the large requests of many concurrent clients", () => {
     const { leader, send, commit, takeResponses } = new AppendQueueFixture();
     const others = Array.from({ length: 39 }, (_, i) => String(i + 10).repeat(16));
     for (let round = 0; round < 16; round++)
@@ -93,7 +93,7 @@ describe("AppendQueue", () => {
     expect(takeResponses()).toEqual(["oldest at 1+1000 t1 duplicate"]);
   });
 
-  it("finds the original of an old duplicate in a few reads if only one client has written", () => {
+  it("finds the original entry of an old retried request in a few log reads if only one client has written", () => {
     const { leader, send, commit, takeResponses } = new AppendQueueFixture();
     for (let sequence = 1; sequence <= 1_000; sequence++)
       leader.appendRecord(CLIENT_A, sequence, 1);
@@ -104,7 +104,7 @@ describe("AppendQueue", () => {
     expect(read.mock.calls.length).toBeLessThan(4);
   });
 
-  it("responds to a duplicate of an entry from an earlier term once that entry commits", () => {
+  it("responds to a retry of a request from an earlier term once the original entry commits", () => {
     const { leader, send, commit, takeResponses } = new AppendQueueFixture();
     leader.appendRecord(CLIENT_A, 1, 2);
     leader.term = 2;
@@ -125,7 +125,7 @@ describe("AppendQueue", () => {
     );
   });
 
-  it("rejects a request with the expected sequence number if an earlier request is still missing after 200 ms", () => {
+  it("rejects an out-of-order request, and names the missing sequence number, if the gap is still open after 200 ms", () => {
     const { leader, queue, send, takeResponses } = new AppendQueueFixture();
     send(CLIENT_A, 1);
     send(CLIENT_A, 3, { nowMs: 10 });
@@ -138,7 +138,7 @@ describe("AppendQueue", () => {
     expect(leader.lastIndex).toBe(1);
   });
 
-  it("holds at most 16 out-of-order requests of one client and rejects the rest", () => {
+  it("buffers at most 16 out-of-order requests of one client and rejects the rest", () => {
     const { queue, send, takeResponses } = new AppendQueueFixture();
     for (let sequence = 2; sequence <= 40; sequence++) send(CLIENT_A, sequence);
     expect(queue.sizes.held).toBe(16);
@@ -147,7 +147,7 @@ describe("AppendQueue", () => {
 
   const large = { payloads: encodePayloads([new Uint8Array(MIB)]) };
 
-  it("holds a large request until the backlog is small, and appends small requests of other clients first", () => {
+  it("delays a large request while much data is uncommitted, and appends small requests of other clients first", () => {
     const { leader, queue, send, commit } = new AppendQueueFixture();
     leader.uncommittedBytes = MIB;
     for (let attempt = 0; attempt < 3; attempt++) send(CLIENT_A, 1, large);
@@ -162,7 +162,7 @@ describe("AppendQueue", () => {
     expect(appendedClients()).toBe("ba");
   });
 
-  it("appends one held large request every 100 ms even if the backlog never shrinks", () => {
+  it("appends one delayed large request every 100 ms, even if the backlog of uncommitted data never shrinks", () => {
     const { leader, queue, send } = new AppendQueueFixture();
     leader.uncommittedBytes = MIB;
     for (const client of [CLIENT_A, CLIENT_B]) send(client, 1, large);
@@ -180,7 +180,7 @@ describe("AppendQueue", () => {
     expect([takeResponses(), leader.lastIndex]).toEqual([["a1 bad request", "a1 bad request"], 0]);
   });
 
-  it("copies the payloads of a held request, because the receive buffer is reused", () => {
+  it("copies the payloads of a request that has to wait, because the receive buffer is reused", () => {
     const { leader, send } = new AppendQueueFixture();
     const shared = Buffer.from(dummyPayloads(1));
     shared[shared.length - 1] = 7;
@@ -190,7 +190,7 @@ describe("AppendQueue", () => {
     expect([1, 2].map((index) => leader.payloads[index]?.at(-1))).toEqual([9, 7]);
   });
 
-  it("rejects the requests of an evicted session instead of appending them again", () => {
+  it("rejects the requests of an evicted client session, because they could be duplicates", () => {
     const { leader, send, takeResponses } = new AppendQueueFixture();
     for (let i = 0; i < 10; i++) leader.appendNoop();
     leader.evictedUpTo = 5;
@@ -202,7 +202,7 @@ describe("AppendQueue", () => {
     expect(leader.lastIndex).toBe(11);
   });
 
-  it("responds with busy instead of session expired while the last session eviction is uncommitted", () => {
+  it("responds with 'busy' instead of 'session expired' while the eviction of a client session is uncommitted", () => {
     const { leader, send, takeResponses } = new AppendQueueFixture();
     for (let i = 0; i < 10; i++) leader.appendNoop();
     leader.evictedUpTo = 5;
@@ -212,7 +212,7 @@ describe("AppendQueue", () => {
     expect(leader.lastIndex).toBe(10);
   });
 
-  it("tells the client why an append failed if the Raft core rejects it or disks are full", () => {
+  it("tells the client the reason if the Raft core rejects an append or the disks are full", () => {
     const { leader, send, takeResponses } = new AppendQueueFixture();
     for (const reason of ["busy", "transferring", "not leader"] as const) {
       leader.proposeRejection = reason;
@@ -227,7 +227,7 @@ describe("AppendQueue", () => {
     }
   });
 
-  it("rejects held requests and reports uncommitted appends as unknown when leadership is lost", () => {
+  it("responds on losing leadership with 'not leader' to queued requests and with 'unknown' to uncommitted appends", () => {
     const { leader, queue, send, commit, takeResponses } = new AppendQueueFixture();
     for (const sequence of [1, 2]) send(CLIENT_A, sequence);
     send(CLIENT_B, 2);
@@ -277,7 +277,7 @@ function createLeader(disk = new FakeDisk(), firstIndex = 1) {
 }
 
 describe("AppendQueue with a real log store", () => {
-  it("stops accepting entries while its own disk lags, even if the followers commit them quickly", async () => {
+  it("stops accepting entries while the leader's disk lags behind, even if the followers commit quickly", async () => {
     const { log, send } = createLeader();
     const payload = new Uint8Array(MIB);
     let accepted = 0;
@@ -290,7 +290,7 @@ describe("AppendQueue with a real log store", () => {
   });
 
   it.each([1, 1_001])(
-    "finds an old duplicate in a few reads after a restart, in a log that starts at index %i",
+    "finds the original entry of an old retried request in a few log reads after a restart (first log index: %i)",
     async (firstIndex) => {
       const disk = new FakeDisk();
       const before = createLeader(disk, firstIndex).log;

@@ -10,8 +10,8 @@ import {
   AppendQueueFixture,
 } from "../../../support/node/append-queue-fixture.ts";
 
-describe("AppendQueue with an ifLast condition", () => {
-  it("appends if ifLast matches the last client entry, even if it is uncommitted or followed by no-ops", () => {
+describe("AppendQueue with ifLast (append only if the last client entry has this index)", () => {
+  it("appends if the index matches, even if the last client entry is uncommitted or followed by no-ops", () => {
     const { leader, send } = new AppendQueueFixture();
     leader.appendNoop();
     send(CLIENT_A, 1, { ifLast: 0 });
@@ -21,7 +21,7 @@ describe("AppendQueue with an ifLast condition", () => {
   });
 
   it.each([0, 9])(
-    "rejects ifLast=%i if the last entry is committed at index 1, once a quorum confirms the leader",
+    "reports a mismatch only after a quorum has confirmed the leader (ifLast: %i)",
     (ifLast) => {
       const { leader, send, commit, takeResponses } = new AppendQueueFixture();
       send(CLIENT_A, 1);
@@ -35,7 +35,7 @@ describe("AppendQueue with an ifLast condition", () => {
   );
 
   it.each([0, 9])(
-    "reports no mismatch for ifLast=%i if the leader cannot confirm its leadership",
+    "reports no mismatch if the leader cannot confirm its leadership (ifLast: %i)",
     (ifLast) => {
       const { leader, queue, send, commit, takeResponses } = new AppendQueueFixture();
       send(CLIENT_A, 1);
@@ -56,7 +56,7 @@ describe("AppendQueue with an ifLast condition", () => {
     },
   );
 
-  it("evaluates the condition again after a quorum has confirmed the leader for that request", () => {
+  it("checks a failed condition again after confirming leadership, because the log may have grown meanwhile", () => {
     const { leader, send, commit, takeResponses } = new AppendQueueFixture();
     send(CLIENT_A, 1);
     commit();
@@ -86,7 +86,7 @@ describe("AppendQueue with an ifLast condition", () => {
     expect(takeResponses()).toEqual(["a1 at 1 t1", "b1 last index mismatch 1"]);
   });
 
-  it("rejects a request after a restart only when the entries in the log's snapshot are known to be committed", () => {
+  it("reports a mismatch after a restart only once the commit index has reached the last client entry in the snapshot", () => {
     const { leader, send, commit, takeResponses } = new AppendQueueFixture();
     for (const sequence of [1, 2, 3]) leader.appendRecord(CLIENT_A, sequence, 1);
     // Simulate a restart. The snapshot in the segment header names entry 2 as the last client
@@ -100,7 +100,7 @@ describe("AppendQueue with an ifLast condition", () => {
     expect(takeResponses()).toEqual(["b1 last index mismatch 2"]);
   });
 
-  it("recognizes a retry as a duplicate even though its condition no longer holds", () => {
+  it("recognizes a retry of a successful append as a duplicate, even though the condition no longer holds", () => {
     const { send, commit, takeResponses } = new AppendQueueFixture();
     send(CLIENT_A, 1, { ifLast: 0 });
     send(CLIENT_B, 1);

@@ -27,7 +27,7 @@ function validateSnapshot(bytes: Uint8Array, lastIndex = 0, lastTerm = 0): strin
 }
 
 describe("validateRaftFrame", () => {
-  it("accepts an intact snapshot only if it matches the index and term in the message", () => {
+  it("accepts a snapshot only if its index and term match the InstallSnapshot message", () => {
     expect(validateSnapshot(intact)).toBeNull();
     expect(validateSnapshot(intact, 9)).toContain("does not match the index and term");
     expect(validateSnapshot(intact, 0, 3)).toContain("does not match the index and term");
@@ -52,7 +52,7 @@ describe("validateRaftFrame", () => {
     );
   });
 
-  it("keeps a replica from adopting a message whose term or round is so large that it could overflow", () => {
+  it("rejects a message whose term or round number is so large that it could overflow", () => {
     const cluster = new ReplicaFixture(new FuzzRandom(1));
     const { core } = cluster.node(2).replica;
     const termAfter = (term: number, round: number): number => {

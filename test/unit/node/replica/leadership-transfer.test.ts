@@ -35,17 +35,17 @@ function transferTimes(matchIndexAt: (nowMs: number) => number): readonly number
 }
 
 describe("LeadershipTransfer", () => {
-  it("transfers leadership if another voter has synced entries that the leader cannot commit", () => {
+  it("transfers leadership if commits have stalled although a follower has synced the new entries", () => {
     expect(transferTimes(() => 5)[0]).toBe(3_201);
   });
 
-  it("keeps leadership if all other disks are slow, because they would also delay an election", () => {
+  it("keeps leadership if commits stall because all followers have slow disks, which would also delay an election", () => {
     expect(transferTimes(() => 4)).toEqual([]);
     // A follower's first acknowledgment after a long delay does not cause a transfer either.
     expect(transferTimes((nowMs) => (nowMs > 9_000 ? 5 : 4))).toEqual([]);
   });
 
-  it("transfers leadership from a full disk to a voter with free space, and tries the next voter after a failure", () => {
+  it("makes a leader with a full disk try each voter with free space in turn as the new leader", () => {
     const transfers: number[] = [];
     const core = {
       role: "leader",

@@ -62,7 +62,7 @@ class LockFixture {
 }
 
 describe("LeaseManager in a three-node cluster", () => {
-  it("confirms no lock until the new leader has committed an entry in its own term", () => {
+  it("does not confirm a lock to its holder until a new leader has committed an entry in its own term", () => {
     const fixture = new LockFixture();
     fixture.isolateLeader();
     fixture.runUntil(() => fixture.leader !== undefined);
@@ -79,7 +79,7 @@ describe("LeaseManager in a three-node cluster", () => {
     expect(responses).toMatchObject([{ type: "leases", rows: [{ token: fixture.token, holder }] }]);
   });
 
-  it("measures the TTL from the new leader's election, not from the start of its candidacy", () => {
+  it("restarts a lock's TTL when a new leader wins the election, not when the election begins", () => {
     const fixture = new LockFixture();
     fixture.isolateLeader();
     const { cluster } = fixture;
@@ -100,7 +100,7 @@ describe("LeaseManager in a three-node cluster", () => {
     expect(cluster.nowMs - sinceMs).toBeLessThan(TTL_MS + 50);
   });
 
-  it("does not confirm an expired lock even if its release entry has been trimmed", () => {
+  it("reports an expired lock as free even after the log has been trimmed", () => {
     const fixture = new LockFixture();
     fixture.runUntil(() => fixture.tokenAt(fixture.leader!) === undefined);
     const { core, log } = fixture.leader!;

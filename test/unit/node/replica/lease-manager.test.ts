@@ -152,19 +152,22 @@ function expectExpiryAt(leader: LeaderFixture, atMs: number): void {
 
 describe("LeaseManager.expireLeases", () => {
   it.each([
-    ["one TTL after it was granted if it is not renewed", 400, TTL_MS],
-    ["later than requested if the TTL is too short for an election", 1_000, 12_000],
-  ])("expires a lock %s, regardless of wall clock changes", (_, electionMaxMs, ttlMs) => {
-    const leader = new LeaderFixture();
-    leader.timings.electionMaxMs = electionMaxMs;
-    leader.acquire(ANA);
-    leader.wallMs += HOUR_MS;
-    leader.advanceTo(ttlMs - 1);
-    expect(leader.holder).toBe("ana@lab-07");
-    leader.wallMs = 0;
-    leader.advanceTo(ttlMs);
-    expect(leader.holder).toBeUndefined();
-  });
+    ["after one TTL", 400, TTL_MS],
+    ["after a longer time if the TTL is too short for an election", 1_000, 12_000],
+  ])(
+    "expires a lock that is not renewed, regardless of wall clock changes (%s)",
+    (_, electionMaxMs, ttlMs) => {
+      const leader = new LeaderFixture();
+      leader.timings.electionMaxMs = electionMaxMs;
+      leader.acquire(ANA);
+      leader.wallMs += HOUR_MS;
+      leader.advanceTo(ttlMs - 1);
+      expect(leader.holder).toBe("ana@lab-07");
+      leader.wallMs = 0;
+      leader.advanceTo(ttlMs);
+      expect(leader.holder).toBeUndefined();
+    },
+  );
 
   it("measures the TTL from the grant of the lock, even if the leader was elected an hour earlier", () => {
     const leader = new LeaderFixture();
@@ -173,7 +176,7 @@ describe("LeaseManager.expireLeases", () => {
     expectExpiryAt(leader, HOUR_MS + TTL_MS);
   });
 
-  it("measures the TTL from the arrival of the last renewal, not from its confirmation", () => {
+  it("measures a lock's TTL from the arrival of the last renewal, not from the time when the renewal was confirmed", () => {
     const { leader, token } = leaderWithLock();
     leader.advanceTo(0.9 * TTL_MS);
     leader.manager.handleRequest(getRequest(token), () => {}, leader.nowMs);
@@ -182,7 +185,7 @@ describe("LeaseManager.expireLeases", () => {
     expectExpiryAt(leader, 1.9 * TTL_MS);
   });
 
-  it("restarts the TTL when the node is elected leader again", () => {
+  it("restarts a lock's TTL when the node is elected leader again", () => {
     const leader = new LeaderFixture();
     leader.acquire(ANA);
     leader.advanceTo(0.5 * TTL_MS);
@@ -216,7 +219,7 @@ describe("LeaseManager.expireLeases", () => {
     expect(leader.holder).toBe("ana@lab-07");
   });
 
-  it("expires a lock as soon as the disk has free space if the disk was full at the deadline", () => {
+  it("expires an overdue lock as soon as a full disk has free space again", () => {
     const leader = new LeaderFixture();
     leader.acquire(ANA);
     leader.log.acceptsEntries = false;
@@ -244,7 +247,7 @@ describe("LeaseManager.handleRequest", () => {
     expect(leader.query(getRequest(token))).toMatchObject({ type: "leases", rows: [] });
   });
 
-  it("does not report a lock as lost if the leader is deposed or the release is uncommitted", () => {
+  it("does not tell the holder that a lock is lost if the leader is deposed or the expiry is uncommitted", () => {
     const leader = new LeaderFixture();
     const token = leader.acquire(ANA)!;
     expect(leader.query(getRequest(token), false)).toMatchObject({ code: "no leader" });
@@ -253,7 +256,7 @@ describe("LeaseManager.handleRequest", () => {
     expect(leader.query(getRequest(token))).toBeUndefined();
   });
 
-  it("reports the current holder to a competing client only after the grant is committed", () => {
+  it("tells a competing client who holds a lock only after the grant of the lock is committed", () => {
     const leader = new LeaderFixture();
     const token = leader.acquire(ANA);
     expect(leader.query(acquireRequest(BEN))).toMatchObject({ rows: [] });
@@ -262,7 +265,7 @@ describe("LeaseManager.handleRequest", () => {
     expect(leader.query(acquireRequest(BEN))).toMatchObject({ rows: [row], commitIndex: token });
   });
 
-  it("responds to a waiting client when the lock's release is committed or the wait times out", () => {
+  it("responds to a client that waits for a lock when the release is committed or the wait times out", () => {
     const { leader, token } = leaderWithLock();
     const responses: Response[] = [];
     const wait = { type: "wait", name: "vip", token, waitMs: 1_000 } as const;
@@ -292,7 +295,7 @@ describe("LeaseManager.handleRequest", () => {
     expect(responses[1]).toMatchObject({ rows: [] });
   });
 
-  it("does not scan all waiting clients each time a client starts to wait", () => {
+  it("does not scan all waiting clients each time another client starts to wait for a lock", () => {
     const { leader, token } = leaderWithLock();
     const lookups = vi.spyOn(leader.log.state.leases, "get");
     const wait = { type: "wait", name: "vip", token, waitMs: 1_000 } as const;
@@ -318,7 +321,7 @@ describe("LeaseManager.handleRequest", () => {
   });
 });
 
-describe("LeaseManager in a restored cluster", () => {
+describe("LeaseManager in a cluster restored from a backup", () => {
   /** Returns the leader of a cluster that was restored `ageMs` ago, according to its wall clock. */
   function restoredLeader(ageMs: number): LeaderFixture {
     const leader = new LeaderFixture();
@@ -327,21 +330,24 @@ describe("LeaseManager in a restored cluster", () => {
     return leader;
   }
 
-  it.each(["lock", "consumer"] as const)("grants no %s until one TTL has passed", (kind) => {
-    expect(restoredLeader(TTL_MS - 1).acquire(ANA, kind)).toBe(0);
-    expect(restoredLeader(TTL_MS).acquire(ANA, kind)).toBe(11);
-  });
+  it.each(["lock", "consumer"] as const)(
+    "grants no lease for one TTL, so that leases from the old cluster can expire (kind: %s)",
+    (kind) => {
+      expect(restoredLeader(TTL_MS - 1).acquire(ANA, kind)).toBe(0);
+      expect(restoredLeader(TTL_MS).acquire(ANA, kind)).toBe(11);
+    },
+  );
 
-  it("does not delay a run-once job", () => {
+  it("grants a run-once job immediately, without waiting for the old cluster's leases to expire", () => {
     expect(restoredLeader(0).acquire(ANA, "once")).toBe(11);
   });
 
-  it("does not withhold locks for long if its clock is far behind", () => {
+  it("grants a lock without waiting if the leader's clock is far behind the time of the restore", () => {
     expect(restoredLeader(-HOUR_MS).acquire(ANA)).toBe(11);
   });
 });
 
-describe("LeaseManager with 1,024 unfinished run-once jobs", () => {
+describe("LeaseManager at its limit of 1,024 unfinished run-once jobs", () => {
   const startJob = (leader: LeaderFixture, name: string) =>
     leader.manager.handleRequest({ ...acquireRequest(ANA, "once"), name }, () => {}, leader.nowMs);
 
@@ -352,7 +358,7 @@ describe("LeaseManager with 1,024 unfinished run-once jobs", () => {
     return leader;
   }
 
-  it("ends the least recently renewed job to admit a new job, and keeps the ended job's key reserved", () => {
+  it("makes room for a new job by ending the least recently renewed job, which still cannot run again", () => {
     const leader = leaderWithFullTable();
     const leases = leader.log.state.leases;
     leader.advanceTo(TTL_MS);
@@ -368,7 +374,7 @@ describe("LeaseManager with 1,024 unfinished run-once jobs", () => {
     expect(leader.log.lastIndex).toBe(lastIndex);
   });
 
-  it("evicts an unfinished job after the same number of later jobs as a finished job", () => {
+  it("remembers a job that it ended to make room for as long as a job that finished normally", () => {
     const leader = leaderWithFullTable();
     for (let i = 0; i < MAX_FINISHED_JOBS; i++) startJob(leader, `later ${i}`);
     expect(leader.log.state.leases.get("job 0")).toBeDefined();
@@ -377,7 +383,7 @@ describe("LeaseManager with 1,024 unfinished run-once jobs", () => {
     expect(leader.log.state.leases.get("one more")).toBeDefined();
   });
 
-  it("reports a full disk instead of ending a job", () => {
+  it("rejects a new job if the disk is full, and does not end an old job to make room", () => {
     const leader = leaderWithFullTable();
     leader.log.acceptsEntries = false;
     expect(startJob(leader, "new")?.response).toMatchObject({ code: "disk full" });

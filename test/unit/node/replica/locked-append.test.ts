@@ -33,15 +33,15 @@ class ReleasedLockFixture extends AppendQueueFixture {
 
 const lock = { name: "vip", token: 1 };
 
-describe("AppendQueue with a lock condition", () => {
-  it("does not append an entry after an uncommitted release of the lock", () => {
+describe("AppendQueue with an append that requires a lock", () => {
+  it("does not append the entry if the log contains an uncommitted release of the lock", () => {
     const { leader, send, takeResponses } = new ReleasedLockFixture();
     send(CLIENT_A, 1, { lock });
     leader.respondToReadIndexes();
     expect([leader.lastIndex, takeResponses()]).toEqual([2, []]);
   });
 
-  it("does not report the lock as lost for an uncommitted release, and accepts a retry if the release is discarded", () => {
+  it("responds with 'busy' while a release of the lock is uncommitted, and accepts a retry if the release is truncated", () => {
     const { leader, queue, send, commit, takeResponses } = new ReleasedLockFixture();
     send(CLIENT_A, 1, { lock });
     leader.respondToReadIndexes();
@@ -66,7 +66,7 @@ describe("AppendQueue with a lock condition", () => {
     expect(leader.lastIndex).toBe(3);
   });
 
-  it("preserves the order of a client's requests while they wait for an uncommitted release", () => {
+  it("preserves the order of a client's requests while they wait for the outcome of an uncommitted lock release", () => {
     const { leader, send, commit, takeResponses } = new ReleasedLockFixture();
     send(CLIENT_A, 1, { lock });
     send(CLIENT_A, 2, { lock });

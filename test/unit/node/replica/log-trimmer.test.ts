@@ -151,14 +151,14 @@ describe("LogTrimmer", () => {
   const policy = { bytes: 8, ageMs: null };
   const request = { type: "retention", replacesIndex: 0, policy } as const;
 
-  it("reports the first retained index for a dry run of a retention policy without appending anything", () => {
+  it("reports what a retention policy would keep in a dry run, without appending anything", () => {
     const { trimmer, appended } = createLeader();
     const pending = { index: 0, response: { type: "retained", firstEntry: 11 } };
     expect(trimmer.handleRequest({ ...request, replacesIndex: null })).toEqual(pending);
     expect(appended).toEqual([]);
   });
 
-  it("appends a retention policy once despite retries, and rejects a late retry after the policy has changed", () => {
+  it("does not append a retried retention policy again, even if another policy has replaced it meanwhile", () => {
     const { trimmer, appended, log } = createLeader();
     const pending = { index: 34, response: { type: "retained", firstEntry: 11 } };
     expect(trimmer.handleRequest(request)).toEqual(pending);
@@ -174,7 +174,7 @@ describe("LogTrimmer", () => {
     expect(appended).toHaveLength(2);
   });
 
-  it("appends one trim entry after a retention policy has been committed", () => {
+  it("trims the log once for a new retention policy, and only after the policy is committed", () => {
     const { trimmer, appended, log } = createLeader();
     log.state.summary.retention = { index: 33, policy };
     trimmer.applyRetentionPolicy(0);

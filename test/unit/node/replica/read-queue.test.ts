@@ -29,7 +29,7 @@ function setUp(...sizes: readonly number[]) {
 }
 
 describe("ReadQueue with linearizable reads", () => {
-  it("rejects a read of trimmed entries with the first available index, even if they are still stored", () => {
+  it("rejects a read of trimmed entries even if they are still on disk, and reports the first available index", () => {
     const { leader, reads, responses, send } = setUp(2, 3, 1);
     leader.firstEntry = 6;
     for (let from = 1; from <= 6; from++) send({ from });

@@ -38,7 +38,7 @@ function deliverResponse(repair: PeerRepair): readonly number[] | null {
 }
 
 describe("PeerRepair", () => {
-  it("sends the next request immediately as long as each response repairs some entries", () => {
+  it("requests more copies of corrupt entries immediately as long as each response repairs some entries", () => {
     const { repair, log } = setUp();
     log.entriesPerResponse = 2;
     expect(repair.nextRequest(PEERS, 0)?.frame).toMatchObject({ from: 5, to: 7 });
@@ -49,7 +49,7 @@ describe("PeerRepair", () => {
     expect(repair.nextDeadlineMs()).toBe(Infinity);
   });
 
-  it("tries the next member after one second if a response repairs nothing", () => {
+  it("asks another member after one second if a response repairs none of the corrupt entries", () => {
     const { repair } = setUp();
     const first = repair.nextRequest(PEERS, 0)?.connection;
     expect(deliverResponse(repair)).toBeNull();
@@ -58,7 +58,7 @@ describe("PeerRepair", () => {
     expect(repair.nextRequest(PEERS, 1_000)?.connection).not.toBe(first);
   });
 
-  it("responds with the snapshot if the requested entries are trimmed and no longer stored", () => {
+  it("responds to a repair request with the snapshot if the requested entries are trimmed and no longer stored", () => {
     const log = {
       baseIndex: 10,
       firstEntry: 12,

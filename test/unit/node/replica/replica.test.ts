@@ -22,7 +22,7 @@ function startCluster(): { readonly cluster: ReplicaFixture; readonly replica: R
 }
 
 describe("Replica", () => {
-  it("responds to a retention request when it commits, or with an unknown outcome if leadership is lost", () => {
+  it("responds to a change of the retention policy once it commits, or with an unknown outcome if leadership is lost", () => {
     const { cluster, replica } = startCluster();
     const outcomes: string[] = [];
     const setRetention = (bytes: number): void => {
@@ -45,7 +45,7 @@ describe("Replica", () => {
     expect([replica.core.role === "leader", outcomes]).toEqual([false, ["retained", "unknown"]]);
   });
 
-  it("schedules a wakeup for the time at which a held large request is due", () => {
+  it("sets a timer so that a large append that was delayed by a backlog proceeds after 100 ms", () => {
     const { cluster, replica } = startCluster();
     // Build up a backlog of uncommitted entries by delivering no messages.
     for (let i = 0; i < 2; i++) cluster.append(new Uint8Array(300_000));

@@ -126,7 +126,7 @@ const APPEND_ALL: AppendAction = { truncateFrom: null, appendFrom: 1, installSna
 const TRUNCATE_FROM_2: AppendAction = { truncateFrom: 2, appendFrom: 2, installSnapshot: false };
 
 describe("Replication.handleAppendEntries", () => {
-  it("passes the indexes and terms of the records to the core, with the members of a configuration", () => {
+  it("passes the indexes, terms and membership changes of the received entries to the Raft core", () => {
     const follower = createFollower([], [], APPEND_ALL);
     const configuration = recordOf(2, 1, "", checksumOf(first), true);
     handleAppend(follower, appendFrame(0, 0, SEED, [first, configuration]));
@@ -139,7 +139,7 @@ describe("Replication.handleAppendEntries", () => {
     expect(follower.operations).toEqual([`append ${first.length + configuration.length}`]);
   });
 
-  it("truncates the log first, and then appends only the records that the core accepts", () => {
+  it("truncates conflicting entries first, and then appends only the entries that the Raft core accepts", () => {
     const follower = createFollower([first, otherSecond], [1, 1], {
       ...TRUNCATE_FROM_2,
       appendFrom: 3,
@@ -151,7 +151,7 @@ describe("Replication.handleAppendEntries", () => {
     ]);
   });
 
-  it("uses the message's previous checksum when it truncates at the first record of the message", () => {
+  it("continues the checksum chain from the leader's message if the first entry of the message causes a truncation", () => {
     const follower = createFollower([first, otherSecond], [1, 1], TRUNCATE_FROM_2);
     handleAppend(follower, appendFrame(1, 1, checksumOf(first), [second]));
     expect(follower.operations).toEqual([
@@ -172,19 +172,19 @@ describe("Replication.handleAppendEntries", () => {
   const matching = appendFrame(0, 0, SEED, [first, second]);
   it.each([
     [
-      "reports divergence if a record has the same index and term but a different checksum",
+      "reports diverged logs if an entry has the same index and term as the leader's but a different checksum",
       1,
       matching,
       1,
     ],
     [
-      "reports divergence if the previous checksum of an empty message differs",
+      "reports diverged logs if an empty message carries a different checksum for the entry at prevLogIndex",
       1,
       appendFrame(1, 1, checksumOf(first), []),
       1,
     ],
     [
-      "reports no divergence if the terms differ, because that is an ordinary conflict",
+      "does not report diverged logs if two entries at the same index have different terms, which is an ordinary conflict",
       2,
       matching,
       null,
@@ -196,9 +196,9 @@ describe("Replication.handleAppendEntries", () => {
   });
 });
 
-describe("Replication if the core's terms differ from the stored records", () => {
+describe("Replication when the terms in memory disagree with the entries on disk", () => {
   const TERM_MISMATCH = /entry \d is stored with term \d, but the log's metadata says term \d/;
-  it("throws instead of truncating a record that is identical to the leader's record", () => {
+  it("throws instead of truncating an entry that is identical to the leader's entry", () => {
     const follower = createFollower([first, second, third], [1, 1, 1], TRUNCATE_FROM_2);
     expect(() =>
       handleAppend(follower, appendFrame(1, 1, checksumOf(first), [second, third])),
@@ -206,7 +206,7 @@ describe("Replication if the core's terms differ from the stored records", () =>
     expect([follower.steps, follower.operations]).toEqual([[], []]);
   });
 
-  it("throws instead of rejecting a message whose previous entry is in the log", () => {
+  it("throws instead of rejecting an AppendEntries message whose previous entry is in the log", () => {
     const follower = createFollower([first, second, third], [1, 1, 1], null);
     expect(() => handleAppend(follower, appendFrame(3, 2, checksumOf(third), []))).toThrow(
       TERM_MISMATCH,
@@ -214,14 +214,14 @@ describe("Replication if the core's terms differ from the stored records", () =>
     expect(follower.steps).toEqual([]);
   });
 
-  it("truncates without throwing if corruption has made the core's terms uncertain", () => {
+  it("truncates without throwing if the terms in memory are only estimates because the log is corrupt", () => {
     const follower = createFollower([first, second, third], [1, 1, 1], TRUNCATE_FROM_2);
     Object.assign(follower.core, { areTermsKnown: false });
     handleAppend(follower, appendFrame(1, 1, checksumOf(first), [second, third]));
     expect(follower.operations[0]).toBe(`truncate 2 after ${checksumOf(first)}`);
   });
 
-  it("throws before sending or comparing an entry with the wrong term", () => {
+  it("throws instead of sending an entry or comparing its checksum under the wrong term", () => {
     const records = [first, second, third];
     const sendWithTerms = (terms: readonly number[], fromIndex: number) => () => {
       const { core, log } = createFollower(records, terms, null);
@@ -279,7 +279,7 @@ describe("Replication.sendAppendEntries", () => {
     return { reports, frames, read };
   }
 
-  it("sends one frame and reports the sent range to the core", () => {
+  it("sends one message and tells the Raft core which entries were sent", () => {
     const { reports, frames } = performSend();
     const message = { prevLogIndex: 1, prevLogTerm: 1, round: 7 };
     expect(frames).toMatchObject([{ type: "raft", prevChecksum: 9, message, bytes: second }]);
@@ -287,7 +287,13 @@ describe("Replication.sendAppendEntries", () => {
   });
 
   it.each([
-    ["limits uncommitted entries to the size of one datagram", 1, 1_200, 1_040, false],
+    [
+      "limits a message with uncommitted entries to the size of one datagram",
+      1,
+      1_200,
+      1_040,
+      false,
+    ],
     [
       "sends committed entries to a lagging follower in larger batches, at background priority",
       2,
@@ -307,24 +313,24 @@ describe("Replication.sendAppendEntries", () => {
     expect([read, frames]).toMatchObject([[2, maxBytes], [{ isBackground }]]);
   });
 
-  it("sends nothing if the term has changed since the core requested the message", () => {
+  it("sends nothing if the term has changed since the Raft core requested the message", () => {
     expect(performSend({}, { term: 3 })).toEqual({ reports: [], frames: [], read: [] });
   });
 
-  it("sends an empty probe with the previous entry's checksum if there are no entries to send", () => {
+  it("sends an empty message with the checksum of the last entry if there are no entries to send", () => {
     const { reports, frames } = performSend({ fromIndex: 4 });
     expect(frames).toMatchObject([{ prevChecksum: 77, message: { prevLogIndex: 3 } }]);
     expect(reports).toEqual([[2, 2, 3, 3, 0, 5]]);
   });
 
-  it("reports a probe as sent if the follower is not connected, so that the core retries later", () => {
+  it("reports a message to a disconnected follower as sent, so that the Raft core retries later", () => {
     const { reports, frames } = performSend({}, { isConnected: false });
     expect([frames, reports.length]).toEqual([[], 1]);
   });
 });
 
 describe("DivergenceCheck", () => {
-  it("reports a different checksum only if the local entry is committed and readable", () => {
+  it("reports diverged logs on a checksum mismatch only if the local entry is committed and readable", () => {
     const { core, log } = createFollower([first, second], [1, 1], null);
     const check = new DivergenceCheck(core, log);
     const checksumFrame = (index: number, checksum: number) =>
@@ -338,7 +344,7 @@ describe("DivergenceCheck", () => {
     expect(new DivergenceCheck(core, seeking).isDivergent(checksumFrame(2, 1))).toBe(false);
   });
 
-  it("applies the leader's trim notice only up to the index at which the logs are known to match", () => {
+  it("trims a follower's log on the leader's request only as far as both logs are known to match", () => {
     const { core, log, operations } = createFollower([first, second, third], [1, 1, 2], null);
     const check = new DivergenceCheck(core, log);
     const differs = (checksum: number): boolean =>
@@ -383,7 +389,7 @@ function kindOf({ frame }: SentFrame): "old" | "new" | null {
 }
 
 describe("Replication in a three-node cluster", () => {
-  it("sends new entries before the catch-up entries of a lagging follower in each iteration", () => {
+  it("sends new entries to an up-to-date follower before it sends old entries to a lagging follower", () => {
     const cluster = new ReplicaFixture(new FuzzRandom(3));
     const findLeader = () =>
       cluster.nodes.find(({ replica: { core } }) => core.role === "leader" && core.commitIndex > 0);

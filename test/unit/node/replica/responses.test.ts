@@ -88,7 +88,7 @@ function sendRandomRequest(cluster: ReplicaFixture, step: number, respond: Respo
 }
 
 describe("Replica", () => {
-  it("responds to each request exactly once and frees its memory, despite random partitions", () => {
+  it("responds to each request exactly once and leaks no requests, despite random partitions", () => {
     for (let seed = 1; seed <= SEEDS; seed++) runRandomRequests(seed);
   });
 
