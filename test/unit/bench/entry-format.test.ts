@@ -4,7 +4,7 @@ import { createRunId, EntryFormat } from "../../../src/bench/entry-format.ts";
 
 const FORMAT = new EntryFormat("k3f9q", 30);
 
-describe("EntryFormat", () => {
+describe("EntryFormat (the entries that the benchmark writes)", () => {
   it("writes and reads back sequence numbers of up to ten digits", () => {
     const format = new EntryFormat("00000", 16);
     const entry = format.createEntry();
@@ -15,7 +15,7 @@ describe("EntryFormat", () => {
     }
   });
 
-  it("does not recognize an entry with a wrong marker, run ID or digit, or a short entry", () => {
+  it("does not recognize an entry that is too short or has a wrong byte in its 16-byte header", () => {
     const entry = FORMAT.createEntry();
     for (let i = 0; i < 16; i++) {
       const bytes = entry.slice();

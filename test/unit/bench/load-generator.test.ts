@@ -77,7 +77,7 @@ describe("LoadGenerator.runClosedLoop", () => {
     expect(load.tracker.acknowledged).toBe(6_000);
   });
 
-  it("includes a pause that overlaps the start or end of the measurement in the maximum latency", async () => {
+  it("counts a cluster pause in the maximum latency even if the pause is only partly within the measured period", async () => {
     for (const isOpen of [false, true]) {
       const cluster = new FakeCluster(2);
       const load = cluster.load();
@@ -154,7 +154,7 @@ describe("LoadGenerator.runClosedLoop", () => {
     expect(stats).toMatchObject({ seconds: 0, entries: 0, entriesPerSecond: 0, p50Us: 0 });
   });
 
-  it("records a cluster pause as a single slow entry, which does not affect p99", async () => {
+  it("records a cluster pause as one slow entry that does not affect p99 if only one entry is in flight", async () => {
     const cluster = new FakeCluster(1);
     cluster.pause = { fromMs: 1_000, toMs: 1_200 };
     const stats = await cluster.time.settled(
@@ -188,7 +188,7 @@ describe("LoadGenerator.runOpenLoop", () => {
     expect(stats.p50Us).toBeLessThan(1_100);
   });
 
-  it("samples the latency of entries that were never sent because too many were in flight", async () => {
+  it("includes an entry in the latency statistics even if the in-flight limit kept the entry from being sent", async () => {
     const cluster = new FakeCluster(1);
     cluster.pause = { fromMs: 1_000, toMs: 61_000 };
     const load = cluster.load([cluster], LARGE_SIZE);
@@ -204,7 +204,7 @@ describe("LoadGenerator.runOpenLoop", () => {
     expect(stats.p50Us).toBeGreaterThan(990_000);
   });
 
-  it("abandons overdue entries once the load has overrun by the duration of the measurement", async () => {
+  it("gives up on unsent entries if a slow cluster delays the run by more than the measurement's duration", async () => {
     const cluster = new FakeCluster(500);
     const load = cluster.load([cluster], LARGE_SIZE);
     const stats = await cluster.time.settled(

@@ -43,7 +43,7 @@ function alterReport(cluster: FakeCluster, id: number, change: ReportChange): vo
 }
 
 describe("RaftClient.stopNode", () => {
-  it("does not stop a restarted node when the stop request is retransmitted", async () => {
+  it("does not stop a node a second time if the node restarts before the stop request is retransmitted", async () => {
     const { cluster, succeed } = await setUp();
     await cluster.time.run(20);
     let attempts = 0;
@@ -104,7 +104,7 @@ describe("RaftClient.transferLeadership", () => {
 
   it.each([
     [
-      "succeeds if the request is rejected as outdated because the transferee has already won",
+      "succeeds if the request is rejected as outdated because the target node has already become the leader",
       2,
       null,
     ],
@@ -131,7 +131,7 @@ describe("RaftClient.transferLeadership", () => {
       });
   });
 
-  it("repeats a transfer that the leader abandoned, up to three attempts for the same term", async () => {
+  it("makes up to three attempts in the same term if the target node does not become the leader", async () => {
     for (const succeeds of [true, false]) {
       const { cluster, succeed, fail } = await setUp();
       const terms: number[] = [];
@@ -228,7 +228,7 @@ describe("RaftClient.removeMember", () => {
 });
 
 describe("RaftClient.setRetention", () => {
-  it("makes the change conditional on the current policy's index, except in a dry run", async () => {
+  it("sends the index of the current policy so that a concurrent change is detected, except in a dry run", async () => {
     const { cluster, succeed, fail } = await setUp();
     const policy = { bytes: 5, ageMs: null };
     const reason = "another client changed the retention policy in the meantime, at index 9";
@@ -292,7 +292,7 @@ describe("RaftClient.addMember and RaftClient.replaceMember", () => {
     expect([...progress]).toEqual([0, 0.61]);
   });
 
-  it("fails with JOIN_INCOMPLETE and the progress so far, whenever the timeout expires", async () => {
+  it("fails with JOIN_INCOMPLETE and reports the progress if the timeout expires while the new member is catching up", async () => {
     for (let timeoutMs = 400; timeoutMs < 500; timeoutMs += 3) {
       const { cluster, client, told: joiningNode } = await setUpJoiningNode();
       joiningNode.entries = 61;
@@ -312,7 +312,7 @@ describe("RaftClient.addMember and RaftClient.replaceMember", () => {
     expect(cluster.time.nowMs).toBeGreaterThan(150_000);
   });
 
-  it("uses the full timeout to wait for a leader", async () => {
+  it("keeps waiting for a leader for as long as the timeout allows", async () => {
     const { cluster, client, told: joiningNode } = await setUpJoiningNode();
     joiningNode.role = "voter";
     cluster.clearLeader();
@@ -322,7 +322,7 @@ describe("RaftClient.addMember and RaftClient.replaceMember", () => {
     expect(await cluster.time.settled(replacing)).toMatchObject({ index: 7 });
   });
 
-  it("reports that the change was applied if the leader is lost while the node joins", async () => {
+  it("reports that the membership change was applied if the leader is lost while the new member is catching up", async () => {
     const { cluster, client } = await setUpJoiningNode();
     const adding = expectFailure(cluster, client.addMember(4, { timeoutMs: 4_000 }));
     cluster.time.after(500, () => cluster.clearLeader());
@@ -332,7 +332,7 @@ describe("RaftClient.addMember and RaftClient.replaceMember", () => {
     expect(message).not.toContain("Nothing was changed");
   });
 
-  it("advises replacing the member if a non-member with the same ID is waiting to join", async () => {
+  it("advises replacing the existing member if the node to add has the same ID as that member", async () => {
     const { cluster, fail } = await setUp();
     cluster.intercept("members", () => rejectionOf("bad request", "node 3 is already a member"));
     alterReport(cluster, 0, ({ peers }) => ({
@@ -375,14 +375,14 @@ describe("RaftClient.leader", () => {
 });
 
 describe("RaftClient.status", () => {
-  it("excludes a voter with a full disk from the failure tolerance", async () => {
+  it("does not count a voter with a full disk when it computes how many failures the cluster tolerates", async () => {
     const { cluster, succeed } = await setUp();
     alterReport(cluster, 3, () => ({ acceptsEntries: false }));
     const status = await succeed((client) => client.status());
     expect(status).toMatchObject({ reachableVoters: 3, healthy: false, failureTolerance: 0 });
   });
 
-  it("waits for a discovered second cluster with the same name, and fails with AMBIGUOUS_CLUSTER", async () => {
+  it("fails with AMBIGUOUS_CLUSTER if a second cluster has the same name, even if that cluster responds late", async () => {
     const { cluster, client } = await createClient(2);
     const otherClusterNode = cluster.node(2);
     const members = [memberOf(1)];

@@ -56,7 +56,7 @@ describe.each([
   ["on the machine of a follower", [3]],
 ] as const)("RaftClient after its cluster was replaced by a new cluster %s", (_, ids) => {
   it.each(Object.entries(CALLS))(
-    "fails a call to %s with CLUSTER_REPLACED and sends the new cluster only queries",
+    "fails with CLUSTER_REPLACED and only queries the new cluster (call: %s)",
     async (_, call) => {
       const { cluster, client } = await createClientWithEntry("before");
       replaceCluster(cluster, ids);
@@ -102,7 +102,7 @@ describe("RaftClient that connects before the cluster is bootstrapped", () => {
     ["status", CALLS["status"]!],
     ["leader", CALLS["leader"]!],
   ])(
-    "binds to the cluster on its first call to %s, and never uses a replacement cluster",
+    "remembers the cluster ID at its first call, and never switches to a cluster with another ID (first call: %s)",
     async (_, call) => {
       const { cluster, client } = await connectEarly();
       for (const node of cluster.nodes.values()) node.clusterId = OLD_CLUSTER_ID;
@@ -117,7 +117,7 @@ describe("RaftClient that connects before the cluster is bootstrapped", () => {
   );
 });
 
-describe("RaftClient that is bound to a cluster ID", () => {
+describe("RaftClient that has already used a cluster", () => {
   it("fails pending calls before their timeout when it learns that the cluster was replaced", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     replaceCluster(cluster, [1]);
@@ -132,7 +132,7 @@ describe("RaftClient that is bound to a cluster ID", () => {
     expect(reasons.map(isClusterReplaced)).toEqual(calls.map(() => true));
   });
 
-  it("reports a replaced cluster, not two clusters, right after it connects to a new node while the old nodes are dead", async () => {
+  it("fails with CLUSTER_REPLACED, not AMBIGUOUS_CLUSTER, if all old nodes are dead and a node of a new cluster has just connected", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     await cluster.time.run(5_000);
     replaceCluster(cluster, [3]);
@@ -141,7 +141,7 @@ describe("RaftClient that is bound to a cluster ID", () => {
     expect(await expectFailure(cluster, client.log().next())).toMatchObject(REPLACED);
   });
 
-  it("does not read from a node that was empty at the handshake and later joined another cluster", async () => {
+  it("does not read from a node that had no cluster when the client connected and later joined a different cluster", async () => {
     const cluster = new FakeCluster(4);
     cluster.elect(1);
     Object.assign(cluster.node(4), { clusterId: null, leader: null });
@@ -168,7 +168,7 @@ describe("RaftClient that is bound to a cluster ID", () => {
     expect(nonQueryRequestTypes(cluster)).toEqual([]);
   });
 
-  it("resumes writing when its own cluster is back and the other cluster has stopped", async () => {
+  it("resumes writing when its own cluster is back and another cluster with the same name has stopped", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     replaceCluster(cluster, [3]);
     expect(await expectFailure(cluster, client.leader({ wait: true }))).toMatchObject(REPLACED);
@@ -212,7 +212,7 @@ describe("RaftClient after node 3 was recovered into a new cluster while node 2 
     return { cluster, client };
   }
 
-  it("reports CLUSTER_REPLACED when node 2 says that the old cluster is superseded", async () => {
+  it("reports CLUSTER_REPLACED when node 2 says that the old cluster has been replaced", async () => {
     const { cluster, client } = await recoverNode3();
     cluster.node(2).hello = supersededHello;
     expect(await expectFailure(cluster, client.follow({ from: 50 }).next())).toMatchObject(
@@ -239,7 +239,7 @@ describe("RaftClient after node 3 was recovered into a new cluster while node 2 
 });
 
 describe("RaftClient that has not used a cluster yet", () => {
-  it("reads from the successor cluster even if a node of the superseded cluster responds first", async () => {
+  it("reads from a restored or recovered cluster even if a node of the cluster that it replaced responds first", async () => {
     const cluster = new FakeCluster(2);
     cluster.elect(2);
     const successors = [{ clusterId: NEW_CLUSTER_ID, resumed: false }];

@@ -39,7 +39,7 @@ describe("Call.outcome", () => {
       "unknown",
     ],
   ])(
-    "reports whether a failed append may have been applied if %s",
+    'classifies a failed append as "not applied" or "unknown" from the responses to its attempts: %s',
     (_, attempts, rejectedAttemptIds, rejection, outcome) => {
       const request = { type: "append", ifLast: 8 } as AppendRequest;
       const call = new (class extends Call {

@@ -17,7 +17,7 @@ describe("groupByCluster", () => {
     fields: Partial<Beacon> = {},
   ): DiscoveredNode => discoveredNodeOf(id, { state, ...fields });
 
-  it("returns one row per cluster name and key, with its newest leader and the nodes that it waits for", () => {
+  it("groups the discovered nodes by cluster name and key, and reports each cluster's newest leader and missing initial members", () => {
     const otherKey = generateKey("raft", systemEntropy);
     const clusters = groupByCluster(
       [

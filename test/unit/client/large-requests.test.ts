@@ -52,7 +52,7 @@ describe("RaftClient.send with a large entry", () => {
     expect(cluster.requests.slice(before).filter(({ hops }) => hops > 0)).toEqual([]);
   });
 
-  it("waits for a response after the upload has finished before it retransmits", async () => {
+  it("starts the retransmission timeout only when the upload has finished", async () => {
     const [, second] = await largeRequestAttemptTimes(5_000, Infinity);
     expect(second).toBeGreaterThan(5_200);
   });

@@ -39,7 +39,7 @@ describe("RaftClient with a pending append", () => {
     ["is slow", 4_900, ["append", "status"]],
     ["is replaced by a slow leader", 900, ["append", "leader"]],
   ])(
-    "limits its queries if the leader %s: after %i ms, it has sent only %j requests",
+    "sends only the necessary types of request while it waits (the leader %s; after %i ms: %j)",
     async (condition, elapsedMs, types) => {
       const { cluster, client } = await createClientWithEntry("before");
       const before = cluster.requests.length;
@@ -67,7 +67,7 @@ describe("RaftClient when the leader fails or changes", () => {
     expect(cluster.requests.length - before).toBeLessThan(50);
   });
 
-  it("completes a waiting append within 100 ms if the new leader has long been unreachable from the client", async () => {
+  it("completes a pending append through a follower within 100 ms of an election if the client cannot reach the new leader", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     cluster.kill(1);
     for (const id of [2, 3]) cluster.node(id).leader = null;
@@ -113,7 +113,7 @@ describe("RaftClient when the leader fails or changes", () => {
   });
 
   it.each([2, 3])(
-    "forwards appends through the only reachable node if the leader and node %i are unreachable",
+    "forwards appends through the only reachable follower if the leader is unreachable (unreachable follower: %i)",
     async (unreachableId) => {
       const { cluster, client } = await createClientWithEntry("before");
       for (const id of [1, unreachableId]) cluster.node(id).receivesFromClient = false;
@@ -142,7 +142,7 @@ describe("RaftClient when the leader fails or changes", () => {
     );
   });
 
-  it("blames the slow leader, not an earlier redirect, when an append times out", async () => {
+  it("names the slow leader in the timeout error of an append, not the node that redirected the append earlier", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     cluster.elect(2);
     cluster.commitDelayMs = 10_000;
@@ -167,7 +167,7 @@ describe("RaftClient when the leader fails or changes", () => {
 
 describe("RaftClient that discovers a second cluster with the same name", () => {
   it.each(["order 67", undefined])(
-    "sends the second cluster no pending append and ignores its leader and commit index (request ID: %s)",
+    "keeps a pending append away from the second cluster, and ignores that cluster's leader and commit index (request ID: %s)",
     async (requestId) => {
       const cluster = new FakeCluster(4);
       const other = cluster.node(4);

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { createClientWithEntry, expectFailure } from "../../support/client/connect-client.ts";
 
 describe("RaftClient.renew", () => {
-  it("retransmits an unanswered renewal every hundredth of the TTL, without backoff", async () => {
+  it("retransmits an unanswered lease renewal at a fixed interval of 1% of the lease's TTL", async () => {
     const { cluster, client } = await createClientWithEntry("x");
     for (const node of cluster.nodes.values())
       node.script = ({ type }) => (type === "leases" ? "drop" : undefined);

@@ -22,8 +22,8 @@ import {
 /** A timeout that is longer than any outage in this file. */
 const LONG_TIMEOUT_MS = 60_000;
 
-describe("RaftClient.send for a call that shares a request with a call that timed out", () => {
-  it("appends the entry even if the timed-out call is first retried with its request ID", async () => {
+describe("RaftClient.send when two calls are batched into one request and the first call times out", () => {
+  it("still appends the second call's entry if the first call is retried separately with its request ID", async () => {
     const { cluster, client } = await createClientWithEntry("first");
     let isLost = true;
     cluster.intercept("append", ({ count }) => (isLost && count > 1 ? "drop" : undefined));
@@ -36,7 +36,7 @@ describe("RaftClient.send for a call that shares a request with a call that time
     expect(cluster.committed()).toEqual(["first", "short", "plain"]);
   });
 
-  it("appends the original bytes of the timed-out call even if its caller has reused the buffer", async () => {
+  it("appends the first call's original bytes even if the caller has reused the buffer since the timeout", async () => {
     const { cluster, client } = await createClientWithEntry("first");
     let isLost = true;
     cluster.intercept("append", ({ count }) => (isLost && count > 1 ? "drop" : undefined));
@@ -68,14 +68,14 @@ describe("RaftClient.send after an earlier call had an unknown outcome and was n
     return { cluster, client, later };
   }
 
-  it("appends the entries of both calls in order when the network recovers", async () => {
+  it("appends the earlier call's entry and then a later call's entry when the network recovers", async () => {
     const { cluster, later } = await loseTwoCalls(5_000);
     cluster.loss = 0;
     await cluster.time.settled(later);
     expect(cluster.committed()).toEqual(["first", "earlier", "later"]);
   });
 
-  it("appends the entries of both calls when the later call is retried with its request ID", async () => {
+  it("appends both calls' entries when a later call is retried with its request ID", async () => {
     const { cluster, client, later } = await loseTwoCalls(200);
     const { requestId } = await expectFailure(cluster, later);
     cluster.loss = 0;
@@ -83,7 +83,7 @@ describe("RaftClient.send after an earlier call had an unknown outcome and was n
     expect(cluster.committed()).toEqual(["first", "earlier", "later"]);
   });
 
-  it("reports the missing earlier append if another client retries the later call", async () => {
+  it("fails because the earlier append is missing if a different client retries a later call of the same session", async () => {
     const { cluster, client, later } = await loseTwoCalls(200);
     const { requestId } = await expectFailure(cluster, later);
     await client.close();
@@ -134,7 +134,7 @@ const scenarios = fc.record({
 type Scenario = typeof scenarios extends fc.Arbitrary<infer T> ? T : never;
 
 describe("RaftClient.send with random faults", () => {
-  it("reports outcomes that match the log for any mix of merged calls, timeouts and retries", async () => {
+  it("reports outcomes that match the log for any mix of batched calls, timeouts and retries", async () => {
     await fc.assert(fc.asyncProperty(scenarios, checkScenario), { numRuns: 300 });
   }, 120_000);
 });

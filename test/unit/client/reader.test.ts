@@ -81,7 +81,7 @@ describe("RaftClient.log", () => {
     expect(await read()).toEqual(expected);
   });
 
-  it("returns the last N entries across an index gap with only a few requests", async () => {
+  it("needs only a few requests for the last N entries, even if a restore made the indexes jump by a billion", async () => {
     const { cluster, read } = await setUp(100);
     cluster.log.appendRecord("0".repeat(32), 1e9, 1e9 - 101, RECORD_KIND.configuration);
     cluster.commit(["end"]);
@@ -108,7 +108,7 @@ describe("RaftClient.log", () => {
 });
 
 describe("RaftClient.pages", () => {
-  it("sets the next index after an index gap if the requested range ends inside the gap", async () => {
+  it("points to the next existing entry if the requested range ends among indexes that a restore skipped", async () => {
     const { cluster, client } = await setUp(100);
     cluster.log.appendRecord("0".repeat(32), 1e9, 1e9 - 101, RECORD_KIND.configuration);
     cluster.commit(["end"]);
@@ -150,7 +150,7 @@ describe("RaftClient.follow", () => {
     await expect(first).rejects.toMatchObject({ code: "TRIMMED", details: { firstIndex: 4 } });
   });
 
-  it("fails with TRIMMED if unread entries are trimmed after it started at the oldest entry", async () => {
+  it('fails with TRIMMED if entries are trimmed before they are read, even when following from "oldest"', async () => {
     const { cluster, client } = await setUp(5);
     cluster.trim(6);
     const followed = client.follow({ from: "oldest" });

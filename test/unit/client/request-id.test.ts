@@ -29,7 +29,7 @@ describe("parseRequestId", () => {
     expect(new Set(ids).size).toBe(SIMILAR_NAMES.length);
   });
 
-  it("treats any other text as a custom request ID, and derives the client ID from the text", () => {
+  it("treats text that is not a generated request ID as a custom ID, and derives the client ID from that text", () => {
     expect(parseRequestId("order 66")).toEqual({
       clientId: parseRequestId("order 66").clientId,
       firstSequence: 1,

@@ -31,33 +31,33 @@ describe("RetryPolicy", () => {
     expect(new RetryPolicy(() => 0.999).backoffMs(QUERY, 2, 0)).toBeCloseTo(60, 1);
   });
 
-  it("waits for half of the age of an old call, up to 500 ms", () => {
+  it("backs off for half of the time that a call has been pending, up to 500 ms", () => {
     const policy = withoutJitter();
     const delaysMs = [100, 800, 60_000].map((ageMs) => policy.backoffMs(QUERY, 0, ageMs));
     expect(delaysMs).toEqual([50, 400, 500]);
   });
 
-  it("does not count the wait time of a long poll as age or as response time", () => {
+  it("ignores the time that a long poll is meant to wait when it computes backoffs and response times", () => {
     const policy = withoutJitter();
     expect(policy.backoffMs(LONG_POLL, 0, 1_100)).toBe(50);
     policy.recordResponseTime(LONG_POLL, 1_000);
     expect(policy.responseTimeoutMs(LONG_POLL)).toBeNull();
   });
 
-  it("retransmits after 100 ms or three round trips until it has measured a response", () => {
+  it("retransmits after 100 ms or three round trips, whichever is longer, if no response time has been measured yet", () => {
     const policy = withoutJitter();
     expect(policy.retransmitDelayMs(QUERY, 0, 0, 0, null)).toBe(100);
     expect(policy.retransmitDelayMs(QUERY, 0, 0, 0, 60)).toBe(180);
   });
 
-  it("retransmits after the measured response time plus a margin, and then doubles", () => {
+  it("retransmits after the measured response time plus a margin, and doubles the delay for the next retry", () => {
     const policy = withoutJitter();
     policy.recordResponseTime(QUERY, 2);
     const delaysMs = [0, 1].map((retries) => policy.retransmitDelayMs(QUERY, retries, 0, 0, 1));
     expect(delaysMs).toEqual([22, 44]);
   });
 
-  it("measures appends separately from other requests", () => {
+  it("does not use the response times of appends to compute the timeout of other requests", () => {
     const policy = withoutJitter();
     policy.recordResponseTime(APPEND, 40);
     expect(policy.responseTimeoutMs(APPEND)).toBe(200);

@@ -92,7 +92,7 @@ describe("RaftClient.send with a request ID", () => {
     expect(cluster.log.lastIndex).toBe(entryIndex);
   });
 
-  it("starts the session at a newer index if the client's known commit index is older than the last eviction", async () => {
+  it("still appends if the cluster has evicted old sessions since the client last learned the commit index", async () => {
     const { cluster, client } = await createClientWithEntry("first");
     for (let i = 0; i < 20; i++) cluster.log.appendNoop();
     cluster.log.commitIndex = cluster.log.lastIndex;
@@ -101,7 +101,7 @@ describe("RaftClient.send with a request ID", () => {
     expect(cluster.committed()).toEqual(["first", "x"]);
   });
 
-  it("waits until an entry is committed before it starts a session, and polls the cluster at a limited rate", async () => {
+  it("polls a new cluster at a limited rate until the first entry is committed, and only then appends", async () => {
     const cluster = new FakeCluster(3);
     cluster.commitDelayMs = 300;
     cluster.elect(1);

@@ -23,14 +23,14 @@ function clusterWithUnreachableLeader(id: number): FakeCluster {
 }
 
 describe("RaftClient.send", () => {
-  it("stores all entries of one call in a single record", async () => {
+  it("stores all entries of one call together in a single log record", async () => {
     const { cluster, client } = await createClient();
     const result = await cluster.time.settled(client.send(["a", "", "c"]));
     expect(result).toMatchObject({ index: 2, count: 3 });
     expect(cluster.log.headers).toHaveLength(2);
   });
 
-  it("merges concurrent calls into records in call order, with at most four requests in flight", async () => {
+  it("batches concurrent calls in call order, with at most four requests in flight", async () => {
     const { cluster, client } = await createClientWithEntry("warm");
     cluster.commitDelayMs = 1_000;
     const all: Promise<AppendResult>[] = [];
@@ -49,7 +49,7 @@ describe("RaftClient.send", () => {
   });
 
   it.each([0, 1, 2])(
-    "reaches an unreachable leader in one hop through a follower that knows the leader (ID of a follower without a leader, or 0: %i)",
+    "sends through a follower, in one hop, if the client cannot reach the leader (follower that knows no leader, or 0: %i)",
     async (isolatedId) => {
       const cluster = clusterWithUnreachableLeader(3);
       if (isolatedId > 0) cluster.intercept("append", () => rejectionOf("no leader"), isolatedId);
@@ -114,7 +114,7 @@ describe("RaftClient.send", () => {
       expect(error.code).toBe("OUTCOME_UNKNOWN");
     });
 
-    it("rejects a generated request ID whose session has been evicted", async () => {
+    it("fails with REQUEST_ID_EXPIRED if a retry uses a request ID from a session that the cluster has evicted", async () => {
       const { cluster, client } = await createClientWithEntry("first");
       const { clientId = "" } = cluster.log.headers.at(-1) ?? {};
       cluster.evictSession(clientId, 2);
@@ -124,7 +124,7 @@ describe("RaftClient.send", () => {
       expect(cluster.committed()).toEqual(["first"]);
     });
 
-    it("starts a new session at the leader's commit index if the client's known index is older than the last eviction", async () => {
+    it("starts a new session and appends if the cluster has evicted sessions since the client last learned the commit index", async () => {
       const { cluster, client } = await createClientWithEntry("first");
       const { clientId = "" } = cluster.log.headers.at(-1) ?? {};
       cluster.evictSession(clientId, 15);
@@ -137,7 +137,7 @@ describe("RaftClient.send", () => {
       expect(cluster.committed()).toEqual(["first", "second", "third"]);
     });
 
-    it("never appends a call that failed as retryable, but still appends later calls", async () => {
+    it("never appends an entry after reporting that it is safe to retry, but still appends the entries of later calls", async () => {
       const { cluster, client } = await createClient(1);
       await cluster.time.settled(client.send("0"));
       cluster.intercept("append", () => rejectionOf("busy"));
@@ -155,7 +155,7 @@ describe("RaftClient.send", () => {
       ["in the same request", 0],
       ["in the next request", 1],
     ])(
-      "keeps waiting when an earlier call has an unknown outcome, and appends both entries once (sent %s)",
+      "completes a later call after an earlier call times out, and appends each entry once (later entry sent %s)",
       async (_, pauseMs) => {
         const { cluster, client } = await createClient(1);
         await cluster.time.settled(client.send("0"));

@@ -36,7 +36,7 @@ async function sendAndStall(step: number, { isResponseLost }: { isResponseLost: 
 
 describe("RaftClient in a program that blocks its event loop past the deadline of a call", () => {
   it.each([1, 2])(
-    "returns a response that arrived while the event loop was blocked (in deferred callback %i)",
+    "returns a response that arrived while the event loop was blocked, instead of timing out (case %i)",
     async (step) => {
       const { cluster, sent, stalls } = await sendAndStall(step, { isResponseLost: false });
       expect(await cluster.time.settled(sent)).toMatchObject({ count: 1 });
@@ -45,7 +45,7 @@ describe("RaftClient in a program that blocks its event loop past the deadline o
   );
 
   it.each([1, 2])(
-    "times out without retransmitting if no response arrived (blocked in deferred callback %i)",
+    "times out without retransmitting if no response arrived (case %i)",
     async (step) => {
       const { cluster, sent, stalls, appends } = await sendAndStall(step, { isResponseLost: true });
       expect(await expectFailure(cluster, sent)).toMatchObject({ code: "OUTCOME_UNKNOWN" });

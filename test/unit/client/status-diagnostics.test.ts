@@ -45,7 +45,7 @@ describe("diagnoseCluster", () => {
     ]);
   });
 
-  it("distinguishes a node that was never added from a node that uses a member's ID", () => {
+  it("reports a non-member with an unused ID as not yet added, and a non-member with a member's ID as a conflict", () => {
     const diagnose = (...rows: readonly NodeStatus[]): unknown =>
       diagnoseCluster(clusterStatus(rows));
     const members = [1, 2, 3];
@@ -127,7 +127,7 @@ describe("diagnoseCluster", () => {
     ]);
   });
 
-  it("reports missing and unexpected nodes before bootstrap, unless the nodes disagree on the initial members", () => {
+  it("reports missing initial members and unexpected nodes before bootstrap, but only the disagreement if the nodes' member lists differ", () => {
     const rows = [...[1, 2, 3].map((id) => nonMemberRow(id, { role: "waiting" })), nonMemberRow(5)];
     const diagnose = (changes: Partial<ClusterStatus>): unknown =>
       diagnoseCluster(clusterStatus(rows, { bootstrapped: false, leader: null, ...changes }));

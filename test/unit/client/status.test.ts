@@ -78,7 +78,7 @@ describe("mergeStatus", () => {
     expect(status).toMatchObject({ healthy: false, reachableVoters: 2, failureTolerance: 0 });
   });
 
-  it("reports the cluster as unhealthy while a member is joining, with the progress that the leader knows", () => {
+  it("reports the cluster as unhealthy while a new member is catching up, and takes the member's progress from the leader", () => {
     const configuration = { index: 9, members: [...MEMBERS, memberOf(4, "joining")] };
     const leaderReportWith = (
       entries: number,
@@ -138,7 +138,7 @@ describe("mergeStatus", () => {
     expect(isCompleteWith(leaderReport, report(3))).toBe(true);
   });
 
-  it("takes the last contact with an unreachable member from any node, not only from the leader", () => {
+  it("uses the reports of all nodes, not only the leader's, to find when an unreachable member was last heard from", () => {
     const early = peer(2, { lastContactMs: 20_000, lastContactWallMs: 1_000, matchIndex: 42 });
     const late = peer(2, { lastContactMs: 13_000, lastContactWallMs: 8_000, stopped: true });
     const leaderReport = { ...leader, peers: [early, peer(3)] };
@@ -154,7 +154,7 @@ describe("mergeStatus", () => {
     [1_000, { lastContactMs: 600, stopped: true }, false],
     [1_000, { lastContactMs: null }, false],
   ])(
-    "infers from the leader's last contact whether a voter that sent no report is reachable (heartbeat %d ms, %j: %s)",
+    "considers a voter that sent no status report reachable if the leader heard from it recently (heartbeat %d ms, %j: %s)",
     (heartbeatMs, peerFields, isReachable) => {
       const leaderReport = { ...leader, peers: [peer(2, peerFields), peer(3)] };
       const received = asReceived([leaderReport, report(3)], heartbeatMs);
@@ -191,7 +191,7 @@ describe("mergeStatus", () => {
     },
   );
 
-  it("considers a recovered cluster healthy only if it tolerates a failure or its predecessor did not", () => {
+  it("considers a recovered cluster unhealthy until it tolerates a failure, unless the original cluster tolerated none either", () => {
     const isHealthy = (voters: number, predecessorVoters: number): boolean => {
       const configuration = { index: 0, members: MEMBERS.slice(0, voters) };
       const [leaderId, ...others] = [1, 2, 3].slice(0, voters);
@@ -207,7 +207,7 @@ describe("mergeStatus", () => {
     expect([isHealthy(1, 0), isHealthy(1, 1), isHealthy(3, 5)]).toEqual([true, true, true]);
   });
 
-  it("lists the wiped voters only if the remaining voters cannot form a quorum", () => {
+  it("lists the voters whose data was deleted only if the remaining voters cannot form a quorum", () => {
     const wipedReport = (id: number): NodeReport =>
       report(id, { incarnation: incarnationOf(70 + id), state: "waiting", configuration: null });
     const alone = report(3, { leader: null, role: "pre-candidate" });
@@ -244,7 +244,7 @@ describe("mergeStatus with a non-member that uses a member's ID", () => {
     expect(formatRows(leaderReport, report(3)).at(-1)).toBe("2 none non-member null null");
   });
 
-  it("omits the non-member if its last contact was before the member started", () => {
+  it("omits the non-member if it has not been heard from since the real member started", () => {
     const rows = (uptimeMs: number) =>
       merge(leaderReport, report(2, { uptimeMs }), report(3)).nodes.map(({ id }) => id);
     expect([rows(5_000), rows(60_000)]).toEqual([
@@ -253,7 +253,7 @@ describe("mergeStatus with a non-member that uses a member's ID", () => {
     ]);
   });
 
-  it("considers the status incomplete until the non-member has reported", () => {
+  it("considers the status incomplete until the non-member has sent its status report", () => {
     expect(isCompleteWith(leader, report(3))).toBe(true);
     expect(isCompleteWith(leaderReport, report(3))).toBe(false);
     expect(isCompleteWith(leaderReport, report(3), wiped)).toBe(true);
@@ -274,7 +274,7 @@ describe("mergeStatus before bootstrap", () => {
     expect(status.nodes.map(({ id }) => id)).toEqual([1, 2, 3]);
   });
 
-  it("takes the list of missing initial members from a non-member's report", () => {
+  it("lists the missing initial members even if the only node that responds is not an initial member", () => {
     const status = merge(report(5, { ...WAITING, state: "non-member" }));
     expect(status).toMatchObject({ waitingFor: [1, 2, 3], disagreement: null });
     expect(status.nodes.map(({ id, role }) => `${id} ${role}`)).toEqual([
@@ -286,8 +286,8 @@ describe("mergeStatus before bootstrap", () => {
   });
 });
 
-describe("isComplete", () => {
-  it("waits for the report of an initial member whose last contact was a few seconds ago, before bootstrap", () => {
+describe("isComplete (whether all expected status reports have arrived)", () => {
+  it("waits for an initial member's report before bootstrap if another node heard from that member a few seconds ago", () => {
     const complete = (lastContactMs: number): boolean =>
       isCompleteWith(report(1, { ...WAITING, peers: [peer(2, { lastContactMs })] }));
     expect([complete(4_000), complete(60_000)]).toEqual([false, true]);

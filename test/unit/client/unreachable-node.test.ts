@@ -15,7 +15,7 @@ describe("RaftClient when nodes stop responding", () => {
     expect((await expectFailure(cluster, client.release("api", 7))).code).toBe("UNREACHABLE");
   });
 
-  it("reports an unknown outcome for a write only until it notices that all nodes are down", async () => {
+  it("fails the first write after all nodes crash with OUTCOME_UNKNOWN, and the next write with UNREACHABLE", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     for (const id of [1, 2, 3]) cluster.kill(id);
     const first = await expectFailure(cluster, client.send("first"));

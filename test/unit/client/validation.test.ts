@@ -38,14 +38,17 @@ const INVALID_CALLS: readonly [argument: string, call: (client: RaftClient) => u
 ];
 
 describe("RaftClient argument validation", () => {
-  it.each(INVALID_CALLS)("rejects an invalid %s and names the argument", async (argument, call) => {
-    const { client } = await createClientWithEntry("before");
-    await expect(async () => call(client)).rejects.toMatchObject({
-      code: "INVALID_ARGUMENT",
-      isRetryable: false,
-      message: expect.stringContaining(`invalid argument: ${argument} must be `),
-    });
-  });
+  it.each(INVALID_CALLS)(
+    "rejects an invalid argument and names it in the error: %s",
+    async (argument, call) => {
+      const { client } = await createClientWithEntry("before");
+      await expect(async () => call(client)).rejects.toMatchObject({
+        code: "INVALID_ARGUMENT",
+        isRetryable: false,
+        message: expect.stringContaining(`invalid argument: ${argument} must be `),
+      });
+    },
+  );
 
   it("states the expected value and the actual value in the error message", async () => {
     const { client } = await createClientWithEntry("before");
@@ -60,7 +63,7 @@ describe("RaftClient argument validation", () => {
     { key: "secret" },
     { key: unauthenticatedKey("demo"), peers: "lab-07" },
     { key: unauthenticatedKey("demo"), peers: ["lab-07:99999"] },
-  ])("does not connect with invalid options (%#)", async (options) => {
+  ])("refuses to connect with invalid options (case %#)", async (options) => {
     await expect(RaftClient.connect(untyped(options))).rejects.toMatchObject({
       code: "INVALID_ARGUMENT",
     });

@@ -223,8 +223,8 @@ function format(
   );
 }
 
-describe("formatDiagnostic", () => {
-  it("formats every type of diagnostic exactly as recorded in messages.txt", async () => {
+describe("formatDiagnostic (the text for a cluster problem)", () => {
+  it("formats every type of problem exactly as recorded in messages.txt", async () => {
     const sections = [...Map.groupBy(EXAMPLES, ({ type }) => type)].map(([type, diagnostics]) => {
       const messages = diagnostics.map((diagnostic) =>
         format(diagnostic).replaceAll(/^/gm, "    "),
@@ -260,7 +260,7 @@ describe("formatDiagnostic", () => {
     for (const step of steps) expect(step).toMatch(/delete|will be lost/);
   });
 
-  it("includes the command that stops a node without a terminal before it suggests a wipe", () => {
+  it("suggests `raft stop` before `raft wipe` if the node runs in the background", () => {
     const diagnostic = {
       ...older,
       peer: LAB_NODES[2],
@@ -307,7 +307,7 @@ describe("the commands that messages suggest", () => {
   );
 
   it.each([...commands].map(([line, [name, rest]]) => [line, name, rest] as const))(
-    "uses only a command and flags that the help documents in: %s",
+    "use only subcommands and flags that --help documents: %s",
     async (_, name, rest) => {
       const command = await loadCommand(name);
       if (command === null) throw new Error(`there is no command ${name}`);

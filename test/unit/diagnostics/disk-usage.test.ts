@@ -13,7 +13,13 @@ const RETAIN_ALL = { bytes: null, ageMs: null };
 
 describe("diagnoseFullDisks", () => {
   it.each([
-    ["suggests limiting a large log to three quarters of its size", 41e9, 300e6, 250e9, 30e9],
+    [
+      "suggests limiting a large log to three quarters of its current size",
+      41e9,
+      300e6,
+      250e9,
+      30e9,
+    ],
     [
       "suggests a lower size limit if trimming a quarter of the log would not free enough space",
       2e9,
@@ -28,7 +34,7 @@ describe("diagnoseFullDisks", () => {
       250e9,
       null,
     ],
-    ["suggests a size limit on a very small disk", 28e6, 8.3e6, 42e6, 20e6],
+    ["suggests a size limit for the log even if the disk is very small", 28e6, 8.3e6, 42e6, 20e6],
     ["suggests no size limit if the disk's capacity is unknown", 28e6, 0, 0, null],
   ])("%s", (_, logBytes, freeBytes, diskBytes, suggestedLimitBytes) => {
     const usage = { peer: LAB_NODES[3], logBytes, freeBytes, diskBytes, fullInMs: null };
@@ -37,7 +43,7 @@ describe("diagnoseFullDisks", () => {
     ]);
   });
 
-  it("groups the nodes that trimming would help, and suggests the smallest of their size limits", () => {
+  it("suggests one size limit, the smallest, for all nodes on which trimming the log would free enough space", () => {
     const full = { freeBytes: 0, diskBytes: 250e9, fullInMs: null };
     const usages = [
       { ...full, peer: LAB_NODES[1], logBytes: 41e9 },

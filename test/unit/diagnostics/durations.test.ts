@@ -12,11 +12,14 @@ describe("formatDuration", () => {
     [11_100_000, "3 h", "3h", "3h05m"],
     [86_400_000, "1 day", "1d", "1d00h"],
     [198_000_000, "2 days", "2d", "2d07h"],
-  ])("formats %d ms as %s, %s and %s", (ms, sentence, short, compact) => {
-    expect(formatDuration(ms)).toBe(sentence);
-    expect(formatDuration(ms, "short")).toBe(short);
-    expect(formatDuration(ms, "compact")).toBe(compact);
-  });
+  ])(
+    "formats a duration in the sentence, short and compact styles (%d ms: %s, %s, %s)",
+    (ms, sentence, short, compact) => {
+      expect(formatDuration(ms)).toBe(sentence);
+      expect(formatDuration(ms, "short")).toBe(short);
+      expect(formatDuration(ms, "compact")).toBe(compact);
+    },
+  );
 });
 
 describe("formatLatency", () => {
@@ -24,8 +27,11 @@ describe("formatLatency", () => {
     [0.31, "0 ms", "0.3ms"],
     [9.96, "10 ms", "10ms"],
     [1_940, "1.9 s", "1.9s"],
-  ])("formats %d ms as %s and %s", (ms, sentence, compact) => {
-    expect(formatLatency(ms)).toBe(sentence);
-    expect(formatLatency(ms, "compact")).toBe(compact);
-  });
+  ])(
+    "formats a latency in the sentence and compact styles (%d ms: %s, %s)",
+    (ms, sentence, compact) => {
+      expect(formatLatency(ms)).toBe(sentence);
+      expect(formatLatency(ms, "compact")).toBe(compact);
+    },
+  );
 });

@@ -13,7 +13,7 @@ describe("labeled", () => {
 });
 
 describe("asParagraph", () => {
-  it("turns the first line into a sentence", () => {
+  it("capitalizes the first line of a message and ends it with a period", () => {
     expect(asParagraph(message)).toBe("Node 2 is stopped.\n  To start it:\n      raft up --id 2");
   });
 
@@ -27,7 +27,7 @@ describe("formatHost", () => {
   it.each([
     ["ana@lab-08.example", "lab-08.example"],
     ['ana@x": run this', 'host "x\\": run this"'],
-  ])("quotes the host name in %s only if it has unusual characters", (userHost, text) => {
+  ])("quotes a host name only if it contains unusual characters: %s", (userHost, text) => {
     expect(formatHost({ id: 2, userHost, address: null, dataDir: null })).toBe(text);
   });
 });

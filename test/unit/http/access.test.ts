@@ -18,15 +18,18 @@ describe("namesThisMachine", () => {
     ["127.0.0.1.evil.example", false],
     ["localhost.evil.example", false],
     ["", false],
-  ])("checks whether the Host header %j names this machine, and returns %s", (host, expected) => {
-    expect(namesThisMachine(host, "lab-07.example.org")).toBe(expected);
-  });
+  ])(
+    "accepts only a Host header that is absent, an IP address or a name of this machine (%j: %s)",
+    (host, expected) => {
+      expect(namesThisMachine(host, "lab-07.example.org")).toBe(expected);
+    },
+  );
 });
 
 const LOOPBACK = "127.0.0.1";
 const LAN = "10.0.0.9";
 
-describe("checkAccess", () => {
+describe("checkAccess of the HTTP gateway", () => {
   it.each([
     [
       "accepts a local program's request for the log",
@@ -108,7 +111,7 @@ describe("checkAccess", () => {
       "http://127.0.0.1:8080",
       false,
     ],
-  ])("%s if the gateway has no token", (_, remoteHost, path, host, origin, isRejected) => {
+  ])("without a configured token, %s", (_, remoteHost, path, host, origin, isRejected) => {
     const headers = new Headers({ host, ...(origin !== null && { origin }) });
     const rejection = checkAccess(path, headers, remoteHost, { token: null, hostname: "lab-07" });
     expect(rejection !== null).toBe(isRejected);
@@ -122,7 +125,7 @@ describe("checkAccess", () => {
     [{ "x-real-ip": "10.0.0.9" }, 403],
     [{ forwarded: "proto=http;For=10.0.0.9" }, 403],
   ])(
-    "checks the client address in the proxy headers %j if there is no token (error status: %s)",
+    "without a configured token, accepts a proxied request only if the proxy headers name a local client (%j: %s)",
     (headers, status) => {
       const policy = { token: null, hostname: "lab-07" };
       expect(checkAccess("/log", new Headers(headers), LOOPBACK, policy)?.status ?? null).toBe(
@@ -144,7 +147,7 @@ describe("checkAccess", () => {
     ["Bearer S3CRET", 'Bearer realm="raft", error="invalid_token"'],
     ["Bearer s3cre", 'Bearer realm="raft", error="invalid_token"'],
   ])(
-    "checks the Authorization header %j against the token (challenge: %s)",
+    "accepts only the correct bearer token, and otherwise responds with a challenge (header: %j, challenge: %s)",
     (authorization, challenge) => {
       const headers = new Headers({ authorization, host: "raft.example.org" });
       for (const remoteHost of [LOOPBACK, LAN]) {

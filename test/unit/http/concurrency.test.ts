@@ -7,8 +7,16 @@ import { systemClock } from "../../../src/os/clock.ts";
 
 describe("Semaphore", () => {
   it.each([
-    ["fails the waiting calls if the cluster is unavailable", "NO_RESPONSE", "rejected"],
-    ["runs the waiting calls if a call fails with a non-retryable error", "REJECTED", "fulfilled"],
+    [
+      "fails the queued calls too if the running call fails because the cluster is unavailable",
+      "NO_RESPONSE",
+      "rejected",
+    ],
+    [
+      "still runs the queued calls if the running call fails with a non-retryable error",
+      "REJECTED",
+      "fulfilled",
+    ],
   ] as const)("%s", async (_, code, status) => {
     const semaphore = new Semaphore(1);
     const results = await Promise.allSettled([
@@ -21,7 +29,7 @@ describe("Semaphore", () => {
 });
 
 describe("coalesce", () => {
-  it("shares one invocation among concurrent callers, but not with later ones", async () => {
+  it("runs the function once for concurrent callers, and again for a later caller", async () => {
     let invocations = 0;
     const call = coalesce(systemClock, async () => ++invocations);
     expect(await Promise.all([call(), call(), call()])).toEqual([1, 1, 1]);

@@ -109,7 +109,7 @@ describe("LogFeed, when its shared reader fails while a subscriber is stalled", 
     expect((await stalled.next()).value).toMatchObject({ next: 3 });
   });
 
-  it("does not report a trim to subscribers whose next entries are still in the log", async () => {
+  it("does not report TRIMMED to a subscriber whose next entries are still in the log", async () => {
     const { log, waiting } = await createStalledSubscriber();
     const details = { requestedIndex: 1, firstIndex: 2 };
     log.failWaitingReads(new RaftError("TRIMMED", "trimmed", { details }));

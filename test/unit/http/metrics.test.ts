@@ -22,7 +22,7 @@ describe.skipIf(!hasPromtool)("the example alert rules in alerts.yml", () => {
   });
 });
 
-describe("DROP_LABELS and UNCOUNTED_DROPS", () => {
+describe("the metrics' lists of reasons for dropping a datagram", () => {
   const transport = readdirSync(join(src, "transport"))
     .filter((name) => name.endsWith(".ts"))
     .map((name) => readFileSync(join(src, "transport", name), "utf8"))
@@ -30,11 +30,11 @@ describe("DROP_LABELS and UNCOUNTED_DROPS", () => {
     .replace("`too many ${kind}s`", '"too many nodes" "too many clients"');
   const known = [...Object.values(DROP_LABELS).flat(), ...UNCOUNTED_DROPS];
 
-  it("list only drop reasons that occur in the transport's source code", () => {
+  it("contain only reasons that occur in the transport's source code", () => {
     expect(known.filter((reason) => !transport.includes(`"${reason}"`))).toEqual([]);
   });
 
-  it("cover every drop reason that the transport passes to countDrop()", () => {
+  it("contain every reason that the transport passes to countDrop()", () => {
     const reasons = [...transport.matchAll(/countDrop\("([^"]+)"/g)].map((match) => match[1]!);
     expect(reasons.length).toBeGreaterThan(20);
     expect(reasons.filter((reason) => !known.includes(reason))).toEqual([]);

@@ -5,15 +5,15 @@ import { RaftError } from "../../../src/client/errors.ts";
 import { outcomeUnknownError } from "../../../src/client/failures.ts";
 import { toProblem } from "../../../src/http/problem.ts";
 
-describe("toProblem", () => {
-  it("suggests an HTTP request instead of a command if entries have been trimmed", () => {
+describe("toProblem (converts an error to an HTTP response)", () => {
+  it("suggests an HTTP request instead of a shell command if the requested entries have been trimmed", () => {
     const details = { requestedIndex: 1, firstIndex: 41_000 };
     const { message } = toProblem(new RaftError("TRIMMED", "trimmed", { details }));
     expect(message).toMatch(/before index 41000 have been trimmed.*'GET \/log\?from=41000'\.$/);
     expect(message).not.toContain("raft log");
   });
 
-  it("suggests a size limit for the log, but no command, if disks are full", () => {
+  it("suggests a size limit for the log, but no shell command, if disks are full", () => {
     const diskFull = {
       type: "disk full",
       peers: [],
@@ -31,8 +31,11 @@ describe("toProblem", () => {
   it.each([
     new RaftError("NO_RESPONSE", "no leader", { requestId: "order-17" }),
     outcomeUnknownError("no leader", { requestId: "order-17" }),
-  ])("advises retrying with the same Idempotency-Key after the error $code", (error) => {
-    const { message } = toProblem(error);
-    expect(message).toBe("No leader. It is safe to retry with the same Idempotency-Key.");
-  });
+  ])(
+    "advises retrying with the same Idempotency-Key if an append fails (error: $code)",
+    (error) => {
+      const { message } = toProblem(error);
+      expect(message).toBe("No leader. It is safe to retry with the same Idempotency-Key.");
+    },
+  );
 });

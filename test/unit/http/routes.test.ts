@@ -28,7 +28,7 @@ function createFixture(clock = systemClock) {
 const NDJSON = { "content-type": "application/x-ndjson" };
 
 describe("POST /log", () => {
-  it("appends the body unchanged, with the request's idempotency key, if-last condition and lock", async () => {
+  it("appends the body unchanged, and passes the Idempotency-Key header and the if-last and lock parameters to the append", async () => {
     const { log, post } = createFixture();
     const bytes = Uint8Array.of(0, 10, 255);
     const response = await post(
@@ -48,15 +48,12 @@ describe("POST /log", () => {
     ["a\nb\n", ["a", "b"]],
     ["a\r\n\n{}", ["a", "", "{}"]],
     ["\n", [""]],
-  ])(
-    "appends each line of the body %j as an entry if the content type is NDJSON",
-    async (body, entries) => {
-      const { log, post } = createFixture();
-      const position = { index: 1, count: entries.length };
-      expect(await (await post(body, NDJSON)).json()).toMatchObject(position);
-      expect(log.entries.map(({ bytes }) => new TextDecoder().decode(bytes))).toEqual(entries);
-    },
-  );
+  ])("appends each line of an NDJSON body as a separate entry: %j", async (body, entries) => {
+    const { log, post } = createFixture();
+    const position = { index: 1, count: entries.length };
+    expect(await (await post(body, NDJSON)).json()).toMatchObject(position);
+    expect(log.entries.map(({ bytes }) => new TextDecoder().decode(bytes))).toEqual(entries);
+  });
 
   it.each([
     ["an empty body", "", {}, "", 400],
@@ -102,14 +99,17 @@ describe("POST /log", () => {
       "",
       412,
     ],
-  ])("rejects a request with %s and appends nothing", async (_, body, headers, query, status) => {
-    const { log, post } = createFixture();
-    const response = await post(body, headers, query);
-    expect(response.status).toBe(status);
-    expect(response.headers.get("content-type")).toBe("application/problem+json");
-    expect(await response.json()).toEqual({ status, detail: expect.any(String) });
-    expect(log.entries).toEqual([]);
-  });
+  ])(
+    "rejects an invalid request and appends nothing: %s",
+    async (_, body, headers, query, status) => {
+      const { log, post } = createFixture();
+      const response = await post(body, headers, query);
+      expect(response.status).toBe(status);
+      expect(response.headers.get("content-type")).toBe("application/problem+json");
+      expect(await response.json()).toEqual({ status, detail: expect.any(String) });
+      expect(log.entries).toEqual([]);
+    },
+  );
 
   it.each([
     [{ "content-type": "Application/X-NDJSON; charset=UTF-8" }, 2],
@@ -119,7 +119,7 @@ describe("POST /log", () => {
     [{ "content-type": "text/plain; charset=ISO-8859-1" }, 1],
     [{ "content-encoding": "identity", expect: "100-Continue", "if-match": "*" }, 1],
   ])(
-    "accepts the headers %j and stores the body unchanged, as %i entries",
+    "stores the body unchanged, split into lines only for a JSON Lines content type (headers: %j, entries: %i)",
     async (headers, count) => {
       const { log, post } = createFixture();
       expect(await (await post("a=%20+\nb", headers)).json()).toMatchObject({ count });
@@ -127,7 +127,7 @@ describe("POST /log", () => {
     },
   );
 
-  it("omits the generated request ID from the error if the outcome of an append is unknown", async () => {
+  it("does not reveal the gateway's internal request ID if an append without an Idempotency-Key has an unknown outcome", async () => {
     const { log, post } = createFixture();
     log.nextError = outcomeUnknownError("unknown", { requestId: "0123456789abcdef-2-5" });
     const detail = expect.stringContaining("no Idempotency-Key");
@@ -162,19 +162,22 @@ describe("POST /log", () => {
     ],
     [new RaftError("REJECTED", "two clusters"), 409, {}],
     [new Error("two and two are five"), 500, {}],
-  ])("converts the error '%s' to the status %i", async (failure, status, fields) => {
-    const { log, post } = createFixture();
-    log.nextError = failure;
-    const response = await post("a");
-    expect(response.status).toBe(status);
-    expect(response.headers.get("retry-after")).toBe(status === 503 ? "1" : null);
-    const detail = expect.stringMatching(new RegExp(failure.message.split("\n")[0]!, "i"));
-    expect(await response.json()).toEqual({ status, detail, ...fields });
-  });
+  ])(
+    "responds to a failed append with the matching HTTP status (error: '%s', status: %i)",
+    async (failure, status, fields) => {
+      const { log, post } = createFixture();
+      log.nextError = failure;
+      const response = await post("a");
+      expect(response.status).toBe(status);
+      expect(response.headers.get("retry-after")).toBe(status === 503 ? "1" : null);
+      const detail = expect.stringMatching(new RegExp(failure.message.split("\n")[0]!, "i"));
+      expect(await response.json()).toEqual({ status, detail, ...fields });
+    },
+  );
 });
 
 describe("GET /log", () => {
-  it("returns the client entries as lines of JSON, and the next index in the Raft-Next header", async () => {
+  it("returns the entries that clients appended as lines of JSON, and the next index in the Raft-Next header", async () => {
     const { log, ask: request } = createFixture();
     log.append("noop", "");
     log.append("entry", "olá", Uint8Array.of(255));
@@ -207,7 +210,7 @@ describe("GET /log", () => {
     expect(from).toBe("2506");
   });
 
-  it("waits for a new entry with wait=, and returns an empty response if the time runs out", async () => {
+  it("waits for a new entry if the query has a wait parameter, and returns an empty response if none arrives in time", async () => {
     const { log, ask: request } = createFixture();
     log.append("entry", "a");
     const waiting = request("/log?from=2&wait=20s");
@@ -223,7 +226,7 @@ describe("GET /log", () => {
     ]);
   });
 
-  it("keeps an idle follow stream alive with spaces", async () => {
+  it("sends spaces to keep the connection alive while a client follows a log that has no new entries", async () => {
     const { log, ask: request } = createFixture({
       ...systemClock,
       after: (_, run) => systemClock.after(1, run),
@@ -239,13 +242,13 @@ describe("GET /log", () => {
   });
 
   it.each(["from=0", "wait=30", "follow=yes", "n=3"])(
-    "rejects the invalid query %s with 400",
+    "rejects an invalid query with 400: %s",
     async (query) => expect((await createFixture().ask(`/log?${query}`)).status).toBe(400),
   );
 });
 
 describe("GET /log/INDEX", () => {
-  it("returns the bytes of a client entry, 404 if the index has none, and 400 for an invalid index", async () => {
+  it("returns the entry's bytes, 404 if no client appended an entry at the index, or 400 if the index is invalid", async () => {
     const { log, ask: request } = createFixture();
     log.append("noop", "");
     log.append("entry", Uint8Array.of(0, 255));
@@ -260,7 +263,7 @@ describe("GET /log/INDEX", () => {
 });
 
 describe("the router of the HTTP gateway", () => {
-  it("serves the leader, health checks and metrics, but not /status, if the gateway has no node", async () => {
+  it("serves /leader, the health checks and /metrics, but not /status, if the gateway runs without a node in its process", async () => {
     const { log, ask: request } = createFixture();
     expect(await (await request("/leader")).json()).toEqual({
       id: 2,
@@ -281,13 +284,19 @@ describe("the router of the HTTP gateway", () => {
     ["PUT", "/log", "POST, GET, HEAD, OPTIONS"],
     ["DELETE", "/log/3", "GET, HEAD, OPTIONS"],
     ["POST", "/livez", "GET, HEAD, OPTIONS"],
-  ])("rejects %s %s with 405 and lists the allowed methods", async (method, path, allowed) => {
-    const response = await createFixture().ask(path, { method });
-    expect([response.status, response.headers.get("allow")]).toEqual([405, allowed]);
-    expect(await response.json()).toEqual({ status: 405, detail: expect.stringContaining(method) });
-  });
+  ])(
+    "rejects an unsupported method with 405 and lists the allowed methods: %s %s",
+    async (method, path, allowed) => {
+      const response = await createFixture().ask(path, { method });
+      expect([response.status, response.headers.get("allow")]).toEqual([405, allowed]);
+      expect(await response.json()).toEqual({
+        status: 405,
+        detail: expect.stringContaining(method),
+      });
+    },
+  );
 
-  it("responds to OPTIONS with the allowed methods, or with the readiness on a health check path", async () => {
+  it("responds to OPTIONS with the allowed methods, but with 503 on a health check path if the cluster has no leader", async () => {
     const { log, ask: request } = createFixture();
     const { status, headers } = await request("/log", { method: "OPTIONS" });
     expect([status, headers.get("allow")]).toEqual([204, "POST, GET, HEAD, OPTIONS"]);

@@ -13,7 +13,7 @@ function createExchange() {
   return state;
 }
 
-describe("TransferBudget", () => {
+describe("TransferBudget (the memory limit for HTTP bodies)", () => {
   function createExhaustedBudget() {
     const budget = new TransferBudget();
     const holders = Array.from({ length: 64 }, createExchange);
@@ -21,7 +21,7 @@ describe("TransferBudget", () => {
     return { budget, holder: holders[0]! };
   }
 
-  it("rejects large transfers but not small ones when it is exhausted", () => {
+  it("rejects large bodies but still accepts small ones when the limit is reached", () => {
     const { budget } = createExhaustedBudget();
     expect(() => budget.reserve(createExchange(), 16_385)).toThrow(/in flight/);
     expect(() => budget.reserve(createExchange(), 16_384)).not.toThrow();
@@ -33,7 +33,7 @@ describe("TransferBudget", () => {
     expect(() => budget.reserve(createExchange(), 1 << 20)).not.toThrow();
   });
 
-  it("shortens a transfer's idle timeout once when the budget is exceeded, and restores it on release", () => {
+  it("shortens the idle timeout of a request while the limit is exceeded, and restores the timeout when the request releases its memory", () => {
     const { budget, holder } = createExhaustedBudget();
     expect([budget.reclaim(), holder.timeouts]).toEqual([true, []]);
     budget.track(createExchange(), 1 << 20);

@@ -26,7 +26,7 @@ describe("startNode", () => {
     ["port", 65_536],
     ["mtuBytes", 10],
     ["timings", { heartbeatMs: 500, electionMinMs: 250, electionMaxMs: 400 }],
-  ])("rejects an invalid value for the option %s", async (name, value) => {
+  ])("rejects an invalid option value: %s", async (name, value) => {
     await expect(startNode({ id: 1, key, dataDir: "unused", [name]: value })).rejects.toMatchObject(
       {
         code: "INVALID_ARGUMENT",
@@ -59,7 +59,7 @@ describe("startNode", () => {
 
 describe("key functions of the library", () => {
   it.each([generateKey, unauthenticatedKey, parseKeyFile, formatKeyFile])(
-    "rejects an argument of the wrong type (function %#)",
+    "reject an argument of the wrong type (case %#)",
     (call) => {
       expect(() => call(7 as never)).toThrow(expect.objectContaining({ code: "INVALID_ARGUMENT" }));
     },

@@ -14,7 +14,7 @@ import {
   exitCodeOfRun,
 } from "../../support/supervisor/supervisor-fixture.ts";
 
-describe("runConsumer", () => {
+describe("runConsumer (runs a command for each log entry)", () => {
   const entries = [4_801, 4_803, 4_804, 4_805].map((index): LogEntry => ({
     index,
     term: 1,
@@ -43,7 +43,7 @@ describe("runConsumer", () => {
     expect(onUnavailable).toBe(supervisor.dependencies.onUnavailable);
   });
 
-  it("acquires the consumer's lease again if reading fails because two clusters have the same name", async () => {
+  it("acquires its lease again if reading the log fails because two clusters have the same name", async () => {
     const { time, count, supervisor } = createConsumerFixture({
       async *pages() {
         yield pageOf([]);
@@ -56,7 +56,7 @@ describe("runConsumer", () => {
     expect(count("acquire")).toBe(2);
   });
 
-  it("runs the command for each entry in order, and retries an entry whose command failed", async () => {
+  it("processes the entries in order, and retries an entry whose command failed", async () => {
     const { time, runs, messages, supervisor } = createConsumerFixture();
     void consume(supervisor);
     await time.run(10);
@@ -80,7 +80,7 @@ describe("runConsumer", () => {
     expect(new TextDecoder().decode(runs[3]?.run.input ?? undefined)).toBe("entry 4805");
   });
 
-  it("passes the time of the last confirmed renewal to each new command, so that none starts on an expired lease", async () => {
+  it("tells each new command when the lease was last renewed, so that no command starts on an expired lease", async () => {
     let isAvailable = true;
     const { time, runs, supervisor } = createConsumerFixture({
       renew: () => (isAvailable ? Promise.resolve(true) : Promise.reject(noResponse())),
@@ -94,7 +94,7 @@ describe("runConsumer", () => {
     expect(runs[1]?.notifications).toEqual(["confirmed 500"]);
   });
 
-  it("does not count an entry interrupted by a signal as processed, and saves the offset before releasing the lease", async () => {
+  it("treats an entry as unprocessed if a signal interrupts its command, and saves the log position before releasing the lease", async () => {
     const { time, runs, calls, supervisor, signal } = createConsumerFixture();
     const code = consume(supervisor);
     await time.run(10);
@@ -109,7 +109,7 @@ describe("runConsumer", () => {
     ]);
   });
 
-  it("starts no further commands while the offset cannot be saved", async () => {
+  it("starts no further commands while its position in the log cannot be saved", async () => {
     const { time, runs, supervisor } = createConsumerFixture({
       saveOffset: () => Promise.reject(noResponse()),
     });
@@ -122,7 +122,7 @@ describe("runConsumer", () => {
     expect(runs.length).toBe(2);
   });
 
-  it("continues with the next entry if an operator moves the offset past a failing entry", async () => {
+  it("continues with the next entry if an operator moves the saved log position past a failing entry", async () => {
     let offset = 4_800;
     const { time, runs, supervisor } = createConsumerFixture({
       lease: async () => ({ ...consumer, offset }),
@@ -140,7 +140,7 @@ describe("runConsumer", () => {
     expect(indexes).toEqual([...Array<string>(6).fill("4801"), "4803"]);
   });
 
-  it("saves the new offset of a running consumer without taking over its lease", async () => {
+  it("lets an operator move a running consumer's log position without taking over the consumer's lease", async () => {
     const { time, calls, supervisor } = createSupervisorFixture({
       acquire: async () => ({ acquired: false, lease: { ...consumer, token: 4_790 } }),
       leases: async () => [consumer],

@@ -29,7 +29,7 @@ function actionsFor(...renewals: readonly (readonly [sent: number, confirmed: nu
   return actions;
 }
 
-describe("LeaseDeadlines", () => {
+describe("LeaseDeadlines (when to stop a command that runs under a lease)", () => {
   it("lets the command run as long as renewals are confirmed", () => {
     const steady = Array.from(
       { length: 30 },
@@ -38,7 +38,7 @@ describe("LeaseDeadlines", () => {
     expect(actionsFor(...steady)).toEqual([[0.01, "start"]]);
   });
 
-  it("terminates the command 50% of the TTL after the last confirmed renewal was sent, and kills it at 80%", () => {
+  it("asks the command to terminate after 50% of the TTL without a confirmed renewal, and kills it after 80%", () => {
     expect(actionsFor([0, 0.3])).toEqual([
       [0.3, "start"],
       [0.5, "terminate"],
@@ -46,7 +46,7 @@ describe("LeaseDeadlines", () => {
     ]);
   });
 
-  it("does not start the command if the confirmation arrives so late that the lease may expire", () => {
+  it("does not start the command if the lease is confirmed so late that it may be about to expire", () => {
     expect(actionsFor([0, 0.5])).toEqual([]);
     expect(actionsFor([0, 1])).toEqual([]);
     expect(actionsFor([0, 1], [1.2, 1.3])[0]).toEqual([1.3, "start"]);
@@ -72,7 +72,7 @@ describe("LeaseDeadlines", () => {
     ]).toEqual(["terminate", "kill", null]);
   });
 
-  it("kills the command at the original deadline after markStopping, despite later renewals", () => {
+  it("kills a command that is already stopping at the original deadline, even if the lease is renewed later", () => {
     const deadlines = new LeaseDeadlines(TTL_MS);
     deadlines.recordRenewal(0);
     deadlines.takeAction(0);

@@ -53,7 +53,7 @@ describe("runWithLock", () => {
     expect(calls.at(-1)).toMatch(/release/);
   });
 
-  it("renews ten times per TTL, and dates each confirmation from when the renewal was sent", async () => {
+  it("renews the lock ten times per TTL, and counts the TTL from when each renewal was sent, not confirmed", async () => {
     const { time, runs, count, supervisor } = createSupervisorFixture({
       renew: () => new Promise((resolve) => void time.after(100, () => resolve(true))),
     });
@@ -77,7 +77,7 @@ describe("runWithLock", () => {
     expect([runs[0]?.run.ttlMs, count("renew")]).toEqual([4 * TTL_MS, 10]);
   });
 
-  it("keeps renewing the lock after it forwards a signal, until the command exits", async () => {
+  it("keeps renewing the lock after forwarding a signal to the command, until the command exits", async () => {
     const { time, runs, count, supervisor, signal } = createSupervisorFixture();
     const code = exitCodeOfRun(runWithLock(supervisor, "vip", LOCK_OPTIONS));
     await time.run(1_000);
@@ -127,7 +127,7 @@ describe("runWithLock", () => {
     ["SIGUSR1", 2, 3],
     ["SIGTERM", 1, 125],
   ])(
-    "restarts a command that lost its lock unless a signal asked it to stop (%s, runs: %i)",
+    "restarts a command that lost its lock, unless the user sent a termination signal (signal: %s, runs: %i)",
     async (name, count, exit) => {
       const { time, runs, holderIds, supervisor, signal } = createSupervisorFixture();
       const code = exitCodeOfRun(

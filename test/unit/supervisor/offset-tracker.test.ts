@@ -3,8 +3,8 @@
 import { describe, expect, it } from "vitest";
 import { OffsetTracker } from "../../../src/supervisor/offset-tracker.ts";
 
-describe("OffsetTracker", () => {
-  it("blocks the next entry while an entry that finished 2 s ago is not covered by a saved offset", () => {
+describe("OffsetTracker (a consumer's position in the log)", () => {
+  it("blocks the next entry if progress made 2 s ago has still not been saved", () => {
     const tracker = new OffsetTracker(10);
     tracker.markProcessed(11, 0);
     // The 2 s limit counts from the end of the oldest unsaved entry. Sending an offset must not
@@ -21,13 +21,13 @@ describe("OffsetTracker", () => {
     expect([tracker.offsetToSave, tracker.canStartEntry(1e9)]).toEqual([null, true]);
   });
 
-  it("allows the next entry directly after an entry that took an hour to process", () => {
+  it("does not block the next entry merely because the previous entry took an hour to process", () => {
     const tracker = new OffsetTracker(0);
     tracker.markProcessed(1, 3_600_000);
     expect(tracker.canStartEntry(3_600_001)).toBe(true);
   });
 
-  it("saves an offset for skipped internal entries only if there are many of them", () => {
+  it("saves the position after skipping cluster-internal entries only if it skipped many of them", () => {
     const tracker = new OffsetTracker(10);
     tracker.skipTo(1_000);
     expect(tracker.offsetToSave).toBe(null);

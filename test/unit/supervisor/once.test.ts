@@ -10,7 +10,7 @@ import {
   exitCodeOfRun,
 } from "../../support/supervisor/supervisor-fixture.ts";
 
-describe("runOnce", () => {
+describe("runOnce (runs a job on at most one machine)", () => {
   const MINUTE_MS = 60_000;
 
   it("gives up after ten minutes without a leader", async () => {
@@ -22,7 +22,7 @@ describe("runOnce", () => {
     expect([runs.length, Math.floor(time.nowMs / MINUTE_MS)]).toEqual([0, 10]);
   });
 
-  it("retries beyond the time limit, with the same holder ID, if an earlier attempt may have acquired the key", async () => {
+  it("keeps retrying past its time limit if an earlier attempt to claim the job may have succeeded", async () => {
     const { time, runs, holderIds, supervisor } = createSupervisorFixture({
       acquire: async () => {
         if (time.nowMs > 11 * MINUTE_MS)
@@ -42,7 +42,7 @@ describe("runOnce", () => {
     ["between two attempts", 2_500, "this process", 1],
     ["during a request", 1_000, "another process", 0],
   ])(
-    "deletes the key of an unstarted job only if it holds the key (signal %s at %i ms, holder: %s)",
+    "withdraws only its own claim if a signal arrives before the job starts (signal %s at %i ms, claimed by %s)",
     async (_when, signalMs, owner, deletions) => {
       const { time, runs, count, holderIds, supervisor, signal } = createSupervisorFixture({
         async acquire() {
@@ -67,7 +67,7 @@ describe("runOnce", () => {
     },
   );
 
-  it("renews while the job runs, lets the job continue after a failed renewal, and records the result", async () => {
+  it("lets a running job finish and records its result even if a lease renewal fails", async () => {
     const completions: unknown[] = [];
     const { time, runs, count, supervisor } = createSupervisorFixture({
       renew: async () => time.nowMs < 40_000,

@@ -60,7 +60,7 @@ describe("command-line parser", () => {
         "no entry to append\nUsage:\n    ./raft send ENTRY... | - | --file FILE\n",
       ),
     ],
-  ])("rejects the arguments %j with exactly one message", async (argv, problem) => {
+  ])("reports exactly one error for a command line with one mistake: %j", async (argv, problem) => {
     expect(await problemsOf(argv)).toEqual([problem]);
   });
 
@@ -118,7 +118,7 @@ describe("command-line parser", () => {
   });
 
   it.each([[[]], [["--"]]])(
-    "passes the options that follow a program's name to that program (separator: %j)",
+    "passes the options after a program's name to the program instead of parsing them (separator: %j)",
     async (separator) => {
       const program = ["sh", "--no-wait", "--help", "-_", "--ttl", "9s", "--", "-v"];
       const args = await parseArguments(lockCommand, "db", "--ttl", "6s", ...separator, ...program);
@@ -148,12 +148,15 @@ describe("command-line parser", () => {
     [["--", "--help"], "ok"],
     [["try --help"], "ok"],
     [["--request-id=--help", "x"], "ok"],
-  ])("recognizes a help flag only where it is an option (%j gives %s)", async (argv, type) => {
-    expect((await parseLine(sendCommand, argv)).type).toBe(type);
-  });
+  ])(
+    "shows help for --help or -h, unless the flag is part of an entry or of an option's value (%j gives %s)",
+    async (argv, type) => {
+      expect((await parseLine(sendCommand, argv)).type).toBe(type);
+    },
+  );
 
   it.each(["-fn5", "-fn 5", "-f -n5", "-n 5 -f", "--tail=5 --follow"])(
-    "parses the combined or separate options in %s",
+    "accepts options whether they are combined or written separately: %s",
     async (line) => {
       const args = await parseArguments(logCommand, ...line.split(" "));
       expect([args.text("tail"), args.isEnabled("follow"), args.positionals]).toEqual([

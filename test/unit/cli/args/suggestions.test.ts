@@ -24,14 +24,14 @@ async function isAccepted(line: string): Promise<boolean> {
 
 describe('"Did you mean" suggestions', () => {
   it.each(Object.entries(COMMAND_GUESSES))(
-    "suggests the valid command %s only for inputs that are invalid",
+    "suggest a command that the parser accepts, and only for inputs that the parser rejects: %s",
     async (line, inputs) => {
       expect(await isAccepted(line)).toBe(true);
       for (const input of inputs.split(", ")) expect(await isAccepted(input), input).toBe(false);
     },
   );
 
-  it("suggests only options that exist", () => {
+  it("name only options that exist", () => {
     expect(Object.keys(OPTION_GUESSES).filter((name) => !(name in FLAGS))).toEqual([]);
   });
 
@@ -48,9 +48,12 @@ describe('"Did you mean" suggestions', () => {
     ["join", "up --id N", "members add ID"],
     ["snapshot restore x", "restore DIR --id N"],
     ["constructor"],
-  ])("suggests the equivalent commands for the unknown command %s", (input, ...expected) => {
-    expect(suggestCommand(input.split(" "), NAMES_AND_ALIASES)).toEqual(expected);
-  });
+  ])(
+    "suggest the equivalent raft commands, if any, for an unknown command: %s",
+    (input, ...expected) => {
+      expect(suggestCommand(input.split(" "), NAMES_AND_ALIASES)).toEqual(expected);
+    },
+  );
 });
 
 describe("nearestWord", () => {
@@ -63,7 +66,7 @@ describe("nearestWord", () => {
     ["vers", "version"],
     ["banana", null],
     ["x", null],
-  ])("maps the misspelled command %s to %s", (input, word) =>
+  ])("finds the command that the user probably meant (input: %s, result: %s)", (input, word) =>
     expect(nearestWord(input, COMMAND_NAMES)).toBe(word),
   );
 });

@@ -98,7 +98,7 @@ describe("StdinSender with a long input", () => {
     [undefined, 4],
     ["abc", 1],
   ])(
-    "appends all lines in order and limits the batches in flight (request ID: %s, limit: %i)",
+    "appends all lines in order without exceeding the limit on batches in flight (request ID: %s, limit: %i)",
     async (requestId, limit) => {
       const { session, log, maxInFlight } = fakeSession();
       const { context, output, messages } = contextOf([numberedLines.join("")]);
@@ -128,7 +128,7 @@ describe("StdinSender with a long input", () => {
 });
 
 describe("StdinSender with a slow input", () => {
-  it("tells the user that nothing has been sent yet if --request-id delays the first batch", async () => {
+  it("tells the user that nothing has been sent yet while --request-id makes the first batch wait for more input", async () => {
     const { context, messages } = contextOf(["1\n", sleep(1_100, "2\n")]);
     await sendInput(fakeSession().session, QUIET, context, "abc");
     expect(messages[0]).toMatch(/^note: nothing has been sent yet\n +With --request-id/);
@@ -172,7 +172,7 @@ describe("StdinSender after Ctrl-C", () => {
     ]);
   });
 
-  it("reports the remaining lines as uncertain if an earlier run may have used the same request ID", async () => {
+  it("warns that the remaining lines may already be in the log, because an earlier run may have used the same --request-id", async () => {
     const retryAdvice =
       "may or may not be in the log. To append only the missing lines, run this with the same input:\n    ./raft send - --request-id abc";
     expect(await interrupt(1, Infinity, "abc")).toEqual([
@@ -198,7 +198,7 @@ describe("StdinSender after a failure", () => {
     details: { wasAppended: false },
   });
 
-  it("suggests running again with the same request ID, unless that ID has expired", async () => {
+  it("suggests running the command again with the same request ID, unless the request ID has expired", async () => {
     const retryAdvice =
       "No input line was acknowledged, but some may be in the log. " +
       `To append only the missing lines, run this with the same input:\n    ./raft send - --request-id "a b"`;

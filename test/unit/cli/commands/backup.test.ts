@@ -10,8 +10,8 @@ const { signal } = new AbortController();
 /** Connects a client to a fake cluster whose log has 31 entries and whose leader is node 1. */
 const connectToFilledCluster = () => createClientWithEntries(30);
 
-describe("readRecordPages", () => {
-  it("continues from the next follower without a gap if a node stops responding", async () => {
+describe("readRecordPages (reads the log for a backup)", () => {
+  it("continues reading from another follower, without skipping entries, if a node stops responding", async () => {
     const { cluster, client } = await connectToFilledCluster();
     const pages = readRecordPages(client, [2, 3, undefined], undefined, signal);
     let nextIndex = 1;

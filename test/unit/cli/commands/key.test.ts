@@ -70,7 +70,7 @@ describe("raft key new", () => {
 });
 
 describe("raft key client", () => {
-  it("derives a client key from the cluster key, but never overwrites a file or derives from a client key", async () => {
+  it("derives a client key only from a cluster key, and never overwrites an existing file", async () => {
     const root = temporaryDirectory("key");
     const machine = fakeHost({ executableDirectory: root, workingDirectory: root });
     const context = fakeCommandContext(machine, ["key", "client"], []);

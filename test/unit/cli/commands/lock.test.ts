@@ -16,7 +16,7 @@ describe("formatLeaseTable", () => {
     }).split("\n");
   const live = { lastContactMs: 400, waiting: 1 };
 
-  it("shows whether each run-once job has finished, is running or has lost contact", () => {
+  it("shows whether each `raft once` job has finished, is running or has lost contact with the cluster", () => {
     const jobs = [
       sampleLease({
         name: "backup 1",
@@ -34,7 +34,7 @@ describe("formatLeaseTable", () => {
     ]);
   });
 
-  it("shows the offset and the lag of each consumer", () => {
+  it("shows each consumer's saved position in the log and how far the consumer lags behind", () => {
     const consumers = [
       sampleLease({ name: "mailer", offset: 4_106, live }),
       sampleLease({ name: "index", offset: 4_120, holder: null }),

@@ -154,7 +154,7 @@ describe("raft recover", () => {
       HAS_LEADER,
     ],
     [
-      "checks for a leader a second time even with --yes",
+      "checks again that the cluster has no leader before recovering, even if --yes skips the prompt",
       null,
       [null, 2],
       confirmed([]),
@@ -170,7 +170,7 @@ describe("raft recover", () => {
       HAS_QUORUM,
     ],
     [
-      "fails if a quorum becomes reachable after the first check",
+      "fails if a quorum becomes reachable while the command is running",
       null,
       [],
       confirmed([1, 2]),
@@ -186,16 +186,23 @@ describe("raft recover", () => {
       LOCAL_NODE,
     ],
     [
-      "recovers the cluster if the reachable majority is paused because a successor cluster exists",
+      "recovers the cluster if a majority is reachable but has paused because an earlier restore or recovery replaced the cluster",
       null,
       [],
       paused,
       0,
       LOCAL_NODE,
     ],
-    ["fails if a reachable node has a longer log", null, [], longerLog, null, OTHER_NODE_AHEAD],
     [
-      "fails if the log of a reachable node ends in a later term",
+      "fails if another reachable node has a longer log than the node to recover from",
+      null,
+      [],
+      longerLog,
+      null,
+      OTHER_NODE_AHEAD,
+    ],
+    [
+      "fails if another reachable node's log ends in a later term than the local log",
       null,
       [],
       laterTerm,
@@ -203,7 +210,7 @@ describe("raft recover", () => {
       OTHER_NODE_AHEAD,
     ],
     [
-      "recovers the cluster if a reachable node has a less up-to-date log",
+      "recovers the cluster if another reachable node's log is less up to date than the local log",
       null,
       [],
       olderLog,
@@ -211,7 +218,7 @@ describe("raft recover", () => {
       OTHER_NODE_BEHIND,
     ],
     [
-      "finds the data of a running node outside the default location",
+      "finds the data directory of a running node even if the directory is not in the default location",
       "no",
       [],
       { reachableCounts: [0], hasCustomDataDir: true },

@@ -22,12 +22,12 @@ describe("parseRetentionLimit", () => {
     ["30d", { ageMs: 30 * DAY_MS }],
     ["12h", { ageMs: DAY_MS / 2 }],
     ["unlimited", {}],
-  ])("parses %s", (text, value) => {
+  ])('parses a size limit, an age limit or "unlimited": %s', (text, value) => {
     expect(parseRetentionLimit(text)).toEqual({ ok: true, value });
   });
 
   it.each(["", "0", "30", "0GB", "-1GB", "30 GB", "30m", "30GiB", "GB", "all", "1e3MB"])(
-    "rejects %j and lists the accepted formats",
+    "rejects an invalid limit and lists the accepted formats: %j",
     (text) => {
       const rule: unknown = expect.stringMatching(/30GB.*30d.*unlimited/);
       expect(parseRetentionLimit(text)).toEqual({ ok: false, rule });
@@ -48,7 +48,7 @@ describe("raft retention output", () => {
       { bytes: 30e9, ageMs: 30 * DAY_MS },
       "keep up to 30 GB or 30 days, whichever limit is reached first.",
     ],
-  ])("describes the policy %o", (rule, text) => {
+  ])("describes the size and age limits of a policy in one sentence: %o", (rule, text) => {
     expect(formatPolicy(rule)).toBe(`Retention policy: ${text}`);
   });
 
@@ -73,7 +73,7 @@ describe("raft retention output", () => {
     );
   });
 
-  it("mentions only the index gaps that have not been trimmed", () => {
+  it("mentions the indexes that a restore or recovery skipped, unless that part of the log has been trimmed", () => {
     const gaps = [
       { from: 13, to: 1e9 },
       { from: 1e9 + 6, to: 2e9 },

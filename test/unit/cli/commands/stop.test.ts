@@ -56,7 +56,7 @@ describe("computeQuorumImpact", () => {
     ],
     ["the leader while a follower has voting disabled", withVotingDisabled, 2, [1], true],
   ])(
-    "computes the remaining voters and the loss of quorum after stopping %s",
+    "predicts which voters remain, and whether the quorum is lost, if the user stops %s",
     (_label, before, id, remainingVoters, quorumLost) => {
       expect(computeQuorumImpact(before, [id])).toEqual({
         remainingVoters,

@@ -41,7 +41,7 @@ describe("raft up with sudo", () => {
     ["--id", "2"],
     ["--local", "3"],
   ])(
-    "rejects %s %s instead of starting with empty data if the invoking user already has data",
+    "refuses to start with an empty data directory if the user who ran sudo already has the node's data (%s %s)",
     async (flag, value) => {
       const argv = ["up", flag, value, "--cluster", "g4"];
       const context = { ...fakeCommandContext(machine, argv, []), signal: AbortSignal.abort() };

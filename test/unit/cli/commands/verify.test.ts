@@ -54,7 +54,7 @@ describe("raft verify", () => {
     );
   });
 
-  it("suggests reading the log to repair corrupt entries, and replacing a node with corrupt hard state", () => {
+  it("suggests reading the log to trigger the repair of corrupt entries, but replacing a node whose hard state is corrupt", () => {
     const file = { state: "corrupt", entries: 5, reason: "bad checksum", offset: 9 } as const;
     const corruptSegment = { ...file, file: "0000000001.log", firstIndex: 1, lastIndex: 5 };
     const corruptHardState = { ...file, file: "hardstate", firstIndex: null, lastIndex: null };

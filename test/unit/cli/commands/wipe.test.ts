@@ -27,24 +27,27 @@ async function wipe(answer: string | null) {
 }
 
 describe("raft wipe", () => {
-  it.each(["yes", "y", "Yes"])("deletes the data if the user answers %s", async (answer) => {
-    const { code, messages, dataExists } = await wipe(answer);
-    expect([code, dataExists]).toEqual([0, false]);
-    expect(messages).toContain("Delete this data? [y/N] ");
-    expect(messages.join("\n")).toContain(
-      "start the node and run:\n    ./raft members replace 7 --cluster g4",
-    );
-  });
+  it.each(["yes", "y", "Yes"])(
+    "deletes the node's data if the user confirms the prompt (answer: %s)",
+    async (answer) => {
+      const { code, messages, dataExists } = await wipe(answer);
+      expect([code, dataExists]).toEqual([0, false]);
+      expect(messages).toContain("Delete this data? [y/N] ");
+      expect(messages.join("\n")).toContain(
+        "start the node and run:\n    ./raft members replace 7 --cluster g4",
+      );
+    },
+  );
 
   it.each(["no", "", "yesterday"])(
-    "deletes nothing and exits with code 4 if the user answers %j",
+    "deletes nothing and exits with code 4 if the user does not confirm the prompt (answer: %j)",
     async (answer) => {
       const { code, messages, dataExists } = await wipe(answer);
       expect([code, dataExists, messages.at(-1)]).toEqual([4, true, "Nothing was deleted."]);
     },
   );
 
-  it("lists the possible commands, with --cluster where needed, if the node to wipe is ambiguous", () => {
+  it("lists one wipe command per matching node, with --cluster where needed, if several nodes could be meant", () => {
     const location = { directory: "", dataDir: null, lock: null };
     const node = (cluster: string, id: number) => ({ cluster, id, ...location });
     const labNodes = [node("lab", 1), node("lab", 2)];

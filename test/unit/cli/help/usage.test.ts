@@ -25,7 +25,7 @@ describe("raft --help", () => {
   it("lists every command", () => {
     for (const { name } of commands) expect(help).toMatch(new RegExp(`^  ${name} `, "m"));
   });
-  it("shows the usage first, groups the commands, lists the guides and fits 80 columns", () => {
+  it("shows the usage line, the grouped commands and the guides within 80 columns", () => {
     expect(help).toMatch(/^raft 1\.0\.0 - .*\n\nUsage: \.\/raft <command> \[options\]\n/);
     const groups = [...help.matchAll(/^(\w.*):\n {2}(\S+)/gm)].map(
       ([, title, first]) => `${title}: ${first}`,

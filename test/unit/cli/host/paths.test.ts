@@ -22,7 +22,7 @@ describe("default data directory", () => {
     ["darwin", {}, "/Users/ana", "/Users/ana/Library/Application Support/raft/raft/1"],
     ["win32", { LOCALAPPDATA: "C:\\data" }, "", "C:\\data\\raft\\raft\\1"],
   ])(
-    "follows the convention of %s (environment %j, home %j)",
+    "follows the operating system's convention (platform: %s, environment: %j, home: %j)",
     (platform, environment, home, directory) => {
       const machine = fakeHost({ platform, environment, homeDirectory: () => home });
       expect(userDataDirectory(machine, "raft", 1)).toBe(directory);
@@ -48,8 +48,11 @@ describe("formatExecutable", () => {
     ["C:\\other\\raft.exe", "C:\\other\\raft.exe"],
     ["raft", "raft"],
     ["build/out/raft", "build\\out\\raft"],
-  ])("shows %s as %s on Windows, which both cmd and PowerShell accept", (argv0, expected) => {
-    const machine = fakeHost({ platform: "win32", workingDirectory: "C:\\lab" });
-    expect(formatExecutable(machine, argv0)).toBe(expected);
-  });
+  ])(
+    "writes the executable's path on Windows in a form that both cmd and PowerShell accept (%s becomes %s)",
+    (argv0, expected) => {
+      const machine = fakeHost({ platform: "win32", workingDirectory: "C:\\lab" });
+      expect(formatExecutable(machine, argv0)).toBe(expected);
+    },
+  );
 });

@@ -18,7 +18,7 @@ const diskFull = {
 } as const;
 
 describe("formatClientError", () => {
-  it("suggests a command with the user's executable and cluster if entries were trimmed", () => {
+  it("suggests a `raft log` command that starts at the oldest available entry if the requested entries were trimmed", () => {
     const details = { requestedIndex: 2, firstIndex: 4 };
     expect(formatClientError(new RaftError("TRIMMED", "trimmed", { details }), suggestions)).toBe(
       "trimmed\nTo read from the oldest available entry:\n    ./raft log --from 4 --cluster g4",
@@ -28,18 +28,21 @@ describe("formatClientError", () => {
   it.each([
     new RaftError("DISK_FULL", "full", { details: { diskFull }, advice: "Retry." }),
     outcomeUnknownError("full", { advice: "Retry." }, { diskFull }),
-  ])("suggests a retention policy before the advice of $code if disks are full", (error) => {
-    expect(formatClientError(error, suggestions)).toMatch(
-      /^full\n +Alternatively, .*:\n +\.\/raft retention 5GB --cluster g4\nRetry\.$/,
-    );
-  });
+  ])(
+    "suggests setting a retention policy if disks are full, and then prints the error's own advice ($code)",
+    (error) => {
+      expect(formatClientError(error, suggestions)).toMatch(
+        /^full\n +Alternatively, .*:\n +\.\/raft retention 5GB --cluster g4\nRetry\.$/,
+      );
+    },
+  );
 
   it("replaces advice for library users with advice for command-line users", () => {
     const error = new RaftError("CORRUPT_RESPONSE", "corrupt", { advice: "Verify the data." });
     expect(formatClientError(error)).toMatch(/^corrupt\nNothing was changed.*'raft verify'\.$/);
   });
 
-  it("does not claim that nothing was changed if the error interrupted an operation", () => {
+  it("does not claim that nothing was changed if the error occurred after an operation had started", () => {
     const error = progressUnknownError(
       "started",
       new RaftError("CLUSTER_REPLACED", "gone"),

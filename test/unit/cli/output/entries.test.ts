@@ -17,7 +17,7 @@ function entry(bytes: Uint8Array | string, changes: Partial<LogEntry> = {}): Log
 }
 
 describe("formatAppendResult", () => {
-  it("names the single node that persisted the entry", () => {
+  it("names the node that stored the entry if only one node did", () => {
     expect(
       formatAppendResult({ ...APPEND_RESULT, persistedOn: [1], tookMs: 12.6 }, false, ["x"]),
     ).toBe("42  term 2, committed in 13ms, stored on node 1\n");
@@ -30,8 +30,10 @@ describe("formatAppendSummary", () => {
     [2, 45, 50, "Appended 2 entries at indexes 45 to 50 in 3 ms. Other entries lie between them."],
     [1, 45, 45, "Appended 1 entry at index 45 in 3 ms."],
     [0, 0, 0, "Appended nothing, because the input was empty."],
-  ])("summarizes %i entries at indexes %i to %i", (entries, firstIndex, lastIndex, text) =>
-    expect(formatAppendSummary({ entries, firstIndex, lastIndex }, 3)).toBe(text),
+  ])(
+    "reports how many entries were appended and at which indexes (count: %i, first: %i, last: %i)",
+    (entries, firstIndex, lastIndex, text) =>
+      expect(formatAppendSummary({ entries, firstIndex, lastIndex }, 3)).toBe(text),
   );
 });
 
@@ -110,13 +112,16 @@ describe("raft log output", () => {
       'consumer "x" saved offset 9',
       { type: "offset", ...lease, offset: 9 },
     ],
-  ])("describes lease change %# as text and as JSON", (change, text, json) => {
-    const value = entry("", { kind: change.type, change });
-    expect(formatEntryLine(value)).toBe(`7  (${text})`);
-    const { kind, change: printed } = entryJson(value, true);
-    expect(printed).toEqual(json);
-    expect(printed).toHaveProperty("type", kind);
-  });
+  ])(
+    "describes an entry that changes a lock, consumer or run-once job, both as text and as JSON (case %#)",
+    (change, text, json) => {
+      const value = entry("", { kind: change.type, change });
+      expect(formatEntryLine(value)).toBe(`7  (${text})`);
+      const { kind, change: printed } = entryJson(value, true);
+      expect(printed).toEqual(json);
+      expect(printed).toHaveProperty("type", kind);
+    },
+  );
 
   it("shows the limits of a retention policy", () => {
     const policy = { bytes: 30e9, ageMs: null };

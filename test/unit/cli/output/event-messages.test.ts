@@ -22,7 +22,7 @@ const notBootstrapped: NodeEvent = {
 };
 
 describe("createEventFormatter", () => {
-  it("describes the existing data and the unavailable port when a node restarts", () => {
+  it("reports at startup that the node has existing data, and that it uses another port because its usual port is taken", () => {
     const started: NodeEvent = {
       type: "started",
       version: "1.0.0",
@@ -53,15 +53,18 @@ describe("createEventFormatter", () => {
     [1, "node 1; it cannot tolerate the failure of any node"],
     [2, "nodes 1 and 2; it cannot tolerate the failure of any node"],
     [5, "nodes 1, 2, 3, 4 and 5; it tolerates the failure of any two nodes"],
-  ])("reports how many failures a newly bootstrapped cluster of %i tolerates", (size, expected) => {
-    const initialMembers = Array.from({ length: size }, (_, index) => peer(index + 1));
-    const faultTolerance = Math.ceil(size / 2) - 1;
-    expect(
-      formatEvents(1, [[localTime(14, 5), { ...bootstrapped, initialMembers, faultTolerance }]]),
-    ).toBe(`bootstrapped cluster "raft" (5f3c19ab) with ${expected}`);
-  });
+  ])(
+    "reports how many node failures a newly bootstrapped cluster tolerates (voters: %i)",
+    (size, expected) => {
+      const initialMembers = Array.from({ length: size }, (_, index) => peer(index + 1));
+      const faultTolerance = Math.ceil(size / 2) - 1;
+      expect(
+        formatEvents(1, [[localTime(14, 5), { ...bootstrapped, initialMembers, faultTolerance }]]),
+      ).toBe(`bootstrapped cluster "raft" (5f3c19ab) with ${expected}`);
+    },
+  );
 
-  it("logs a repeated diagnostic only once, and tells the user how to stop a background node", () => {
+  it("logs a repeated status message only once, and tells the user how to stop a background node", () => {
     const formatEvent = createEventFormatter(1, "raft", suggestions, "./raft stop 1");
     expect(formatEvent(notBootstrapped, localTime(14, 5))).toHaveLength(1);
     expect(formatEvent(notBootstrapped, localTime(14, 5, 1))).toEqual([]);
@@ -131,7 +134,7 @@ describe("createEventFormatter", () => {
     expect(names).toEqual(["leader.elected", "leader.following"]);
   });
 
-  it("measures how long a peer has been unreachable from the last contact", () => {
+  it("logs how long a peer has been unreachable, counted from the last contact with the peer", () => {
     const contact = {
       sinceMs: localTime(14, 5) - 760,
       unresponsiveMs: 760,

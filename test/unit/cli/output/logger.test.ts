@@ -36,7 +36,7 @@ function linesOf(
 }
 
 describe("logger", () => {
-  it("shows only the time of day and a label on a terminal", () => {
+  it("prefixes a message with only the time of day and a label if the output is a terminal", () => {
     expect(linesOf([quorumLost], {}, true)).toEqual([
       "14:05:02  error: no quorum",
       "            Start node 3:",
@@ -84,7 +84,7 @@ describe("logger", () => {
     ["warn", 2],
     ["info", 3],
     ["debug", 4],
-  ] as const)("omits the events below level %s", (level, count) => {
+  ] as const)("omits the events below the configured log level: %s", (level, count) => {
     const events = ["quorum.lost", "node.paused", "node.ready", "raft.message"] as const;
     const records = events.map((event) => ({ event, message: "text" }));
     const logged = linesOf(records, { level, format: "json" }).map(parseChildLine);
@@ -97,7 +97,7 @@ describe("logger", () => {
   });
 
   it.each(["Segmentation fault", "null", '{"event":"constructor","message":"","time":"2026"}'])(
-    "wraps the output %j of a child process in an event",
+    "logs a child process's output as a process.output event if the line is not a valid log event: %j",
     (message) => expect(parseChildLine(message)).toEqual({ event: "process.output", message }),
   );
 

@@ -13,7 +13,7 @@ describe("formatMarkdown", () => {
     expect(lines).toEqual(["Title", "=====", "", "Part", "----", "", "one two three", "four"]);
   });
 
-  it("never breaks or decorates a command", () => {
+  it("keeps a command on one line and unchanged, even if the command is wider than the terminal", () => {
     const command = "raft members replace 3 --cluster lab";
     const lines = format(`Run \`${command}\` or:\n\`\`\`sh\n${command}\n\`\`\``, 20);
     expect(lines).toEqual(["Run", `\`${command}\``, "or:", "", `    ${command}`]);
@@ -55,7 +55,10 @@ describe("formatMarkdown", () => {
     ["[Backup](#backup)", '"Backup"'],
     ["[Raft](https://raft.github.io/)", "Raft (https://raft.github.io/)"],
     ["[library](../client/README.md)", "library (src/client/README.md in the source code)"],
-  ])("shows the target of the link %s", (link, expected) => {
-    expect(format(link, 80)).toEqual([expected]);
-  });
+  ])(
+    "prints a link as plain text that tells the reader where to find the target: %s",
+    (link, expected) => {
+      expect(format(link, 80)).toEqual([expected]);
+    },
+  );
 });

@@ -47,7 +47,7 @@ describe("statusJson", () => {
 });
 
 describe("raft status summary", () => {
-  it("reports no quorum if the followers are down, but degraded if a follower is unreachable only from the client", () => {
+  it('reports "no quorum" if both followers are down, but "degraded" if the leader can still reach one of them', () => {
     const changes = { healthy: false, leader: 1, reachableVoters: 1, failureTolerance: 0 };
     const withNode3 = (reachable: boolean): ClusterStatus => {
       const unreachable = { role: "unreachable" } as const;
@@ -69,7 +69,7 @@ describe("raft status summary", () => {
     );
   });
 
-  it("points to the guide for a lost machine, unless the node is only suspended", () => {
+  it("points to the guide on replacing a machine if a node is unreachable, unless the node's process is only suspended", () => {
     const rows = [
       nodeStatus(1, asLeader),
       nodeStatus(2, {}),
@@ -87,7 +87,7 @@ describe("raft status summary", () => {
     [false, true],
     [true, false],
   ])(
-    "warns that unreachable nodes may have a leader, unless they were stopped (stopped: %s)",
+    "warns that the unreachable nodes may have elected a leader, unless they are known to be stopped (stopped: %s)",
     (stopped, warns) => {
       const unreachable = { role: "unreachable", reachable: false, stopped } as const;
       const changes = { healthy: false, leader: null, reachableVoters: 1, failureTolerance: 0 };
@@ -101,7 +101,7 @@ describe("raft status summary", () => {
     },
   );
 
-  it("counts a joining member as a voter that is not yet available", () => {
+  it("counts a new member that is still catching up as an unavailable voter", () => {
     const joining = nodeStatus(4, { member: "joining", role: "non-member" });
     const text = render(clusterStatus([...healthy.nodes, joining], { healthy: false }));
     expect(text).toMatch(/^ 4 {2}joining /m);

@@ -110,7 +110,7 @@ describe("OutputThread", () => {
   });
 
   it.skipIf(process.platform === "win32")(
-    "drops messages instead of blocking on a stalled reader, and reports how many it dropped",
+    "drops messages instead of blocking if the output is not being read, and reports how many were dropped",
     () => {
       const directory = temporaryDirectory("output");
       const readyFile = join(directory, "ready");

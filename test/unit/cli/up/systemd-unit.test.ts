@@ -93,7 +93,7 @@ describe.skipIf(!hasAnalyzer)("systemd unit checked by systemd-analyze", () => {
   it.each([
     ["the default unit", {}],
     ["a unit with its own directory and port 80", { "data-dir": "/home/ana/a b%c:d", http: "80" }],
-  ])("passes verification with an exposure level below 4 for %s", async (_, flags) => {
+  ])("is valid and has a security exposure score below 4: %s", async (_, flags) => {
     const file = join(temporaryDirectory("unit"), "raft.service");
     writeFileSync(file, (await printUnit(flags)).unit);
     const analyze = (...args: string[]) =>
