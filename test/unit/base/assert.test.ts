@@ -7,11 +7,14 @@ describe("assert", () => {
   it.each([
     ["a string", "7 is beyond 6"],
     ["a function", () => "7 is beyond 6"],
-  ])("throws an InvariantError if the condition is false and the message is %s", (_, message) => {
-    expect(() => assert(false, message)).toThrow(new InvariantError("7 is beyond 6"));
-  });
+  ])(
+    "throws an InvariantError with the given message if the condition is false (message given as %s)",
+    (_, message) => {
+      expect(() => assert(false, message)).toThrow(new InvariantError("7 is beyond 6"));
+    },
+  );
 
-  it("does not call the message function if the condition is true", () => {
+  it("does not call the function that builds the error message if the condition is true", () => {
     assert(true, () => {
       throw new Error("the message function was called");
     });

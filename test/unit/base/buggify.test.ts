@@ -7,10 +7,10 @@ import { setBuggify, buggify } from "../../../src/base/buggify.ts";
 
 const SOURCE_DIRECTORY = join(import.meta.dirname, "../../../src");
 
-describe("buggify", () => {
+describe("buggify (a switch with which simulations force rare code paths)", () => {
   afterEach(() => setBuggify(null));
 
-  it("returns true only at the sites that setBuggify has enabled", () => {
+  it("returns true only for the code paths that setBuggify has enabled", () => {
     expect(buggify("small batch")).toBe(false);
     setBuggify((site) => site === "small batch");
     expect([buggify("small batch"), buggify("yield")]).toEqual([true, false]);

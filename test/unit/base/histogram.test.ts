@@ -10,12 +10,12 @@ function histogramOf(values: readonly number[]): Histogram {
 }
 
 describe("Histogram", () => {
-  it("counts a value that equals a bound in the bucket below that bound", () => {
+  it("counts a value that equals a bucket's upper bound in that bucket, not in the next one", () => {
     const histogram = histogramOf([0, 1, 2, 10, 100, 101]);
     expect(histogram).toMatchObject({ counts: [2, 2, 1, 1], count: 6, sum: 214, max: 101 });
   });
 
-  it("estimates a quantile as the upper bound of its bucket", () => {
+  it("estimates a quantile as the upper bound of the bucket that contains the quantile", () => {
     const histogram = histogramOf([0.5, 5, 5, 500]);
     expect([0.25, 0.5, 0.75].map((fraction) => histogram.quantile(fraction))).toEqual([1, 10, 10]);
   });
@@ -31,7 +31,7 @@ describe("Histogram", () => {
 });
 
 describe("exponentialBounds", () => {
-  it("ends with the first bound that reaches the requested range", () => {
+  it("generates histogram bucket bounds until one reaches the requested maximum", () => {
     expect(exponentialBounds(1, 10, 2)).toEqual([1, 2, 4, 8, 16]);
   });
 });

@@ -48,7 +48,7 @@ describe("splitUserHost", () => {
     ["ana@school.example@lab-07", "ana@school.example", "lab-07"],
     ["lab-07", "", "lab-07"],
     ["", "", ""],
-  ])("splits %j into a user and a host at the last @", (text, user, host) => {
+  ])("splits user@host text at the last @ (input: %j)", (text, user, host) => {
     expect(splitUserHost(text)).toEqual({ user, host });
   });
 });
@@ -66,7 +66,7 @@ describe("parseAddress", () => {
 });
 
 describe("externalAddress", () => {
-  it("returns a node's first advertised address if the node connected through loopback or a local bridge", () => {
+  it("prefers a peer's advertised LAN address to a loopback or bridge address that other machines cannot reach", () => {
     const [loopback, lan, other] = ["127.0.0.1", "10.0.0.8", "172.17.0.1"].map((host) => ({
       host,
       port: 7_402,

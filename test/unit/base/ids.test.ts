@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { readId } from "../../../src/base/ids.ts";
 
 describe("readId", () => {
-  it("returns the hex form of the 16 bytes at any offset, regardless of which IDs are cached", () => {
+  it("returns a 16-byte ID as hex from any offset in a buffer, whichever IDs were read and cached before", () => {
     // With only four possible values per byte, many IDs repeat or collide in the cache of `readId`.
     const byte = fc.constantFrom(0, 1, 0x80, 0xff);
     const bytes = fc.uint8Array({ minLength: 16, maxLength: 60 });
@@ -26,7 +26,7 @@ describe("readId", () => {
     );
   });
 
-  it("returns the correct text for alternating IDs that collide in the cache", () => {
+  it("does not confuse two IDs that share a cache slot when they are read alternately", () => {
     const id = Uint8Array.from({ length: 16 }, (_, index) => (index < 8 ? 7 : index));
     for (let byte = 8; byte < 16; byte++) {
       const other = id.with(byte, 0xee);

@@ -10,7 +10,7 @@ describe("splitLines", () => {
     ["\xff\n", ["\xff"], ""],
     ["", [], ""],
   ])(
-    "splits %j at LF and CRLF, and returns the unterminated rest separately",
+    "splits at LF and CRLF, and returns an unfinished last line separately (input: %j)",
     (text, lines, rest) => {
       const split = splitLines(Buffer.from(text, "latin1"));
       const texts = [...split.lines, split.rest].map((line) =>

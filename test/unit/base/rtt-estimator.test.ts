@@ -28,11 +28,11 @@ describe("RttEstimator", () => {
     expect(estimator.timeoutMs(1)).toBe(90 + 50);
   });
 
-  it("counts a sample below the estimate as a positive deviation", () => {
+  it("increases the deviation for a sample below the estimate, as for one above it", () => {
     expect(estimatorWith([80, 0]).timeoutMs(1)).toBe(70 + 50);
   });
 
-  it("applies the minimum margin when the round-trip time is constant", () => {
+  it("keeps the timeout a minimum margin above the round-trip time, even if that time never varies", () => {
     const estimator = estimatorWith(Array.from({ length: 100 }, () => 10));
     expect(estimator.timeoutMs(4)).toBeCloseTo(10);
     expect(estimator.timeoutMs(4, 20)).toBe(30);

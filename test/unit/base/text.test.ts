@@ -9,10 +9,13 @@ describe("printable", () => {
     ["two\nlines\r\tand \u001b[31mred", "two\\nlines\\r\\tand \\x1b[31mred"],
     ["\u0000\u007f\u0085\u009b", "\\x00\\x7f\\u0085\\u009b"],
     ["\u2028\u202e\u2066", "\\u2028\\u202e\\u2066"],
-  ])("formats %j as %j, and does not escape the result a second time", (text, escaped) => {
-    expect(printable(text)).toBe(escaped);
-    expect(printable(escaped)).toBe(escaped);
-  });
+  ])(
+    "escapes control characters, and leaves already escaped text unchanged (%j becomes %j)",
+    (text, escaped) => {
+      expect(printable(text)).toBe(escaped);
+      expect(printable(escaped)).toBe(escaped);
+    },
+  );
 });
 
 describe("printableJson", () => {
@@ -38,7 +41,8 @@ describe("shellQuote", () => {
     ['say "hi"', '"say ""hi"""', "win32"],
     // PowerShell would split the unquoted text into three arguments.
     ["1,2,3", '"1,2,3"', "win32"],
-  ])("quotes %s as %s (platform: %s)", (word, quoted, platform) =>
-    expect(shellQuote(word, platform)).toBe(quoted),
+  ])(
+    "quotes an argument only if the shell requires it (%s becomes %s, platform: %s)",
+    (word, quoted, platform) => expect(shellQuote(word, platform)).toBe(quoted),
   );
 });

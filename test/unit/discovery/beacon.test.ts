@@ -19,8 +19,8 @@ function validFields(): MsgpackValue[] {
   return ["raft", 0, 7, null, 1, 1, new Uint8Array(16), "ana@lab-07", 7_401, [1], false];
 }
 
-describe("the amplification of a discovery query", () => {
-  it("matches the sizes that WIRE.md states", () => {
+describe("traffic amplification by node discovery", () => {
+  it("has exactly the query and response sizes that WIRE.md documents", () => {
     const queryBytes = (address: string): number =>
       encodeQuery({ senderId: bootId(2), interface: address, method: "unicast", beacon: null })
         .length;
@@ -44,8 +44,8 @@ describe("the amplification of a discovery query", () => {
   });
 });
 
-describe("encoding of discovery beacons and queries", () => {
-  it("round-trips a query that contains a beacon with the longest names and ID list", () => {
+describe("encoding of discovery queries and beacons (announcements of a node)", () => {
+  it("round-trips a query whose embedded beacon has the longest allowed names and list of node IDs", () => {
     const ids = Array.from({ length: 16 }, (_, position) => 984 + position);
     const names = { cluster: "x".repeat(32), userHost: "x".repeat(64), clusterId: bootId(1) };
     const beacon = beaconOf(999, { ...names, state: { type: "waiting", for: ids } });

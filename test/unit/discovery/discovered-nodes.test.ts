@@ -14,7 +14,7 @@ function discoveredNode(beacon: Beacon, receivedMs: number) {
 }
 
 describe("DiscoveredNodes", () => {
-  it("stores the latest beacon of each process, even if two processes use the same node ID", () => {
+  it("stores the latest announcement of each process, even if two processes use the same node ID", () => {
     const table = new DiscoveredNodes();
     table.add(discoveredNode(beaconOf(1), 1));
     table.add(discoveredNode(beaconOf(1, { bootId: bootId(77) }), 2));
@@ -31,7 +31,7 @@ describe("DiscoveredNodes", () => {
     expect(hosts).toEqual(["127.0.0.1", "10.0.0.8", "10.0.0.8", "10.0.0.9", "10.0.0.9"]);
   });
 
-  it("removes a node when it announces its shutdown, or two minutes after its last beacon", () => {
+  it("removes a node that announces its shutdown or has been silent for two minutes", () => {
     const table = new DiscoveredNodes();
     table.add(discoveredNode(beaconOf(1), 0));
     table.add(discoveredNode(beaconOf(2), 0));
@@ -40,7 +40,7 @@ describe("DiscoveredNodes", () => {
     expect(table.list(DISCOVERED_NODE_TTL_MS + 1)).toEqual([]);
   });
 
-  it("evicts the node with the oldest beacon when the table is full", () => {
+  it("evicts the node that was heard from least recently when the table is full", () => {
     const table = new DiscoveredNodes();
     for (let i = 0; i < 1_000; i++)
       table.add(discoveredNode(beaconOf(1, { bootId: bootId(i) }), i));

@@ -43,7 +43,7 @@ const discoveredIds = ({ discovered }: DiscoveryFixture): number[] =>
   [...new Set(discovered.map(({ beacon }) => beacon.id))].sort((a, b) => a - b);
 
 describe("Discovery over loopback multicast", () => {
-  it("lets two nodes discover each other when only one sends queries, and ignores a node's own query", async () => {
+  it("lets two nodes discover each other, but not themselves, when only one of them sends queries", async () => {
     const port = await freePort();
     const first = await openForTest(port, beaconOf(1));
     const second = await openForTest(port, beaconOf(2));
@@ -56,7 +56,7 @@ describe("Discovery over loopback multicast", () => {
 });
 
 describe("Discovery by unicast", () => {
-  it("queries a --peers address on both its data port and the discovery port", async () => {
+  it("queries a host given with --peers on both the node's own port and the shared discovery port", async () => {
     const queried = new Set<Socket>();
     const sockets = [await boundSocket("127.0.0.1"), await boundSocket("127.0.0.1")];
     for (const socket of sockets)
@@ -72,7 +72,7 @@ describe("Discovery by unicast", () => {
     for (const socket of sockets) socket.close();
   });
 
-  it("returns a beacon for a query that arrives on the data socket, and discovers the sender", async () => {
+  it("answers a query that arrives on the node's main port, and records the sender as discovered", async () => {
     const node = await openForTest(await freePort(), beaconOf(2));
     const from = { host: "10.0.0.7", port: 40_000 };
     const respond = node.discovery.receive(queryFrom(1), from);
@@ -86,7 +86,7 @@ describe("Discovery by unicast", () => {
     expect(node.discovery.receive(Buffer.from("rB nonsense"), from)).toBeNull();
   });
 
-  it("ignores a node's own beacon", async () => {
+  it("ignores an announcement that the local node sent itself", async () => {
     const node = await openForTest(await freePort(), beaconOf(2));
     for (const id of [2, 3])
       node.discovery.receive(encodeBeacon(beaconOf(id)), { host: "10.0.0.7", port: 1 });
@@ -94,7 +94,7 @@ describe("Discovery by unicast", () => {
     expect(node.discovery.report().discovered).toHaveLength(1);
   });
 
-  it("combines the datagram's source host with the beacon's port to form a node's address", async () => {
+  it("forms a discovered node's address from the datagram's source host and the port that the node announces", async () => {
     const client = await openForTest(await freePort(), null);
     client.discovery.receive(queryFrom(2), { host: "10.0.0.8", port: 1 });
     expect(client.discovered.map(({ address }) => address)).toEqual([
@@ -110,7 +110,7 @@ describe("Discovery with --peers and remembered addresses", () => {
     return () => {};
   };
 
-  it("reports IP addresses immediately, and host names each time they resolve to a new address", async () => {
+  it("reports a configured IP address immediately, and a host name whenever it resolves to a new address", async () => {
     let nowMs = 0;
     const reported: Address[] = [];
     const pendingLookups = new Map<string, (host: string | null) => void>();
@@ -227,7 +227,7 @@ describe("Discovery with socket errors", () => {
     other.close();
   });
 
-  it("uses an interface that rejects multicast, because broadcast may still work", async () => {
+  it("keeps using a network interface that rejects multicast, because broadcast may still work", async () => {
     const setInterface = vi.spyOn(Socket.prototype, "setMulticastInterface");
     setInterface.mockImplementation(() => {
       throw new Error("EINVAL");

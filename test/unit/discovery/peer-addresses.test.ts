@@ -11,14 +11,14 @@ describe("parsing of --peers", () => {
     [" lab-08.example.org:7402 ", { id: null, host: "lab-08.example.org", port: 7402 }],
     ["2=10.0.0.8:7500", { id: 2, host: "10.0.0.8", port: 7500 }],
     ["2=lab-08", { id: 2, host: "lab-08", port: 7402 }],
-  ])("accepts %s", (text, spec) => {
+  ])("accepts a host with an optional node ID and port: %s", (text, spec) => {
     expect(parsePeer(text)).toEqual(spec);
   });
 
   it.each([
     ...["", "lab 08", "-lab", "fe80::1", "10.0.0", "10.0.0.256:7401", "lab:0", "lab:65536", "lab:"],
     ...["0=lab:1", "1000=lab:1", "=lab:1", "1=2=lab:1"],
-  ])("rejects %j", (text) => {
+  ])("rejects a malformed peer address: %j", (text) => {
     expect(parsePeer(text)).toBeNull();
   });
 

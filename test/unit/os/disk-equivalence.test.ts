@@ -209,7 +209,7 @@ function formatContents(bytes: Uint8Array): string {
 
 describe("the real disk, FakeDisk and SimDisk", () => {
   it.each(["linux", "darwin"])(
-    "return the same results for random operations, with the sync method of %s",
+    "return the same results for the same random file operations (platform: %s)",
     async (platform) => {
       const realPlatform = process.platform;
       onTestFinished(

@@ -35,7 +35,7 @@ describe("FakeDisk writeDurablyAsync", () => {
   });
 
   it.each(["write", "sync"] as const)(
-    "passes the error to the callback if the %s fails",
+    "passes an I/O error to the callback (failing step: %s)",
     async (operation) => {
       const disk = new FakeDisk();
       disk.faults.push({ operation, path: "a", code: "EIO", after: 0 });
@@ -54,7 +54,7 @@ describe("FakeDisk asynchronous sync", () => {
   }
   const byte = (value: number): Uint8Array => new Uint8Array([value]);
 
-  it("persists only the writes that preceded it, in whatever order two syncs complete", () => {
+  it("persists only the writes made before a sync began, even if two syncs complete out of order", () => {
     for (const order of [
       [0, 1],
       [1, 0],

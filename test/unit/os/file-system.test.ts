@@ -23,7 +23,7 @@ describe("retryWhileFileBusy", () => {
   it.each([
     ["ENOSPC", "win32"],
     ["EPERM", "linux"],
-  ])("throws %s on %s without a retry", (code, platform) => {
+  ])("does not retry an error that is not caused by a busy file (%s on %s)", (code, platform) => {
     const { tried, change } = failingOperation(1, code);
     expect(() => retryWhileFileBusy(change, platform)).toThrow(code);
     expect(tried.times).toBe(1);

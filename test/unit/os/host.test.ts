@@ -13,7 +13,7 @@ import {
 } from "../../../src/os/host.ts";
 
 describe("datagramSizeLimits", () => {
-  it("applies the small network limit to an address that this host no longer has", () => {
+  it("stops allowing large, local-only datagrams to an IP address once this host no longer has that address", () => {
     let localAddresses = ["192.168.1.5"];
     const sizeOf = datagramSizeLimits(null, () => localAddresses);
     const size = (host: string): number => sizeOf({ host, port: 7_401 });
@@ -24,7 +24,7 @@ describe("datagramSizeLimits", () => {
 });
 
 describe("ipv4Interfaces", () => {
-  it("returns the previous interfaces if the system call fails", () => {
+  it("returns the last known network interfaces if the system call that lists them fails", () => {
     const before = ipv4Interfaces();
     expect(before.map(({ address }) => address)).toContain("127.0.0.1");
     const failingLookup = (): never => {

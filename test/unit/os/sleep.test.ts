@@ -21,7 +21,7 @@ describe("sleep", () => {
     await sleeping;
   });
 
-  it("resolves and cancels its timer when the signal is aborted", async () => {
+  it("resolves early and cancels its timer when its AbortSignal is aborted", async () => {
     const { clock, timers } = manualClock();
     const controller = new AbortController();
     const sleeping = sleep(clock, 250, controller.signal);
@@ -30,7 +30,7 @@ describe("sleep", () => {
     expect(timers.size).toBe(0);
   });
 
-  it("sets no timer if the signal is already aborted", async () => {
+  it("sets no timer if its AbortSignal is already aborted", async () => {
     const { clock, timers } = manualClock();
     await sleep(clock, 250, AbortSignal.abort());
     expect(timers.size).toBe(0);

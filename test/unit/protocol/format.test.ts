@@ -8,8 +8,8 @@ import {
   unsupportedFormatReason,
 } from "../../../src/protocol/format.ts";
 
-describe("format numbers", () => {
-  it("convert to and from release versions, and do not exceed the package version", () => {
+describe("data format numbers", () => {
+  it("correspond to release versions, and the current format is not newer than the package version", () => {
     expect(["1.2.3", "0.9.12-beta", "1.2", "simulated"].map(versionToFormat)).toEqual([
       10_203, 912, 0, 0,
     ]);

@@ -204,7 +204,7 @@ describe("the status report", () => {
   });
 });
 
-describe("the file lock.holder", () => {
+describe("the file lock.holder, which names the process that uses a data directory", () => {
   const holder = {
     user: "ana",
     host: "lab-07",
@@ -233,7 +233,7 @@ describe("the file lock.holder", () => {
 });
 
 describe("the metadata of a backup", () => {
-  it("is the cluster name and a newline in the file cluster-name", () => {
+  it("stores the cluster name, followed by a newline, in a file called cluster-name", () => {
     const disk = new FakeDisk();
     maybeWriteClusterName(disk, "test");
     expect(readText(disk, CLUSTER_NAME_FILE)).toBe("test\n");

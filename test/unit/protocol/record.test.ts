@@ -26,7 +26,7 @@ const FIELDS = {
 } as const;
 const text = (value: string): Uint8Array => new TextEncoder().encode(value);
 
-describe("the record encoding", () => {
+describe("the encoding of log records", () => {
   it("is standard MessagePack after the first eight bytes", () => {
     const record = encodeRecord(FIELDS, encodePayloads([text("a"), text("bb")]), 5);
     const [index, term, kind, timeMs, client, sequence, payloads] = unpack(
@@ -85,7 +85,7 @@ describe("the record encoding", () => {
     });
   });
 
-  it("treats zeros as invalid, and decodes arbitrary bytes without throwing", () => {
+  it("rejects an all-zero header, and never throws when it decodes random bytes", () => {
     expect(typeof readRecordHeader(new Uint8Array(4_096), 0)).toBe("string");
     check(
       property(uint8Array({ maxLength: 200 }), (bytes) => {

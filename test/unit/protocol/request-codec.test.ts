@@ -31,7 +31,7 @@ describe("request and response codec", () => {
     ["an incarnation of 5 bytes", [7, 1, [0, 1, new Uint8Array(5)]]],
     ["a promotion with an incarnation", [7, 1, [1, 1, new Uint8Array(16)]]],
   ];
-  it.each(hostile)("rejects a request with %s", (_, fields) => {
+  it.each(hostile)("rejects a request with an invalid field: %s", (_, fields) => {
     expect(typeof decodeRequest(Uint8Array.from(pack(fields)))).toBe("string");
   });
 
@@ -57,7 +57,7 @@ describe("request and response codec", () => {
     }
   });
 
-  it("encodes a page of records directly into a frame, with the same result as the usual encoder", () => {
+  it("produces the same response whether log records are encoded directly into the frame or encoded first and copied", () => {
     const page = responses.find((response) => response.type === "records")!;
     const frame = { type: "response", requestId: 7, body: encodeResponse(page) } as const;
     const packed = pack(encodeFrame({ ...frame, body: packedPage(page) }));
@@ -71,7 +71,7 @@ describe("request and response codec", () => {
     expect(decodeResponse(encodeResponse(response))).toEqual({ type: "status", report: received });
   });
 
-  it("returns an empty list of warnings for a status report from an older node", () => {
+  it("decodes a status report from an older release, which lacks the warnings field, as having no warnings", () => {
     const read = { type: "status", report: { ...REPORT, warnings: [] } };
     expect(readReport({ ...REPORT_JSON, troubles: undefined })).toEqual(read);
   });

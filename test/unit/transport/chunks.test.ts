@@ -79,7 +79,7 @@ function createChunkFixture(initialWindowBytes?: number, shared = createFlowCont
   };
 }
 
-describe("ChunkSender and ChunkReceiver", () => {
+describe("ChunkSender and ChunkReceiver (which send a large frame as several datagrams)", () => {
   it("deliver each frame intact and exactly once despite loss, duplication and reordering", () => {
     const offset = fc.integer({ min: -1, max: 1 });
     const anySize = fc.record({
@@ -141,7 +141,7 @@ describe("ChunkSender and ChunkReceiver", () => {
     );
   });
 
-  it("share one memory limit among all receivers, and free the memory of stalled streams", () => {
+  it("limit the total memory of all incomplete frames, and free the memory of a frame whose transfer has stalled", () => {
     const shared = createFlowControl(3_000_000);
     const [first, second] = [receiverFor(shared), receiverFor(shared)];
     const size = { totalBytes: 2_000_000, chunkBytes: 1_000 };
@@ -155,7 +155,7 @@ describe("ChunkSender and ChunkReceiver", () => {
     expect(shared.bytes).toBe(0);
   });
 
-  it("return a frame's buffer to the pool once the frame is fully acknowledged or is a duplicate", () => {
+  it("return a frame's buffer to the pool once the frame is fully acknowledged, or at once if the frame is already queued", () => {
     const { sender, emit, injectAck } = createChunkFixture();
     const [bytes, duplicate] = [acquireBuffer(200_000), acquireBuffer(200_000)];
     for (const buffer of [bytes, duplicate])
@@ -169,7 +169,7 @@ describe("ChunkSender and ChunkReceiver", () => {
     expect(acquireBuffer(200_000).buffer).toBe(bytes.buffer);
   });
 
-  it("send one probe chunk after 250 ms and hold back later streams while the window is zero", () => {
+  it("send nothing but a probe after 250 ms while the receiver's flow control window is zero", () => {
     const { sender, emit, injectAck } = createChunkFixture(5_000);
     sender.add(new Uint8Array(40_000), "first", 1_000, 0);
     sender.add(new Uint8Array(40_000), null, 1_000, 0);
@@ -198,7 +198,7 @@ describe("ChunkSender and ChunkReceiver", () => {
     expect(reassembled.map(([first]) => first!).toSorted((a, b) => a - b)).toEqual(all);
   });
 
-  it("send each chunk of a small frame twice after a loss, but each chunk of a large frame once", () => {
+  it("react to packet loss by sending each chunk twice, but only for small frames", () => {
     const { sender, emit, injectAck } = createChunkFixture();
     const largeWindowBytes = 1_000_000;
     sender.add(new Uint8Array(3_000), null, 1_000, 0);
@@ -218,7 +218,7 @@ describe("ChunkSender and ChunkReceiver", () => {
     ["a node", 9_601, null, true],
     ["a client", 9_600, () => 0, true],
   ])(
-    "acknowledge the first chunk unless a node emit a small frame (from %s, %d bytes)",
+    "acknowledge a frame's first chunk immediately, unless the frame is small and comes from a node (from %s, %d bytes)",
     (_, totalBytes, pendingRequestBytes, isAcknowledged) => {
       const receiver = receiverFor(createFlowControl(undefined, pendingRequestBytes));
       const bytes = new Uint8Array(1_000);
@@ -230,7 +230,7 @@ describe("ChunkSender and ChunkReceiver", () => {
     },
   );
 
-  it("do not duplicate the chunks of the next frame after a timeout with no confirmed loss", () => {
+  it("do not send the next frame's chunks twice as a precaution after a mere timeout, which does not prove packet loss", () => {
     const { sender, emit, injectAck } = createChunkFixture();
     sender.add(new Uint8Array(3_000), null, 1_000, 0);
     emit(0);
@@ -240,7 +240,7 @@ describe("ChunkSender and ChunkReceiver", () => {
     expect(emit(21)).toEqual(["2:0", "2:1"]);
   });
 
-  it("tolerate acknowledgments with unknown streams and out-of-range values", () => {
+  it("do not fail on acknowledgments for unknown frames or with out-of-range values", () => {
     const { sender, emit, injectAck } = createChunkFixture();
     sender.add(new Uint8Array(50_000), null, 1_000, 0);
     emit(1);
@@ -256,7 +256,7 @@ describe("ChunkSender and ChunkReceiver", () => {
 });
 
 describe("Endpoint.flushBackground", () => {
-  it("sends a low-priority frame at most 16 datagrams per call, and never in a normal flush", () => {
+  it("sends a low-priority frame, which a normal flush skips, in steps of at most 16 datagrams per call", () => {
     const { network, a, b, toB } = connectedPair({ delayMs: [0.2, 0.2] });
     const bytes = Uint8Array.from({ length: 60_000 }, (_, i) => (i * 31 + (i >> 8)) & 255);
     a.endpoint.send(toB, appendFrame(4, bytes), true);

@@ -36,12 +36,12 @@ import { hex16, peerInfoOf } from "../../support/transport/sample-hellos.ts";
 /** A valid hello of node 4. */
 const HELLO = randomHello(new FuzzRandom(1), 4);
 
-describe("encoding of a node's hello", () => {
+describe("encoding of the description that a node sends in a handshake", () => {
   it.each([
     [16, null],
     [12, "d".repeat(128)],
   ])(
-    "fits into a 1,200-byte datagram with %d initial members and maximal field values",
+    "fits into a 1,200-byte datagram even if every field has its largest value (%d initial members)",
     (count, expectedDataDir) => {
       const members = Array.from({ length: count }, (_, i) => ({
         id: 984 + i,
@@ -95,7 +95,7 @@ function datagramOf(type: string): Uint8Array {
   return pack([1, 2, encodeFrame(frame)]);
 }
 
-describe("handwritten decoders", () => {
+describe("the handwritten fast decoders", () => {
   it.each([
     ["append request", encodeRequest(requests[0]!), decodeRequest, (b) => decode(requestKinds, b)],
     [
@@ -113,7 +113,7 @@ describe("handwritten decoders", () => {
     ["append frame", datagramOf("append"), decodeBody, decodeBodyWithSchema],
     ["appendReply frame", datagramOf("appendReply"), decodeBody, decodeBodyWithSchema],
   ] satisfies [string, Uint8Array, ...((bytes: Uint8Array) => unknown)[]][])(
-    "agree with the schema decoder on a mutated or truncated %s",
+    "return the same result as the generic schema decoder for mutated or truncated input (%s)",
     (_, original, handwrittenDecoder, schemaDecoder) => {
       const random = new FuzzRandom(1);
       let read = 0;
@@ -131,9 +131,9 @@ describe("handwritten decoders", () => {
   );
 });
 
-describe("decoding of a hello", () => {
+describe("decoding of the description that a node sends in a handshake", () => {
   it.each(["d\nd", "d".repeat(129), "\u202ed"])(
-    "replaces the unprintable or overlong data directory %j with null",
+    "replaces an unprintable or overlong data directory path with null (path: %j)",
     (directory) => {
       const peerInfo = peerInfoOf({ ...HELLO, dataDir: null });
       const [bootId, window, fields] = peerInfoSchema.write(peerInfo) as MsgpackValue[];
@@ -179,21 +179,27 @@ describe("frame decoding of malformed input", () => {
       "70,000 empty arrays in an array",
       Uint8Array.of(0x92, ...repeatBytes(2, 0xdc, 0x88, 0xb8, ...repeatBytes(35_000, 0x90))),
     ],
-  ])("rejects %s, both as a frame and as an extra field of a hello", (_, value) => {
-    const extendedHello = withExtraField(value);
-    const startMs = performance.now();
-    expect(decodeBody(bodyOf(value))).toBeTypeOf("string");
-    expect(decodeLargeFrame(value)).toBeTypeOf("string");
-    expect(decode(peerInfoSchema, extendedHello)).toBeTypeOf("string");
-    noteIfSlow("rejecting a hostile frame (ms)", performance.now() - startMs, 1_000);
-  });
+  ])(
+    "rejects unsupported or oversized MessagePack, both as a frame and as an extra handshake field: %s",
+    (_, value) => {
+      const extendedHello = withExtraField(value);
+      const startMs = performance.now();
+      expect(decodeBody(bodyOf(value))).toBeTypeOf("string");
+      expect(decodeLargeFrame(value)).toBeTypeOf("string");
+      expect(decode(peerInfoSchema, extendedHello)).toBeTypeOf("string");
+      noteIfSlow("rejecting a hostile frame (ms)", performance.now() - startMs, 1_000);
+    },
+  );
 
   it.each([
     ["a number", Uint8Array.of(7)],
     ["a list of strings", Uint8Array.of(0x92, 0xa1, 0x41, 0xa1, 0x42)],
-  ])("ignores %s that a newer version appends to a hello", (_, value) => {
-    expect(decode(peerInfoSchema, withExtraField(value))).toBeTypeOf("object");
-  });
+  ])(
+    "ignores an unknown field that a newer release appends to its handshake (field: %s)",
+    (_, value) => {
+      expect(decode(peerInfoSchema, withExtraField(value))).toBeTypeOf("object");
+    },
+  );
 
   it.each([
     ["trailing bytes", Uint8Array.of(0x92, 1, 0xc0, 0xc0), "unexpected trailing bytes"],
@@ -205,7 +211,7 @@ describe("frame decoding of malformed input", () => {
       Uint8Array.of(0x91, 1, 0xc0),
       "unexpected trailing bytes",
     ],
-  ])("rejects a datagram body that has %s", (_, body, reason) => {
+  ])("rejects a datagram body with the wrong structure (it has %s)", (_, body, reason) => {
     expect(decodeBody(body)).toBe(reason);
   });
 
@@ -250,7 +256,7 @@ describe("frame decoding of malformed input", () => {
       [9, 1, [new Uint8Array(15), 0, null]],
       "peerInfo: bootId: not 16 bytes",
     ],
-  ])("rejects a frame with %s, and returns the reason", (_, wire, reason) => {
+  ])("rejects an invalid frame and returns the reason (the frame has %s)", (_, wire, reason) => {
     expect(decodeBody(Uint8Array.from(pack([1, null, wire])))).toBe(reason);
   });
 

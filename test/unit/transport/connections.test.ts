@@ -11,7 +11,7 @@ import { seededEntropy } from "../../support/transport/seeded-entropy.ts";
 
 describe("handshake on a slow network", () => {
   it.each([2, 3])(
-    "completes with a round-trip time of %i s, although the responder's cookies change",
+    "completes even though the responder rotates its anti-spoofing cookies every 5 s (round-trip time: %i s)",
     (seconds) => {
       const delayMs = [500 * seconds, 500 * seconds + 1] as const;
       for (let second = 0; second < 5; second++) {
@@ -38,7 +38,7 @@ describe("handshake during a key rotation", () => {
     ["the previous", previous],
     ["the new", key],
   ])(
-    "connects a node that has both keys with a node that has only %s key, in either direction",
+    "connects a node that has both the old and the new key to a node that has only one of them (%s key)",
     (_, otherKey) => {
       for (const initiator of [0, 1]) {
         const network = new FakeNetwork();
@@ -51,7 +51,7 @@ describe("handshake during a key rotation", () => {
 });
 
 describe("Endpoint.helloChanged", () => {
-  it("delivers the latest hello to a connected node despite 30% packet loss", () => {
+  it("delivers a node's updated description of itself to a connected peer despite 30% packet loss", () => {
     const { network, a, b } = connectedPair({ loss: 0 });
     network.loss = 0.3;
     for (let version = 1; version <= 5; version++) {
@@ -92,8 +92,8 @@ describe("two processes with the same node ID", () => {
   });
 });
 
-describe("a second data directory that claims a connected node's ID", () => {
-  it("becomes the active connection for that ID only after the first node stops responding", () => {
+describe("a second process that uses the ID of a connected node but another data directory", () => {
+  it("takes over the connection for that node ID only after the first process stops responding", () => {
     const { network, a, b, toB } = connectedPair();
     const other = network.node({ id: 2, boot: 33, incarnation: 99, address: OTHER_ADDRESS });
     other.endpoint.dial(a.address, network.nowMs);
@@ -134,7 +134,7 @@ function closeOneSide(network: FakeNetwork, a: TestProcess, b: TestProcess): voi
 }
 
 describe("reconnection after only one side has closed the connection", () => {
-  it("delivers large frames and hello updates from the side that had closed the connection", () => {
+  it("delivers large frames and updated node information from the side that had closed the connection", () => {
     const { network, a, b } = connectedPair();
     // This payload does not fit into one datagram, so each frame becomes a stream of chunks.
     const largePayload = new Uint8Array(5_000);

@@ -90,7 +90,7 @@ describe("test vectors in the protocol documents", () => {
       ),
     ],
     ["data", dataMessage],
-  ])("match the computed value of '%s' in WIRE.md", (name, bytes) => {
+  ])("match the bytes that the code computes (WIRE.md: '%s')", (name, bytes) => {
     expect(toHex(bytes)).toBe(documented(name));
   });
 
@@ -146,7 +146,7 @@ describe("test vectors in the protocol documents", () => {
         staleMs: 0,
       }),
     ],
-  ])("match the encoded '%s' message in CLIENT.md", (name, bytes) => {
+  ])("match the messages that the code encodes (CLIENT.md: '%s')", (name, bytes) => {
     expect(toHex(bytes)).toBe(documented(name, "CLIENT.md"));
   });
 });
@@ -163,7 +163,7 @@ describe("readHeader", () => {
       "too short",
       (d: Uint8Array) => Buffer.concat([d.with(3, MESSAGE_TYPE.initiation), Buffer.alloc(46)]),
     ],
-  ])("rejects a malformed datagram before decryption with the reason '%s'", (reason, tamper) => {
+  ])("rejects a malformed datagram before decrypting it (reason: '%s')", (reason, tamper) => {
     expect(readHeader(tamper(dataMessage))).toBe(reason);
   });
 });

@@ -33,7 +33,7 @@ function summarize(frame: Frame): unknown {
 }
 
 describe("Endpoint with frames that fit into a datagram", () => {
-  it("batches queued frames into one datagram at the flush, and delivers them in order", () => {
+  it("combines queued frames into one datagram when it is flushed, and delivers them in order", () => {
     const { network, a, b, toB } = connectedPair({ delayMs: [0.2, 0.2] });
     const before = a.endpoint.counters.datagramsOut;
     for (let round = 0; round < 20; round++) a.endpoint.send(toB, heartbeat(round));
@@ -75,7 +75,7 @@ describe("Endpoint with frames that fit into a datagram", () => {
     }
   });
 
-  it("sends datagrams before the flush when many bytes are queued", () => {
+  it("starts to send without waiting for a flush when many bytes are queued", () => {
     const { a, toB } = connectedPair({ maxDatagramBytes: 60_000 });
     const before = a.endpoint.counters.datagramsOut;
     for (let round = 0; round < 100; round++)
@@ -97,7 +97,7 @@ describe("Endpoint with frames that fit into a datagram", () => {
 });
 
 describe("Endpoint with frames larger than a datagram", () => {
-  it("delivers a 2 MiB frame exactly once at 30% loss, without blocking small frames", () => {
+  it("delivers a 2 MiB frame exactly once despite 30% packet loss, without blocking small frames", () => {
     const { network, a, b, toB } = connectedPair({ seed: 7, duplication: 0.1, delayMs: [0.3, 3] });
     network.loss = 0.3;
     const bytes = pattern(2 * 1_048_576, 7);
@@ -116,7 +116,7 @@ describe("Endpoint with frames larger than a datagram", () => {
     expect(large().map((arrived) => Buffer.compare(arrived, bytes))).toEqual([0]);
   });
 
-  it("does not transmit a second copy of a frame that is still in flight", () => {
+  it("does not transmit a frame again if the caller resends it while the first copy is still in flight", () => {
     const { network, a, b, toB } = connectedPair({ delayMs: [5, 6] });
     const before = a.endpoint.counters.bytesOut;
     network.repeat(5, 2, () => a.endpoint.send(toB, appendFrame(1, pattern(500_000, 1))));
@@ -135,7 +135,7 @@ describe("Endpoint with frames larger than a datagram", () => {
     expect(a.endpoint.counters.bytesOut - before).toBeLessThan(60_000);
   });
 
-  it("abandons a frame to a dead peer after few retransmissions, and limits the send queue", () => {
+  it("gives up on a frame for a dead peer after a few retransmissions, and limits the queue of further frames", () => {
     const { network, a, b, toB } = connectedPair();
     network.stop(b);
     const before = a.endpoint.counters.bytesOut;
@@ -231,7 +231,7 @@ describe("Endpoint with clients", () => {
     expect(hosts.filter((host) => host === "10.0.1.2").length).toBe(1);
   });
 
-  it("retains at most five sessions per client, even if the client sends data on more", () => {
+  it("keeps at most five encrypted sessions per client, even if the client opens and uses more", () => {
     const { network, node } = oneNode();
     const peers = Array.from({ length: 20 }, () => network.fakePeer(node.address, null));
     const sendOnEachSession = (): void => {
@@ -308,7 +308,7 @@ describe("Endpoint with an attacker who has the cluster key", () => {
     expect(b.endpoint.counters.dropped["unknown type"]).toBe(1);
   });
 
-  it("drops a malformed body, and peer info that changes the sender's identity", () => {
+  it("drops a malformed datagram body, and a message that tries to change the sender's identity", () => {
     const { network, b } = connectedPair();
     const sendBody = connectAttacker(network, b);
     sendBody(Uint8Array.from(pack([1, null, [9, 99, [new Uint8Array(16), 5, null]]])));

@@ -22,7 +22,7 @@ describe("key file", () => {
     expect(parseKeyFile(text)).toEqual({ ok: true, key });
   });
 
-  it("contains neither the cluster secret nor the node key if it is for a client", () => {
+  it("omits the cluster secret and the key that authenticates nodes if the file is for a client", () => {
     const clientFile = formatKeyFile(toClientKey(key));
     expect(clientFile).toMatch(
       /^raft key 1\ncluster lab\nclient [0-9a-f]{64}\nnodes [0-9a-f]{64}\n$/,
@@ -32,7 +32,7 @@ describe("key file", () => {
       expect(clientFile).not.toContain(toHex(secret));
   });
 
-  it("stores the previous key, or that the cluster had none, during a key rotation", () => {
+  it("stores the previous key during a key rotation, or records that the cluster had no key before", () => {
     const other = generateKey("lab", seededEntropy(2));
     for (const previous of [other, unauthenticatedKey("lab")]) {
       const both = withPreviousKey(key, previous);
@@ -73,7 +73,7 @@ describe("key file", () => {
       'only one line may follow the secret: "former" followed by the previous key (64 hexadecimal digits, or "open")',
     ],
     ["x".repeat(5_000), "the file is longer than 4096 characters, so it is not a key file"],
-  ])("is rejected with an explanation if its content is %j", (wrong, reason) => {
+  ])("is rejected with an explanation if it is malformed (content: %j)", (wrong, reason) => {
     expect(parseKeyFile(wrong)).toEqual({ ok: false, reason });
   });
 });

@@ -32,7 +32,7 @@ function installRelay(
 describe("Endpoint with an attacker who relays datagrams but has no key", () => {
   const large: Frame = { type: "response", requestId: 1, body: new Uint8Array(500) };
 
-  it("loses no frames when the attacker offers relays at 60 different addresses", () => {
+  it("loses no frames when the node is lured into dialing relays at 60 different addresses", () => {
     const { network, a, b } = twoNodes({ delayMs: [5, 5] });
     // Both nodes dial, so each node may end up sending on the session that it initiated.
     b.endpoint.dial(a.address, network.nowMs);
@@ -51,7 +51,7 @@ describe("Endpoint with an attacker who relays datagrams but has no key", () => 
     expect([a.frames.length, b.frames.length]).toEqual([sent, sent]);
   });
 
-  it("stays on the direct route during rekeying, even if only the relay responds", () => {
+  it("keeps sending directly to the peer when session keys are renewed, even if only the relay answers the handshake", () => {
     const { network, a, b } = connectedPair();
     installRelay(network, a, b, RELAY_ADDRESS);
     // Drop every direct cookie request, and make its sender dial the relay at the same moment.
@@ -68,7 +68,7 @@ describe("Endpoint with an attacker who relays datagrams but has no key", () => 
     }
   });
 
-  it("follows a cookie reply that is replayed from other addresses only once", () => {
+  it("follows only one redirect if the attacker keeps replaying a handshake reply from new addresses", () => {
     const { network, a, b } = twoNodes();
     installRelay(network, a, b, RELAY_ADDRESS);
     let port = 0;
@@ -85,7 +85,7 @@ describe("Endpoint with an attacker who relays datagrams but has no key", () => 
     expect(port).toBe(4);
   });
 
-  it("finds the direct route in about 30 s after first connecting through the relay", () => {
+  it("switches to the peer's real address about 30 s after first connecting through the relay", () => {
     const { network, a, b } = twoNodes();
     installRelay(network, a, b, RELAY_ADDRESS, 200);
     a.endpoint.dial(RELAY_ADDRESS, network.nowMs, 1);
@@ -103,7 +103,7 @@ describe("Endpoint with an attacker who relays datagrams but has no key", () => 
     expect(b.frames.length).toBeGreaterThan(3);
   });
 
-  it("returns to the direct route within 31 s after using the relay during a network outage", () => {
+  it("returns to the peer's real address within 31 s after a network outage forced it to use the relay", () => {
     const { network, a, b } = connectedPair();
     installRelay(network, a, b, RELAY_ADDRESS, 200);
     network.filter = (_, from, to) => from === RELAY_ADDRESS || to === RELAY_ADDRESS;

@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { REPLAY_WINDOW_SIZE, ReplayWindow } from "../../../src/transport/replay-window.ts";
 
 describe("ReplayWindow", () => {
-  it("accepts each counter exactly once, unless the counter is older than the window", () => {
+  it("accepts each datagram counter exactly once, and rejects a counter that is older than the window", () => {
     // Generate each counter at a distance from the highest counter so far. Many distances are near
     // the boundary of a 32-bit word of the bitmap, or near the end of the window.
     const edge = fc.constantFrom(
@@ -46,7 +46,7 @@ describe("ReplayWindow", () => {
     );
   });
 
-  it("rejects counter 0", () => {
+  it("rejects a datagram whose counter is 0", () => {
     expect(new ReplayWindow().isFresh(0)).toBe(false);
   });
 });

@@ -35,7 +35,7 @@ describe("UdpSocket", () => {
     expect(foreign).toMatchObject({ ok: false, code: "EADDRNOTAVAIL" });
   });
 
-  it("delivers a datagram that is sent right after a datagram to a closed port", async () => {
+  it("does not lose a datagram because the previous datagram was sent to a closed port", async () => {
     const deadAddress: Address = { host: "127.0.0.1", port: await freePort() };
     const received = new Set<number>();
     const receiver = await open({ onDatagram: (datagram) => received.add(datagram[0]!) });

@@ -85,7 +85,7 @@ describe("decoding of untrusted strings", () => {
       ["0", "cluster", "dataDir", "executable", "userHost", "version"],
     ],
     [
-      "a hello",
+      "a node's description in a handshake",
       [peerInfoSchema.write(peerInfo)],
       (message) => decode(peerInfoSchema, packed(message)),
       ["userHost", "version"],
@@ -97,14 +97,14 @@ describe("decoding of untrusted strings", () => {
       ["reason"],
     ],
     [
-      "a beacon",
+      "a discovery announcement",
       beacons.map(({ state: _state, ...rest }) => rest),
       (message) =>
         decodeDiscovery(encodeBeacon({ ...(message as Beacon), state: { type: "nonMember" } })),
       ["userHost"],
     ],
   ])(
-    "escapes or rejects control characters in every string field of %s",
+    "escapes or rejects control characters in every string field (message: %s)",
     (_, samples, decode, expected) => {
       const escapedFields = new Set<string>();
       const messages = samples.flatMap(injectMaliciousText);

@@ -52,8 +52,8 @@ function recordHandshake(): {
   return { network, a, b, cookieRequest: cookieRequest!, initiation: initiation! };
 }
 
-describe("cookie request (WIRE.md rule 1)", () => {
-  it("gets a cookie reply of the same size, and creates no state on the responder", () => {
+describe("cookie request, the first message of a handshake (WIRE.md rule 1)", () => {
+  it("gets a reply of the same size and creates no state on the responder, so that a flood is harmless", () => {
     const { network, b, cookieRequest } = recordHandshake();
     const fresh = network.node({ id: 3, boot: 3 });
     for (let i = 0; i < 1_000; i++)
@@ -69,7 +69,7 @@ describe("cookie request (WIRE.md rule 1)", () => {
   it.each([
     ["the name of another cluster", unauthenticatedKey("other")],
     ["a different secret key", generateKey("test", seededEntropy(5))],
-  ])("gets no reply if the sender uses %s", (_, key) => {
+  ])("gets no reply if the sender does not have the cluster's key (it uses %s)", (_, key) => {
     const { network, node: a } = oneNode();
     network.node({ id: 2, boot: 2, key }).endpoint.dial(a.address, network.nowMs);
     network.run(1);
@@ -80,8 +80,8 @@ describe("cookie request (WIRE.md rule 1)", () => {
   });
 });
 
-describe("cookie reply (WIRE.md rule 2)", () => {
-  it("triggers a cookie request to its source address if that is not the dialed address", () => {
+describe("cookie reply, the second message of a handshake (WIRE.md rule 2)", () => {
+  it("redirects the handshake to the reply's source address if the peer answers from another address than the dialed one", () => {
     const { network, a, b } = twoNodes();
     network.processes.set("10.0.0.99:7402", b);
     a.endpoint.dial({ host: "10.0.0.99", port: 7402 }, network.nowMs);
@@ -110,7 +110,7 @@ describe("validation of a handshake initiation (WIRE.md rule 3)", () => {
       (initiation: Uint8Array) => initiation.with(70, initiation[70]! ^ 1),
     ],
   ])(
-    "drops a tampered initiation with the reason '%s', and still accepts the original",
+    "drops a tampered initiation, and still accepts the original afterward (reason: '%s')",
     (reason, from, tamper) => {
       const { network, a, b } = twoNodes();
       network.filter = (datagram) => messageTypeOf(datagram) !== MESSAGE_TYPE.initiation;
@@ -127,7 +127,7 @@ describe("validation of a handshake initiation (WIRE.md rule 3)", () => {
 });
 
 describe("cost of a tampered handshake initiation (WIRE.md rule 3)", () => {
-  it("derives the session keys only once for 100 copies with altered ciphertext", () => {
+  it("derives the session keys only once, even if an attacker sends 100 copies with altered ciphertext", () => {
     let derivations = 0;
     const key = unauthenticatedKey("test");
     const node = {
@@ -196,7 +196,7 @@ describe("handshake retransmission (WIRE.md rule 5)", () => {
     );
   });
 
-  it("stops after ten attempts, and is not crowded out by thousands of unanswered dials", () => {
+  it("stops after ten attempts, and still reaches a live peer while thousands of other handshakes go unanswered", () => {
     const { network, a, b } = twoNodes();
     a.endpoint.dial(OTHER_ADDRESS, network.nowMs);
     for (let port = 1; port <= 2_000; port++)
@@ -209,7 +209,7 @@ describe("handshake retransmission (WIRE.md rule 5)", () => {
     expect(sentTo(network, OTHER_ADDRESS, MESSAGE_TYPE.cookieRequest).length).toBe(10);
   });
 
-  it("stays within the attempt limit if an attacker with the client key keeps sending new cookies", () => {
+  it("stays within the attempt limit even if a malicious responder keeps answering with new handshake cookies", () => {
     const { network, node: a } = oneNode();
     a.endpoint.dial(OTHER_ADDRESS, network.nowMs, 1);
     const sessionIndex = Buffer.from(
@@ -230,7 +230,7 @@ describe("handshake retransmission (WIRE.md rule 5)", () => {
     expect(sentTo(network, OTHER_ADDRESS, MESSAGE_TYPE.initiation).length).toBeLessThan(12);
   });
 
-  it("uses a fresh ephemeral key for an address that responds only after 40 s of dialing", () => {
+  it("does not reuse an old ephemeral key for a peer that first responds after 40 s of attempts", () => {
     const { network, a, b } = twoNodes();
     const address = { host: "10.0.0.1", port: 7_403 };
     const ephemeralKeys = (to: Address) =>
@@ -248,7 +248,7 @@ describe("handshake retransmission (WIRE.md rule 5)", () => {
 });
 
 describe("nonces and replay protection (WIRE.md rule 6)", () => {
-  it("never reuses a counter across sessions, even if datagrams are lost and duplicated", () => {
+  it("never uses the same nonce twice, even across sessions and when datagrams are lost or duplicated", () => {
     const { network, node: a } = oneNode({ loss: 0.3, duplication: 0.3 });
     const nodes = [2, 3].map((id) => network.node({ id, boot: id }));
     for (const node of nodes) network.connect(a, node);
@@ -266,7 +266,7 @@ describe("nonces and replay protection (WIRE.md rule 6)", () => {
     expect(new Set(counters).size).toBe(counters.length);
   });
 
-  it("drops replayed datagrams, and does not let a forged datagram use up a counter", () => {
+  it("drops replayed datagrams, and still accepts a real datagram whose counter a forged one has used", () => {
     const { network, a, b } = connectedPair();
     for (let round = 0; round < 20; round++) sendTo(a, 2, round);
     network.run(10);
@@ -285,7 +285,7 @@ describe("nonces and replay protection (WIRE.md rule 6)", () => {
   });
 });
 
-describe("choice of the sending session (WIRE.md rule 7)", () => {
+describe("choice among several encrypted sessions with one peer (WIRE.md rule 7)", () => {
   it("converges on one session when two nodes dial each other simultaneously", () => {
     const { network, a, b } = twoNodes({ delayMs: [0.5, 0.5] });
     a.endpoint.dial(b.address, network.nowMs);
@@ -318,7 +318,7 @@ describe("choice of the sending session (WIRE.md rule 7)", () => {
     expect(addressOfA()).toBe(a.address);
   });
 
-  it("switches to an unused session only if its data has the highest counter so far", () => {
+  it("switches to a session on which the peer starts to send only if that datagram is the newest so far, not a delayed one", () => {
     const { network, node } = oneNode();
     const [first, delayed, latest] = [1, 2, 3].map(() => network.fakePeer(node.address, null));
     const sendData = (peer: typeof first, times: number): void => {
@@ -336,7 +336,7 @@ describe("choice of the sending session (WIRE.md rule 7)", () => {
     expect(node.endpoint.connections()[0]!.remote.address).not.toBe(currentAddress);
   });
 
-  it("does not alternate between the old and new session when two busy nodes rekey", () => {
+  it("does not flip back and forth between the old and the new session when two busy nodes renew their keys", () => {
     const { network, a } = connectedPair({ delayMs: [10, 10] });
     let [switches, initiations, lastIndex] = [0, 0, 0];
     network.filter = (datagram, from) => {
@@ -392,7 +392,7 @@ describe("keepalive and rekeying (WIRE.md rule 9)", () => {
     expect(network.sent.length).toBe(before + 2);
   });
 
-  it("cancels the acknowledgment timer when the node replies with a frame of its own", () => {
+  it("sends no separate acknowledgment of a datagram if the node has already replied with data", () => {
     const { network, a, b } = connectedPair();
     network.run(1_000);
     sendTo(a, 2);
@@ -404,7 +404,7 @@ describe("keepalive and rekeying (WIRE.md rule 9)", () => {
   });
 
   it.each(["the initiator", "the responder"])(
-    "reconnects within 300 ms after the address of %s changes",
+    "reconnects within 300 ms after one node's IP address changes (moved node: %s)",
     (role) => {
       const { network, a, b } = connectedPair();
       const moved = role === "the initiator" ? a : b;
@@ -425,7 +425,7 @@ describe("keepalive and rekeying (WIRE.md rule 9)", () => {
     },
   );
 
-  it("switches an unresponsive connection to a session that a beacon has already established", () => {
+  it("moves an unresponsive connection to the peer's new address once discovery has led to a handshake there", () => {
     const { network, a, b } = connectedPair();
     // Move both nodes, so that neither can reach the other at its old address.
     for (const node of [a, b]) network.move(node, { host: "10.0.0.77", port: node.address.port });
@@ -436,7 +436,7 @@ describe("keepalive and rekeying (WIRE.md rule 9)", () => {
     expect(a.endpoint.nodeConnection(2)!.remote.address).toEqual(b.address);
   });
 
-  it("lets clients keep their sessions, with few cookie requests, when a node pauses briefly", () => {
+  it("lets clients keep their encrypted sessions, without a storm of handshakes, when a node pauses briefly", () => {
     const { network, node } = oneNode();
     const clients = Array.from({ length: 20 }, (_, i) => network.client({ boot: 100 + i }));
     for (const client of clients) network.connect(client, node);
@@ -463,7 +463,7 @@ describe("keepalive and rekeying (WIRE.md rule 9)", () => {
     expect(sentTo(network, OTHER_ADDRESS, MESSAGE_TYPE.cookieReply).length).toBe(1);
   });
 
-  it("backs off if a peer completes handshakes but never sends data", () => {
+  it("repeats the handshake less and less often if a peer completes handshakes but never sends data", () => {
     const { network, a, b } = connectedPair();
     b.endpoint.disconnect(b.endpoint.nodeConnection(1)!);
     network.filter = (datagram, from) =>
@@ -475,7 +475,7 @@ describe("keepalive and rekeying (WIRE.md rule 9)", () => {
     expect(initiations).toBeLessThan(17);
   });
 
-  it("replaces each session with a new one within two minutes", () => {
+  it("replaces each encrypted session with a new one within two minutes", () => {
     const { network, a } = connectedPair();
     const spans = new Map<number, { readonly fromMs: number; toMs: number }>();
     network.filter = (datagram, from) => {
@@ -528,7 +528,7 @@ describe("reconnection after a restart (WIRE.md rule 10)", () => {
 });
 
 describe("peer identity (WIRE.md rule 11)", () => {
-  it("rejects the earlier process of a node once a later boot of that node has connected", () => {
+  it("rejects the old process of a restarted node once the new process has connected", () => {
     const { network, a, b } = connectedPair();
     const address = { host: "10.0.0.3", port: 7402 };
     const restarted = network.node({ id: 2, boot: 22, bootCount: 2, address });
@@ -544,7 +544,7 @@ describe("peer identity (WIRE.md rule 11)", () => {
     expect(a.endpoint.counters.dropped["earlier boot"]).toBeGreaterThan(0);
   });
 
-  it("rejects a peer that presents a node's hello but has only the client key", () => {
+  it("rejects a peer that claims to be a node but has only the key for clients", () => {
     const { network, a } = connectedPair();
     const identity = { id: 2, incarnation: hex16(2), bootId: hex16(22) };
     const hello = helloOf(identity, { bootCount: 9 });
@@ -556,7 +556,7 @@ describe("peer identity (WIRE.md rule 11)", () => {
     expect(a.hellos.length).toBe(2);
   });
 
-  it("reports whether each client authenticated with the node key or the client key", () => {
+  it("reports whether each client authenticated with the full cluster key or the restricted client key", () => {
     const { network, node: a } = oneNode();
     for (const key of [unauthenticatedKey("test"), toClientKey(unauthenticatedKey("test"))])
       expect(network.fakePeer(a.address, null, key).sessions.length).toBe(1);
@@ -564,7 +564,7 @@ describe("peer identity (WIRE.md rule 11)", () => {
     expect(clients).toMatchObject([{ hasNodeKey: true }, { hasNodeKey: false }]);
   });
 
-  it("discards the session when a node dials its own address", () => {
+  it("creates no connection when a node dials its own address", () => {
     const { network, node: a } = oneNode();
     a.endpoint.dial(a.address, network.nowMs);
     network.run(1_000);
@@ -627,8 +627,8 @@ describe("forward secrecy", () => {
   });
 });
 
-describe("dialing an address from a beacon (WIRE.md rule 13)", () => {
-  it("sends one cookie request, and retries only if a cookie reply has arrived", () => {
+describe("dialing an unverified address from discovery (WIRE.md rule 13)", () => {
+  it("sends only one handshake message, and retransmits only after the address has replied", () => {
     const { network, a, b } = twoNodes();
     a.endpoint.dial(OTHER_ADDRESS, network.nowMs, 1);
     let lost = 0;

@@ -11,8 +11,8 @@ import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 /** A replacement for random numbers that makes a power cut discard all unsynced data. */
 const discardUnsynced = (): number => 1;
 
-describe("CorruptionMarker", () => {
-  it("survives power cuts until the log is intact up to the marked index", () => {
+describe("CorruptionMarker (a file that records the last index of a corrupt log)", () => {
+  it("survives power cuts, and is deleted only once the log is intact up to the recorded index", () => {
     const disk = new FakeDisk();
     expect(CorruptionMarker.open(disk, false, 9).index).toBe(0);
     expect(disk.exists(CORRUPTION_MARKER_FILE)).toBe(false);
@@ -42,7 +42,7 @@ describe("CorruptionMarker", () => {
     );
   });
 
-  it("is deleted when the directory is wiped", () => {
+  it("is deleted when the data directory is wiped", () => {
     const disk = new FakeDisk();
     CorruptionMarker.open(disk, true, 8);
     wipeDisk(disk);

@@ -63,11 +63,11 @@ function runRandomRestarts(random: () => number): void {
 }
 
 describe("the hard state", () => {
-  it("keeps the acknowledged term and vote after any crash, or if one of its two slots is corrupt", () => {
+  it("keeps the acknowledged term and vote after any crash, or if one of its two copies on disk is corrupt", () => {
     for (let seed = 0; seed < 150; seed += 1) runRandomRestarts(seededRandom(seed));
   });
 
-  it("makes the node count as wiped if both slots are corrupt", () => {
+  it("is treated as lost, as after a wipe, if both of its copies on disk are corrupt", () => {
     const disk = new FakeDisk();
     createTestStore(disk);
     disk.flipBit("hardstate", 100);
@@ -75,7 +75,7 @@ describe("the hard state", () => {
     expect(tryOpenTestStore(disk)).toMatchObject({ ok: false, problem: "wiped" });
   });
 
-  it("takes the term of the last record, without a vote, if the stored term is lower", async () => {
+  it("adopts the term of the last log entry at startup, with no vote, if the stored term is lower", async () => {
     const { disk, ...store } = createLogFixture();
     await appendAndFlush(store.log, 9, ["x"]);
     store.log.close();
@@ -85,7 +85,7 @@ describe("the hard state", () => {
 
 describe("HardStateStore.scrub", () => {
   it.each([[[0]], [[4_096]], [[0, 4_096]]])(
-    "rewrites the corrupt slots at file offsets %j",
+    "repairs corrupt on-disk copies of the term and vote (corrupt at file offsets %j)",
     (offsets) => {
       const { disk, hardStateStore } = createLogFixture();
       const before = loadSlots(disk);

@@ -58,8 +58,8 @@ function runInChildProcess(
   return state;
 }
 
-describe("acquireLock", () => {
-  it("rejects a second holder and names the first, until the lock is released", () => {
+describe("acquireLock on a data directory", () => {
+  it("fails and names the current holder until that holder releases the lock", () => {
     const directory = temporaryDirectory("identity");
     expect(lockHolder(directory)).toBeNull();
     const lock = mustAcquireLock(directory);
@@ -86,7 +86,7 @@ describe("acquireLock", () => {
     lock.release();
   });
 
-  it("removes its files on request at release, and the directory only if it created it", () => {
+  it("can delete its lock files on release, and also deletes the directory if it had created the directory", () => {
     const directory = join(temporaryDirectory("identity"), "4");
     mustAcquireLock(directory).release(true);
     expect(existsSync(directory)).toBe(false);
@@ -113,7 +113,7 @@ describe("acquireLock", () => {
     expect(other.output.includes("true")).toBe(!second.ok);
   });
 
-  it("releases the lock even if the holder file cannot be deleted", () => {
+  it("releases the lock even if the file that names the holder cannot be deleted", () => {
     const directory = temporaryDirectory("identity");
     const lock = mustAcquireLock(directory);
     // Replace the file with a directory, which not even root can unlink.
@@ -124,14 +124,14 @@ describe("acquireLock", () => {
   });
 });
 
-describe("lockHolder", () => {
+describe("lockHolder (a check of who has locked a data directory)", () => {
   /** Returns a script that calls `lockHolder` repeatedly and prints how often it found a holder. */
   const checkingScript = (count: number): string =>
     `let held = 0;
     for (let i = 0; i < ${count}; i++) if (lockHolder(directory) !== null) held++;
     console.log(held);`;
 
-  it("does not mistake a concurrent lockHolder call for a running node", async () => {
+  it("does not mistake another process's concurrent check for a running node", async () => {
     const directory = temporaryDirectory("identity");
     mustAcquireLock(directory).release();
     const checkers = [1, 2, 3].map(() => runInChildProcess(directory, checkingScript(2_000)));
@@ -139,7 +139,7 @@ describe("lockHolder", () => {
     expect(checkers.map(({ output }) => output)).toEqual(["0\n", "0\n", "0\n"]);
   });
 
-  it("only delays a starting node, even if the check stalls for a second", async () => {
+  it("does not make a starting node fail to get the lock, even if the check stalls for a second", async () => {
     const directory = temporaryDirectory("identity");
     mustAcquireLock(directory).release();
     const other = runInChildProcess(
@@ -154,7 +154,7 @@ describe("lockHolder", () => {
     mustAcquireLock(directory).release();
   });
 
-  it("does not prevent a node from acquiring the lock if it is called continuously", async () => {
+  it("does not prevent a node from acquiring the lock, even if another process checks in a tight loop", async () => {
     const directory = temporaryDirectory("identity");
     mustAcquireLock(directory).release();
     const checker = runInChildProcess(

@@ -49,7 +49,7 @@ describe("openStore with a missing segment", () => {
 });
 
 describe("a log with unrepaired corruption", () => {
-  it("accepts appends across restarts, and blocks voting until its last index is committed", async () => {
+  it("still accepts appends after each restart, but forbids voting until the log's last index is committed", async () => {
     const disk = await createClosedLog(ENTRIES);
     const last = listSegmentNames(disk).at(-2) ?? "";
     disk.flipBit(last, 1_000 * 8);
@@ -80,7 +80,7 @@ describe("a log on a failed disk", () => {
 });
 
 describe("a log that restarts after a crash", () => {
-  it("starts no further segments on later restarts if nothing was appended", async () => {
+  it("does not create another segment file at each further restart if nothing was appended", async () => {
     const { disk, ...first } = createLogFixture();
     await appendAndFlush(first.log, 1, ["x"]);
     disk.crash();
@@ -93,40 +93,43 @@ describe("a log that restarts after a crash", () => {
 
 const FILLS_A_SEGMENT = "x".repeat(15_000);
 
-describe("a corrupt batch that is followed by a torn batch", () => {
+describe("a corrupt batch of entries that is followed by a torn write", () => {
   // The torn batch's header proves that the batch before it was durable. Recovery must therefore
   // report the earlier batch as corrupt instead of discarding it.
   it.each([
-    ["first segment", ["a"], false],
-    ["segment that was started by a restart", ["a", "b"], true],
-    ["segment that was started by that batch", [FILLS_A_SEGMENT], false],
-  ])("is reported as corrupt and repaired in the %s", async (_, before, restarts) => {
-    const { disk, ...initial } = createLogFixture();
-    let { log } = initial;
-    for (const text of before) await appendAndFlush(log, 1, [text]);
-    if (restarts) {
+    ["the first segment", ["a"], false],
+    ["a segment created by a restart", ["a", "b"], true],
+    ["a segment that begins with the batch", [FILLS_A_SEGMENT], false],
+  ])(
+    "is reported as corrupt and repaired, not discarded with the torn write (location: %s)",
+    async (_, before, restarts) => {
+      const { disk, ...initial } = createLogFixture();
+      let { log } = initial;
+      for (const text of before) await appendAndFlush(log, 1, [text]);
+      if (restarts) {
+        disk.crash();
+        ({ log } = openTestStore(disk));
+      }
+      const corrupt = await appendAndFlush(log, 1, ["broken".repeat(300)]);
+      const torn = await appendAndFlush(log, 1, ["torn".repeat(300)]);
+      disk.crash();
+      corruptRecord(disk, corrupt);
+      corruptRecord(disk, torn);
+
+      const store = openTestStore(disk);
+      ({ log } = store);
+      const index = before.length + 1;
+      expect([log.lastIndex, store.minCommitIndexToVote]).toEqual([index, index]);
+      await appendAndFlush(log, 1, ["acknowledged"]);
       disk.crash();
       ({ log } = openTestStore(disk));
-    }
-    const corrupt = await appendAndFlush(log, 1, ["broken".repeat(300)]);
-    const torn = await appendAndFlush(log, 1, ["torn".repeat(300)]);
-    disk.crash();
-    corruptRecord(disk, corrupt);
-    corruptRecord(disk, torn);
-
-    const store = openTestStore(disk);
-    ({ log } = store);
-    const index = before.length + 1;
-    expect([log.lastIndex, store.minCommitIndexToVote]).toEqual([index, index]);
-    await appendAndFlush(log, 1, ["acknowledged"]);
-    disk.crash();
-    ({ log } = openTestStore(disk));
-    expect(log.lastIndex).toBe(index + 1);
-    expect(log.repair.corruptRanges).toMatchObject([{ from: index, to: index }]);
-    expect(await offerRepair(log, corrupt)).toBe(true);
-    expect(readTexts(log)).toEqual([...before, "broken".repeat(300), "acknowledged"]);
-    log.close();
-  });
+      expect(log.lastIndex).toBe(index + 1);
+      expect(log.repair.corruptRanges).toMatchObject([{ from: index, to: index }]);
+      expect(await offerRepair(log, corrupt)).toBe(true);
+      expect(readTexts(log)).toEqual([...before, "broken".repeat(300), "acknowledged"]);
+      log.close();
+    },
+  );
 });
 
 /** The name of the oldest segment. */
@@ -183,7 +186,7 @@ describe("log repair", () => {
     expect(repairs).toBeLessThan(100);
   });
 
-  it("repairs an unreadable block from several responses, even if each is duplicated late", async () => {
+  it("repairs an unreadable block from several responses of a peer, even if a late duplicate of each response arrives", async () => {
     const { log: intactLog } = openTestStore(await createClosedLog(ENTRIES));
     const { log } = openTestStore(withUnreadableBlock(await createClosedLog(ENTRIES), 1));
     for (let index = 1; index <= ENTRIES.length; index++) readWithSeek(log, index);
@@ -210,7 +213,7 @@ describe("log repair", () => {
     expect(readTexts(openTestStore(disk).log)).toEqual(["x".repeat(200), "two"]);
   });
 
-  it("does not restore a segment that was trimmed while it was being rewritten", async () => {
+  it("does not bring back a segment file that compaction deleted while the repair was rewriting it", async () => {
     const disk = await createClosedLog(ENTRIES);
     let resumeWrite = (): void => {};
     const slow = withFileOverrides(disk, (file) => {
@@ -235,7 +238,7 @@ describe("log repair", () => {
     expect(remainingFiles()).toEqual([]);
   });
 
-  it("rejects a record that was never committed, even if the next record is corrupt too", async () => {
+  it("rejects a deposed leader's uncommitted record as the replacement for the first of two adjacent corrupt records", async () => {
     const padded = (text: string): string[] => [text.padEnd(200, ".")];
     const [deposed, { disk, log: first }] = [createLogFixture().log, createLogFixture()];
     for (const log of [deposed, first]) await appendAndFlush(log, 1, ["one"]);
@@ -258,7 +261,7 @@ describe("log repair", () => {
 describe("LogStore.truncate", () => {
   afterEach(() => setBuggify(null));
 
-  it("corrupts no other entries if it interrupts a repair and the power then fails", async () => {
+  it("corrupts no further entries if the log is truncated during a repair and the power then fails", async () => {
     const { disk, log } = createLogFixture();
     for (let i = 0; i < 40; i++) await appendAndFlush(log, 1, ["x".repeat(1_000)]);
     const intact = readWithSeek(log, 2)!.bytes.slice();
@@ -276,7 +279,7 @@ describe("LogStore.truncate", () => {
     expect(after.repair.corruptRanges.filter(({ from }) => from !== 2)).toEqual([]);
   });
 
-  it("leaves the state unknown until a repair if rebuilding the state finds a corrupt entry", async () => {
+  it("marks the client sessions as unknown until a repair if recomputing them from the log hits a corrupt entry", async () => {
     const long = "x".repeat(200);
     const { disk, log: first } = createLogFixture();
     for (let i = 1; i <= 6; i += 1) await appendAndFlush(first, 1, [`${i} ${long}`]);
@@ -302,7 +305,7 @@ describe("LogStore.truncate", () => {
     log.close();
   });
 
-  it("finishes rebuilding the state even if each tick appends more than one step reads", async () => {
+  it("finishes recomputing the state derived from the log, even if entries are appended faster than the log is reread", async () => {
     const entries = Array.from({ length: 60 }, () => "x".repeat(1_000));
     const { disk, log: first } = createLogFixture(LOG_LIMITS);
     let expectedBytes = 0;
@@ -328,7 +331,7 @@ describe("LogStore.truncate", () => {
     log.close();
   });
 
-  it("stops rebuilding the state when a snapshot replaces the log", async () => {
+  it("abandons recomputing the state derived from the log if a snapshot replaces the log in the meantime", async () => {
     const limits = { ...SMALL_LIMITS, minSegmentBytes: 65_536 };
     const entries = Array.from({ length: 40 }, (_, i) => `${i} ${"x".repeat(3_000)}`);
     const { log } = openTestStore(await createClosedLog(entries, limits), limits);
@@ -348,7 +351,7 @@ describe("LogStore.truncate", () => {
     log.close();
   });
 
-  it("leaves only repairable corruption if it interrupts a corruption scan at any step", async () => {
+  it("leaves a repairable log if the truncation happens at any step of a scan for corrupt entries", async () => {
     const entries = Array.from({ length: 4 }, (_, i) => `${i + 1} ${"x".repeat(200)}`);
     const disk = await createClosedLog(entries);
     for (let corrupt = 1; corrupt <= 4; corrupt += 1)

@@ -104,7 +104,7 @@ class WorkloadFixture {
 
 describe("LogStore with disk errors", () => {
   it.each(["write", "sync", "syncDirectory"] as const)(
-    "stops with a fatal error if a %s fails at any point",
+    "stops with a fatal error if a disk operation fails at any point (operation: %s)",
     (operation) => {
       for (let after = 0; ; after += STRIDE) {
         const fixture = new WorkloadFixture();
@@ -129,7 +129,7 @@ describe("LogStore with disk errors", () => {
   });
 
   it.each(["ENOSPC", "EDQUOT"])(
-    "continues without an error after a temporary %s at any point",
+    "continues without an error if the disk is temporarily full at any point (error code: %s)",
     (code) => {
       for (let fullAt = 1; fullAt <= ENTRIES; fullAt++) {
         const fixture = new WorkloadFixture(1_000 + 7 * fullAt);

@@ -52,8 +52,8 @@ async function fullSegments(): Promise<{ disk: FakeDisk; middle: Uint8Array; byt
   return { disk, middle, bytes };
 }
 
-describe("reading closed segments", () => {
-  it("reads less than 1.6 times the size of the records in a sequential scan", async () => {
+describe("reading old log segments from disk", () => {
+  it("reads less than 1.6 bytes from disk per byte of records during a sequential scan", async () => {
     const { disk, bytes } = await fullSegments();
     const counted = new CountingDisk(disk);
     const { log } = openTestStore(counted.disk, LIMITS);
@@ -93,7 +93,7 @@ describe("reading closed segments", () => {
     log.close();
   });
 
-  it("returns the entries after a corrupt record, and reports the corrupt range", async () => {
+  it("reports a corrupt record's index range, and can still read the entries after that range", async () => {
     const { disk, middle } = await fullSegments();
     corruptRecord(disk, middle);
     const { log } = openTestStore(disk, LIMITS);
@@ -107,7 +107,7 @@ describe("reading closed segments", () => {
     log.close();
   });
 
-  it("continues past a corrupt sync marker without reporting corruption", async () => {
+  it("reports no corruption if only an empty batch, which holds no entries, is corrupt", async () => {
     const { disk, log: original } = createLogFixture(LIMITS);
     const appendTen = async (prefix: string): Promise<void> => {
       for (let i = 0; i < 10; i++) await appendAndFlush(original, 1, [`${prefix} ${i}`]);
@@ -149,7 +149,7 @@ async function fullSegment(): Promise<{ disk: FakeDisk; middle: Uint8Array; inde
   return { disk, middle, index };
 }
 
-describe("seeking in a closed segment of 32 MiB", () => {
+describe("searching for an entry in a log segment of 32 MiB", () => {
   /** Seeks to `index`, and returns the largest number of bytes read in one loop iteration. */
   function maxBytesPerIteration(
     disk: FakeDisk,
@@ -172,7 +172,7 @@ describe("seeking in a closed segment of 32 MiB", () => {
     return maxBytes;
   }
 
-  it("reads less than 2 MiB per loop iteration, even if the record is corrupt", async () => {
+  it("reads less than 2 MiB per event loop iteration, even if the wanted entry is corrupt", async () => {
     const { disk, middle, index } = await fullSegment();
     expect(maxBytesPerIteration(disk, index, middle)).toBeLessThan(1 << 20);
     corruptRecord(disk, middle);
@@ -180,7 +180,7 @@ describe("seeking in a closed segment of 32 MiB", () => {
   });
 });
 
-describe("reading from ten segments", () => {
+describe("reading from more log segments than can be open at once", () => {
   const TEN_SEGMENT_LIMITS = { ...LIMITS, minSegmentBytes: 2_500_000, maxSegmentBytes: 2_500_000 };
   /** The number of records per segment. */
   const RECORDS_PER_SEGMENT = 41;
@@ -197,7 +197,7 @@ describe("reading from ten segments", () => {
       readWithSeek(log, index);
   }
 
-  it("finds a previously read entry without a new seek after its file was closed", async () => {
+  it("remembers the position of an entry in a segment even after the segment's file was closed", async () => {
     const log = await tenSegments();
     readEach(log);
     for (const index of [15, RECORDS_PER_SEGMENT - 1]) readWithSeek(log, index);
@@ -205,7 +205,7 @@ describe("reading from ten segments", () => {
     log.close();
   });
 
-  it("does not close the active segment during a write", async () => {
+  it("does not close the file of the active segment while a write to it is in progress", async () => {
     const log = await tenSegments();
     appendText(log, 1, ["another"]);
     let isDurable = false;

@@ -53,7 +53,7 @@ describe("log repair on a full disk", () => {
     log.close();
   });
 
-  it("uses the reserved space, because the node cannot vote until the repair is done", async () => {
+  it("may use the emergency reserve of disk space, because the node cannot vote until the repair is done", async () => {
     const { disk, intactRecord } = await createCorruptLog();
     const { log } = openTestStore(disk, SMALL_LIMITS, ONLY_RESERVE_FREE);
     expect([log.isStateKnown, log.acceptsEntries]).toEqual([false, false]);
@@ -62,7 +62,7 @@ describe("log repair on a full disk", () => {
     log.close();
   });
 
-  it("does not delay entries that fit into the active segment", async () => {
+  it("does not block writes of new entries that fit into the active segment while the repair waits for space", async () => {
     const { disk, log } = createLogFixture();
     disk.capacityBytes = disk.usedBytes();
     const intactRecord = await appendAndFlush(log, 1, ["x".repeat(200)]);
@@ -78,7 +78,7 @@ describe("log repair on a full disk", () => {
     log.close();
   });
 
-  it("does not use the space that is reserved for deleting segments", async () => {
+  it("does not use the last reserve of disk space, which is kept for log compaction", async () => {
     const { disk, log } = createLogFixture(SMALL_LIMITS, {
       canAllocate: (_, purpose) => purpose === "deletion",
     });
@@ -98,7 +98,7 @@ describe("log repair on a full disk", () => {
 });
 
 describe("LogStore on a full disk", () => {
-  it("frees the partial file if the next segment cannot be preallocated", async () => {
+  it("deletes the partly written file if there is no space to preallocate the next segment", async () => {
     const { disk, log } = createLogFixture();
     const before = disk.usedBytes();
     disk.capacityBytes = before + 5_000;
@@ -135,7 +135,7 @@ describe("LogStore on a full disk", () => {
     log.close();
   });
 
-  it("uses the reserved space only to write a retention entry and the entries before it", async () => {
+  it("uses its reserve of disk space to flush pending entries only when a change of the retention policy follows them", async () => {
     const { log } = createLogFixture(SMALL_LIMITS, ONLY_RESERVE_FREE);
     let nowMs = 0;
     const flushedIndexes: number[] = [];
@@ -190,7 +190,7 @@ describe("the disk usage of a log", () => {
     expect(disk.usedBytes() / MIB).toBeLessThan(9);
   });
 
-  it("spans fewer than 60 files for 6 MiB of entries, because segments grow with the log", async () => {
+  it("stays below 60 files for 6 MiB of entries, because segments get larger as the log grows", async () => {
     const limits = { ...LOG_LIMITS, minSegmentBytes: 16_384 };
     const { disk, log } = createLogFixture(limits);
     for (let entries = 0; entries < 6 * MIB; entries += 40_000) {

@@ -55,34 +55,40 @@ function copyOf(name: string): string {
 }
 
 describe("a corrupt segment header", () => {
-  it.each(POSITIONS)("is repaired in the %s segment of a running node", async (_, position) => {
-    const { disk, log, names } = await scrubbedLog();
-    const name = names.at(position)!;
-    const header = headerOf(disk, name);
-    for (let byte = 0; byte < header.length; byte += 1) {
-      disk.flipBit(name, byte * 8 + (byte % 8));
-      scrub(log);
-      expect(headerOf(disk, name).equals(header), `byte ${byte}`).toBe(true);
-    }
-    expect(log.headerScrubber.repaired).toBe(header.length);
-  });
+  it.each(POSITIONS)(
+    "is repaired from its backup copy while the node is running (%s segment)",
+    async (_, position) => {
+      const { disk, log, names } = await scrubbedLog();
+      const name = names.at(position)!;
+      const header = headerOf(disk, name);
+      for (let byte = 0; byte < header.length; byte += 1) {
+        disk.flipBit(name, byte * 8 + (byte % 8));
+        scrub(log);
+        expect(headerOf(disk, name).equals(header), `byte ${byte}`).toBe(true);
+      }
+      expect(log.headerScrubber.repaired).toBe(header.length);
+    },
+  );
 
-  it.each(POSITIONS)("does not prevent a start if it is in the %s segment", async (_, position) => {
-    const { disk, log, names } = await scrubbedLog();
-    log.close();
-    const name = names.at(position)!;
-    const header = headerOf(disk, name);
-    for (let byte = 0; byte < header.length; byte += 1) {
-      const copy = disk.copy();
-      copy.flipBit(name, byte * 8 + (byte % 8));
-      const started = openTestStore(copy);
-      scrub(started.log);
-      expect(headerOf(copy, name).equals(header), `byte ${byte}`).toBe(true);
-      expect([started.log.lastIndex, started.minCommitIndexToVote]).toEqual([ENTRIES.length, 0]);
-    }
-  });
+  it.each(POSITIONS)(
+    "does not prevent the node from starting, because the header has a backup copy (%s segment)",
+    async (_, position) => {
+      const { disk, log, names } = await scrubbedLog();
+      log.close();
+      const name = names.at(position)!;
+      const header = headerOf(disk, name);
+      for (let byte = 0; byte < header.length; byte += 1) {
+        const copy = disk.copy();
+        copy.flipBit(name, byte * 8 + (byte % 8));
+        const started = openTestStore(copy);
+        scrub(started.log);
+        expect(headerOf(copy, name).equals(header), `byte ${byte}`).toBe(true);
+        expect([started.log.lastIndex, started.minCommitIndexToVote]).toEqual([ENTRIES.length, 0]);
+      }
+    },
+  );
 
-  it("leaves only one corrupt range of entries if the header's whole sector is lost", async () => {
+  it("does not shorten the log if the header's whole disk sector is lost, and leaves one range of entries to repair", async () => {
     const { disk, log, names } = await scrubbedLog();
     log.close();
     disk.overwrite(names.at(-1)!, 0, new Uint8Array(512));
@@ -91,7 +97,7 @@ describe("a corrupt segment header", () => {
     expect(started.repair.corruptRanges).toHaveLength(1);
   });
 
-  it("loses no entry if the power fails at any point of the repair", async () => {
+  it("causes no loss of entries if the power fails at any point while the header is being repaired", async () => {
     const { disk, log, names } = await scrubbedLog();
     log.close();
     const corrupt = disk.copy();
@@ -110,14 +116,14 @@ describe("a corrupt segment header", () => {
     }
   });
 
-  it("is repaired before it is sent as a snapshot", async () => {
+  it("is repaired before the snapshot that it contains is sent to a follower", async () => {
     const { disk, log, names } = await scrubbedLog();
     const header = headerOf(disk, names[0]!);
     disk.flipBit(names[0]!, 800);
     expect(header.equals(log.readSnapshot()!)).toBe(true);
   });
 
-  it("is reported and never sent if its copy is corrupt too", async () => {
+  it("is reported, and never sent to a follower as a snapshot, if its backup copy is corrupt too", async () => {
     const { disk, log, names } = await scrubbedLog();
     for (const name of [names[0]!, copyOf(names[0]!)]) disk.flipBit(name, 800);
     expect(log.readSnapshot()).toBeNull();
@@ -126,7 +132,7 @@ describe("a corrupt segment header", () => {
     expect(tryOpenTestStore(disk)).toMatchObject({ problem: "corrupt", file: names[0] });
   });
 
-  it("is not replaced by the copy of another segment", async () => {
+  it("is not overwritten with a backup copy that belongs to another segment", async () => {
     const { disk, log, names } = await scrubbedLog();
     log.close();
     disk.rename(copyOf(names[2]!), copyOf(names[1]!));
@@ -137,7 +143,7 @@ describe("a corrupt segment header", () => {
   });
 });
 
-describe("the copy of a segment header", () => {
+describe("the backup copy of a segment header", () => {
   it("is written again if it is corrupt or missing", async () => {
     const { disk, log, names } = await scrubbedLog();
     const copies = names.map(copyOf);
@@ -149,7 +155,7 @@ describe("the copy of a segment header", () => {
     expect(copies.map((name) => contentsOf(disk, name))).toEqual(before);
   });
 
-  it("is written again if the disk cannot read it, and the log stays open", async () => {
+  it("is written again after a read error, without stopping the log", async () => {
     const { disk, log, names } = await scrubbedLog();
     const copy = copyOf(names[0]!);
     const before = contentsOf(disk, copy);
@@ -159,7 +165,7 @@ describe("the copy of a segment header", () => {
     expect(contentsOf(disk, copy)).toEqual(before);
   });
 
-  it("is written on a full disk as soon as there is free space", async () => {
+  it("is written as soon as there is free space if a full disk prevented the write earlier", async () => {
     const { disk, log, names } = await scrubbedLog();
     const copy = copyOf(names[0]!);
     const before = contentsOf(disk, copy);
@@ -171,7 +177,7 @@ describe("the copy of a segment header", () => {
     expect(contentsOf(disk, copy)).toEqual(before);
   });
 
-  it("is deleted with its segment, and by a wipe", async () => {
+  it("is deleted when its segment is deleted or the data directory is wiped", async () => {
     const { disk, log, names } = await scrubbedLog();
     log.markCommitted(log.lastIndex);
     log.trimBefore(log.lastIndex);

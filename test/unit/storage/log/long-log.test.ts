@@ -66,7 +66,7 @@ function measureStart(disk: FakeDisk) {
 }
 
 describe("LogStore with a long log", () => {
-  it("needs at most one page of reads and 2 KiB of memory per segment, and no more open files", async () => {
+  it("costs at most 4 KiB of startup reads, 2 KiB of memory and no open file for each additional segment", async () => {
     const disk = new FakeDisk();
     createTestStore(disk, LIMITS);
     const counted = new CountingDisk(disk);
@@ -87,7 +87,7 @@ describe("LogStore with a long log", () => {
     expect(counted.maxOpenFiles).toBeLessThan(20);
   });
 
-  it("reads a segment header that exceeds one page because it lists 300 terms", async () => {
+  it("reopens a log whose segment header is unusually large because it lists 300 terms", async () => {
     const { disk, log } = createLogFixture(LIMITS);
     for (let term = 1; term <= 300; term++) appendText(log, term, ["x"]);
     for (

@@ -37,8 +37,8 @@ async function startPreallocation(usedFraction = 0) {
   return { preallocator, filled, ready: () => ready, steps: () => steps };
 }
 
-describe("Preallocator", () => {
-  it("pauses 4 ms between chunks of zeros while the active segment has space", async () => {
+describe("Preallocator (which fills the next log segment with zeros)", () => {
+  it("pauses 4 ms between writes while the active segment still has space", async () => {
     const { preallocator, filled } = await startPreallocation();
     const initialBytes = await filled();
     expect(initialBytes).toBe(MIB);
@@ -51,7 +51,7 @@ describe("Preallocator", () => {
     expect(await filled()).toBe(initialBytes + CHUNK_BYTES);
   });
 
-  it("stays ahead of the use of the active segment, and does not pause once it is full", async () => {
+  it("speeds up as the active segment fills, and finishes without pausing once the active segment is full", async () => {
     const { preallocator, filled, ready } = await startPreallocation();
     await filled();
     preallocator.request(4 * MIB, 0.2);
@@ -62,7 +62,7 @@ describe("Preallocator", () => {
     expect(ready()).toBe(1);
   });
 
-  it("allocates the rest of the file without writing zeros if the active segment is full", async () => {
+  it("saves time by allocating the rest of the file without writing zeros if the active segment is already full", async () => {
     const { preallocator, filled, ready, steps } = await startPreallocation();
     await filled();
     const before = steps();

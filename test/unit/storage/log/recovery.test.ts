@@ -105,7 +105,7 @@ describe("log recovery when a preallocated segment follows the active segment", 
       "there is no valid data after the segment header",
       [flip(BATCH_HEADER_BYTES + 200)],
     ],
-  ])("reports corruption if the active segment %s", async (_, reason, changes) => {
+  ])("reports corruption if the active segment is damaged (it %s)", async (_, reason, changes) => {
     const log = await createCrashedLog();
     expect(tryOpenTestStore(log.disk.copy())).toMatchObject({ ok: true, minCommitIndexToVote: 0 });
     for (const change of changes) change(log);
@@ -156,7 +156,7 @@ describe("log recovery", () => {
   });
 });
 
-it("does not append to a segment whose only sync failed, so later entries survive a power cut", async () => {
+it("a log that restarts after a failed sync does not append to the unsynced segment, so new entries survive a power cut", async () => {
   const { disk, ...initial } = createLogFixture();
   let { log } = initial;
   for (const text of ["one", "two"]) await appendAndFlush(log, 1, [text]);
@@ -181,7 +181,7 @@ it.each([
   ["torn", false],
   ["corrupt", true],
 ])(
-  "keeps the earlier entries if a %s entry contains a copy of the start of its own segment",
+  "log recovery keeps the earlier entries if a damaged entry's payload looks like the start of a segment file (%s entry)",
   async (_, hasSyncMarker) => {
     const { disk, ...initial } = createLogFixture();
     let { log } = initial;
@@ -202,7 +202,7 @@ it.each([
 );
 
 describe("createStore", () => {
-  it("succeeds after a power cut at any point of an earlier attempt", () => {
+  it("succeeds even if a power cut interrupted an earlier attempt at any point", () => {
     let crashPoints = 0;
     const initial = new FakeDisk();
     const observed = withCrashPoints(initial, (crashedDisk) => {

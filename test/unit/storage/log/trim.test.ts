@@ -66,8 +66,8 @@ async function runBackgroundWork(log: LogStore): Promise<void> {
   }
 }
 
-describe("a trim entry", () => {
-  it("takes effect once it is committed, and deletes whole segments without a further append", async () => {
+describe("a trim entry (a command in the log to delete old entries)", () => {
+  it("deletes old segments as soon as it is committed, without waiting for another append", async () => {
     const { disk, log } = await tenEntries();
     const before = listSegmentNames(disk).length;
     await trim(log, 6);
@@ -82,7 +82,7 @@ describe("a trim entry", () => {
     log.close();
   });
 
-  it("does not make every restart begin a new segment if the node crashes right after the commit", async () => {
+  it("does not cause a new segment file at every restart if the node crashed right after committing the trim", async () => {
     const { disk, log } = await tenEntries();
     await trim(log, 6);
     log.markCommitted(11);
@@ -122,7 +122,7 @@ describe("a trim entry", () => {
     log.close();
   });
 
-  it("leaves the same terms and configurations in memory as a restart would load", async () => {
+  it("leaves the same term and membership history in memory as a restart would load from disk", async () => {
     const { disk, log } = createLogFixture();
     for (let term = 1; term <= 6; term++) {
       const members = encodeMembers([{ id: term, incarnation: INCARNATION, role: "voter" }]);
@@ -142,7 +142,7 @@ describe("a trim entry", () => {
     log.close();
   });
 
-  it("deletes only committed, durable entries if it is applied early through trimBefore", async () => {
+  it("deletes only committed, durable entries if trimBefore applies the trim before the trim entry arrives", async () => {
     const { log } = await tenEntries();
     appendText(log, 1, ["eleven"]);
     log.markCommitted(11);
@@ -156,7 +156,7 @@ describe("a trim entry", () => {
     log.close();
   });
 
-  it("may use the reserved disk space that client entries may not use", async () => {
+  it("may use the reserve of disk space that is off limits to client entries", async () => {
     const { disk, log: filled } = await tenEntries();
     filled.close();
     const { log } = openTestStore(disk, SMALL_LIMITS, {
@@ -173,7 +173,7 @@ describe("a trim entry", () => {
     log.close();
   });
 
-  it("frees space on a full disk by using the preallocated segment", async () => {
+  it("can free space on a completely full disk, because the next segment is already preallocated", async () => {
     const { disk, log } = await tenEntries();
     await runBackgroundWork(log);
     disk.capacityBytes = disk.usedBytes();
@@ -185,7 +185,7 @@ describe("a trim entry", () => {
   });
 });
 
-describe("repair of corrupt entries that another member has trimmed", () => {
+describe("repair of corrupt entries that a peer has already compacted", () => {
   /** Returns another member's log, with five entries per segment, trimmed before `firstEntry`. */
   async function donor(count: number, firstEntry: number): Promise<LogStore> {
     const limits = { ...SMALL_LIMITS, minSegmentBytes: 32_768 };
@@ -225,7 +225,7 @@ describe("repair of corrupt entries that another member has trimmed", () => {
     { where: "ends at the snapshot's last index", corruptIndex: 5, to: 5, batch: 1 },
     { where: "extends past the snapshot's last index", corruptIndex: 5, to: 6, batch: 2 },
   ])(
-    "adopts the member's snapshot if the corrupt range $where",
+    "installs the peer's snapshot in place of the corrupt entries (the corrupt range $where)",
     async ({ corruptIndex, to, batch }) => {
       const disk = await createLogCorruptAt(corruptIndex, batch);
       const { log } = openTestStore(disk);
@@ -255,7 +255,7 @@ describe("repair of corrupt entries that another member has trimmed", () => {
     },
   );
 
-  it("keeps the latest configuration after a restart, although the next header has an older one", async () => {
+  it("keeps the latest membership after a restart, although a later segment header records an older membership", async () => {
     const large = { ...SMALL_LIMITS, minSegmentBytes: 65_536 };
     const [{ disk, log }, other] = [createLogFixture(large), createLogFixture().log];
     const members = [{ id: 9, incarnation: INCARNATION, role: "voter" }] as const;
@@ -275,7 +275,7 @@ describe("repair of corrupt entries that another member has trimmed", () => {
     expect(openTestStore(disk, large).log.state.configurations).toEqual([{ index: 1, members }]);
   });
 
-  it("leaves a log that opens if the entry after the snapshot is truncated during the repair", async () => {
+  it("leaves a log that can be reopened if the entries after the peer's snapshot are truncated during the repair", async () => {
     const large = { ...SMALL_LIMITS, minSegmentBytes: 65_536 };
     const { disk, log: first } = createLogFixture(large);
     await fill(first, 1, 8);
@@ -293,14 +293,14 @@ describe("repair of corrupt entries that another member has trimmed", () => {
     expect(openTestStore(disk, large).log.lastIndex).toBeGreaterThanOrEqual(5);
   });
 
-  it("uses the records of a third member if no entry is known to be committed", async () => {
+  it("uses another peer's entries instead of the snapshot if the local node does not know that the entries are committed", async () => {
     const { log } = openTestStore(await createLogCorruptAt(3));
     readWithSeek(log, 3);
     log.repair.handleData((await donor(10, 7)).readSnapshot()!, () => {});
     await repairFrom(log, (await tenEntries()).log);
   });
 
-  it("completes even if the log is truncated while the rewritten segment is being scanned", async () => {
+  it("completes even if the end of the log is truncated while the repaired segment is being checked", async () => {
     const large = { ...SMALL_LIMITS, minSegmentBytes: 262_144 };
     const [{ disk, log }, intact] = [createLogFixture(large), createLogFixture().log];
     for (const eachLog of [log, intact]) await fill(eachLog, 1, 50);
@@ -315,7 +315,7 @@ describe("repair of corrupt entries that another member has trimmed", () => {
     await repairFrom(log, intact);
   });
 
-  it("restores the client sessions and terms from the member's snapshot", async () => {
+  it("restores the client sessions and terms from the peer's snapshot", async () => {
     const disk = await createLogCorruptAt(9);
     const { log } = openTestStore(disk);
     expect([log.isStateKnown, log.repair.corruptRanges.length]).toEqual([false, 1]);
@@ -333,7 +333,7 @@ describe("repair of corrupt entries that another member has trimmed", () => {
 });
 
 describe("LogStore.closedSegments", () => {
-  it("lists each segment's indexes, size and newest timestamp so far, also after a restart", async () => {
+  it("lists the index range, size and latest timestamp up to each full segment, with the same result after a restart", async () => {
     const { disk, log } = await tenEntries();
     const segments = log.closedSegments;
     expect(segments.map(({ firstIndex, lastIndex }) => [firstIndex, lastIndex])).toEqual([
@@ -354,7 +354,7 @@ describe("LogStore.closedSegments", () => {
 });
 
 describe("LogStore.installSnapshot", () => {
-  it("needs a second flush for a snapshot that is installed while the first one is being flushed", async () => {
+  it("needs a second flush to persist a snapshot that arrives while an earlier snapshot is being flushed", async () => {
     const { log: donor } = await tenEntries();
     const snapshots: Uint8Array[] = [];
     for (const firstEntry of [5, 9]) {

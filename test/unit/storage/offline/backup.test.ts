@@ -95,7 +95,7 @@ function filesOf(disk: Disk): ReadonlyMap<string, string> {
 }
 
 describe("BackupWriter", () => {
-  it("copies the whole log incrementally, adding one file per run and changing none", async () => {
+  it("backs up the log incrementally, adding one file per run and never changing an existing file", async () => {
     const log = await createLog(25);
     const disk = new FakeDisk();
     for (let run = 1; run <= 3; run++) {
@@ -121,7 +121,7 @@ describe("BackupWriter", () => {
     expect(filesOf(disk)).toEqual(before);
   });
 
-  it("keeps all closed segments after a power cut, and continues in the next run", async () => {
+  it("keeps all finished backup files after a power cut, and continues from them in the next run", async () => {
     const log = await createLog(40);
     for (let seed = 1; seed <= 30; seed++) {
       const random = seededRandom(seed);
@@ -142,7 +142,7 @@ describe("BackupWriter", () => {
     }
   });
 
-  it("frees the unfinished file if the disk is full, and continues once there is space", async () => {
+  it("deletes its unfinished file if the disk is full, and continues once there is space", async () => {
     const log = await createLog(40);
     const disk = new FakeDisk();
     const first = openWriter(disk);
@@ -159,7 +159,7 @@ describe("BackupWriter", () => {
     expect(readOfflineTexts(disk)).toEqual(readTexts(log));
   });
 
-  it("starts at the oldest segment present, as old segments are removed and put back", async () => {
+  it("keeps a backup readable and extendable when its oldest file is moved away and later put back", async () => {
     const log = await createLog(30, { ...SMALL_LIMITS, firstIndex: 100 });
     const disk = new FakeDisk();
     backUp(log, disk);
@@ -236,40 +236,43 @@ describe("two concurrent backup runs", () => {
   // Each run opens the directory, adds records, and closes its segment.
   const orders = "aaabbb aababb aabbab aabbba abaabb ababab ababba abbaab abbaba abbbaa".split(" ");
 
-  it.each(orders)("leave an intact backup if their steps interleave as %s", async (order) => {
-    const log = await createLog(20);
-    for (const ids of [
-      { a: "1", b: "2" },
-      { a: "2", b: "1" },
-    ]) {
-      const disk = new FakeDisk();
-      const finishedAt: number[] = [];
-      function* run(runId: string, to: number): Generator<void> {
-        const writer = openWriter(disk, runId);
-        try {
-          yield;
-          add(log, writer, to);
-          yield;
-          writer.close();
-          finishedAt.push(writer.lastIndex);
-        } catch (error) {
-          expect(error).toBeInstanceOf(ConcurrentBackupError);
-          writer.discard();
+  it.each(orders)(
+    "leave an intact backup however their steps interleave (order: %s)",
+    async (order) => {
+      const log = await createLog(20);
+      for (const ids of [
+        { a: "1", b: "2" },
+        { a: "2", b: "1" },
+      ]) {
+        const disk = new FakeDisk();
+        const finishedAt: number[] = [];
+        function* run(runId: string, to: number): Generator<void> {
+          const writer = openWriter(disk, runId);
+          try {
+            yield;
+            add(log, writer, to);
+            yield;
+            writer.close();
+            finishedAt.push(writer.lastIndex);
+          } catch (error) {
+            expect(error).toBeInstanceOf(ConcurrentBackupError);
+            writer.discard();
+          }
         }
+        const runs = { a: run(ids.a, 20), b: run(ids.b, 5) };
+        for (const name of order) runs[name as "a" | "b"].next();
+        expect(finishedAt).not.toEqual([]);
+        expect(openWriter(disk).lastIndex).toBe(Math.max(...finishedAt));
+        expect(disk.list()).toEqual(listSegmentNames(disk));
+        expect(verifyDisk(disk).ok).toBe(true);
       }
-      const runs = { a: run(ids.a, 20), b: run(ids.b, 5) };
-      for (const name of order) runs[name as "a" | "b"].next();
-      expect(finishedAt).not.toEqual([]);
-      expect(openWriter(disk).lastIndex).toBe(Math.max(...finishedAt));
-      expect(disk.list()).toEqual(listSegmentNames(disk));
-      expect(verifyDisk(disk).ok).toBe(true);
-    }
-  });
+    },
+  );
 });
 
 describe("BackupWriter.open", () => {
   it.each([0, 1])(
-    "accepts a segment that a concurrent run finishes during the open (%i existing segments)",
+    "succeeds even if a concurrent backup run finishes a file at the same moment (existing files: %i)",
     async (count) => {
       const log = await createLog(10);
       for (let listings = 1; listings <= 6; listings++) {
@@ -302,7 +305,7 @@ describe("a corrupt backup", () => {
     return { disk, names: listSegmentNames(disk) };
   }
 
-  it("fails verification, which names the corrupt file, if a bit is flipped", async () => {
+  it("fails verification if any bit is flipped, and the report names the corrupt file", async () => {
     const { disk, names } = await createThreeFileBackup();
     for (const name of names) {
       // The 32-byte sync marker at the end of a file matters only in the newest file.

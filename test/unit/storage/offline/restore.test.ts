@@ -137,8 +137,8 @@ describe.each([
       return { disk, entries, identity: mustRecover(disk, MEMBER_IDENTITY) };
     },
   ],
-] as const)("the %s log of a successor cluster", (_label, make) => {
-  it("keeps the old entries, makes this node the only voter, and continues after an index gap", async () => {
+] as const)("the log of a cluster that was %s from an old cluster's data", (_label, make) => {
+  it("keeps the old entries, has the local node as its only voter, and gives new entries much higher indexes", async () => {
     const { disk, entries, identity } = await make();
     expect(identity).toMatchObject({
       member: true,
@@ -203,14 +203,14 @@ describe("restore", () => {
     expect(disk.list()).toEqual([]);
   });
 
-  it("has no source log to open if the member never received an entry", () => {
+  it("finds no log to restore from in the directory of a member that never received an entry", () => {
     const disk = new FakeDisk();
     createTestStore(disk);
     writeIdentity(disk, MEMBER_IDENTITY);
     expect(OfflineLog.open(disk)).toBeNull();
   });
 
-  it("preserves the consumers and client sessions that trimmed entries created", async () => {
+  it("preserves consumer offsets and client sessions even if the entries that created them were compacted away", async () => {
     const { disk } = await createPredecessor();
     const { log } = openTestStore(disk);
     const holder = { process: "a1".repeat(16), userHost: "ana@lab-07" };
@@ -230,7 +230,7 @@ describe("restore", () => {
     expect(successor.state.sessions.get("5".repeat(32))).toMatchObject({ lastIndex: 33 });
   });
 
-  it("lowers consumer offsets and tokens that lie beyond the end of an incomplete backup", async () => {
+  it("lowers a consumer's offset and fencing token if they point beyond the end of an incomplete backup", async () => {
     const source = openOffline((await createPredecessor()).disk);
     const [copied, target] = [new FakeDisk(), new FakeDisk()];
     const writer = BackupWriter.open(copied, BOOTSTRAP_RECORD) as BackupWriter;
@@ -247,7 +247,7 @@ describe("restore", () => {
     });
   });
 
-  it("rejects a log that has lost entries to corruption, as recover does", async () => {
+  it("rejects a source log that has lost entries to corruption, and so does recover", async () => {
     const { disk } = await createPredecessor();
     CorruptionMarker.open(disk, true, 40);
     const missing = "the log lost entries to corruption and has not been repaired yet";
@@ -257,7 +257,7 @@ describe("restore", () => {
     expect(() => mustRecover(disk, MEMBER_IDENTITY)).toThrow(missing);
   });
 
-  it("leaves a directory that starts as a new node if it is interrupted", async () => {
+  it("leaves a directory that starts as an empty new node if the restore is interrupted", async () => {
     const { offlineLog } = await backup();
     const disk = new FakeDisk();
     const steps = restore(offlineLog, disk, NEW_MEMBER);
@@ -268,7 +268,7 @@ describe("restore", () => {
   });
 });
 
-describe("recover", () => {
+describe("recover (which creates a new cluster from a surviving node's log)", () => {
   it("leaves the entries of the old log unchanged", async () => {
     const { disk, entries } = await createPredecessor();
     mustRecover(disk, MEMBER_IDENTITY);
@@ -277,7 +277,7 @@ describe("recover", () => {
     log.close();
   });
 
-  it("does not change the identity until every file has been synced", async () => {
+  it("switches the node to the new cluster only after every file has been synced", async () => {
     const { disk } = await createPredecessor();
     for (const path of disk.list()) {
       const writer = disk.copy();
@@ -289,14 +289,14 @@ describe("recover", () => {
     }
   });
 
-  it("creates a cluster that cannot extend the backup of its predecessor", async () => {
+  it("prevents the new cluster from appending to a backup of the old cluster", async () => {
     const { copied } = await backup();
     const identity = mustRecover((await createPredecessor()).disk, MEMBER_IDENTITY);
     expect(BackupWriter.open(copied, bootstrapRecordOf(identity))).toBe(PREDECESSOR_REASON);
     expect(BackupWriter.open(copied, BOOTSTRAP_RECORD)).toBeInstanceOf(BackupWriter);
   });
 
-  it("creates a cluster whose own backup can resume within the inherited entries", async () => {
+  it("lets an incremental backup of the new cluster resume in the middle of the old cluster's entries", async () => {
     const { disk } = await createPredecessor();
     const identity = mustRecover(disk, MEMBER_IDENTITY);
     const log = openLog(optionsOf(disk, identity));
@@ -310,7 +310,7 @@ describe("recover", () => {
     log.close();
   });
 
-  it("creates a log that is reported as corrupt if inherited entries are missing", async () => {
+  it("makes the node report corruption at startup if entries from the old cluster are missing", async () => {
     const { disk } = await createPredecessor();
     const identity = mustRecover(disk, MEMBER_IDENTITY);
     const bootstrapRecord = bootstrapRecordOf(identity);
@@ -324,7 +324,7 @@ describe("recover", () => {
     });
   });
 
-  it("can be repeated, and tracks the index gaps and the order of the successor clusters", async () => {
+  it("can be repeated without losing entries, and records which cluster replaced which", async () => {
     const { disk, entries } = await createPredecessor();
     const first = mustRecover(disk, MEMBER_IDENTITY);
     const second = mustRecover(disk, first, "8");
@@ -376,7 +376,7 @@ describe("countEntriesBetween", () => {
     [0, 2 * GAP_END + 3, 31 + 1 + 3],
     [GAP_END + 1, 2 * GAP_END + 3, 3],
   ])(
-    "counts the entries after index %i up to index %i as %i, skipping index gaps",
+    "does not count the unused indexes that a restore or recovery skipped (after index %i up to %i: %i entries)",
     (after, to, entries) => {
       const fields = { clusterId: "", term: 0, checksum: 0 };
       const twice = { ...fields, index: GAP_END + 1, earlierIndexes: [31] };

@@ -84,7 +84,7 @@ describe("verifyDisk on a running node", () => {
     log.close();
   });
 
-  it("reports a closed or active segment that contains only zeros if a later segment exists", async () => {
+  it("reports a segment that contains only zeros as corrupt, unless it is the preallocated last segment", async () => {
     const { disk, log } = await createRunningNode();
     for (let step = 0; step < 20; step++) await drainMicrotasks();
     const [first = "", , , newest = ""] = usedSegments(disk);
@@ -113,7 +113,7 @@ describe("verifyDisk on a running node", () => {
     log.close();
   });
 
-  it("does not report a copied directory if the node replaces its identity file during the check", async () => {
+  it("does not mistake the data directory for a copy if the node rewrites its identity file during the check", async () => {
     const { disk, log } = await createRunningNode();
     const baseline = verifyRunning(disk);
     let replacementsLeft = 1;
@@ -127,7 +127,7 @@ describe("verifyDisk on a running node", () => {
     log.close();
   });
 
-  it("retries if a truncation deletes a segment after the files were listed", async () => {
+  it("retries if the node truncates its log and deletes a segment during the check", async () => {
     const { disk, log } = await createRunningNode();
     const before = disk.list();
     log.truncate(2);
@@ -145,7 +145,7 @@ describe("verifyDisk on a running node", () => {
     log.close();
   });
 
-  it("throws an error that names the file if a listed file is missing on every attempt", async () => {
+  it("gives up with an error that names the file if a file in the directory listing cannot be found on any retry", async () => {
     const { disk, log } = await createRunningNode();
     const listed = [...disk.list(), "0000009999.log"];
     const view = Object.create(disk, { list: { value: () => listed } }) as Disk;
