@@ -37,9 +37,14 @@ describe("raft bench", () => {
       "--rate 300 --clients 2",
       "--outstanding 8 --entry-size 65536",
     ]) {
-      const commandLine = ["bench", "--json", "--seconds", "0.3", ...load.split(" ")];
-      const report = JSON.parse(await fixture.mustRun(commandLine)) as BenchReport;
-      expect(report, load).toMatchObject({ verified: true, interrupted: false });
+      let report!: BenchReport;
+      // On a busy machine, a short run can end before any entry is acknowledged.
+      for (const seconds of ["0.3", "3", "30"]) {
+        const commandLine = ["bench", "--json", "--seconds", seconds, ...load.split(" ")];
+        report = JSON.parse(await fixture.mustRun(commandLine)) as BenchReport;
+        expect(report, load).toMatchObject({ verified: true, interrupted: false });
+        if (report.entriesPerSecond > 0) break;
+      }
       expect(report.entriesPerSecond).toBeGreaterThan(0);
       expect(report.p99Us).toBeGreaterThanOrEqual(report.p50Us);
       expect(report.p50Us).toBeGreaterThan(0);
