@@ -157,7 +157,9 @@ class WatchdogProcess {
       serialization: "advanced",
       env,
     });
-    this.#child.on("message", (encoded) => this.#handleMessage(decodeMessage(encoded)));
+    this.#child.on("message", (encoded) =>
+      this.#handleMessage(decodeMessage(encoded) as MessageFromWatchdog),
+    );
     this.#child.on("error", (error) => void this.#handleExit(error.message));
     this.#child.on("exit", (code, signal) => void this.#handleExit(signal ?? `exit code ${code}`));
   }

@@ -64,9 +64,9 @@ export function encodeMessage(message: Message): object {
   return rename(message, FROZEN_TYPES, FROZEN_KEYS);
 }
 
-/** Reverses `encodeMessage`. The caller chooses the type, according to the sender. */
-export function decodeMessage<Decoded extends Message>(encoded: unknown): Decoded {
-  return rename(encoded as Decoded, invert(FROZEN_TYPES), invert(FROZEN_KEYS)) as Decoded;
+/** Converts a message from the form in which it is sent on the IPC channel. */
+export function decodeMessage(encoded: unknown): Message {
+  return rename(encoded as Message, invert(FROZEN_TYPES), invert(FROZEN_KEYS)) as Message;
 }
 
 type Names = ReadonlyMap<string, string>;

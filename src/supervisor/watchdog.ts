@@ -58,7 +58,7 @@ export async function runWatchdog(clock: Clock): Promise<void> {
   let run: SupervisedRun | undefined;
   process.on("SIGCHLD", () => run?.reap());
   process.on("message", (encoded) => {
-    const message = decodeMessage<MessageToWatchdog>(encoded);
+    const message = decodeMessage(encoded) as MessageToWatchdog;
     if (message.type === "run") run = new SupervisedRun(message, clock, receivedSignals);
     else run?.handleMessage(message);
   });

@@ -1,4 +1,4 @@
-/** Pins the keys of the counters that a node sends to a gateway, which may be of another release. */
+/** Pins the keys of the counters that a node sends to a gateway of another release. */
 
 import { describe, expect, it } from "vitest";
 import { Histogram } from "../../../../src/base/histogram.ts";
