@@ -91,8 +91,8 @@ export interface RenewOptions {
    * The TTL that the cluster granted, which is the `ttlMs` of the lease that `acquire` returned.
    */
   readonly ttlMs: number;
-  /** The timeout of the call, in milliseconds. Choose a value below the TTL. */
-  readonly timeoutMs: number;
+  /** The timeout of the call, in milliseconds. Default: half of `ttlMs`. */
+  readonly timeoutMs?: number;
   /** Ends the call as if it had timed out. */
   readonly signal?: AbortSignal;
 }
@@ -117,7 +117,7 @@ const ACQUIRE_OPTION_RULES: Rules<AcquireOptions> = {
 
 const RENEW_OPTION_RULES: Rules<RenewOptions> = {
   ttlMs: required(integerBetween(1)),
-  timeoutMs: required(RULES.duration),
+  timeoutMs: RULES.duration,
   signal: RULES.signal,
 };
 
@@ -200,17 +200,17 @@ export class LeaseClientBase {
    *
    * @example
    * const { token, ttlMs } = lease;
-   * const isHeld = await client.renew("vip", token, { ttlMs, timeoutMs: ttlMs / 2 });
+   * const isHeld = await client.renew("vip", token, { ttlMs });
    */
   async renew(name: string, token: LogIndex, options: RenewOptions): Promise<boolean> {
     checkArgument("name", name, RULES.leaseName);
     checkArgument("token", token, RULES.token);
     checkOptions(options, RENEW_OPTION_RULES);
-    const { ttlMs, signal } = options;
+    const { ttlMs, timeoutMs = ttlMs / 2, signal } = options;
     const rpcOptions: RpcOptions = { retryIntervalMs: ttlMs / RENEWAL_ATTEMPTS_PER_TTL, signal };
     const { rows } = await this.#request(
       { type: "get", name, token },
-      this.deadlineMs(options),
+      this.deadlineMs({ timeoutMs }),
       rpcOptions,
     );
     return isHeldBy(rows[0], token);

@@ -48,6 +48,7 @@ export type LeaseAction = "start" | "terminate" | "kill";
  *
  * @example
  * // `lease` describes a lock that this client has acquired. `job` is the work that it protects.
+ * // `performance.now()` is suitable only on a machine that never sleeps.
  * const { name, token, ttlMs } = lease;
  * const deadlines = new LeaseDeadlines(ttlMs);
  * let timer: ReturnType<typeof setTimeout> | undefined;
@@ -66,9 +67,16 @@ export type LeaseAction = "start" | "terminate" | "kill";
  *
  * while (!job.isStopping) {
  *   const sentMs = performance.now(); // Read the clock before the request, not after it.
- *   const isHeld = await client.renew(name, token, { ttlMs }).catch(() => null);
- *   if (isHeld === true) deadlines.recordRenewal(sentMs);
- *   else if (isHeld === false) job.kill();
+ *   try {
+ *     if (await client.renew(name, token, { ttlMs })) deadlines.recordRenewal(sentMs);
+ *     else job.kill();
+ *   } catch (error) {
+ *     // The deadlines cover a temporary failure. Any other error ends the renewals.
+ *     if (!(error instanceof RaftError && error.isRetryable)) {
+ *       job.kill();
+ *       throw error;
+ *     }
+ *   }
  *   checkDeadlines();
  *   await sleep(deadlines.renewIntervalMs);
  * }

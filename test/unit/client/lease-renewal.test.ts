@@ -13,4 +13,13 @@ describe("RaftClient.renew", () => {
     expect(renewals.length).toBeGreaterThanOrEqual(45);
     expect(renewals.length).toBeLessThanOrEqual(55);
   });
+
+  it("times out after half of the TTL by default", async () => {
+    const { cluster, client } = await createClientWithEntry("x");
+    for (const node of cluster.nodes.values())
+      node.script = ({ type }) => (type === "leases" ? "drop" : undefined);
+    const startMs = cluster.time.nowMs;
+    await expectFailure(cluster, client.renew("vip", 2, { ttlMs: 8_000 }));
+    expect(cluster.time.nowMs - startMs).toBeCloseTo(4_000, -2);
+  });
 });
