@@ -32,7 +32,7 @@ import { SessionGroup } from "./session-group.ts";
 import { type Entry, Session } from "./session.ts";
 import { Survey } from "./survey.ts";
 import type { DiscoveredCluster, LogEntry, LogPage, AppendResult } from "./types.ts";
-import { checkArgument, checkOptions, orValue, required, RULES } from "./validation.ts";
+import { checkArgument, checkOptions, orValue, RULES } from "./validation.ts";
 
 /** The time for which `clusters` collects responses to its discovery queries. */
 const DISCOVERY_DURATION_MS = 1_500;
@@ -371,7 +371,7 @@ export class RaftClient extends AdminClient {
     target: Pick<DiscoveredCluster, "cluster" | "auth"> = this.rpc.tracker.key,
   ): Promise<T> {
     checkArgument("use", use, RULES.function);
-    checkOptions(target, { cluster: required(RULES.clusterName) }, "target");
+    checkArgument("target.cluster", target.cluster, RULES.clusterName);
     const { cluster, auth } = target;
     const key =
       auth === "open" ? unauthenticatedKey(cluster) : { ...this.rpc.tracker.key, cluster };

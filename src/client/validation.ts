@@ -2,11 +2,13 @@
  * Validates the arguments of the library's public functions at run time, because JavaScript callers
  * have no type checker and types cannot express ranges.
  *
- * An invalid argument always results in a `RaftError` with the code `INVALID_ARGUMENT`. Unknown
- * options are ignored, and an option that is `undefined` counts as omitted.
+ * An invalid argument always results in a `RaftError` with the code `INVALID_ARGUMENT`. So does
+ * an unknown option, because ignoring a misspelled `dryRun` or `ifLast` could destroy data. An
+ * option that is `undefined` counts as omitted.
  */
 
 import { isClusterName, MAX_NODE_ID } from "../base/limits.ts";
+import { nearestWord } from "../base/nearest-word.ts";
 import { parsePeer } from "../base/peer-spec.ts";
 import { printableJson } from "../base/text.ts";
 import { isLeaseName } from "../protocol/leases.ts";
@@ -41,7 +43,7 @@ export function checkArgument(name: string, value: unknown, rule: Rule): void {
  * Checks that `options` is an object and that each of its properties satisfies its rule.
  *
  * @param name - The name of the argument, for the error message.
- * @throws {RaftError} `INVALID_ARGUMENT` if a property is invalid or a required one is missing.
+ * @throws {RaftError} `INVALID_ARGUMENT` if a property is invalid, unknown, or required but missing.
  */
 export function checkOptions(
   options: unknown,
@@ -49,12 +51,31 @@ export function checkOptions(
   name = "options",
 ): void {
   checkArgument(name, options, OBJECT);
+  const properties = options as Readonly<Record<string, unknown>>;
+  for (const key in properties) {
+    const value = properties[key];
+    if (value === undefined) continue;
+    const rule = rules[key];
+    // A key such as "toString" finds an inherited function, which has no `accepts` method.
+    if (rule?.accepts === undefined) throw unknownProperty(name, key, Object.keys(rules));
+    if (!rule.accepts(value)) throw invalidArgument(`${name}.${key}`, value, rule);
+  }
   for (const key in rules) {
     const rule = rules[key]!;
-    const value = (options as Record<string, unknown>)[key];
-    const isValid = value === undefined ? rule.isRequired !== true : rule.accepts(value);
-    if (!isValid) throw invalidArgument(`${name}.${key}`, value, rule);
+    if (rule.isRequired === true) checkArgument(`${name}.${key}`, properties[key], rule);
   }
+}
+
+function unknownProperty(name: string, key: string, knownKeys: readonly string[]): RaftError {
+  const lowercaseKeys = knownKeys.map((known) => known.toLowerCase());
+  const nearest = nearestWord(key, lowercaseKeys);
+  const suggestion = knownKeys.find((known) => known.toLowerCase() === nearest);
+  const advice =
+    suggestion === undefined
+      ? `Valid properties: ${knownKeys.join(", ")}.`
+      : `Did you mean "${suggestion}"?`;
+  const summary = `invalid argument: ${name} has the unknown property ${formatValue(key)}`;
+  return new RaftError("INVALID_ARGUMENT", summary, { advice });
 }
 
 function invalidArgument(name: string, value: unknown, { expected }: Rule): RaftError {

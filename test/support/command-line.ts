@@ -5,7 +5,7 @@
 
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { nearestWord } from "../../src/cli/args/suggestions.ts";
+import { nearestWord } from "../../src/base/nearest-word.ts";
 
 /**
  * An invalid command line. The message names the option, its value and the rule that the value

@@ -68,4 +68,22 @@ describe("RaftClient argument validation", () => {
       code: "INVALID_ARGUMENT",
     });
   });
+
+  it.each<[string, (client: RaftClient) => unknown]>([
+    [
+      'options has the unknown property "dryrun"\nDid you mean "dryRun"?',
+      (client) => client.setRetention({ bytes: 1, ageMs: null }, untyped({ dryrun: true })),
+    ],
+    ['Did you mean "ifLast"?', (client) => client.send("a", untyped({ iflast: 1 }))],
+    ['Did you mean "from"?', (client) => client.log(untyped({ form: 2 }))],
+    ["Valid properties: timeoutMs.", (client) => client.status(untyped({ toString: 1 }))],
+  ])("rejects an unknown option without sending a request (%#)", async (message, call) => {
+    const { cluster, client } = await createClientWithEntry("before");
+    cluster.requests.length = 0;
+    await expect(cluster.time.settled((async () => call(client))())).rejects.toMatchObject({
+      code: "INVALID_ARGUMENT",
+      message: expect.stringContaining(message),
+    });
+    expect(cluster.requests).toEqual([]);
+  });
 });

@@ -9,8 +9,8 @@ import {
   COMMAND_GUESSES,
   OPTION_GUESSES,
   suggestCommand,
-  nearestWord,
 } from "../../../../src/cli/args/suggestions.ts";
+import { nearestWord } from "../../../../src/base/nearest-word.ts";
 import { GUIDE_NAMES } from "../../../../src/cli/help/guides.ts";
 import { loadCommand, NAMES_AND_ALIASES, COMMAND_NAMES } from "../../../../src/cli/registry.ts";
 import { parseLine } from "../../../support/cli/run-command.ts";
