@@ -74,16 +74,23 @@ export interface AcquireOptions extends CallOptions {
   readonly signal?: AbortSignal;
 }
 
-/** The result of `acquire`. */
-export interface AcquireResult {
-  /**
-   * Whether the caller holds the lease according to the committed log. The response may have been
-   * delayed, so confirm the lease with `renew` before you rely on it.
-   */
-  readonly acquired: boolean;
-  /** The state of the lease, including its current holder and fencing token. */
-  readonly lease: Lease;
-}
+/** The result of `acquire`. Check `acquired` first, because only the holder gets a `lease`. */
+export type AcquireResult =
+  | {
+      /**
+       * The caller holds the lease according to the committed log. The response may have been
+       * delayed, so confirm the lease with `renew` before you rely on it.
+       */
+      readonly acquired: true;
+      /** The caller's lease, with its fencing token and the TTL that the cluster granted. */
+      readonly lease: Lease;
+    }
+  | {
+      /** Another holder has the lease, or the run-once job has already finished. */
+      readonly acquired: false;
+      /** The existing lease. Its token is not the caller's, but can serve as `waitForToken`. */
+      readonly current: Lease;
+    };
 
 /** The options of `renew`. */
 export interface RenewOptions {
@@ -157,7 +164,9 @@ export class LeaseClientBase {
    * @example
    * const holderId = crypto.randomUUID().replaceAll("-", "");
    * const options = { holderId, userHost: "ana@lab-07", ttlMs: 5_000 };
-   * const { acquired, lease } = await client.acquire("vip", "lock", options);
+   * const result = await client.acquire("vip", "lock", options);
+   * if (result.acquired) console.log("fencing token:", result.lease.token);
+   * else console.log("held by", result.current.holder?.userHost);
    */
   async acquire(name: string, kind: LeaseKind, options: AcquireOptions): Promise<AcquireResult> {
     checkArgument("name", name, RULES.leaseName);
@@ -180,8 +189,10 @@ export class LeaseClientBase {
           await this.#request({ ...acquire, afterIndex: observed.commitIndex }, deadlineMs)
         ).rows;
       // If the lease has no holder, another client's acquisition or release has not committed yet.
-      if (lease !== undefined && lease.holder !== null)
-        return { acquired: lease.holder.process === process && lease.done === null, lease };
+      if (lease !== undefined && lease.holder !== null) {
+        const isOwn = lease.holder.process === process && lease.done === null;
+        return isOwn ? { acquired: true, lease } : { acquired: false, current: lease };
+      }
       await sleep(this.rpc.clock, CONFLICT_RETRY_DELAY_MS);
     }
   }

@@ -61,7 +61,9 @@ export function runConsumer(
       }
     }
     for (;;) {
-      const { lease } = await supervisor.acquire(name, request);
+      const acquisition = await supervisor.acquire(name, request);
+      if (!acquisition.acquired) continue;
+      const { lease } = acquisition;
       const startOffset = Math.max(lease.offset ?? 0, from === null ? 0 : from - 1);
       onEvent({ type: "consumer started", lease, nextIndex: startOffset + 1 });
       const heldLease = new HeldLease(supervisor, lease);
@@ -108,13 +110,15 @@ export async function moveConsumer(
     userHost: userAtHost(),
     ttlMs: DEFAULT_TTL_MS,
   };
-  const { acquired, lease } = await client.acquire(name, "consumer", options);
+  const acquisition = await client.acquire(name, "consumer", options);
+  // If the consumer is running, the offset is saved under the token of its current holder.
+  const lease = acquisition.acquired ? acquisition.lease : acquisition.current;
   const nextIndex = (lease.offset ?? 0) + 1;
   try {
     if (nextIndex < from) await client.saveOffset(name, lease.token, from - 1);
     return { type: "moved", nextIndex: Math.max(nextIndex, from) };
   } finally {
-    if (acquired) await client.release(name, lease.token);
+    if (acquisition.acquired) await client.release(name, lease.token);
   }
 }
 

@@ -32,8 +32,9 @@ export function runWithLock(
   const request = { kind: "lock", ttlMs, shouldWait, retryTimeoutMs } as const;
   return supervisor.untilInterrupted(async () => {
     for (;;) {
-      const { acquired, lease } = await supervisor.acquire(name, request);
-      if (!acquired) return { type: "lock busy", lease };
+      const acquisition = await supervisor.acquire(name, request);
+      if (!acquisition.acquired) return { type: "lock busy", lease: acquisition.current };
+      const { lease } = acquisition;
       onEvent({ type: "lock acquired", lease });
       const heldLease = new HeldLease(supervisor, lease);
       const result = await heldLease.runCommand({ input: null, environment: {} });

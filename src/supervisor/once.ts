@@ -19,13 +19,14 @@ const LEADER_WAIT_TIMEOUT_MS = 600_000;
 export function runOnce(supervisor: Supervisor, key: string): Promise<SupervisorOutcome> {
   const { client, clock, onEvent } = supervisor.dependencies;
   return supervisor.untilInterrupted(async () => {
-    const { acquired, lease } = await supervisor.acquire(key, {
+    const acquisition = await supervisor.acquire(key, {
       kind: "once",
       ttlMs: DEFAULT_TTL_MS,
       shouldWait: false,
       retryTimeoutMs: LEADER_WAIT_TIMEOUT_MS,
     });
-    if (!acquired) return { type: "job skipped", lease };
+    if (!acquisition.acquired) return { type: "job skipped", lease: acquisition.current };
+    const { lease } = acquisition;
     onEvent({ type: "job started", lease });
     const startMs = clock.monotonicMs();
     // The renewals only show other users that the job is alive. The job continues if they fail.

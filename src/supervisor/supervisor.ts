@@ -156,7 +156,7 @@ export class Supervisor {
         undo,
       );
       if (result.acquired || !shouldWait) return result;
-      const { lease } = result;
+      const lease = result.current;
       if (lease.token !== waitOptions.waitForToken) onEvent({ type: "waiting", lease });
       if (offset !== undefined && offset > (lease.offset ?? 0))
         await client.saveOffset(name, lease.token, offset).catch(ignoreRaftError);

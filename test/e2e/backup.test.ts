@@ -6,6 +6,7 @@ import { readdirSync, readFileSync, truncateSync, writeFileSync } from "node:fs"
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import type { LeaseKind } from "../../src/protocol/leases.ts";
+import { acquiredLease } from "../support/client/acquired-lease.ts";
 import { expectEqualLogs, parseLog, expectFailure } from "../support/e2e/assertions.ts";
 import { BackgroundWriter } from "../support/e2e/background-writer.ts";
 import { startCluster, until } from "../support/e2e/cluster-fixture.ts";
@@ -121,7 +122,7 @@ describe("raft backup and raft restore", () => {
     const client = await fixture.client();
     const options = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 600_000 };
     const acquire = async (name: string, kind: LeaseKind = "consumer") =>
-      (await client.acquire(name, kind, options)).lease.token;
+      acquiredLease(await client.acquire(name, kind, options)).token;
     const [heldToken, releasedToken, reacquiredToken] = [
       await acquire("held"),
       await acquire("released"),

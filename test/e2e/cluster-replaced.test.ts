@@ -5,6 +5,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { acquiredLease } from "../support/client/acquired-lease.ts";
 import { startCluster, executable, until, createFixture } from "../support/e2e/cluster-fixture.ts";
 
 const REPLACED = /has been replaced by a new cluster with the same name/;
@@ -129,7 +130,9 @@ describe("replacing a cluster with a restored or recovered one", () => {
     await fixture.mustRun(["send", "one", "two"]);
     const client = await fixture.client({ timeoutMs: 20_000 });
     const leaseOptions = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
-    const { lease } = await client.acquire("mailer", "consumer", { ...leaseOptions, offset: 2 });
+    const lease = acquiredLease(
+      await client.acquire("mailer", "consumer", { ...leaseOptions, offset: 2 }),
+    );
     await client.release("mailer", lease.token);
     await fixture.mustRun(["backup", backup]);
     await fixture.node(1).stop();

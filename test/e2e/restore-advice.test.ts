@@ -2,6 +2,7 @@
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { acquiredLease } from "../support/client/acquired-lease.ts";
 import { expectEqualLogs, parseLog, expectFailure } from "../support/e2e/assertions.ts";
 import { startCluster, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";
 
@@ -78,7 +79,10 @@ describe("a cluster restored from a backup", () => {
     const fixture = await startClusterWithLongTimeout(1);
     const [first, second] = [join(fixture.directory, "first"), join(fixture.directory, "second")];
     const client = await fixture.client({ timeoutMs: 20_000 });
-    await client.release("slow", (await client.acquire("slow", "consumer", HOLDER)).lease.token);
+    await client.release(
+      "slow",
+      acquiredLease(await client.acquire("slow", "consumer", HOLDER)).token,
+    );
     await fixture.mustRun(["send", "before the gap"]);
     await fixture.mustRun(["backup", first]);
     await fixture.node(1).stop();
@@ -176,7 +180,7 @@ describe("raft trim", () => {
     const fixture = await startClusterWithLongTimeout(1);
     const client = await fixture.client({ timeoutMs: 20_000 });
     await client.acquire("slow", "consumer", HOLDER);
-    const { token } = (await client.acquire("fast", "consumer", HOLDER)).lease;
+    const { token } = acquiredLease(await client.acquire("fast", "consumer", HOLDER));
     await client.saveOffset("fast", token, (await client.send("deleted")).index);
     const { index } = await client.send("kept");
     const prompt = await expectFailure(

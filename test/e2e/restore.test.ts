@@ -2,6 +2,7 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { acquiredLease } from "../support/client/acquired-lease.ts";
 import { parseLog, expectFailure } from "../support/e2e/assertions.ts";
 import { startCluster, until, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";
 import { bootstrapLan, createLan, noLanReason } from "../support/e2e/lan-fixture.ts";
@@ -111,7 +112,7 @@ describe("a cluster restored from a backup", () => {
     const entries = parseLog(await fixture.mustRun(["log", "--all", "--json"]));
     const acquisition = entries.find(({ kind }) => kind === "acquire");
     expect(acquisition?.timeMs).toBeGreaterThanOrEqual(lostMs + holder.ttlMs);
-    expect(acquisition?.index).toBeGreaterThan(old.lease.token);
+    expect(acquisition?.index).toBeGreaterThan(acquiredLease(old).token);
   });
 });
 

@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
 import type { AcquireResult } from "../../src/client/leases.ts";
 import type { Response } from "../../src/protocol/responses.ts";
+import { acquiredLease } from "../support/client/acquired-lease.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
 const ANA = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
@@ -79,7 +80,7 @@ describe("a lock", () => {
   it("causes appends with an outdated fencing token to be rejected, with an error that names the current holder", async () => {
     fixture = await ScenarioFixture.bootstrapped();
     const client = await fixture.connectClient();
-    const { token } = (await acquireLock(client, ANA)).lease;
+    const { token } = acquiredLease(await acquireLock(client, ANA));
     const lock = { name: "vip", token };
     const sends = [
       client.send("one", { lock }),

@@ -12,6 +12,7 @@ import type { LogIndex, MonotonicMs } from "../../../src/base/types.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
 import { RaftError } from "../../../src/client/errors.ts";
 import type { AcquireResult, AcquireOptions } from "../../../src/client/leases.ts";
+import type { Lease } from "../../../src/protocol/leases.ts";
 import { MIN_TTL_ELECTION_TIMEOUTS } from "../../../src/node/replica/lease-manager.ts";
 import { type HeldLock, DEFAULT_TTL_MS } from "../../../src/protocol/leases.ts";
 import type { SimClient } from "../../../src/sim/client.ts";
@@ -135,12 +136,12 @@ export class LockWorkload {
   async #contendForLock(simClient: SimClient, client: RaftClient, rate: number): Promise<void> {
     const jobHolderId = this.#newHolderId();
     const name = pick(this.#random, LOCK_NAMES);
-    for (let lastConflict: AcquireResult | null = null; ;) {
-      const waiting = lastConflict === null ? {} : { waitForToken: lastConflict.lease.token };
+    for (let lastConflict: Lease | null = null; ;) {
+      const waiting = lastConflict === null ? {} : { waitForToken: lastConflict.token };
       const holder = { holderId: this.#newHolderId(), ...waiting };
       const result = await this.#acquire(simClient, client, name, "lock", holder);
       if (result?.acquired === true) await this.#hold(simClient, client, result.lease, rate);
-      lastConflict = result?.acquired === false ? result : null;
+      lastConflict = result?.acquired === false ? result.current : null;
       await this.#runJob(simClient, client, jobHolderId);
       await simClient.sleep(this.#ttlMs * this.#random() * 0.3);
     }

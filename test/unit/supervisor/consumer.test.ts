@@ -142,7 +142,7 @@ describe("runConsumer (runs a command for each log entry)", () => {
 
   it("lets an operator move a running consumer's log position without taking over the consumer's lease", async () => {
     const { time, calls, supervisor } = createSupervisorFixture({
-      acquire: async () => ({ acquired: false, lease: { ...consumer, token: 4_790 } }),
+      acquire: async () => ({ acquired: false, current: { ...consumer, token: 4_790 } }),
       leases: async () => [consumer],
     });
     await time.settled(moveConsumer(supervisor.dependencies.client, "mailer", 4_802));

@@ -34,7 +34,7 @@ describe("runWithLock", () => {
         return time.nowMs < 6_000
           ? {
               acquired: false,
-              lease: { ...otherHoldersLease, live: { lastContactMs: time.nowMs, waiting: 0 } },
+              current: { ...otherHoldersLease, live: { lastContactMs: time.nowMs, waiting: 0 } },
             }
           : { acquired: true, lease: sampleLease() };
       },
@@ -168,7 +168,7 @@ describe("runWithLock", () => {
   it("makes only one attempt with --no-wait, whether the lock is held or the outcome is unknown", async () => {
     const options = { ...LOCK_OPTIONS, shouldWait: false };
     const cases: [LeaseClient["acquire"], number][] = [
-      [async () => ({ acquired: false, lease: otherHoldersLease }), 124],
+      [async () => ({ acquired: false, current: otherHoldersLease }), 124],
       [() => Promise.reject(outcomeUnknownError("unknown")), 5],
     ];
     for (const [acquire, code] of cases) {

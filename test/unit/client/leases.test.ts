@@ -1,0 +1,23 @@
+/** Tests how the client interprets the leader's responses to lease requests. */
+
+import { describe, expect, it } from "vitest";
+import type { Lease } from "../../../src/protocol/leases.ts";
+import { createClientWithEntry, expectFailure } from "../../support/client/connect-client.ts";
+import { sampleLease } from "../../support/supervisor/supervisor-fixture.ts";
+
+/** Creates a client whose leader answers every lease request with `lease`. */
+async function createClientWithLease(lease: Lease): ReturnType<typeof createClientWithEntry> {
+  const { cluster, client } = await createClientWithEntry("x");
+  cluster.intercept("leases", () => ({ type: "leases", rows: [lease], commitIndex: lease.token }));
+  return { cluster, client };
+}
+
+describe("RaftClient.acquire", () => {
+  it("returns another holder's lease as `current`, and not as the caller's `lease`", async () => {
+    const current = sampleLease();
+    const { cluster, client } = await createClientWithLease(current);
+    const options = { holderId: "ab".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
+    const result = await cluster.time.settled(client.acquire("vip", "lock", options));
+    expect(result).toEqual({ acquired: false, current });
+  });
+});
