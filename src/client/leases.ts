@@ -248,7 +248,8 @@ export class LeaseClientBase {
    * Records that a consumer has processed all entries up to index `offset`. The saved offset never
    * decreases.
    *
-   * @throws {RaftError} `LEASE_LOST` if `token` no longer holds the consumer.
+   * @throws {RaftError} `LEASE_LOST` if `token` no longer holds the consumer, or
+   *   `LEASE_KIND_MISMATCH` if `token` belongs to a lock or a job.
    *
    * @example
    * await client.saveOffset("mailer", lease.token, entry.index);
@@ -265,7 +266,8 @@ export class LeaseClientBase {
    * Records that a run-once job has finished. The job cannot be acquired again while it is among
    * the 10,000 most recently finished jobs.
    *
-   * @throws {RaftError} `LEASE_LOST` if `token` no longer holds the job.
+   * @throws {RaftError} `LEASE_LOST` if `token` no longer holds the job, or
+   *   `LEASE_KIND_MISMATCH` if `token` belongs to a lock or a consumer.
    *
    * @example
    * await client.completeJob("report-2030-01", lease.token, { exit: 0, tookMs: 1_200 });
@@ -353,7 +355,10 @@ export class LeaseClientBase {
       await sleep(this.rpc.clock, CONFLICT_RETRY_DELAY_MS)
     ) {
       const [lease] = (await this.#request(change, deadlineMs)).rows;
-      if (lease?.token === token && isApplied(lease)) return;
+      if (lease?.token === token) {
+        checkKind(lease, change.type === "done" ? "once" : "consumer");
+        if (isApplied(lease)) return;
+      }
       if (isHeldBy(lease, token)) continue;
       const subject = change.type === "done" ? "the result of job" : "the offset of consumer";
       throw new RaftError(

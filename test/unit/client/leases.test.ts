@@ -21,3 +21,28 @@ describe("RaftClient.acquire", () => {
     expect(result).toEqual({ acquired: false, current });
   });
 });
+
+describe("RaftClient.saveOffset", () => {
+  it("fails with LEASE_KIND_MISMATCH if the token holds a lock", async () => {
+    const lock = sampleLease();
+    const { cluster, client } = await createClientWithLease(lock);
+    const error = await expectFailure(cluster, client.saveOffset("vip", lock.token, 1));
+    expect(error.code).toBe("LEASE_KIND_MISMATCH");
+  });
+
+  it("fails with LEASE_LOST if a lock with another token has taken the name", async () => {
+    const lock = sampleLease();
+    const { cluster, client } = await createClientWithLease(lock);
+    const error = await expectFailure(cluster, client.saveOffset("vip", lock.token - 1, 1));
+    expect(error.code).toBe("LEASE_LOST");
+  });
+});
+
+describe("RaftClient.completeJob", () => {
+  it("fails with LEASE_KIND_MISMATCH if the token holds a lock", async () => {
+    const lock = sampleLease();
+    const { cluster, client } = await createClientWithLease(lock);
+    const completion = client.completeJob("vip", lock.token, { exit: 0, tookMs: 1 });
+    expect((await expectFailure(cluster, completion)).code).toBe("LEASE_KIND_MISMATCH");
+  });
+});
