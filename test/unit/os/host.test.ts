@@ -13,7 +13,7 @@ import {
 } from "../../../src/os/host.ts";
 
 describe("datagramSizeLimits", () => {
-  it("stops allowing large, local-only datagrams to an IP address once this host no longer has that address", () => {
+  it("allows large datagrams only to this host's own IP addresses, even after those addresses change", () => {
     let localAddresses = ["192.168.1.5"];
     const sizeOf = datagramSizeLimits(null, () => localAddresses);
     const size = (host: string): number => sizeOf({ host, port: 7_401 });

@@ -57,7 +57,7 @@ describe("request and response codec", () => {
     }
   });
 
-  it("produces the same response whether log records are encoded directly into the frame or encoded first and copied", () => {
+  it("decodes a response with log records correctly if the sender used the fast path that avoids a copy", () => {
     const page = responses.find((response) => response.type === "records")!;
     const frame = { type: "response", requestId: 7, body: encodeResponse(page) } as const;
     const packed = pack(encodeFrame({ ...frame, body: packedPage(page) }));

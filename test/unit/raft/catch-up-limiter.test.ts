@@ -73,8 +73,8 @@ class CatchUpFixture {
   }
 }
 
-describe("Raft catch-up rate limit", () => {
-  it("limits a lagging follower to its catch-up rate while the other nodes commit", () => {
+describe("Raft rate limit for a follower that is catching up", () => {
+  it("throttles the entries sent to the follower while the other nodes are committing new entries", () => {
     const fixture = new CatchUpFixture(200);
     const first = fixture.lastTo3;
     for (let ms = 0; ms < 100; ms++) fixture.advanceOneMs(1);
@@ -90,7 +90,7 @@ describe("Raft catch-up rate limit", () => {
     expect(fixture.lastTo3).toBeLessThan(200);
   });
 
-  it("lifts the limit for a lagging follower once no entry has committed for 50 ms", () => {
+  it("stops throttling the follower when the cluster has committed nothing for 50 ms", () => {
     const fixture = new CatchUpFixture(2);
     fixture.advanceOneMs(1);
     expect(fixture.lastTo3).toBeLessThan(100);
@@ -98,7 +98,7 @@ describe("Raft catch-up rate limit", () => {
     expect(fixture.lastTo3).toBe(BACKLOG_ENTRIES + 2);
   });
 
-  it("lifts the limit if the quorum depends on the lagging follower", () => {
+  it("stops throttling the follower if the quorum depends on that follower", () => {
     const fixture = new CatchUpFixture(2);
     for (let ms = 0; ms < 60; ms++) fixture.advanceOneMs(1, false);
     fixture.advanceOneMs(0, false);
@@ -106,7 +106,7 @@ describe("Raft catch-up rate limit", () => {
     expect(fixture.lastTo3).toBe(BACKLOG_ENTRIES + 1 + 60);
   });
 
-  it("sends uncommitted entries immediately, even if the follower has exceeded its rate", () => {
+  it("applies only to committed entries, so new entries are sent without delay", () => {
     const fixture = new CatchUpFixture(2);
     for (let ms = 0; ms < 60; ms++) fixture.advanceOneMs(0);
     fixture.advanceOneMs(0);
@@ -141,7 +141,7 @@ describe("Raft catch-up rate limit", () => {
 });
 
 describe("CatchUpLimiter (token bucket for a lagging follower)", () => {
-  it("expires unused tokens: after 64 ms if granted by the base rate, and within a second if granted for log growth", () => {
+  it("lets unused tokens expire within a second, so that an idle follower cannot save them up", () => {
     const limiter = new CatchUpLimiter();
     limiter.reset(0, 0);
     expect(limiter.readyAtMs(10, 0, 1_000)).toBe(1_000);
@@ -171,7 +171,7 @@ describe("CatchUpLimiter (token bucket for a lagging follower)", () => {
     expect(bytes).toBeLessThan(MAX_BURST_MS * 65_536 + 1_000 * growthBytesPerMs);
   });
 
-  it("delays sending by at most 100 ms after a burst that far exceeded the rate", () => {
+  it("pauses replication for at most 100 ms, even after a burst far above the rate limit", () => {
     const limiter = new CatchUpLimiter();
     limiter.reset(0, 0);
     limiter.consume(1_000_000, 10, 0, 0);

@@ -39,7 +39,7 @@ describe("Raft CheckQuorum (thesis §6.2)", () => {
 });
 
 describe("Core.nextDeadlineMs", () => {
-  it("returns the earliest time at which a tick has work to do, which is always in the future", () => {
+  it("tells the caller how long it can sleep without missing a heartbeat or timeout", () => {
     const node = new CoreFixture().becomeLeader();
     node.ack(2, 1);
     node.ack(3, 1);
@@ -56,7 +56,7 @@ describe("Core.nextDeadlineMs", () => {
     expect(node.core.role).toBe("leader");
   });
 
-  it("returns a deadline one hour away for a learner that knows no leader, because the learner has nothing to do", () => {
+  it("lets a learner without a leader sleep for an hour, because a learner never starts an election", () => {
     const node = new CoreFixture({ id: 4, learners: [4] });
     expect(node.core.nextDeadlineMs() - node.nowMs).toBe(3_600_000);
   });

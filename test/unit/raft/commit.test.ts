@@ -44,7 +44,7 @@ describe("Raft commit rule (§5.4.2)", () => {
     ]);
   });
 
-  it("does not count a new leader's no-op entry as synced by a disk write that started before the entry was appended", () => {
+  it("does not commit a new leader's no-op entry when only an earlier disk write has completed", () => {
     const node = justElected();
     expect(node.core.propose(1, 1)).toMatchObject({ ok: false, reason: "busy" });
     node.core.reportLogWriteDone(node.core.reportLogWriteStarted(), node.nowMs);
@@ -65,7 +65,7 @@ describe("Core.propose", () => {
     expect(node.core.propose(1, 1)).toEqual({ ok: true, firstIndex: 101, term: 1 });
   });
 
-  it("accepts one proposal that exceeds the limit on uncommitted bytes, and rejects others until that proposal commits", () => {
+  it("accepts a single oversized proposal, but rejects further proposals as busy until it commits", () => {
     const node = new CoreFixture().becomeLeader();
     expect(node.core.propose(1, 50_000).ok).toBe(true);
     expect(node.core.propose(1, 1)).toMatchObject({ ok: false, reason: "busy" });

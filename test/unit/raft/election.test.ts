@@ -112,7 +112,7 @@ describe("Raft pre-vote (thesis §9.6)", () => {
     ["the requester is not a voter", TIMINGS.electionMinMs, 9, preVote(2, 1, 1)],
     ["the requester's term is too old", TIMINGS.electionMinMs, 2, preVote(1, 1, 1)],
   ])(
-    "does not start an election early after denying a pre-vote to a node with a shorter log if %s",
+    "does not let a pre-vote request from a node with a shorter log trigger the follower's own campaign if %s",
     (_, elapsedMs, requester, request) => {
       const node = new CoreFixture({ log: [1, 1] });
       if (elapsedMs > 0) node.step(3, heartbeat(1, 0));
@@ -122,7 +122,7 @@ describe("Raft pre-vote (thesis §9.6)", () => {
     },
   );
 
-  it("makes a pre-candidate wait once, for one heartbeat interval, if a node with a lower ID is also campaigning", () => {
+  it("avoids a split vote by briefly delaying a node's election if a node with a lower ID is also campaigning", () => {
     const node = new CoreFixture({ id: 2 });
     node.advance(TIMINGS.electionMaxMs);
     node.step(1, preVote(1, 0, 0));
@@ -146,7 +146,7 @@ describe("Raft protection against disruptive candidates (thesis §4.2.3)", () =>
     expect(node.step(3, vote(2, 9, 9))).toMatchObject([{ result: "granted", term: 2 }]);
   });
 
-  it("grants a pre-vote to the current leader if that leader campaigns again", () => {
+  it("grants a pre-vote to the follower's own leader after that leader restarts", () => {
     const node = new CoreFixture();
     node.step(2, heartbeat(1, 0));
     expect(node.step(identityOf(2, "i2", "b2-again"), preVote(2, 9, 9))).toMatchObject([
@@ -167,7 +167,7 @@ describe("Raft eligibility to vote and campaign", () => {
     expect(new CoreFixture().step(9, vote(1, 0, 0))).toMatchObject([{ result: "granted" }]);
   });
 
-  it("lets a node with a corrupt log replicate, but not vote or campaign until the commit index covers the corrupt entries", () => {
+  it("lets a node with a corrupt log accept entries, but not vote or campaign until the corrupt entries are known to be committed", () => {
     const node = new CoreFixture({ log: [1, 1], minCommitIndexToVote: 2 });
     expect(node.core.status().votingDisabledReason).toMatch(/corrupt/);
     expect(node.step(2, vote(2, 2, 1))).toMatchObject([{ result: "rejected", term: 2 }]);
@@ -221,7 +221,7 @@ describe("Raft eligibility to vote and campaign", () => {
     expect(core.role).not.toBe("follower");
   });
 
-  it("overwrites corrupt entries, whose terms a follower can only estimate, with the leader's entries", () => {
+  it("lets the leader overwrite a follower's entries if corruption has made their terms uncertain", () => {
     // Entries 2 and 3 are corrupt, so the node can only estimate their terms.
     const runs = [
       { firstIndex: 1, term: 1 },

@@ -21,7 +21,7 @@ function retransmitLost(inflight: Inflight, round: number): number[] {
   return indexes;
 }
 
-describe("Inflight", () => {
+describe("Inflight (the leader's record of entries that a follower has not acknowledged)", () => {
   it("retransmits entries that a follower reported as received if a later reply shows that they are missing", () => {
     const inflight = createInflight();
     // A late reply from the follower's previous process reports all five entries, unsynced.
@@ -49,7 +49,7 @@ describe("Inflight", () => {
     expect(retransmitLost(inflight, 3_001)).toEqual([2_998, 2_999]);
   });
 
-  it("counts lost entries of unknown size as 0 bytes in flight until they are retransmitted", () => {
+  it("keeps the byte count correct when it retransmits lost entries whose size was unknown", () => {
     const inflight = new Inflight();
     inflight.pushVerified(1, 4, 10);
     inflight.push(5, 5, 100, 11);
@@ -72,7 +72,7 @@ describe("Inflight", () => {
     expect([inflight.isEmpty, inflight.bytes, inflight.nextLost()]).toEqual([true, 0, null]);
   });
 
-  it("still retransmits the rest of a lost batch after only part of the batch was retransmitted", () => {
+  it("retransmits all of a lost batch, even if that takes several smaller messages", () => {
     const inflight = new Inflight();
     inflight.push(1, 10, 1_000, 1);
     inflight.markFirstUnconfirmedLost();

@@ -167,7 +167,7 @@ describe("Raft timers and late messages", () => {
     expect(node.core.status().peers[0]).toMatchObject({ matchIndex: 0 });
   });
 
-  it("makes the leader step down if it receives only duplicates of an old reply", () => {
+  it("does not count duplicates of an old reply as contact with a quorum, so the leader steps down", () => {
     const node = new CoreFixture().becomeLeader();
     const round = node.lastRound();
     node.replyRepeatedly(2, 13, round);
@@ -195,7 +195,7 @@ describe("Raft timers and late messages", () => {
     }
   });
 
-  it("does not move nextIndex back for rejections of requests that were already retransmitted", () => {
+  it("ignores a follower's late rejection of entries that the leader has already sent again", () => {
     const node = createLeader(4);
     const rounds = node.sendAllTo(2);
     replyWithConflict(node, 2, rounds[1] ?? 0, 2, 1, 1);
@@ -204,7 +204,7 @@ describe("Raft timers and late messages", () => {
     expect(node.core.status().peers[0]).toMatchObject({ state: "replicate", nextIndex: 6 });
   });
 
-  it("does not probe a follower again for rejections that are older than the last probe", () => {
+  it("keeps replicating to a follower whose log now matches, even if old rejections from that follower arrive late", () => {
     const node = createLeader(4);
     const rounds = node.sendAllTo(2);
     replyWithConflict(node, 2, rounds[1] ?? 0, 2, 1, 0);

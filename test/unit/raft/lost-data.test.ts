@@ -89,7 +89,7 @@ describe("Raft leader with a follower that lost data", () => {
     expect(node.core.status().peers[0]?.state).toBe("lost data");
   });
 
-  it("notifies the follower of its data loss after every reply that proves the loss", () => {
+  it("keeps telling the follower about the loss as long as its replies show that acknowledged entries are missing", () => {
     const node = leaderWith(2);
     const old = node.lastRound();
     node.advance(50);
@@ -116,7 +116,7 @@ describe("Raft leader with a follower that lost data", () => {
     expect(node.core.status().peers[1]?.state).toBe("snapshot");
   });
 
-  it("accepts a follower's own report of data loss, and notifies the follower after its restart", () => {
+  it("believes a follower that reports its own data loss, and reminds the follower of the loss after it restarts", () => {
     const node = leaderWith(0);
     const reply = { result: "lost data", matchIndex: 7, prevLogIndex: 0, durableIndex: 0 } as const;
     expect(node.ack(2, 7, reply)).toEqual([lostDataNotice(7, 1, node.lastRound())]);
@@ -220,7 +220,7 @@ describe("Raft follower that a leader wrongly notifies of data loss", () => {
     expectNoDataLoss(node);
   });
 
-  it("ignores a notice about entries that it already knows are corrupt, and keeps accepting new entries", () => {
+  it("ignores the notice if the missing entries are already known to be corrupt, and keeps accepting new entries", () => {
     for (const corruption of [{ minCommitIndexToVote: 5 }, { isMembershipKnown: false }]) {
       const node = follower(corruption);
       node.step(1, lostDataNotice(5));

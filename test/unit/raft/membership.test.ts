@@ -51,7 +51,7 @@ describe("changeMembers", () => {
     [4, "learner", "learner"],
     [5, "joining", "joining"],
   ])(
-    "makes the replacement of a voter catch up before it votes, and keeps other roles (node %i, new role: %s, old role: %s)",
+    "gives a replacement node the old member's role, except that a voter must catch up first (node %i, new role: %s, old role: %s)",
     (id, role) => {
       const before = { index: 0, members: membersOf([1, 2, 3], [4], [5]) };
       const changed = changeMembers(before, { type: "replace", id, incarnation: "new" });
@@ -62,7 +62,7 @@ describe("changeMembers", () => {
     },
   );
 
-  it("demotes a member that is still catching up to become a voter to a permanent learner", () => {
+  it("cancels the pending promotion of a new member if that member is demoted to learner", () => {
     const before = { index: 0, members: membersOf([1, 2, 3], [], [4]) };
     const members = membersOf([1, 2, 3], [4]);
     expect(changeMembers(before, { type: "demote", id: 4 })).toEqual({ members });
@@ -114,7 +114,7 @@ describe("Raft automatic promotion of a new member to voter (thesis §4.2.1)", (
     expect(voterIds(node.core)).toContain(4);
   });
 
-  it("promotes the member only after a catch-up round shorter than an election timeout", () => {
+  it("promotes the member only once it can catch up with the leader's log within an election timeout", () => {
     const node = new CoreFixture({ joining: [4] }).becomeLeader();
     node.ack(2, 1);
     node.advanceWithReplies(TIMINGS.electionMinMs, [2, 3]);
@@ -139,7 +139,7 @@ describe("Raft automatic promotion of a new member to voter (thesis §4.2.1)", (
     [[1, 2, 3], [2, 4], "only after the last voter replies, because the quorum grows"],
     [[1, 2, 3, 5], [2, 3, 4], "immediately, because the quorum stays the same"],
   ])(
-    "waits for all voters to reply only if the promotion enlarges the quorum (voters: %j, replies: %j, promoted %s)",
+    "delays a promotion that enlarges the quorum until enough voters are reachable (voters: %j, replies: %j, promoted %s)",
     (voters, responders, when) => {
       const node = new CoreFixture({ voters, joining: [4] }).becomeLeader([2, 3]);
       for (const id of responders) node.ack(id, 1);
@@ -192,7 +192,7 @@ describe("Raft membership changes (§6)", () => {
     });
   });
 
-  it("keeps a leader that removes itself in office until the removal commits, without handing over to a lagging voter", () => {
+  it("keeps a leader in office until its own removal commits, and does not transfer leadership to a lagging voter", () => {
     const node = createLeader(1);
     node.ack(3, 1);
     expect(node.core.proposeConfiguration({ type: "remove", id: 1 }, 0).ok).toBe(true);

@@ -28,7 +28,7 @@ describe("Raft replication on the leader (§5.3)", () => {
     expect(node.sends).toEqual([]);
   });
 
-  it("sends an extra heartbeat to announce a new commit index only if no AppendEntries message follows soon", () => {
+  it("saves messages by announcing a new commit index with the next entries, and sends an extra heartbeat only when idle", () => {
     const node = new CoreFixture().becomeLeader();
     for (let index = 1; index <= 10; index++) {
       node.sendAll();
@@ -41,7 +41,7 @@ describe("Raft replication on the leader (§5.3)", () => {
     expect(node.advance(3)).toMatchObject([{ leaderCommit: 10 }, { leaderCommit: 10 }]);
   });
 
-  it("probes a restarted follower that has acknowledged nothing yet from the first entry of the leader's term", () => {
+  it("does not resend the whole log to a follower that restarts before it has replied to a new leader", () => {
     const node = new CoreFixture({ log: [1, 1, 1] }).becomeLeader();
     node.sendAll();
     for (const id of [2, 3])
@@ -64,7 +64,7 @@ describe("Raft replication on the leader (§5.3)", () => {
     expect(node.sends).toMatchObject([{ to: 2, fromIndex: 7, maxBytes: 200 }]);
   });
 
-  it("retransmits a large message only after a later heartbeat reply shows that the follower lacks the entries", () => {
+  it("does not retransmit a large message that may still be in transit until a heartbeat reply shows that it was lost", () => {
     const node = createLeader(1);
     node.sendAll(2_000);
     node.advance(5);
@@ -80,14 +80,14 @@ describe("Raft replication on the leader (§5.3)", () => {
     expect(node.core.status().peers[0]).toMatchObject({ state: "replicate" });
   });
 
-  it("asks the caller again to send entries if the caller never confirmed sending them", () => {
+  it("retries sending entries if the transport never confirms that they were sent", () => {
     const node = new CoreFixture().becomeLeader();
     node.sends = [];
     node.advance(250);
     expect(node.sends.map((send) => send.to)).toEqual([2, 3]);
   });
 
-  it("asks the caller again to send entries, after a delay, if the caller could not read them from the log", () => {
+  it("retries sending entries after a delay if they could not be read from the log", () => {
     const node = createLeader(1);
     const action = node.sends.pop();
     expect(action).toMatchObject({ to: 2, fromIndex: 2 });

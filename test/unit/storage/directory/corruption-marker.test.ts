@@ -11,8 +11,8 @@ import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 /** A replacement for random numbers that makes a power cut discard all unsynced data. */
 const discardUnsynced = (): number => 1;
 
-describe("CorruptionMarker (a file that records the last index of a corrupt log)", () => {
-  it("survives power cuts, and is deleted only once the log is intact up to the recorded index", () => {
+describe("CorruptionMarker (a file that stops a node with a corrupt log from voting)", () => {
+  it("survives power cuts, and is deleted only once the log is intact and as long as it was before", () => {
     const disk = new FakeDisk();
     expect(CorruptionMarker.open(disk, false, 9).index).toBe(0);
     expect(disk.exists(CORRUPTION_MARKER_FILE)).toBe(false);
@@ -27,7 +27,7 @@ describe("CorruptionMarker (a file that records the last index of a corrupt log)
     expect(disk.exists(CORRUPTION_MARKER_FILE)).toBe(false);
   });
 
-  it("falls back to the last index of the log if the marker file is corrupt", () => {
+  it("still blocks voting up to the log's last index if the marker file itself is corrupt", () => {
     const disk = new FakeDisk();
     CorruptionMarker.open(disk, true, 8);
     disk.flipBit(CORRUPTION_MARKER_FILE, 3);

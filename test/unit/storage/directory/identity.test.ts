@@ -64,7 +64,7 @@ describe("the identity file of a data directory", () => {
     }
   });
 
-  it("holds the old or the new contents after a power cut during an asynchronous write, and never loses a later synchronous write", () => {
+  it("survives a power cut during a background update, with either the old or the newest contents", () => {
     const seen = new Set<number | null>();
     for (let seed = 0; seed < 300; seed += 1) {
       const tasks: (() => void)[] = [];
@@ -128,7 +128,7 @@ describe("a copied data directory", () => {
     expect(log.lastIndex).toBe(2);
   });
 
-  it("keeps its log if it is copied again and the second copy lacks the hard state file", async () => {
+  it("keeps its log even if a copy of the copy lacks the file that stores the term and vote", async () => {
     const moved = (await createMemberDisk()).copy();
     openIdentity(moved, LATER_START);
     const again = moved.copy();

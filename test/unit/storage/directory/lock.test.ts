@@ -86,7 +86,7 @@ describe("acquireLock on a data directory", () => {
     lock.release();
   });
 
-  it("can delete its lock files on release, and also deletes the directory if it had created the directory", () => {
+  it("can leave no trace on release: it deletes the lock files, and the directory too if it created the directory", () => {
     const directory = join(temporaryDirectory("identity"), "4");
     mustAcquireLock(directory).release(true);
     expect(existsSync(directory)).toBe(false);
@@ -131,7 +131,7 @@ describe("lockHolder (a check of who has locked a data directory)", () => {
     for (let i = 0; i < ${count}; i++) if (lockHolder(directory) !== null) held++;
     console.log(held);`;
 
-  it("does not mistake another process's concurrent check for a running node", async () => {
+  it("reports an unused directory as unlocked even while other processes run the same check", async () => {
     const directory = temporaryDirectory("identity");
     mustAcquireLock(directory).release();
     const checkers = [1, 2, 3].map(() => runInChildProcess(directory, checkingScript(2_000)));

@@ -47,7 +47,7 @@ describe("LogCache", () => {
     expect(view).toEqual(before);
   });
 
-  it("reuses the memory of an evicted record only after the next eviction, because a reader may still be using it", () => {
+  it("does not immediately reuse the memory of an evicted record, which a reader may still be using", () => {
     const cache = new LogCache(0, 5, { ...LIMITS, maxCacheBytes: 1 });
     for (const index of [1, 2]) cache.appendNew(fieldsAt(index), PAYLOADS);
     const view = cache.read(1, 0)?.bytes ?? new Uint8Array(0);

@@ -49,7 +49,7 @@ describe("openStore with a missing segment", () => {
 });
 
 describe("a log with unrepaired corruption", () => {
-  it("still accepts appends after each restart, but forbids voting until the log's last index is committed", async () => {
+  it("accepts appends after a restart, but does not let the node vote until all of the stored entries are committed", async () => {
     const disk = await createClosedLog(ENTRIES);
     const last = listSegmentNames(disk).at(-2) ?? "";
     disk.flipBit(last, 1_000 * 8);
@@ -80,7 +80,7 @@ describe("a log on a failed disk", () => {
 });
 
 describe("a log that restarts after a crash", () => {
-  it("does not create another segment file at each further restart if nothing was appended", async () => {
+  it("does not accumulate segment files if the node keeps restarting without appending anything", async () => {
     const { disk, ...first } = createLogFixture();
     await appendAndFlush(first.log, 1, ["x"]);
     disk.crash();
@@ -186,7 +186,7 @@ describe("log repair", () => {
     expect(repairs).toBeLessThan(100);
   });
 
-  it("repairs an unreadable block from several responses of a peer, even if a late duplicate of each response arrives", async () => {
+  it("repairs an unreadable block with data from a peer, even if every response from the peer arrives twice", async () => {
     const { log: intactLog } = openTestStore(await createClosedLog(ENTRIES));
     const { log } = openTestStore(withUnreadableBlock(await createClosedLog(ENTRIES), 1));
     for (let index = 1; index <= ENTRIES.length; index++) readWithSeek(log, index);
@@ -238,7 +238,7 @@ describe("log repair", () => {
     expect(remainingFiles()).toEqual([]);
   });
 
-  it("rejects a deposed leader's uncommitted record as the replacement for the first of two adjacent corrupt records", async () => {
+  it("does not replace a corrupt entry with a deposed leader's uncommitted entry, even if the next entry is corrupt too", async () => {
     const padded = (text: string): string[] => [text.padEnd(200, ".")];
     const [deposed, { disk, log: first }] = [createLogFixture().log, createLogFixture()];
     for (const log of [deposed, first]) await appendAndFlush(log, 1, ["one"]);
@@ -279,7 +279,7 @@ describe("LogStore.truncate", () => {
     expect(after.repair.corruptRanges.filter(({ from }) => from !== 2)).toEqual([]);
   });
 
-  it("marks the client sessions as unknown until a repair if recomputing them from the log hits a corrupt entry", async () => {
+  it("treats the client sessions as unknown until the log is repaired, if a corrupt entry prevents rebuilding them", async () => {
     const long = "x".repeat(200);
     const { disk, log: first } = createLogFixture();
     for (let i = 1; i <= 6; i += 1) await appendAndFlush(first, 1, [`${i} ${long}`]);
@@ -305,7 +305,7 @@ describe("LogStore.truncate", () => {
     log.close();
   });
 
-  it("finishes recomputing the state derived from the log, even if entries are appended faster than the log is reread", async () => {
+  it("finishes rebuilding the in-memory state from the remaining entries, even under a heavy load of new appends", async () => {
     const entries = Array.from({ length: 60 }, () => "x".repeat(1_000));
     const { disk, log: first } = createLogFixture(LOG_LIMITS);
     let expectedBytes = 0;
@@ -331,7 +331,7 @@ describe("LogStore.truncate", () => {
     log.close();
   });
 
-  it("abandons recomputing the state derived from the log if a snapshot replaces the log in the meantime", async () => {
+  it("stops rebuilding the in-memory state from the remaining entries if a snapshot replaces the log", async () => {
     const limits = { ...SMALL_LIMITS, minSegmentBytes: 65_536 };
     const entries = Array.from({ length: 40 }, (_, i) => `${i} ${"x".repeat(3_000)}`);
     const { log } = openTestStore(await createClosedLog(entries, limits), limits);

@@ -67,7 +67,7 @@ describe("reading old log segments from disk", () => {
     log.close();
   });
 
-  it("reuses a read buffer only after releaseReadBuffers is called", async () => {
+  it("does not overwrite the data of an earlier read until the caller releases the read buffers", async () => {
     const { log } = openTestStore((await fullSegments()).disk, LIMITS);
     const first = log.read(1, READ_BYTES)?.bytes ?? new Uint8Array(0);
     const copy = new Uint8Array(first);
@@ -172,7 +172,7 @@ describe("searching for an entry in a log segment of 32 MiB", () => {
     return maxBytes;
   }
 
-  it("reads less than 2 MiB per event loop iteration, even if the wanted entry is corrupt", async () => {
+  it("does not block the event loop: reads less than 2 MiB at a time, even if the entry is corrupt", async () => {
     const { disk, middle, index } = await fullSegment();
     expect(maxBytesPerIteration(disk, index, middle)).toBeLessThan(1 << 20);
     corruptRecord(disk, middle);
@@ -197,7 +197,7 @@ describe("reading from more log segments than can be open at once", () => {
       readWithSeek(log, index);
   }
 
-  it("remembers the position of an entry in a segment even after the segment's file was closed", async () => {
+  it("does not have to search for an entry again after its segment file was closed and reopened", async () => {
     const log = await tenSegments();
     readEach(log);
     for (const index of [15, RECORDS_PER_SEGMENT - 1]) readWithSeek(log, index);

@@ -78,7 +78,7 @@ describe("log repair on a full disk", () => {
     log.close();
   });
 
-  it("does not use the last reserve of disk space, which is kept for log compaction", async () => {
+  it("leaves the disk space that is reserved for log compaction untouched", async () => {
     const { disk, log } = createLogFixture(SMALL_LIMITS, {
       canAllocate: (_, purpose) => purpose === "deletion",
     });
@@ -135,7 +135,7 @@ describe("LogStore on a full disk", () => {
     log.close();
   });
 
-  it("uses its reserve of disk space to flush pending entries only when a change of the retention policy follows them", async () => {
+  it("uses its emergency disk space to store a new retention policy, but not for ordinary entries or locks", async () => {
     const { log } = createLogFixture(SMALL_LIMITS, ONLY_RESERVE_FREE);
     let nowMs = 0;
     const flushedIndexes: number[] = [];

@@ -88,7 +88,7 @@ describe("a corrupt segment header", () => {
     },
   );
 
-  it("does not shorten the log if the header's whole disk sector is lost, and leaves one range of entries to repair", async () => {
+  it("does not shorten the log, even if the entries in the same disk sector are destroyed too and need repair", async () => {
     const { disk, log, names } = await scrubbedLog();
     log.close();
     disk.overwrite(names.at(-1)!, 0, new Uint8Array(512));

@@ -37,8 +37,8 @@ async function startPreallocation(usedFraction = 0) {
   return { preallocator, filled, ready: () => ready, steps: () => steps };
 }
 
-describe("Preallocator (which fills the next log segment with zeros)", () => {
-  it("pauses 4 ms between writes while the active segment still has space", async () => {
+describe("preallocation of the next log segment", () => {
+  it("pauses between writes while the current segment still has plenty of space", async () => {
     const { preallocator, filled } = await startPreallocation();
     const initialBytes = await filled();
     expect(initialBytes).toBe(MIB);
@@ -51,7 +51,7 @@ describe("Preallocator (which fills the next log segment with zeros)", () => {
     expect(await filled()).toBe(initialBytes + CHUNK_BYTES);
   });
 
-  it("speeds up as the active segment fills, and finishes without pausing once the active segment is full", async () => {
+  it("speeds up as the current segment fills, and stops pausing once that segment is full", async () => {
     const { preallocator, filled, ready } = await startPreallocation();
     await filled();
     preallocator.request(4 * MIB, 0.2);
@@ -62,7 +62,7 @@ describe("Preallocator (which fills the next log segment with zeros)", () => {
     expect(ready()).toBe(1);
   });
 
-  it("saves time by allocating the rest of the file without writing zeros if the active segment is already full", async () => {
+  it("skips filling the file with zeros if the current segment is already full, so that appends do not wait", async () => {
     const { preallocator, filled, ready, steps } = await startPreallocation();
     await filled();
     const before = steps();
@@ -73,7 +73,7 @@ describe("Preallocator (which fills the next log segment with zeros)", () => {
     expect(steps() - before).toBe(3);
   });
 
-  it("writes zeros, which make later syncs cheaper, if the active segment is nearly empty", async () => {
+  it("fills the file with zeros, which makes later syncs cheaper, if the current segment is nearly empty", async () => {
     const { filled, ready } = await startPreallocation(0.01);
     expect([await filled(), ready()]).toEqual([2 * MIB, 0]);
   });

@@ -154,52 +154,52 @@ describe("log recovery", () => {
     rewrite(snapshot.termRuns);
     expect(reasonNow()).toBe("none");
   });
-});
 
-it("a log that restarts after a failed sync does not append to the unsynced segment, so new entries survive a power cut", async () => {
-  const { disk, ...initial } = createLogFixture();
-  let { log } = initial;
-  for (const text of ["one", "two"]) await appendAndFlush(log, 1, [text]);
-  const first = disk.list().find((name) => name.endsWith(".log")) ?? "";
-  log.close();
-  disk.crash();
-  // Corrupt an early entry, so that the next start begins a new segment with a sync marker.
-  disk.flipBit(first, 350 * 8);
-  disk.faults.push({ operation: "sync", path: "0000000003", code: "EIO", after: 0 });
-  disk.faults.push({ operation: "sync", path: "0000000002", code: "EIO", after: 0 });
-  expect(() => openTestStore(disk)).toThrow(/EIO/);
-  disk.faults.length = 0;
-  disk.crash();
-  ({ log } = openTestStore(disk));
-  await appendAndFlush(log, 1, ["three"]);
-  const { lastIndex } = log;
-  disk.powerCut(() => 0.5, 0);
-  expect(openTestStore(disk).log.lastIndex).toBe(lastIndex);
-});
-
-it.each([
-  ["torn", false],
-  ["corrupt", true],
-])(
-  "log recovery keeps the earlier entries if a damaged entry's payload looks like the start of a segment file (%s entry)",
-  async (_, hasSyncMarker) => {
+  it("does not lose new entries in a power cut if the previous startup failed to sync a segment file", async () => {
     const { disk, ...initial } = createLogFixture();
     let { log } = initial;
-    const entries = ["one", "two", "three"];
-    for (const text of entries) await appendAndFlush(log, 1, [text]);
-    const copy = disk.open("0000000001.log", false).readSync(0, 400);
-    const record = nextRecord(log, 1, [copy]);
-    log.append(record);
-    await flushAll(log);
-    if (hasSyncMarker) log.close();
-    disk.crash();
-    corruptRecord(disk, record);
-    ({ log } = openTestStore(disk));
-    expect(readTexts(log)).toEqual(entries);
-    expect(log.repair.corruptRanges).toMatchObject(hasSyncMarker ? [{ from: 4, to: 4 }] : []);
+    for (const text of ["one", "two"]) await appendAndFlush(log, 1, [text]);
+    const first = disk.list().find((name) => name.endsWith(".log")) ?? "";
     log.close();
-  },
-);
+    disk.crash();
+    // Corrupt an early entry, so that the next start begins a new segment with a sync marker.
+    disk.flipBit(first, 350 * 8);
+    disk.faults.push({ operation: "sync", path: "0000000003", code: "EIO", after: 0 });
+    disk.faults.push({ operation: "sync", path: "0000000002", code: "EIO", after: 0 });
+    expect(() => openTestStore(disk)).toThrow(/EIO/);
+    disk.faults.length = 0;
+    disk.crash();
+    ({ log } = openTestStore(disk));
+    await appendAndFlush(log, 1, ["three"]);
+    const { lastIndex } = log;
+    disk.powerCut(() => 0.5, 0);
+    expect(openTestStore(disk).log.lastIndex).toBe(lastIndex);
+  });
+
+  it.each([
+    ["torn", false],
+    ["corrupt", true],
+  ])(
+    "keeps the earlier entries if a damaged entry's payload looks like the start of a segment file (%s entry)",
+    async (_, hasSyncMarker) => {
+      const { disk, ...initial } = createLogFixture();
+      let { log } = initial;
+      const entries = ["one", "two", "three"];
+      for (const text of entries) await appendAndFlush(log, 1, [text]);
+      const copy = disk.open("0000000001.log", false).readSync(0, 400);
+      const record = nextRecord(log, 1, [copy]);
+      log.append(record);
+      await flushAll(log);
+      if (hasSyncMarker) log.close();
+      disk.crash();
+      corruptRecord(disk, record);
+      ({ log } = openTestStore(disk));
+      expect(readTexts(log)).toEqual(entries);
+      expect(log.repair.corruptRanges).toMatchObject(hasSyncMarker ? [{ from: 4, to: 4 }] : []);
+      log.close();
+    },
+  );
+});
 
 describe("createStore", () => {
   it("succeeds even if a power cut interrupted an earlier attempt at any point", () => {

@@ -98,7 +98,7 @@ describe("a trim entry (a command in the log to delete old entries)", () => {
     expect(activeSegments[2]).toBe(activeSegments[1]);
   });
 
-  it("takes effect after a restart only once it is known to be committed", async () => {
+  it("deletes nothing after a restart until the node learns that the trim entry is committed", async () => {
     const { disk, log } = await tenEntries();
     await trim(log, 6);
     for (let i = 0; i < 3; i++) appendText(log, 1, [LARGE_ENTRY]);
@@ -122,7 +122,7 @@ describe("a trim entry (a command in the log to delete old entries)", () => {
     log.close();
   });
 
-  it("leaves the same term and membership history in memory as a restart would load from disk", async () => {
+  it("also drops the terms and memberships of the deleted entries from memory, so that memory matches the disk", async () => {
     const { disk, log } = createLogFixture();
     for (let term = 1; term <= 6; term++) {
       const members = encodeMembers([{ id: term, incarnation: INCARNATION, role: "voter" }]);
@@ -142,7 +142,7 @@ describe("a trim entry (a command in the log to delete old entries)", () => {
     log.close();
   });
 
-  it("deletes only committed, durable entries if trimBefore applies the trim before the trim entry arrives", async () => {
+  it("never deletes uncommitted or unsynced entries, even if the node starts trimming before it receives the trim entry", async () => {
     const { log } = await tenEntries();
     appendText(log, 1, ["eleven"]);
     log.markCommitted(11);
@@ -255,7 +255,7 @@ describe("repair of corrupt entries that a peer has already compacted", () => {
     },
   );
 
-  it("keeps the latest membership after a restart, although a later segment header records an older membership", async () => {
+  it("does not lose the cluster membership at the next restart after a peer's snapshot replaced the corrupt entries", async () => {
     const large = { ...SMALL_LIMITS, minSegmentBytes: 65_536 };
     const [{ disk, log }, other] = [createLogFixture(large), createLogFixture().log];
     const members = [{ id: 9, incarnation: INCARNATION, role: "voter" }] as const;
@@ -275,7 +275,7 @@ describe("repair of corrupt entries that a peer has already compacted", () => {
     expect(openTestStore(disk, large).log.state.configurations).toEqual([{ index: 1, members }]);
   });
 
-  it("leaves a log that can be reopened if the entries after the peer's snapshot are truncated during the repair", async () => {
+  it("leaves a log that can be reopened if a truncation and a crash interrupt the repair", async () => {
     const large = { ...SMALL_LIMITS, minSegmentBytes: 65_536 };
     const { disk, log: first } = createLogFixture(large);
     await fill(first, 1, 8);
@@ -293,7 +293,7 @@ describe("repair of corrupt entries that a peer has already compacted", () => {
     expect(openTestStore(disk, large).log.lastIndex).toBeGreaterThanOrEqual(5);
   });
 
-  it("uses another peer's entries instead of the snapshot if the local node does not know that the entries are committed", async () => {
+  it("uses intact entries from a second peer, not the first peer's snapshot, while the corrupt entries may be uncommitted", async () => {
     const { log } = openTestStore(await createLogCorruptAt(3));
     readWithSeek(log, 3);
     log.repair.handleData((await donor(10, 7)).readSnapshot()!, () => {});
@@ -333,7 +333,7 @@ describe("repair of corrupt entries that a peer has already compacted", () => {
 });
 
 describe("LogStore.closedSegments", () => {
-  it("lists the index range, size and latest timestamp up to each full segment, with the same result after a restart", async () => {
+  it("reports the same index range, size and timestamp for each full segment before and after a restart", async () => {
     const { disk, log } = await tenEntries();
     const segments = log.closedSegments;
     expect(segments.map(({ firstIndex, lastIndex }) => [firstIndex, lastIndex])).toEqual([
@@ -354,7 +354,7 @@ describe("LogStore.closedSegments", () => {
 });
 
 describe("LogStore.installSnapshot", () => {
-  it("needs a second flush to persist a snapshot that arrives while an earlier snapshot is being flushed", async () => {
+  it("does not treat a second snapshot as durable when only the write of the first snapshot has finished", async () => {
     const { log: donor } = await tenEntries();
     const snapshots: Uint8Array[] = [];
     for (const firstEntry of [5, 9]) {

@@ -230,7 +230,7 @@ describe("restore", () => {
     expect(successor.state.sessions.get("5".repeat(32))).toMatchObject({ lastIndex: 33 });
   });
 
-  it("lowers a consumer's offset and fencing token if they point beyond the end of an incomplete backup", async () => {
+  it("moves a consumer's read position and fencing token back into the log if the backup ends before them", async () => {
     const source = openOffline((await createPredecessor()).disk);
     const [copied, target] = [new FakeDisk(), new FakeDisk()];
     const writer = BackupWriter.open(copied, BOOTSTRAP_RECORD) as BackupWriter;
@@ -296,7 +296,7 @@ describe("recover (which creates a new cluster from a surviving node's log)", ()
     expect(BackupWriter.open(copied, BOOTSTRAP_RECORD)).toBeInstanceOf(BackupWriter);
   });
 
-  it("lets an incremental backup of the new cluster resume in the middle of the old cluster's entries", async () => {
+  it("lets the new cluster be backed up incrementally, including the entries inherited from the old cluster", async () => {
     const { disk } = await createPredecessor();
     const identity = mustRecover(disk, MEMBER_IDENTITY);
     const log = openLog(optionsOf(disk, identity));
