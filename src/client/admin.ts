@@ -17,7 +17,7 @@ import type { NodeReport } from "../protocol/status-report.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { Configuration, MembershipChange } from "../raft/types.ts";
 import { indexGaps } from "../storage/directory/successor.ts";
-import { RaftError, SAFE_TO_RETRY } from "./errors.ts";
+import { isRaftError, RaftError, SAFE_TO_RETRY } from "./errors.ts";
 import {
   MIN_DISCOVERY_MS,
   unreachableError,
@@ -570,7 +570,11 @@ export class AdminClient extends LeaseClientBase {
       const remainingMs = deadlineMs - this.nowMs;
       const report = await this.#leaderReport(
         this.nowMs + Math.min(remainingMs, LEADER_REPORT_TIMEOUT_MS),
-      ).catch(returnIfRetryable);
+      ).catch((error: unknown) => {
+        // The advice of `CLOSED` says that nothing was changed, but the node has been added.
+        if (isRaftError(error, "CLOSED")) throw failure;
+        return returnIfRetryable(error);
+      });
       if (report instanceof RaftError) {
         if (remainingMs >= MIN_DISCOVERY_MS)
           failure = progressUnknownError(

@@ -35,7 +35,7 @@ export interface RaftErrorDetails {
   TRANSFER_FAILED: undefined;
   /** A node was added to the cluster, but it had not become a voter when the call ended. */
   JOIN_INCOMPLETE: undefined;
-  /** The client or session has been closed. A retry can succeed only with a new one. */
+  /** The client or session was already closed, so the request was not sent. Use a new one. */
   CLOSED: undefined;
 
   /** The request may or may not have been applied. To retry an append without creating a
@@ -130,7 +130,6 @@ const RETRYABLE_CODES: ReadonlySet<RaftErrorCode> = new Set([
   "CONCURRENT_CHANGE",
   "TRANSFER_FAILED",
   "JOIN_INCOMPLETE",
-  "CLOSED",
 ]);
 
 /** The advice of an error whose request was not applied and may succeed later. */

@@ -138,9 +138,11 @@ function formatDetail(error: RaftError): string {
     return `${cause} A running HTTP gateway never switches to another cluster. To use the new cluster, check what its log contains, and then restart 'raft http' or use the gateway of one of the new cluster's nodes.`;
   if (error.code === "REQUEST_ID_REUSED")
     return `${cause} Over HTTP, the request ID is the Idempotency-Key header.`;
-  if (!error.isRetryable && error.code !== "OUTCOME_UNKNOWN") return cause;
+  // `CLOSED` means that this gateway is shutting down, so a later request may succeed.
+  const isRetryable = error.isRetryable || error.code === "CLOSED";
+  if (!isRetryable && error.code !== "OUTCOME_UNKNOWN") return cause;
   if (hasKey) return `${cause} It is safe to retry with the same Idempotency-Key.`;
-  return error.isRetryable
+  return isRetryable
     ? `${cause} It is safe to retry.`
     : `${cause} The request had no Idempotency-Key header, so a retry may append the entry twice. Check the log before you retry.`;
 }

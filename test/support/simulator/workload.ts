@@ -257,12 +257,7 @@ export class Workload {
     });
     if (error === null) return { outcome: "ok", requestId: null };
     // An earlier call with the same request ID may have succeeded, so a retry must use that ID.
-    if (
-      customRequestId !== null &&
-      error.code !== "CLOSED" &&
-      error.isRetryable &&
-      error.requestId !== customRequestId
-    )
+    if (customRequestId !== null && error.isRetryable && error.requestId !== customRequestId)
       this.violations.push(
         `a retryable error did not report the request ID of its call: ${error.message}`,
       );
@@ -388,6 +383,7 @@ export async function recordSend(
 
 /** The codes with which an append is rejected permanently and has certainly not been applied. */
 const REJECTED_APPEND_CODES: ReadonlySet<RaftErrorCode> = new Set([
+  "CLOSED",
   "INVALID_ARGUMENT",
   "LAST_INDEX_MISMATCH",
   "LEASE_LOST",
