@@ -140,6 +140,7 @@ export const RETRY_WILL_FAIL =
 
 /** The optional parts of a `RaftError`. Each becomes the field of the same name. */
 export interface RaftErrorOptions extends ErrorOptions {
+  readonly hint?: string | null;
   readonly advice?: string | null;
   readonly requestId?: string | null;
 }
@@ -164,17 +165,21 @@ class CodedError<Code extends RaftErrorCode> extends Error {
   readonly requestId: string | null;
   /** The first part of `message`, which says what failed and why. It may have several lines. */
   readonly summary: string;
+  /** The middle part of `message`, which names a likely cause or a helpful option, or null. The
+   *  commands and the HTTP gateway omit the hint, because they explain `details` themselves. */
+  readonly hint: string | null;
   /** The last part of `message`, which says what the caller can do. Null if there is no advice. */
   readonly advice: string | null;
 
   constructor(code: Code, summary: string, options: RaftErrorOptions & { details?: unknown } = {}) {
-    const { advice = null, requestId = null } = options;
-    super(advice === null ? summary : `${summary}\n${advice}`, options);
+    const { hint = null, advice = null, requestId = null } = options;
+    super([summary, hint, advice].filter((part) => part !== null).join("\n"), options);
     this.code = code;
     this.details = options.details as RaftErrorDetails[Code];
     this.isRetryable = RETRYABLE_CODES.has(code);
     this.requestId = requestId;
     this.summary = summary;
+    this.hint = hint;
     this.advice = advice;
   }
 }
@@ -235,7 +240,8 @@ export function diskFullOf(error: RaftError): DiskFullDiagnostic | null {
   return mayReportDisks ? error.details.diskFull : null;
 }
 
-/** Returns an error with the code and details of `error`, but with another message. */
+/** Returns an error with the code, details and hint of `error`, but with another message. */
 export function reworded(error: RaftError, summary: string, options: RaftErrorOptions): RaftError {
-  return new CodedError(error.code, summary, { ...options, details: error.details }) as RaftError;
+  const { code, details, hint } = error;
+  return new CodedError(code, summary, { hint, ...options, details }) as RaftError;
 }

@@ -5,6 +5,7 @@
 
 import { formatNodes } from "../base/lists.ts";
 import type { LogIndex, MonotonicMs, NodeId, WallMs } from "../base/types.ts";
+import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import { diagnoseDiscovery } from "../diagnostics/discovery-problems.ts";
 import { formatLatency } from "../diagnostics/durations.ts";
 import { asParagraph, formatCount, PARTITION_CAVEAT } from "../diagnostics/format.ts";
@@ -115,8 +116,20 @@ export function unreachableError(
   return new RaftError("UNREACHABLE", summary, {
     details,
     requestId: name,
+    hint: formatIncompatibleNode(details.diagnostics),
     advice: name === null ? advice : SAME_ID_ADVICE,
   });
+}
+
+/** Describes a discovered node that the client cannot connect to. Returns null if there is none. */
+function formatIncompatibleNode(diagnostics: readonly Diagnostic[]): string | null {
+  for (const diagnostic of diagnostics) {
+    if (diagnostic.type === "key mismatch")
+      return `A node was found at ${diagnostic.host}, but its authentication does not match this client's key.`;
+    if (diagnostic.type === "version mismatch")
+      return `A node was found at ${diagnostic.host}, but it uses an incompatible protocol version.`;
+  }
+  return null;
 }
 
 /**
@@ -316,7 +329,8 @@ export function isMutating(request: Request): boolean {
 /** Returns the error for a read of trimmed entries. A reader never skips such entries silently. */
 function trimmedError(from: LogIndex, first: LogIndex): RaftError {
   const details = { requestedIndex: from, firstIndex: first };
-  return new RaftError("TRIMMED", formatTrimmedRead(from, first), { details });
+  const hint = 'To read from the oldest available entry, use the option from: "oldest".';
+  return new RaftError("TRIMMED", formatTrimmedRead(from, first), { details, hint });
 }
 
 /**

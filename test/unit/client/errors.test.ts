@@ -1,7 +1,11 @@
 /** Tests the properties and messages of the errors that the client throws. */
 
 import { describe, expect, it } from "vitest";
+import { RaftClient } from "../../../src/client/client.ts";
+import { generateKey } from "../../../src/library/keys.ts";
 import { createClientWithEntry, expectFailure } from "../../support/client/connect-client.ts";
+import { FakeCluster } from "../../support/client/fake-cluster.ts";
+import { KEY } from "../../support/client/sample-messages.ts";
 
 describe("RaftError", () => {
   it("is not retryable if the client has been closed", async () => {
@@ -9,5 +13,15 @@ describe("RaftError", () => {
     await client.close();
     const error = await expectFailure(cluster, client.send("y"));
     expect(error).toMatchObject({ code: "CLOSED", isRetryable: false });
+  });
+
+  it("names a key mismatch in its message, but not in the parts that commands print", async () => {
+    const cluster = new FakeCluster(3);
+    for (const node of cluster.nodes.values()) node.receivesFromClient = false;
+    const client = await RaftClient.connect({ key: generateKey(KEY.cluster) }, cluster.environment);
+    const error = await expectFailure(cluster, client.send("x"));
+    expect(error.code).toBe("UNREACHABLE");
+    expect(error.message).toContain("does not match this client's key");
+    expect(`${error.summary} ${error.advice}`).not.toContain("key");
   });
 });

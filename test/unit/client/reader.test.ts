@@ -98,7 +98,8 @@ describe("RaftClient.log", () => {
     await expect(read({ from: 2 })).rejects.toMatchObject({
       code: "TRIMMED",
       details: { firstIndex: 4 },
-      message: "cannot read from index 2: entries before index 4 have been trimmed",
+      summary: "cannot read from index 2: entries before index 4 have been trimmed",
+      message: expect.stringContaining('from: "oldest"'),
     });
     await expect(read({ from: "oldest", to: 3 })).rejects.toMatchObject({
       code: "TRIMMED",
