@@ -215,16 +215,17 @@ export const RaftError = CodedError as unknown as {
 };
 
 /**
- * Reports whether a thrown value is a `RaftError` with the specified code.
+ * Reports whether a thrown value is a `RaftError` with the specified code, or with any code if
+ * `code` is omitted.
  *
  * @example
  * if (isRaftError(error, "TRIMMED")) from = error.details.firstIndex;
  */
-export function isRaftError<Code extends RaftErrorCode>(
+export function isRaftError<Code extends RaftErrorCode = RaftErrorCode>(
   error: unknown,
-  code: Code,
+  code?: Code,
 ): error is RaftError<Code> {
-  return error instanceof RaftError && error.code === code;
+  return error instanceof RaftError && (code === undefined || error.code === code);
 }
 
 /** Reports whether a call failed because only another cluster with the same name responds. The

@@ -2,6 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { RaftClient } from "../../../src/client/client.ts";
+import { isRaftError, RaftError } from "../../../src/client/errors.ts";
 import { generateKey } from "../../../src/library/keys.ts";
 import { createClientWithEntry, expectFailure } from "../../support/client/connect-client.ts";
 import { FakeCluster } from "../../support/client/fake-cluster.ts";
@@ -23,5 +24,12 @@ describe("RaftError", () => {
     expect(error.code).toBe("UNREACHABLE");
     expect(error.message).toContain("does not match this client's key");
     expect(`${error.summary} ${error.advice}`).not.toContain("key");
+  });
+});
+
+describe("isRaftError", () => {
+  it("accepts every RaftError and nothing else if no code is specified", () => {
+    expect(isRaftError(new RaftError("BUSY", "busy"))).toBe(true);
+    expect(isRaftError(new Error("busy"))).toBe(false);
   });
 });
