@@ -32,12 +32,17 @@ import { SessionGroup } from "./session-group.ts";
 import { type Entry, Session } from "./session.ts";
 import { Survey } from "./survey.ts";
 import type { DiscoveredCluster, LogEntry, LogPage, AppendResult } from "./types.ts";
-import { checkArgument, checkOptions, orValue, RULES } from "./validation.ts";
+import { checkArgument, checkOptions, objectWith, orValue, RULES } from "./validation.ts";
 
 /** The time for which `clusters` collects responses to its discovery queries. */
 const DISCOVERY_DURATION_MS = 1_500;
 /** The time for which `diagnoseDelay` waits for the status reports of the nodes. */
 const STATUS_REPORT_WAIT_MS = 150;
+
+/** Catches a caller that passes further options as the second argument of `connect`. */
+const ENVIRONMENT_RULE = objectWith("omitted, except in simulations and tests", {
+  openNetwork: RULES.function,
+});
 
 /**
  * A client of one cluster. It discovers the nodes, finds the leader, and retries each request until
@@ -93,6 +98,7 @@ export class RaftClient extends AdminClient {
     env: ClientEnvironment = systemEnvironment,
   ): Promise<RaftClient> {
     checkOptions(options, CLIENT_OPTION_RULES);
+    checkArgument("env", env, ENVIRONMENT_RULE);
     let rpc: RpcClient | null = null;
     const network = await env.openNetwork(options, {
       onConnected: () => rpc?.handleConnected(),

@@ -19,6 +19,8 @@ export interface Rule {
   /** A description of the valid values that completes the phrase "must be …". */
   readonly expected: string;
   readonly accepts: (value: unknown) => boolean;
+  /** The rule for each element if the rule accepts arrays. Messages name the invalid element. */
+  readonly element?: Rule;
   /** True for an option that must not be omitted. */
   readonly isRequired?: boolean;
 }
@@ -78,9 +80,19 @@ function unknownProperty(name: string, key: string, knownKeys: readonly string[]
   return new RaftError("INVALID_ARGUMENT", summary, { advice });
 }
 
-function invalidArgument(name: string, value: unknown, { expected }: Rule): RaftError {
-  const summary = `invalid argument: ${name} must be ${expected}, but is ${formatValue(value)}`;
+function invalidArgument(name: string, value: unknown, { expected, element }: Rule): RaftError {
+  const actual =
+    Array.isArray(value) && element !== undefined
+      ? formatArray(value, element)
+      : formatValue(value);
+  const summary = `invalid argument: ${name} must be ${expected}, but is ${actual}`;
   return new RaftError("INVALID_ARGUMENT", summary);
+}
+
+/** Describes an array by the first of its elements that `element` rejects. */
+function formatArray(values: readonly unknown[], element: Rule): string {
+  const position = values.findIndex((value) => !element.accepts(value));
+  return `an array whose element ${position} is ${formatValue(values[position])}`;
 }
 
 /** Describes a value briefly. Objects are not printed, because they may contain a secret key. */
@@ -89,7 +101,10 @@ function formatValue(value: unknown): string {
   if (typeof value === "function") return "a function";
   if (typeof value === "bigint") return `${value}n`;
   if (Array.isArray(value)) return "an array with other contents";
-  return isObject(value) ? "an object of another type" : String(value);
+  if (!isObject(value)) return String(value);
+  const className = typeof value.constructor === "function" ? value.constructor.name : "";
+  const isPlain = className === "" || className === "Object";
+  return isPlain ? "an object of another type" : `an instance of ${className}`;
 }
 
 function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
@@ -122,6 +137,7 @@ export function orValue(rule: Rule, special: string | number | null): Rule {
 export function arrayOf(element: Rule): Rule {
   return {
     expected: `an array in which each element is ${element.expected}`,
+    element,
     // Unlike `every`, `findIndex` also visits the holes of a sparse array.
     accepts: (value) =>
       Array.isArray(value) && value.findIndex((item) => !element.accepts(item)) < 0,
@@ -142,7 +158,11 @@ export function stringWhere(expected: string, isValid: (text: string) => boolean
   return { expected, accepts: (value) => typeof value === "string" && isValid(value) };
 }
 
-const OBJECT: Rule = { expected: "an object", accepts: isObject };
+/** Rejects a promise, because a forgotten `await` would otherwise look like empty options. */
+const OBJECT: Rule = {
+  expected: "an object",
+  accepts: (value) => isObject(value) && !(value instanceof Promise),
+};
 
 const BYTES: Rule = { expected: "a Uint8Array", accepts: (value) => value instanceof Uint8Array };
 
@@ -172,6 +192,7 @@ export const RULES = {
   },
   entries: {
     expected: "a string, a Uint8Array, or an array of them",
+    element: ENTRY,
     accepts: (value) => ENTRY.accepts(value) || ENTRY_ARRAY.accepts(value),
   },
   /** A log index, or 0 for the position before the first entry. */

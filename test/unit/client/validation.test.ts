@@ -86,4 +86,20 @@ describe("RaftClient argument validation", () => {
     });
     expect(cluster.requests).toEqual([]);
   });
+
+  it.each<[string, (client: RaftClient) => unknown]>([
+    ["but is an instance of ArrayBuffer", (client) => client.send(untyped(new ArrayBuffer(1)))],
+    ["but is an array whose element 1 is 7", (client) => client.send(untyped(["a", 7]))],
+    [
+      "options must be an object, but is an instance of Promise",
+      (client) => client.log(untyped(Promise.resolve({}))),
+    ],
+    [
+      "env must be omitted",
+      () => RaftClient.connect({ key: unauthenticatedKey("demo") }, untyped({})),
+    ],
+  ])("describes an invalid value with the words: %s", async (message, call) => {
+    const { client } = await createClientWithEntry("before");
+    await expect(async () => call(client)).rejects.toThrow(message);
+  });
 });
