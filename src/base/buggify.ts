@@ -23,11 +23,11 @@ export type BuggifySite =
   /** A node rejects a read as if its queue were full. */
   | "busy read"
   /** The leader transfers leadership for no reason. */
-  | "yield"
+  | "needless transfer"
   /** A queue discards its finished items immediately. */
-  | "early trim"
+  | "early discard"
   /** The transport releases even a small buffer as soon as its lifetime ends. */
-  | "free small";
+  | "free small buffer";
 
 type Decide = (site: BuggifySite) => boolean;
 

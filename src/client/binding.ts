@@ -16,7 +16,7 @@ import { whichIsSuccessor } from "../storage/directory/successor.ts";
 import type { NodeConnection } from "../transport/types.ts";
 import type { ClientNetwork } from "./environment.ts";
 import { RaftError } from "./errors.ts";
-import { isUnresponsive } from "./failure-detector.ts";
+import { isLate } from "./failure-detector.ts";
 
 /** The time that the client's own cluster has to respond after another cluster appears. */
 const REPLACEMENT_GRACE_MS = 500;
@@ -111,7 +111,7 @@ export class ClusterBinding {
     // Ignore nodes that have not responded since shortly before the second cluster appeared.
     const sinceMs = this.#contestedSinceMs - REPLACEMENT_GRACE_MS;
     const responsive = this.#activeNodes().filter(
-      (node) => node.lastContactMs >= sinceMs && !isUnresponsive(node, nowMs),
+      (node) => node.lastContactMs >= sinceMs && !isLate(node, nowMs),
     );
     const first = responsive.find((node) => this.isOwn(node)) ?? responsive[0];
     if (first === undefined) return null;

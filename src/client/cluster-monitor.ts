@@ -10,7 +10,7 @@ import type { Clock } from "../os/clock.ts";
 import type { Request } from "../protocol/requests.ts";
 import type { Connection } from "../transport/types.ts";
 import type { Call } from "./call.ts";
-import { isUnresponsive, SUSPICION_MS } from "./failure-detector.ts";
+import { isLate, SUSPICION_MS } from "./failure-detector.ts";
 import type { LeaderTracker } from "./leader-tracker.ts";
 import { MIN_RETRY_DELAY_MS } from "./retry-policy.ts";
 
@@ -68,7 +68,7 @@ export class ClusterMonitor {
     if (hasRoute && unresponsiveMs < SUSPICION_MS.suspect) return;
 
     // While another node forwards the requests successfully, query less and less often.
-    const isForwarded = hasRoute && !isUnresponsive(nextHop, nowMs) && call.rejections === 0;
+    const isForwarded = hasRoute && !isLate(nextHop, nowMs) && call.rejections === 0;
     if (isForwarded && nowMs - this.#lastLeaderQueryMs < unresponsiveMs / 4) return;
 
     if (unresponsiveMs >= SUSPICION_MS.missing || tracker.connections().length === 0)
@@ -78,7 +78,7 @@ export class ClusterMonitor {
 
   /** Asks one responsive node for the current leader. Successive queries go to different nodes. */
   queryLeader(nowMs: MonotonicMs): void {
-    const nodes = this.#tracker.nodes().filter((node) => !isUnresponsive(node, nowMs));
+    const nodes = this.#tracker.nodes().filter((node) => !isLate(node, nowMs));
     if (nodes.length === 0 || nowMs - this.#lastLeaderQueryMs < MIN_RETRY_DELAY_MS) return;
     this.#lastLeaderQueryMs = nowMs;
     this.#sendQuery([nodes[this.#leaderQueryCount++ % nodes.length]!], { type: "leader" });

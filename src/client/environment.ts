@@ -37,7 +37,7 @@ export interface ClientNetwork {
    */
   send(connection: Connection, frame: Frame): void;
   /** Reports whether a request that is larger than a datagram still has unacknowledged chunks. */
-  isSending(connection: Connection, requestId: number): boolean;
+  isSending(connection: Connection, attemptId: number): boolean;
   /**
    * Sends a discovery query. The nodes that respond are reported to `NetworkListener.onDiscovered`.
    */

@@ -7,7 +7,7 @@
  * node carries over from one call to the next. The longer the wait, the more expensive the
  * reaction:
  *
- *     100 ms   unresponsive   new calls go to the leader through another node
+ *     100 ms   late           new calls go to the leader through another node
  *     200 ms   suspect        the client asks the other nodes for the current leader
  *     500 ms   missing        the client reruns discovery, which reaches every host on the network
  *       1 s    down           the client sends the node no new writes, only probes
@@ -19,7 +19,7 @@ import type { Connection } from "../transport/types.ts";
 /** The time without an acknowledgment after which a node reaches each level of suspicion. */
 export const SUSPICION_MS = {
   /** Twice the time within which a running node acknowledges a datagram. */
-  unresponsive: 100,
+  late: 100,
   /**
    * The delay before the client looks for a new leader. No election finishes sooner, and an
    * overloaded leader would never catch up if thousands of clients sent queries after every late
@@ -41,8 +41,8 @@ export const SUSPICION_MS = {
 type Liveness = Pick<Connection, "unansweredSinceMs" | "rttMs">;
 
 /** Reports whether a node has failed to acknowledge a datagram in time. */
-export function isUnresponsive(node: Liveness, nowMs: MonotonicMs): boolean {
-  return overdueMs(node, nowMs) >= SUSPICION_MS.unresponsive;
+export function isLate(node: Liveness, nowMs: MonotonicMs): boolean {
+  return overdueMs(node, nowMs) >= SUSPICION_MS.late;
 }
 
 /** Combines missing acknowledgments with the shutdown notices that one client has received. */
@@ -62,7 +62,7 @@ export class FailureDetector {
 
   /** Reports whether a node is running and acknowledges datagrams, as far as the client knows. */
   isAvailable(node: Liveness, nowMs: MonotonicMs): boolean {
-    return !this.hasStopped(node) && !isUnresponsive(node, nowMs);
+    return !this.hasStopped(node) && !isLate(node, nowMs);
   }
 
   /** Reports whether a node has shut down or has acknowledged nothing for a second. */

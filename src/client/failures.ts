@@ -26,7 +26,7 @@ import {
   type RaftErrorDetails,
   type RaftErrorOptions,
 } from "./errors.ts";
-import { isUnresponsive } from "./failure-detector.ts";
+import { isLate } from "./failure-detector.ts";
 import type { LeaderTracker } from "./leader-tracker.ts";
 import type { Submission } from "./send-queue.ts";
 import { diagnoseDisks } from "./status-diagnostics.ts";
@@ -426,7 +426,7 @@ function unacknowledgedError(
   const time = formatLatency(Math.max(1, waitedMs));
   if (waitedMs < MIN_DISCOVERY_MS) return errorWith(`did not respond within ${time}`);
   const recipient = tracker.connection(call.nodeId ?? 0);
-  if (recipient === undefined || isUnresponsive(recipient, nowMs))
+  if (recipient === undefined || isLate(recipient, nowMs))
     return errorWith(`stopped responding (waited ${time})`);
   if (call.lastRejection?.code === "out of order")
     return errorWith(`cannot continue because ${SESSION_GAP_REASON}\n${RETRY_IN_ORDER_ADVICE}`);

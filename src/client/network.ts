@@ -136,7 +136,7 @@ async function openNetwork(
       endpoint.send(connection, frame);
       driver.scheduleFlush();
     },
-    isSending: (connection, requestId) => endpoint.isSending(connection, requestId),
+    isSending: (connection, attemptId) => endpoint.isSending(connection, attemptId),
     query: () => discovery.query(),
     report: () => discovery.report(),
     async close() {

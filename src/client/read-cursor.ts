@@ -87,7 +87,7 @@ export class ReadCursor {
           (startsSuccessorCluster(header)
             ? header.lastIndex
             : Math.min(header.lastIndex, untilIndex)) + 1;
-        if (includeInternal || header.kind === RECORD_KIND.user)
+        if (includeInternal || header.kind === RECORD_KIND.client)
           slices.push({ header, offset, from: this.next, end });
         this.next = Math.max(this.next, end);
         this.#checksum = header.checksum;
@@ -176,7 +176,7 @@ function corruptResponseError(reason: string): RaftError {
 
 /** The public name of each record kind, indexed by the kind's number. */
 const ENTRY_KINDS: Readonly<Record<RecordKind, LogEntry["kind"]>> = {
-  [RECORD_KIND.user]: "entry",
+  [RECORD_KIND.client]: "entry",
   [RECORD_KIND.noop]: "noop",
   [RECORD_KIND.configuration]: "configuration",
   [RECORD_KIND.trim]: "trim",

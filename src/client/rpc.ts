@@ -230,13 +230,13 @@ export class RpcClient {
     if (this.#probed.delete(from))
       for (const call of this.#calls) if (isUnsentWrite(call)) this.retryNow(call);
 
-    const attempt = this.#attempts.get(frame.requestId);
+    const attempt = this.#attempts.get(frame.attemptId);
     if (attempt === undefined) return;
     const { call } = attempt;
     call.unansweredAttempts = 0;
     if (response.type === "rejected") {
-      this.#attempts.delete(frame.requestId);
-      return this.#handleRejection(attempt, frame.requestId, response, nowMs);
+      this.#attempts.delete(frame.attemptId);
+      return this.#handleRejection(attempt, frame.attemptId, response, nowMs);
     }
     if (!call.isAnsweredBy(response)) return;
     this.#retryPolicy.recordResponseTime(call.request, nowMs - attempt.sentMs);
@@ -370,15 +370,15 @@ export class RpcClient {
 
   #transmit(call: Call, body: Uint8Array, { to, hops }: RequestRoute, nowMs: MonotonicMs): void {
     const network = this.#network;
-    const requestId = this.#nextAttemptId++;
+    const attemptId = this.#nextAttemptId++;
     call.attemptedTerm = Math.max(call.attemptedTerm, this.tracker.leader?.term ?? 0);
-    call.recordAttempt(requestId, to.remote.identity.id);
+    call.recordAttempt(attemptId, to.remote.identity.id);
     call.unansweredAttempts++;
-    this.#attempts.set(requestId, { call, sentMs: nowMs, to, remote: to.remote });
+    this.#attempts.set(attemptId, { call, sentMs: nowMs, to, remote: to.remote });
     if (this.#userHost !== null && isAdminRequest(call.request))
-      network.send(to, callerFrame({ requestId, userHost: this.#userHost, address: null }));
-    network.send(to, { type: "request", requestId, hops, body });
-    call.isUploading = body.length > MAX_INITIAL_WINDOW_BYTES && network.isSending(to, requestId);
+      network.send(to, callerFrame({ attemptId, userHost: this.#userHost, address: null }));
+    network.send(to, { type: "request", attemptId, hops, body });
+    call.isUploading = body.length > MAX_INITIAL_WINDOW_BYTES && network.isSending(to, attemptId);
     // A long poll gets no prompt response, so wait for the node to acknowledge the datagram.
     const acknowledgmentMs = Math.min(SUSPICION_MS.suspect, longPollMs(call.request));
     this.#scheduleAttempt(
@@ -460,7 +460,7 @@ export class RpcClient {
   #sendQuery(nodes: readonly Connection[], query: Request): void {
     const body = encodeRequest(query);
     for (const to of nodes)
-      this.#network.send(to, { type: "request", requestId: this.#nextAttemptId++, hops: 0, body });
+      this.#network.send(to, { type: "request", attemptId: this.#nextAttemptId++, hops: 0, body });
   }
 }
 

@@ -35,12 +35,12 @@ export class Survey {
   readonly #network: ClientNetwork;
   readonly #clock: Clock;
   /**
-   * The response to each pending request, by request ID. The value is null until the response
+   * The response to each pending request, by attempt ID. The value is null until the response
    * arrives.
    */
   readonly #responses: Map<number, Response | null>;
   readonly #userHost: string | null;
-  #nextRequestId = 1;
+  #nextAttemptId = 1;
 
   private constructor(
     network: ClientNetwork,
@@ -75,9 +75,9 @@ export class Survey {
           network?.dial(address, 1);
       },
       onFrame: (_connection, frame) => {
-        if (frame.type !== "response" || !responses.has(frame.requestId)) return;
+        if (frame.type !== "response" || !responses.has(frame.attemptId)) return;
         const response = decodeResponse(frame.body);
-        if (typeof response !== "string") responses.set(frame.requestId, response);
+        if (typeof response !== "string") responses.set(frame.attemptId, response);
       },
     });
     try {
@@ -116,12 +116,12 @@ export class Survey {
 
   /** Sends an idempotent request to one process. Returns null if it does not respond in 2 s. */
   async request(to: NodeConnection, request: Request): Promise<Response | null> {
-    const requestId = this.#nextRequestId++;
-    const frame = { type: "request", requestId, hops: 0, body: encodeRequest(request) } as const;
+    const attemptId = this.#nextAttemptId++;
+    const frame = { type: "request", attemptId, hops: 0, body: encodeRequest(request) } as const;
     const frames = isAdminRequest(request)
-      ? [callerFrame({ requestId, userHost: this.#userHost, address: null }), frame]
+      ? [callerFrame({ attemptId, userHost: this.#userHost, address: null }), frame]
       : [frame];
-    this.#responses.set(requestId, null);
+    this.#responses.set(attemptId, null);
     let response: Response | null = null;
     for (
       let elapsedMs = 0;
@@ -131,9 +131,9 @@ export class Survey {
       if (elapsedMs % RETRANSMIT_INTERVAL_MS === 0)
         for (const outgoing of frames) this.#network.send(to, outgoing);
       await sleep(this.#clock, POLL_INTERVAL_MS);
-      response = this.#responses.get(requestId) ?? null;
+      response = this.#responses.get(attemptId) ?? null;
     }
-    this.#responses.delete(requestId);
+    this.#responses.delete(attemptId);
     return response;
   }
 }

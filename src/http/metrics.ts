@@ -9,7 +9,7 @@ import { lagOf } from "../client/status-rows.ts";
 import type { NodeMetrics } from "../node/types.ts";
 import type { RejectionCode } from "../protocol/responses.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
-import type { NodeSnapshot } from "./parent-node.ts";
+import type { ParentStatus } from "./parent-node.ts";
 
 /** The media type of the text that {@link formatMetrics} returns. */
 export const METRICS_CONTENT_TYPE = Registry.PROMETHEUS_CONTENT_TYPE;
@@ -93,7 +93,7 @@ export const UNCOUNTED_DROPS: readonly string[] = [
 ];
 
 /** Formats all metrics of a node. If the gateway has no node, there is only `raft_build_info`. */
-export async function formatMetrics(node: NodeSnapshot | null, version: string): Promise<string> {
+export async function formatMetrics(node: ParentStatus | null, version: string): Promise<string> {
   const builder = new MetricsBuilder();
   builder.gauge("build_info", "Always 1. The version label is the version of the executable.", {
     version: [[node?.report.version ?? version, 1]],
@@ -110,7 +110,7 @@ export async function formatMetrics(node: NodeSnapshot | null, version: string):
 
 function addClusterMetrics(
   builder: MetricsBuilder,
-  { report, measures, metrics }: NodeSnapshot,
+  { report, measures, metrics }: ParentStatus,
 ): void {
   const isLeader = report.role === "leader";
   const voters = report.configuration?.members.filter(({ role }) => role === "voter") ?? [];
@@ -146,7 +146,7 @@ function addClusterMetrics(
   );
 }
 
-function addLogMetrics(builder: MetricsBuilder, { report, measures }: NodeSnapshot): void {
+function addLogMetrics(builder: MetricsBuilder, { report, measures }: ParentStatus): void {
   builder.gauge(
     "first_index",
     "The index of the oldest entry that has not been trimmed.",

@@ -10,7 +10,7 @@ import { coalesce } from "./concurrency.ts";
 import { formatMetrics, METRICS_CONTENT_TYPE } from "./metrics.ts";
 import {
   nodeStatusJson,
-  type NodeSnapshot,
+  type ParentStatus,
   type ParentNode,
   type SnapshotKind,
 } from "./parent-node.ts";
@@ -76,7 +76,7 @@ function requestSnapshot(
   node: ParentNode,
   kind: SnapshotKind,
   clock: Clock,
-): Promise<NodeSnapshot> {
+): Promise<ParentStatus> {
   return new Promise((resolve, reject) => {
     const cancel = clock.after(SNAPSHOT_TIMEOUT_MS, () => {
       const detail = `Node ${node.id} did not respond to its HTTP gateway within ${SNAPSHOT_TIMEOUT_MS / 1_000} s. The node's process may be suspended, overloaded or waiting for its disk.`;

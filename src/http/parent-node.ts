@@ -10,7 +10,7 @@ import type { NodeReport } from "../protocol/status-report.ts";
  * histograms have no methods. Its keys must not change, because the two processes can run different
  * releases.
  */
-export interface NodeSnapshot {
+export interface ParentStatus {
   readonly report: NodeReport;
   /** The node's counters and latency histograms. */
   readonly measures: NodeStats;
@@ -33,7 +33,7 @@ export type SnapshotKind = "snapshot" | "metrics";
 export interface ParentNode {
   readonly id: NodeId;
   /** Requests the node's state. The promise stays pending while the node's process is frozen. */
-  readonly snapshot: (kind: SnapshotKind) => Promise<NodeSnapshot>;
+  readonly snapshot: (kind: SnapshotKind) => Promise<ParentStatus>;
 }
 
 const STATE_BY_ROLE = {
@@ -47,7 +47,7 @@ const STATE_BY_ROLE = {
  * Returns the body of `GET /status`. The keys `id`, `state`, `term` and `voted_for` have the same
  * names as in the older, HTTP-based version of this program.
  */
-export function nodeStatusJson({ report, measures }: NodeSnapshot): Record<string, unknown> {
+export function nodeStatusJson({ report, measures }: ParentStatus): Record<string, unknown> {
   return {
     id: report.id,
     state: report.state === "member" ? STATE_BY_ROLE[report.role] : "Follower",

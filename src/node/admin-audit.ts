@@ -74,9 +74,9 @@ export class AdminAudit {
   }
 
   /** Returns the sender of a request. Only a node may name an address other than its own. */
-  callerOf(from: Connection, requestId: number): Caller {
+  callerOf(from: Connection, attemptId: number): Caller {
     const latest = this.#callers.get(from);
-    const matching = latest?.requestId === requestId ? latest : undefined;
+    const matching = latest?.attemptId === attemptId ? latest : undefined;
     const userHost = matching?.userHost ?? null;
     const { remote } = from;
     if (remote.kind === "client") return { userHost, address: remote.address, via: null };

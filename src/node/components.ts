@@ -123,7 +123,7 @@ function createFoundation(
     incarnation: self.incarnation,
     initialVoters: options.initialVoters,
     record: identity.bootstrapRecord,
-    isMember: identity.member,
+    hasJoined: identity.member,
   });
   const pauses = new PauseMonitor(timings.electionMinMs - timings.heartbeatMs, env.cpuTimeMs);
   const scheduler = new LoopScheduler(clock, pauses, () => receivers().loop.runIteration());

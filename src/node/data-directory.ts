@@ -491,7 +491,7 @@ export class DataDirectory {
     const { clock, path, storage } = this.#options;
     return {
       disk: this.#disk,
-      clusterId: logIdOf(record),
+      logId: logIdOf(record),
       incarnation: this.#identity.logIncarnation,
       bootstrapRecord: record,
       isInitialMember: record.initialMembers.some(

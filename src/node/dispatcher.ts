@@ -77,7 +77,7 @@ export class Dispatcher {
     const { remote } = connection;
     if (frame.type === "request") return router.handleRequest(connection, frame, nowMs);
     if (frame.type === "response")
-      return outgoing.handleResponse(connection, frame.requestId, frame.body, nowMs);
+      return outgoing.handleResponse(connection, frame.attemptId, frame.body, nowMs);
     if (remote.kind !== "node") return;
     if (frame.type === "membershipNotice")
       return this.#deps.startReplica(bootstrapper.handleMembershipNotice(remote.hello, frame));

@@ -84,7 +84,7 @@ export class EventLoop {
     const ready = replica.core.takeReady();
     // First, start the writes. Log entries are written in one batch at the end of the iteration.
     if (ready.hardState !== null) replica.writeHardState(ready.hardState);
-    if (ready.internalEntry !== null) replica.appendInternalEntry(ready.internalEntry);
+    if (ready.coreEntry !== null) replica.appendCoreEntry(ready.coreEntry);
     // Second, queue the messages for the other members.
     for (const message of ready.messages) replica.send(message);
     for (const action of ready.sends) replica.sendEntries(action, nowMs);

@@ -56,11 +56,11 @@ export class OutgoingRequests {
     caller?: Caller,
   ): boolean {
     if (this.#pending.size >= MAX_PENDING_REQUESTS) return false;
-    const requestId = this.#nextId++;
-    this.#pending.set(requestId, { to, onResponse, deadlineMs });
-    if (caller !== undefined) this.#endpoint.send(to, callerFrame({ requestId, ...caller }));
+    const attemptId = this.#nextId++;
+    this.#pending.set(attemptId, { to, onResponse, deadlineMs });
+    if (caller !== undefined) this.#endpoint.send(to, callerFrame({ attemptId, ...caller }));
     const body = encodeRequest(request);
-    this.#endpoint.send(to, { type: "request", requestId, hops: 0, body });
+    this.#endpoint.send(to, { type: "request", attemptId, hops: 0, body });
     return true;
   }
 
@@ -68,19 +68,19 @@ export class OutgoingRequests {
    * Completes a pending request. Ignores the response unless it comes from the node that received
    * the request.
    */
-  handleResponse(from: Connection, requestId: number, body: Uint8Array, nowMs: MonotonicMs): void {
-    const pending = this.#pending.get(requestId);
+  handleResponse(from: Connection, attemptId: number, body: Uint8Array, nowMs: MonotonicMs): void {
+    const pending = this.#pending.get(attemptId);
     if (pending === undefined || pending.to !== from) return;
-    this.#pending.delete(requestId);
+    this.#pending.delete(attemptId);
     const response = decodeResponse(body);
     pending.onResponse(typeof response === "string" ? null : response, nowMs);
   }
 
   /** Fails the requests whose deadline has passed. Call this method about ten times a second. */
   tick(nowMs: MonotonicMs): void {
-    for (const [requestId, { onResponse, deadlineMs }] of this.#pending) {
+    for (const [attemptId, { onResponse, deadlineMs }] of this.#pending) {
       if (nowMs < deadlineMs) continue;
-      this.#pending.delete(requestId);
+      this.#pending.delete(attemptId);
       onResponse(null, nowMs);
     }
   }

@@ -333,7 +333,7 @@ export class Peers {
     const members = this.#deps.core()?.configuration.members;
     const memberConnections =
       members?.map(({ id, incarnation }) => this.connectionTo(id, incarnation)) ??
-      this.#deps.endpoint.nodes().filter(({ remote: other }) => other.hello.isMember);
+      this.#deps.endpoint.nodes().filter(({ remote: other }) => other.hello.hasJoined);
     return memberConnections.some((connection) => connection?.remote.address.host === host);
   }
 

@@ -48,9 +48,9 @@ const NON_ADMIN_REQUESTS: ReadonlySet<Request["type"]> = new Set([
 ]);
 
 /**
- * The request ID of a response that no client has requested. Clients number their requests from 1.
+ * The attempt ID of a response that no client has requested. Clients number their requests from 1.
  */
-const UNSOLICITED_REQUEST_ID = 0;
+const UNSOLICITED_ATTEMPT_ID = 0;
 
 /** The dependencies of `RequestRouter`. */
 export interface RequestRouterDependencies {
@@ -99,7 +99,7 @@ export class RequestRouter {
     nowMs: MonotonicMs,
   ): void {
     const replica = this.#deps.replica();
-    const { requestId, hops } = frame;
+    const { attemptId, hops } = frame;
     const request = decodeRequest(frame.body);
     const isClientAppend =
       from.remote.kind === "client" &&
@@ -112,14 +112,14 @@ export class RequestRouter {
       const needsLeaderHint = result.type === "rejected" && result.leader === null;
       const response = needsLeaderHint ? { ...result, leader: peers.leaderHint() } : result;
       const body = response.type === "records" ? packedPage(response) : encodeResponse(response);
-      endpoint.send(from, { type: "response", requestId, body });
+      endpoint.send(from, { type: "response", attemptId, body });
     };
     if (typeof request === "string") {
       const text = `the request cannot be decoded (${request}); check that the client and the node run the same version`;
       return sendResponse(rejection("bad request", text));
     }
     if (request.type === "caller") return this.#audit.handleCaller(from, request);
-    const caller = isAdminRequest(request) ? this.#audit.callerOf(from, requestId) : undefined;
+    const caller = isAdminRequest(request) ? this.#audit.callerOf(from, attemptId) : undefined;
     const policy = request.type === "retention" ? replica?.log.state.summary.retention : undefined;
     // If an earlier attempt of this request has taken effect, the previous retention policy is no
     // longer known.
@@ -158,7 +158,7 @@ export class RequestRouter {
     for (const client of clients.slice(0, MAX_NOTIFIED_CLIENTS))
       this.#deps.endpoint.send(client, {
         type: "response",
-        requestId: UNSOLICITED_REQUEST_ID,
+        attemptId: UNSOLICITED_ATTEMPT_ID,
         body,
       });
   }

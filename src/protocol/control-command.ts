@@ -42,7 +42,7 @@ export function readControlCommand(
   bytes: Uint8Array,
   offset: number,
 ): ControlCommand | string {
-  if (kind === RECORD_KIND.user || kind === RECORD_KIND.noop) return NO_COMMAND;
+  if (kind === RECORD_KIND.client || kind === RECORD_KIND.noop) return NO_COMMAND;
   const payload = payloadsOf(bytes, offset)?.[0];
   const command = payload === undefined ? null : decodeControlCommand(kind, payload);
   if (command === null) return "an internal entry cannot be decoded";

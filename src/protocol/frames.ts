@@ -77,8 +77,8 @@ const frames = {
    */
   logChecksum: [2, { index: uint, term: uint, checksum: u32 }],
   /** An encoded request (see requests.ts). `hops` is how often it may still be forwarded. */
-  request: [REQUEST_CODE, { requestId: uint, hops: integer(0, MAX_HOPS), body }],
-  response: [RESPONSE_CODE, { requestId: uint, body }],
+  request: [REQUEST_CODE, { attemptId: uint, hops: integer(0, MAX_HOPS), body }],
+  response: [RESPONSE_CODE, { attemptId: uint, body }],
   /**
    * The sender's committed configuration. It tells a node that is not yet acting as a member
    * whether it has been added to the cluster.
@@ -104,9 +104,9 @@ export const RAFT_CODE = 1;
 const termAndRound = { term: uint, round: uint };
 const voteResult = choice("granted", "rejected", "deferred");
 /** The message code of AppendEntries. */
-export const APPEND_CODE = 4;
+export const APPEND_ENTRIES_CODE = 4;
 /** The message code of the reply to AppendEntries. */
-export const APPEND_REPLY_CODE = 5;
+export const APPEND_ENTRIES_REPLY_CODE = 5;
 /** The possible results of AppendEntries. Each is encoded as its position in this list. */
 export const APPEND_RESULTS = ["matched", "conflict", "diverged", "lost data"] as const;
 
@@ -117,7 +117,7 @@ export const raftMessages = variants({
   vote: [2, { ...termAndRound, lastLogIndex: uint, lastLogTerm: uint, isLeadershipTransfer: bool }],
   voteReply: [3, { ...termAndRound, result: voteResult }],
   append: [
-    APPEND_CODE,
+    APPEND_ENTRIES_CODE,
     {
       ...termAndRound,
       prevLogIndex: uint,
@@ -128,7 +128,7 @@ export const raftMessages = variants({
     },
   ],
   appendReply: [
-    APPEND_REPLY_CODE,
+    APPEND_ENTRIES_REPLY_CODE,
     {
       ...termAndRound,
       result: choice(...APPEND_RESULTS),
@@ -191,4 +191,4 @@ export type LinkFrame = Exclude<WireFrame, Frame>;
  */
 export type OutgoingFrame =
   | Frame
-  | { readonly type: "response"; readonly requestId: number; readonly body: Uint8Array | Packed };
+  | { readonly type: "response"; readonly attemptId: number; readonly body: Uint8Array | Packed };

@@ -84,7 +84,7 @@ const helloFields = struct(
     /**
      * Whether the node has become a member, by completing the bootstrap or by being added later.
      */
-    isMember: bool,
+    hasJoined: bool,
     /** The sorted IDs of the initial voters that the node was configured with. */
     initialVoters: list(nodeId, MAX_MEMBERS),
     timings: struct({ heartbeatMs: timingMs, electionMinMs: timingMs, electionMaxMs: timingMs }),

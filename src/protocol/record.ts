@@ -36,7 +36,7 @@ import { crc32, readU16, readU32, readU64, readU8, writeU16, writeU32, writeU64 
  */
 export const RECORD_KIND = {
   /** Entries that a client appended. */
-  user: 0,
+  client: 0,
   /** The empty entry that a leader appends at the start of its term (§8). */
   noop: 1,
   /** A new list of members (§6). */
@@ -107,8 +107,8 @@ export type RecordFields = Pick<
 >;
 
 /** Returns the value that seeds the checksum of the first record in a cluster's log. */
-export function checksumSeed(clusterId: ClusterId): number {
-  return crc32(idToBytes(clusterId), 0);
+export function checksumSeed(logId: ClusterId): number {
+  return crc32(idToBytes(logId), 0);
 }
 
 /**
@@ -314,7 +314,7 @@ export function readRecordHeader(bytes: Uint8Array, offset: number): RecordHeade
   if (term < 1 || !Number.isSafeInteger(term)) return "invalid term in a record";
   if (!Number.isSafeInteger(timeMs) || !Number.isSafeInteger(firstSequence + count))
     return "invalid timestamp or sequence number in a record";
-  const clientId = kind === RECORD_KIND.user ? readId(bytes, offset + 40) : NO_CLIENT;
+  const clientId = kind === RECORD_KIND.client ? readId(bytes, offset + 40) : NO_CLIENT;
   const checksum = readU32(bytes, offset);
   return {
     firstIndex,

@@ -25,7 +25,7 @@ import {
 } from "../base/msgpack.ts";
 import { decode, encode } from "../base/schema.ts";
 import {
-  APPEND_CODE,
+  APPEND_REQUEST_CODE,
   requests,
   type Request,
   type AppendRequest,
@@ -35,12 +35,12 @@ import { APPENDED_CODE, responses, type Response } from "./responses.ts";
 
 /**
  * Returns the frame that identifies the sender of an administrative request and is sent before that
- * request. The frame has request ID 0, which is never pending, so the sender ignores the rejection
+ * request. The frame has attempt ID 0, which is never pending, so the sender ignores the rejection
  * from an older node that does not support the frame.
  */
 export function callerFrame(caller: Omit<CallerRequest, "type">) {
   const body = encodeRequest({ type: "caller", ...caller });
-  return { type: "request", requestId: 0, hops: 0, body } as const;
+  return { type: "request", attemptId: 0, hops: 0, body } as const;
 }
 
 /** Encodes a request in a new buffer. */
@@ -77,7 +77,12 @@ type Appended = Extract<Response, { type: "appended" }>;
 
 /** Decodes a valid append request quickly. Returns null to leave all other input to the schema. */
 function decodeAppend(bytes: Uint8Array): Extract<Request, { type: "append" }> | null {
-  if (bytes[0] !== 0x97 || bytes[1] !== APPEND_CODE || bytes[2] !== 0xc4 || bytes[3] !== ID_BYTES)
+  if (
+    bytes[0] !== 0x97 ||
+    bytes[1] !== APPEND_REQUEST_CODE ||
+    bytes[2] !== 0xc4 ||
+    bytes[3] !== ID_BYTES
+  )
     return null;
   const reader = new MsgpackReader(bytes, 4 + ID_BYTES);
   const firstSequence = reader.uint();
@@ -108,7 +113,7 @@ function encodeAppend(request: AppendRequest): Uint8Array {
   const restBytes = packedBytes(ifLast) + packedBytes(payloads);
   const bytes = new Uint8Array(4 + ID_BYTES + numbersBytes + restBytes);
   bytes[0] = 0x97;
-  bytes[1] = APPEND_CODE;
+  bytes[1] = APPEND_REQUEST_CODE;
   bytes[2] = 0xc4;
   bytes[3] = ID_BYTES;
   writeId(bytes, 4, clientId);

@@ -60,7 +60,7 @@ const membershipChange = transform(
 );
 
 /** The wire code of the `append` request. */
-export const APPEND_CODE = 0;
+export const APPEND_REQUEST_CODE = 0;
 /** The fields of a request to append `count` entries atomically, as one record. */
 const appendFields = {
   /** The random ID of the client's session. */
@@ -86,7 +86,7 @@ export const MAX_POINT_READS_PER_REQUEST = 64;
 
 /** The schema of all requests, with the wire code and the fields of each type. */
 export const requests = variants({
-  append: [APPEND_CODE, appendFields],
+  append: [APPEND_REQUEST_CODE, appendFields],
   /** Reads committed records, starting with the record that contains the index `from`. */
   read: [
     1,
@@ -146,9 +146,9 @@ export const requests = variants({
   resume: [13, { successors: list(id16, MAX_SUCCESSORS_PER_REQUEST) }],
   /** A linearizable read of single entries, without the rest of their records. */
   readEntries: [14, { indexes: list(positiveInteger, MAX_POINT_READS_PER_REQUEST) }],
-  /** Names the sender of the administrative request `requestId`, for the node's log. It has no
+  /** Names the sender of the administrative request `attemptId`, for the node's log. It has no
    *  response. `address` is set by a node that forwards the request. */
-  caller: [15, { requestId: uint, userHost: nullable(text(128)), address: nullable(address) }],
+  caller: [15, { attemptId: uint, userHost: nullable(text(128)), address: nullable(address) }],
 });
 /** Any request that a node can receive. */
 export type Request = ValueOf<typeof requests>;

@@ -194,7 +194,7 @@ function findFirstNewRecord(
     // The local log has the record's term at its first index but not at its last. That is possible
     // only if the local terms are estimates, because corrupt entries could not be read.
     assert(
-      !state.isMembershipKnown,
+      !state.isLogStateKnown,
       `record ${record.firstIndex}..${record.lastIndex} of term ${record.term} has a different length in the local log`,
     );
     return { position, conflictIndex: record.firstIndex };

@@ -49,7 +49,7 @@ export function maybePromote(state: CoreState, leadership: LeaderState): void {
   });
   if (quorumProblem(state, leadership, promoted) !== null) return;
   const configuration = appendConfiguration(state, leadership, promoted);
-  state.outbox.internalEntry = { ...configuration, term: state.hardState.term };
+  state.outbox.coreEntry = { ...configuration, term: state.hardState.term };
 }
 
 /**

@@ -131,9 +131,12 @@ export class Core {
     return this.#state.divergedAt !== null;
   }
 
-  /** False while corrupt entries are unreadable, in which case `termAt` returns only estimates. */
-  get areTermsKnown(): boolean {
-    return this.#state.isMembershipKnown;
+  /**
+   * False while corrupt entries are unreadable. The terms (`termAt`) and the membership are then
+   * only estimates. This is the core's copy of `LogStore.isStateKnown`.
+   */
+  get isLogStateKnown(): boolean {
+    return this.#state.isLogStateKnown;
   }
 
   /**
@@ -197,7 +200,7 @@ export class Core {
       uncommittedBytes > limits.maxUncommittedBytes;
     // A proposal must also wait until the caller has taken the leader's internal entry (such as the
     // no-op), because the caller appends entries in index order.
-    if ((isBusy && !leadership.uncommitted.isEmpty) || state.outbox.internalEntry !== null) {
+    if ((isBusy && !leadership.uncommitted.isEmpty) || state.outbox.coreEntry !== null) {
       return { ok: false, reason: "busy" };
     }
     const firstIndex = log.lastIndex + 1;
@@ -255,9 +258,7 @@ export class Core {
     state.lastWriteId += 1;
     // The write cannot include an internal entry that the caller has not taken from the outbox yet.
     const lastIndex =
-      state.outbox.internalEntry === null
-        ? state.log.lastIndex
-        : state.outbox.internalEntry.index - 1;
+      state.outbox.coreEntry === null ? state.log.lastIndex : state.outbox.coreEntry.index - 1;
     state.durability.startWrite(state.lastWriteId, lastIndex, state.nowMs);
     return state.lastWriteId;
   }
@@ -386,7 +387,7 @@ export class Core {
   reportLogCorrupt(mayHideMembership: boolean): void {
     const state = this.#state;
     assert(!mayHideMembership || state.leadership === null, "the log of a leader was truncated");
-    if (mayHideMembership) state.isMembershipKnown = false;
+    if (mayHideMembership) state.isLogStateKnown = false;
     state.minCommitIndexToVote = Math.max(state.minCommitIndexToVote, state.log.lastIndex);
     if (state.role === "follower") return;
     becomeFollower(state, state.hardState.term, null, "this node's log has corrupt entries");
@@ -407,12 +408,12 @@ export class Core {
   ): void {
     const state = this.#state;
     if (isComplete) state.minCommitIndexToVote = 0;
-    if (state.isMembershipKnown) return;
+    if (state.isLogStateKnown) return;
     assert(state.leadership === null, "a node became leader without knowing the membership");
     state.log.replaceRuns(termRuns);
     const hasConfigurationChanged = state.configurations.replaceAll(configurations);
     state.configurations.compact(state.commitIndex);
-    state.isMembershipKnown = true;
+    state.isLogStateKnown = true;
     if (hasConfigurationChanged) {
       const { configuration } = this;
       state.outbox.addEvent({ type: "configuration", configuration, reason: "appended" });

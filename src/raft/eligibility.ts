@@ -37,7 +37,7 @@ export function votingDisabledReason(state: CoreState): string | null {
     return `its disk lost ${formatRange(state.lostRange)}, which it had acknowledged`;
   if (state.divergedAt !== null)
     return `its log differs from the leader's log at committed index ${state.divergedAt}`;
-  if (!state.isMembershipKnown) {
+  if (!state.isLogStateKnown) {
     return "it cannot be sure who the members are, because its log has corrupt entries that may include a membership change";
   }
   if (state.commitIndex < state.minCommitIndexToVote) {

@@ -162,7 +162,7 @@ export class Inflight {
       range = this.#ranges[this.#start];
     }
     if (this.isEmpty) this.clear();
-    else if (this.#start > MAX_DROPPED_RANGES || buggify("early trim")) {
+    else if (this.#start > MAX_DROPPED_RANGES || buggify("early discard")) {
       this.#ranges = this.#ranges.slice(this.#start);
       this.#start = 0;
     }

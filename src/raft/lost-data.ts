@@ -90,7 +90,7 @@ export function handleLostData(state: CoreState, from: NodeIdentity, message: Lo
   if (!acceptLeader(state, from, message) || state.lostRange !== null) return;
   const { matchIndex } = message;
   const durableIndex = Math.max(state.durability.durableIndex, state.log.baseIndex);
-  const isKnownCorruption = !state.isMembershipKnown || state.minCommitIndexToVote >= matchIndex;
+  const isKnownCorruption = !state.isLogStateKnown || state.minCommitIndexToVote >= matchIndex;
   if (durableIndex >= matchIndex || isKnownCorruption) return;
   state.lostRange = { firstIndex: durableIndex + 1, lastIndex: matchIndex };
   state.outbox.addEvent({ type: "lostData", peer: state.self.id, matchIndex, durableIndex });

@@ -1,7 +1,7 @@
 /** Collects the output of the Raft core until the caller takes it. */
 
 import type { LogIndex, NodeId, Term } from "../base/types.ts";
-import type { CoreEvent, OutgoingMessage, InternalEntry, Ready, SendAction } from "./ready.ts";
+import type { CoreEvent, OutgoingMessage, CoreEntry, Ready, SendAction } from "./ready.ts";
 
 /**
  * The maximum number of messages that wait for a hard state write. Beyond this limit the oldest
@@ -21,7 +21,7 @@ export class Outbox {
   #reads: { readId: number; index: LogIndex | null }[] = [];
   #events: CoreEvent[] = [];
   /** The no-op or configuration entry that the leader created and the caller has not taken yet. */
-  internalEntry: InternalEntry | null = null;
+  coreEntry: CoreEntry | null = null;
 
   /** Queues a message that may be sent immediately. */
   addMessage(outgoing: OutgoingMessage): void {
@@ -75,14 +75,14 @@ export class Outbox {
       committed,
       reads: this.#reads.length === 0 ? EMPTY : this.#reads,
       events: this.#events.length === 0 ? EMPTY : this.#events,
-      internalEntry: this.internalEntry,
+      coreEntry: this.coreEntry,
     };
     if (this.#messages.length > 0) this.#messages = [];
     if (this.#sends.length > 0) this.#sends = [];
     if (this.#snapshots.length > 0) this.#snapshots = [];
     if (this.#reads.length > 0) this.#reads = [];
     if (this.#events.length > 0) this.#events = [];
-    this.internalEntry = null;
+    this.coreEntry = null;
     return ready;
   }
 }

@@ -45,14 +45,15 @@ export interface Ready {
    * An entry that the leader created itself. The core already counts the entry as part of the log,
    * so the caller must append it before any other entry.
    */
-  readonly internalEntry: InternalEntry | null;
+  readonly coreEntry: CoreEntry | null;
 }
 
 /**
- * An entry that a leader creates without a client request: either the no-op that starts its term
- * (§8), or the configuration that promotes a joining member to voter.
+ * An entry that the leader's core creates by itself: either the no-op that starts its term (§8), or
+ * the configuration that promotes a joining member to voter. The caller proposes all other internal
+ * entries, such as trims and leases.
  */
-export interface InternalEntry {
+export interface CoreEntry {
   readonly index: LogIndex;
   readonly term: Term;
   /** The members of the new configuration. Null for a no-op entry. */

@@ -201,7 +201,7 @@ function becomeLeader(state: CoreState, votes: readonly NodeId[]): void {
   changeRole(state, "leader", reason, votes);
   setLeader(state, state.self, reason, true);
   state.log.append(noopIndex, term);
-  state.outbox.internalEntry = { index: noopIndex, term, members: null };
+  state.outbox.coreEntry = { index: noopIndex, term, members: null };
   broadcastHeartbeats(state, state.leadership);
 }
 
@@ -240,8 +240,8 @@ function endLeadership(state: CoreState): void {
   assert(leadership !== null, "the leader has no leader state");
   failReads(state, leadership);
   // An internal entry that the caller has not taken yet never reached the stored log.
-  if (state.outbox.internalEntry !== null) state.log.truncateFrom(state.outbox.internalEntry.index);
-  state.outbox.internalEntry = null;
+  if (state.outbox.coreEntry !== null) state.log.truncateFrom(state.outbox.coreEntry.index);
+  state.outbox.coreEntry = null;
   state.leadership = null;
   state.leaderContactMs = state.nowMs;
 }

@@ -63,8 +63,8 @@ export interface CoreState {
   leadership: LeaderState | null;
   /** The commit index that this node must reach before it votes, because its log was corrupt. */
   minCommitIndexToVote: LogIndex;
-  /** False while a corrupt part of the log may contain a membership change. */
-  isMembershipKnown: boolean;
+  /** False while a corrupt part of the log may hide a membership change or the start of a term. */
+  isLogStateKnown: boolean;
   /** The index at which the local log has diverged from another member's. Null if it has not. */
   divergedAt: LogIndex | null;
   /** The acknowledged entries that the local disk has lost. Null if no loss was detected. */
@@ -188,9 +188,9 @@ export interface LeaderState {
 export function createState(options: CoreOptions): CoreState {
   const configurations = new ConfigurationHistory(options.configurations);
   configurations.compact(options.commitIndex);
-  const { baseIndex, baseTerm, lastIndex, isMembershipKnown = true } = options;
+  const { baseIndex, baseTerm, lastIndex, isLogStateKnown = true } = options;
   // If corruption hides the terms of all entries, assume the term of the last trimmed entry.
-  const areTermsUnknown = !isMembershipKnown && options.termRuns.length === 0;
+  const areTermsUnknown = !isLogStateKnown && options.termRuns.length === 0;
   const runs = areTermsUnknown ? [{ firstIndex: baseIndex + 1, term: baseTerm }] : options.termRuns;
   return {
     self: options.self,
@@ -216,7 +216,7 @@ export function createState(options: CoreOptions): CoreState {
     candidacy: null,
     leadership: null,
     minCommitIndexToVote: options.minCommitIndexToVote,
-    isMembershipKnown,
+    isLogStateKnown,
     divergedAt: null,
     lostRange: null,
     removedAtIndex: 0,

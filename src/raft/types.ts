@@ -133,7 +133,7 @@ export interface CoreOptions {
    * `configurations` are only estimates, and the node neither votes nor campaigns until
    * `Core.reportLogRepaired` is called. The default is true.
    */
-  readonly isMembershipKnown?: boolean;
+  readonly isLogStateKnown?: boolean;
   readonly timings: RaftTimings;
   readonly limits: RaftLimits;
   /** The seed for the random election timeouts. */

@@ -78,7 +78,7 @@ export class SafetyChecker {
         `Leader Append-Only: leader ${id} overwrote or deleted its entry at index ${previous.last.index}`,
       );
     // Skip Log Matching while log corruption hides terms, because the core then only guesses them.
-    if (core.areTermsKnown) this.#checkLogMatching(core.termAt(last.index), last);
+    if (core.isLogStateKnown) this.#checkLogMatching(core.termAt(last.index), last);
     if (commitIndex > previous.commitIndex) this.#checkCommit(id, term, commitIndex, log);
   }
 

@@ -89,7 +89,7 @@ export class ReplicatedState {
     if (change !== undefined) this.leases.apply(change, header.firstIndex, header.timeMs);
     const lastSequence = header.firstSequence + header.count - 1;
     const sessionUndo =
-      header.kind === RECORD_KIND.user
+      header.kind === RECORD_KIND.client
         ? this.sessions.recordAppend(header.clientId, lastSequence, header.lastIndex)
         : null;
     const applied = summarizeRecord(this.summary, header, command, sessionUndo);
@@ -156,7 +156,7 @@ export class ReplicatedState {
     }
     const isMostlySettled =
       this.firstUnsettled > MAX_SETTLED_RECORDS && this.firstUnsettled * 2 > this.applied.length;
-    if (isMostlySettled || buggify("early trim")) {
+    if (isMostlySettled || buggify("early discard")) {
       this.baseSummary = copySummary(this.applied[this.firstUnsettled - 1] ?? this.baseSummary);
       this.applied = this.applied.slice(this.firstUnsettled);
       this.firstUnsettled = 0;
@@ -171,10 +171,10 @@ export class ReplicatedState {
 
   /**
    * The index of the latest entry that starts a term, changes the configuration, sets the retention
-   * policy or trims the log. Such entries may use the reserved disk space, because an operator may
-   * need them to deal with a full disk.
+   * policy or trims the log. These essential entries may use the reserved disk space, because an
+   * operator may need them to deal with a full disk. Lease entries do not count.
    */
-  get lastInternalIndex(): LogIndex {
+  get lastEssentialIndex(): LogIndex {
     const { retention, trim } = this.summary;
     const termStart = this.termRuns.at(-1)?.firstIndex ?? 0;
     const configurationIndex = this.configurations.at(-1)?.index ?? 0;

@@ -56,14 +56,14 @@ export interface OpenedStore {
  * The reason why a data directory could not be opened.
  *
  * - `corrupt`: The data is corrupt beyond repair at `offset` in `file`.
- * - `wiped`: The hard state is lost. The node may have forgotten a vote, so it must never vote
+ * - `hard state lost`: The hard state is lost. The node may have forgotten a vote, so it must never vote
  *   again under its current identity.
  * - `refused`: The operating system reported an error, such as a full disk or a missing permission,
  *   or the data requires another release.
  */
 export interface StoreProblem {
   readonly ok: false;
-  readonly problem: "corrupt" | "wiped" | "refused";
+  readonly problem: "corrupt" | "hard state lost" | "refused";
   readonly reason: string;
   readonly file: string;
   readonly offset: number;
@@ -136,14 +136,14 @@ function openLog(
   term: Term,
 ): Pick<OpenedStore, "log" | "minCommitIndexToVote" | "notes"> {
   const { start, isCorrupt, repairedHeaders, notes } = recoverLog(options);
-  const lostEntries = CorruptionMarker.open(options.disk, isCorrupt, start.lastIndex);
+  const corruptionMarker = CorruptionMarker.open(options.disk, isCorrupt, start.lastIndex);
   // Read the marker now, because the log may clear it as soon as the log is in use.
-  const minCommitIndexToVote = lostEntries.index;
+  const minCommitIndexToVote = corruptionMarker.index;
   const predecessorIndex = options.bootstrapRecord.predecessor?.index ?? 0;
   const log = new LogStore({
     ...start,
     predecessorIndex,
-    lostEntries,
+    corruptionMarker,
   });
   log.headerScrubber.repaired = repairedHeaders;
   const { newestTimeMs } = start.state.summary;
@@ -155,7 +155,7 @@ function openLog(
 function missingHardState(): StoreProblem {
   return {
     ok: false,
-    problem: "wiped",
+    problem: "hard state lost",
     reason: NO_VALID_SLOT_REASON,
     file: HARD_STATE_FILE,
     offset: 0,

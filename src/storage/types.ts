@@ -86,7 +86,7 @@ export interface LogStoreOptions {
   /**
    * The ID of the cluster that started the log. A restored or recovered cluster inherits this ID.
    */
-  readonly clusterId: ClusterId;
+  readonly logId: ClusterId;
   /**
    * The incarnation (random ID) of the data directory when its log was created. It seeds the batch
    * checksums, so that batches from another directory are not accepted.

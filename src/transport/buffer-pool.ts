@@ -71,7 +71,7 @@ export function releaseBuffer(bytes: Uint8Array): void {
  * must not access `bytes` afterwards, because the array may have become empty.
  */
 export function freeMemory(bytes: Uint8Array): void {
-  if (bytes.length < MIN_FREED_BYTES && !buggify("free small")) return;
+  if (bytes.length < MIN_FREED_BYTES && !buggify("free small buffer")) return;
   const { buffer } = bytes;
   const ownsBuffer = buffer.byteLength <= bytes.length + MAX_ALLOCATION_SLACK_BYTES;
   // Node.js 20, which also runs the simulator, does not have `ArrayBuffer.transfer`.

@@ -13,8 +13,8 @@ import { type Schema, nullable, DecodeError, u32 } from "../base/schema.ts";
 import { NULL_BYTE, MsgpackReader, unpack, type MsgpackValue } from "../base/msgpack.ts";
 import {
   allFrames,
-  APPEND_CODE,
-  APPEND_REPLY_CODE,
+  APPEND_ENTRIES_CODE,
+  APPEND_ENTRIES_REPLY_CODE,
   type Frame,
   MAX_HOPS,
   type LinkFrame,
@@ -33,19 +33,25 @@ const NO_BYTES = new Uint8Array(0);
 
 /** Converts a frame to the array of values that represents it in MessagePack. */
 export function encodeFrame(frame: OutgoingFrame | LinkFrame): readonly MsgpackValue[] {
-  if (frame.type === "request") return [REQUEST_CODE, frame.requestId, frame.hops, frame.body];
-  if (frame.type === "response") return [RESPONSE_CODE, frame.requestId, frame.body];
+  if (frame.type === "request") return [REQUEST_CODE, frame.attemptId, frame.hops, frame.body];
+  if (frame.type === "response") return [RESPONSE_CODE, frame.attemptId, frame.body];
   if (frame.type !== "raft") return allFrames.write(frame);
   const { message, prevChecksum = 0, bytes = NO_BYTES } = frame;
   if (message.type === "append") {
     const { term, round, prevLogIndex, prevLogTerm, leaderCommit } = message;
-    const row: MsgpackValue[] = [RAFT_CODE, APPEND_CODE, term, round];
+    const row: MsgpackValue[] = [RAFT_CODE, APPEND_ENTRIES_CODE, term, round];
     row.push(prevLogIndex, prevLogTerm, leaderCommit, prevChecksum, bytes);
     return row;
   }
   if (message.type === "appendReply") {
     const { term, round, prevLogIndex, matchIndex, hintIndex, hintTerm, durableIndex } = message;
-    const row = [RAFT_CODE, APPEND_REPLY_CODE, term, round, APPEND_RESULTS.indexOf(message.result)];
+    const row = [
+      RAFT_CODE,
+      APPEND_ENTRIES_REPLY_CODE,
+      term,
+      round,
+      APPEND_RESULTS.indexOf(message.result),
+    ];
     row.push(prevLogIndex, matchIndex, hintIndex, hintTerm, durableIndex);
     return row;
   }
@@ -113,19 +119,19 @@ function readFrameFast(reader: MsgpackReader): Frame | null {
   const fields = reader.array();
   const code = reader.uint();
   if (code === RAFT_CODE) return readRaftFrameFast(reader, fields);
-  const requestId = reader.uint();
+  const attemptId = reader.uint();
   const hops = fields === 4 ? reader.uint() : 0;
   const body = reader.bytes();
-  if (requestId < 0 || hops < 0 || hops > MAX_HOPS || body === null) return null;
-  if (code === REQUEST_CODE && fields === 4) return { type: "request", requestId, hops, body };
-  return code === RESPONSE_CODE && fields === 3 ? { type: "response", requestId, body } : null;
+  if (attemptId < 0 || hops < 0 || hops > MAX_HOPS || body === null) return null;
+  if (code === REQUEST_CODE && fields === 4) return { type: "request", attemptId, hops, body };
+  return code === RESPONSE_CODE && fields === 3 ? { type: "response", attemptId, body } : null;
 }
 
 function readRaftFrameFast(reader: MsgpackReader, fields: number): RaftFrame | null {
   const code = reader.uint();
   const term = reader.uint();
   const round = reader.uint();
-  if (code === APPEND_CODE && fields === 9) {
+  if (code === APPEND_ENTRIES_CODE && fields === 9) {
     const prevLogIndex = reader.uint();
     const prevLogTerm = reader.uint();
     const leaderCommit = reader.uint();
@@ -138,7 +144,7 @@ function readRaftFrameFast(reader: MsgpackReader, fields: number): RaftFrame | n
     return { type: "raft", message, prevChecksum, bytes };
   }
   const result = APPEND_RESULTS[reader.uint()];
-  if (code !== APPEND_REPLY_CODE || fields !== 10 || result === undefined) return null;
+  if (code !== APPEND_ENTRIES_REPLY_CODE || fields !== 10 || result === undefined) return null;
   const prevLogIndex = reader.uint();
   const matchIndex = reader.uint();
   const hintIndex = reader.uint();
@@ -182,7 +188,7 @@ export function decodeBodyWithSchema(bytes: Uint8Array): DatagramBody | string {
 /** Reports whether `firstChunk` is the beginning of a large AppendEntries frame. */
 export function isStartOfAppend(firstChunk: Uint8Array): boolean {
   const reader = new MsgpackReader(firstChunk, 0);
-  return reader.array() > 0 && reader.uint() === RAFT_CODE && reader.uint() === APPEND_CODE;
+  return reader.array() > 0 && reader.uint() === RAFT_CODE && reader.uint() === APPEND_ENTRIES_CODE;
 }
 
 /**

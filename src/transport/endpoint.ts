@@ -205,8 +205,8 @@ export class Endpoint {
   }
 
   /** Reports whether a request that was split into chunks still has unacknowledged chunks. */
-  isSending(connection: Connection, requestId: number): boolean {
-    return this.#openPeer(connection)?.isSending(requestId) ?? false;
+  isSending(connection: Connection, attemptId: number): boolean {
+    return this.#openPeer(connection)?.isSending(attemptId) ?? false;
   }
 
   /**

@@ -247,8 +247,8 @@ export class Peer implements Connection {
   }
 
   /** Reports whether a request that was split into chunks still has unacknowledged chunks. */
-  isSending(requestId: number): boolean {
-    return this.sender.has(requestDedupKey(requestId));
+  isSending(attemptId: number): boolean {
+    return this.sender.has(requestDedupKey(attemptId));
   }
 
   /**
@@ -548,7 +548,7 @@ export function bulkWindowBytes(receiveWindowBytes: number): number {
  */
 function dedupKeyOf(frame: OutgoingFrame): string | null {
   if (frame.type === "repairResponse") return `repair ${frame.firstIndex}`;
-  if (frame.type === "request") return requestDedupKey(frame.requestId);
+  if (frame.type === "request") return requestDedupKey(frame.attemptId);
   if (frame.type !== "raft") return null;
   const { message } = frame;
   if (message.type === "append") return `append ${message.term} ${message.prevLogIndex}`;
@@ -557,8 +557,8 @@ function dedupKeyOf(frame: OutgoingFrame): string | null {
     : null;
 }
 
-function requestDedupKey(requestId: number): string {
-  return `request ${requestId}`;
+function requestDedupKey(attemptId: number): string {
+  return `request ${attemptId}`;
 }
 
 /** Converts milliseconds to microseconds modulo 2^32. */

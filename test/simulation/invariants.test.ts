@@ -104,9 +104,13 @@ describe("the simulator's check of entry terms", () => {
     const violation =
       "node 1 believes that entry 2 has term 1, but on its disk the entry has term 2";
     expect(fixture.onSample(replica)).toBe(violation);
-    const started = new FakeReplica({ durableIndex: 2, checksums: [11, 12], areTermsKnown: false });
+    const started = new FakeReplica({
+      durableIndex: 2,
+      checksums: [11, 12],
+      isLogStateKnown: false,
+    });
     expect(fixture.onStateChange(started)).toBeNull();
-    started.areTermsKnown = true;
+    started.isLogStateKnown = true;
     expect(fixture.onStateChange(started)).toBe(violation);
   });
 });
@@ -165,13 +169,13 @@ describe("the simulator's monotonicity check", () => {
 describe("the simulator's check of log trimming", () => {
   it("reports a node whose first log index decreases, or that trims more entries than the cluster agreed to trim", () => {
     const fixture = new InvariantFixture(implementation.firstEntry);
-    const replica = new FakeReplica({ firstEntry: 5 });
+    const replica = new FakeReplica({ firstReadableIndex: 5 });
     fixture.onCommit({ newRecords: [recordOf(9, 1, 9, { firstEntry: 5 })] });
     expect(fixture.onStateChange(replica)).toBeNull();
     expect(fixture.onStateChange(new FakeReplica(), 2)).toBeNull();
-    replica.firstEntry = 4;
+    replica.firstReadableIndex = 4;
     expect(fixture.onStateChange(replica)).toContain("lowered its first entry from 5 to 4");
-    replica.firstEntry = 6;
+    replica.firstReadableIndex = 6;
     expect(fixture.onStateChange(replica)).toContain("before 6, but committed trims reach only 5");
   });
 });

@@ -55,7 +55,7 @@ describe("the leader's audit events", () => {
     await fixture.waitFor("the policy", client.setRetention({ bytes: 30_000, ageMs: null }));
     for (let count = 0; count < 40; count++) await fixture.send(client, ".".repeat(2_000));
     await fixture.runFor(30);
-    const { firstEntry } = fixture.replica(fixture.leader()!.id).log;
+    const { firstReadableIndex: firstEntry } = fixture.replica(fixture.leader()!.id).log;
     expect(eventsOf("trimmed").at(-1)).toEqual({ type: "trimmed", firstIndex: firstEntry });
   });
 });

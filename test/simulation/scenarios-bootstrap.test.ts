@@ -64,7 +64,7 @@ async function bootstrapWithWipe(events: number, id: number): Promise<string> {
   fixture.machine(id).wipe();
   fixture.machine(id).start();
   await fixture.runFor(20);
-  const ids = new Set(fixture.replicas().map(({ log }) => log.clusterId));
+  const ids = new Set(fixture.replicas().map(({ log }) => log.logId));
   if (ids.size > 1) return `split after event ${events}`;
   const leader = fixture.leader();
   if (leader === null) {

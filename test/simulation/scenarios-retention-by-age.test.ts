@@ -76,7 +76,7 @@ describe("retention by age", () => {
     );
     expect(await read()).toHaveLength(5);
     expect(await fixture.waitFor("a policy", client.setRetention(POLICY))).toBe(last + 1);
-    expect(fixture.replica(fixture.leader()!.id).log.firstEntry).toBe(last + 1);
+    expect(fixture.replica(fixture.leader()!.id).log.firstReadableIndex).toBe(last + 1);
     expect(await read()).toEqual(["new"]);
   });
 
@@ -93,7 +93,7 @@ describe("retention by age", () => {
     await fixture.waitFor("a consumer", client.acquire("consumer", "consumer", options));
     await runForMs(2.5 * AGE_MS);
     expect(await read()).toEqual([]);
-    expect(fixture.replica(1).log.firstEntry).toBe(offset + 1);
+    expect(fixture.replica(1).log.firstReadableIndex).toBe(offset + 1);
   });
 });
 

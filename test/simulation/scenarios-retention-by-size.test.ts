@@ -79,7 +79,10 @@ describe("retention by size", () => {
     await fixture.runUntil("all nodes have trimmed and caught up", () =>
       [1, 2, 3].every((id) => {
         const { log, core } = fixture.replica(id);
-        return log.firstEntry >= first && core.commitIndex === fixture.replica(1).core.commitIndex;
+        return (
+          log.firstReadableIndex >= first &&
+          core.commitIndex === fixture.replica(1).core.commitIndex
+        );
       }),
     );
     await send();

@@ -31,7 +31,7 @@ describe("a former leader whose uncommitted entries are at indexes that the clus
     cluster.network.healAll();
     await fixture.runUntil(
       "the former leader has applied the trim",
-      () => oldReplica.log.firstEntry === firstEntry,
+      () => oldReplica.log.firstReadableIndex === firstEntry,
     );
     expect(fixture.entries(oldLeader.id)).toEqual(fixture.entries(others[0]!.id));
     expect(events.filter((event) => /diverged|differ/.test(JSON.stringify(event)))).toEqual([]);

@@ -102,7 +102,7 @@ function powerCuts(crashed: FakeDisk): readonly PowerCutOutcome[] {
 function openAndCheck(disk: Disk, expectation: RecoveryExpectation): RecoveryExpectation {
   const store = openTestStore(disk, LIMITS);
   const logs = [expectRecovered(store, expectation)];
-  const { lastIndex, firstEntry } = store.log;
+  const { lastIndex, firstReadableIndex: firstEntry } = store.log;
   return {
     logs,
     ackedIndex: lastIndex,

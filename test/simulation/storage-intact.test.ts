@@ -164,7 +164,7 @@ describe("backup and restore of a log that was trimmed in the middle of a batch 
     await appendAndFlush(log, 1, ["deleted", "deleted too", "retained"]);
     log.markCommitted(3);
     log.trimBefore(3);
-    for (let step = 0; step < 50 && log.firstEntry < 3; step += 1) await drainMicrotasks();
+    for (let step = 0; step < 50 && log.firstReadableIndex < 3; step += 1) await drainMicrotasks();
     log.close();
     expect(OfflineLog.open(restoreFrom(disk))?.firstIndex).toBe(3);
     const copied = new FakeDisk();

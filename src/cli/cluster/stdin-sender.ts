@@ -40,8 +40,8 @@ const BUFFERING_NOTICE = `nothing has been sent yet\nWith --request-id, lines ar
 const SKIPPED_EXPLANATION =
   "that an earlier run already appended with this request ID. The cluster can no longer report the indexes or compare the contents with this input.";
 
-/** The parts of a client session that {@link StdinSender} uses. */
-export type SenderSession = Pick<CommandClient, "suggestions" | "timeoutMs" | "explain"> & {
+/** The parts of a `CommandClient` that {@link StdinSender} uses. */
+export type SenderClient = Pick<CommandClient, "suggestions" | "timeoutMs" | "explain"> & {
   readonly client: Pick<CommandClient["client"], "send">;
 };
 
@@ -52,7 +52,7 @@ export type SenderSession = Pick<CommandClient, "suggestions" | "timeoutMs" | "e
  * numbered ID. Sending the same input with the same ID therefore appends each line only once.
  */
 export class StdinSender {
-  readonly #session: SenderSession;
+  readonly #commandClient: SenderClient;
   readonly #args: ArgumentReader;
   readonly #context: CommandContext;
   readonly #requestId: string | undefined;
@@ -87,12 +87,12 @@ export class StdinSender {
   #isOutcomeUnknown = false;
 
   constructor(
-    session: SenderSession,
+    commandClient: SenderClient,
     args: ArgumentReader,
     context: CommandContext,
     requestId: string | undefined,
   ) {
-    this.#session = session;
+    this.#commandClient = commandClient;
     this.#args = args;
     this.#context = context;
     this.#requestId = requestId;
@@ -218,7 +218,7 @@ export class StdinSender {
     this.#batchesInFlight += 1;
     this.#batchesSent += 1;
     const requestId = this.#requestId && `${this.#requestId}/${this.#batchesSent}`;
-    const { client, timeoutMs } = this.#session;
+    const { client, timeoutMs } = this.#commandClient;
     const sent = client
       .send(entries, { timeoutMs, signal: this.#abortController.signal, requestId })
       .then(
@@ -276,7 +276,7 @@ export class StdinSender {
   }
 
   #toCommandError(error: unknown): unknown {
-    const failure = this.#session.explain(error, false);
+    const failure = this.#commandClient.explain(error, false);
     if (!(failure instanceof CommandError)) return failure;
     const { exitCode, message, details } = failure;
     const isRejected = exitCode === EXIT.rejected;
@@ -303,7 +303,7 @@ export class StdinSender {
   #formatProgressAfterReplacement(): string {
     return advice(
       `The old cluster acknowledged ${this.#linesAppended} of the input lines. The new cluster may lack any line, even an acknowledged one. Check its log before you send the input again:`,
-      this.#session.suggestions.command(`log -n ${SUGGESTED_TAIL_ENTRIES}`),
+      this.#commandClient.suggestions.command(`log -n ${SUGGESTED_TAIL_ENTRIES}`),
     );
   }
 
@@ -315,7 +315,7 @@ export class StdinSender {
    */
   #formatProgress(isOutcomeUnknown: boolean, isRejected = false): string {
     const { entries, firstIndex, lastIndex } = this.#acknowledged;
-    const { suggestions } = this.#session;
+    const { suggestions } = this.#commandClient;
     const appended =
       entries === 1
         ? `The first input line was appended at index ${firstIndex}.`

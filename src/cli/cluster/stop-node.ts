@@ -18,7 +18,7 @@ import type { CommandClient } from "./with-client.ts";
 
 /** The client and the knowledge about the cluster that {@link stopNode} works with. */
 interface StopNodeOptions {
-  readonly session: CommandClient;
+  readonly commandClient: CommandClient;
   /** The status of the cluster before the node is stopped, or null if it is unavailable. */
   readonly status: ClusterStatus | null;
   /** The nodes of the cluster that run on this machine. */
@@ -40,7 +40,7 @@ interface StopNodeOptions {
 export async function stopNode(
   target: NodeId | "leader",
   kill: boolean,
-  { session: { client, timeoutMs }, status, localNodes, context }: StopNodeOptions,
+  { commandClient: { client, timeoutMs }, status, localNodes, context }: StopNodeOptions,
 ): Promise<NodeId> {
   // Compare incarnations, because the node that responds under this ID may not be the local one. It
   // may belong to a restored cluster, for example.

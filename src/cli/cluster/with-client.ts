@@ -74,7 +74,7 @@ interface WithClientOptions {
 export async function withClient<Code extends number = ExitCode>(
   args: ArgumentReader,
   context: CommandContext,
-  task: (session: CommandClient) => Promise<Code>,
+  task: (commandClient: CommandClient) => Promise<Code>,
   {
     defaultTimeoutMs = CLIENT_TIMEOUT_MS,
     targetNodeId = null,

@@ -51,8 +51,8 @@ export async function withSupervisor(
   const isQuiet =
     !program.isBoundToLease && !terminal.stderrIsTerminal && !args.isEnabled("verbose");
   const printProgress = isQuiet ? () => {} : (line: string) => terminal.printMessage(line);
-  const supervise = async (session: CommandClient): Promise<number> => {
-    const { client, cluster, suggestions } = session;
+  const supervise = async (commandClient: CommandClient): Promise<number> => {
+    const { client, cluster, suggestions } = commandClient;
     if (inheritedLock(cluster, machine.environment) === program.name)
       throw new CommandError(
         `cannot acquire "${program.name}": this command was started by another raft command that already holds that lock\nWaiting for the lock would cause a deadlock. Use a different name for the inner command.`,
@@ -61,7 +61,7 @@ export async function withSupervisor(
     // These variables make raft commands inside the program use the same cluster and key.
     const environment = (): RunOptions["environment"] => ({
       ...clusterVariables(cluster, client.clusterId, machine.environment),
-      ...(session.keyPath !== null && { RAFT_KEY_FILE: session.keyPath }),
+      ...(commandClient.keyPath !== null && { RAFT_KEY_FILE: commandClient.keyPath }),
       ...(peers !== null && { RAFT_PEERS: peers }),
     });
     const supervisor = new Supervisor({
@@ -76,7 +76,7 @@ export async function withSupervisor(
         runner.catchSignals(handler);
       },
       onEvent: (event) => printProgress(formatLeaseEvent(event, file, suggestions)),
-      onUnavailable: isQuiet ? () => {} : createAvailabilityReporter(session, context),
+      onUnavailable: isQuiet ? () => {} : createAvailabilityReporter(commandClient, context),
     });
     return reportOutcome(await task(supervisor), file, suggestions, printProgress);
   };

@@ -83,10 +83,12 @@ export const backupCommand: RaftCommand = {
   hasSideEffects: true,
   async run(args, context) {
     const directory = absolutePath(context.machine, args.positionals[0] ?? "");
-    return withClient(args, context, async (session) => {
-      const result = await backUp(directory, session, context);
+    return withClient(args, context, async (commandClient) => {
+      const result = await backUp(directory, commandClient, context);
       if (args.isEnabled("json"))
-        await context.terminal.writeOutput(`${formatJson(session.cluster, directory, result)}\n`);
+        await context.terminal.writeOutput(
+          `${formatJson(commandClient.cluster, directory, result)}\n`,
+        );
       else if (!args.isEnabled("quiet"))
         await context.terminal.writeOutput(`${formatResult(result)}\n`);
       return 0;

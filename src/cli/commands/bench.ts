@@ -73,9 +73,14 @@ export const benchCommand: RaftCommand = {
   hasSideEffects: true,
   async run(args, context) {
     const options = readBenchOptions(args);
-    return withClient(args, context, (session) => runBenchmark(session, options, args, context), {
-      defaultTimeoutMs: BENCH.defaultEntryTimeoutMs,
-    });
+    return withClient(
+      args,
+      context,
+      (commandClient) => runBenchmark(commandClient, options, args, context),
+      {
+        defaultTimeoutMs: BENCH.defaultEntryTimeoutMs,
+      },
+    );
   },
 };
 
@@ -118,14 +123,14 @@ export function readBenchOptions(args: ArgumentReader): BenchOptions {
 }
 
 async function runBenchmark(
-  session: CommandClient,
+  commandClient: CommandClient,
   options: BenchOptions,
   args: ArgumentReader,
   context: CommandContext,
 ): Promise<ExitCode> {
-  const { client, cluster } = session;
+  const { client, cluster } = commandClient;
   const { terminal, clock } = context;
-  const lastIndex = await readLastEntryIndex(session);
+  const lastIndex = await readLastEntryIndex(commandClient);
   // The benchmark's entries stay in the log, so ask an interactive user for confirmation if the log
   // already has entries.
   if (lastIndex > 0 && !args.isEnabled("yes") && terminal.stdinIsTerminal) {
@@ -141,7 +146,7 @@ async function runBenchmark(
     targets: Array.from({ length: options.clients }, () => client.session()),
     format: new EntryFormat(createRunId(systemEntropy(5)), options.size),
     clock,
-    timeoutMs: session.timeoutMs,
+    timeoutMs: commandClient.timeoutMs,
   });
   const stats = await run(load, options, context);
   const { acknowledged, span } = load.tracker;
@@ -158,7 +163,7 @@ async function runBenchmark(
   }
   terminal.showProgress("");
   const result = { cluster, stats, verification, acknowledged, span };
-  return reportResult(session, options, result, failure, args, context);
+  return reportResult(commandClient, options, result, failure, args, context);
 }
 
 /** Returns the index of the last client entry in the log, or 0 if there is none. */
@@ -205,7 +210,7 @@ function showPhase(phase: string, { terminal }: CommandContext): void {
  * @throws {CommandError} If the verification found a problem, or the benchmark failed.
  */
 async function reportResult(
-  session: CommandClient,
+  commandClient: CommandClient,
   options: BenchOptions,
   result: BenchResult,
   failure: unknown,
@@ -220,7 +225,7 @@ async function reportResult(
   if (!isJson) await terminal.writeOutput(`${formatBenchReport(options, result)}\n`);
   if (problemReport !== null) throw new CommandError(problemReport, 7, json);
   if (failure !== null) {
-    const explained = session.explain(failure);
+    const explained = commandClient.explain(failure);
     if (!(explained instanceof CommandError)) throw explained;
     throw new CommandError(
       `the benchmark stopped early: ${explained.message}`,

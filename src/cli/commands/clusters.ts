@@ -56,11 +56,11 @@ export const clustersCommand: RaftCommand = {
   examples: [["clusters", "Show the name, leader and nodes of each cluster"]],
   exitCodes: [3, 130],
   async run(args, context) {
-    const show = async (session: CommandClient): Promise<ExitCode> => {
-      const discovered = await session.client.clusters();
+    const show = async (commandClient: CommandClient): Promise<ExitCode> => {
+      const discovered = await commandClient.client.clusters();
       if (discovered.length === 0)
         throw new CommandError("no cluster was discovered on this network", 3, { clusters: [] });
-      const conflicts = await findConflicts(discovered, session);
+      const conflicts = await findConflicts(discovered, commandClient);
       const summaries = conflicts.flatMap(({ clusters }) => clusters);
       const clusters = discovered.map((cluster) => {
         const summary = summaries.find(({ clusterId }) => clusterId === cluster.clusterId);

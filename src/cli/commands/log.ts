@@ -69,9 +69,9 @@ export const logCommand: RaftCommand = {
     args.throwIfInvalid();
     if (offlineDirectory !== null)
       return printEntries(readOfflineLog(offlineDirectory, options, context), args, context);
-    const show = (session: CommandClient): Promise<ExitCode> => {
-      const { client, timeoutMs } = session;
-      const onUnavailable = createAvailabilityReporter(session, context);
+    const show = (commandClient: CommandClient): Promise<ExitCode> => {
+      const { client, timeoutMs } = commandClient;
+      const onUnavailable = createAvailabilityReporter(commandClient, context);
       const from = options.from ?? "oldest";
       const followOptions: FollowOptions = {
         ...options,

@@ -78,10 +78,10 @@ export const membersCommand: RaftCommand = {
       );
     if (args.isEnabled("learner") && action !== "add")
       args.problems.push("--learner can be used only with 'members add'");
-    return withClient(args, context, async (session) => {
+    return withClient(args, context, async (commandClient) => {
       if (id !== null) {
         const configuration = await changeMembership(
-          session,
+          commandClient,
           action as MemberAction,
           id,
           args.isEnabled("learner"),
@@ -92,12 +92,12 @@ export const membersCommand: RaftCommand = {
             formatConfirmation(action as MemberAction, id, configuration),
           );
       }
-      const status = await session.client.status();
+      const status = await commandClient.client.status();
       const isJson = args.isEnabled("json");
       const removed = action === "remove" ? id : null;
       const text = isJson
         ? formatMembersJson(status)
-        : formatStatusReport(status, session, context, false, removed);
+        : formatStatusReport(status, commandClient, context, false, removed);
       await context.terminal.writeOutput(`${text}\n`);
       return 0;
     });

@@ -88,8 +88,8 @@ export const recoverCommand: RaftCommand = {
   exitCodes: [4, 7, 8, 130],
   hasSideEffects: true,
   async run(args, context) {
-    const run = (session: CommandClient): Promise<ExitCode> =>
-      recoverCluster(session, args.text("data-dir"), args.isEnabled("yes"), context, {
+    const run = (commandClient: CommandClient): Promise<ExitCode> =>
+      recoverCluster(commandClient, args.text("data-dir"), args.isEnabled("yes"), context, {
         discardsCorrupt: args.isEnabled("discard-corrupt"),
         ignoresNetwork: args.isEnabled("ignore-network"),
       });
@@ -114,15 +114,15 @@ interface Survivor {
  * @throws {CommandError} If the recovery is unnecessary, unsafe or impossible.
  */
 export async function recoverCluster(
-  session: CommandClient,
+  commandClient: CommandClient,
   dataDir: string | null,
   isConfirmed: boolean,
   context: CommandContext,
   { discardsCorrupt = false, ignoresNetwork = false } = {},
 ): Promise<ExitCode> {
-  const { cluster, suggestions } = session;
+  const { cluster, suggestions } = commandClient;
   const { terminal, executable, clock } = context;
-  let status = await fetchLeaderlessStatus(session);
+  let status = await fetchLeaderlessStatus(commandClient);
   const survivors = findSurvivors(cluster, dataDir, status, context);
   const [best] = survivors;
   if (best === undefined) {
@@ -146,10 +146,10 @@ export async function recoverCluster(
     return 0;
   }
   if (!ignoresNetwork) checkNetwork(survivors, status, context);
-  checkRecoveryIsNeeded(best, status, session);
-  for (const line of formatRemainingNodes(best, survivors, status, session))
+  checkRecoveryIsNeeded(best, status, commandClient);
+  for (const line of formatRemainingNodes(best, survivors, status, commandClient))
     terminal.printMessage(line);
-  checkCorruption(node, discardsCorrupt, session, context);
+  checkCorruption(node, discardsCorrupt, commandClient, context);
   if (!isConfirmed) {
     const answer = await promptUser(`To recover, type the cluster name (${cluster}): `, context);
     if (answer !== cluster) {
@@ -158,11 +158,11 @@ export async function recoverCluster(
     }
   }
   // Repeat the checks, because the user may have taken minutes to confirm.
-  status = await fetchLeaderlessStatus(session);
+  status = await fetchLeaderlessStatus(commandClient);
   context.signal.throwIfAborted();
   if (!ignoresNetwork) checkNetwork(survivors, status, context);
-  checkRecoveryIsNeeded(best, status, session);
-  const stopOptions = { session, status, localNodes: [node], context };
+  checkRecoveryIsNeeded(best, status, commandClient);
+  const stopOptions = { commandClient, status, localNodes: [node], context };
   if (node.lock !== null) await stopNode(node.id, false, stopOptions);
   const lock = lockDataDirectory(node.directory, clock);
   try {

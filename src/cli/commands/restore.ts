@@ -82,8 +82,8 @@ export const restoreCommand: RaftCommand = {
       args.problems.push(
         "--id is required: specify the ID of the restored node, for example --id 1",
       );
-    const run = (session: CommandClient): Promise<ExitCode> =>
-      restoreCluster(id, args, session, context);
+    const run = (commandClient: CommandClient): Promise<ExitCode> =>
+      restoreCluster(id, args, commandClient, context);
     const { machine } = context;
     const original = readOriginalName(absolutePath(machine, args.positionals[0] ?? ""));
     // The name of an installed service takes precedence, because that service will run the node.

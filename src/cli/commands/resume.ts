@@ -51,24 +51,24 @@ export const resumeCommand: RaftCommand = {
   exitCodes: [3, 4, 5, 8, 130],
   hasSideEffects: true,
   async run(args, context) {
-    const run = (session: CommandClient): Promise<ExitCode> =>
-      resume(session, args.isEnabled("yes"), args.loopbackOnly(), context);
+    const run = (commandClient: CommandClient): Promise<ExitCode> =>
+      resume(commandClient, args.isEnabled("yes"), args.loopbackOnly(), context);
     return withClient(args, context, run, { reportsLongWait: false });
   },
 };
 
 async function resume(
-  session: CommandClient,
+  commandClient: CommandClient,
   isConfirmed: boolean,
   isLoopbackOnly: boolean,
   context: CommandContext,
 ): Promise<ExitCode> {
-  const { client, cluster, suggestions } = session;
+  const { client, cluster, suggestions } = commandClient;
   const { terminal } = context;
   const { waiting, successors } = await client.survey(async (survey) => {
     const nodes = await survey.nodes();
     const ids = [...new Set(nodes.flatMap(awaitedSuccessorIds))];
-    checkSuccessorsAreGone(ids, survey, session, context);
+    checkSuccessorsAreGone(ids, survey, commandClient, context);
     return {
       waiting: nodes.filter((node) => awaitedSuccessorIds(node).length > 0),
       successors: ids,
@@ -106,7 +106,7 @@ async function resume(
   // confirm.
   await client.survey(async (survey) => {
     const current = await survey.nodes();
-    checkSuccessorsAreGone(successors, survey, session, context);
+    checkSuccessorsAreGone(successors, survey, commandClient, context);
     await sendResume(current, successors, survey, context);
   });
   const leader = await client.leader({ wait: true }).catch((error: unknown) => {

@@ -12,7 +12,7 @@ import { advice, shellQuote } from "../../diagnostics/format.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { inheritedLock } from "../cluster/inherited-cluster.ts";
-import { type SenderSession, StdinSender } from "../cluster/stdin-sender.ts";
+import { type SenderClient, StdinSender } from "../cluster/stdin-sender.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, UsageError, exitCodeOf } from "../exit-codes.ts";
@@ -89,8 +89,8 @@ export const sendCommand: RaftCommand = {
       args.problems.push("--if-last cannot be used when entries are read from standard input (-)");
     args.throwIfInvalid();
     const entries = file === null ? positionals : readEntryFile(file, context.machine);
-    const append = (session: CommandClient): Promise<ExitCode> => {
-      const bound = bindToLock(session, context.machine);
+    const append = (commandClient: CommandClient): Promise<ExitCode> => {
+      const bound = bindToLock(commandClient, context.machine);
       return readsStdin
         ? new StdinSender(bound, args, context, requestId).run()
         : sendEntries(bound, entries, { ifLast, requestId }, args, context);
@@ -103,24 +103,24 @@ export const sendCommand: RaftCommand = {
 };
 
 /**
- * Returns a session whose appends succeed only while a lock is held, if this command runs inside
+ * Returns a client whose appends succeed only while a lock is held, if this command runs inside
  * `raft lock` or `raft consume`. A lock of a different cluster is ignored.
  */
-function bindToLock(session: CommandClient, { environment }: HostEnvironment): SenderSession {
-  const name = inheritedLock(session.cluster, environment);
-  if (name === null) return session;
+function bindToLock(commandClient: CommandClient, { environment }: HostEnvironment): SenderClient {
+  const name = inheritedLock(commandClient.cluster, environment);
+  if (name === null) return commandClient;
   const { RAFT_LOCK_TOKEN: text = "" } = environment;
   const token = parseInteger(text, "a fencing token", 1, Number.MAX_SAFE_INTEGER);
   if (!token.ok)
     throw new UsageError(`invalid value "${text}" in RAFT_LOCK_TOKEN: ${token.rule}`, false);
   const lock = { name, token: token.value };
-  const send: SenderSession["client"]["send"] = (entries, options) =>
-    session.client.send(entries, { ...options, lock }).catch((error: unknown) => {
+  const send: SenderClient["client"]["send"] = (entries, options) =>
+    commandClient.client.send(entries, { ...options, lock }).catch((error: unknown) => {
       if (!isRaftError(error, "LEASE_LOST")) throw error;
       const explanation = `This command was started under lock "${name}" by 'raft lock' or 'raft consume', so it can append only while that lock is held.`;
       throw new RaftError(error.code, `${error.summary}\n${explanation}`, { advice: error.advice });
     });
-  return { ...session, client: { send } };
+  return { ...commandClient, client: { send } };
 }
 
 /** Returns one message for each problem with the entries on the command line. */
@@ -161,7 +161,7 @@ function findEntryProblems(entries: readonly string[], executable: string): read
  * tells the user how to avoid a duplicate.
  */
 async function sendEntries(
-  { client, timeoutMs, suggestions }: SenderSession,
+  { client, timeoutMs, suggestions }: SenderClient,
   entries: readonly string[] | Uint8Array,
   options: SendOptions,
   args: ArgumentReader,

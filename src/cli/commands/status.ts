@@ -70,11 +70,11 @@ export const statusCommand: RaftCommand = {
   async run(args, context) {
     const asJson = args.isEnabled("json");
     const isWatch = args.isEnabled("watch");
-    const show = async (session: CommandClient): Promise<ExitCode> => {
-      if (isWatch) return watch(session, context, asJson);
-      const status = await fetchStatus(session);
+    const show = async (commandClient: CommandClient): Promise<ExitCode> => {
+      if (isWatch) return watch(commandClient, context, asJson);
+      const status = await fetchStatus(commandClient);
       await context.terminal.writeOutput(
-        `${formatStatusReport(status, session, context, asJson)}\n`,
+        `${formatStatusReport(status, commandClient, context, asJson)}\n`,
       );
       return args.isEnabled("check") ? checkExitCode(status) : 0;
     };
@@ -103,7 +103,7 @@ async function fetchStatus({
 }
 
 async function watch(
-  session: CommandClient,
+  commandClient: CommandClient,
   context: CommandContext,
   asJson: boolean,
 ): Promise<ExitCode> {
@@ -111,7 +111,7 @@ async function watch(
   const redraw = terminal.stdoutIsTerminal && !asJson;
   if (redraw) await terminal.writeOutput(CURSOR_HOME + ERASE_BELOW);
   while (!signal.aborted) {
-    const text = await fetchStatusText(session, context, asJson);
+    const text = await fetchStatusText(commandClient, context, asJson);
     if (signal.aborted) break;
     // Tables in a file or a pipe have an empty line between them.
     const output = redraw
@@ -132,14 +132,14 @@ async function watch(
  * message instead, so that the command keeps running.
  */
 async function fetchStatusText(
-  session: CommandClient,
+  commandClient: CommandClient,
   context: CommandContext,
   asJson: boolean,
 ): Promise<string> {
   try {
-    return formatStatusReport(await fetchStatus(session), session, context, asJson);
+    return formatStatusReport(await fetchStatus(commandClient), commandClient, context, asJson);
   } catch (error) {
-    const failure = session.explain(error);
+    const failure = commandClient.explain(error);
     if (!(failure instanceof CommandError)) throw failure;
     return asJson
       ? JSON.stringify({ error: failure.message, ...failure.details })

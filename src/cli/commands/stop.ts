@@ -76,11 +76,11 @@ export const stopCommand: RaftCommand = {
     // choose among the clusters that have a node running on this machine.
     const isNodeSpecified = target !== null && target !== "all";
     const running = localNodes.flatMap(({ lock, cluster }) => (lock === null ? [] : cluster));
-    const stopOrRedirect = (session: CommandClient): Promise<ExitCode> =>
-      stopNodes(target, localNodes, args, session, context).catch((error: unknown) => {
+    const stopOrRedirect = (commandClient: CommandClient): Promise<ExitCode> =>
+      stopNodes(target, localNodes, args, commandClient, context).catch((error: unknown) => {
         throw target === "leader"
           ? error
-          : withOtherClusters(error, targetNodeId, localNodes, session);
+          : withOtherClusters(error, targetNodeId, localNodes, commandClient);
       });
     return withClient(args, context, stopOrRedirect, {
       targetNodeId,
@@ -99,18 +99,18 @@ async function stopNodes(
   target: NodeId | "leader" | "all" | null,
   localNodes: readonly LocalNode[],
   args: ArgumentReader,
-  session: CommandClient,
+  commandClient: CommandClient,
   context: CommandContext,
 ): Promise<ExitCode> {
   const { machine, terminal, clock } = context;
   const kill = args.isEnabled("kill");
-  const { client, cluster, suggestions, explain } = session;
+  const { client, cluster, suggestions, explain } = commandClient;
   const all = target === "all";
   const isLocal =
     target === null ||
     all ||
     filterRunningNodes(localNodes, cluster).some(({ id }) => id === target);
-  const statusOrError = await tryFetchStatus(session, isLocal);
+  const statusOrError = await tryFetchStatus(commandClient, isLocal);
   const before = statusOrError instanceof RaftError ? null : statusOrError;
   const reportedDirectories = before?.nodes.flatMap(({ dataDir }) => dataDir ?? []) ?? [];
   const runningNodes = filterRunningNodes(
@@ -135,7 +135,7 @@ async function stopNodes(
       ? { status: null, localNodes: runningNodes.slice(position) }
       : { status: before, localNodes: runningNodes };
     try {
-      stopped.push(await stopNode(id, kill, { session, context, ...lookup }));
+      stopped.push(await stopNode(id, kill, { commandClient, context, ...lookup }));
     } catch (cause) {
       if (!all) throw cause;
       const error = explain(cause);

@@ -33,13 +33,13 @@ import type { Caller, NodeEvent, NoticeTopic } from "../../node/events.ts";
 import type { AdminRequest } from "../../protocol/requests.ts";
 import { successorStartIndex } from "../../storage/directory/successor.ts";
 import { DIAGNOSTIC_EVENTS, type EventName } from "./log-events.ts";
-import type { LogRecord } from "./logger.ts";
+import type { LogMessage } from "./logger.ts";
 
 /**
  * Converts a node event to log records. Returns no records if the event should not be logged, for
  * example because it repeats a recent message.
  */
-export type EventFormatter = (event: NodeEvent, wallMs: WallMs) => readonly LogRecord[];
+export type EventFormatter = (event: NodeEvent, wallMs: WallMs) => readonly LogMessage[];
 
 /**
  * The time for which an identical diagnostic or notice is not logged again. Several peers can cause
@@ -76,7 +76,7 @@ export function createEventFormatter(
     stopMethod,
   };
   const recentMs = new Map<string, WallMs>();
-  const isNew = ({ message }: LogRecord, wallMs: WallMs): boolean => {
+  const isNew = ({ message }: LogMessage, wallMs: WallMs): boolean => {
     if (Math.abs(wallMs - (recentMs.get(message) ?? -Infinity)) < REPEAT_INTERVAL_MS) return false;
     if (recentMs.size >= MAX_RECENT_MESSAGES) recentMs.clear();
     recentMs.set(message, wallMs);
@@ -102,7 +102,7 @@ export function createEventFormatter(
  * Returns a filter that passes a limited number of log records per interval. The last record that
  * passes gets a notice that further records are omitted.
  */
-function createRejectionLimit(): (record: LogRecord, wallMs: WallMs) => readonly LogRecord[] {
+function createRejectionLimit(): (record: LogMessage, wallMs: WallMs) => readonly LogMessage[] {
   let [sinceMs, count] = [-Infinity, 0];
   return (record, wallMs) => {
     if (Math.abs(wallMs - sinceMs) >= REJECTIONS_INTERVAL_MS) [sinceMs, count] = [wallMs, 0];
@@ -141,14 +141,14 @@ const ROLE_MESSAGES = {
   learner: "this node is now a learner, which receives the log but does not vote",
 } as const;
 
-function record(event: EventName, message: string, fields: LogRecord["fields"] = {}): LogRecord {
+function record(event: EventName, message: string, fields: LogMessage["fields"] = {}): LogMessage {
   return { event, message, fields };
 }
 
 function describe(
   event: Exclude<NodeEvent, EventOf<"started">>,
   context: MessageContext,
-): LogRecord | null {
+): LogMessage | null {
   switch (event.type) {
     case "notice":
       return record(NOTICE_EVENTS[event.topic], event.text);
@@ -208,7 +208,7 @@ function describeLeadership(
   event: EventOf<
     "leader changed" | "leader unreachable" | "leadership lost" | "transfer" | "quorum restored"
   >,
-): LogRecord {
+): LogMessage {
   const { term } = event;
   switch (event.type) {
     case "leader changed": {
@@ -271,7 +271,7 @@ function diagnosticDurationMs({ diagnostic, durationSeconds }: EventOf<"diagnost
   return durationSeconds * 1_000;
 }
 
-function diagnosticFields(diagnostic: Diagnostic): LogRecord["fields"] {
+function diagnosticFields(diagnostic: Diagnostic): LogMessage["fields"] {
   if (diagnostic.type === "no quorum")
     return { unreachable: diagnostic.ids, quorum: diagnostic.quorum, voters: diagnostic.voters };
   if (diagnostic.type === "corrupt entries")
@@ -291,7 +291,7 @@ function diagnosticFields(diagnostic: Diagnostic): LogRecord["fields"] {
   return "host" in diagnostic ? { peerAddress: diagnostic.host } : {};
 }
 
-function describeDiagnosticEnd(diagnostic: Diagnostic, context: MessageContext): LogRecord | null {
+function describeDiagnosticEnd(diagnostic: Diagnostic, context: MessageContext): LogMessage | null {
   const [, event] = DIAGNOSTIC_EVENTS[diagnostic.type];
   if (event === null) return null;
   const [summary] = formatDiagnostic(diagnostic, context).split("\n");
@@ -303,7 +303,7 @@ function describeDiagnosticEnd(diagnostic: Diagnostic, context: MessageContext):
   });
 }
 
-function peerFields({ id, address }: PeerName): LogRecord["fields"] {
+function peerFields({ id, address }: PeerName): LogMessage["fields"] {
   return { peer: id, peerAddress: address === null ? null : formatAddress(address) };
 }
 
@@ -315,7 +315,7 @@ function formatTime(wallMs: WallMs): string | null {
 function describeStart(
   event: EventOf<"started">,
   suggestions: CommandSuggestions,
-): readonly LogRecord[] {
+): readonly LogMessage[] {
   const { version, id, cluster, clusterId, predecessor, dataDir, existingState, unavailablePort } =
     event;
   const address = formatAddress(event.address);
@@ -357,7 +357,7 @@ function describeStart(
 function describeOrigin(
   clusterId: ClusterId,
   predecessor: NonNullable<BootstrapRecord["predecessor"]>,
-): LogRecord {
+): LogMessage {
   const original = `cluster ${shortId(predecessor.clusterId)}`;
   // After repeated restores or recoveries, only the original cluster's ID is known. The IDs of the
   // clusters in between are not stored.
@@ -400,7 +400,7 @@ function formatAuthentication(
   );
 }
 
-function describeUncleanShutdown(event: EventOf<"unclean shutdown">): LogRecord {
+function describeUncleanShutdown(event: EventOf<"unclean shutdown">): LogMessage {
   const { startedMs, rebooted } = event;
   const cause = rebooted
     ? "The machine has restarted since then, so the likely cause is a power loss or a system crash."
@@ -415,7 +415,7 @@ function describeUncleanShutdown(event: EventOf<"unclean shutdown">): LogRecord 
 function describeBootstrap(
   event: EventOf<"bootstrapped">,
   { suggestions, self }: MessageContext,
-): LogRecord {
+): LogMessage {
   const { cluster, clusterId, initialMembers, faultTolerance } = event;
   const voters = initialMembers.map(({ id }) => id);
   const heading = `bootstrapped cluster "${cluster}" (${shortId(clusterId)}) with`;
@@ -450,7 +450,7 @@ function formatReady({ suggestions, stopMethod }: MessageContext): string {
   return `${usage}\n${advice("To stop this node:", stopMethod)}`;
 }
 
-function describeShutdown({ leader, transferMs }: EventOf<"stopping">): LogRecord {
+function describeShutdown({ leader, transferMs }: EventOf<"stopping">): LogMessage {
   if (leader === null || transferMs === null) return record("node.stopping", "shutting down");
   const durationMs = Math.round(transferMs);
   const message = `shutting down after transferring leadership to node ${leader} in ${durationMs} ms`;
@@ -459,7 +459,7 @@ function describeShutdown({ leader, transferMs }: EventOf<"stopping">): LogRecor
 
 function describeMembers({
   configuration: { index, members },
-}: EventOf<"members changed">): LogRecord {
+}: EventOf<"members changed">): LogMessage {
   const named = members.map(({ id, role }) => `node ${id} (${role})`);
   return record("member.list_changed", `the members of the cluster are now ${formatList(named)}`, {
     index,
@@ -467,7 +467,7 @@ function describeMembers({
   });
 }
 
-function describeStopRequest(event: EventOf<"stop requested">, self: NodeId): LogRecord {
+function describeStopRequest(event: EventOf<"stop requested">, self: NodeId): LogMessage {
   const { kill } = event;
   const caller = { userHost: event.requestedBy, address: event.address, via: null };
   const command = `raft stop ${event.asLeader ? "leader" : self}${kill ? " --kill" : ""}`;
@@ -483,7 +483,7 @@ interface ActionText {
   readonly request: string;
   /** The phrase for a request that succeeded, such as "added node 4 to the cluster". */
   readonly result: string;
-  readonly fields?: LogRecord["fields"];
+  readonly fields?: LogMessage["fields"];
 }
 
 function describeAdminRequest({
@@ -491,7 +491,7 @@ function describeAdminRequest({
   caller,
   outcome,
   previousPolicy,
-}: EventOf<"admin">): LogRecord {
+}: EventOf<"admin">): LogMessage {
   const { event, request, result, fields: details } = describeAction(action, previousPolicy);
   const callerText = formatCaller(caller);
   const fields = { ...callerFields(caller), ...details };
@@ -579,7 +579,7 @@ function formatCaller({ userHost, address, via }: Caller): string {
   return `${name} (${origin.join(", ")})`;
 }
 
-function callerFields({ userHost, address, via }: Caller): LogRecord["fields"] {
+function callerFields({ userHost, address, via }: Caller): LogMessage["fields"] {
   return {
     by: userHost,
     byAddress: address === null ? null : formatAddress(address),

@@ -29,7 +29,7 @@ import {
 import { formatDroppedNotice, createDatedPrinter } from "./terminal.ts";
 
 /** One event, ready to be logged. */
-export interface LogRecord {
+export interface LogMessage {
   readonly event: EventName;
   /** The human-readable message, which may have several lines. */
   readonly message: string;
@@ -40,7 +40,7 @@ export interface LogRecord {
 }
 
 /** Logs a record, unless the level of its event is below the configured level. */
-export type Logger = (record: LogRecord) => void;
+export type Logger = (record: LogMessage) => void;
 
 /** The logging options that the user chose. */
 export interface LogSettings {
@@ -119,7 +119,7 @@ export function dropLinesIfBlocked(options: LoggerOptions, context: CommandConte
 
 /** Parses a line from the standard error of a child process. A line that the child's logger did not
  *  write, such as a crash report of the runtime, becomes a `process.output` event. */
-export function parseChildLine(line: string): LogRecord {
+export function parseChildLine(line: string): LogMessage {
   try {
     const {
       time,

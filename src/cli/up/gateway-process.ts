@@ -13,14 +13,14 @@
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import type { ClusterId, NodeId } from "../../base/types.ts";
-import type { NodeSnapshot, SnapshotKind } from "../../http/parent-node.ts";
+import type { ParentStatus, SnapshotKind } from "../../http/parent-node.ts";
 import type { RunningNode } from "../../node/types.ts";
 import { sleep } from "../../os/clock.ts";
 import { dieWithParent } from "../../os/posix/process-tree.ts";
 import { LOOPBACK_VARIABLE } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
 import type { LogLevel } from "../output/log-events.ts";
-import { type Logger, type LogRecord, parseChildLine } from "../output/logger.ts";
+import { type Logger, type LogMessage, parseChildLine } from "../output/logger.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot-json.ts";
 
 /** The environment variable in which the gateway process receives its `ParentInfo` as JSON. */
@@ -139,7 +139,7 @@ export class GatewayProcess {
         const parsed = parseChildLine(line);
         // Log the child's `process.failed` event as `http.failed`, because only the gateway has
         // failed and the parent process keeps running.
-        const record: LogRecord =
+        const record: LogMessage =
           parsed.event === "process.failed" ? { ...parsed, event: "http.failed" } : parsed;
         if (isListening) this.#log(record);
         else this.#logOnce(record);
@@ -188,13 +188,13 @@ export class GatewayProcess {
     });
   }
 
-  #logOnce(record: LogRecord): void {
+  #logOnce(record: LogMessage): void {
     if (!this.#logged.has(record.message)) this.#log(record);
     this.#logged.add(record.message);
   }
 }
 
-async function createSnapshot(node: MonitoredNode, kind: SnapshotKind): Promise<NodeSnapshot> {
+async function createSnapshot(node: MonitoredNode, kind: SnapshotKind): Promise<ParentStatus> {
   if (kind === "snapshot") return { report: node.report(), measures: node.stats() };
   // Import lazily, so that a node whose metrics are never requested does not load prom-client.
   const { formatProcessMetrics } = await import("./process-metrics.ts");
@@ -210,7 +210,7 @@ export interface ParentLink extends ParentInfo {
   /** Tells the parent that the gateway accepts connections. */
   readonly reportListening: () => void;
   /** Requests the state of the parent's node. Stays pending while the node is frozen. */
-  readonly requestSnapshot: (kind: SnapshotKind) => Promise<NodeSnapshot>;
+  readonly requestSnapshot: (kind: SnapshotKind) => Promise<ParentStatus>;
 }
 
 /** Connects to the parent. Returns null unless a `GatewayProcess` started this process. */
@@ -221,7 +221,7 @@ export function connectToParent({ machine, terminal }: CommandContext): ParentLi
   // notice that its pipe was closed.
   dieWithParent();
   const parent = JSON.parse(info) as ParentInfo;
-  const pending = new Map<SnapshotKind, PromiseWithResolvers<NodeSnapshot>>();
+  const pending = new Map<SnapshotKind, PromiseWithResolvers<ParentStatus>>();
   const lines = createInterface({ input: process.stdin }).on("line", (line) => {
     const snapshot = decodeSnapshot(line);
     if (snapshot === null) return;

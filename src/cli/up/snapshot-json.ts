@@ -4,7 +4,7 @@
  */
 
 import { DecodeError, toJsonValue } from "../../base/schema.ts";
-import type { NodeSnapshot } from "../../http/parent-node.ts";
+import type { ParentStatus } from "../../http/parent-node.ts";
 import { type RejectionCode, rejectionCode } from "../../protocol/responses.ts";
 import { nodeReport } from "../../protocol/status-report.ts";
 
@@ -44,15 +44,15 @@ const DROP_REASON_BY_JSON_KEY: ReadonlyMap<string, string> = new Map(
 );
 
 /** Encodes a snapshot as one line of JSON. */
-export function encodeSnapshot(snapshot: NodeSnapshot): string {
+export function encodeSnapshot(snapshot: ParentStatus): string {
   const report = toJsonValue(nodeReport, snapshot.report);
   const toJsonCode = (code: string) => toJsonValue(rejectionCode, code as RejectionCode);
   return JSON.stringify({ ...mapCounters(snapshot, toJsonCode, JSON_KEY_BY_DROP_REASON), report });
 }
 
 /** Decodes a line from `encodeSnapshot`. Returns null if its status report is invalid. */
-export function decodeSnapshot(line: string): NodeSnapshot | null {
-  const parsed = JSON.parse(line) as Omit<NodeSnapshot, "report"> & { readonly report: unknown };
+export function decodeSnapshot(line: string): ParentStatus | null {
+  const parsed = JSON.parse(line) as Omit<ParentStatus, "report"> & { readonly report: unknown };
   const report = nodeReport.read(parsed.report);
   if (report instanceof DecodeError) return null;
   const fromJsonCode = (code: string) => rejectionCode.read(code);
@@ -61,10 +61,10 @@ export function decodeSnapshot(line: string): NodeSnapshot | null {
 
 /** Converts the keys of the snapshot's counters of rejected appends and dropped datagrams. */
 function mapCounters(
-  snapshot: NodeSnapshot,
+  snapshot: ParentStatus,
   convertRejectionCode: (code: string) => unknown,
   dropReasons: ReadonlyMap<string, string>,
-): NodeSnapshot {
+): ParentStatus {
   const { metrics } = snapshot;
   if (metrics === undefined) return snapshot;
   const rejectedAppends = mapKeys(metrics.rejectedAppends, convertRejectionCode);

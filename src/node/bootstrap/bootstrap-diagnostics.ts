@@ -267,9 +267,9 @@ function votersOf(
  * Reports whether a peer is a member or a copy of one. Such a peer has log entries, so the user
  * must never be advised to wipe it.
  */
-function hasLog({ id, incarnation, bootstrapRecord, isMember }: NodeHello): boolean {
+function hasLog({ id, incarnation, bootstrapRecord, hasJoined }: NodeHello): boolean {
   return (
-    isMember || (bootstrapRecord !== null && incarnationIn(bootstrapRecord, id) !== incarnation)
+    hasJoined || (bootstrapRecord !== null && incarnationIn(bootstrapRecord, id) !== incarnation)
   );
 }
 
@@ -310,7 +310,7 @@ function diagnoseAsMember(
       !isSameRecord(bootstrapRecord, record) &&
       awaitedSuccessorOf(successors) === undefined,
   );
-  const { id, isMember } = state;
+  const { id, hasJoined } = state;
   const diagnostics: Diagnostic[] = [];
   const members = conflicting.filter(hasLog);
   const peers = conflicting.filter((hello) => !hasLog(hello));
@@ -326,7 +326,7 @@ function diagnoseAsMember(
     voters.some((voter) => voter.id === id && voter.incarnation === incarnation),
   );
   const ids = voters.map(({ id }) => id);
-  if (!isMember) {
+  if (!hasJoined) {
     const all = cluster?.members ?? record.initialMembers;
     const originals = withData.map((hello) => hello.id);
     const quorumLoss = analyzeQuorumLoss(ids, originals, [id, ...hellos.map((hello) => hello.id)]);

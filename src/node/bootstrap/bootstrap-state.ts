@@ -4,7 +4,9 @@
  * search.
  *
  *     waiting ──all initial members connected, or a peer's record lists this node──> accepted
- *     accepted ──every initial member, or one full member, has the same record────> member
+ *     accepted ──every initial member, or one joined node, has the same record────> member
+ *
+ * A node has *joined* once it has reached the "member" stage.
  *
  * Safety rests on three rules. A data directory accepts only one bootstrap record, ever. A node
  * announces a record only after it has synced the record to disk. A node becomes a member only
@@ -36,7 +38,7 @@ export interface BootstrapStateOptions {
   /**
    * Whether the data directory has ever belonged to a member. Such a node never bootstraps again.
    */
-  readonly isMember: boolean;
+  readonly hasJoined: boolean;
 }
 
 /**
@@ -64,8 +66,11 @@ export class BootstrapState {
    * record before it sends the next hello.
    */
   record: BootstrapRecord | null;
-  /** Whether this node is a member, and may therefore vote, lead and serve clients. */
-  isMember: boolean;
+  /**
+   * Whether this node has completed the bootstrap or was added to the cluster. The value stays true
+   * if the node is removed later. The Raft configuration decides whether the node may vote.
+   */
+  hasJoined: boolean;
   /** The latest hello of each connected process. */
   hellos: readonly NodeHello[] = [];
   /**
@@ -80,7 +85,7 @@ export class BootstrapState {
     this.incarnation = options.incarnation;
     this.initialVoters = [...options.initialVoters].sort((a, b) => a - b);
     this.record = options.record;
-    this.isMember = options.isMember;
+    this.hasJoined = options.hasJoined;
   }
 
   /**
@@ -92,10 +97,10 @@ export class BootstrapState {
    */
   update(hellos: readonly NodeHello[]): void {
     this.hellos = hellos;
-    if (this.isMember) return;
+    if (this.hasJoined) return;
     this.record ??= this.#findPeerRecord() ?? this.#maybeCreateRecord();
     if (this.record === null || this.phase === "copy") return;
-    this.isMember = this.#isAcceptedByAll(this.record);
+    this.hasJoined = this.#isAcceptedByAll(this.record);
   }
 
   /**
@@ -103,7 +108,7 @@ export class BootstrapState {
    * record yet, or if it stored the same record but crashed before it created its log.
    */
   canJoin(record: BootstrapRecord): boolean {
-    return !this.isMember && (this.record === null || isSameRecord(this.record, record));
+    return !this.hasJoined && (this.record === null || isSameRecord(this.record, record));
   }
 
   /**
@@ -112,12 +117,12 @@ export class BootstrapState {
    */
   join(record: BootstrapRecord): void {
     this.record = record;
-    this.isMember = true;
+    this.hasJoined = true;
   }
 
   /** The stage of the bootstrap that this node has reached. */
   get phase(): BootstrapPhase {
-    if (this.isMember) return "member";
+    if (this.hasJoined) return "member";
     if (this.record !== null)
       return incarnationIn(this.record, this.id) === this.incarnation ? "accepted" : "copy";
     return this.initialVoters.includes(this.id) ? "waiting" : "non-member";
@@ -186,7 +191,7 @@ export class BootstrapState {
       if (id === this.id) continue;
       const [peer, second] = this.hellosFrom(id);
       if (peer === undefined || second !== undefined) return null;
-      if (peer.bootstrapRecord !== null || peer.isMember) return null;
+      if (peer.bootstrapRecord !== null || peer.hasJoined) return null;
       if (!isSameIds(peer.initialVoters, this.initialVoters)) return null;
       peers.push(peer);
     }
@@ -211,7 +216,7 @@ export class BootstrapState {
       const expectedIncarnation = incarnationIn(record, hello.id);
       if (!isSameRecord(hello.bootstrapRecord, record))
         hasConflict ||= expectedIncarnation !== null;
-      else if (hello.isMember) return true;
+      else if (hello.hasJoined) return true;
       else if (expectedIncarnation === hello.incarnation) this.acceptedBy.add(hello.id);
     }
     return (

@@ -170,7 +170,7 @@ export class Bootstrapper {
     if (entry === undefined) core?.reportRemoved(index);
     if (
       entry === undefined ||
-      !hello.isMember ||
+      !hello.hasJoined ||
       bootstrapRecord === null ||
       !bootstrapState.canJoin(bootstrapRecord)
     )
@@ -330,7 +330,7 @@ export class Bootstrapper {
     const { self, bootstrapState, clock, emit } = this.#deps;
     // Wait for running nodes to respond first, because one of them may show that the cluster
     // already exists.
-    const isBootstrapped = bootstrapState.hellos.some(({ isMember }) => isMember);
+    const isBootstrapped = bootstrapState.hellos.some(({ hasJoined }) => hasJoined);
     const isEarly = clock.monotonicMs() < this.#startedMs + WAITING_REPORT_DELAY_MS;
     if (!this.#isBootstrapping || isBootstrapped || isEarly) return;
     const ids = bootstrapState.effectiveVoters.filter(
@@ -387,9 +387,9 @@ export class Bootstrapper {
    */
   #persist(createdAtMs: WallMs | null): BootstrapRecord | null {
     const { bootstrapState, directory, endpoint, clock } = this.#deps;
-    const { record, isMember } = bootstrapState;
+    const { record, hasJoined } = bootstrapState;
     const { identity } = directory;
-    const becomesMember = isMember && !identity.member;
+    const becomesMember = hasJoined && !identity.member;
     if (record === null || (identity.bootstrapRecord !== null && !becomesMember)) return null;
     if (identity.bootstrapRecord === null)
       directory.writeBootstrapRecord(record, createdAtMs ?? clock.wallMs());
@@ -424,7 +424,7 @@ export class Bootstrapper {
     if (core === undefined || clusterId === null) return;
     const { configuration, term, commitIndex } = core;
     const entry = configuration.members.find((member) => member.id === hello.id);
-    const isUpToDate = entry?.incarnation === hello.incarnation && hello.isMember;
+    const isUpToDate = entry?.incarnation === hello.incarnation && hello.hasJoined;
     if (isUpToDate || commitIndex < configuration.index) return;
     endpoint.send(connection, { type: "membershipNotice", clusterId, term, configuration });
   }

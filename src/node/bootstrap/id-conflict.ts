@@ -21,7 +21,7 @@ type IdConflictWinner = "local" | "remote" | "neither" | "both";
 /** The fields of a hello that decide an ID conflict. */
 type Contender = Pick<
   NodeHello,
-  "id" | "incarnation" | "bootId" | "bootstrapRecord" | "isMember" | "uptimeMs"
+  "id" | "incarnation" | "bootId" | "bootstrapRecord" | "hasJoined" | "uptimeMs"
 >;
 
 /**
@@ -62,7 +62,7 @@ export function resolveIdConflict(local: Contender, remote: Contender): IdConfli
 function areInPredecessorAndSuccessor(local: Contender, remote: Contender): boolean {
   const records = [local.bootstrapRecord, remote.bootstrapRecord] as const;
   const newer = whichIsSuccessor(...records);
-  if (!local.isMember || !remote.isMember || newer === null) return false;
+  if (!local.hasJoined || !remote.hasJoined || newer === null) return false;
   const successor = records[newer];
   return successor !== null && incarnationIn(successor, local.id) === null;
 }
@@ -72,7 +72,7 @@ function areInPredecessorAndSuccessor(local: Contender, remote: Contender): bool
  */
 function isReplacement(contender: Contender, other: Contender): boolean {
   const { bootstrapRecord: record } = contender;
-  if (!contender.isMember || !other.isMember || record === null || other.bootstrapRecord === null)
+  if (!contender.hasJoined || !other.hasJoined || record === null || other.bootstrapRecord === null)
     return false;
   if (!isSameRecord(record, other.bootstrapRecord)) return false;
   const initialIncarnation = incarnationIn(record, contender.id);
@@ -81,6 +81,6 @@ function isReplacement(contender: Contender, other: Contender): boolean {
 
 /** Ranks a process by its bootstrap progress. The higher rank keeps the node ID. */
 function rankOf(contender: Contender): number {
-  if (contender.isMember) return 2;
+  if (contender.hasJoined) return 2;
   return contender.bootstrapRecord === null ? 0 : 1;
 }

@@ -113,7 +113,7 @@ function* skipExpired(log: Log, from: LogIndex, cutoffMs: WallMs): Steps<LogInde
     if (page === null && !log.isReadPending(next)) break;
     for (const { kind, lastIndex, timeMs } of page === null ? [] : recordHeadersOf(page.bytes)) {
       if (lastIndex > commitIndex || timeMs >= cutoffMs) return first;
-      if (kind === RECORD_KIND.user) first = lastIndex + 1;
+      if (kind === RECORD_KIND.client) first = lastIndex + 1;
       next = lastIndex + 1;
     }
     yield;

@@ -374,7 +374,7 @@ export class AppendQueue {
     }
     const { firstIndex, term } = proposed;
     const timeMs = clusterClock.timeMs();
-    const kind = RECORD_KIND.user;
+    const kind = RECORD_KIND.client;
     log.appendNew({ firstIndex, term, kind, timeMs, clientId, firstSequence }, payloads);
     const previous = this.#pending.at(-1);
     assert(
@@ -492,7 +492,7 @@ export class AppendQueue {
     if (
       this.#pendingStart < this.#pending.length &&
       this.#pendingStart < Math.max(1_024, this.#pending.length / 2) &&
-      !buggify("early trim")
+      !buggify("early discard")
     )
       return;
     this.#pending = this.#pending.slice(this.#pendingStart);

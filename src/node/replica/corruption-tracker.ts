@@ -94,7 +94,7 @@ export class CorruptionTracker {
       core.reportLogCorrupt(false);
     }
     if (this.#reported !== "none") this.#maybeReportRepaired();
-    if (this.#reported === "membership known") this.#maybeForgetLostEntries();
+    if (this.#reported === "membership known") this.#maybeClearCorruptionMarker();
     this.#maybeRequestRepair(nowMs);
   }
 
@@ -174,12 +174,12 @@ export class CorruptionTracker {
    * the local log matches the leader's up to the synced entry. The lost entries that are still
    * missing were therefore never committed, and the log need not regain its former length.
    */
-  #maybeForgetLostEntries(): void {
+  #maybeClearCorruptionMarker(): void {
     const { core } = this.#deps;
     const log = this.#log;
     const term = core.termAt(Math.min(core.commitIndex, core.durableIndex)) ?? 0;
     if (term <= this.#corruptionTerm || log.isInstalling) return;
-    log.clearLostEntries();
+    log.clearCorruptionMarker();
     this.#reported = "none";
     core.reportLogRepaired(log.state.termRuns, log.state.configurations, true);
   }

@@ -49,8 +49,9 @@ export class DivergenceCheck {
       if (index === 0 || term === undefined || local?.lastIndex !== index) continue;
       assertStoredTermMatches(this.#core, this.#log, index);
       frames.push({ to, frame: { type: "logChecksum", index, term, checksum: local.checksum } });
-      const { firstEntry } = this.#log;
-      if (firstEntry > 1) frames.push({ to, frame: { type: "trimNotice", firstEntry } });
+      const { firstReadableIndex } = this.#log;
+      if (firstReadableIndex > 1)
+        frames.push({ to, frame: { type: "trimNotice", firstEntry: firstReadableIndex } });
     }
     return frames;
   }

@@ -27,7 +27,7 @@ export function validateRaftFrame(
   const header = decodeSegmentHeader(bytes ?? new Uint8Array(0));
   if (typeof header === "string") return header;
   if (header.snapshot === null) return "the snapshot does not contain the replicated state";
-  if (header.clusterId !== log.clusterId) return "the snapshot belongs to another cluster";
+  if (header.logId !== log.logId) return "the snapshot belongs to another cluster";
   const matchesMessage =
     header.firstIndex === message.lastIncludedIndex + 1 &&
     header.termBefore === message.lastIncludedTerm;

@@ -130,7 +130,10 @@ export class LogTrimmer {
    */
   #firstRetained(policy: RetentionPolicy, wallMs: WallMs | null): LogIndex | null {
     const { core, log } = this.#deps;
-    const bySize = Math.max(firstRetainedBySegment(policy, log, core, null), log.firstEntry);
+    const bySize = Math.max(
+      firstRetainedBySegment(policy, log, core, null),
+      log.firstReadableIndex,
+    );
     if (policy.ageMs === null || wallMs === null) return bySize;
     const boundary = firstRetainedBySegment(policy, log, core, wallMs);
     const bySegments = this.#isWorthTrimming(boundary) ? this.#retainForConsumers(boundary) : 0;
@@ -139,7 +142,7 @@ export class LogTrimmer {
   }
 
   /**
-   * Returns false if the segments before `firstEntry` contain only a few internal entries. Each
+   * Returns false if the segments before `firstReadableIndex` contain only a few internal entries. Each
    * trim creates an entry and a segment that later expire too, so an idle log would never stop
    * writing.
    */
@@ -186,14 +189,14 @@ export class LogTrimmer {
   }
 
   /**
-   * Appends a trim entry that deletes the entries before `firstEntry`, unless they are already
+   * Appends a trim entry that deletes the entries before `firstReadableIndex`, unless they are already
    * trimmed.
    */
   #trimBefore(firstEntry: LogIndex): PendingResponse {
     const { log } = this.#deps;
     const { trim } = log.state.summary;
     // A log that was restored from a backup may start later than its last trim entry specifies.
-    const trimmedTo = Math.max(trim.firstEntry, log.firstEntry);
+    const trimmedTo = Math.max(trim.firstEntry, log.firstReadableIndex);
     const response = { type: "retained", firstEntry: Math.max(firstEntry, trimmedTo) } as const;
     if (firstEntry <= trimmedTo) return { index: trim.index, response };
     return this.#append(RECORD_KIND.trim, encodeTrim(firstEntry), response);

@@ -66,7 +66,7 @@ interface PendingRead {
 /** The dependencies of `ReadQueue`. */
 export interface ReadQueueDependencies {
   readonly core: Pick<Core, "role" | "term" | "leader" | "commitIndex" | "readIndex">;
-  readonly log: Pick<LogStore, "firstEntry" | "read" | "isReadPending" | "state">;
+  readonly log: Pick<LogStore, "firstReadableIndex" | "read" | "isReadPending" | "state">;
   readonly peers: Pick<Peers, "leaderConnection">;
   readonly outgoing: Pick<OutgoingRequests, "send">;
 }
@@ -170,7 +170,7 @@ export class ReadQueue {
       const index = indexes[payloads.length]!;
       if (index > core.commitIndex) payloads.push(null);
       else {
-        const read = index < log.firstEntry ? null : log.read(index, 0);
+        const read = index < log.firstReadableIndex ? null : log.read(index, 0);
         if (read === null) break;
         this.#iterationBytes += Math.max(read.bytes.length, SEEK_COST_BYTES);
         const { bytes } = committedPrefix(read, core.commitIndex);
@@ -287,7 +287,7 @@ export class ReadQueue {
   #readRecords({ from, maxBytes }: ReadRequest, nowMs: MonotonicMs): Response | null {
     const { core, log } = this.#deps;
     const commitIndex = core.commitIndex;
-    if (from < log.firstEntry) return rejection("trimmed", "", log.firstEntry);
+    if (from < log.firstReadableIndex) return rejection("trimmed", "", log.firstReadableIndex);
     const isEmpty = from > commitIndex;
     const read = isEmpty ? null : log.read(from, Math.min(maxBytes, MAX_RESPONSE_BYTES));
     if (!isEmpty && read === null) {
@@ -329,7 +329,7 @@ export class ReadQueue {
  */
 function userPayloadsAt(record: Uint8Array, indexes: readonly LogIndex[]): (Uint8Array | null)[] {
   const header = readRecordHeader(record, 0);
-  if (typeof header === "string" || header.kind !== RECORD_KIND.user) return [null];
+  if (typeof header === "string" || header.kind !== RECORD_KIND.client) return [null];
   const payloads: Uint8Array[] = [];
   let index = header.firstIndex;
   forEachPayload(record, 0, (from, to) => {

@@ -53,8 +53,8 @@ export class PeerRepair {
    * trimmed, the response contains the snapshot instead. Returns null if nothing can be read.
    */
   handleRequest(frame: Extract<Frame, { type: "repairRequest" }>): Frame | null {
-    const { baseIndex, firstEntry } = this.#log;
-    if (frame.from <= baseIndex && baseIndex < firstEntry) {
+    const { baseIndex, firstReadableIndex } = this.#log;
+    if (frame.from <= baseIndex && baseIndex < firstReadableIndex) {
       const bytes = this.#log.readSnapshot();
       return bytes === null ? null : { type: "repairResponse", firstIndex: baseIndex + 1, bytes };
     }

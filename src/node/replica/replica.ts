@@ -29,13 +29,7 @@ import type { RetentionRequest } from "../../protocol/requests.ts";
 import type { NodeHealth } from "../../protocol/status-report.ts";
 import { Core } from "../../raft/core.ts";
 import type { RaftMessage } from "../../raft/messages.ts";
-import type {
-  CoreEvent,
-  OutgoingMessage,
-  InternalEntry,
-  Ready,
-  SendAction,
-} from "../../raft/ready.ts";
+import type { CoreEvent, OutgoingMessage, CoreEntry, Ready, SendAction } from "../../raft/ready.ts";
 import type { MembershipChange, RaftTimings } from "../../raft/types.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { OpenedStore } from "../../storage/open.ts";
@@ -158,7 +152,7 @@ export class Replica {
       configurations: [...log.state.configurations],
       commitIndex: log.baseIndex,
       minCommitIndexToVote: store.minCommitIndexToVote,
-      isMembershipKnown: log.isStateKnown,
+      isLogStateKnown: log.isStateKnown,
       timings,
       limits: DEFAULT_LIMITS,
       seed: entropy(4).reduce((seed, byte) => seed * 256 + byte, 0),
@@ -255,7 +249,7 @@ export class Replica {
     if (!proposed.ok)
       return respond(rejection(MEMBERSHIP_REJECTION_CODES[proposed.kind], proposed.reason));
     const { configuration, term } = proposed;
-    this.appendInternalEntry({ ...configuration, term });
+    this.appendCoreEntry({ ...configuration, term });
     const response = { type: "done", text: "", configuration } as const;
     this.#pendingChanges.push({ index: configuration.index, term, response, respond });
   }
@@ -291,7 +285,7 @@ export class Replica {
    */
   #hasTakenEffect({ index, response }: PendingResponse): boolean {
     const firstEntry = response.type === "retained" ? response.firstEntry : 0;
-    return index <= this.core.commitIndex && firstEntry <= this.log.firstEntry;
+    return index <= this.core.commitIndex && firstEntry <= this.log.firstReadableIndex;
   }
 
   /**
@@ -386,7 +380,7 @@ export class Replica {
     if (nowMs >= this.scrubber.nextDeadlineMs()) this.scrubber.tick();
     if (nowMs >= this.log.headerScrubber.nextDeadlineMs()) this.log.headerScrubber.tick(nowMs);
     const shouldTransfer =
-      !this.log.acceptsEntries || this.log.isSnapshotCorrupt || buggify("yield");
+      !this.log.acceptsEntries || this.log.isSnapshotCorrupt || buggify("needless transfer");
     this.#leadershipTransfer.maybeTransfer(
       this.core,
       shouldTransfer ? this.#diskQuorum.votersWithSpace(nowMs) : null,
@@ -512,7 +506,7 @@ export class Replica {
   /**
    * Stores an entry that the Raft core has created: a new leader's no-op or a new configuration.
    */
-  appendInternalEntry({ index, term, members }: InternalEntry): void {
+  appendCoreEntry({ index, term, members }: CoreEntry): void {
     if (members === null) this.#appendInternalRecord(RECORD_KIND.noop, index, term, EMPTY);
     else this.#appendInternalRecord(RECORD_KIND.configuration, index, term, encodeMembers(members));
   }

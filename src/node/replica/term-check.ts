@@ -20,7 +20,7 @@ import type { LogStore } from "../../storage/log/store.ts";
  * core with only estimated terms.
  */
 export function assertStoredTermMatches(core: Core, log: LogStore, index: LogIndex): void {
-  const read = core.areTermsKnown ? log.read(index, 1) : null;
+  const read = core.isLogStateKnown ? log.read(index, 1) : null;
   if (read !== null) assertTermMatches(core, index, termOf(read.bytes));
 }
 

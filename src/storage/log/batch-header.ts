@@ -58,11 +58,11 @@ export const BACKUP_INCARNATION: Incarnation = "00000000000000000000000000000000
  * seed keeps a scan from accepting a header of another segment, or bytes in a client's entry.
  */
 export function batchSeed(
-  clusterId: ClusterId,
+  logId: ClusterId,
   incarnation: Incarnation,
   segmentNumber: number,
 ): number {
-  return crc32(new TextEncoder().encode(`${clusterId} ${incarnation} ${segmentNumber}`), 0);
+  return crc32(new TextEncoder().encode(`${logId} ${incarnation} ${segmentNumber}`), 0);
 }
 
 /** Encodes a batch header. `seed` comes from `batchSeed`. */

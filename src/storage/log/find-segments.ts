@@ -23,7 +23,7 @@ export const ONLY_ZEROS_REASON = "the file contains only zeros";
 export const INCOMPLETE_FILE_REASON = "the file is incomplete";
 
 /** The options that are needed to read a log without opening it for writing. */
-export type ScanOptions = Pick<LogStoreOptions, "disk" | "clusterId" | "incarnation" | "limits">;
+export type ScanOptions = Pick<LogStoreOptions, "disk" | "logId" | "incarnation" | "limits">;
 
 /**
  * The result of inspecting one segment file. A "blank" file is preallocated and contains only
@@ -59,12 +59,12 @@ export function scanDirectory(options: ScanOptions): SegmentFiles {
  * @throws {DiskFailure} If the disk fails.
  */
 export function classifyFile(
-  { disk, clusterId, incarnation, limits }: ScanOptions,
+  { disk, logId, incarnation, limits }: ScanOptions,
   segmentNumber: number,
   isNewest: boolean,
 ): FileState {
   const name = segmentName(segmentNumber);
-  const seed = batchSeed(clusterId, incarnation, segmentNumber);
+  const seed = batchSeed(logId, incarnation, segmentNumber);
   const corruption = (reason: string, offset: number): CorruptionError =>
     new CorruptionError(reason, name, offset);
   const file = disk.open(name, false);
@@ -72,8 +72,7 @@ export function classifyFile(
     const header = readSegmentHeader(file, isNewest);
     const size = file.size();
     if (typeof header !== "string") {
-      if (header.clusterId !== clusterId)
-        return corruption("the file belongs to another cluster", 32);
+      if (header.logId !== logId) return corruption("the file belongs to another cluster", 32);
       if (header.segmentNumber !== segmentNumber)
         return corruption(`the file was renamed from ${segmentName(header.segmentNumber)}`, 24);
       const segment = new SegmentFile(disk, header, seed, null);
@@ -216,7 +215,7 @@ export function followSegmentLinks(
   from: LogIndex = 1,
 ): SegmentFile[] {
   const linked = [last];
-  const start = Math.max(from, last.header.logStart);
+  const start = Math.max(from, last.header.firstStoredIndex);
   // A segment that a repair rebuilt from another member's snapshot has no previous segment.
   for (let next = last; next.firstIndex > start && next.header.previousSegment !== 0;) {
     const { previousSegment } = next.header;

@@ -33,19 +33,15 @@ const CHECKSUM_BYTES = 4;
  */
 export function restoreUnreadableHeaders({
   disk,
-  clusterId,
+  logId,
   incarnation,
-}: Pick<LogStoreOptions, "disk" | "clusterId" | "incarnation">): readonly string[] {
+}: Pick<LogStoreOptions, "disk" | "logId" | "incarnation">): readonly string[] {
   const segmentNumbers = disk.list().flatMap((name) => parseSegmentName(name) ?? []);
   const restore = (segmentNumber: number): boolean =>
     withFile(disk.open(segmentName(segmentNumber), false), (file) => {
       const problem = readSegmentHeader(file, segmentNumber === segmentNumbers.at(-1));
       if (typeof problem !== "string" || hasUnsupportedHeader(file)) return false;
-      const header = readCopy(
-        disk,
-        segmentNumber,
-        batchSeed(clusterId, incarnation, segmentNumber),
-      );
+      const header = readCopy(disk, segmentNumber, batchSeed(logId, incarnation, segmentNumber));
       // A file that holds only zeros has lost more than its header.
       if (header === null || endOfNonZeroBytes(file.readSync(0, file.size()), 0) === 0)
         return false;
@@ -72,10 +68,10 @@ export function maybeRestoreHeader(disk: Disk, segment: SegmentFile): boolean {
 /** Reports whether a segment's header differs from an intact copy, from which the node will repair
  *  it. Changes nothing. */
 export function isHeaderRepairable(
-  { disk, clusterId, incarnation }: Pick<LogStoreOptions, "disk" | "clusterId" | "incarnation">,
+  { disk, logId, incarnation }: Pick<LogStoreOptions, "disk" | "logId" | "incarnation">,
   segmentNumber: number,
 ): boolean {
-  const header = readCopy(disk, segmentNumber, batchSeed(clusterId, incarnation, segmentNumber));
+  const header = readCopy(disk, segmentNumber, batchSeed(logId, incarnation, segmentNumber));
   if (header === null || !disk.exists(segmentName(segmentNumber))) return false;
   return withFile(disk.open(segmentName(segmentNumber), false), (file) => {
     const bytes = file.readSync(0, file.size());

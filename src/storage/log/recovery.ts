@@ -32,7 +32,7 @@ const FIRST_SEGMENT_NUMBER = 1;
 /** The result of `recoverLog`. */
 export interface RecoveredLog {
   /** The values from which `LogStore` continues the log. */
-  readonly start: Omit<LogStart, "predecessorIndex" | "lostEntries">;
+  readonly start: Omit<LogStart, "predecessorIndex" | "corruptionMarker">;
   /** Whether recovery found a corrupt range of entries. */
   readonly isCorrupt: boolean;
   /** The number of segment headers that recovery repaired from their copies. */
@@ -142,13 +142,13 @@ function rewriteLastBatch(
   const recordsOffset = (scan.lastBatch?.offset ?? 0) + BATCH_HEADER_BYTES;
   const earlier = segments.filter((segment) => segment.firstIndex < firstIndex);
   const header = {
-    clusterId: options.clusterId,
+    logId: options.logId,
     firstIndex,
     termBefore: termAtIndex(state.termRuns, firstIndex - 1, base.header.termBefore),
     checksumBefore,
     firstBatch: scan.nextBatch + 1,
-    logStart: base.firstIndex,
-    firstEntry: last.header.firstEntry,
+    firstStoredIndex: base.firstIndex,
+    firstReadableIndex: last.header.firstReadableIndex,
     previousSegment: earlier.at(-1)?.header.segmentNumber ?? 0,
     snapshot: isStateKnown ? state.snapshotBefore(firstIndex, historyStart(earlier)) : null,
   };
@@ -196,7 +196,7 @@ function createSegmentSync(
     headerBytes,
   };
   const { firstIndex, checksumBefore, firstBatch: number } = header;
-  const seed = batchSeed(header.clusterId, incarnation, segmentNumber);
+  const seed = batchSeed(header.logId, incarnation, segmentNumber);
   const batch = { isFirst: true, length: records.length, number, firstIndex, checksumBefore };
   const first = [encodeSegmentHeader(header), encodeBatchHeader(batch, seed), records];
   prepared.file.writeSync(0, Buffer.concat(first));
@@ -228,16 +228,16 @@ function removeUnusedFiles(
  * @throws {DiskFailure} If the disk is full or fails.
  */
 export function createLog(options: LogStoreOptions, initialState: SegmentHeader["snapshot"]): void {
-  const { clusterId } = options;
+  const { logId } = options;
   const { firstIndex = 1 } = options.limits;
   const header = {
-    clusterId,
+    logId,
     firstIndex,
     termBefore: 0,
-    checksumBefore: checksumSeed(clusterId),
+    checksumBefore: checksumSeed(logId),
     firstBatch: 1,
-    logStart: firstIndex,
-    firstEntry: firstIndex,
+    firstStoredIndex: firstIndex,
+    firstReadableIndex: firstIndex,
     previousSegment: 0,
     snapshot: initialState,
   };

@@ -50,7 +50,7 @@ interface RepairProgress {
 /** The parts of `LogStore` that a repair works with. */
 interface RepairDependencies {
   readonly log: {
-    readonly clusterId: ClusterId;
+    readonly logId: ClusterId;
     readonly commitIndex: LogIndex;
     readonly headerScrubber: HeaderScrubber;
     isReadPending(index: LogIndex): boolean;
@@ -135,7 +135,7 @@ export class SegmentRepair {
     const { range, chunks, firstIndex, checksumBefore } = progress;
     const header = decodeSegmentHeader(bytes);
     if (typeof header !== "string") {
-      const isUsable = header.snapshot !== null && header.clusterId === log.clusterId;
+      const isUsable = header.snapshot !== null && header.logId === log.logId;
       // The first entry after the snapshot must be committed too, because a truncation at that
       // entry would delete the segment that holds the snapshot. Do not save the snapshot for later,
       // because it would then block the records of members that still have them.
@@ -223,8 +223,8 @@ export class SegmentRepair {
     const { firstIndex } = snapshotHeader;
     return encodeSegmentHeader({
       ...snapshotHeader,
-      logStart: firstIndex,
-      firstEntry: firstIndex,
+      firstStoredIndex: firstIndex,
+      firstReadableIndex: firstIndex,
       previousSegment: 0,
       segmentNumber,
       firstBatch,

@@ -52,7 +52,8 @@ export interface SegmentHeader {
    * The number in the file name. Each new segment has a higher number than all earlier segments.
    */
   readonly segmentNumber: number;
-  readonly clusterId: ClusterId;
+  /** The ID of the cluster that created the log. A restore or recovery does not change it. */
+  readonly logId: ClusterId;
   /**
    * The index of the segment's first entry. Entries from this index on in earlier segments are
    * obsolete.
@@ -65,9 +66,9 @@ export interface SegmentHeader {
   /** The sequence number of the segment's first batch. */
   readonly firstBatch: number;
   /** The first index of the oldest segment that the log retains once this header is durable. */
-  readonly logStart: LogIndex;
+  readonly firstStoredIndex: LogIndex;
   /** The first index that clients can read. Only a committed trim entry or a snapshot raises it. */
-  readonly firstEntry: LogIndex;
+  readonly firstReadableIndex: LogIndex;
   /**
    * The number of the segment that holds the preceding entries, or 0 if there is none. Recovery
    * follows these links, so a deleted file that reappears after a power failure is not mistaken for
@@ -106,17 +107,17 @@ export function encodeSegmentHeader(header: Omit<SegmentHeader, "headerBytes">):
   writeU32(bytes, 12, size);
   writeU64(bytes, 16, header.segmentBytes);
   writeU64(bytes, 24, header.segmentNumber);
-  writeId(bytes, 32, header.clusterId);
+  writeId(bytes, 32, header.logId);
   writeU64(bytes, 48, header.firstIndex);
   writeU64(bytes, 56, header.termBefore);
   writeU32(bytes, 64, header.checksumBefore);
   writeU64(bytes, 72, header.firstBatch);
-  writeU64(bytes, 80, header.logStart);
+  writeU64(bytes, 80, header.firstStoredIndex);
   writeU32(bytes, 104, termRuns.length);
   writeU32(bytes, 108, members.length);
   writeU32(bytes, 112, sessions.length / SESSION_ROW_BYTES);
   writeU64(bytes, 116, header.previousSegment);
-  writeU64(bytes, 124, header.firstEntry);
+  writeU64(bytes, 124, header.firstReadableIndex);
   writeU32(bytes, 188, leases.length);
   writeU64(bytes, 192, snapshot?.leases.maxReleasedToken ?? 0);
   if (snapshot !== null) writeSummary(bytes, snapshot.summary);
@@ -274,14 +275,14 @@ function decodeFields(bytes: Uint8Array, size: number): BriefHeader | string {
   const header = {
     segmentBytes: readU64(bytes, 16),
     segmentNumber: readU64(bytes, 24),
-    clusterId: readId(bytes, 32),
+    logId: readId(bytes, 32),
     firstIndex: readU64(bytes, 48),
     termBefore: readU64(bytes, 56),
     checksumBefore: readU32(bytes, 64),
     firstBatch: readU64(bytes, 72),
-    logStart: readU64(bytes, 80),
+    firstStoredIndex: readU64(bytes, 80),
     previousSegment: readU64(bytes, 116),
-    firstEntry: readU64(bytes, 124),
+    firstReadableIndex: readU64(bytes, 124),
     headerBytes: size,
   };
   const numbers = Object.values(header).filter((value) => typeof value === "number");

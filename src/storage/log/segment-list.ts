@@ -89,12 +89,12 @@ export class SegmentList {
   }
 
   /**
-   * Removes and returns the segments that start before `logStart`. The caller deletes their files.
+   * Removes and returns the segments that start before `firstStoredIndex`. The caller deletes their files.
    */
-  trim(logStart: LogIndex): readonly SegmentFile[] {
+  trim(firstStoredIndex: LogIndex): readonly SegmentFile[] {
     return this.segments.splice(
       0,
-      partitionPoint(this.segments, ({ firstIndex }) => firstIndex < logStart),
+      partitionPoint(this.segments, ({ firstIndex }) => firstIndex < firstStoredIndex),
     );
   }
 

@@ -65,7 +65,7 @@ export function replayState(
     const scan = segment === last ? lastScan : segment.scan();
     if (scan.corruptRanges.length > 0) isStateKnown = false;
     for (const { header: record, offset } of scan.records) {
-      const isCommand = record.kind !== RECORD_KIND.user && record.kind !== RECORD_KIND.noop;
+      const isCommand = record.kind !== RECORD_KIND.client && record.kind !== RECORD_KIND.noop;
       const command = isCommand
         ? readControlCommand(record.kind, segment.open().readSync(offset, record.bytes), 0)
         : NO_COMMAND;

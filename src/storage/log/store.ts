@@ -31,7 +31,7 @@ import { LogWriter, type WriterStart } from "./writer.ts";
 const STEP_PAUSE_MS = 1;
 
 /** The durable marker that this node may have lost entries that it acknowledged. */
-interface LostEntries {
+interface LogCorruptionMarker {
   /** The last index that the log had when corruption was found, or 0 if there is no marker. */
   readonly index: LogIndex;
   raise(index: LogIndex): void;
@@ -47,7 +47,7 @@ export interface LogStart extends WriterStart {
   readonly isStateKnown: boolean;
   /** The last index that a restored or recovered cluster inherited. It is 0 in other clusters. */
   readonly predecessorIndex: LogIndex;
-  readonly lostEntries: LostEntries;
+  readonly corruptionMarker: LogCorruptionMarker;
 }
 
 /**
@@ -55,19 +55,19 @@ export interface LogStart extends WriterStart {
  *
  * Only this class may assign to the public fields. The indexes are related as follows:
  *
- *     baseIndex < firstEntry <= lastIndex + 1
+ *     baseIndex < firstReadableIndex <= lastIndex + 1
  *     baseIndex <= commitIndex <= lastIndex
  *     baseIndex <= durableIndex <= lastIndex
  */
 export class LogStore {
   /** The ID of the cluster that started this log. A restored or recovered cluster inherits it. */
-  readonly clusterId: ClusterId;
+  readonly logId: ClusterId;
   /**
    * The first index that clients can read, which is 1 if nothing has been trimmed. It increases
    * when a trim becomes durable and never decreases, even across a restart. The first segment can
    * still contain earlier entries, which are sent only to other members.
    */
-  firstEntry: LogIndex;
+  firstReadableIndex: LogIndex;
   /** The index before the first stored entry. The paper calls it "last included index" (§7). */
   baseIndex: LogIndex;
   /** The term of the entry at `baseIndex`. */
@@ -102,7 +102,7 @@ export class LogStore {
   /** Either rebuilds the replicated state or rewrites a corrupt segment. */
   private readonly task: BackgroundTask;
   private readonly predecessorIndex: LogIndex;
-  private readonly lostEntries: LostEntries;
+  private readonly corruptionMarker: LogCorruptionMarker;
   private cache: LogCache;
   private baseChecksum: number;
   /** The record bytes that the writer has written since the log was opened, or has yet to write. */
@@ -116,18 +116,21 @@ export class LogStore {
 
   constructor(start: LogStart) {
     this.limits = start.limits;
-    this.clusterId = start.clusterId;
+    this.logId = start.logId;
     this.segments = new SegmentList(start.segments);
     this.state = start.state;
     this.isStateKnown = start.isStateKnown;
     this.predecessorIndex = start.predecessorIndex;
-    this.lostEntries = start.lostEntries;
+    this.corruptionMarker = start.corruptionMarker;
     this.lastIndex = start.lastIndex;
     this.lastChecksum = start.lastChecksum;
     this.durableIndex = start.lastIndex;
     this.cache = new LogCache(start.lastIndex, start.lastChecksum, start.limits);
     const base = this.segments.first.header;
-    this.firstEntry = Math.max(this.segments.active.header.firstEntry, base.firstIndex);
+    this.firstReadableIndex = Math.max(
+      this.segments.active.header.firstReadableIndex,
+      base.firstIndex,
+    );
     this.baseIndex = base.firstIndex - 1;
     this.baseTerm = base.termBefore;
     this.baseChecksum = base.checksumBefore;
@@ -136,7 +139,7 @@ export class LogStore {
     const writer = new LogWriter(start, segments, {
       cache: () => this.cache,
       baseIndex: () => this.baseIndex,
-      lastInternalIndex: () => this.state.lastInternalIndex,
+      lastEssentialIndex: () => this.state.lastEssentialIndex,
       stateBefore: (firstIndex, historyFrom) => this.stateBefore(firstIndex, historyFrom),
       onSegmentDurable: () => this.handleSegmentDurable(),
       onSynced: (index) => this.handleSynced(index),
@@ -250,7 +253,7 @@ export class LogStore {
     const header = decodeSegmentHeader(bytes);
     assert(typeof header !== "string", "cannot install a malformed snapshot");
     assert(header.snapshot !== null, "cannot install a snapshot that has no state");
-    assert(header.clusterId === this.clusterId, "cannot install a snapshot of another cluster");
+    assert(header.logId === this.logId, "cannot install a snapshot of another cluster");
     assert(
       header.firstIndex > this.commitIndex,
       `the snapshot before index ${header.firstIndex} must be newer than the log`,
@@ -282,7 +285,7 @@ export class LogStore {
   }
 
   /**
-   * Trims the entries before `firstEntry` although this log does not have the trim entry yet. The
+   * Trims the entries before `firstReadableIndex` although this log does not have the trim entry yet. The
    * caller must know that the trim entry is committed. Only committed, durable entries are trimmed.
    */
   trimBefore(firstEntry: LogIndex): void {
@@ -326,7 +329,7 @@ export class LogStore {
    */
   isReadPending(index: LogIndex): boolean {
     if (this.writer.isStopped) return true;
-    if (index <= this.baseIndex) return index >= this.firstEntry;
+    if (index <= this.baseIndex) return index >= this.firstReadableIndex;
     return this.reader.isSeeking && this.segments.containing(index)?.isCorruptAt(index) === false;
   }
 
@@ -432,16 +435,16 @@ export class LogStore {
    * entry that it may have acknowledged. The value survives a restart.
    */
   get lostUpTo(): LogIndex {
-    return this.lostEntries.index;
+    return this.corruptionMarker.index;
   }
 
   /**
    * Resets `lostUpTo` to 0. The caller must know that this log now durably holds every lost entry
    * that was committed or may still be committed.
    */
-  clearLostEntries(): void {
+  clearCorruptionMarker(): void {
     this.acknowledgedUpTo = 0;
-    this.lostEntries.clear();
+    this.corruptionMarker.clear();
   }
 
   /**
@@ -480,7 +483,7 @@ export class LogStore {
     // log can contain the entries that the predecessor had trimmed.
     if (trim.index <= settledIndex && trim.index > this.predecessorIndex)
       this.writer.trim(trim.firstEntry);
-    if (this.lostUpTo > 0) this.maybeClearLostEntries();
+    if (this.lostUpTo > 0) this.maybeClearCorruptionMarker();
   }
 
   /**
@@ -488,10 +491,10 @@ export class LogStore {
    * committed up to there. Being committed is not enough without being durable, because this
    * node's lost copy may have counted toward the quorum.
    */
-  private maybeClearLostEntries(): void {
+  private maybeClearCorruptionMarker(): void {
     if (this.writer.isInstalling || this.durableIndex < this.lostUpTo) return;
     const isIntact = this.isStateKnown && this.repair.corruptRanges.length === 0;
-    if (isIntact || this.commitIndex >= this.lostUpTo) this.lostEntries.clear();
+    if (isIntact || this.commitIndex >= this.lostUpTo) this.corruptionMarker.clear();
   }
 
   private countUnwrittenBytes(): number {
@@ -515,7 +518,10 @@ export class LogStore {
   /** Advances the start of the log after the header of a new active segment has become durable. */
   private handleSegmentDurable(): void {
     this.headerScrubber.handleDurable(this.segments.active);
-    this.firstEntry = Math.max(this.firstEntry, this.segments.active.header.firstEntry);
+    this.firstReadableIndex = Math.max(
+      this.firstReadableIndex,
+      this.segments.active.header.firstReadableIndex,
+    );
     const { firstIndex, termBefore, checksumBefore } = this.segments.first.header;
     if (this.writer.isInstalling || firstIndex - 1 <= this.baseIndex) return;
     this.baseIndex = firstIndex - 1;
@@ -550,7 +556,7 @@ export class LogStore {
     for (let index = loaded.firstIndex; index <= this.lastIndex;) {
       const records = this.read(index, STEP_BYTES);
       if (records === null && this.segments.containing(index)?.isCorruptAt(index) === true) {
-        this.lostEntries.raise(this.acknowledgedUpTo);
+        this.corruptionMarker.raise(this.acknowledgedUpTo);
         this.acknowledgedUpTo = 0;
         return;
       }

@@ -68,7 +68,8 @@ export interface WriterSource {
   /** Returns the cache, which holds every record that is not durable yet. */
   cache(): LogCache;
   baseIndex(): LogIndex;
-  lastInternalIndex(): LogIndex;
+  /** See `ReplicatedState.lastEssentialIndex`. */
+  lastEssentialIndex(): LogIndex;
   /** Returns the snapshot and the preceding term for a new segment that starts at `firstIndex`. */
   stateBefore(firstIndex: LogIndex, from: LogIndex): Pick<SegmentHeader, "snapshot" | "termBefore">;
   /**
@@ -124,7 +125,7 @@ export class LogWriter {
   /** Whether the next batch must start a new segment, because of a truncation or a snapshot. */
   private mustStartSegment = false;
   /** The first readable index that the next segment header will record. */
-  private firstEntry: LogIndex;
+  private firstReadableIndex: LogIndex;
   /**
    * Whether a new segment must be started to record a trim, even if there are no records to write.
    */
@@ -145,7 +146,7 @@ export class LogWriter {
     this.segments = segments;
     this.writtenIndex = options.lastIndex;
     this.writtenChecksum = options.lastChecksum;
-    this.firstEntry = segments.active.header.firstEntry;
+    this.firstReadableIndex = segments.active.header.firstReadableIndex;
     this.nextBatch = options.nextBatch;
     this.nextSegmentBytes = this.computeNextSegmentBytes();
     this.lastTickMs = options.nowMs;
@@ -183,7 +184,7 @@ export class LogWriter {
 
   private get spacePurpose(): SpacePurpose {
     if (this.isInstalling || this.isLogStartPending) return "deletion";
-    return this.source.lastInternalIndex() > this.writtenIndex ? "internal" : "entries";
+    return this.source.lastEssentialIndex() > this.writtenIndex ? "internal" : "entries";
   }
 
   /**
@@ -215,12 +216,12 @@ export class LogWriter {
   }
 
   /**
-   * Trims the entries before `firstEntry`, which must be committed and durable. The trim takes
+   * Trims the entries before `firstReadableIndex`, which must be committed and durable. The trim takes
    * effect when the header of the next segment is durable.
    */
-  trim(firstEntry: LogIndex): void {
-    if (firstEntry <= this.firstEntry) return;
-    this.firstEntry = firstEntry;
+  trim(firstReadableIndex: LogIndex): void {
+    if (firstReadableIndex <= this.firstReadableIndex) return;
+    this.firstReadableIndex = firstReadableIndex;
     this.persistLogStart();
   }
 
@@ -259,7 +260,7 @@ export class LogWriter {
   install(baseIndex: LogIndex, baseChecksum: number): void {
     this.needsExtraFlush ||= this.job?.includesSnapshot === true;
     this.limitPendingWrites(baseIndex);
-    this.firstEntry = Math.max(this.firstEntry, baseIndex + 1);
+    this.firstReadableIndex = Math.max(this.firstReadableIndex, baseIndex + 1);
     this.writtenIndex = baseIndex;
     this.writtenChecksum = baseChecksum;
     this.mustStartSegment = true;
@@ -344,19 +345,19 @@ export class LogWriter {
       ? []
       : this.segments.all.filter((old) => old.firstIndex < firstIndex);
     // The header of the first segment serves as the snapshot, so it must describe only committed
-    // entries. That holds for any segment that starts at or before `firstEntry`.
+    // entries. That holds for any segment that starts at or before `firstReadableIndex`.
     const oldestRetained = earlier.findLast(
-      ({ header }) => header.snapshot !== null && header.firstIndex <= this.firstEntry,
+      ({ header }) => header.snapshot !== null && header.firstIndex <= this.firstReadableIndex,
     );
     const fields = {
       segmentBytes: 0,
       segmentNumber: 0,
-      clusterId: options.clusterId,
+      logId: options.logId,
       firstIndex,
       checksumBefore: this.writtenChecksum,
       firstBatch: this.nextBatch,
-      logStart: oldestRetained?.firstIndex ?? source.baseIndex() + 1,
-      firstEntry: this.firstEntry,
+      firstStoredIndex: oldestRetained?.firstIndex ?? source.baseIndex() + 1,
+      firstReadableIndex: this.firstReadableIndex,
       previousSegment: earlier.at(-1)?.header.segmentNumber ?? 0,
       ...source.stateBefore(firstIndex, historyStart(earlier)),
     };
@@ -376,7 +377,7 @@ export class LogWriter {
       segmentNumber,
       headerBytes,
     };
-    const seed = batchSeed(options.clusterId, options.incarnation, segmentNumber);
+    const seed = batchSeed(options.logId, options.incarnation, segmentNumber);
     const segment = new SegmentFile(options.disk, header, seed, prepared.file);
     this.mustStartSegment = false;
     this.isLogStartPending = false;
@@ -491,7 +492,7 @@ export class LogWriter {
    */
   private deleteObsoleteSegments(): void {
     this.segments.all.at(-2)?.releaseUnusedSpace();
-    this.replaced.push(...this.segments.trim(this.segments.active.header.logStart));
+    this.replaced.push(...this.segments.trim(this.segments.active.header.firstStoredIndex));
     for (const segment of this.replaced) {
       segment.close();
       this.options.disk.remove(segment.name);

@@ -85,13 +85,13 @@ const NO_RECORDS = new Uint8Array(0);
 interface BackupContents {
   firstIndex: LogIndex;
   /** The first index that was not trimmed. It may be in the middle of the first record. */
-  firstEntry: LogIndex;
+  firstReadableIndex: LogIndex;
   lastIndex: LogIndex;
   lastChecksum: number;
   lastTerm: Term;
   replicatedState: ReplicatedState;
   /** The header of the newest closed segment, or null if there is none yet. */
-  newest: Pick<SegmentHeader, "segmentNumber" | "firstIndex" | "logStart"> | null;
+  newest: Pick<SegmentHeader, "segmentNumber" | "firstIndex" | "firstStoredIndex"> | null;
 }
 
 /** The segment that is being written. */
@@ -134,7 +134,12 @@ export class BackupWriter {
     runId = "",
   ): BackupWriter {
     const empty = { firstIndex: 1, lastIndex: 0, lastChecksum: 0, lastTerm: 0, newest: null };
-    return new BackupWriter(disk, owner, { ...empty, firstEntry: 1, replicatedState }, runId);
+    return new BackupWriter(
+      disk,
+      owner,
+      { ...empty, firstReadableIndex: 1, replicatedState },
+      runId,
+    );
   }
 
   /**
@@ -146,7 +151,7 @@ export class BackupWriter {
    * @throws {DiskFailure} If the directory cannot be read.
    */
   static open(disk: Disk, bootstrapRecord: BootstrapRecord, runId = ""): BackupWriter | string {
-    const owner = { clusterId: logIdOf(bootstrapRecord), incarnation: BACKUP_INCARNATION };
+    const owner = { logId: logIdOf(bootstrapRecord), incarnation: BACKUP_INCARNATION };
     const fileNames = disk.list();
     if (listSegmentNames(disk).length === 0) {
       const other = fileNames.find((name) => !IGNORED_NAMES.some((known) => known.test(name)));
@@ -160,7 +165,7 @@ export class BackupWriter {
     const existingOwner = logOwnerOf(disk);
     if (existingOwner?.incarnation !== BACKUP_INCARNATION)
       return "it is the data directory of a node";
-    if (existingOwner.clusterId !== owner.clusterId) return OTHER_CLUSTER_REASON;
+    if (existingOwner.logId !== owner.logId) return OTHER_CLUSTER_REASON;
     const contents = scanBackup(disk, owner);
     // A restored cluster shares its old entries with the original cluster. If the backup has only
     // such entries, matching checksums do not prove which of the two clusters wrote it.
@@ -179,7 +184,7 @@ export class BackupWriter {
 
   /** The index of the first entry in the backup. */
   get firstIndex(): LogIndex {
-    return Math.max(this.#contents.firstIndex, this.#contents.firstEntry);
+    return Math.max(this.#contents.firstIndex, this.#contents.firstReadableIndex);
   }
 
   /** The index of the last entry that was added. It is below `firstIndex` if there is none. */
@@ -211,21 +216,21 @@ export class BackupWriter {
    *
    * @param leases - The cluster's current leases, needed if the entries that created them have been
    *   trimmed. Used only in the first call for a new backup.
-   * @param firstEntry - The first index that the source has not trimmed. Used only in that call.
+   * @param firstReadableIndex - The first index that the source has not trimmed. Used only in that call.
    * @returns Null on success. Otherwise the reason why the records cannot be added.
    * @throws {DiskFailure} If the backup cannot be written.
    */
   add(
     { bytes, firstIndex, prevChecksum }: LogRead,
     leases: readonly Lease[] = [],
-    firstEntry = firstIndex,
+    firstReadableIndex = firstIndex,
   ): UnsupportedFormatError | string | null {
     const contents = this.#contents;
     // A new backup starts wherever the source log starts, which is after index 1 if it was trimmed.
     if (contents.newest === null && this.#openSegment === null) {
       Object.assign(contents, {
         firstIndex,
-        firstEntry,
+        firstReadableIndex,
         lastIndex: firstIndex - 1,
         lastChecksum: prevChecksum,
       });
@@ -301,30 +306,30 @@ export class BackupWriter {
   #startSegment(): OpenSegment {
     const { newest, firstIndex, lastIndex, lastChecksum, lastTerm, replicatedState } =
       this.#contents;
-    const { clusterId, incarnation } = this.#owner;
+    const { logId, incarnation } = this.#owner;
     const segmentNumber = (newest?.segmentNumber ?? 0) + 1;
     // Keep the original start of the log, because segments that were deleted from this directory
     // may still exist in a copy of it, or may be put back.
-    const logStart = newest?.logStart ?? firstIndex;
+    const firstStoredIndex = newest?.firstStoredIndex ?? firstIndex;
     const state = replicatedState.snapshotBefore(lastIndex + 1, newest?.firstIndex ?? 0);
     const sessions = (newest === null ? this.#trimmedSessions : null) ?? state.sessions;
     const header = {
       segmentBytes: 0,
       segmentNumber,
-      clusterId,
+      logId,
       firstIndex: lastIndex + 1,
       termBefore: lastTerm,
       checksumBefore: lastChecksum,
       firstBatch: 1,
-      logStart,
-      firstEntry: this.#contents.firstEntry,
+      firstStoredIndex,
+      firstReadableIndex: this.#contents.firstReadableIndex,
       previousSegment: newest?.segmentNumber ?? 0,
       snapshot: { ...state, sessions },
     };
     const name = preparingName(segmentNumber) + (this.#runId === "" ? "" : `.${this.#runId}`);
     if (this.#disk.exists(name)) this.#disk.remove(name);
     const file = this.#disk.open(name, true);
-    const seed = batchSeed(clusterId, incarnation, segmentNumber);
+    const seed = batchSeed(logId, incarnation, segmentNumber);
     return {
       header,
       seed,
@@ -412,7 +417,7 @@ function scanBackup(disk: Disk, owner: LogOwner): BackupContents {
   list.close();
   return {
     firstIndex: first.firstIndex,
-    firstEntry: last.header.firstEntry,
+    firstReadableIndex: last.header.firstReadableIndex,
     lastIndex: scan.lastIndex,
     lastChecksum: scan.lastChecksum,
     lastTerm: replicatedState.termRuns.at(-1)?.term ?? first.header.termBefore,

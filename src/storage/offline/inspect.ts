@@ -94,10 +94,10 @@ function endOfLog(
       if (!(segment instanceof SegmentFile) || scan === null || scan instanceof Error) continue;
       if (scan.nextBatch === segment.header.firstBatch) continue;
       const { lastIndex } = scan;
-      const { firstEntry } = segment.header;
+      const { firstReadableIndex } = segment.header;
       const lastTerm = scan.records.at(-1)?.header.term ?? segment.header.termBefore;
       return {
-        entries: countEntriesBetween(predecessor, firstEntry - 1, lastIndex),
+        entries: countEntriesBetween(predecessor, firstReadableIndex - 1, lastIndex),
         lastIndex,
         lastTerm,
       };

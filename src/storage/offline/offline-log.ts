@@ -52,7 +52,7 @@ export function ownerlessReason(disk: Disk): string {
 }
 
 /** The cluster ID and the incarnation that seed the checksums in a log's segment files. */
-export type LogOwner = Pick<LogStoreOptions, "clusterId" | "incarnation">;
+export type LogOwner = Pick<LogStoreOptions, "logId" | "incarnation">;
 
 /**
  * Determines the IDs that are needed to verify the log in a data directory or a backup. Returns
@@ -64,7 +64,7 @@ export function logOwnerOf(
 ): LogOwner | null {
   if (identity !== null) {
     const { bootstrapRecord, logIncarnation: incarnation } = identity;
-    return bootstrapRecord === null ? null : { clusterId: logIdOf(bootstrapRecord), incarnation };
+    return bootstrapRecord === null ? null : { logId: logIdOf(bootstrapRecord), incarnation };
   }
   // A node's directory whose identity is lost must not be mistaken for a backup.
   if (disk.exists(IDENTITY_FILE) || disk.exists(HARD_STATE_FILE)) return null;
@@ -72,8 +72,7 @@ export function logOwnerOf(
     const file = disk.open(name, false);
     const header = readSegmentHeader(file, false);
     file.close();
-    if (typeof header !== "string")
-      return { clusterId: header.clusterId, incarnation: BACKUP_INCARNATION };
+    if (typeof header !== "string") return { logId: header.logId, incarnation: BACKUP_INCARNATION };
   }
   return null;
 }
@@ -81,7 +80,7 @@ export function logOwnerOf(
 /** Read-only access to the log in a backup or in the data directory of a stopped node. */
 export class OfflineLog {
   /** The ID of the cluster that created the log. */
-  readonly clusterId: ClusterId;
+  readonly logId: ClusterId;
   /** The index of the oldest entry that can be read. */
   readonly firstIndex: LogIndex;
   /** The index of the newest entry. In a node's log, the last entries may be uncommitted. */
@@ -95,15 +94,18 @@ export class OfflineLog {
   #verifiedSegment: SegmentFile | null = null;
 
   private constructor(
-    clusterId: ClusterId,
+    logId: ClusterId,
     segments: SegmentList,
     lastIndex: LogIndex,
     corruption: CorruptionError | null,
   ) {
-    this.clusterId = clusterId;
+    this.logId = logId;
     this.corruption = corruption;
     this.#segments = segments;
-    this.firstIndex = Math.max(segments.first.firstIndex, segments.active.header.firstEntry);
+    this.firstIndex = Math.max(
+      segments.first.firstIndex,
+      segments.active.header.firstReadableIndex,
+    );
     this.lastIndex = lastIndex;
   }
 
@@ -128,7 +130,7 @@ export class OfflineLog {
     // Check the header of an empty last segment here, because `read` never opens that segment.
     if (list.active.firstIndex > scan.lastIndex && !list.active.isHeaderIntact())
       recordError(new CorruptionError(CORRUPT_HEADER_REASON, list.active.name, 0));
-    const log = new OfflineLog(owner.clusterId, list, scan.lastIndex, errors[0] ?? null);
+    const log = new OfflineLog(owner.logId, list, scan.lastIndex, errors[0] ?? null);
     return log.lastIndex < log.firstIndex && log.corruption === null ? null : log;
   }
 

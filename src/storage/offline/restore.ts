@@ -51,7 +51,7 @@ export function* restore(
 ): Generator<LogIndex, Identity, void> {
   if (source.corruption !== null) throw source.corruption;
   beginWipe(disk);
-  const owner = { clusterId: source.clusterId, incarnation: member.incarnation };
+  const owner = { logId: source.logId, incarnation: member.incarnation };
   // Retain the old configuration, so that `raft status` knows how many voters the old cluster had.
   // The new cluster's first record replaces that configuration before the node runs.
   const copy = BackupWriter.create(
@@ -94,13 +94,13 @@ export function recover(
 ): Identity | StoreProblem {
   const { bootstrapRecord, logIncarnation, cluster, id } = oldIdentity;
   assert(bootstrapRecord !== null, "cannot recover a node that was never bootstrapped");
-  const clusterId = logIdOf(bootstrapRecord);
+  const logId = logIdOf(bootstrapRecord);
   const onFatal = ({ message }: DiskError): void => {
     throw new CorruptionError(message, ".", 0);
   };
   const options = {
     disk,
-    clusterId,
+    logId,
     incarnation: logIncarnation,
     bootstrapRecord,
     limits,
@@ -144,12 +144,12 @@ function successorRecordFor(
   earlierIndexes: readonly LogIndex[],
   { cluster, id, incarnation }: InitialMemberOptions,
 ): BootstrapRecord {
-  const { clusterId, lastIndex: index } = log;
+  const { logId, lastIndex: index } = log;
   const last = recordHeadersOf(log.read(index, 0).bytes).at(-1);
   assert(last?.lastIndex === index, "the log ends in the middle of a record");
   const { term, checksum } = last;
   const predecessor = {
-    clusterId,
+    clusterId: logId,
     index,
     term,
     checksum,

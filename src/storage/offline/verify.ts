@@ -179,7 +179,7 @@ function fileReport(
 function verifySegments(options: ScanOptions, isRunning: boolean): readonly FileReport[] {
   const reports: FileReport[] = [];
   let next: SegmentFile | null = null;
-  let logStart = 0;
+  let firstStoredIndex = 0;
   const all = withSegmentNumbers(options.disk, () => [...scanDirectory(options)]);
   for (const [segmentNumber, found] of all.toReversed()) {
     const name = segmentName(segmentNumber);
@@ -195,7 +195,7 @@ function verifySegments(options: ScanOptions, isRunning: boolean): readonly File
       next = found;
     } else if (
       next !== null &&
-      (found.firstIndex >= next.firstIndex || found.firstIndex < logStart)
+      (found.firstIndex >= next.firstIndex || found.firstIndex < firstStoredIndex)
     ) {
       reports.unshift(fileReport(name, "replaced"));
     } else {
@@ -206,7 +206,7 @@ function verifySegments(options: ScanOptions, isRunning: boolean): readonly File
       reports.unshift(verified);
       if (verified.state !== "torn" || verified.entries > 0 || next !== null) next = found;
     }
-    logStart = Math.max(logStart, next?.header.logStart ?? 0);
+    firstStoredIndex = Math.max(firstStoredIndex, next?.header.firstStoredIndex ?? 0);
     if (found instanceof SegmentFile) found.close();
   }
   return reports;

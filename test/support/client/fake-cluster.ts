@@ -105,7 +105,7 @@ export class FakeCluster {
   /**
    * A function that reports whether the client is still uploading the chunks of a large request.
    */
-  isSending: (requestId: number) => boolean = () => false;
+  isSending: (attemptId: number) => boolean = () => false;
   #random: () => number;
   #listener: NetworkListener | null = null;
   /** The client's connections to the nodes with which it has completed a handshake. */
@@ -219,7 +219,7 @@ export class FakeCluster {
     const connection = this.#connectionTo(id);
     if (connection === undefined) throw new Error(`node ${id} is not connected to the client`);
     const body = encodeResponse(this.#leaderResponse(node));
-    const frame = { type: "response", requestId: 0, body } as const;
+    const frame = { type: "response", attemptId: 0, body } as const;
     this.#listener?.onFrame(connection, frame, this.time.nowMs);
   }
 
@@ -275,7 +275,7 @@ export class FakeCluster {
     const decoder = new TextDecoder();
     return this.log.headers
       .filter(
-        (header) => header.kind === RECORD_KIND.user && header.lastIndex <= this.log.commitIndex,
+        (header) => header.kind === RECORD_KIND.client && header.lastIndex <= this.log.commitIndex,
       )
       .flatMap((header) => payloadsOf(this.#encodeRecord(header, 0), 0) ?? [])
       .map((bytes) => decoder.decode(bytes));
@@ -303,7 +303,7 @@ export class FakeCluster {
         const sent = frame.type === "request" ? { ...frame, body: frame.body.slice() } : frame;
         this.#deliver(() => this.#handleFrame(to, sent));
       },
-      isSending: (_, requestId) => this.isSending(requestId),
+      isSending: (_, attemptId) => this.isSending(attemptId),
       query: () => {
         for (const node of this.nodes.values()) {
           if (node.alive && node.reachesClient)
@@ -384,7 +384,7 @@ export class FakeCluster {
       if (node.alive && node.reachesClient)
         Object.assign(connection, { lastContactMs: this.time.nowMs, unansweredSinceMs: Infinity });
     });
-    // Save the current listener, because a second client that uses the same request IDs may connect
+    // Save the current listener, because a second client that uses the same attempt IDs may connect
     // before the response arrives.
     const listener = this.#listener;
     const respond = (response: Response): void => {
@@ -400,7 +400,7 @@ export class FakeCluster {
             lastContactMs: this.time.nowMs,
             unansweredSinceMs: Infinity,
           });
-          const response = { type: "response", requestId: frame.requestId, body } as const;
+          const response = { type: "response", attemptId: frame.attemptId, body } as const;
           listener?.onFrame(connection, response, this.time.nowMs);
         });
       }

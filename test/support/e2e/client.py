@@ -20,7 +20,7 @@ RETRYABLE_CODES = {0, 1, 2, 3, 4, 5, 10, 11, 18}
 NUMBER_FORMATS = dict(zip(range(0xCA, 0xD4), "fdBHIQbhiq"))
 # The size of the length field for each MessagePack binary, string and array type.
 LENGTH_SIZES = {0xC4: 1, 0xC5: 2, 0xC6: 4, 0xD9: 1, 0xDA: 2, 0xDB: 4, 0xDC: 2, 0xDD: 4}
-counters, request_ids = itertools.count(1), itertools.count(1)
+counters, attempt_ids = itertools.count(1), itertools.count(1)
 
 
 def pack(value):
@@ -148,13 +148,13 @@ class Session:
 
     def call(self, request):
         """Sends a request once. Returns the response, or None if none arrives within a second."""
-        request_id = next(request_ids)
+        attempt_id = next(attempt_ids)
         header = DATA + self.remote_index + next(counters).to_bytes(8, "big")
-        self.send(header, [0, None, [3, request_id, 0, pack(request)]])
+        self.send(header, [0, None, [3, attempt_id, 0, pack(request)]])
         deadline = time.monotonic() + 1
         while datagram := self.receive(DATA + self.local_index, deadline - time.monotonic()):
             for frame in (self.decrypt(datagram) or [])[2:]:
-                if frame[:2] == [4, request_id]:
+                if frame[:2] == [4, attempt_id]:
                     return unpack(frame[2])[0]
         return None
 

@@ -93,7 +93,7 @@ export class EndpointFixture {
     ] as const) {
       const to = endpoint.nodeConnection(id);
       if (to === undefined) return false;
-      endpoint.send(to, { type: "request", requestId: 1, hops: 0, body });
+      endpoint.send(to, { type: "request", attemptId: 1, hops: 0, body });
     }
     this.network.run(6);
     return this.#responseCount === 2;
@@ -104,7 +104,7 @@ export class EndpointFixture {
     if (frame.type === "response") this.#responseCount++;
     if (frame.type !== "request") return;
     const body = new Uint8Array(frame.body);
-    process.endpoint.send(connection, { type: "response", requestId: frame.requestId, body });
+    process.endpoint.send(connection, { type: "response", attemptId: frame.attemptId, body });
   }
 
   /** Decodes the request or response in an attacker's frame, as a real node or client would. */

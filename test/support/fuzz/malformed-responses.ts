@@ -96,7 +96,7 @@ function corruptResponse(random: FuzzRandom, frame: Frame): Frame {
     case 1:
       return { ...frame, body: encodeResponse(random.pick(allResponses)) };
     case 2:
-      return { ...frame, requestId: random.pick(BOUNDARY_NUMBERS) };
+      return { ...frame, attemptId: random.pick(BOUNDARY_NUMBERS) };
     case 3:
       return { ...frame, body: body.subarray(0, random.below(body.length)) };
     default:

@@ -79,7 +79,7 @@ const hello: NodeHello = {
   bootstrapRecord,
   createdAtMs: 1_700_000_000_000,
   lastIndex: index,
-  isMember: true,
+  hasJoined: true,
   initialVoters: [1, 2, 3],
   timings: { heartbeatMs: 75, electionMinMs: 300, electionMaxMs: 600 },
   connectedMembers: [{ id: 3, incarnation: hex16(0x33) }],
@@ -120,8 +120,8 @@ export const frames: readonly WireFrame[] = [
     bytes,
   },
   { type: "logChecksum", index, term: 4, checksum: 0xfedc_ba98 },
-  { type: "request", requestId: index, hops: 2, body: bytes },
-  { type: "response", requestId: index, body: bytes },
+  { type: "request", attemptId: index, hops: 2, body: bytes },
+  { type: "response", attemptId: index, body: bytes },
   { type: "membershipNotice", clusterId: hex16(0xcc), term: 4, configuration },
   { type: "repairRequest", from: 5, to: index },
   { type: "repairResponse", firstIndex: index, bytes },
@@ -202,7 +202,7 @@ export const requests: readonly Request[] = [
   { ...append, type: "lockedAppend", lock: { name: "vip", token: 6 } },
   { type: "sessions" },
   { type: "readEntries", indexes: [5, index] },
-  { type: "caller", requestId: 7, userHost: "ana@lab-07", address: null },
+  { type: "caller", attemptId: 7, userHost: "ana@lab-07", address: null },
   { type: "resume", successors: [hex16(0xdd)] },
 ];
 
@@ -365,10 +365,10 @@ export const allResponses: readonly Response[] = [...responses, { type: "status"
  */
 export const rpcFrames: readonly WireFrame[] = [
   ...requests.map((request) => {
-    return { type: "request", requestId: 5, hops: 1, body: encodeRequest(request) } as const;
+    return { type: "request", attemptId: 5, hops: 1, body: encodeRequest(request) } as const;
   }),
   ...allResponses.map((response) => {
-    return { type: "response", requestId: 5, body: encodeResponse(response) } as const;
+    return { type: "response", attemptId: 5, body: encodeResponse(response) } as const;
   }),
 ];
 

@@ -25,7 +25,7 @@ export function helloOf(overrides: Partial<NodeHello> & Pick<NodeHello, "id">): 
   };
   return {
     ...helloOfNode(identity, { clusterId: null }),
-    isMember: false,
+    hasJoined: false,
     timings: DEFAULT_TIMINGS,
     addresses: [],
     userHost: `ana@lab-0${overrides.id}`,

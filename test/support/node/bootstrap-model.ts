@@ -19,7 +19,7 @@ export const NODE_IDS: readonly NodeId[] = [1, 2, 3];
 export const ID_PERMUTATIONS = ["123", "132", "213", "231", "312", "321"] as const;
 
 /** The hello fields of the first process that runs on an empty data directory. */
-export const EMPTY_DIRECTORY = { bootCount: 1, bootstrapRecord: null, isMember: false };
+export const EMPTY_DIRECTORY = { bootCount: 1, bootstrapRecord: null, hasJoined: false };
 
 /** The fields that determine how a modeled node behaves. */
 interface NodeFields {
@@ -51,7 +51,7 @@ export interface ModelNode extends NodeFields {
 /** The fields of a hello that vary in the model. */
 type HelloFields = Pick<
   NodeHello,
-  "id" | "incarnation" | "bootCount" | "bootstrapRecord" | "isMember"
+  "id" | "incarnation" | "bootCount" | "bootstrapRecord" | "hasJoined"
 >;
 
 const nodesByText = new Map<string, ModelNode>();
@@ -109,9 +109,9 @@ export function canDiagnose(node: ModelNode, nodes: readonly ModelNode[]): boole
 
 /** Returns the single shared hello object that has the given fields. */
 export function internHello(fields: HelloFields): NodeHello {
-  const { id, incarnation, bootCount, bootstrapRecord, isMember } = fields;
+  const { id, incarnation, bootCount, bootstrapRecord, hasJoined } = fields;
   const bootId = `${incarnation}.${bootCount}`;
-  const hello = helloOf({ id, incarnation, bootCount, bootstrapRecord, isMember, bootId });
+  const hello = helloOf({ id, incarnation, bootCount, bootstrapRecord, hasJoined, bootId });
   return cached(hellosByText, formatHello(hello), () => hello);
 }
 
@@ -121,8 +121,8 @@ export function internHello(fields: HelloFields): NodeHello {
  * @param ids - The permutation to apply to the node IDs.
  */
 export function formatHello(hello: NodeHello, ids: string = ID_PERMUTATIONS[0]): string {
-  const { bootId, isMember } = hello;
-  return `${permuteId(bootId, ids)} ${formatRecord(hello, ids)}${isMember ? " member" : ""}`;
+  const { bootId, hasJoined } = hello;
+  return `${permuteId(bootId, ids)} ${formatRecord(hello, ids)}${hasJoined ? " member" : ""}`;
 }
 
 /**
@@ -143,16 +143,16 @@ function permuteId(text: string, ids: string): string {
 
 /** Runs the production state machine on a node's peer hellos, and returns the resulting node. */
 function advance(node: NodeFields): ModelNode {
-  const { record, isMember, acceptedBy } = createBootstrapState(node, node.peerHellos);
-  const hello = internHello({ ...node.hello, bootstrapRecord: record, isMember });
+  const { record, hasJoined, acceptedBy } = createBootstrapState(node, node.peerHellos);
+  const hello = internHello({ ...node.hello, bootstrapRecord: record, hasJoined });
   return internNode({ ...node, hello, acceptedBy: [...acceptedBy] });
 }
 
 /** Creates a production `BootstrapState` for a modeled node, and passes `peerHellos` to it. */
 function createBootstrapState(node: NodeFields, peerHellos: readonly NodeHello[]): BootstrapState {
-  const { id, incarnation, bootstrapRecord: record, isMember } = node.hello;
+  const { id, incarnation, bootstrapRecord: record, hasJoined } = node.hello;
   const identity = { cluster: CLUSTER, id, incarnation, initialVoters: NODE_IDS };
-  const state = new BootstrapState({ ...identity, record, isMember });
+  const state = new BootstrapState({ ...identity, record, hasJoined });
   for (const peerId of node.acceptedBy) state.acceptedBy.add(peerId);
   // Each peer claims to be connected only to the receiving node. A peer's other connections thus
   // never prevent a node from accepting a record, so the search covers more executions than are
@@ -174,16 +174,16 @@ function createBootstrapState(node: NodeFields, peerHellos: readonly NodeHello[]
 function internNode({ hello, ...node }: NodeFields): ModelNode {
   const localRecord = formatRecord(hello);
   const isRelevant = (peer: NodeHello): boolean => {
-    if (hello.isMember || hello.bootstrapRecord === null) return !hello.isMember;
+    if (hello.hasJoined || hello.bootstrapRecord === null) return !hello.hasJoined;
     const isNew =
-      formatRecord(peer) !== localRecord || peer.isMember || !node.acceptedBy.includes(peer.id);
+      formatRecord(peer) !== localRecord || peer.hasJoined || !node.acceptedBy.includes(peer.id);
     return peer.bootstrapRecord !== null && isNew;
   };
   const peerHellos = node.peerHellos.filter(isRelevant);
   const isObsolete = (peer: NodeHello): boolean =>
     hello.bootstrapRecord === null && peerHellos.some((latest) => isCoveredBy(peer, latest));
   const delayedHellos = node.delayedHellos.filter((peer) => isRelevant(peer) && !isObsolete(peer));
-  const acceptedBy = hello.isMember ? [] : node.acceptedBy;
+  const acceptedBy = hello.hasJoined ? [] : node.acceptedBy;
   const texts = ID_PERMUTATIONS.map((ids) => {
     const helloLists = [peerHellos, delayedHellos].map((hellos) =>
       hellos.map((peer) => formatHello(peer, ids)).sort(),
@@ -207,7 +207,7 @@ function isCoveredBy(hello: NodeHello, latest: NodeHello): boolean {
   if (hello.bootId !== latest.bootId) return false;
   return (
     (hello.bootstrapRecord === null || latest.bootstrapRecord !== null) &&
-    (!hello.isMember || latest.isMember)
+    (!hello.hasJoined || latest.hasJoined)
   );
 }
 

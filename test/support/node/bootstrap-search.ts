@@ -112,9 +112,9 @@ function* nextStates(state: ClusterState): Generator<ClusterState> {
     // A node writes its bootstrap record before its membership, so it can also crash between the
     // two writes.
     const interrupted = outcomes.filter(
-      (next) => next.hello.isMember && hello.bootstrapRecord === null,
+      (next) => next.hello.hasJoined && hello.bootstrapRecord === null,
     );
-    const durable = [hello, ...interrupted.map((next) => ({ ...next.hello, isMember: false }))];
+    const durable = [hello, ...interrupted.map((next) => ({ ...next.hello, hasJoined: false }))];
     for (const persisted of crashesLeft > 0 ? durable : []) {
       const restarted = startedNode({ ...persisted, bootCount: hello.bootCount + 1 });
       yield replaceNode({ ...state, crashesLeft: crashesLeft - 1 }, position, restarted);
@@ -137,7 +137,7 @@ function replaceNode(state: ClusterState, position: number, node: ModelNode): Cl
     if (otherPosition === position) return node;
     return node.hello === before.hello ? other : withDelayedHello(other, before.hello);
   });
-  const becameMember = node.hello.isMember && !before.hello.isMember;
+  const becameMember = node.hello.hasJoined && !before.hello.hasJoined;
   const added = becameMember ? [internHello({ ...node.hello, bootCount: 0 })] : [];
   const memberships = [...new Set([...state.memberships, ...added])];
   return { ...state, nodes, memberships, previous: state };
@@ -160,7 +160,7 @@ function findViolation(state: ClusterState): string | null {
   const [record, other] = new Set(memberships.map((member) => formatRecord(member)));
   if (other !== undefined)
     return `the cluster split, because records ${record} and ${other} both have members: ${formatNodes()}`;
-  const nonMembers = nodes.filter(({ hello }) => !hello.isMember);
+  const nonMembers = nodes.filter(({ hello }) => !hello.hasJoined);
   if (nonMembers.length === 0) return null;
   if (nodes.every(({ hello }) => !hello.incarnation.includes(WIPED_SUFFIX)))
     return `a node does not become a member, although no node was wiped: ${formatNodes()}`;

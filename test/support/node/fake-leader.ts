@@ -48,7 +48,7 @@ export class FakeLeader {
   readonly localReadIds: number[] = [];
   /** The number of times that a `ReadQueue` has requested a read index from the leader. */
   forwardedReadCount = 0;
-  firstEntry = 1;
+  firstReadableIndex = 1;
   /** The IDs of the clients whose sessions count as evicted. */
   readonly evictedSessions = new Set<string>();
   nowMs = 0;
@@ -93,7 +93,7 @@ export class FakeLeader {
   lastClientIndexAt(index: number): number {
     return (
       this.headers.findLast(
-        (header) => header.kind === RECORD_KIND.user && header.lastIndex <= index,
+        (header) => header.kind === RECORD_KIND.client && header.lastIndex <= index,
       )?.lastIndex ?? 0
     );
   }
@@ -104,7 +104,7 @@ export class FakeLeader {
   session(clientId: string): ClientSession | undefined {
     if (this.evictedSessions.has(clientId)) return undefined;
     const last = this.headers.findLast(
-      (header) => header.clientId === clientId && header.kind === RECORD_KIND.user,
+      (header) => header.clientId === clientId && header.kind === RECORD_KIND.client,
     );
     return last === undefined
       ? undefined
@@ -189,7 +189,7 @@ export class FakeLeader {
     clientId: string,
     firstSequence: number,
     count: number,
-    kind: RecordHeader["kind"] = RECORD_KIND.user,
+    kind: RecordHeader["kind"] = RECORD_KIND.client,
   ): RecordHeader {
     const firstIndex = this.lastIndex + 1;
     const header = {
@@ -205,7 +205,7 @@ export class FakeLeader {
       bytes: 0,
     };
     this.headers.push(header);
-    const isClientRecord = kind === RECORD_KIND.user;
+    const isClientRecord = kind === RECORD_KIND.client;
     this.payloads[firstIndex] = isClientRecord
       ? dummyPayloads(count)
       : encodePayloads([new Uint8Array(0)]);

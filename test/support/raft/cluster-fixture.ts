@@ -2,7 +2,7 @@
 
 import type { LogIndex, NodeId, Term } from "../../../src/base/types.ts";
 import type { AppendAction, Configuration, MembershipChange } from "../../../src/raft/types.ts";
-import type { InternalEntry, Ready } from "../../../src/raft/ready.ts";
+import type { CoreEntry, Ready } from "../../../src/raft/ready.ts";
 import type { RaftMessage } from "../../../src/raft/messages.ts";
 import type { Core } from "../../../src/raft/core.ts";
 import { formatCoreEvent } from "../../../src/node/trace.ts";
@@ -142,12 +142,12 @@ export class ClusterFixture {
     const node = this.node(id);
     const result = node.core.proposeConfiguration(change, node.core.configuration.index);
     if (!result.ok) return result.reason;
-    this.#appendInternalEntry(node, { ...result.configuration, term: result.term });
+    this.#appendCoreEntry(node, { ...result.configuration, term: result.term });
     this.processReady(node);
     return null;
   }
 
-  #appendInternalEntry(node: NodeFixture, { index, term, members }: InternalEntry): void {
+  #appendCoreEntry(node: NodeFixture, { index, term, members }: CoreEntry): void {
     const indexes = { firstIndex: index, lastIndex: index, term };
     if (members === null) node.log.push({ ...indexes, payload: `noop ${term}` });
     else node.log.push({ ...indexes, payload: `c${this.#nextPayload++}`, members });
@@ -304,7 +304,7 @@ export class ClusterFixture {
       this.#handleReady(node, ready);
       const isDone =
         ready.sends.length === 0 &&
-        ready.internalEntry === null &&
+        ready.coreEntry === null &&
         ready.hardState === null &&
         !this.#startLogWrite(node);
       if (isDone) {
@@ -319,7 +319,7 @@ export class ClusterFixture {
   }
 
   #handleReady(node: NodeFixture, ready: Ready): void {
-    if (ready.internalEntry !== null) this.#appendInternalEntry(node, ready.internalEntry);
+    if (ready.coreEntry !== null) this.#appendCoreEntry(node, ready.coreEntry);
     for (const event of ready.events) {
       node.events.push(event);
       this.#trace(`${node.id} ${formatCoreEvent(event)}`);

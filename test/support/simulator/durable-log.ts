@@ -94,7 +94,7 @@ export class DurableLog {
   #openSegment(bytes: Uint8Array, segmentNumber: number, incarnation: Incarnation): boolean {
     const header = decodeSegmentHeader(bytes);
     if (typeof header === "string" || header.segmentNumber !== segmentNumber) return false;
-    const seed = batchSeed(header.clusterId, incarnation, segmentNumber);
+    const seed = batchSeed(header.logId, incarnation, segmentNumber);
     const first = readBatchHeader(bytes, header.headerBytes, seed);
     if (first === null || !first.isFirst) return false;
     const { firstIndex, checksumBefore: checksum, firstBatch: batchNumber } = header;

@@ -18,7 +18,7 @@ type ObservedCore = Pick<
   | "durableIndex"
   | "lastIndex"
   | "configuration"
-  | "areTermsKnown"
+  | "isLogStateKnown"
   | "matchIndexOf"
   | "termAt"
 >;
@@ -27,7 +27,7 @@ type ObservedCore = Pick<
 type ObservedLog = Pick<
   LogStore,
   | "baseIndex"
-  | "firstEntry"
+  | "firstReadableIndex"
   | "lastIndex"
   | "lastChecksum"
   | "checksumAt"
@@ -44,10 +44,10 @@ export class FakeReplica implements ObservedCore, ObservedLog {
   term: Term = 1;
   commitIndex: LogIndex = 0;
   durableIndex: LogIndex = 0;
-  firstEntry: LogIndex = 1;
+  firstReadableIndex: LogIndex = 1;
   /** The chained checksum of each log entry, starting at index 1. The length is the last index. */
   checksums: readonly number[] = [];
-  areTermsKnown = true;
+  isLogStateKnown = true;
   sizes: Partial<ReplicaSizes> = {};
   readonly matchIndexes = new Map<NodeId, LogIndex>();
   readonly core: ObservedCore = this;

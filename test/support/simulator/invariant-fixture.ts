@@ -30,7 +30,7 @@ export function recordOf(
     term,
     checksum,
     clientId,
-    kind: RECORD_KIND.user,
+    kind: RECORD_KIND.client,
     timeMs: 0,
     bytes: 80,
   };

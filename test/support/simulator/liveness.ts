@@ -385,7 +385,7 @@ export class LivenessChecker {
       if (replica === null || replica === undefined) return false;
       if (replica.core.commitIndex !== (tip?.header.lastIndex ?? 0)) return false;
       tips.add(tip);
-      firstEntries.add(replica.log.firstEntry);
+      firstEntries.add(replica.log.firstReadableIndex);
     }
     return tips.size <= 1 && firstEntries.size <= 1;
   }

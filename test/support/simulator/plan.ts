@@ -80,9 +80,9 @@ const OPTIONAL_BUGGIFY_SITES: readonly BuggifySite[] = [
   "slow catch-up",
   "busy append",
   "busy read",
-  "yield",
+  "needless transfer",
   "short step",
-  "early trim",
+  "early discard",
 ];
 
 /**
@@ -112,7 +112,7 @@ export function swarmPlan(
     },
     maxDatagramBytes: pick(random, [1_200, 1_200, 9_000, 60_000]),
     buggifySites: withProbability(random, 0.5)
-      ? ["free small", ...OPTIONAL_BUGGIFY_SITES.filter(() => withProbability(random, 0.5))]
+      ? ["free small buffer", ...OPTIONAL_BUGGIFY_SITES.filter(() => withProbability(random, 0.5))]
       : [],
     receiveBufferBytes: pick(random, [1_048_576, 1_048_576, 16_384]),
     nemeses: drawNemeses(random, nemeses),

@@ -138,7 +138,7 @@ function createRecord(
         : { index: header.firstIndex, members },
     firstEntry,
     leaseChange,
-    payloads: header.kind === RECORD_KIND.user ? hashes : hashes.map(() => null),
+    payloads: header.kind === RECORD_KIND.client ? hashes : hashes.map(() => null),
     bodyHash: createHash("sha256").update(body).digest("hex").slice(0, 16),
   };
 }

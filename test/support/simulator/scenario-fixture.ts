@@ -224,7 +224,7 @@ export class ScenarioFixture {
       const read = log.read(index, 1);
       if (read === null) throw new Error(`entry ${index} of node ${id} cannot be read`);
       const [record] = recordsIn(read.bytes);
-      if (record?.header.kind === RECORD_KIND.user) found.push(...textsIn(read.bytes));
+      if (record?.header.kind === RECORD_KIND.client) found.push(...textsIn(read.bytes));
       index = read.lastIndex + 1;
     }
     return found;

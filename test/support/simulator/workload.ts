@@ -299,7 +299,7 @@ export class Workload {
     // Remember the node's disk, because the first index can decrease only if the disk is replaced.
     const target = this.#cluster.machines.get(node ?? 0);
     const disk = target?.disk;
-    const isTrimmed = (target?.node?.replica?.log.firstEntry ?? 1) > from;
+    const isTrimmed = (target?.node?.replica?.log.firstReadableIndex ?? 1) > from;
     const callNs = this.#nowNs();
     const abortController = new AbortController();
     if (follows)

@@ -94,7 +94,7 @@ export function storeOptions(
 ): StoreOptions {
   return {
     disk,
-    clusterId: CLUSTER_ID,
+    logId: CLUSTER_ID,
     incarnation: INCARNATION,
     bootstrapRecord: BOOTSTRAP_RECORD,
     nowMs: 0,
@@ -148,8 +148,8 @@ export function nextRecord(
   payloads: readonly Uint8Array[],
   options: RecordOptions = {},
 ): Uint8Array {
-  const kind = options.kind ?? RECORD_KIND.user;
-  const clientId = options.clientId ?? (kind === RECORD_KIND.user ? CLIENT_ID : NO_CLIENT);
+  const kind = options.kind ?? RECORD_KIND.client;
+  const clientId = options.clientId ?? (kind === RECORD_KIND.client ? CLIENT_ID : NO_CLIENT);
   const firstSequence =
     options.sequence ?? (log.state.sessions.get(clientId)?.lastSequence ?? 0) + 1;
   const header = {

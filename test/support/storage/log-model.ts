@@ -81,7 +81,7 @@ export class LogModel {
   /** The highest index that the log has reported as durable. */
   ackedIndex = 0;
   commitIndex = 0;
-  /** The highest `firstEntry` that the log has reported. A crash must not lower it. */
+  /** The highest `firstReadableIndex` that the log has reported. A crash must not lower it. */
   firstEntry: LogIndex = 1;
   nowMs = 0;
   protected term = 1;
@@ -307,13 +307,13 @@ export class LogModel {
     return encodeSegmentHeader({
       segmentBytes: this.limits.minSegmentBytes,
       segmentNumber: 1 + this.pick(1_000),
-      clusterId: CLUSTER_ID,
+      logId: CLUSTER_ID,
       firstIndex,
       termBefore: before.term,
       checksumBefore: before.checksum,
       firstBatch: 1 + this.pick(1_000),
-      logStart: 1 + this.pick(firstIndex),
-      firstEntry: 1 + this.pick(firstIndex),
+      firstStoredIndex: 1 + this.pick(firstIndex),
+      firstReadableIndex: 1 + this.pick(firstIndex),
       previousSegment: this.pick(1_000),
       snapshot: state.snapshotBefore(firstIndex, 1 + this.pick(firstIndex)),
     });
@@ -333,7 +333,7 @@ export class LogModel {
 
   /** Simulates a power cut or a process crash, and then reopens and checks the log. */
   crash(isPowerCut: boolean): void {
-    this.firstEntry = Math.max(this.firstEntry, this.log.firstEntry);
+    this.firstEntry = Math.max(this.firstEntry, this.log.firstReadableIndex);
     if (isPowerCut) this.disk.powerCut(this.random, this.random());
     else this.disk.crash();
     this.tasks.length = 0;
@@ -373,10 +373,10 @@ export class LogModel {
     ]);
     expect(log.state.summary.retention).toEqual(summaryOf(records).retention);
     expect(activeLeasesIn(log.state.leases)).toEqual(activeLeasesOf(records));
-    expect(log.firstEntry).toBeGreaterThanOrEqual(this.firstEntry);
-    this.firstEntry = log.firstEntry;
+    expect(log.firstReadableIndex).toBeGreaterThanOrEqual(this.firstEntry);
+    this.firstEntry = log.firstReadableIndex;
     if (this.truncationsAtSnapshot !== null) return;
-    expect(log.firstEntry).toBeGreaterThan(baseIndex);
+    expect(log.firstReadableIndex).toBeGreaterThan(baseIndex);
     const snapshot = decodeSegmentHeader(log.readSnapshot()!);
     if (typeof snapshot === "string" || snapshot.snapshot === null) throw new Error("no snapshot");
     expect(snapshot.firstIndex).toBe(baseIndex + 1);
@@ -400,8 +400,8 @@ export function expectRecovered(
 ): ModelRecord[] {
   expect([log.repair.corruptRanges, minCommitIndexToVote]).toEqual([[], 0]);
   expect(log.lastIndex).toBeGreaterThanOrEqual(ackedIndex);
-  expect(log.firstEntry).toBeGreaterThanOrEqual(gone[0]);
-  expect(log.firstEntry).toBeLessThanOrEqual(gone[1]);
+  expect(log.firstReadableIndex).toBeGreaterThanOrEqual(gone[0]);
+  expect(log.firstReadableIndex).toBeLessThanOrEqual(gone[1]);
   const found = recordsOf(log);
   for (const records of logs) {
     const trimmed = records.filter(({ header }) => header.lastIndex <= log.baseIndex);
@@ -475,7 +475,7 @@ function expectSessions(
   records: readonly ModelRecord[],
 ): void {
   const clientHeaders = records.flatMap(({ header }) =>
-    header.kind === RECORD_KIND.user ? [header] : [],
+    header.kind === RECORD_KIND.client ? [header] : [],
   );
   const sessions = new Map<string, ClientSession>();
   let evictedUpTo = 0;

@@ -22,7 +22,7 @@ export function helloOf(
     bootstrapRecord: null,
     createdAtMs: null,
     lastIndex: 0,
-    isMember: true,
+    hasJoined: true,
     initialVoters: [1, 2, 3],
     timings: { heartbeatMs: 75, electionMinMs: 300, electionMaxMs: 600 },
     connectedMembers: [],

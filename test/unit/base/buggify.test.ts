@@ -13,7 +13,7 @@ describe("buggify (a switch with which simulations force rare code paths)", () =
   it("returns true only for the code paths that setBuggify has enabled", () => {
     expect(buggify("small batch")).toBe(false);
     setBuggify((site) => site === "small batch");
-    expect([buggify("small batch"), buggify("yield")]).toEqual([true, false]);
+    expect([buggify("small batch"), buggify("needless transfer")]).toEqual([true, false]);
     setBuggify(null);
     expect(buggify("small batch")).toBe(false);
   });

@@ -1,7 +1,7 @@
 /** Tests when a client considers a node unresponsive or down. */
 
 import { describe, expect, it } from "vitest";
-import { FailureDetector, isUnresponsive } from "../../../src/client/failure-detector.ts";
+import { FailureDetector, isLate } from "../../../src/client/failure-detector.ts";
 
 describe("FailureDetector", () => {
   it("never suspects a node that has acknowledged every datagram", () => {
@@ -13,7 +13,7 @@ describe("FailureDetector", () => {
 
   it("considers a node unresponsive after 100 ms plus one round trip", () => {
     const node = { unansweredSinceMs: 1_000, rttMs: 30 };
-    expect([1_129, 1_130].map((nowMs) => isUnresponsive(node, nowMs))).toEqual([false, true]);
+    expect([1_129, 1_130].map((nowMs) => isLate(node, nowMs))).toEqual([false, true]);
     expect(new FailureDetector().isAvailable(node, 1_130)).toBe(false);
   });
 

@@ -200,7 +200,7 @@ async function sendAndRetry(
 /** Maps each committed entry to all indexes at which the entry occurs. */
 function indexesByEntry(cluster: FakeCluster): Map<string, number[]> {
   const indexes = cluster.log.headers
-    .filter(({ kind }) => kind === RECORD_KIND.user)
+    .filter(({ kind }) => kind === RECORD_KIND.client)
     .flatMap(({ firstIndex, count }) => Array.from({ length: count }, (_, n) => firstIndex + n));
   const log = new Map<string, number[]>();
   for (const [position, entry] of cluster.committed().entries())

@@ -5,7 +5,7 @@ import { ReadCursor, type RecordsResponse } from "../../../src/client/read-curso
 import { encodePayloads, encodeRecord, RECORD_KIND } from "../../../src/protocol/record.ts";
 
 describe("ReadCursor.advance", () => {
-  const fields = { term: 1, kind: RECORD_KIND.user, timeMs: 1, clientId: "a".repeat(32) };
+  const fields = { term: 1, kind: RECORD_KIND.client, timeMs: 1, clientId: "a".repeat(32) };
   /**
    * Builds a response with one record for each index from `first` to `last`. The checksum chain
    * starts at `prevChecksum`, and `checksum` is the checksum of the last record.

@@ -119,7 +119,7 @@ function expectedEntries(
   end: number,
 ): string[] {
   const entries = log.headers.flatMap((header) => {
-    const isUser = header.kind === RECORD_KIND.user;
+    const isUser = header.kind === RECORD_KIND.client;
     if (!isUser && !all) return [];
     return Array.from({ length: header.count }, (_, offset) => ({
       index: header.firstIndex + offset,

@@ -132,7 +132,9 @@ describe("RaftClient.send", () => {
       cluster.log.evictedUpTo = cluster.log.lastIndex + 5;
       for (let i = 0; i < 20; i++) cluster.log.appendNoop();
       cluster.log.commitIndex = cluster.log.lastIndex;
-      const last = cluster.log.headers.findLast(({ kind }) => kind === RECORD_KIND.user)?.lastIndex;
+      const last = cluster.log.headers.findLast(
+        ({ kind }) => kind === RECORD_KIND.client,
+      )?.lastIndex;
       await cluster.time.settled(client.send("third", { ifLast: last ?? 0 }));
       expect(cluster.committed()).toEqual(["first", "second", "third"]);
     });

@@ -84,7 +84,7 @@ describe("AdminAudit", () => {
     );
     const stated = { userHost: "ana@lab-07", address: { host: "10.9.9.9", port: 1 } };
     for (const from of [client, follower])
-      audit.handleCaller(from, { type: "caller", requestId: 5, ...stated });
+      audit.handleCaller(from, { type: "caller", attemptId: 5, ...stated });
     expect(audit.callerOf(client, 5)).toEqual({ ...stated, address, via: null });
     expect(audit.callerOf(follower, 5)).toEqual({ ...stated, via: 3 });
     expect(audit.callerOf(follower, 6)).toEqual({ userHost: null, address: null, via: 3 });

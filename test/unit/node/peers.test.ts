@@ -76,7 +76,7 @@ describe("Peers.isAdmin", () => {
     "accepts admin requests only from the local host and from members' hosts if the cluster has no key (on %s)",
     (_, members) => {
       const { peers } = setUp(
-        [connectionOf(2, "10.0.0.2", { isMember: true }), connectionOf(5)],
+        [connectionOf(2, "10.0.0.2", { hasJoined: true }), connectionOf(5)],
         members,
       );
       const hosts = ["127.0.0.1", "10.0.0.1", "10.0.0.2", "10.0.0.5", "10.0.0.11"];

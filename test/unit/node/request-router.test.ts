@@ -58,7 +58,7 @@ function responseTo(request: Request, options: RouterOptions): Response | string
   const from = {
     remote: { kind: "client", hasNodeKey: options.hasNodeKey, address: leader.address },
   } as Connection;
-  const frame = { requestId: 1, hops: options.hops ?? 0, body: encodeRequest(request) };
+  const frame = { attemptId: 1, hops: options.hops ?? 0, body: encodeRequest(request) };
   new RequestRouter(deps).handleRequest(from, { type: "request", ...frame }, 0);
   const [response] = frames;
   return response?.type === "response" ? decodeResponse(response.body as Uint8Array) : null;
@@ -84,7 +84,7 @@ describe("RequestRouter", () => {
     expect(sent.map(({ to }) => to)).toEqual(clients);
     for (const { frame } of sent) {
       if (frame.type !== "response") throw new Error(frame.type);
-      expect(frame.requestId).toBe(0);
+      expect(frame.attemptId).toBe(0);
       expect(decodeResponse(frame.body as Uint8Array)).toMatchObject({
         type: "leader",
         leader,
@@ -113,7 +113,7 @@ describe("RequestRouter", () => {
         outgoing: new OutgoingRequests(endpoint as unknown as Endpoint),
       });
       // The follower also sends the client's address, so that the leader can log it.
-      const caller = { type: "caller", requestId: 1, userHost: null, address: leader.address };
+      const caller = { type: "caller", attemptId: 1, userHost: null, address: leader.address };
       expect(sent).toEqual(
         hops === 0
           ? []

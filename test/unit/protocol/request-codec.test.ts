@@ -59,7 +59,7 @@ describe("request and response codec", () => {
 
   it("decodes a response with log records correctly if the sender used the fast path that avoids a copy", () => {
     const page = responses.find((response) => response.type === "records")!;
-    const frame = { type: "response", requestId: 7, body: encodeResponse(page) } as const;
+    const frame = { type: "response", attemptId: 7, body: encodeResponse(page) } as const;
     const packed = pack(encodeFrame({ ...frame, body: packedPage(page) }));
     expect(decodeLargeFrame(packed)).toEqual(frame);
   });

@@ -37,11 +37,7 @@ describe("Raft commit rule (§5.4.2)", () => {
   it("discards a new leader's no-op entry if the leader steps down before the entry reaches the log", () => {
     const { core, nowMs } = justElected();
     core.step(identityOf(2), heartbeat(9, 0), nowMs);
-    expect([core.role, core.lastIndex, core.takeReady().internalEntry]).toEqual([
-      "follower",
-      0,
-      null,
-    ]);
+    expect([core.role, core.lastIndex, core.takeReady().coreEntry]).toEqual(["follower", 0, null]);
   });
 
   it("does not commit a new leader's no-op entry when only an earlier disk write has completed", () => {

@@ -187,7 +187,7 @@ describe("Raft eligibility to vote and campaign", () => {
     const configurations = [initial];
     const node = new CoreFixture({
       configurations,
-      isMembershipKnown: false,
+      isLogStateKnown: false,
       termRuns: [],
       lastIndex: 1,
       term: 1,
@@ -228,7 +228,7 @@ describe("Raft eligibility to vote and campaign", () => {
       { firstIndex: 4, term: 2 },
     ];
     const node = new CoreFixture({
-      isMembershipKnown: false,
+      isLogStateKnown: false,
       termRuns: runs,
       lastIndex: 4,
       term: 2,

@@ -221,7 +221,7 @@ describe("Raft follower that a leader wrongly notifies of data loss", () => {
   });
 
   it("ignores the notice if the missing entries are already known to be corrupt, and keeps accepting new entries", () => {
-    for (const corruption of [{ minCommitIndexToVote: 5 }, { isMembershipKnown: false }]) {
+    for (const corruption of [{ minCommitIndexToVote: 5 }, { isLogStateKnown: false }]) {
       const node = follower(corruption);
       node.step(1, lostDataNotice(5));
       expect(node.core.status()).toMatchObject({ hasLostData: false });

@@ -28,7 +28,7 @@ describe("DatagramContents", () => {
       type: "raft",
       message: { type: "timeoutNow", term: 2, round: 1 },
     } as const;
-    const request = { type: "request", requestId: 1, hops: 0, body: new Uint8Array(1) } as const;
+    const request = { type: "request", attemptId: 1, hops: 0, body: new Uint8Array(1) } as const;
     expect(send(new DatagramContents(), timeoutNow, request)).toEqual([
       "TimeoutNow  term=2",
       "client request",
@@ -41,7 +41,7 @@ describe("DatagramContents", () => {
     const fields = { prevLogIndex: 1, prevLogTerm: 1, leaderCommit: 1, records: [] };
     const message = { type: "append", term: 2, round: 1, ...fields } as const;
     const append = { type: "raft", message, bytes } as const;
-    const response = { type: "response", requestId: 4, body: bytes } as const;
+    const response = { type: "response", attemptId: 4, body: bytes } as const;
     const fragments = [fragment(append, 1, 0), fragment(response, 2, 0), fragment(append, 1, 2)];
     expect(fragments.flatMap((frame) => send(contents, frame))).toEqual([
       "AppendEntries (fragment 1 of 3)",

@@ -182,13 +182,13 @@ describe("a full LeaseTable", () => {
     const header = {
       segmentBytes: 33_554_432,
       segmentNumber: 7,
-      clusterId: CLUSTER_ID,
+      logId: CLUSTER_ID,
       firstIndex: next + 1,
       termBefore: 1,
       checksumBefore: 1,
       firstBatch: 1,
-      logStart: 1,
-      firstEntry: 1,
+      firstStoredIndex: 1,
+      firstReadableIndex: 1,
       previousSegment: 6,
       snapshot: { ...initialStateOf(BOOTSTRAP_RECORD), sessions, leases },
     };

@@ -64,7 +64,7 @@ describe("encoding of the description that a node sends in a handshake", () => {
         bootstrapRecord: { cluster: "x".repeat(32), initialMembers: members, predecessor },
         createdAtMs: big,
         lastIndex: big,
-        isMember: true,
+        hasJoined: true,
         initialVoters: members.map((p) => p.id),
         timings: { heartbeatMs: 5_000, electionMinMs: 60_000, electionMaxMs: 60_000 },
         connectedMembers: members,

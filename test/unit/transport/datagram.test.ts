@@ -97,7 +97,7 @@ describe("test vectors in the protocol documents", () => {
   const clientId = "05".repeat(16);
   const payloads = encodePayloads([body]);
   const timeMs = 1_700_000_000_000;
-  const record = { firstIndex: 2, term: 1, kind: RECORD_KIND.user, timeMs } as const;
+  const record = { firstIndex: 2, term: 1, kind: RECORD_KIND.client, timeMs } as const;
   const entry = { clientId, firstSequence: 1 };
   it.each([
     [

@@ -167,7 +167,7 @@ describe("Endpoint with clients", () => {
       network.connect(client, node);
       const { connection } = client.hellos.at(-1)!;
       const body = Uint8Array.of(1, 2);
-      client.endpoint.send(connection, { type: "request", requestId: 1, hops: 0, body });
+      client.endpoint.send(connection, { type: "request", attemptId: 1, hops: 0, body });
       const before = node.frames.length;
       network.runUntil("request", () => node.frames.length > before);
       return node.frames.at(-1)!.connection;
@@ -180,7 +180,7 @@ describe("Endpoint with clients", () => {
     const startMs = network.nowMs;
     const connection = sendRequest();
     expect(connection.remote.kind).toBe("client");
-    node.endpoint.send(connection, { type: "response", requestId: 1, body: pattern(5_000, 1) });
+    node.endpoint.send(connection, { type: "response", attemptId: 1, body: pattern(5_000, 1) });
     network.runUntil("response", () => client.frames.length === 1);
     expect(network.nowMs - startMs).toBeLessThan(8.5);
     expect(node.hellos).toEqual([]);
@@ -192,7 +192,7 @@ describe("Endpoint with clients", () => {
     sendRequest();
     const { connection } = client.hellos[0]!;
     client.endpoint.send(connection, heartbeat(1));
-    client.endpoint.send(connection, { type: "response", requestId: 1, body: new Uint8Array(1) });
+    client.endpoint.send(connection, { type: "response", attemptId: 1, body: new Uint8Array(1) });
     network.run(10);
     expect(node.frames.length).toBe(1);
     expect(client.endpoint.counters.dropped["not sent: cluster ID mismatch"]).toBe(1);

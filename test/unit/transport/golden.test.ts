@@ -110,7 +110,7 @@ const changes: readonly LeaseChange[] = [
  * (or null).
  */
 const records: readonly (readonly [keyof typeof RECORD_KIND, readonly Uint8Array[], unknown])[] = [
-  ["user", [bytes, new Uint8Array(300)], null],
+  ["client", [bytes, new Uint8Array(300)], null],
   ["noop", [new Uint8Array(0)], null],
   ["configuration", [encodeMembers(configuration.members)], { members: configuration.members }],
   ["trim", [encodeTrim(index)], { firstEntry: index }],
@@ -126,13 +126,13 @@ const records: readonly (readonly [keyof typeof RECORD_KIND, readonly Uint8Array
 const segmentHeader: Omit<SegmentHeader, "headerBytes"> = {
   segmentBytes: 4_194_304,
   segmentNumber: 9,
-  clusterId: hex16(0xcc),
+  logId: hex16(0xcc),
   firstIndex: index,
   termBefore: 4,
   checksumBefore: 0xfedc_ba98,
   firstBatch: 17,
-  logStart: 300,
-  firstEntry: 400,
+  firstStoredIndex: 300,
+  firstReadableIndex: 400,
   previousSegment: 8,
   snapshot: {
     summary: {
@@ -189,9 +189,9 @@ function frameSample(frame: WireFrame): Sample {
 
 function recordSample([name, payloads, expectedCommand]: (typeof records)[number]): Sample {
   const kind = RECORD_KIND[name];
-  const clientId = kind === RECORD_KIND.user ? hex16(0xc1) : NO_CLIENT;
+  const clientId = kind === RECORD_KIND.client ? hex16(0xc1) : NO_CLIENT;
   const header = { firstIndex: index, term: 4, kind, timeMs: 1_700_000_000_000, clientId };
-  const fields = { ...header, firstSequence: kind === RECORD_KIND.user ? 5 : 0 };
+  const fields = { ...header, firstSequence: kind === RECORD_KIND.client ? 5 : 0 };
   const written = encodeRecord(fields, encodePayloads(payloads), 0xfedc_ba98);
   const read = (input: Uint8Array): unknown => {
     const verified = verifyRecords(input, 0xfedc_ba98, index);
@@ -219,6 +219,7 @@ function recordSample([name, payloads, expectedCommand]: (typeof records)[number
 
 /** The labels in `golden.txt` of the record kinds, requests and responses that were renamed. */
 const GOLDEN_LABELS: Readonly<Record<string, string>> = {
+  client: "user",
   acquire: "claim",
   offset: "position",
   retention: "keep",

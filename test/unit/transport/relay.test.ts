@@ -30,7 +30,7 @@ function installRelay(
 }
 
 describe("Endpoint with an attacker who relays datagrams but has no key", () => {
-  const large: Frame = { type: "response", requestId: 1, body: new Uint8Array(500) };
+  const large: Frame = { type: "response", attemptId: 1, body: new Uint8Array(500) };
 
   it("loses no frames when the node is lured into dialing relays at 60 different addresses", () => {
     const { network, a, b } = twoNodes({ delayMs: [5, 5] });

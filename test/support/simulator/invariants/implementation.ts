@@ -27,7 +27,7 @@ export const knownTerms: Invariant = {
     const compare = (machine: FaultyMachine, { core, log }: Replica): string | null => {
       // Skip the check while corruption hides terms. The core guesses those terms until the event
       // loop iteration after the repair.
-      if (!log.isStateKnown || !core.areTermsKnown) return null;
+      if (!log.isStateKnown || !core.isLogStateKnown) return null;
       seen.add(core);
       const disk = disks.of(machine).log;
       for (let index = log.baseIndex + 1; index <= core.durableIndex; index++) {
@@ -63,7 +63,7 @@ export const firstEntry: Invariant = {
       onStateChange(machine, { log }) {
         const disk = disks.of(machine);
         const previous = seen.get(disk) ?? 1;
-        const { firstEntry: current, baseIndex } = log;
+        const { firstReadableIndex: current, baseIndex } = log;
         seen.set(disk, current);
         if (current < previous)
           return `node ${machine.id} lowered its first entry from ${previous} to ${current}`;

@@ -320,7 +320,7 @@ export const sessions: Invariant = {
     return {
       onCommit({ newRecords }) {
         for (const { header } of newRecords) {
-          if (header.kind !== RECORD_KIND.user) continue;
+          if (header.kind !== RECORD_KIND.client) continue;
           const { clientId, firstSequence, count, firstIndex } = header;
           const expected = (last.get(clientId) ?? 0) + 1;
           if (firstSequence !== expected) {

@@ -89,7 +89,7 @@ export const trim: Nemesis = {
     const replica = leader?.node?.replica ?? null;
     if (leader === undefined || replica === null) return;
     const { commitIndex } = replica.core;
-    const { firstEntry } = replica.log;
+    const { firstReadableIndex: firstEntry } = replica.log;
     if (commitIndex <= firstEntry) return;
     const to = random() < 0.2 ? commitIndex : between(random, firstEntry, commitIndex);
     if (appendTrim(replica, to))
@@ -98,7 +98,7 @@ export const trim: Nemesis = {
 };
 
 /**
- * Proposes to trim all entries before `firstEntry`. Returns false if `replica` is not the leader or
+ * Proposes to trim all entries before `firstReadableIndex`. Returns false if `replica` is not the leader or
  * does not currently accept entries.
  */
 export function appendTrim(replica: Replica, firstEntry: LogIndex): boolean {

@@ -135,7 +135,7 @@ export function corruptibleRecords(disk: FakeDisk, limits: LogLimits): readonly 
   const { bootstrapRecord, logIncarnation: incarnation } = read.identity;
   const clusterId = clusterIdOf(bootstrapRecord);
   // Scan a copy of the disk, because opening a log may sync the directory.
-  const { segments, scan } = findLog({ disk: disk.copy(), clusterId, incarnation, limits });
+  const { segments, scan } = findLog({ disk: disk.copy(), logId: clusterId, incarnation, limits });
   return segments.flatMap((segment) => {
     const isLast = segment === segments.at(-1);
     const end = isLast ? (scan.lastBatch?.offset ?? 0) : Infinity;
@@ -207,7 +207,7 @@ function corruptRecord(
   cluster.recordFault(kind, `${kind} on node ${machine.id}: ${where}`);
   // The corrupt record no longer matters if it has been truncated or trimmed.
   const isOutsideLog = (log = machine.node?.replica?.log): boolean =>
-    log !== undefined && (log.lastIndex < location.from || log.firstEntry > location.to);
+    log !== undefined && (log.lastIndex < location.from || log.firstReadableIndex > location.to);
   // The corruption is also resolved if the record was repaired or replaced by another leader's.
   const isResolved = (): boolean =>
     machine.disk !== disk ||
@@ -233,7 +233,7 @@ function readEntireLog(
   random: Random,
   { id, node }: FaultyMachine,
 ): Promise<void> {
-  const from = node?.replica?.log.firstEntry ?? 1;
+  const from = node?.replica?.log.firstReadableIndex ?? 1;
   return runAdminCommand(cluster, random, id, async (client, timeoutMs) => {
     const entries = client.log({ node: id, from, all: true, timeoutMs });
     while ((await entries.next()).done !== true);

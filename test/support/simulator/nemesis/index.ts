@@ -58,9 +58,9 @@ const BUGGIFY_PROBABILITY: Readonly<Record<BuggifySite, number>> = {
   "slow catch-up": 0.5,
   "busy append": 0.02,
   "busy read": 0.02,
-  yield: 0.000_5,
-  "early trim": 0.2,
-  "free small": 1,
+  "needless transfer": 0.000_5,
+  "early discard": 0.2,
+  "free small buffer": 1,
 };
 
 /**

@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import { ArgumentReader } from "../../../../src/cli/args/argument-reader.ts";
-import { StdinSender, type SenderSession } from "../../../../src/cli/cluster/stdin-sender.ts";
+import { StdinSender, type SenderClient } from "../../../../src/cli/cluster/stdin-sender.ts";
 import type { CommandContext } from "../../../../src/cli/command.ts";
 import { CommandError, exitCodeOf } from "../../../../src/cli/exit-codes.ts";
 import { RaftError } from "../../../../src/client/errors.ts";
@@ -37,7 +37,7 @@ function fakeSession(failing = 0, failure: RaftError | null = null) {
   const log: string[] = [];
   let inFlight = 0;
   let maxInFlight = 0;
-  const session: SenderSession = {
+  const session: SenderClient = {
     suggestions,
     timeoutMs: 5_000,
     explain: (error, isAdvised = true) =>
@@ -150,7 +150,7 @@ describe("StdinSender after Ctrl-C", () => {
     const { session, sent } = fakeSession();
     const controller = new AbortController();
     const { context, messages } = contextOf([numberedLines.join("")], controller.signal);
-    const send: SenderSession["client"]["send"] = async (entries, options) => {
+    const send: SenderClient["client"]["send"] = async (entries, options) => {
       if (sent.length + 1 === interruptAt) controller.abort();
       const result = await session.client.send(entries, options);
       return sent.length >= unansweredFrom ? new Promise(() => undefined) : result;
@@ -182,7 +182,7 @@ describe("StdinSender after Ctrl-C", () => {
 });
 
 describe("StdinSender after a failure", () => {
-  async function failureOf(session: SenderSession, requestId?: string): Promise<CommandError> {
+  async function failureOf(session: SenderClient, requestId?: string): Promise<CommandError> {
     const { context } = contextOf(["a\n", "b\n", "c\n"]);
     const thrown = await sendInput(session, QUIET, context, requestId).catch(
       (error: unknown) => error,
@@ -249,7 +249,7 @@ describe("StdinSender after a failure", () => {
      */
     async function failFirstBatch(laterError: RaftError | null): Promise<CommandError> {
       const { session, log } = fakeSession(1, busy);
-      const send: SenderSession["client"]["send"] = (entries, options) => {
+      const send: SenderClient["client"]["send"] = (entries, options) => {
         if (log.length === 0 || laterError === null) return session.client.send(entries, options);
         const aborted = new Promise<never>((_, reject) => {
           options?.signal?.addEventListener("abort", () => reject(laterError));

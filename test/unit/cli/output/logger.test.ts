@@ -6,7 +6,7 @@ import { EVENT_LEVELS } from "../../../../src/cli/output/log-events.ts";
 import {
   dropLinesIfBlocked,
   type LoggerOptions,
-  type LogRecord,
+  type LogMessage,
   openLogger,
   parseChildLine,
   shortenPlainLine,
@@ -16,7 +16,7 @@ import { localTime } from "../../../support/cli/sample-data.ts";
 
 const OPTIONS: LoggerOptions = { level: "info", format: "text", node: 2, cluster: "raft" };
 const timeMs = localTime(14, 5, 2) + 318;
-const quorumLost: LogRecord = {
+const quorumLost: LogMessage = {
   event: "quorum.lost",
   message: "no quorum\nStart node 3:\n    raft up --id 3",
   fields: { unreachable: [1, 3] },
@@ -24,7 +24,7 @@ const quorumLost: LogRecord = {
 };
 
 function linesOf(
-  records: readonly LogRecord[],
+  records: readonly LogMessage[],
   options: Partial<LoggerOptions>,
   isTerminal = false,
 ) {

@@ -4,11 +4,11 @@ import { describe, expect, it } from "vitest";
 import { Histogram } from "../../../../src/base/histogram.ts";
 import { decodeSnapshot, encodeSnapshot } from "../../../../src/cli/up/snapshot-json.ts";
 import { formatMetrics } from "../../../../src/http/metrics.ts";
-import type { NodeSnapshot } from "../../../../src/http/parent-node.ts";
+import type { ParentStatus } from "../../../../src/http/parent-node.ts";
 import { nodeReportOf } from "../../../support/client/sample-messages.ts";
 
 const NO_CORRUPTION = { found: 0, repaired: 0, unrepaired: 0 };
-const SNAPSHOT: NodeSnapshot = {
+const SNAPSHOT: ParentStatus = {
   report: nodeReportOf(1),
   measures: {
     longestSilenceMs: 0,

@@ -27,16 +27,16 @@ const RECORD = recordOf("1a", "2a", "3a");
 function nodeOf(
   id: NodeId,
   record: BootstrapRecord | null = null,
-  { incarnation = `${id}a`, isMember = false } = {},
+  { incarnation = `${id}a`, hasJoined = false } = {},
 ): BootstrapState {
   const options = { cluster: CLUSTER, id, incarnation, initialVoters: [1, 2, 3] };
-  const state = new BootstrapState({ ...options, record, isMember });
+  const state = new BootstrapState({ ...options, record, hasJoined });
   state.update([]);
   return state;
 }
 
 /** Returns the state of node 1 as a member of a bootstrapped cluster. */
-const memberNode1 = (): BootstrapState => nodeOf(1, RECORD, { isMember: true });
+const memberNode1 = (): BootstrapState => nodeOf(1, RECORD, { hasJoined: true });
 
 /** Returns the state of node 2 after a wipe, which has given it a new incarnation. */
 const wipedNode2 = (): BootstrapState => nodeOf(2, null, { incarnation: "2b" });
@@ -48,7 +48,7 @@ const helloConnectedToNode1: typeof helloOf = (overrides) =>
 /** Returns the hello of a node that has accepted `RECORD` but is not a member yet. */
 const acceptedHello = (id: NodeId): NodeHello => helloOf({ id, bootstrapRecord: RECORD });
 const memberHello = (id: NodeId): NodeHello =>
-  helloOf({ id, bootstrapRecord: RECORD, isMember: true });
+  helloOf({ id, bootstrapRecord: RECORD, hasJoined: true });
 
 /**
  * Passes `hellos` to a node's bootstrap state, and returns the diagnostics that the node reports.
@@ -70,9 +70,9 @@ describe("BootstrapState (agreement on the bootstrap record, which lists a new c
       node1,
       helloOf({ id: 2, incarnation: "2b", bootId: "2b.1", bootstrapRecord: RECORD }),
     );
-    expect(node1.isMember).toBe(false);
+    expect(node1.hasJoined).toBe(false);
     receiveHellos(node1, acceptedHello(2));
-    expect(node1.isMember).toBe(true);
+    expect(node1.hasJoined).toBe(true);
   });
 
   it("creates a record only when all initial members are connected and none of them sees a duplicate node ID", () => {
@@ -252,7 +252,7 @@ describe("diagnosePeers", () => {
       [],
       bootstrapRecord,
     ]);
-    expect([diagnoseAfter(node1, [helloOf({ id: 3, bootstrapRecord })]), node1.isMember]).toEqual([
+    expect([diagnoseAfter(node1, [helloOf({ id: 3, bootstrapRecord })]), node1.hasJoined]).toEqual([
       [],
       true,
     ]);
@@ -268,7 +268,7 @@ describe("diagnosePeers", () => {
       id: 2,
       incarnation: "2b",
       bootstrapRecord: RECORD,
-      isMember: true,
+      hasJoined: true,
     });
     expect(
       diagnoseAfter(node1, [replacement, helloOf({ id: 3, incarnation: "3b" })], cluster),
@@ -282,7 +282,7 @@ describe("diagnosePeers", () => {
     const recordOfFive = recordOf("1a", "2a", "3a", "4a", "5a");
     const wiped = wipedNode2();
     const memberHellos = [1, 3].map((id) =>
-      helloOf({ id, bootstrapRecord: recordOfFive, isMember: true }),
+      helloOf({ id, bootstrapRecord: recordOfFive, hasJoined: true }),
     );
     expect(diagnoseAfter(wiped, memberHellos)).toMatchObject([{ type: "older cluster" }]);
     expect(diagnoseAfter(wiped, [], cluster)).toMatchObject([{ type: "data mismatch" }]);

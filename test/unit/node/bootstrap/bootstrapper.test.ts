@@ -39,14 +39,14 @@ function setUp(
   const events: string[] = [];
   /** The latest hello of each connected peer. */
   const connected: NodeHello[] = [];
-  const isMember = localConfiguration !== null;
+  const hasJoined = localConfiguration !== null;
   const self = { cluster: CLUSTER, id, incarnation, initialVoters: [1, 2, 3] };
   const bootstrapState = new BootstrapState({
     ...self,
-    record: isMember ? RECORD : null,
-    isMember,
+    record: hasJoined ? RECORD : null,
+    hasJoined,
   });
-  const identity = { bootstrapRecord: null, createdAtMs: 0, member: isMember, successors: [] };
+  const identity = { bootstrapRecord: null, createdAtMs: 0, member: hasJoined, successors: [] };
   const core = {
     configuration: localConfiguration ?? configuration(0, []),
     reportRemoved: () => {},
@@ -72,7 +72,7 @@ function setUp(
       localAddress: () => ({ host: "10.0.0.4", port: 7_404 }),
       nameOf: (peerId: number) => ({ id: peerId, userHost: null }),
     },
-    core: () => (isMember ? core : undefined),
+    core: () => (hasJoined ? core : undefined),
     emit: ({ type }: { type: string }) => void events.push(type),
   });
   const bootstrapper = new Bootstrapper(deps);
@@ -81,7 +81,7 @@ function setUp(
       id: 1,
       clusterId,
       bootstrapRecord: RECORD,
-      isMember: true,
+      hasJoined: true,
       createdAtMs: 42,
     });
     return bootstrapper.handleMembershipNotice(hello, {
@@ -165,7 +165,7 @@ describe("Bootstrapper", () => {
       return diagnose({ beacon, address: { host: "10.0.0.1", port: 7_401 }, receivedMs: 0 })[0]
         ?.type;
     };
-    receiveHello(helloOf({ id: 1, clusterId: "A", bootstrapRecord: RECORD, isMember: true }));
+    receiveHello(helloOf({ id: 1, clusterId: "A", bootstrapRecord: RECORD, hasJoined: true }));
     const before = diagnoseBeacon("1a.1", 1);
     receiveNotice("A", configuration(5, [1, 2, 3]));
     const types = [

@@ -20,14 +20,14 @@ const RECORD = recordOf("1a", "2a", "3a");
 describe("resolveIdConflict", () => {
   it("makes two processes with the same node ID agree on which one keeps the ID, whatever their states", () => {
     const contenders = [null, RECORD, recordOf("1b", "2b", "3b")].flatMap((bootstrapRecord) =>
-      [false, true].flatMap((isMember) =>
+      [false, true].flatMap((hasJoined) =>
         ["2a", "2b", "2c"].flatMap((incarnation) =>
           ["x", "y"].flatMap((bootId) =>
             [0, 1_000, 60_000].map((uptimeMs) =>
               helloOf({
                 id: 2,
                 bootstrapRecord,
-                isMember,
+                hasJoined,
                 incarnation,
                 bootId,
                 uptimeMs,
@@ -52,7 +52,7 @@ describe("resolveIdConflict", () => {
     uptimeMs: 1,
     bootstrapRecord: RECORD,
   });
-  const member = { ...accepted, bootId: "m", incarnation: "2m", isMember: true };
+  const member = { ...accepted, bootId: "m", incarnation: "2m", hasJoined: true };
   const initialMember = { ...member, bootId: "f", incarnation: "2a", uptimeMs: 90_000 };
   const otherCluster = { ...initialMember, bootstrapRecord: recordOf("1b", "2a", "3b") };
   const copiedDirectory = helloOf({ id: 2, bootId: "t", incarnation: "2x", uptimeMs: 70_000 });

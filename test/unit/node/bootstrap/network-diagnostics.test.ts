@@ -44,7 +44,7 @@ function discoveredAt(
  */
 function newNode(id: number): BootstrapState {
   const options = { cluster: CLUSTER, id, incarnation: `${id}a`, initialVoters: [1, 2, 3] };
-  return new BootstrapState({ ...options, record: null, isMember: false });
+  return new BootstrapState({ ...options, record: null, hasJoined: false });
 }
 
 function diagnose(
@@ -100,13 +100,13 @@ describe("diagnoseBootstrap", () => {
     const initialMembers = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a` }));
     const record = createBootstrapRecord(CLUSTER, initialMembers);
     const options = { cluster: CLUSTER, id: 1, incarnation: "1a", initialVoters: [1, 2, 3] };
-    const member = new BootstrapState({ ...options, record, isMember: true });
+    const member = new BootstrapState({ ...options, record, hasJoined: true });
     const other = reportOf(discoveredAt("10.0.0.8", { keyTag: 8 }));
     const diagnostic = { type: "key mismatch", host: "10.0.0.8", cause: "different keys" };
     expect(diagnose(member, other)).toEqual([diagnostic]);
     receiveHellos(
       member,
-      helloOf({ id: 2, incarnation: "2a", bootstrapRecord: record, isMember: true }),
+      helloOf({ id: 2, incarnation: "2a", bootstrapRecord: record, hasJoined: true }),
     );
     expect(diagnose(member, other)).toEqual([]);
     expect(diagnose(member, other, other.discovered)).toEqual([diagnostic]);
@@ -122,7 +122,7 @@ describe("diagnoseBootstrap", () => {
     }));
     const wiped = newNode(1);
     const bootstrapRecord = createBootstrapRecord(CLUSTER, initialMembers);
-    receiveHellos(wiped, helloOf({ id: 2, incarnation: "2a", bootstrapRecord, isMember: true }));
+    receiveHellos(wiped, helloOf({ id: 2, incarnation: "2a", bootstrapRecord, hasJoined: true }));
     const types = (overrides: Parameters<typeof beaconOf>[1]): readonly string[] =>
       diagnose(wiped, reportOf(discoveredAt("10.0.0.8", overrides))).map(({ type }) => type);
     expect(types({ ...key, cluster: "g4" })).toContain("older cluster");

@@ -45,7 +45,7 @@ describe("validateRaftFrame", () => {
   it("rejects a snapshot that belongs to another cluster or lacks the replicated state", () => {
     const header = decodeSegmentHeader(intact);
     if (typeof header === "string") throw new Error(header);
-    const foreign = encodeSegmentHeader({ ...header, clusterId: "ab".repeat(16) });
+    const foreign = encodeSegmentHeader({ ...header, logId: "ab".repeat(16) });
     expect(validateSnapshot(foreign)).toContain("another cluster");
     expect(validateSnapshot(encodeSegmentHeader({ ...header, snapshot: null }))).toContain(
       "does not contain the replicated state",

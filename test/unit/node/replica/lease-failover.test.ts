@@ -109,7 +109,7 @@ describe("LeaseManager in a three-node cluster", () => {
       { type: "trim", firstEntry: core.commitIndex },
       () => {},
     );
-    fixture.runUntil(() => log.firstEntry > fixture.token);
+    fixture.runUntil(() => log.firstReadableIndex > fixture.token);
     const responses = fixture.send({ type: "get", name: "vip", token: fixture.token });
     fixture.runUntil(() => responses.length > 0);
     expect(responses).toMatchObject([{ type: "leases", rows: [] }]);

@@ -33,7 +33,7 @@ function logOf(closedBytes: readonly number[], activeBytes: number, firstEntry =
       newestTimeMs: i + 1,
     })),
     recordBytes: closedBytes.reduce((sum, bytes) => sum + bytes, activeBytes),
-    firstEntry,
+    firstReadableIndex: firstEntry,
     commitIndex: 0,
     state: {
       leases: { active: [] },

@@ -31,7 +31,7 @@ function setUp(...sizes: readonly number[]) {
 describe("ReadQueue with linearizable reads", () => {
   it("rejects a read of trimmed entries even if they are still on disk, and reports the first available index", () => {
     const { leader, reads, responses, send } = setUp(2, 3, 1);
-    leader.firstEntry = 6;
+    leader.firstReadableIndex = 6;
     for (let from = 1; from <= 6; from++) send({ from });
     for (const readId of leader.localReadIds) reads.handleReadIndex(readId, 6, 1);
     const rejections = responses.slice(0, -1);

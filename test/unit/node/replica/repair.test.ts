@@ -61,7 +61,7 @@ describe("PeerRepair", () => {
   it("responds to a repair request with the snapshot if the requested entries are trimmed and no longer stored", () => {
     const log = {
       baseIndex: 10,
-      firstEntry: 12,
+      firstReadableIndex: 12,
       readSnapshot: () => RESPONSE.bytes,
       read: () => null,
     };

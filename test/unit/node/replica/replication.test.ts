@@ -42,7 +42,7 @@ function recordOf(
   const payload = isConfiguration
     ? encodeMembers([{ id: 1, incarnation: "11".repeat(16), role: "voter" }])
     : new TextEncoder().encode(text);
-  const kind = isConfiguration ? RECORD_KIND.configuration : RECORD_KIND.user;
+  const kind = isConfiguration ? RECORD_KIND.configuration : RECORD_KIND.client;
   const fields = { firstIndex, term, kind, timeMs: 0, clientId: NO_CLIENT, firstSequence: 1 };
   return encodeRecord(fields, encodePayloads([payload]), prevChecksum);
 }
@@ -67,7 +67,7 @@ function createFollower(
   const core = {
     lastIndex: records.length,
     commitIndex: records.length,
-    areTermsKnown: true,
+    isLogStateKnown: true,
     termAt: (index: number) => (index === 0 ? 0 : terms[index - 1]),
     step(_: unknown, message: RaftMessage, __: number, differsAt?: number | null) {
       steps.push({ message, differsAt });
@@ -216,7 +216,7 @@ describe("Replication when the terms in memory disagree with the entries on disk
 
   it("truncates without throwing if the terms in memory are only estimates because the log is corrupt", () => {
     const follower = createFollower([first, second, third], [1, 1, 1], TRUNCATE_FROM_2);
-    Object.assign(follower.core, { areTermsKnown: false });
+    Object.assign(follower.core, { isLogStateKnown: false });
     handleAppend(follower, appendFrame(1, 1, checksumOf(first), [second, third]));
     expect(follower.operations[0]).toBe(`truncate 2 after ${checksumOf(first)}`);
   });

@@ -72,7 +72,7 @@ describe("the hard state", () => {
     createTestStore(disk);
     disk.flipBit("hardstate", 100);
     disk.flipBit("hardstate", 4_096 * 8 + 100);
-    expect(tryOpenTestStore(disk)).toMatchObject({ ok: false, problem: "wiped" });
+    expect(tryOpenTestStore(disk)).toMatchObject({ ok: false, problem: "hard state lost" });
   });
 
   it("adopts the term of the last log entry at startup, with no vote, if the stored term is lower", async () => {

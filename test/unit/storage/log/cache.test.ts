@@ -15,7 +15,7 @@ const LIMITS = { maxCacheBytes: 1_048_576, cachePageBytes: 4_096 };
 const PAYLOADS = encodePayloads([new Uint8Array(3_000).fill(7)]);
 
 function fieldsAt(firstIndex: number) {
-  const kind = RECORD_KIND.user;
+  const kind = RECORD_KIND.client;
   return { firstIndex, term: 1, kind, timeMs: 1, clientId: NO_CLIENT, firstSequence: firstIndex };
 }
 

@@ -46,7 +46,7 @@ async function tenEntries(batch = 1): Promise<{ disk: FakeDisk; log: LogStore }>
   return { disk, log };
 }
 
-/** Appends and flushes a trim entry that deletes the entries before `firstEntry`. */
+/** Appends and flushes a trim entry that deletes the entries before `firstReadableIndex`. */
 async function trim(log: LogStore, firstEntry: number): Promise<void> {
   const kind = RECORD_KIND.trim;
   log.append(nextRecord(log, log.lastTerm, [encodeTrim(firstEntry)], { kind }));
@@ -72,10 +72,14 @@ describe("a trim entry (a command in the log to delete old entries)", () => {
     const before = listSegmentNames(disk).length;
     await trim(log, 6);
     await runBackgroundWork(log);
-    expect([log.firstEntry, log.baseIndex, listSegmentNames(disk).length]).toEqual([1, 0, before]);
+    expect([log.firstReadableIndex, log.baseIndex, listSegmentNames(disk).length]).toEqual([
+      1,
+      0,
+      before,
+    ]);
     await commit(log);
     // Entries 5 and 6 share a segment.
-    expect([log.firstEntry, log.baseIndex]).toEqual([6, 4]);
+    expect([log.firstReadableIndex, log.baseIndex]).toEqual([6, 4]);
     expect(listSegmentNames(disk).length).toBeLessThan(before);
     expect([log.read(4, 1), log.isReadPending(4)]).toEqual([null, false]);
     expect(log.read(5, 1)?.firstIndex).toBe(5);
@@ -107,9 +111,9 @@ describe("a trim entry (a command in the log to delete old entries)", () => {
     const reopened = openTestStore(disk).log;
     reopened.markCommitted(10);
     await runBackgroundWork(reopened);
-    expect(reopened.firstEntry).toBe(1);
+    expect(reopened.firstReadableIndex).toBe(1);
     await commit(reopened);
-    expect(reopened.firstEntry).toBe(6);
+    expect(reopened.firstReadableIndex).toBe(6);
     reopened.close();
   });
 
@@ -117,7 +121,7 @@ describe("a trim entry (a command in the log to delete old entries)", () => {
     const { log } = await tenEntries();
     await trim(log, 1_000);
     await commit(log);
-    expect(log.firstEntry).toBe(11);
+    expect(log.firstReadableIndex).toBe(11);
     expect(log.read(11, 1)?.firstIndex).toBe(11);
     log.close();
   });
@@ -148,11 +152,11 @@ describe("a trim entry (a command in the log to delete old entries)", () => {
     log.markCommitted(11);
     log.trimBefore(100);
     await runBackgroundWork(log);
-    expect(log.firstEntry).toBe(10);
+    expect(log.firstReadableIndex).toBe(10);
     await appendAndFlush(log, 1, ["twelve"]);
     log.trimBefore(100);
     await runBackgroundWork(log);
-    expect(log.firstEntry).toBe(11);
+    expect(log.firstReadableIndex).toBe(11);
     log.close();
   });
 
@@ -168,7 +172,7 @@ describe("a trim entry (a command in the log to delete old entries)", () => {
       await commit(log);
       log.tick(firstEntry * 1_000);
       await runBackgroundWork(log);
-      expect(log.firstEntry).toBe(firstEntry);
+      expect(log.firstReadableIndex).toBe(firstEntry);
     }
     log.close();
   });
@@ -179,14 +183,14 @@ describe("a trim entry (a command in the log to delete old entries)", () => {
     disk.capacityBytes = disk.usedBytes();
     await trim(log, 9);
     await commit(log);
-    expect(log.firstEntry).toBe(9);
+    expect(log.firstReadableIndex).toBe(9);
     expect(disk.usedBytes()).toBeLessThan(disk.capacityBytes);
     log.close();
   });
 });
 
 describe("repair of corrupt entries that a peer has already compacted", () => {
-  /** Returns another member's log, with five entries per segment, trimmed before `firstEntry`. */
+  /** Returns another member's log, with five entries per segment, trimmed before `firstReadableIndex`. */
   async function donor(count: number, firstEntry: number): Promise<LogStore> {
     const limits = { ...SMALL_LIMITS, minSegmentBytes: 32_768 };
     const { log } = createLogFixture(limits);
@@ -241,12 +245,12 @@ describe("repair of corrupt entries that a peer has already compacted", () => {
       log.markCommitted(10);
       await repairFrom(log, other);
       const intact = readTexts(other).slice(0, 5);
-      expect([log.baseIndex, log.firstEntry, readTexts(log)]).toEqual([5, 6, intact]);
+      expect([log.baseIndex, log.firstReadableIndex, readTexts(log)]).toEqual([5, 6, intact]);
       log.close();
       expect(unclosedFiles(disk)).toEqual([]);
       disk.crash();
       const reopened = openTestStore(disk).log;
-      expect([reopened.baseIndex, reopened.firstEntry, readTexts(reopened)]).toEqual([
+      expect([reopened.baseIndex, reopened.firstReadableIndex, readTexts(reopened)]).toEqual([
         5,
         6,
         intact,

@@ -109,7 +109,7 @@ function optionsOf(disk: Disk, identity: Identity): StoreOptions {
   const bootstrapRecord = bootstrapRecordOf(identity);
   return {
     ...storeOptions(disk),
-    clusterId: logIdOf(bootstrapRecord),
+    logId: logIdOf(bootstrapRecord),
     incarnation: identity.logIncarnation,
     bootstrapRecord,
     isInitialMember: bootstrapRecord.initialMembers.some(
@@ -161,7 +161,7 @@ describe.each([
       // The predecessor's trim entry and retention policy must not apply to the successor.
       for (const index of [20, 31, log.lastIndex]) log.markCommitted(index);
       await flushAll(log);
-      expect(log.firstEntry).toBe(1);
+      expect(log.firstReadableIndex).toBe(1);
       expect(log.state.summary.retention).toEqual({
         index: 0,
         policy: { bytes: null, ageMs: null },
@@ -189,7 +189,7 @@ describe.each([
     newMember.close();
     const again = openLog(other);
     expect(readTexts(again)).toEqual(readTexts(log));
-    expect([again.lastIndex, again.firstEntry]).toEqual([GAP_END, 1]);
+    expect([again.lastIndex, again.firstReadableIndex]).toEqual([GAP_END, 1]);
     again.close();
   });
 });
@@ -226,7 +226,9 @@ describe("restore", () => {
     const successor = openLog(
       optionsOf(target, runToCompletion(restore(openOffline(disk), target, NEW_MEMBER))),
     );
-    expect([successor.firstEntry, successor.state.leases.get("list")?.offset]).toEqual([34, 20]);
+    expect([successor.firstReadableIndex, successor.state.leases.get("list")?.offset]).toEqual([
+      34, 20,
+    ]);
     expect(successor.state.sessions.get("5".repeat(32))).toMatchObject({ lastIndex: 33 });
   });
 
