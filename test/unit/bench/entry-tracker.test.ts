@@ -121,7 +121,7 @@ describe("EntryTracker.verify with an incorrect log", () => {
 });
 
 describe("EntryTracker", () => {
-  it("detects one missing entry among 70,000, which is more than fit in one chunk of its internal table", async () => {
+  it("detects a single missing entry in a log of 70,000 entries", async () => {
     const { all: tracker, log } = createAcknowledged(70_000, 7);
     expect(await verify(tracker, log)).toMatchObject({ verified: 70_000, problemCount: 0 });
     expect(await verify(tracker, log.toSpliced(69_000, 1))).toMatchObject({ problemCount: 1 });

@@ -154,7 +154,7 @@ describe("LoadGenerator.runClosedLoop", () => {
     expect(stats).toMatchObject({ seconds: 0, entries: 0, entriesPerSecond: 0, p50Us: 0 });
   });
 
-  it("records a cluster pause as one slow entry that does not affect p99 if only one entry is in flight", async () => {
+  it("shows a cluster pause in the maximum latency but not in p99 if entries are sent one at a time", async () => {
     const cluster = new FakeCluster(1);
     cluster.pause = { fromMs: 1_000, toMs: 1_200 };
     const stats = await cluster.time.settled(
@@ -188,7 +188,7 @@ describe("LoadGenerator.runOpenLoop", () => {
     expect(stats.p50Us).toBeLessThan(1_100);
   });
 
-  it("includes an entry in the latency statistics even if the in-flight limit kept the entry from being sent", async () => {
+  it("counts the waiting time of entries that were due but could not be sent because the cluster was stalled", async () => {
     const cluster = new FakeCluster(1);
     cluster.pause = { fromMs: 1_000, toMs: 61_000 };
     const load = cluster.load([cluster], LARGE_SIZE);
@@ -204,7 +204,7 @@ describe("LoadGenerator.runOpenLoop", () => {
     expect(stats.p50Us).toBeGreaterThan(990_000);
   });
 
-  it("gives up on unsent entries if a slow cluster delays the run by more than the measurement's duration", async () => {
+  it("ends the run with entries unsent if the cluster is far too slow for the requested rate", async () => {
     const cluster = new FakeCluster(500);
     const load = cluster.load([cluster], LARGE_SIZE);
     const stats = await cluster.time.settled(

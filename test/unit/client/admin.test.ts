@@ -146,7 +146,7 @@ describe("RaftClient.transferLeadership", () => {
     }
   });
 
-  it("reports the reason for the last rejection if the transfer fails", async () => {
+  it("reports why the leader last rejected the request if the leadership transfer fails", async () => {
     const { cluster, fail } = await setUp();
     const reason = "node 2 is unreachable or cannot become the leader now";
     let transferRequests = 0;
@@ -228,7 +228,7 @@ describe("RaftClient.removeMember", () => {
 });
 
 describe("RaftClient.setRetention", () => {
-  it("sends the index of the current policy so that a concurrent change is detected, except in a dry run", async () => {
+  it("makes the change conditional on the current retention policy, so that a concurrent change is detected", async () => {
     const { cluster, succeed, fail } = await setUp();
     const policy = { bytes: 5, ageMs: null };
     const reason = "another client changed the retention policy in the meantime, at index 9";

@@ -56,7 +56,7 @@ describe.each([
   ["on the machine of a follower", [3]],
 ] as const)("RaftClient after its cluster was replaced by a new cluster %s", (_, ids) => {
   it.each(Object.entries(CALLS))(
-    "fails with CLUSTER_REPLACED and only queries the new cluster (call: %s)",
+    "fails with CLUSTER_REPLACED and does not modify the new cluster (call: %s)",
     async (_, call) => {
       const { cluster, client } = await createClientWithEntry("before");
       replaceCluster(cluster, ids);
@@ -132,7 +132,7 @@ describe("RaftClient that has already used a cluster", () => {
     expect(reasons.map(isClusterReplaced)).toEqual(calls.map(() => true));
   });
 
-  it("fails with CLUSTER_REPLACED, not AMBIGUOUS_CLUSTER, if all old nodes are dead and a node of a new cluster has just connected", async () => {
+  it("fails with CLUSTER_REPLACED if all of that cluster's nodes are dead and a new cluster with the same name appears", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     await cluster.time.run(5_000);
     replaceCluster(cluster, [3]);
@@ -141,7 +141,7 @@ describe("RaftClient that has already used a cluster", () => {
     expect(await expectFailure(cluster, client.log().next())).toMatchObject(REPLACED);
   });
 
-  it("does not read from a node that had no cluster when the client connected and later joined a different cluster", async () => {
+  it("refuses to read from a node that has joined a different cluster since the client connected", async () => {
     const cluster = new FakeCluster(4);
     cluster.elect(1);
     Object.assign(cluster.node(4), { clusterId: null, leader: null });
@@ -230,7 +230,7 @@ describe("RaftClient after node 3 was recovered into a new cluster while node 2 
     );
   });
 
-  it("reports AMBIGUOUS_CLUSTER if node 2 never discovers the recovered node", async () => {
+  it("reports two clusters with the same name (AMBIGUOUS_CLUSTER) if node 2 never learns of the recovery", async () => {
     const { cluster, client } = await recoverNode3();
     cluster.announce(3);
     const error = await expectFailure(cluster, client.follow({ from: 50 }).next());

@@ -39,7 +39,7 @@ describe("Call.outcome", () => {
       "unknown",
     ],
   ])(
-    'classifies a failed append as "not applied" or "unknown" from the responses to its attempts: %s',
+    "determines whether a failed append was certainly not applied or has an unknown outcome: %s",
     (_, attempts, rejectedAttemptIds, rejection, outcome) => {
       const request = { type: "append", ifLast: 8 } as AppendRequest;
       const call = new (class extends Call {

@@ -31,7 +31,7 @@ describe("KeyReloader", () => {
     expect(reloader.handleBeacon(beaconOf(OLD_KEY), 2_000)).toBeNull();
   });
 
-  it("reads the key file at most five times per second, and keeps the current key if no key is found", () => {
+  it("rereads the key file at most five times per second while nodes announce a key that the client does not have", () => {
     let reloads = 0;
     const reloadKey = (): null => {
       reloads++;

@@ -39,7 +39,7 @@ describe("RaftClient with a pending append", () => {
     ["is slow", 4_900, ["append", "status"]],
     ["is replaced by a slow leader", 900, ["append", "leader"]],
   ])(
-    "sends only the necessary types of request while it waits (the leader %s; after %i ms: %j)",
+    "sends no unnecessary queries while it waits for the result (leader %s, %i ms elapsed, expected requests: %j)",
     async (condition, elapsedMs, types) => {
       const { cluster, client } = await createClientWithEntry("before");
       const before = cluster.requests.length;
@@ -129,7 +129,7 @@ describe("RaftClient when the leader fails or changes", () => {
     },
   );
 
-  it("requests status reports only rarely while another node forwards its appends", async () => {
+  it("does not flood the cluster with status requests while it can reach the leader only through a follower", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     cluster.node(1).receivesFromClient = false;
     for (let second = 0; second < 120; second++) {
@@ -142,7 +142,7 @@ describe("RaftClient when the leader fails or changes", () => {
     );
   });
 
-  it("names the slow leader in the timeout error of an append, not the node that redirected the append earlier", async () => {
+  it("blames the slow new leader, not the former leader, in the error message when an append times out", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     cluster.elect(2);
     cluster.commitDelayMs = 10_000;
@@ -167,7 +167,7 @@ describe("RaftClient when the leader fails or changes", () => {
 
 describe("RaftClient that discovers a second cluster with the same name", () => {
   it.each(["order 67", undefined])(
-    "keeps a pending append away from the second cluster, and ignores that cluster's leader and commit index (request ID: %s)",
+    "never sends a pending append to the second cluster, and completes it in the original cluster (request ID: %s)",
     async (requestId) => {
       const cluster = new FakeCluster(4);
       const other = cluster.node(4);

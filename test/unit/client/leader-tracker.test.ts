@@ -9,7 +9,7 @@ import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts"
 import { unauthenticatedKey } from "../../../src/transport/key.ts";
 
 describe("LeaderTracker", () => {
-  it("dials a discovered address only once, but a configured address in every round of discovery", () => {
+  it("keeps trying to connect to a configured address, but tries a discovered address only once", () => {
     const dialed: (readonly [Address, number | undefined])[] = [];
     const network = {
       dial: (address: Address, maxAttempts?: number) => void dialed.push([address, maxAttempts]),

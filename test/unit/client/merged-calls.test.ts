@@ -68,14 +68,14 @@ describe("RaftClient.send after an earlier call had an unknown outcome and was n
     return { cluster, client, later };
   }
 
-  it("appends the earlier call's entry and then a later call's entry when the network recovers", async () => {
+  it("appends that earlier entry before the next entry once the network recovers", async () => {
     const { cluster, later } = await loseTwoCalls(5_000);
     cluster.loss = 0;
     await cluster.time.settled(later);
     expect(cluster.committed()).toEqual(["first", "earlier", "later"]);
   });
 
-  it("appends both calls' entries when a later call is retried with its request ID", async () => {
+  it("appends that earlier entry too when the caller retries only the next call", async () => {
     const { cluster, client, later } = await loseTwoCalls(200);
     const { requestId } = await expectFailure(cluster, later);
     cluster.loss = 0;
@@ -83,7 +83,7 @@ describe("RaftClient.send after an earlier call had an unknown outcome and was n
     expect(cluster.committed()).toEqual(["first", "earlier", "later"]);
   });
 
-  it("fails because the earlier append is missing if a different client retries a later call of the same session", async () => {
+  it("rejects a retry of the next call from a different client, which cannot resend the missing earlier entry", async () => {
     const { cluster, client, later } = await loseTwoCalls(200);
     const { requestId } = await expectFailure(cluster, later);
     await client.close();

@@ -37,7 +37,7 @@ describe("ReadCursor.advance", () => {
   const firstPage = createPage(1, 5, 7);
   const secondPage = createPage(6, 9, firstPage.chain);
 
-  it("returns a page whose payloads are available as entries or as newline-terminated lines", () => {
+  it("returns the requested entries of a read response, either individually or as lines of text", () => {
     const texts = [0, 1, 255, 0, 65_536, 256, 9].map((length, position) =>
       `${position}`.repeat(length),
     );
@@ -51,7 +51,7 @@ describe("ReadCursor.advance", () => {
     expect(entries.map(({ bytes }) => Buffer.from(bytes).toString())).toEqual(expected);
   });
 
-  it("throws if a page is corrupt, skips entries, or does not continue the previous page's checksum", () => {
+  it("throws if a read response is corrupt, skips entries, or comes from a log that differs from the entries already read", () => {
     const corrupt = new Uint8Array(firstPage.bytes);
     corrupt[90] = (corrupt[90] ?? 0) ^ 1;
     expect(() => new ReadCursor(1).advance({ ...firstPage, bytes: corrupt })).toThrow(

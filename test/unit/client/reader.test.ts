@@ -109,7 +109,7 @@ describe("RaftClient.log", () => {
 });
 
 describe("RaftClient.pages", () => {
-  it("points to the next existing entry if the requested range ends among indexes that a restore skipped", async () => {
+  it("tells the caller where the log continues if the requested indexes were skipped by a restore from backup", async () => {
     const { cluster, client } = await setUp(100);
     cluster.log.appendRecord("0".repeat(32), 1e9, 1e9 - 101, RECORD_KIND.configuration);
     cluster.commit(["end"]);
@@ -134,7 +134,7 @@ describe("RaftClient.entry", () => {
     expect(sent).toEqual([[2, 3, 4, 5], [3, 4, 5], [5]]);
   });
 
-  it("falls back to reading a page if the leader does not support readEntries requests", async () => {
+  it("falls back to a range read if the leader does not support reading individual entries", async () => {
     const { cluster, client } = await setUp(5);
     cluster.intercept("readEntries", () => rejectionOf("bad request", "unknown type"));
     const bytes = await cluster.time.settled(client.entry(4));

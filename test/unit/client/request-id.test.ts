@@ -29,7 +29,7 @@ describe("parseRequestId", () => {
     expect(new Set(ids).size).toBe(SIMILAR_NAMES.length);
   });
 
-  it("treats text that is not a generated request ID as a custom ID, and derives the client ID from that text", () => {
+  it("accepts arbitrary text as a request ID, and always maps the same text to the same client session", () => {
     expect(parseRequestId("order 66")).toEqual({
       clientId: parseRequestId("order 66").clientId,
       firstSequence: 1,

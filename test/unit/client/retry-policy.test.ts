@@ -31,13 +31,13 @@ describe("RetryPolicy", () => {
     expect(new RetryPolicy(() => 0.999).backoffMs(QUERY, 2, 0)).toBeCloseTo(60, 1);
   });
 
-  it("backs off for half of the time that a call has been pending, up to 500 ms", () => {
+  it("waits longer between retries the longer a call has been pending, up to 500 ms", () => {
     const policy = withoutJitter();
     const delaysMs = [100, 800, 60_000].map((ageMs) => policy.backoffMs(QUERY, 0, ageMs));
     expect(delaysMs).toEqual([50, 400, 500]);
   });
 
-  it("ignores the time that a long poll is meant to wait when it computes backoffs and response times", () => {
+  it("does not mistake the intended wait of a long poll for a slow response", () => {
     const policy = withoutJitter();
     expect(policy.backoffMs(LONG_POLL, 0, 1_100)).toBe(50);
     policy.recordResponseTime(LONG_POLL, 1_000);

@@ -92,7 +92,7 @@ describe("RaftClient.send with a request ID", () => {
     expect(cluster.log.lastIndex).toBe(entryIndex);
   });
 
-  it("still appends if the cluster has evicted old sessions since the client last learned the commit index", async () => {
+  it("accepts a new request ID even if the cluster has evicted old sessions while the client was idle", async () => {
     const { cluster, client } = await createClientWithEntry("first");
     for (let i = 0; i < 20; i++) cluster.log.appendNoop();
     cluster.log.commitIndex = cluster.log.lastIndex;
@@ -101,7 +101,7 @@ describe("RaftClient.send with a request ID", () => {
     expect(cluster.committed()).toEqual(["first", "x"]);
   });
 
-  it("polls a new cluster at a limited rate until the first entry is committed, and only then appends", async () => {
+  it("waits for a new cluster to commit its first entry before appending, without flooding the cluster with queries", async () => {
     const cluster = new FakeCluster(3);
     cluster.commitDelayMs = 300;
     cluster.elect(1);

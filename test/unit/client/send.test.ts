@@ -49,7 +49,7 @@ describe("RaftClient.send", () => {
   });
 
   it.each([0, 1, 2])(
-    "sends through a follower, in one hop, if the client cannot reach the leader (follower that knows no leader, or 0: %i)",
+    "appends through a follower if the client cannot reach the leader (isolated follower, 0 for none: %i)",
     async (isolatedId) => {
       const cluster = clusterWithUnreachableLeader(3);
       if (isolatedId > 0) cluster.intercept("append", () => rejectionOf("no leader"), isolatedId);
@@ -106,7 +106,7 @@ describe("RaftClient.send", () => {
       },
     );
 
-    it("reports an unknown outcome if a forwarded request gets no response", async () => {
+    it("reports an unknown outcome if an append sent through a follower gets no response", async () => {
       const cluster = clusterWithUnreachableLeader(3);
       cluster.intercept("append", () => "drop");
       const client = await connectClient(cluster);
@@ -124,7 +124,7 @@ describe("RaftClient.send", () => {
       expect(cluster.committed()).toEqual(["first"]);
     });
 
-    it("starts a new session and appends if the cluster has evicted sessions since the client last learned the commit index", async () => {
+    it("starts a new session and appends the entry if the cluster evicted the old session while the client was idle", async () => {
       const { cluster, client } = await createClientWithEntry("first");
       const { clientId = "" } = cluster.log.headers.at(-1) ?? {};
       cluster.evictSession(clientId, 15);
@@ -139,7 +139,7 @@ describe("RaftClient.send", () => {
       expect(cluster.committed()).toEqual(["first", "second", "third"]);
     });
 
-    it("never appends an entry after reporting that it is safe to retry, but still appends the entries of later calls", async () => {
+    it('never appends an entry later if its call has already failed as "safe to retry"', async () => {
       const { cluster, client } = await createClient(1);
       await cluster.time.settled(client.send("0"));
       cluster.intercept("append", () => rejectionOf("busy"));
@@ -192,7 +192,7 @@ describe("RaftClient.send", () => {
       expect(error.requestId).not.toBe(null);
     });
 
-    it("names the unreachable nodes if the client is closed long before the call times out", async () => {
+    it("names the unreachable nodes in the error of a pending call when the client is closed", async () => {
       const { cluster, client } = await createClient(3, null);
       for (const id of [2, 3]) cluster.node(id).alive = false;
       const sent = client.send("x", { timeoutMs: 60_000 });

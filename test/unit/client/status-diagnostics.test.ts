@@ -45,7 +45,7 @@ describe("diagnoseCluster", () => {
     ]);
   });
 
-  it("reports a non-member with an unused ID as not yet added, and a non-member with a member's ID as a conflict", () => {
+  it("reports a node outside the cluster as not yet added, or as a conflict if it uses a member's ID", () => {
     const diagnose = (...rows: readonly NodeStatus[]): unknown =>
       diagnoseCluster(clusterStatus(rows));
     const members = [1, 2, 3];
@@ -127,7 +127,7 @@ describe("diagnoseCluster", () => {
     ]);
   });
 
-  it("reports missing initial members and unexpected nodes before bootstrap, but only the disagreement if the nodes' member lists differ", () => {
+  it("explains why a cluster has not bootstrapped: initial members are missing, or the nodes disagree on who they are", () => {
     const rows = [...[1, 2, 3].map((id) => nonMemberRow(id, { role: "waiting" })), nonMemberRow(5)];
     const diagnose = (changes: Partial<ClusterStatus>): unknown =>
       diagnoseCluster(clusterStatus(rows, { bootstrapped: false, leader: null, ...changes }));

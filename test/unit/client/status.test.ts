@@ -78,7 +78,7 @@ describe("mergeStatus", () => {
     expect(status).toMatchObject({ healthy: false, reachableVoters: 2, failureTolerance: 0 });
   });
 
-  it("reports the cluster as unhealthy while a new member is catching up, and takes the member's progress from the leader", () => {
+  it("reports the cluster as unhealthy while a new member is catching up, and shows that member's progress", () => {
     const configuration = { index: 9, members: [...MEMBERS, memberOf(4, "joining")] };
     const leaderReportWith = (
       entries: number,
@@ -154,7 +154,7 @@ describe("mergeStatus", () => {
     [1_000, { lastContactMs: 600, stopped: true }, false],
     [1_000, { lastContactMs: null }, false],
   ])(
-    "considers a voter that sent no status report reachable if the leader heard from it recently (heartbeat %d ms, %j: %s)",
+    "counts a voter as reachable if the leader heard from it recently, even if the client did not (heartbeat %d ms, %j: %s)",
     (heartbeatMs, peerFields, isReachable) => {
       const leaderReport = { ...leader, peers: [peer(2, peerFields), peer(3)] };
       const received = asReceived([leaderReport, report(3)], heartbeatMs);
@@ -169,7 +169,7 @@ describe("mergeStatus", () => {
     ["the leader receives nothing from the voter", 3_000, 12],
     ["the voter receives nothing from the leader", 12, 3_000],
   ])(
-    "does not count a responding voter toward the quorum if %s",
+    "does not count a voter toward the quorum if its link to the leader works in only one direction: %s",
     (_, leaderContactMs, followerContactMs) => {
       const leaderReport = {
         ...leader,
@@ -191,7 +191,7 @@ describe("mergeStatus", () => {
     },
   );
 
-  it("considers a recovered cluster unhealthy until it tolerates a failure, unless the original cluster tolerated none either", () => {
+  it("reports a cluster rebuilt from one surviving node as unhealthy until it has regained its fault tolerance", () => {
     const isHealthy = (voters: number, predecessorVoters: number): boolean => {
       const configuration = { index: 0, members: MEMBERS.slice(0, voters) };
       const [leaderId, ...others] = [1, 2, 3].slice(0, voters);
@@ -240,7 +240,7 @@ describe("mergeStatus with a non-member that uses a member's ID", () => {
     ]);
   });
 
-  it("shows the non-member from the leader's report if the non-member does not respond", () => {
+  it("shows the non-member even if only the leader, not the client, has heard from it", () => {
     expect(formatRows(leaderReport, report(3)).at(-1)).toBe("2 none non-member null null");
   });
 
@@ -293,7 +293,7 @@ describe("isComplete (whether all expected status reports have arrived)", () => 
     expect([complete(4_000), complete(60_000)]).toEqual([false, true]);
   });
 
-  it("waits for the report of a newly added learner unless its last contact was long ago", () => {
+  it("waits for a newly added learner to report, unless the learner has been silent for a long time", () => {
     const configuration = { index: 9, members: [...MEMBERS, memberOf(4, "learner")] };
     const complete = (fields: Partial<PeerReport>, ...more: NodeReport[]): boolean => {
       const leaderReport = { ...leader, configuration, peers: [...leader.peers, peer(4, fields)] };

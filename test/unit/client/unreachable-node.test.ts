@@ -26,7 +26,7 @@ describe("RaftClient when nodes stop responding", () => {
     expect((await expectFailure(cluster, client.send("second"))).code).toBe("UNREACHABLE");
   });
 
-  it("sends no write to an unresponsive leader until that leader responds to a probe", async () => {
+  it("holds back new writes until an unresponsive leader responds again, so that their outcome does not become unknown", async () => {
     const { cluster, client } = await createClient(1);
     await cluster.time.settled(client.send("before"));
     cluster.node(1).reachesClient = false;

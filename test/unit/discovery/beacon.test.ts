@@ -19,8 +19,8 @@ function validFields(): MsgpackValue[] {
   return ["raft", 0, 7, null, 1, 1, new Uint8Array(16), "ana@lab-07", 7_401, [1], false];
 }
 
-describe("traffic amplification by node discovery", () => {
-  it("has exactly the query and response sizes that WIRE.md documents", () => {
+describe("size of discovery datagrams", () => {
+  it("matches the query and response sizes that WIRE.md documents", () => {
     const queryBytes = (address: string): number =>
       encodeQuery({ senderId: bootId(2), interface: address, method: "unicast", beacon: null })
         .length;
@@ -44,8 +44,8 @@ describe("traffic amplification by node discovery", () => {
   });
 });
 
-describe("encoding of discovery queries and beacons (announcements of a node)", () => {
-  it("round-trips a query whose embedded beacon has the longest allowed names and list of node IDs", () => {
+describe("encoding of discovery messages", () => {
+  it("round-trips a query whose names and list of node IDs have the maximum length", () => {
     const ids = Array.from({ length: 16 }, (_, position) => 984 + position);
     const names = { cluster: "x".repeat(32), userHost: "x".repeat(64), clusterId: bootId(1) };
     const beacon = beaconOf(999, { ...names, state: { type: "waiting", for: ids } });
@@ -65,7 +65,7 @@ describe("encoding of discovery queries and beacons (announcements of a node)", 
     expect(decodeDiscovery(Buffer.from("rF\u0001\u0001"))).toBe("not discovery");
   });
 
-  it("rejects a correctly encrypted beacon with an invalid field, but ignores extra fields", () => {
+  it("rejects a node's announcement if a field is invalid, but ignores unknown extra fields", () => {
     expect(decodeDiscovery(forgeDiscoveryDatagram(validFields(), 2))).toMatchObject({
       type: "beacon",
     });

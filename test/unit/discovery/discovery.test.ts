@@ -110,7 +110,7 @@ describe("Discovery with --peers and remembered addresses", () => {
     return () => {};
   };
 
-  it("reports a configured IP address immediately, and a host name whenever it resolves to a new address", async () => {
+  it("passes on a peer's IP address immediately, and looks up a peer's host name repeatedly to notice address changes", async () => {
     let nowMs = 0;
     const reported: Address[] = [];
     const pendingLookups = new Map<string, (host: string | null) => void>();
@@ -176,7 +176,7 @@ describe("Discovery with --peers and remembered addresses", () => {
 });
 
 describe("Discovery timers and rate limits", () => {
-  it("still receives queries after it has periodically rejoined the multicast group", async () => {
+  it("still receives queries after each periodic renewal of its multicast group membership", async () => {
     const port = await freePort();
     let nowMs = 0;
     let scan = (): void => {};

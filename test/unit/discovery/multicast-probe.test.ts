@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { MulticastProbe } from "../../../src/discovery/multicast-probe.ts";
 
 describe("MulticastProbe", () => {
-  it("reports multicast as blocked on an interface after two datagrams sent there fail to loop back", () => {
+  it("reports that an interface blocks multicast if the host twice fails to receive its own multicast datagram", () => {
     const probe = new MulticastProbe();
     probe.recordSent("10.0.0.7", 0);
     expect(probe.blockedInterfaces(["10.0.0.7"], 10_000)).toEqual([]);
@@ -14,13 +14,13 @@ describe("MulticastProbe", () => {
     expect(probe.blockedInterfaces(["127.0.0.1"], 1_250)).toEqual([]);
   });
 
-  it("does not report multicast as blocked after a single burst of datagrams fails to loop back", () => {
+  it("does not conclude from a single burst of lost datagrams that multicast is blocked", () => {
     const probe = new MulticastProbe();
     for (let i = 0; i < 100; i++) probe.recordSent("10.0.0.7", i);
     expect(probe.blockedInterfaces(["10.0.0.7"], 1_000)).toEqual([]);
   });
 
-  it("stops reporting an interface as blocked once a datagram loops back or the interface disappears", () => {
+  it("clears the report of blocked multicast once multicast works again or the interface disappears", () => {
     const probe = new MulticastProbe();
     for (const atMs of [0, 1_000, 2_000])
       for (const address of ["10.0.0.7", "10.1.0.7"]) probe.recordSent(address, atMs);

@@ -34,7 +34,7 @@ describe("buffer pool", () => {
     expect(acquireBuffer(65_536).buffer).not.toBe(foreign.buffer);
   });
 
-  it("returns arrays whose slice() copies the bytes, whereas Buffer.slice() would share them", () => {
+  it("returns buffers whose slice() method makes a copy instead of sharing the pooled memory", () => {
     for (const bytes of [100, 2_600_000]) {
       const acquired = acquireBuffer(bytes);
       expect(acquired.slice().buffer).not.toBe(acquired.buffer);

@@ -79,8 +79,8 @@ function createChunkFixture(initialWindowBytes?: number, shared = createFlowCont
   };
 }
 
-describe("ChunkSender and ChunkReceiver (which send a large frame as several datagrams)", () => {
-  it("deliver each frame intact and exactly once despite loss, duplication and reordering", () => {
+describe("sending a large message in chunks", () => {
+  it("delivers each message intact and exactly once despite loss, duplication and reordering", () => {
     const offset = fc.integer({ min: -1, max: 1 });
     const anySize = fc.record({
       chunkCount: fc.constant(0),
@@ -141,7 +141,7 @@ describe("ChunkSender and ChunkReceiver (which send a large frame as several dat
     );
   });
 
-  it("limit the total memory of all incomplete frames, and free the memory of a frame whose transfer has stalled", () => {
+  it("limits the receiver's memory for incomplete messages, and frees that memory if the sender stalls", () => {
     const shared = createFlowControl(3_000_000);
     const [first, second] = [receiverFor(shared), receiverFor(shared)];
     const size = { totalBytes: 2_000_000, chunkBytes: 1_000 };
@@ -155,7 +155,7 @@ describe("ChunkSender and ChunkReceiver (which send a large frame as several dat
     expect(shared.bytes).toBe(0);
   });
 
-  it("return a frame's buffer to the pool once the frame is fully acknowledged, or at once if the frame is already queued", () => {
+  it("releases the sender's buffer for reuse only when the whole message is acknowledged or is a duplicate", () => {
     const { sender, emit, injectAck } = createChunkFixture();
     const [bytes, duplicate] = [acquireBuffer(200_000), acquireBuffer(200_000)];
     for (const buffer of [bytes, duplicate])
@@ -169,7 +169,7 @@ describe("ChunkSender and ChunkReceiver (which send a large frame as several dat
     expect(acquireBuffer(200_000).buffer).toBe(bytes.buffer);
   });
 
-  it("send nothing but a probe after 250 ms while the receiver's flow control window is zero", () => {
+  it("pauses while the receiver has no room, apart from an occasional probe", () => {
     const { sender, emit, injectAck } = createChunkFixture(5_000);
     sender.add(new Uint8Array(40_000), "first", 1_000, 0);
     sender.add(new Uint8Array(40_000), null, 1_000, 0);
@@ -186,7 +186,7 @@ describe("ChunkSender and ChunkReceiver (which send a large frame as several dat
     expect(emit(300)).toEqual(["1:0", "1:1", "1:2"]);
   });
 
-  it("deliver all 100 queued frames even if the chunks of the first frame are lost for a while", () => {
+  it("delivers all queued messages even if the chunks of the first message are lost for a while", () => {
     const { sender, reassembled, exchange, acknowledge } = createChunkFixture();
     const all = Array.from({ length: 100 }, (_, i) => i + 1);
     for (const i of all) sender.add(new Uint8Array(150).fill(i), null, 100, 0);
@@ -198,7 +198,7 @@ describe("ChunkSender and ChunkReceiver (which send a large frame as several dat
     expect(reassembled.map(([first]) => first!).toSorted((a, b) => a - b)).toEqual(all);
   });
 
-  it("react to packet loss by sending each chunk twice, but only for small frames", () => {
+  it("sends each chunk twice on a lossy network, but only for smaller messages", () => {
     const { sender, emit, injectAck } = createChunkFixture();
     const largeWindowBytes = 1_000_000;
     sender.add(new Uint8Array(3_000), null, 1_000, 0);
@@ -218,7 +218,7 @@ describe("ChunkSender and ChunkReceiver (which send a large frame as several dat
     ["a node", 9_601, null, true],
     ["a client", 9_600, () => 0, true],
   ])(
-    "acknowledge a frame's first chunk immediately, unless the frame is small and comes from a node (from %s, %d bytes)",
+    "acknowledges the first chunk immediately, except for a fairly small message from another node (from %s, %d bytes)",
     (_, totalBytes, pendingRequestBytes, isAcknowledged) => {
       const receiver = receiverFor(createFlowControl(undefined, pendingRequestBytes));
       const bytes = new Uint8Array(1_000);
@@ -230,7 +230,7 @@ describe("ChunkSender and ChunkReceiver (which send a large frame as several dat
     },
   );
 
-  it("do not send the next frame's chunks twice as a precaution after a mere timeout, which does not prove packet loss", () => {
+  it("does not treat the network as lossy, and keeps sending new chunks only once, after a single timeout", () => {
     const { sender, emit, injectAck } = createChunkFixture();
     sender.add(new Uint8Array(3_000), null, 1_000, 0);
     emit(0);
@@ -240,7 +240,7 @@ describe("ChunkSender and ChunkReceiver (which send a large frame as several dat
     expect(emit(21)).toEqual(["2:0", "2:1"]);
   });
 
-  it("do not fail on acknowledgments for unknown frames or with out-of-range values", () => {
+  it("tolerates acknowledgments that name an unknown message or have out-of-range values", () => {
     const { sender, emit, injectAck } = createChunkFixture();
     sender.add(new Uint8Array(50_000), null, 1_000, 0);
     emit(1);
@@ -256,7 +256,7 @@ describe("ChunkSender and ChunkReceiver (which send a large frame as several dat
 });
 
 describe("Endpoint.flushBackground", () => {
-  it("sends a low-priority frame, which a normal flush skips, in steps of at most 16 datagrams per call", () => {
+  it("sends a large low-priority message gradually, at most 16 datagrams per call", () => {
     const { network, a, b, toB } = connectedPair({ delayMs: [0.2, 0.2] });
     const bytes = Uint8Array.from({ length: 60_000 }, (_, i) => (i * 31 + (i >> 8)) & 255);
     a.endpoint.send(toB, appendFrame(4, bytes), true);

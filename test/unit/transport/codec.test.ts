@@ -179,17 +179,14 @@ describe("frame decoding of malformed input", () => {
       "70,000 empty arrays in an array",
       Uint8Array.of(0x92, ...repeatBytes(2, 0xdc, 0x88, 0xb8, ...repeatBytes(35_000, 0x90))),
     ],
-  ])(
-    "rejects unsupported or oversized MessagePack, both as a frame and as an extra handshake field: %s",
-    (_, value) => {
-      const extendedHello = withExtraField(value);
-      const startMs = performance.now();
-      expect(decodeBody(bodyOf(value))).toBeTypeOf("string");
-      expect(decodeLargeFrame(value)).toBeTypeOf("string");
-      expect(decode(peerInfoSchema, extendedHello)).toBeTypeOf("string");
-      noteIfSlow("rejecting a hostile frame (ms)", performance.now() - startMs, 1_000);
-    },
-  );
+  ])("rejects MessagePack values that are unsupported or too large: %s", (_, value) => {
+    const extendedHello = withExtraField(value);
+    const startMs = performance.now();
+    expect(decodeBody(bodyOf(value))).toBeTypeOf("string");
+    expect(decodeLargeFrame(value)).toBeTypeOf("string");
+    expect(decode(peerInfoSchema, extendedHello)).toBeTypeOf("string");
+    noteIfSlow("rejecting a hostile frame (ms)", performance.now() - startMs, 1_000);
+  });
 
   it.each([
     ["a number", Uint8Array.of(7)],

@@ -10,22 +10,19 @@ import { FakeNetwork, type TestProcess } from "../../support/transport/fake-netw
 import { seededEntropy } from "../../support/transport/seeded-entropy.ts";
 
 describe("handshake on a slow network", () => {
-  it.each([2, 3])(
-    "completes even though the responder rotates its anti-spoofing cookies every 5 s (round-trip time: %i s)",
-    (seconds) => {
-      const delayMs = [500 * seconds, 500 * seconds + 1] as const;
-      for (let second = 0; second < 5; second++) {
-        const network = new FakeNetwork({ delayMs });
-        const a = network.client({ boot: 1 });
-        const b = network.node({ id: 2, boot: 2 });
-        // Dialing starts the responder's key epoch, which lasts 5 s. Each iteration then begins the
-        // handshake at a different point in that epoch.
-        b.endpoint.dial({ host: "10.66.6.6", port: 666 }, network.nowMs, 1);
-        network.run(1_000 * second);
-        network.connect(a, b, 15_000);
-      }
-    },
-  );
+  it.each([2, 3])("completes even if a round trip takes several seconds (%i s)", (seconds) => {
+    const delayMs = [500 * seconds, 500 * seconds + 1] as const;
+    for (let second = 0; second < 5; second++) {
+      const network = new FakeNetwork({ delayMs });
+      const a = network.client({ boot: 1 });
+      const b = network.node({ id: 2, boot: 2 });
+      // Dialing starts the responder's key epoch, which lasts 5 s. Each iteration then begins the
+      // handshake at a different point in that epoch.
+      b.endpoint.dial({ host: "10.66.6.6", port: 666 }, network.nowMs, 1);
+      network.run(1_000 * second);
+      network.connect(a, b, 15_000);
+    }
+  });
 });
 
 describe("handshake during a key rotation", () => {
@@ -134,7 +131,7 @@ function closeOneSide(network: FakeNetwork, a: TestProcess, b: TestProcess): voi
 }
 
 describe("reconnection after only one side has closed the connection", () => {
-  it("delivers large frames and updated node information from the side that had closed the connection", () => {
+  it("lets the side that closed the connection deliver large messages and updated node information again", () => {
     const { network, a, b } = connectedPair();
     // This payload does not fit into one datagram, so each frame becomes a stream of chunks.
     const largePayload = new Uint8Array(5_000);

@@ -135,7 +135,7 @@ describe("Endpoint with frames larger than a datagram", () => {
     expect(a.endpoint.counters.bytesOut - before).toBeLessThan(60_000);
   });
 
-  it("gives up on a frame for a dead peer after a few retransmissions, and limits the queue of further frames", () => {
+  it("stops retransmitting to a dead peer, and queues only a limited amount of data for that peer", () => {
     const { network, a, b, toB } = connectedPair();
     network.stop(b);
     const before = a.endpoint.counters.bytesOut;
@@ -187,7 +187,7 @@ describe("Endpoint with clients", () => {
     expect(node.endpoint.nodeConnection(1)).toBeUndefined();
   });
 
-  it("drops Raft frames and responses that a client sends", () => {
+  it("drops Raft messages and responses that come from a client, which may only send requests", () => {
     const { network, node, client, sendRequest } = nodeAndClient();
     sendRequest();
     const { connection } = client.hellos[0]!;
@@ -214,7 +214,7 @@ describe("Endpoint with clients", () => {
     expect(node.endpoint.connections().length).toBe(1);
   });
 
-  it("evicts a client of the host with the most connections when the client limit is reached", () => {
+  it("makes room for a new client at the connection limit by evicting a client of the host with the most connections", () => {
     const { network, node } = oneNode();
     for (let i = 0; i < MAX_CLIENT_CONNECTIONS + 5; i++) {
       const address = { host: i === 0 ? "10.0.1.2" : "10.0.1.1", port: 1_000 + i };

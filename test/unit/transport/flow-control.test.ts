@@ -33,8 +33,8 @@ function createFlowFixture(pendingRequestBytes: (() => number) | null = () => 0)
   return { flow, newStream, admitted, expired };
 }
 
-describe("FlowControl", () => {
-  it("admits only as many large transfers as the receive window can serve, and queues the rest in arrival order", () => {
+describe("FlowControl for large incoming messages", () => {
+  it("makes additional senders wait in arrival order when the receive buffer is fully allocated", () => {
     const { flow, newStream, admitted } = createFlowFixture();
     const all = [1, 2, 3, 4, 5, 6, 7].map((id) => newStream(id));
     const results = all.map((stream) => flow.register(stream, 0));
@@ -58,7 +58,7 @@ describe("FlowControl", () => {
     expect(admitted).toEqual([5, 6]);
   });
 
-  it("divides the receive window equally among the transfers in progress", () => {
+  it("divides the receive buffer equally among the active senders", () => {
     const { flow, newStream } = createFlowFixture();
     const [first, second] = [newStream(1), newStream(2)];
     flow.register(first, 0);
@@ -69,13 +69,13 @@ describe("FlowControl", () => {
     expect(flow.windowBytes(first)).toBe(WINDOW_BYTES);
   });
 
-  it("accepts a frame of only 128 KiB without queuing it, even when the receiver is over its memory budget", () => {
+  it("never makes a message of up to 128 KiB wait, even if the node is over its memory limit", () => {
     const { flow, newStream } = createFlowFixture(() => 100 * MIB);
     for (let id = 1; id <= 6; id++) flow.register(newStream(id), 0);
     expect(flow.register(newStream(7, MAX_INITIAL_WINDOW_BYTES), 0)).toBe("admitted");
   });
 
-  it("queues a transfer that would exceed the memory budget, unless no memory is in use at all", () => {
+  it("makes a sender wait if its message would exceed the node's memory limit, unless the node is idle", () => {
     let pendingBytes = 7.5 * MIB;
     const { flow, newStream, admitted } = createFlowFixture(() => pendingBytes);
     expect(flow.register(newStream(1), 0)).toBe("queued");
@@ -88,7 +88,7 @@ describe("FlowControl", () => {
     expect(other.flow.register(other.newStream(1, 20 * MIB), 0)).toBe("admitted");
   });
 
-  it("gives an idle transfer's share of the receive window to a new transfer, until the idle transfer resumes", () => {
+  it("does not let a stalled sender keep a new sender waiting", () => {
     const { flow, newStream, admitted } = createFlowFixture();
     const all = [1, 2, 3, 4].map((id) => newStream(id));
     for (const stream of all) flow.register(stream, 0);
@@ -102,7 +102,7 @@ describe("FlowControl", () => {
     expect(flow.register(newStream(6), 700)).toBe("queued");
   });
 
-  it("prevents starvation by admitting one queued transfer every 250 ms, even when the memory budget is exhausted", () => {
+  it("does not starve waiting senders: admits one every 250 ms even if the node is always over its memory limit", () => {
     const { flow, newStream, admitted } = createFlowFixture(() => 100 * MIB);
     for (const id of [1, 2]) expect(flow.register(newStream(id), 0)).toBe("queued");
     flow.admitWaiting(249);
@@ -115,7 +115,7 @@ describe("FlowControl", () => {
     expect(admitted).toEqual([1, 2]);
   });
 
-  it("permanently stops reserving a share of the receive window for a transfer whose sender is too slow", () => {
+  it("does not let very slow senders block other senders indefinitely", () => {
     const { flow, newStream, admitted } = createFlowFixture();
     const slow = [1, 2, 3, 4].map((id) => newStream(id));
     for (const stream of slow) flow.register(stream, 0);
@@ -134,7 +134,7 @@ describe("FlowControl", () => {
     expect(flow.windowBytes(sixth)).toBe(WINDOW_BYTES / 2);
   });
 
-  it("removes a transfer from the queue if its sender has gone silent", () => {
+  it("forgets a waiting sender that has gone silent", () => {
     const { flow, newStream, admitted, expired } = createFlowFixture();
     for (let id = 1; id <= 6; id++) flow.register(newStream(id), 0);
     flow.admitWaiting(2_000);
@@ -142,7 +142,7 @@ describe("FlowControl", () => {
     expect(admitted).toEqual([]);
   });
 
-  it("never queues a transfer from another node, and grants it the whole receive window", () => {
+  it("never makes another node wait, because only clients are throttled", () => {
     const { flow, newStream } = createFlowFixture(null);
     const all = Array.from({ length: 20 }, (_, id) => newStream(id));
     expect(all.map((stream) => flow.register(stream, 0))).toEqual(all.map(() => "admitted"));

@@ -22,7 +22,7 @@ describe("key file", () => {
     expect(parseKeyFile(text)).toEqual({ ok: true, key });
   });
 
-  it("omits the cluster secret and the key that authenticates nodes if the file is for a client", () => {
+  it("contains none of the nodes' secrets if it is written for a client", () => {
     const clientFile = formatKeyFile(toClientKey(key));
     expect(clientFile).toMatch(
       /^raft key 1\ncluster lab\nclient [0-9a-f]{64}\nnodes [0-9a-f]{64}\n$/,

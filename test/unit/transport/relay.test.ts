@@ -32,7 +32,7 @@ function installRelay(
 describe("Endpoint with an attacker who relays datagrams but has no key", () => {
   const large: Frame = { type: "response", attemptId: 1, body: new Uint8Array(500) };
 
-  it("loses no frames when the node is lured into dialing relays at 60 different addresses", () => {
+  it("loses no messages when the attacker tricks the node into connecting to its peer through many different relays", () => {
     const { network, a, b } = twoNodes({ delayMs: [5, 5] });
     // Both nodes dial, so each node may end up sending on the session that it initiated.
     b.endpoint.dial(a.address, network.nowMs);
@@ -51,7 +51,7 @@ describe("Endpoint with an attacker who relays datagrams but has no key", () => 
     expect([a.frames.length, b.frames.length]).toEqual([sent, sent]);
   });
 
-  it("keeps sending directly to the peer when session keys are renewed, even if only the relay answers the handshake", () => {
+  it("does not let the attacker divert a direct connection through the relay when the session keys are renewed", () => {
     const { network, a, b } = connectedPair();
     installRelay(network, a, b, RELAY_ADDRESS);
     // Drop every direct cookie request, and make its sender dial the relay at the same moment.
@@ -68,7 +68,7 @@ describe("Endpoint with an attacker who relays datagrams but has no key", () => 
     }
   });
 
-  it("follows only one redirect if the attacker keeps replaying a handshake reply from new addresses", () => {
+  it("changes the destination of a handshake only once, even if the attacker replays the reply from many addresses", () => {
     const { network, a, b } = twoNodes();
     installRelay(network, a, b, RELAY_ADDRESS);
     let port = 0;

@@ -52,7 +52,7 @@ function recordHandshake(): {
   return { network, a, b, cookieRequest: cookieRequest!, initiation: initiation! };
 }
 
-describe("cookie request, the first message of a handshake (WIRE.md rule 1)", () => {
+describe("first message of a handshake (WIRE.md rule 1)", () => {
   it("gets a reply of the same size and creates no state on the responder, so that a flood is harmless", () => {
     const { network, b, cookieRequest } = recordHandshake();
     const fresh = network.node({ id: 3, boot: 3 });
@@ -80,8 +80,8 @@ describe("cookie request, the first message of a handshake (WIRE.md rule 1)", ()
   });
 });
 
-describe("cookie reply, the second message of a handshake (WIRE.md rule 2)", () => {
-  it("redirects the handshake to the reply's source address if the peer answers from another address than the dialed one", () => {
+describe("reply to the first message of a handshake (WIRE.md rule 2)", () => {
+  it("lets a node connect to a peer that answers from a different address than the one that was dialed", () => {
     const { network, a, b } = twoNodes();
     network.processes.set("10.0.0.99:7402", b);
     a.endpoint.dial({ host: "10.0.0.99", port: 7402 }, network.nowMs);
@@ -127,7 +127,7 @@ describe("validation of a handshake initiation (WIRE.md rule 3)", () => {
 });
 
 describe("cost of a tampered handshake initiation (WIRE.md rule 3)", () => {
-  it("derives the session keys only once, even if an attacker sends 100 copies with altered ciphertext", () => {
+  it("stays low because the responder derives the keys only once for 100 tampered copies", () => {
     let derivations = 0;
     const key = unauthenticatedKey("test");
     const node = {
@@ -167,7 +167,7 @@ describe("replayed handshake initiation (WIRE.md rule 4)", () => {
 });
 
 describe("handshake retransmission (WIRE.md rule 5)", () => {
-  it("completes the handshake after all messages of one type were lost for two seconds", () => {
+  it("completes the handshake even if any one of its four steps is blocked for two seconds", () => {
     for (const type of [
       MESSAGE_TYPE.cookieRequest,
       MESSAGE_TYPE.cookieReply,
@@ -181,7 +181,7 @@ describe("handshake retransmission (WIRE.md rule 5)", () => {
     }
   });
 
-  it("completes the handshake if the responder restarts after it has issued a cookie", () => {
+  it("completes the handshake even if the responder restarts partway through", () => {
     const { network, a, b } = twoNodes();
     network.filter = (datagram) => messageTypeOf(datagram) !== MESSAGE_TYPE.initiation;
     a.endpoint.dial(b.address, network.nowMs);
@@ -196,7 +196,7 @@ describe("handshake retransmission (WIRE.md rule 5)", () => {
     );
   });
 
-  it("stops after ten attempts, and still reaches a live peer while thousands of other handshakes go unanswered", () => {
+  it("gives up on silent addresses after ten attempts, and does not let thousands of them block a live peer", () => {
     const { network, a, b } = twoNodes();
     a.endpoint.dial(OTHER_ADDRESS, network.nowMs);
     for (let port = 1; port <= 2_000; port++)
@@ -209,7 +209,7 @@ describe("handshake retransmission (WIRE.md rule 5)", () => {
     expect(sentTo(network, OTHER_ADDRESS, MESSAGE_TYPE.cookieRequest).length).toBe(10);
   });
 
-  it("stays within the attempt limit even if a malicious responder keeps answering with new handshake cookies", () => {
+  it("stays within the attempt limit even if a malicious peer keeps making the handshake start over", () => {
     const { network, node: a } = oneNode();
     a.endpoint.dial(OTHER_ADDRESS, network.nowMs, 1);
     const sessionIndex = Buffer.from(
@@ -230,7 +230,7 @@ describe("handshake retransmission (WIRE.md rule 5)", () => {
     expect(sentTo(network, OTHER_ADDRESS, MESSAGE_TYPE.initiation).length).toBeLessThan(12);
   });
 
-  it("does not reuse an old ephemeral key for a peer that first responds after 40 s of attempts", () => {
+  it("uses a fresh ephemeral key for a peer that comes online only after 40 s of attempts", () => {
     const { network, a, b } = twoNodes();
     const address = { host: "10.0.0.1", port: 7_403 };
     const ephemeralKeys = (to: Address) =>
@@ -266,7 +266,7 @@ describe("nonces and replay protection (WIRE.md rule 6)", () => {
     expect(new Set(counters).size).toBe(counters.length);
   });
 
-  it("drops replayed datagrams, and still accepts a real datagram whose counter a forged one has used", () => {
+  it("drops replayed and forged datagrams without losing any genuine datagram", () => {
     const { network, a, b } = connectedPair();
     for (let round = 0; round < 20; round++) sendTo(a, 2, round);
     network.run(10);
@@ -318,7 +318,7 @@ describe("choice among several encrypted sessions with one peer (WIRE.md rule 7)
     expect(addressOfA()).toBe(a.address);
   });
 
-  it("switches to a session on which the peer starts to send only if that datagram is the newest so far, not a delayed one", () => {
+  it("switches to another session when the peer starts using it, but not because of a delayed datagram", () => {
     const { network, node } = oneNode();
     const [first, delayed, latest] = [1, 2, 3].map(() => network.fakePeer(node.address, null));
     const sendData = (peer: typeof first, times: number): void => {
@@ -425,7 +425,7 @@ describe("keepalive and rekeying (WIRE.md rule 9)", () => {
     },
   );
 
-  it("moves an unresponsive connection to the peer's new address once discovery has led to a handshake there", () => {
+  it("restores a broken connection once discovery finds the peer's new address", () => {
     const { network, a, b } = connectedPair();
     // Move both nodes, so that neither can reach the other at its old address.
     for (const node of [a, b]) network.move(node, { host: "10.0.0.77", port: node.address.port });
@@ -436,7 +436,7 @@ describe("keepalive and rekeying (WIRE.md rule 9)", () => {
     expect(a.endpoint.nodeConnection(2)!.remote.address).toEqual(b.address);
   });
 
-  it("lets clients keep their encrypted sessions, without a storm of handshakes, when a node pauses briefly", () => {
+  it("does not make every client repeat its handshake when a node pauses briefly", () => {
     const { network, node } = oneNode();
     const clients = Array.from({ length: 20 }, (_, i) => network.client({ boot: 100 + i }));
     for (const client of clients) network.connect(client, node);
@@ -628,7 +628,7 @@ describe("forward secrecy", () => {
 });
 
 describe("dialing an unverified address from discovery (WIRE.md rule 13)", () => {
-  it("sends only one handshake message, and retransmits only after the address has replied", () => {
+  it("sends only one datagram to an address that never replies, but retransmits to an address that has replied", () => {
     const { network, a, b } = twoNodes();
     a.endpoint.dial(OTHER_ADDRESS, network.nowMs, 1);
     let lost = 0;
