@@ -14,7 +14,7 @@ const PAUSE_ELECTION_TIMEOUTS = 2;
 
 describe("a cluster under attack by a host without the key", () => {
   it.each(Array.from({ length: SEEDS }, (_, i) => i + 1))(
-    "keeps its leader and its log, and sends no data through the attacker's relay (seed %i)",
+    "keeps its leader and its log, and never routes data through the attacker (seed %i)",
     async (seed) => {
       const fixture = await ScenarioFixture.bootstrapped({
         seed,

@@ -105,7 +105,7 @@ describe("the network and disk cost of appending an entry", () => {
     // datagram.
     [3, 50, 1, { datagrams: 0.092, wireBytes: 400, syncs: 0.07, logBytes: 173 }],
   ])(
-    "stays within budget (nodes: %i, clients: %i, entries in flight per client: %i)",
+    "stays below fixed limits on datagrams, bytes and disk syncs (nodes: %i, clients: %i, entries in flight per client: %i)",
     async (nodes, clients, outstanding, maxCosts) => {
       const costs = await measureCosts(nodes, clients, outstanding);
       const exceeded = Object.entries(maxCosts).filter(([name, limit]) => {
@@ -129,7 +129,7 @@ describe("flow control", () => {
     expect(fixture.cluster.minorFaults.get("queue full") ?? 0).toBe(0);
   });
 
-  it("lets a reading client acknowledge several received datagrams with one datagram", async () => {
+  it("makes a client that reads a large entry send fewer than half as many datagrams as it receives", async () => {
     const fixture = await ScenarioFixture.bootstrapped({
       linkQuality: { ...HEALTHY_LINK, minDelayMs: 0.1, maxDelayMs: 0.1 },
     });

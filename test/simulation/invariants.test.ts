@@ -117,7 +117,7 @@ describe("the simulator's check of entry terms", () => {
 
 describe("a simulator check that reads a node's log", () => {
   it.each([paper.durableIndex, paper.matchIndex, paper.committedIsDurable])(
-    "reports an entry that the node cannot read although the node has detected no corruption (check: $name)",
+    "fails if a node cannot read one of its entries but has not noticed any corruption (check: $name)",
     (invariant) => {
       const fixture = new InvariantFixture(invariant);
       fixture.logs.set(1, [recordOf(1, 1, 11)]);
@@ -192,7 +192,7 @@ describe("the simulator's check of client sessions", () => {
 });
 
 describe("the simulator's check of membership changes", () => {
-  it("reports a change of two voters at once, or one made before the previous change or an entry of the leader's term has committed", () => {
+  it("reports a leader that changes two voters at once, overlaps two changes, or makes a change before committing in its term", () => {
     const fixture = new InvariantFixture(paper.singleVoterChange);
     const initial = recordOf(1, 2, 11, { configuration: configurationOf(0, 1, 2, 3) });
     fixture.tip = initial;
@@ -241,7 +241,7 @@ describe("the simulator's check that network traffic is bounded", () => {
 });
 
 describe("the simulator's check that an attacker has no effect", () => {
-  it("reports a security breach, both during a run and at the end of the run", () => {
+  it("fails the run if an attack succeeds, for example if a node accepts a forged datagram", () => {
     const fixture = new InvariantFixture(implementation.attackerHasNoEffect);
     const violations = () => [fixture.onSample(new FakeReplica()), fixture.onRunEnd()];
     expect(violations()).toEqual([null, null]);

@@ -163,7 +163,7 @@ describe("a Raft leader", () => {
   });
 
   it.each([2, 3, 5])(
-    "keeps committing after any requested membership change while one node is down (node %s)",
+    "never lets a membership change stop the cluster from committing while one node is down (node %s)",
     (crashedId) => {
       for (const request of Object.keys(CHANGES))
         for (const waitMs of [0, TIMINGS.electionMaxMs]) {

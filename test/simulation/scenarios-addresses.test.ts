@@ -99,7 +99,7 @@ describe("a client that has a list of peer addresses and no multicast", () => {
     expect(cluster.nowMs - foundMs).toBeLessThan(20);
   });
 
-  it("finds the new leader among nodes whose connections have expired, even though an isolated node still responds", async () => {
+  it("finds the new leader after a long idle period, even if the only node still connected to the client is partitioned from the others", async () => {
     const { fixture, cluster, network, clientHost, client, leader, followers } =
       await startWithClient(5);
     const [known, ...expired] = followers.map(({ host }) => host);
@@ -112,7 +112,7 @@ describe("a client that has a list of peer addresses and no multicast", () => {
     expect(await fixture.send(client, "second")).toBeGreaterThan(0);
   });
 
-  it("says in its errors which node received the entry and which nodes are unreachable after the leader and a follower crash", async () => {
+  it("names the unreachable nodes in its error if an append fails because two of three nodes have crashed", async () => {
     const { fixture, client, leader, followers } = await startWithClient(3);
     for (const machine of [leader, followers[0]!]) machine.kill();
     await expect(fixture.send(client, "second")).rejects.toThrow(`sent to node ${leader.id},`);

@@ -53,7 +53,7 @@ describe("a node with corrupt log entries", () => {
   // if the removal survives and the batch is lost, which is true for more than half of all seeds.
   // Using eight seeds keeps the test effective when the timing changes.
   it.each([1, 2, 3, 4, 5, 6, 7, 8])(
-    "still refuses to vote if a power cut hits before the repaired entries are synced to its disk (seed %d)",
+    "still refuses to vote after a power cut that interrupts the repair of its log (seed %d)",
     async (seed) => {
       const roles = await startSecondTerm();
       const { leader, other, away } = roles;
@@ -104,7 +104,7 @@ describe("a node with corrupt log entries", () => {
     },
   );
 
-  it("does not block commits forever if it becomes leader while its corrupt, uncommitted entry exists on no other node", async () => {
+  it("does not block the cluster forever if it is elected leader while the only copy of an uncommitted entry is corrupt", async () => {
     fixture = await ScenarioFixture.bootstrapped();
     await fixture.sendAll(numberedEntries(1, 3));
     const leader = fixture.leader()!;

@@ -167,7 +167,7 @@ describe("a corrupt header in the leader's oldest log segment", () => {
     );
   });
 
-  it("degrades the cluster if the header's backup copy is corrupt too, but a lagging follower still catches up", async () => {
+  it("does not keep a lagging follower from catching up even if the header cannot be repaired, but marks the cluster as degraded", async () => {
     const { fixture, leader, followerB, file, hasCaughtUp, status } = await trimPastFollower();
     for (const name of [file, headerCopyName(parseSegmentName(file)!)])
       leader.disk.flipBit(name, 800);
@@ -240,7 +240,7 @@ describe("a former leader whose uncommitted entries are corrupt", () => {
     return scenario;
   }
 
-  it("is reported as not voting, but raft status suggests no leadership transfer if too few voters remain for an election", async () => {
+  it("is shown as not voting by `raft status`, which does not suggest a leadership transfer as the fix if the election would lack a quorum", async () => {
     const { fixture, leader, runForSeconds, status } = await restartInNewTerm(5);
     const followers = fixture.cluster.others(leader).filter((other) => other !== fixture.leader());
     for (const machine of followers.slice(0, 2)) machine.kill();
@@ -251,7 +251,7 @@ describe("a former leader whose uncommitted entries are corrupt", () => {
     expect(text).not.toContain("raft transfer-leader");
   });
 
-  it("votes again only after a leadership transfer if it restarted between learning the new term and catching up", async () => {
+  it("needs a leadership transfer to regain its vote if it restarted while catching up with the new leader", async () => {
     const { fixture, client, runForSeconds, status } = await restartInNewTerm();
     const degraded = await status();
     expect(degraded).toMatchObject({ healthy: false, failureTolerance: 0 });

@@ -77,7 +77,7 @@ describe("a lock", () => {
     expect(await acquireLock(ana, ANA)).toMatchObject({ acquired: true, lease: { token } });
   });
 
-  it("causes appends with an outdated fencing token to be rejected, with an error that names the current holder", async () => {
+  it("prevents a former holder from appending with its old fencing token, and names the current holder in the error", async () => {
     fixture = await ScenarioFixture.bootstrapped();
     const client = await fixture.connectClient();
     const { token } = acquiredLease(await acquireLock(client, ANA));

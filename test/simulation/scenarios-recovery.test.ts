@@ -12,7 +12,7 @@ import {
 
 describe("a cluster that raft recover created from one node's log", () => {
   it.each(MAJORITY_LOSS_MODES)(
-    "never mixes with the original cluster if the original majority was not really lost (mode: %s)",
+    "stays separate from the original cluster if the nodes that were presumed lost come back (mode: %s)",
     async (loss) => {
       // With this seed, a delayed message from the old leader reaches a partitioned node.
       const fixture = await ScenarioFixture.bootstrapped({ seed: 2 });
@@ -21,7 +21,7 @@ describe("a cluster that raft recover created from one node's log", () => {
     },
   );
 
-  it("never mixes with the original cluster if it was created from a learner while the only voter was powered off", async () => {
+  it("stays separate from the original cluster if the log came from a learner and the only voter was merely powered off", async () => {
     const fixture = await ScenarioFixture.bootstrapped({ nodes: 1 });
     fixture.cluster.addMachine(2).start();
     const client = await fixture.connectClient(fixture.machine(1).host);

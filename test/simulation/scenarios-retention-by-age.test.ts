@@ -38,7 +38,7 @@ describe("retention by age", () => {
     expect(await read()).toEqual([]);
   });
 
-  it("removes the bytes of expired entries from every disk, and then stops writing", async () => {
+  it("erases expired entries from every node's disk, and then leaves the idle log unchanged", async () => {
     const { fixture, client, runForMs } = await startCluster();
     await fixture.waitFor("a policy", client.setRetention(POLICY));
     await fixture.send(client, "confidential");
@@ -51,7 +51,7 @@ describe("retention by age", () => {
     expect(fixture.replica(1).log.lastIndex).toBe(lastIndex);
   });
 
-  it("stops writing to an idle log once all entries have expired, even if they expired at different times", async () => {
+  it("does not keep appending trim entries to an idle log after all client entries have expired", async () => {
     const { fixture, client, runForMs, read } = await startCluster();
     await fixture.waitFor("a policy", client.setRetention(POLICY));
     await fixture.send(client, "older");
@@ -80,7 +80,7 @@ describe("retention by age", () => {
     expect(await read()).toEqual(["new"]);
   });
 
-  it("does not trim beyond the offset of a consumer that is caught up, even after all entries have expired", async () => {
+  it("never makes a consumer that has processed every entry appear to have missed some, even after all entries expire", async () => {
     const { fixture, client, runForMs, read } = await startCluster();
     await fixture.waitFor("a policy", client.setRetention(POLICY));
     const offset = await fixture.send(client, "processed");
@@ -98,7 +98,7 @@ describe("retention by age", () => {
 });
 
 describe("AgeLimitSearches (finds the oldest unexpired entry)", () => {
-  it("returns a new result at most once per 1% of the maximum age, even if more entries expire in between", () => {
+  it("advances the trim point at most once per 1% of the retention period, so that the log is not trimmed constantly", () => {
     const log = { commitIndex: 0, read: () => null, isReadPending: () => false };
     const searches = new AgeLimitSearches(log);
     const ageMs = 1_000_000;

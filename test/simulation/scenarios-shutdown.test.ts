@@ -7,7 +7,7 @@ import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 let fixture: ScenarioFixture;
 
 describe("the notification that a node sends when it shuts down", () => {
-  it("updates the time at which a follower last heard from that node", async () => {
+  it("counts as contact, so that other nodes do not overstate how long the stopped node has been down", async () => {
     fixture = await ScenarioFixture.bootstrapped();
     const [stopped, observer] = fixture.cluster.others(fixture.leader()!) as [
       FaultyMachine,
@@ -25,7 +25,7 @@ describe("the notification that a node sends when it shuts down", () => {
     expect(contactMs).toBeGreaterThanOrEqual(stoppedMs);
   });
 
-  it("lets a client's request to stop the node succeed even if the response was lost", async () => {
+  it("confirms to a client that its stop request succeeded, even if the response to that request was lost", async () => {
     fixture = await ScenarioFixture.bootstrapped();
     const follower = fixture.follower();
     const { host, id } = follower;

@@ -138,7 +138,7 @@ describe("verify, restore, recover and offline reads", { timeout: 120_000 }, () 
     },
   );
 
-  it("all treat a log as corrupt while the node has recorded that it lost entries and has not yet repaired them", async () => {
+  it("all treat a node's log as corrupt until the entries that the node lost have been repaired", async () => {
     const disk = await stoppedNode();
     CorruptionMarker.open(disk, true, 5_000);
     expect(expectAgreement(disk, "an intact marker")).toBe(false);

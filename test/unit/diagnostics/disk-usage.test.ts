@@ -43,7 +43,7 @@ describe("diagnoseFullDisks", () => {
     ]);
   });
 
-  it("suggests one size limit, the smallest, for all nodes on which trimming the log would free enough space", () => {
+  it("suggests a single log size limit that is low enough for every full disk that trimming can help", () => {
     const full = { freeBytes: 0, diskBytes: 250e9, fullInMs: null };
     const usages = [
       { ...full, peer: LAB_NODES[1], logBytes: 41e9 },

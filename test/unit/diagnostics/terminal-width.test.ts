@@ -32,7 +32,7 @@ describe("wrapAtWords", () => {
     expect(wrapped.replace(/ {3,}/g, " ")).toContain(command);
   });
 
-  it("continues at the correct column after a word that is longer than a line", () => {
+  it("wraps the remaining text correctly after a word that is longer than a line", () => {
     const path = `/home/${"x".repeat(50)}`;
     expect(rows(`data in ${path} is new and so is all of this`)).toEqual([
       "data in",

@@ -5,15 +5,15 @@ import { RaftError } from "../../../src/client/errors.ts";
 import { coalesce, Semaphore } from "../../../src/http/concurrency.ts";
 import { systemClock } from "../../../src/os/clock.ts";
 
-describe("Semaphore", () => {
+describe("Semaphore (limits concurrent calls to the cluster)", () => {
   it.each([
     [
-      "fails the queued calls too if the running call fails because the cluster is unavailable",
+      "fails all waiting calls immediately when one call finds that the cluster is unavailable",
       "NO_RESPONSE",
       "rejected",
     ],
     [
-      "still runs the queued calls if the running call fails with a non-retryable error",
+      "still runs the waiting calls if one call fails only because the cluster rejected it",
       "REJECTED",
       "fulfilled",
     ],

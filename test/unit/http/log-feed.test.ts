@@ -31,7 +31,7 @@ async function collectIndexes(feed: LogFeed, from: number, last: number, pause: 
   return received;
 }
 
-describe("LogFeed", () => {
+describe("LogFeed (streams the log to HTTP clients)", () => {
   it("delivers every entry once and in order to each subscriber, whatever its start index and speed", async () => {
     const random = seededRandom(5);
     const log = new FakeLogClient();
@@ -71,7 +71,7 @@ describe("LogFeed", () => {
     expect(feed.subscriberCount).toBe(0);
   });
 
-  it("reads new entries only once for all subscribers", async () => {
+  it("serves many subscribers with a single read of the cluster's log", async () => {
     const log = new FakeLogClient();
     log.append("entry", "a");
     const feed = new LogFeed(log, new Semaphore(4));
@@ -88,7 +88,7 @@ describe("LogFeed", () => {
   });
 });
 
-describe("LogFeed, when its shared reader fails while a subscriber is stalled", () => {
+describe("LogFeed (streams the log to HTTP clients) after a failed read", () => {
   async function createStalledSubscriber() {
     const log = new FakeLogClient();
     log.append("entry", "a");
@@ -100,7 +100,7 @@ describe("LogFeed, when its shared reader fails while a subscriber is stalled", 
     return { log, feed, stalled, waiting };
   }
 
-  it("reports the error only to the subscribers that are waiting at that time", async () => {
+  it("passes the error to the subscribers that are waiting for entries, but not to a busy or later subscriber", async () => {
     const { log, feed, stalled, waiting } = await createStalledSubscriber();
     log.failWaitingReads(new RaftError("CORRUPT_LOG", "corrupt"));
     await expect(waiting).rejects.toThrow("corrupt");
@@ -109,7 +109,7 @@ describe("LogFeed, when its shared reader fails while a subscriber is stalled", 
     expect((await stalled.next()).value).toMatchObject({ next: 3 });
   });
 
-  it("does not report TRIMMED to a subscriber whose next entries are still in the log", async () => {
+  it("keeps serving an up-to-date subscriber if the read failed only because older entries were trimmed", async () => {
     const { log, waiting } = await createStalledSubscriber();
     const details = { requestedIndex: 1, firstIndex: 2 };
     log.failWaitingReads(new RaftError("TRIMMED", "trimmed", { details }));

@@ -15,7 +15,7 @@ const emptyLog: PageSource = {
 };
 
 describe("readPage", () => {
-  it("returns an empty page for the highest index that a query may contain", async () => {
+  it("returns no entries, instead of failing, if a client reads from the largest allowed index", async () => {
     const page = await readPage(emptyLog, MAX_INDEX, new AbortController().signal);
     expect(page).toEqual({ lines: new Uint8Array(0), next: MAX_INDEX });
   });

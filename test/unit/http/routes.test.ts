@@ -119,7 +119,7 @@ describe("POST /log", () => {
     [{ "content-type": "text/plain; charset=ISO-8859-1" }, 1],
     [{ "content-encoding": "identity", expect: "100-Continue", "if-match": "*" }, 1],
   ])(
-    "stores the body unchanged, split into lines only for a JSON Lines content type (headers: %j, entries: %i)",
+    "splits the body into one entry per line only if the content type is JSON Lines (headers: %j, entries: %i)",
     async (headers, count) => {
       const { log, post } = createFixture();
       expect(await (await post("a=%20+\nb", headers)).json()).toMatchObject({ count });
@@ -127,14 +127,14 @@ describe("POST /log", () => {
     },
   );
 
-  it("does not reveal the gateway's internal request ID if an append without an Idempotency-Key has an unknown outcome", async () => {
+  it("responds with 504 and no request ID if the outcome of an append is unknown and the client sent no Idempotency-Key", async () => {
     const { log, post } = createFixture();
     log.nextError = outcomeUnknownError("unknown", { requestId: "0123456789abcdef-2-5" });
     const detail = expect.stringContaining("no Idempotency-Key");
     expect(await (await post("a")).json()).toEqual({ status: 504, detail });
   });
 
-  it("appends nothing if the Raft-Cluster-Id header cannot be checked because no leader responds", async () => {
+  it("appends nothing if the client requires a specific cluster ID and no leader is available to confirm that ID", async () => {
     const { log, post } = createFixture();
     log.clusterId = null;
     log.nextError = new RaftError("NO_RESPONSE", "no leader");
@@ -263,7 +263,7 @@ describe("GET /log/INDEX", () => {
 });
 
 describe("the router of the HTTP gateway", () => {
-  it("serves /leader, the health checks and /metrics, but not /status, if the gateway runs without a node in its process", async () => {
+  it("serves /leader, the health checks and /metrics, but not /status, if the gateway runs standalone, without a node", async () => {
     const { log, ask: request } = createFixture();
     expect(await (await request("/leader")).json()).toEqual({
       id: 2,

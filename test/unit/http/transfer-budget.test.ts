@@ -27,13 +27,13 @@ describe("TransferBudget (the memory limit for HTTP bodies)", () => {
     expect(() => budget.reserve(createExchange(), 16_384)).not.toThrow();
   });
 
-  it("reuses the bytes reserved for a request that has ended", () => {
+  it("accepts large bodies again once the request that used up the memory has ended", () => {
     const { budget, holder } = createExhaustedBudget();
     holder.active = false;
     expect(() => budget.reserve(createExchange(), 1 << 20)).not.toThrow();
   });
 
-  it("shortens the idle timeout of a request while the limit is exceeded, and restores the timeout when the request releases its memory", () => {
+  it("times out stalled connections sooner while memory is exhausted, so that they cannot block other clients", () => {
     const { budget, holder } = createExhaustedBudget();
     expect([budget.reclaim(), holder.timeouts]).toEqual([true, []]);
     budget.track(createExchange(), 1 << 20);

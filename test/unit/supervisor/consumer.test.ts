@@ -29,7 +29,7 @@ describe("runConsumer (runs a command for each log entry)", () => {
   const consume = (supervisor: Supervisor) =>
     exitCodeOfRun(runConsumer(supervisor, "mailer", { ttlMs: TTL_MS, from: null }));
 
-  it("reports an unavailable cluster while it waits for entries", async () => {
+  it("tells the user if the cluster becomes unavailable while the consumer waits for new entries", async () => {
     let onUnavailable: unknown;
     const { time, supervisor } = createConsumerFixture({
       async *pages(options) {
@@ -43,7 +43,7 @@ describe("runConsumer (runs a command for each log entry)", () => {
     expect(onUnavailable).toBe(supervisor.dependencies.onUnavailable);
   });
 
-  it("acquires its lease again if reading the log fails because two clusters have the same name", async () => {
+  it("starts over instead of exiting if a read fails because a second cluster with the same name has appeared", async () => {
     const { time, count, supervisor } = createConsumerFixture({
       async *pages() {
         yield pageOf([]);
@@ -80,7 +80,7 @@ describe("runConsumer (runs a command for each log entry)", () => {
     expect(new TextDecoder().decode(runs[3]?.run.input ?? undefined)).toBe("entry 4805");
   });
 
-  it("tells each new command when the lease was last renewed, so that no command starts on an expired lease", async () => {
+  it("does not let the next command assume a fresh lease if lease renewals have been failing", async () => {
     let isAvailable = true;
     const { time, runs, supervisor } = createConsumerFixture({
       renew: () => (isAvailable ? Promise.resolve(true) : Promise.reject(noResponse())),
@@ -94,7 +94,7 @@ describe("runConsumer (runs a command for each log entry)", () => {
     expect(runs[1]?.notifications).toEqual(["confirmed 500"]);
   });
 
-  it("treats an entry as unprocessed if a signal interrupts its command, and saves the log position before releasing the lease", async () => {
+  it("saves its progress when a signal stops it, but does not count the interrupted entry as processed", async () => {
     const { time, runs, calls, supervisor, signal } = createConsumerFixture();
     const code = consume(supervisor);
     await time.run(10);

@@ -52,7 +52,7 @@ describe("LeaseDeadlines (when to stop a command that runs under a lease)", () =
     expect(actionsFor([0, 1], [1.2, 1.3])[0]).toEqual([1.3, "start"]);
   });
 
-  it("does not postpone the kill if a renewal is confirmed after the command was told to terminate", () => {
+  it("kills a command on time once it has been asked to terminate, even if a late renewal succeeds", () => {
     expect(actionsFor([0, 0.01], [0.45, 0.55])).toEqual([
       [0.01, "start"],
       [0.5, "terminate"],
@@ -60,7 +60,7 @@ describe("LeaseDeadlines (when to stop a command that runs under a lease)", () =
     ]);
   });
 
-  it("terminates and kills the command immediately if the machine slept past both deadlines", () => {
+  it("kills the command immediately if the lease expired while the machine was asleep", () => {
     const deadlines = new LeaseDeadlines(TTL_MS);
     deadlines.recordRenewal(0);
     expect(deadlines.takeAction(10)).toBe("start");
@@ -72,7 +72,7 @@ describe("LeaseDeadlines (when to stop a command that runs under a lease)", () =
     ]).toEqual(["terminate", "kill", null]);
   });
 
-  it("kills a command that is already stopping at the original deadline, even if the lease is renewed later", () => {
+  it("does not give a command that is already shutting down more time if the lease is renewed", () => {
     const deadlines = new LeaseDeadlines(TTL_MS);
     deadlines.recordRenewal(0);
     deadlines.takeAction(0);

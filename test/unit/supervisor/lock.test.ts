@@ -23,8 +23,8 @@ const otherHoldersLease = sampleLease({
   holder: { process: "1".repeat(32), userHost: "ana@lab-07" },
 });
 
-describe("runWithLock", () => {
-  it("sends no renewals while it waits for the lock, because they would keep a dead holder's lock alive", async () => {
+describe("runWithLock (runs a command under a distributed lock)", () => {
+  it("waits while another process holds the lock, sends no renewals meanwhile, and runs the command once the lock is free", async () => {
     const { time, calls, messages, runs, supervisor } = createSupervisorFixture({
       async acquire(_name, _kind, { waitForToken }) {
         // Like the real leader, delay the response for one second if the awaited token still holds
@@ -53,7 +53,7 @@ describe("runWithLock", () => {
     expect(calls.at(-1)).toMatch(/release/);
   });
 
-  it("renews the lock ten times per TTL, and counts the TTL from when each renewal was sent, not confirmed", async () => {
+  it("renews the lock ten times per TTL, and measures expiry from when a renewal was sent, so that a slow response cannot extend the lease", async () => {
     const { time, runs, count, supervisor } = createSupervisorFixture({
       renew: () => new Promise((resolve) => void time.after(100, () => resolve(true))),
     });
@@ -77,7 +77,7 @@ describe("runWithLock", () => {
     expect([runs[0]?.run.ttlMs, count("renew")]).toEqual([4 * TTL_MS, 10]);
   });
 
-  it("keeps renewing the lock after forwarding a signal to the command, until the command exits", async () => {
+  it("keeps holding the lock after a termination signal until the command has actually exited", async () => {
     const { time, runs, count, supervisor, signal } = createSupervisorFixture();
     const code = exitCodeOfRun(runWithLock(supervisor, "vip", LOCK_OPTIONS));
     await time.run(1_000);
@@ -108,7 +108,7 @@ describe("runWithLock", () => {
     expect(await time.settled(code)).toBe(0);
   });
 
-  it("stops renewing when the lease is about to expire, and releases the lock only after the command exits", async () => {
+  it("stops renewing a lock that it considers lost, but does not release the lock until the command has exited", async () => {
     const { time, runs, count, supervisor } = createSupervisorFixture();
     const code = exitCodeOfRun(runWithLock(supervisor, "vip", LOCK_OPTIONS));
     await time.run(1_000);
@@ -143,7 +143,7 @@ describe("runWithLock", () => {
     },
   );
 
-  it("keeps retrying while two clusters have the same name, but fails if its cluster was replaced", async () => {
+  it("keeps trying to acquire the lock while two clusters have the same name, but fails if a restore or recovery replaced the cluster", async () => {
     const conflict = nameConflict();
     const replaced = new RaftError("CLUSTER_REPLACED", "replaced");
     const errors = [null, conflict, replaced, conflict, null, conflict];
@@ -165,7 +165,7 @@ describe("runWithLock", () => {
     expect(runs).toHaveLength(2);
   });
 
-  it("makes only one attempt with --no-wait, whether the lock is held or the outcome is unknown", async () => {
+  it("does not retry with --no-wait if another process holds the lock or the attempt has an unknown outcome", async () => {
     const options = { ...LOCK_OPTIONS, shouldWait: false };
     const cases: [LeaseClient["acquire"], number][] = [
       [async () => ({ acquired: false, current: otherHoldersLease }), 124],

@@ -22,7 +22,7 @@ describe("runOnce (runs a job on at most one machine)", () => {
     expect([runs.length, Math.floor(time.nowMs / MINUTE_MS)]).toEqual([0, 10]);
   });
 
-  it("keeps retrying past its time limit if an earlier attempt to claim the job may have succeeded", async () => {
+  it("does not give up during a long outage if it may already have claimed the job, because no other machine could then run the job", async () => {
     const { time, runs, holderIds, supervisor } = createSupervisorFixture({
       acquire: async () => {
         if (time.nowMs > 11 * MINUTE_MS)
@@ -42,7 +42,7 @@ describe("runOnce (runs a job on at most one machine)", () => {
     ["between two attempts", 2_500, "this process", 1],
     ["during a request", 1_000, "another process", 0],
   ])(
-    "withdraws only its own claim if a signal arrives before the job starts (signal %s at %i ms, claimed by %s)",
+    "leaves the job free for other machines if interrupted before starting it, but never removes another process's claim (signal %s at %i ms, claimed by %s)",
     async (_when, signalMs, owner, deletions) => {
       const { time, runs, count, holderIds, supervisor, signal } = createSupervisorFixture({
         async acquire() {

@@ -110,7 +110,7 @@ describe("command-line parser", () => {
     ]);
   });
 
-  it("rejects `raft once -- PROGRAM` instead of using the program's name as the missing key", async () => {
+  it("reports the missing KEY in `raft once -- PROGRAM`, instead of taking the program's name as the key", async () => {
     const missing = ['missing KEY before "--"\nUsage:\n    ./raft once KEY -- COMMAND...'];
     expect(await problemsOf(["--", "sh", "./job.sh"], onceCommand)).toEqual(missing);
     expect(await problemsOf(["--json", "--", "sh"], onceCommand)).toEqual(missing);

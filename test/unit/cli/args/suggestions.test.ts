@@ -24,7 +24,7 @@ async function isAccepted(line: string): Promise<boolean> {
 
 describe('"Did you mean" suggestions', () => {
   it.each(Object.entries(COMMAND_GUESSES))(
-    "suggest a command that the parser accepts, and only for inputs that the parser rejects: %s",
+    "correct only invalid command lines, and always to a valid command: %s",
     async (line, inputs) => {
       expect(await isAccepted(line)).toBe(true);
       for (const input of inputs.split(", ")) expect(await isAccepted(input), input).toBe(false);

@@ -93,7 +93,7 @@ const numberedLines = Array.from(
   (_, index) => `${index + 1}${index % 3 === 0 ? "\r" : ""}\n`,
 );
 
-describe("StdinSender with a long input", () => {
+describe("StdinSender (`raft send -`) with a long input", () => {
   it.each([
     [undefined, 4],
     ["abc", 1],
@@ -110,7 +110,7 @@ describe("StdinSender with a long input", () => {
     },
   );
 
-  it("forms the same batches for the same request ID, regardless of how the input is chunked", async () => {
+  it("splits the same input into the same batches however it arrives, so that a rerun with the same request ID can be deduplicated", async () => {
     const chunkings = [
       numberedLines.join(""),
       numberedLines.join("").match(/[^]{1,777}/g) ?? [],
@@ -127,15 +127,15 @@ describe("StdinSender with a long input", () => {
   });
 });
 
-describe("StdinSender with a slow input", () => {
-  it("tells the user that nothing has been sent yet while --request-id makes the first batch wait for more input", async () => {
+describe("StdinSender (`raft send -`) with a slow input", () => {
+  it("tells the user that nothing has been sent yet if --request-id makes it wait for a full batch of lines", async () => {
     const { context, messages } = contextOf(["1\n", sleep(1_100, "2\n")]);
     await sendInput(fakeSession().session, QUIET, context, "abc");
     expect(messages[0]).toMatch(/^note: nothing has been sent yet\n +With --request-id/);
   });
 });
 
-describe("StdinSender after Ctrl-C", () => {
+describe("StdinSender (`raft send -`) after Ctrl-C", () => {
   /**
    * Sends the numbered lines, simulates Ctrl-C, and returns the messages for the user.
    *
@@ -181,7 +181,7 @@ describe("StdinSender after Ctrl-C", () => {
   });
 });
 
-describe("StdinSender after a failure", () => {
+describe("StdinSender (`raft send -`) after a failure", () => {
   async function failureOf(session: SenderClient, requestId?: string): Promise<CommandError> {
     const { context } = contextOf(["a\n", "b\n", "c\n"]);
     const thrown = await sendInput(session, QUIET, context, requestId).catch(
@@ -271,7 +271,7 @@ describe("StdinSender after a failure", () => {
       ["the outcome of the later batches is unknown", outcomeUnknown],
       ["the request ID of the later batches has expired", idExpired],
       ["the later batches were appended", null],
-    ])("does not report the input as safe to send again if %s", async (_, laterError) => {
+    ])("warns that some lines may be in the log if %s", async (_, laterError) => {
       const error = await failFirstBatch(laterError);
       expect(error.exitCode).toBe(5);
       expect(error.message).toBe(

@@ -103,7 +103,7 @@ describe('"cluster unreachable" message', () => {
     );
   });
 
-  it('suggests the user\'s own command with an added option, and abbreviates the other arguments as "..."', () => {
+  it("suggests rerunning the user's command with --peers or a longer --timeout, without repeating the other arguments", () => {
     const format = (
       seconds: number,
       argv: readonly string[],

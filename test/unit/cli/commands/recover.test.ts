@@ -186,7 +186,7 @@ describe("raft recover", () => {
       LOCAL_NODE,
     ],
     [
-      "recovers the cluster if a majority is reachable but has paused because an earlier restore or recovery replaced the cluster",
+      "recovers the cluster despite a reachable majority if those nodes belong to an old cluster that has already been replaced",
       null,
       [],
       paused,

@@ -73,7 +73,7 @@ describe("raft retention output", () => {
     );
   });
 
-  it("mentions the indexes that a restore or recovery skipped, unless that part of the log has been trimmed", () => {
+  it("explains a jump in the log's indexes that a restore or recovery caused, unless that part of the log has been trimmed", () => {
     const gaps = [
       { from: 13, to: 1e9 },
       { from: 1e9 + 6, to: 2e9 },

@@ -12,7 +12,7 @@ import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 const root = temporaryDirectory("verify", afterAll);
 
 describe("raft verify", () => {
-  it("finds the nodes under a node's directory, a cluster's directory or the root of all clusters", () => {
+  it("finds the data directories to check, whether the given path holds one node, one cluster or several clusters", () => {
     for (const [cluster, id] of [
       ["g4", 1],
       ["g4", 2],
@@ -54,7 +54,7 @@ describe("raft verify", () => {
     );
   });
 
-  it("suggests reading the log to trigger the repair of corrupt entries, but replacing a node whose hard state is corrupt", () => {
+  it("explains how to repair corrupt entries, but advises replacing the node if its stored term and vote are corrupt", () => {
     const file = { state: "corrupt", entries: 5, reason: "bad checksum", offset: 9 } as const;
     const corruptSegment = { ...file, file: "0000000001.log", firstIndex: 1, lastIndex: 5 };
     const corruptHardState = { ...file, file: "hardstate", firstIndex: null, lastIndex: null };

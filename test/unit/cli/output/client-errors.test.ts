@@ -29,7 +29,7 @@ describe("formatClientError", () => {
     new RaftError("DISK_FULL", "full", { details: { diskFull }, advice: "Retry." }),
     outcomeUnknownError("full", { advice: "Retry." }, { diskFull }),
   ])(
-    "suggests setting a retention policy if disks are full, and then prints the error's own advice ($code)",
+    "adds a suggestion to set a retention policy to an error that full disks caused (error: $code)",
     (error) => {
       expect(formatClientError(error, suggestions)).toMatch(
         /^full\n +Alternatively, .*:\n +\.\/raft retention 5GB --cluster g4\nRetry\.$/,

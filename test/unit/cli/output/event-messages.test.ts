@@ -22,7 +22,7 @@ const notBootstrapped: NodeEvent = {
 };
 
 describe("createEventFormatter", () => {
-  it("reports at startup that the node has existing data, and that it uses another port because its usual port is taken", () => {
+  it("tells the user at startup that the node found existing data and had to switch to a free port", () => {
     const started: NodeEvent = {
       type: "started",
       version: "1.0.0",
@@ -72,7 +72,7 @@ describe("createEventFormatter", () => {
     expect(ready?.message).toMatch(/^ready: [^]*To stop this node:\n {4}\.\/raft stop 1$/);
   });
 
-  it("logs a second loss of quorum even if it directly follows the first", () => {
+  it("logs a loss of quorum once per outage, and does not suppress a second outage as a duplicate", () => {
     const formatEvent = createEventFormatter(1, "raft", suggestions);
     const diagnostic = { type: "no quorum", ids: [2, 3], quorum: 2, voters: 3 } as const;
     const lost = { type: "diagnostic", diagnostic, durationSeconds: 0 } as const;

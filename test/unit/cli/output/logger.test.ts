@@ -97,11 +97,11 @@ describe("logger", () => {
   });
 
   it.each(["Segmentation fault", "null", '{"event":"constructor","message":"","time":"2026"}'])(
-    "logs a child process's output as a process.output event if the line is not a valid log event: %j",
+    "wraps a child process's unstructured output, such as a crash message, in a process.output event: %j",
     (message) => expect(parseChildLine(message)).toEqual({ event: "process.output", message }),
   );
 
-  it("reports dropped lines in the configured log format", () => {
+  it("writes the warning about dropped log lines as JSON if the log format is JSON", () => {
     const context = fakeCommandContext(fakeHost(), [], []);
     let notice = "";
     context.terminal.neverBlock = (format) => void (notice = format?.(7) ?? "");

@@ -27,7 +27,7 @@ function render(value: ClusterStatus): string {
 }
 
 describe("statusJson", () => {
-  it("uses the public names of fields, roles and authentication", () => {
+  it("uses the documented field names and values in the JSON output of `raft status`", () => {
     const rows = [
       nodeStatus(1, { member: "none", role: "undiscovered", version: null }),
       nodeStatus(4, { member: "none", role: "non-member", version: "1.1.0" }),
@@ -87,7 +87,7 @@ describe("raft status summary", () => {
     [false, true],
     [true, false],
   ])(
-    "warns that the unreachable nodes may have elected a leader, unless they are known to be stopped (stopped: %s)",
+    "warns that the unreachable nodes may still have a leader, unless they are known to be stopped (stopped: %s)",
     (stopped, warns) => {
       const unreachable = { role: "unreachable", reachable: false, stopped } as const;
       const changes = { healthy: false, leader: null, reachableVoters: 1, failureTolerance: 0 };

@@ -27,7 +27,7 @@ describe("raft up --local output", () => {
     expect(lines).toEqual(["node 2, term 1", "node 1, term 2", "node 3, term 2"]);
   });
 
-  it("formats the startup messages identically for all nodes, and does not log the nodes connecting to each other", () => {
+  it("describes the startup of the cluster as a whole, not of each node", () => {
     const startedEvent = (id: number) =>
       ({
         type: "started",

@@ -31,14 +31,14 @@ const FROZEN_COUNTERS = {
   dropped: { "other cluster or key": 2, replayed: 3, "chunk streams full": 4 },
 };
 
-describe("encodeSnapshot", () => {
-  it("gives the counters the keys that a gateway of an earlier release knows", () => {
+describe("encodeSnapshot (sends a node's metrics to the HTTP gateway)", () => {
+  it("keeps the JSON keys of the counters unchanged, so that an older gateway can read them", () => {
     expect(JSON.parse(encodeSnapshot(SNAPSHOT))).toMatchObject({ metrics: FROZEN_COUNTERS });
   });
 });
 
-describe("decodeSnapshot", () => {
-  it("lets the gateway label the counters of a node of an earlier release", async () => {
+describe("decodeSnapshot (reads a node's metrics in the HTTP gateway)", () => {
+  it("exports the counters with the correct Prometheus labels even if the node runs an older release", async () => {
     const line = JSON.stringify({
       ...(JSON.parse(encodeSnapshot(SNAPSHOT)) as object),
       metrics: { ...SNAPSHOT.metrics, ...FROZEN_COUNTERS },

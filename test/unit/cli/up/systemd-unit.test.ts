@@ -31,7 +31,7 @@ async function printUnit(flags: ParsedArguments = {}, environment = {}, serviceR
 }
 
 describe("raft up --print-systemd-unit", () => {
-  it("runs the node as a dedicated user in a state directory", async () => {
+  it("prints a unit that runs the node as a dedicated user, with its data under /var/lib/raft", async () => {
     const environment = { RAFT_CLUSTER: "g4", RAFT_PEERS: "10.0.0.7", XDG_STATE_HOME: "/srv" };
     const { unit } = await printUnit({ size: "5", verbose: true }, environment);
     expect(unit.split("\n")).toEqual(
