@@ -57,7 +57,7 @@ describe("AdminAudit", () => {
     expect(reportedOutcomes(REMOVE, invalid, invalid)).toEqual(["rejected"]);
   });
 
-  it("logs a 'busy' rejection of an admin request only if the client stops retrying", () => {
+  it("logs only the final outcome of an admin request that the client retries after 'busy' responses", () => {
     const retries = Array.from({ length: 5 }, () => rejection("busy"));
     expect(reportedOutcomes(REMOVE, ...retries, done(9))).toEqual(["done"]);
     expect(reportedOutcomes(REMOVE, ...retries)).toEqual(["rejected"]);
@@ -77,7 +77,7 @@ describe("AdminAudit", () => {
     expect(reportedOutcomes(dryRun, { type: "retained", firstEntry: 5 })).toEqual([]);
   });
 
-  it("attributes a request to the user that it names, but trusts a claimed client address only from a forwarding node", () => {
+  it("does not let a client forge its address in the audit log, but trusts a client address that another node forwards", () => {
     const audit = new AdminAudit(
       () => {},
       () => 0,

@@ -127,7 +127,7 @@ describe("DataDirectory", () => {
     },
   );
 
-  it("does not treat a closed file as replaced if its inode number changes, as happens on FAT file systems", () => {
+  it("keeps the node running if the inode number of its identity file changes, as happens on FAT file systems", () => {
     const disk = new FakeDisk();
     const directory = openAsMember(disk);
     const bytes = disk.open("identity", false).readSync(0, disk.open("identity", false).size());
@@ -177,7 +177,7 @@ describe("DataDirectory", () => {
   }
 
   it.each(["crash", "power cut"])(
-    "reports a disk that fills up at any point of the first start, and starts later once there is space (after a %s)",
+    "lets a node whose disk filled up during its first start come up once there is space (after a %s)",
     (failure) => {
       let failures = 0;
       for (let bytes = 0, hasSucceeded = false; !hasSucceeded; bytes += 250) {

@@ -27,11 +27,11 @@ function reportTimes(
 const NON_MEMBER: Diagnostic = { type: "non-member", id: 4, members: [1, 2, 3] };
 
 describe("DiagnosticTracker", () => {
-  it("reports a lasting problem after 2 s, 10 s and 1 min, and then every 10 min", () => {
+  it("repeats the warning about a lasting problem at growing intervals, up to once every 10 minutes", () => {
     expect(reportTimes(1_900, () => NON_MEMBER)).toEqual([2, 10, 60, 600, 1_200, 1_800]);
   });
 
-  it("first reports undiscovered nodes after 10 s, because they may be about to start", () => {
+  it("waits 10 s before it warns about missing nodes, because they may be about to start", () => {
     const undiscovered: Diagnostic = { type: "undiscovered", ids: [3], localHost: "10.0.0.7" };
     expect(reportTimes(61, () => undiscovered)).toEqual([10, 60]);
   });

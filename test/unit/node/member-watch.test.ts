@@ -111,7 +111,7 @@ describe("MemberWatch on the leader", () => {
     ["replicate", ["diagnostic", "peer recovered"]],
     ["lost data", ["diagnostic"]],
   ] as const)(
-    "reports a peer as recovered only if it has caught up and has not lost data (state: %s)",
+    "reports that an unreachable peer has recovered only if the peer has caught up and has not lost data (state: %s)",
     (state, types) => {
       const fixture = new MemberWatchFixture(1);
       const events = [0, 5_050, 5_150].flatMap((contactMs, i) => {
@@ -129,7 +129,7 @@ describe("MemberWatch on the leader", () => {
 });
 
 describe("MemberWatch", () => {
-  it("reports the leader again when a follower regains contact with the same leader", () => {
+  it("logs who the leader is when a follower regains contact, even if the leader has not changed", () => {
     const leaderKnown: CoreEvent = { type: "leader", leader: 1, term: 2, reason: "" };
     const preCandidate: CoreEvent = {
       type: "role",
@@ -218,7 +218,7 @@ describe("MemberWatch without a quorum", () => {
     [true, ["leader changed", "quorum restored", "ready"]],
     [false, ["leader changed", "ready"]],
   ])(
-    "reports a restored quorum on a follower only if the follower had logged the loss of the quorum (logged: %s)",
+    "logs on a follower that the quorum is back only if the follower had logged its loss (loss logged: %s)",
     (isLogged, types) => {
       const fixture = new MemberWatchFixture(1, { role: "follower", leader: null });
       expect(fixture.checkEvents(4_000)).toEqual([]);

@@ -44,7 +44,7 @@ describe("PauseMonitor", () => {
     },
   );
 
-  it("does not report an event loop pause that is short, or no longer than a recently reported pause", () => {
+  it("does not warn about an event loop pause that is brief, or that is no worse than one it recently warned about", () => {
     const pauses = new PauseMonitor(200, () => 0);
     expect(isReported(pauses, -9_900, -9_000, false)).toBe(false);
     expect(isReported(pauses, 1_000, 1_199)).toBe(false);

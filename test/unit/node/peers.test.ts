@@ -73,7 +73,7 @@ describe("Peers.isAdmin", () => {
     ["a member", [{ id: 2, incarnation: "2a" }]],
     ["a non-member", null],
   ])(
-    "accepts admin requests only from the local host and from members' hosts if the cluster has no key (on %s)",
+    "allows admin requests in a cluster without a key only from this machine and from members' machines (on %s)",
     (_, members) => {
       const { peers } = setUp(
         [connectionOf(2, "10.0.0.2", { hasJoined: true }), connectionOf(5)],
@@ -86,7 +86,7 @@ describe("Peers.isAdmin", () => {
   );
 
   it.each([true, false])(
-    "accepts admin requests from any host, but only with the cluster key (client has the key: %s)",
+    "allows admin requests from a remote machine only if the client has the cluster key (has the key: %s)",
     (hasNodeKey) => {
       const remote = {
         kind: "client",
@@ -138,23 +138,18 @@ describe("Peers.statusOf", () => {
   });
 });
 
-describe("Peers.liveIncarnation (the ID of the data directory that a node is running on)", () => {
+describe("Peers.liveIncarnation (the ID of a peer's current data directory)", () => {
   it.each([
     ["returns the new ID of a node that was wiped and restarted", [900, 100], null, "b1"],
+    ["returns null if the peer has not responded recently", [900], null, null],
     [
-      "returns null if the only process with the node ID has not responded recently",
-      [900],
-      null,
-      null,
-    ],
-    [
-      "prefers a member to another process with the same node ID if the member has been unresponsive only briefly",
+      "still returns a member's ID if the member is briefly silent while a second process claims to be the same node",
       [900, 100],
       "b0",
       "b0",
     ],
     [
-      "prefers another process with the same node ID if the member has been unresponsive for a long time",
+      "returns the ID of a second process that claims to be the same node once the member has been silent for a long time",
       [5_000, 100],
       "b0",
       "b1",
@@ -174,14 +169,14 @@ describe("Peers.liveIncarnation (the ID of the data directory that a node is run
 describe("Peers.findFreeId", () => {
   it.each([
     [
-      "returns the ID of an initial voter that has not connected if no cluster exists yet",
+      "suggests the node ID of an initial voter that is still missing if the cluster has not been created yet",
       null,
       null,
       3,
     ],
     ["skips the IDs of the initial members of an existing cluster", [1, 2, 3], null, 4],
     [
-      "skips the IDs of the configured initial voters even if the cluster was recovered from a single node",
+      "does not suggest the node ID of an initial voter, even if the cluster was recovered from a single node",
       [1],
       null,
       4,
@@ -230,7 +225,7 @@ describe("peerReports", () => {
     ["127.0.0.1", "10.0.0.1"],
     ["10.0.0.2", "10.0.0.2"],
   ])(
-    "reports a peer's saved address after a restart, with loopback replaced by the network address (saved: %s, reported: %s)",
+    "shows a peer's last known address after a restart, replacing loopback with the network address (saved: %s, shown: %s)",
     (remembered, host) => {
       const { reportDeps } = setUp([], members, remembered);
       expect(peerReports(reportDeps, leaderOfThree)[0]).toMatchObject({ id: 2, address: { host } });

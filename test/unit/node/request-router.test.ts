@@ -156,7 +156,7 @@ describe("RequestRouter", () => {
     [2, "done"],
     [3, "rejected"],
   ])(
-    "accepts a request during a leadership transfer to node 2 unless it names a different target (target: %s, response: %s)",
+    "accepts a second leadership transfer request only if it does not conflict with the running transfer to node 2 (target: %s, response: %s)",
     (to, type) => {
       const inProgress = {
         ok: false,
@@ -230,21 +230,21 @@ describe("RequestRouter with a membership change", () => {
   }
 
   it.each([2, 3])(
-    "responds with 'busy' to a request to replace a member that still has its original data (node %i)",
+    "refuses for now to replace a member that has not lost its data (node %i)",
     (id) => {
       const text = `there is nothing to replace: node ${id} is already a member with its current data directory`;
       expect(requestChange("replace", id)).toMatchObject({ code: "busy", text });
     },
   );
 
-  it("reports success for a request to replace an already replaced member, unless that member is unresponsive", () => {
+  it("reports success if a client repeats a request to replace a member and the replacement is already running", () => {
     const initialIds = [1, 2];
     expect(requestChange("replace", 3, 1, { initialIds })).toMatchObject({ type: "done" });
     const unresponsive = { initialIds, hasJustResponded: false };
     expect(requestChange("replace", 3, 1, unresponsive)).toMatchObject({ code: "busy" });
   });
 
-  it("leaves it to the replica to reject a member replacement that is based on an outdated configuration", () => {
+  it("passes a member replacement on to the leader's conflict check if the client saw an outdated configuration", () => {
     expect(requestChange("replace", 3, 0)).toMatchObject({ text: "compared with 0" });
   });
 

@@ -33,7 +33,7 @@ describe("LoopScheduler", () => {
     ["was requested", (scheduler: LoopScheduler) => scheduler.schedule(), 1_200],
     ["became due", (scheduler: LoopScheduler) => scheduler.scheduleBy(200, 0), 1_000],
   ])(
-    "processes received messages before the next loop iteration when a suspended process resumes (the iteration %s)",
+    "delivers waiting heartbeats before it runs the node's timers when a suspended process resumes (the next run %s)",
     async (_, prepare, pauseMs) => {
       expect(await runScheduler(prepare, 1_200)).toEqual({
         events: ["heartbeat", "iteration at 1200"],
@@ -44,17 +44,17 @@ describe("LoopScheduler", () => {
 
   it.each<[string, (scheduler: LoopScheduler) => void, readonly string[]]>([
     [
-      "runs a requested loop iteration immediately, and a second iteration if the first requests one",
+      "runs the node's main loop immediately on request, and again if that run makes another request",
       (scheduler) => scheduler.schedule(),
       ["iteration at 0", "heartbeat", "iteration at 0"],
     ],
     [
-      "runs a loop iteration at the earliest of several deadlines",
+      "wakes the node's main loop at the earliest of several deadlines",
       (scheduler) => [100, 150, 50].forEach((dueMs) => scheduler.scheduleBy(dueMs, 0)),
       ["heartbeat", "iteration at 50"],
     ],
     [
-      "runs no loop iteration after the scheduler has been stopped",
+      "does not run the node's main loop after the scheduler has been stopped",
       (scheduler) => {
         scheduler.scheduleBy(100, 0);
         scheduler.schedule();

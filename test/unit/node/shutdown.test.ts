@@ -66,13 +66,13 @@ describe("Shutdown of a new node whose ID is also used by another process", () =
       ID_CONFLICT_EXIT_DELAY_MS,
     ],
     [
-      "keeps running if the node is included in a cluster bootstrap while it waits to exit",
+      "cancels its exit if it becomes an initial member of a new cluster in the meantime",
       older,
       RECORD,
       Infinity,
     ],
     [
-      "keeps running if both processes started together and this node has the larger data directory ID",
+      "keeps running if both processes started at the same time and this node wins the tie-break",
       sameUptime,
       null,
       Infinity,

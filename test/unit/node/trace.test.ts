@@ -56,7 +56,7 @@ describe("formatMessage", () => {
 });
 
 describe("MessageTrace", () => {
-  it("names the sender and the receiver, and labels a heartbeat", () => {
+  it("prints a heartbeat with its sender, its receiver and a 'heartbeat' label", () => {
     expect(new MessageTrace().line(2, 1, heartbeat)).toBe(
       "1 -> 2  AppendEntries (heartbeat)  term=3 leaderCommit=39",
     );

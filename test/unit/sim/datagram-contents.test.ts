@@ -22,8 +22,8 @@ function fragment(frame: WireFrame, stream: number, index: number): WireFrame {
   return { type: "chunk", stream, totalBytes: encoded.length, chunkBytes: 1_000, index, bytes };
 }
 
-describe("DatagramContents", () => {
-  it("names every message in a datagram", () => {
+describe("DatagramContents (labels dropped datagrams in a simulation trace)", () => {
+  it("lists every message that a datagram contains", () => {
     const timeoutNow = {
       type: "raft",
       message: { type: "timeoutNow", term: 2, round: 1 },
@@ -35,7 +35,7 @@ describe("DatagramContents", () => {
     ]);
   });
 
-  it("names the message type for the fragments of a large AppendEntries message, but not for other fragments", () => {
+  it("labels the fragments of a large AppendEntries message as AppendEntries, and other fragments as 'large message'", () => {
     const contents = new DatagramContents();
     const bytes = new Uint8Array(2_500);
     const fields = { prevLogIndex: 1, prevLogTerm: 1, leaderCommit: 1, records: [] };
@@ -50,7 +50,7 @@ describe("DatagramContents", () => {
     ]);
   });
 
-  it("describes the new datagram, not the previous one, when a buffer is reused", () => {
+  it("does not show the label of an earlier datagram for a new datagram that reuses the same buffer", () => {
     const contents = new DatagramContents();
     const datagram = new Uint8Array(64);
     contents.record(FROM, TO, datagram, pack([0, null]));

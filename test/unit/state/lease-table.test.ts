@@ -100,12 +100,16 @@ describe("LeaseTable.apply", () => {
     ],
     ["limits a saved offset to the end of the log", "ana consumer, offset 99", { offset: 11 }],
     [
-      "ignores an offset that is saved after the consumer was released",
+      "does not let a client save a log consumer's offset after the client has released the consumer",
       "ana consumer from 2, release, offset 7",
       { offset: 2 },
     ],
     ["does not delete a consumer that is running", "ana consumer, forget", { offset: 11 }],
-    ["deletes a consumer that has been released", "ana consumer, release, forget", undefined],
+    [
+      "deletes a log consumer on request once no client is running it",
+      "ana consumer, release, forget",
+      undefined,
+    ],
     [
       "does not grant a finished run-once job to another client",
       "ana once, done, ben once",
@@ -162,7 +166,7 @@ describe("a full LeaseTable", () => {
     expect([...table.active]).toHaveLength(2_048);
   });
 
-  it("evicts the oldest finished job when another job finishes, and restores the evicted job if the log is truncated", () => {
+  it("forgets the oldest finished job to make room for a newer one, and restores it if that change is rolled back", () => {
     const before = table.snapshotAt(next - 1);
     const [first, second] = before.rows.filter((row) => row.done !== null);
     const { name, token } = [...table.active].find((row) => row.kind === "once")!;
@@ -176,7 +180,7 @@ describe("a full LeaseTable", () => {
     expect(doneNames(table.snapshotAt(next))).toEqual(doneNames(before));
   });
 
-  it("fits, together with the maximum number of client sessions, into a segment header and an InstallSnapshot message", () => {
+  it("is small enough for its snapshot to be stored on disk and sent in one InstallSnapshot message", () => {
     const leases = table.snapshotAt(next);
     const sessions = new Uint8Array(LOG_LIMITS.maxSessions * 32);
     const header = {
@@ -224,7 +228,7 @@ function sorted({ rows, maxReleasedToken }: LeaseSnapshot): LeaseSnapshot {
 }
 
 describe("LeaseTable history", () => {
-  it("replays 300,000 uncommitted changes of a consumer's offset, as after a restart, without taking quadratic time", () => {
+  it("replays 300,000 lease changes after a restart without taking quadratic time", () => {
     const table = new LeaseTable(NO_LEASES);
     table.apply(acquire("consumer", ANA, { offset: 0 }), 1, 1);
     // With this many changes, scanning all earlier changes for each new one would take minutes.
@@ -236,7 +240,7 @@ describe("LeaseTable history", () => {
     expect(table.get("vip")?.offset).toBe(count - 1);
   });
 
-  it("matches a table rebuilt from the log at any index, after random changes and rollbacks", () => {
+  it("returns the same leases for a past index as a replay of the log up to that index, after random changes and rollbacks", () => {
     for (let seed = 1; seed <= 100; seed++) {
       const rolls = new FuzzRandom(seed);
       const table = new LeaseTable(NO_LEASES);

@@ -62,8 +62,8 @@ function diagnoseAfter(
   return diagnosePeers(state, cluster);
 }
 
-describe("BootstrapState (agreement on the bootstrap record, which lists a new cluster's members)", () => {
-  it("does not count an acceptance from a node that was wiped after the record was created", () => {
+describe("BootstrapState", () => {
+  it("does not finish creating a cluster if an initial member was wiped before it agreed to the member list", () => {
     const node1 = nodeOf(1, RECORD);
     receiveHellos(node1, acceptedHello(3));
     receiveHellos(
@@ -75,7 +75,7 @@ describe("BootstrapState (agreement on the bootstrap record, which lists a new c
     expect(node1.hasJoined).toBe(true);
   });
 
-  it("creates a record only when all initial members are connected and none of them sees a duplicate node ID", () => {
+  it("proposes a new cluster only when all initial members are connected and none of them sees a duplicate node ID", () => {
     const node1 = nodeOf(1);
     const [self, node2, duplicate] = ["1a", "2a", "2b"].map((incarnation) => {
       return { id: Number.parseInt(incarnation, 10), incarnation };
@@ -90,7 +90,7 @@ describe("BootstrapState (agreement on the bootstrap record, which lists a new c
     expect(node1.record).toEqual(RECORD);
   });
 
-  it("creates no record if the nodes disagree about the initial voters, and reports both lists of voters", () => {
+  it("does not create a cluster if the nodes disagree about the initial voters, and reports the disagreement", () => {
     const node1 = nodeOf(1);
     const groups = [
       { initialVoters: [1, 2, 3], nodeIds: [1, 3] },
@@ -107,7 +107,7 @@ describe("BootstrapState (agreement on the bootstrap record, which lists a new c
     expect(node1.record).toBeNull();
   });
 
-  it("neither adopts nor creates a record if a peer's record names another data directory or another cluster", () => {
+  it("refuses a proposal for a new cluster that has the wrong cluster name or the wrong data directory for this node", () => {
     const node3 = nodeOf(3);
     const other = helloOf({ id: 1, bootstrapRecord: recordOf("1a", "2a", "3b") });
     expect(diagnoseAfter(node3, [helloOf({ id: 2 }), other])).toMatchObject([
@@ -117,7 +117,7 @@ describe("BootstrapState (agreement on the bootstrap record, which lists a new c
     expect(node3.record).toBeNull();
   });
 
-  it("never accepts a record if the node is not one of the initial voters", () => {
+  it("takes no part in creating a cluster if the node is not one of the initial voters", () => {
     const node4 = nodeOf(4);
     const hellos = [1, 2, 3].map((id) => helloOf({ id }));
     const diagnostic = { type: "not initial member", id: 4, initialVoters: [1, 2, 3] };
@@ -156,13 +156,13 @@ describe("diagnosePeers", () => {
       [{ type: "peer blocked", reachableFrom: 2, blockedId: 3 }],
     ],
     [
-      "tells a wiped node that an older cluster exists if the node reaches only one member of that cluster",
+      "warns a wiped node that its old cluster still exists if the node reaches only one member of that cluster",
       wipedNode2(),
       [memberHello(1)],
       [{ ...olderCluster, peer: nameOf(memberHello(1)), selfIsOlder: false, otherMembers: [3] }],
     ],
     [
-      "tells a wiped node that its data does not match the cluster if the node reaches a quorum of the members",
+      "tells a wiped node that it lacks the cluster's data if the node reaches a quorum of the members",
       wipedNode2(),
       [memberHello(1), memberHello(3)],
       [{ type: "data mismatch", id: 2, createdAtMs: null }],
@@ -174,7 +174,7 @@ describe("diagnosePeers", () => {
       [{ ...olderCluster, peer: nameOf(memberHello(1)), otherMembers: [], lost: [2, 3] }],
     ],
     [
-      "reports a bootstrap conflict to a wiped node if a peer has already agreed to a cluster with the node's old data directory",
+      "reports a conflict if this node was wiped after a peer had agreed to create a cluster with it",
       wipedNode2(),
       [acceptedHello(1)],
       [{ type: "bootstrap conflict" }],
@@ -186,26 +186,26 @@ describe("diagnosePeers", () => {
       [{ type: "bootstrap conflict" }],
     ],
     [
-      "tells a member without a quorum that another initial member has been wiped",
+      "warns a member that has no quorum that another initial member has been wiped",
       memberNode1(),
       [node2],
       [{ ...olderCluster, peer: nameOf(node2), selfIsOlder: true, otherMembers: [3] }],
     ],
     [
-      "reports nothing to a member about a wiped node if the other members form a quorum",
+      "does not warn a member about a wiped peer if the remaining members form a quorum",
       memberNode1(),
       [memberHello(3), node2],
       [],
     ],
     [
-      "reports nothing to a member about a wiped node if the cluster has had a leader",
+      "does not warn a member about a wiped peer if the cluster has already elected a leader",
       memberNode1(),
       [node2],
       [],
       activeCluster,
     ],
     [
-      "tells a wiped node that its data does not match the cluster if the cluster has had a leader",
+      "tells a wiped node that it lacks the cluster's data if the cluster has already elected a leader",
       wipedNode2(),
       [memberHello(1)],
       [{ type: "data mismatch" }],
@@ -224,13 +224,13 @@ describe("diagnosePeers", () => {
       [{ type: "data copied", id: 3, lost: [] }],
     ],
     [
-      "lists the lost members if two of three nodes run on copied data directories",
+      "reports which members can no longer vote if two of three nodes run on copied data directories",
       nodeOf(3, RECORD, { incarnation: "3b" }),
       [memberHello(1), helloOf({ id: 2, incarnation: "2b", bootstrapRecord: RECORD })],
       [{ type: "data copied", id: 3, lost: [2, 3] }],
     ],
     [
-      "tells a wiped node that an older cluster exists if a peer runs on a copy of a member's data directory",
+      "warns a wiped node that its old cluster still exists, even if the only peer runs on a copied data directory",
       wipedNode2(),
       [helloOf({ id: 3, incarnation: "3b", bootstrapRecord: RECORD })],
       [olderCluster],
@@ -239,7 +239,7 @@ describe("diagnosePeers", () => {
     expect(diagnoseAfter(state, hellos, cluster)).toMatchObject(diagnostics);
   });
 
-  it("reports no conflict if a node is wiped during the bootstrap and then joins the bootstrap with its new data directory", () => {
+  it("reports no conflict if a node is wiped early in the bootstrap and the cluster is created with its new data directory", () => {
     const bootstrapRecord = recordOf("1a", "2b", "3a");
     const replacement = helloOf({
       id: 2,
@@ -258,7 +258,7 @@ describe("diagnosePeers", () => {
     ]);
   });
 
-  it("decides whether a quorum remains from the current members of the cluster, not from the initial members", () => {
+  it("counts the current members, not the initial members, to decide whether the cluster still has a quorum", () => {
     const members = currentMembers.map((row) =>
       row.id === 2 ? { ...row, incarnation: "2b" } : row,
     );

@@ -122,7 +122,7 @@ function setUp(
 }
 
 describe("Bootstrapper", () => {
-  it("announces the node's changed list of connections immediately when a peer disconnects", () => {
+  it("tells the other nodes immediately when this node loses its connection to a peer", () => {
     const { bootstrapper, bootstrapState, events, connected, receiveHello } = setUp(1);
     const peers = [2, 3].map((id) => helloOf({ id }));
     for (const trigger of [() => bootstrapper.advance(), () => receiveHello(peers[0]!)]) {
@@ -157,7 +157,7 @@ describe("Bootstrapper", () => {
     expect(identity.createdAtMs).toBe(42);
   });
 
-  it("changes a wiped node's diagnostic from 'older cluster' to 'data mismatch' once a connected member announces a leader", () => {
+  it("tells a wiped node that it lacks the cluster's data once a connected member reports that the cluster has a leader", () => {
     const { receiveHello, receiveNotice, diagnose } = setUp(2, null, "2b");
     const diagnoseBeacon = (bootId: string, leader: number | null): string | undefined => {
       const state = { type: "member", term: 1, leader } as const;

@@ -59,7 +59,7 @@ function diagnose(
 const UNDISCOVERED = { type: "undiscovered", ids: [2, 3], localHost: "10.0.0.7" };
 
 describe("diagnoseBootstrap", () => {
-  it("reports undiscovered nodes only if discovery has found no more specific problem", () => {
+  it("reports a specific discovery error, such as an unknown host name, instead of just listing the missing nodes", () => {
     const text = "no IPv4 address is known for nosuchhost (--peers)";
     expect(diagnose(newNode(1), EMPTY_REPORT)).toEqual([UNDISCOVERED]);
     expect(diagnose(newNode(1), { ...EMPTY_REPORT, problems: [text] })).toEqual([
@@ -78,7 +78,7 @@ describe("diagnoseBootstrap", () => {
     ]);
   });
 
-  it("reports an initial member as undiscovered if it disconnected in the middle of the bootstrap", () => {
+  it("reports an initial member as missing if it disconnects in the middle of the bootstrap", () => {
     const initialMembers = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a` }));
     const state = newNode(1);
     receiveHellos(
@@ -96,7 +96,7 @@ describe("diagnoseBootstrap", () => {
     expect(diagnose(newNode(5), reportOf(discovered))).toEqual([]);
   });
 
-  it("warns a member about a node with a different key only if the member has no peers or that node belongs to the same cluster", () => {
+  it("warns about a node with a different cluster key, unless that node is from another cluster and this member already has peers", () => {
     const initialMembers = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a` }));
     const record = createBootstrapRecord(CLUSTER, initialMembers);
     const options = { cluster: CLUSTER, id: 1, incarnation: "1a", initialVoters: [1, 2, 3] };
@@ -112,7 +112,7 @@ describe("diagnoseBootstrap", () => {
     expect(diagnose(member, other, other.discovered)).toEqual([diagnostic]);
   });
 
-  it("does not suggest creating a new cluster while a cluster of the same name has a different key", () => {
+  it("reports a key mismatch instead of suggesting a new cluster if a cluster with the same name uses a different key", () => {
     const key = { keyTag: 8, auth: "key" } as const;
     const missing = { type: "key mismatch", host: "10.0.0.8", cause: "no local key" };
     expect(diagnose(newNode(5), reportOf(discoveredAt("10.0.0.8", key)))).toEqual([missing]);

@@ -28,14 +28,14 @@ function waitingNode(ageMs: number) {
   return { bootstrapper, identity };
 }
 
-describe("Bootstrapper.resume (reactivates a cluster that was replaced by restore or recovery)", () => {
-  it("refuses to resume if a replacement cluster has responded recently", () => {
+describe("Bootstrapper.resume", () => {
+  it("refuses to reactivate an old cluster while the restored cluster that replaced it is still responding", () => {
     const { bootstrapper, identity } = waitingNode(8_000);
     expect(bootstrapper.resume(["A", "B"], NOW_MS)).toBe("A");
     expect(identity.successors).toEqual(WAITING);
   });
 
-  it("ignores only the replacement clusters that the user has confirmed", () => {
+  it("keeps an old cluster suspended if two restored clusters replaced it and the user confirms that only one is gone", () => {
     const { bootstrapper, identity } = waitingNode(10_000);
     expect(bootstrapper.resume(["A"], NOW_MS)).toBeNull();
     expect(identity.successors).toEqual([{ clusterId: "A", resumed: true }, WAITING[1]]);

@@ -35,15 +35,15 @@ const helloWith = (bootstrapRecord: BootstrapRecord): HelloFields => ({
 const WAITING = [{ clusterId: SUCCESSOR_ID, resumed: false }];
 const RESUMED = [{ clusterId: SUCCESSOR_ID, resumed: true }];
 
-describe("mergeSuccessors (suspends voting in a cluster that was replaced by restore or recovery)", () => {
-  it("keeps a follower suspended even after the replacement cluster becomes unreachable", () => {
+describe("mergeSuccessors (stops an old cluster from voting once a restored cluster replaces it)", () => {
+  it("keeps a follower from voting even after the restored cluster becomes unreachable", () => {
     const waiting = mergeSuccessors([], BOOTSTRAP_RECORD, false, [helloWith(SUCCESSOR)]);
     expect(waiting).toEqual(WAITING);
     expect(mergeSuccessors(waiting, BOOTSTRAP_RECORD, false, [])).toEqual(WAITING);
     expect(awaitedSuccessorOf(waiting)?.clusterId).toBe(SUCCESSOR_ID);
   });
 
-  it("never suspends a node that was the leader when it discovered the replacement cluster", () => {
+  it("lets a node keep voting if it was still the leader when it discovered the restored cluster", () => {
     const resumed = mergeSuccessors([], BOOTSTRAP_RECORD, true, [helloWith(SUCCESSOR)]);
     expect(resumed).toEqual(RESUMED);
     expect(mergeSuccessors(resumed, BOOTSTRAP_RECORD, false, [helloWith(SUCCESSOR)])).toEqual(
@@ -52,7 +52,7 @@ describe("mergeSuccessors (suspends voting in a cluster that was replaced by res
     expect(awaitedSuccessorOf(resumed)).toBeUndefined();
   });
 
-  it("suspends a node that learns of the replacement cluster from another member", () => {
+  it("stops a node from voting when another member tells it about the restored cluster", () => {
     expect(
       mergeSuccessors([], BOOTSTRAP_RECORD, false, [
         { bootstrapRecord: BOOTSTRAP_RECORD, successors: WAITING },
@@ -60,7 +60,7 @@ describe("mergeSuccessors (suspends voting in a cluster that was replaced by res
     ).toEqual(WAITING);
   });
 
-  it("ends the suspension if this node is the leader or another member has resumed voting", () => {
+  it("lets a node vote again if it is the leader or another member has resumed voting", () => {
     expect(mergeSuccessors(WAITING, BOOTSTRAP_RECORD, true, [])).toEqual(RESUMED);
     const member = { bootstrapRecord: BOOTSTRAP_RECORD, successors: RESUMED };
     expect(
@@ -70,7 +70,7 @@ describe("mergeSuccessors (suspends voting in a cluster that was replaced by res
     expect(mergeSuccessors(WAITING, BOOTSTRAP_RECORD, false, [otherCluster])).toEqual(WAITING);
   });
 
-  it("suspends a node only for a cluster that descends from the node's own cluster, directly or indirectly", () => {
+  it("stops a node from voting only if the other cluster was restored, directly or indirectly, from the node's own cluster", () => {
     const secondSuccessor = successorOf(SUCCESSOR, 1_000_000_005, "8");
     const sibling = successorOf(BOOTSTRAP_RECORD, 25, "9");
     expect(mergeSuccessors([], BOOTSTRAP_RECORD, false, [helloWith(secondSuccessor)])).toHaveLength(

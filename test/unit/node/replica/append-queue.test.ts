@@ -27,7 +27,7 @@ import { stub } from "../../../support/stub.ts";
 const MIB = 1_048_576;
 
 describe("AppendQueue", () => {
-  it("keeps its list of waiting requests bounded under a continuous stream of appends", () => {
+  it("does not accumulate completed requests in memory under a continuous stream of appends", () => {
     const { queue, send, commit, takeResponses } = new AppendQueueFixture();
     send(CLIENT_A, 1);
     for (let sequence = 2; sequence <= 3_000; sequence++) {
@@ -38,7 +38,7 @@ describe("AppendQueue", () => {
     }
   });
 
-  it("responds to a retry of some entries of a batch with the original index of those entries", () => {
+  it("returns the original indexes if a client retries only part of a batch that is already in the log", () => {
     const { leader, send, commit, takeResponses } = new AppendQueueFixture();
     const encode = (...texts: string[]) => encodePayloads(texts.map((text) => Buffer.from(text)));
     send(CLIENT_A, 1, { count: 3, payloads: encode("", "b", "c") });
@@ -68,7 +68,7 @@ describe("AppendQueue", () => {
     });
   });
 
-  it("reports an unknown outcome for a retry whose original entry is too old to find, until the client's last entry commits", () => {
+  it("responds to a retry that is too old to look up with 'unknown', or with 'session expired' once the client's entries are committed", () => {
     const { leader, send, commit, takeResponses } = new AppendQueueFixture();
     leader.appendRecord(CLIENT_A, 1, 1);
     for (let other = 1; other <= 4_200; other++) leader.appendRecord(CLIENT_B, other, 1);
@@ -82,7 +82,7 @@ describe("AppendQueue", () => {
     expect(takeResponses()).toEqual(["late session expired 2"]);
   });
 
-  it("finds the original entries of a retried request among the large requests of many concurrent clients", () => {
+  it("recognizes a retry as a duplicate even if many other clients have appended large batches since the original request", () => {
     const { leader, send, commit, takeResponses } = new AppendQueueFixture();
     const others = Array.from({ length: 39 }, (_, i) => String(i + 10).repeat(16));
     for (let round = 0; round < 16; round++)
@@ -93,7 +93,7 @@ describe("AppendQueue", () => {
     expect(takeResponses()).toEqual(["oldest at 1+1000 t1 duplicate"]);
   });
 
-  it("finds the original entry of an old retried request in a few log reads if only one client has written", () => {
+  it("recognizes a retry of an old request as a duplicate without scanning the whole log", () => {
     const { leader, send, commit, takeResponses } = new AppendQueueFixture();
     for (let sequence = 1; sequence <= 1_000; sequence++)
       leader.appendRecord(CLIENT_A, sequence, 1);
@@ -125,7 +125,7 @@ describe("AppendQueue", () => {
     );
   });
 
-  it("rejects an out-of-order request, and names the missing sequence number, if the gap is still open after 200 ms", () => {
+  it("rejects a client's out-of-order request if the preceding request does not arrive within 200 ms", () => {
     const { leader, queue, send, takeResponses } = new AppendQueueFixture();
     send(CLIENT_A, 1);
     send(CLIENT_A, 3, { nowMs: 10 });
@@ -147,7 +147,7 @@ describe("AppendQueue", () => {
 
   const large = { payloads: encodePayloads([new Uint8Array(MIB)]) };
 
-  it("delays a large request while much data is uncommitted, and appends small requests of other clients first", () => {
+  it("lets small requests overtake another client's large request while the leader is overloaded", () => {
     const { leader, queue, send, commit } = new AppendQueueFixture();
     leader.uncommittedBytes = MIB;
     for (let attempt = 0; attempt < 3; attempt++) send(CLIENT_A, 1, large);
@@ -162,7 +162,7 @@ describe("AppendQueue", () => {
     expect(appendedClients()).toBe("ba");
   });
 
-  it("appends one delayed large request every 100 ms, even if the backlog of uncommitted data never shrinks", () => {
+  it("does not starve large requests: appends one every 100 ms even if the leader is always overloaded", () => {
     const { leader, queue, send } = new AppendQueueFixture();
     leader.uncommittedBytes = MIB;
     for (const client of [CLIENT_A, CLIENT_B]) send(client, 1, large);
@@ -180,7 +180,7 @@ describe("AppendQueue", () => {
     expect([takeResponses(), leader.lastIndex]).toEqual([["a1 bad request", "a1 bad request"], 0]);
   });
 
-  it("copies the payloads of a request that has to wait, because the receive buffer is reused", () => {
+  it("keeps the data of a queued request intact when the next request overwrites the receive buffer", () => {
     const { leader, send } = new AppendQueueFixture();
     const shared = Buffer.from(dummyPayloads(1));
     shared[shared.length - 1] = 7;
@@ -202,7 +202,7 @@ describe("AppendQueue", () => {
     expect(leader.lastIndex).toBe(11);
   });
 
-  it("responds with 'busy' instead of 'session expired' while the eviction of a client session is uncommitted", () => {
+  it("does not tell a client that its session has expired until the eviction of the session is committed", () => {
     const { leader, send, takeResponses } = new AppendQueueFixture();
     for (let i = 0; i < 10; i++) leader.appendNoop();
     leader.evictedUpTo = 5;
@@ -227,7 +227,7 @@ describe("AppendQueue", () => {
     }
   });
 
-  it("responds on losing leadership with 'not leader' to queued requests and with 'unknown' to uncommitted appends", () => {
+  it("answers all pending requests when leadership is lost: 'not leader' if not yet appended, 'unknown' if uncommitted", () => {
     const { leader, queue, send, commit, takeResponses } = new AppendQueueFixture();
     for (const sequence of [1, 2]) send(CLIENT_A, sequence);
     send(CLIENT_B, 2);
@@ -290,7 +290,7 @@ describe("AppendQueue with a real log store", () => {
   });
 
   it.each([1, 1_001])(
-    "finds the original entry of an old retried request in a few log reads after a restart (first log index: %i)",
+    "recognizes a retry of an old request after a restart without scanning the whole log (first log index: %i)",
     async (firstIndex) => {
       const disk = new FakeDisk();
       const before = createLeader(disk, firstIndex).log;

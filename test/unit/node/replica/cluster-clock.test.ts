@@ -32,7 +32,7 @@ function createLeader(voterCount: number) {
 }
 
 describe("ClusterClock", () => {
-  it("takes timestamps from the leader's clock unless that clock is far from the clocks of most voters", () => {
+  it("timestamps entries with the leader's clock, unless that clock is far from the clocks of most voters", () => {
     const { clocks, receiveReport, time } = createLeader(3);
     time.wallMs = YEAR_MS;
     // A jump of the wall clock has no effect until the next call of `update`.
@@ -52,7 +52,7 @@ describe("ClusterClock", () => {
     ["the follower's clock", YEAR_MS, 0],
     ["the leader's clock", 0, YEAR_MS],
   ])(
-    "uses the later time if only two voters have reported their clocks and one is far behind the newest entry (%s)",
+    "ignores a clock that is months behind the log's newest entry when two voters disagree about the time (wrong: %s)",
     (_, localMs, otherMs) => {
       const { clocks, log, time } = createLeader(3);
       log.state.summary.newestTimeMs = YEAR_MS - 30 * 24 * HOUR_MS;
@@ -62,20 +62,20 @@ describe("ClusterClock", () => {
     },
   );
 
-  it("delays trimming by age after a start even if the voters agree on the time, because all their clocks may be wrong", () => {
+  it("does not let old entries expire right after startup, because the clocks of all voters may be wrong", () => {
     const { clocks, receiveReport } = createLeader(3);
     receiveReport(2, 0);
     expect(clocks.agreedTimeMs()).toBe(0);
     expect(clocks.steadyTimeMs(0, YEAR_MS)).toBeNull();
   });
 
-  it("delays trimming by age after the start of a one-voter cluster for no longer than the retention period", () => {
+  it("lets a one-node cluster expire old entries once it has been running for the whole retention period", () => {
     const { clocks } = createLeader(1);
     expect(clocks.steadyTimeMs(59_999, 60_000)).toBeNull();
     expect(clocks.steadyTimeMs(60_000, 60_000)).not.toBeNull();
   });
 
-  it("delays trimming by age in a one-voter cluster for an hour after a start or a clock jump", () => {
+  it("waits an hour after a start or a clock jump before it lets a one-node cluster expire old entries", () => {
     const { clocks, time } = createLeader(1);
     const advance = (ms: number): number | null => {
       time.nowMs += ms;

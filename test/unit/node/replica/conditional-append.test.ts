@@ -10,8 +10,8 @@ import {
   AppendQueueFixture,
 } from "../../../support/node/append-queue-fixture.ts";
 
-describe("AppendQueue with ifLast (append only if the last client entry has this index)", () => {
-  it("appends if the index matches, even if the last client entry is uncommitted or followed by no-ops", () => {
+describe("AppendQueue with a conditional (compare-and-swap) append", () => {
+  it("appends if the client expects the index of the last client entry, even if that entry is uncommitted or followed by no-ops", () => {
     const { leader, send } = new AppendQueueFixture();
     leader.appendNoop();
     send(CLIENT_A, 1, { ifLast: 0 });
@@ -21,7 +21,7 @@ describe("AppendQueue with ifLast (append only if the last client entry has this
   });
 
   it.each([0, 9])(
-    "reports a mismatch only after a quorum has confirmed the leader (ifLast: %i)",
+    "reports a failed condition only after a quorum has confirmed that this node is still the leader (expected index: %i)",
     (ifLast) => {
       const { leader, send, commit, takeResponses } = new AppendQueueFixture();
       send(CLIENT_A, 1);
@@ -35,7 +35,7 @@ describe("AppendQueue with ifLast (append only if the last client entry has this
   );
 
   it.each([0, 9])(
-    "reports no mismatch if the leader cannot confirm its leadership (ifLast: %i)",
+    "does not report a failed condition if the leader cannot confirm its leadership (expected index: %i)",
     (ifLast) => {
       const { leader, queue, send, commit, takeResponses } = new AppendQueueFixture();
       send(CLIENT_A, 1);
@@ -56,7 +56,7 @@ describe("AppendQueue with ifLast (append only if the last client entry has this
     },
   );
 
-  it("checks a failed condition again after confirming leadership, because the log may have grown meanwhile", () => {
+  it("appends if the log reaches the expected index while the leader is confirming its leadership", () => {
     const { leader, send, commit, takeResponses } = new AppendQueueFixture();
     send(CLIENT_A, 1);
     commit();
@@ -86,7 +86,7 @@ describe("AppendQueue with ifLast (append only if the last client entry has this
     expect(takeResponses()).toEqual(["a1 at 1 t1", "b1 last index mismatch 1"]);
   });
 
-  it("reports a mismatch after a restart only once the commit index has reached the last client entry in the snapshot", () => {
+  it("waits after a restart until the conflicting entry is known to be committed before it reports a failed condition", () => {
     const { leader, send, commit, takeResponses } = new AppendQueueFixture();
     for (const sequence of [1, 2, 3]) leader.appendRecord(CLIENT_A, sequence, 1);
     // Simulate a restart. The snapshot in the segment header names entry 2 as the last client

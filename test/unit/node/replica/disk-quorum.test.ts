@@ -28,7 +28,7 @@ function createLeader(voterCount: number, availableBytes = Infinity) {
 }
 
 describe("DiskQuorum", () => {
-  it("reports full disks only when the log has used up the space of a majority of the voters", () => {
+  it("reports that the cluster is out of disk space only when a majority of the voters have full disks", () => {
     const { disks, log, receiveReport } = createLeader(3);
     disks.update(0);
     expect(disks.isFull()).toBe(false);
@@ -43,7 +43,7 @@ describe("DiskQuorum", () => {
     expect(disks.isFull()).toBe(false);
   });
 
-  it("counts an unresponsive voter as having a full disk, but only while a quorum still responds", () => {
+  it("reports that the cluster is out of disk space if too few of the reachable voters have space, unless the quorum itself is lost", () => {
     const { disks, receiveReport } = createLeader(3);
     receiveReport(2, 0);
     receiveReport(3, 5_000);

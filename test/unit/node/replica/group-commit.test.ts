@@ -29,7 +29,7 @@ class GroupCommitFixture {
 }
 
 describe("GroupCommit", () => {
-  it("delays a follower's disk write of already committed entries by at most 4 ms to collect a larger batch", () => {
+  it("lets a follower that is catching up wait at most 4 ms to write more entries in one batch", () => {
     const fixture = new GroupCommitFixture();
     expect(fixture.shouldDelayWrite(100)).toBe(true);
     expect(fixture.groupCommit.nextDeadlineMs()).toBe(104);
@@ -49,7 +49,7 @@ describe("GroupCommit", () => {
     ["the node becomes a candidate", { role: "candidate" }],
     ["the batch has become large", { unflushedBytes: 262_144 }],
     ["no records are waiting to be written", { unflushedBytes: 0 }],
-  ] as const)("stops delaying a follower's disk write if %s", (_, change) => {
+  ] as const)("stops waiting for a larger batch of entries to write if %s", (_, change) => {
     const fixture = new GroupCommitFixture();
     expect(fixture.shouldDelayWrite(100)).toBe(true);
     Object.assign(fixture, change);
@@ -57,7 +57,7 @@ describe("GroupCommit", () => {
     expect(fixture.groupCommit.nextDeadlineMs()).toBe(Infinity);
   });
 
-  it("stops delaying a follower's disk write once the unwritten entries fill a quarter of the receive window", () => {
+  it("writes a follower's batch early if the network receive window is small, so that the leader can keep sending", () => {
     const groupCommit = new GroupCommit(212_992);
     const core = { role: "follower", commitIndex: 7, lastIndex: 7 } as Core;
     const shouldDelayWrite = (unflushedBytes: number): boolean =>

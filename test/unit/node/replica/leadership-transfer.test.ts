@@ -35,11 +35,11 @@ function transferTimes(matchIndexAt: (nowMs: number) => number): readonly number
 }
 
 describe("LeadershipTransfer", () => {
-  it("transfers leadership if commits have stalled although a follower has synced the new entries", () => {
+  it("hands over leadership if the leader has been unable to commit for seconds although a follower's disk is keeping up", () => {
     expect(transferTimes(() => 5)[0]).toBe(3_201);
   });
 
-  it("keeps leadership if commits stall because all followers have slow disks, which would also delay an election", () => {
+  it("does not hand over leadership if commits are stalled because all followers have slow disks", () => {
     expect(transferTimes(() => 4)).toEqual([]);
     // A follower's first acknowledgment after a long delay does not cause a transfer either.
     expect(transferTimes((nowMs) => (nowMs > 9_000 ? 5 : 4))).toEqual([]);

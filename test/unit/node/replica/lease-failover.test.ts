@@ -79,7 +79,7 @@ describe("LeaseManager in a three-node cluster", () => {
     expect(responses).toMatchObject([{ type: "leases", rows: [{ token: fixture.token, holder }] }]);
   });
 
-  it("restarts a lock's TTL when a new leader wins the election, not when the election begins", () => {
+  it("gives a lock's holder a full TTL after a failover, counted from when the new leader wins the election", () => {
     const fixture = new LockFixture();
     fixture.isolateLeader();
     const { cluster } = fixture;

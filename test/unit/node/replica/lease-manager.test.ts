@@ -310,7 +310,7 @@ describe("LeaseManager.handleRequest", () => {
     expect(lookups.mock.calls.length).toBeLessThan(50_000);
   });
 
-  it("lists a lease whose release is not committed yet", () => {
+  it("keeps showing a lock as held until its release is committed", () => {
     const leader = new LeaderFixture();
     leader.acquire(ANA);
     leader.commit();
@@ -331,18 +331,18 @@ describe("LeaseManager in a cluster restored from a backup", () => {
   }
 
   it.each(["lock", "consumer"] as const)(
-    "grants no lease for one TTL, so that leases from the old cluster can expire (kind: %s)",
+    "waits one TTL before it grants a lease, so that leases from the old cluster can expire (kind: %s)",
     (kind) => {
       expect(restoredLeader(TTL_MS - 1).acquire(ANA, kind)).toBe(0);
       expect(restoredLeader(TTL_MS).acquire(ANA, kind)).toBe(11);
     },
   );
 
-  it("grants a run-once job immediately, without waiting for the old cluster's leases to expire", () => {
+  it("lets a run-once job start immediately, without waiting for the old cluster's leases to expire", () => {
     expect(restoredLeader(0).acquire(ANA, "once")).toBe(11);
   });
 
-  it("grants a lock without waiting if the leader's clock is far behind the time of the restore", () => {
+  it("does not keep locks unavailable after the restore just because the leader's clock is an hour behind", () => {
     expect(restoredLeader(-HOUR_MS).acquire(ANA)).toBe(11);
   });
 });
@@ -358,7 +358,7 @@ describe("LeaseManager at its limit of 1,024 unfinished run-once jobs", () => {
     return leader;
   }
 
-  it("makes room for a new job by ending the least recently renewed job, which still cannot run again", () => {
+  it("makes room for a new job by abandoning the least recently renewed job, without letting that job run twice", () => {
     const leader = leaderWithFullTable();
     const leases = leader.log.state.leases;
     leader.advanceTo(TTL_MS);
@@ -374,7 +374,7 @@ describe("LeaseManager at its limit of 1,024 unfinished run-once jobs", () => {
     expect(leader.log.lastIndex).toBe(lastIndex);
   });
 
-  it("remembers a job that it ended to make room for as long as a job that finished normally", () => {
+  it("remembers an abandoned job, so that it cannot run twice, for as long as it remembers a finished job", () => {
     const leader = leaderWithFullTable();
     for (let i = 0; i < MAX_FINISHED_JOBS; i++) startJob(leader, `later ${i}`);
     expect(leader.log.state.leases.get("job 0")).toBeDefined();

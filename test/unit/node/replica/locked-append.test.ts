@@ -41,7 +41,7 @@ describe("AppendQueue with an append that requires a lock", () => {
     expect([leader.lastIndex, takeResponses()]).toEqual([2, []]);
   });
 
-  it("responds with 'busy' while a release of the lock is uncommitted, and accepts a retry if the release is truncated", () => {
+  it("tells the client to retry while a release of the lock is uncommitted, and accepts the retry if the release is rolled back", () => {
     const { leader, queue, send, commit, takeResponses } = new ReleasedLockFixture();
     send(CLIENT_A, 1, { lock });
     leader.respondToReadIndexes();

@@ -158,7 +158,7 @@ describe("LogTrimmer", () => {
     expect(appended).toEqual([]);
   });
 
-  it("does not append a retried retention policy again, even if another policy has replaced it meanwhile", () => {
+  it("does not let a retried request for an old retention policy overwrite a newer policy", () => {
     const { trimmer, appended, log } = createLeader();
     const pending = { index: 34, response: { type: "retained", firstEntry: 11 } };
     expect(trimmer.handleRequest(request)).toEqual(pending);
@@ -187,7 +187,7 @@ describe("LogTrimmer", () => {
     expect(appended).toHaveLength(1);
   });
 
-  it("trims nothing and responds with busy until the leader has committed an entry in its term", () => {
+  it("does not trim the log until a new leader has committed an entry in its own term", () => {
     const { trimmer, appended, log, core } = createLeader();
     log.state.summary.retention = { index: 5, policy };
     core.commitIndex = 31;
@@ -216,7 +216,7 @@ describe("LogTrimmer", () => {
     expect(appended).toEqual([]);
   });
 
-  it("trims by age only after a quorum of the voters has agreed on the time for long enough", () => {
+  it("deletes expired entries only after a quorum's clocks have agreed for a while, so that a wrong clock cannot delete data", () => {
     const { trimmer, log, appended, time } = createLeader();
     expect(trimmer.lacksAgreedTime).toBe(false);
     log.state.summary.retention = { index: 5, policy: { bytes: null, ageMs: 5 } };

@@ -41,7 +41,7 @@ describe("ReadQueue with linearizable reads", () => {
     expect(responses.at(-1)).toMatchObject({ type: "records", firstIndex: 6, lastIndex: 6 });
   });
 
-  it("spreads many large reads over several iterations of the event loop", () => {
+  it("does not block the event loop by serving many large reads at once", () => {
     const { leader, reads, responses, send } = setUp(...Array.from({ length: 50 }, () => 1_000));
     for (let reader = 0; reader < 30; reader++) send();
     for (const readId of leader.localReadIds) reads.handleReadIndex(readId, 50_000, 1);

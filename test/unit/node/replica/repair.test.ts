@@ -38,7 +38,7 @@ function deliverResponse(repair: PeerRepair): readonly number[] | null {
 }
 
 describe("PeerRepair", () => {
-  it("requests more copies of corrupt entries immediately as long as each response repairs some entries", () => {
+  it("keeps fetching intact copies of corrupt entries from a peer without pausing as long as the repair makes progress", () => {
     const { repair, log } = setUp();
     log.entriesPerResponse = 2;
     expect(repair.nextRequest(PEERS, 0)?.frame).toMatchObject({ from: 5, to: 7 });
@@ -58,7 +58,7 @@ describe("PeerRepair", () => {
     expect(repair.nextRequest(PEERS, 1_000)?.connection).not.toBe(first);
   });
 
-  it("responds to a repair request with the snapshot if the requested entries are trimmed and no longer stored", () => {
+  it("sends the snapshot to a peer that asks for copies of entries that this node has already trimmed", () => {
     const log = {
       baseIndex: 10,
       firstReadableIndex: 12,

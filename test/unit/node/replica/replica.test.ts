@@ -45,7 +45,7 @@ describe("Replica", () => {
     expect([replica.core.role === "leader", outcomes]).toEqual([false, ["retained", "unknown"]]);
   });
 
-  it("sets a timer so that a large append that was delayed by a backlog proceeds after 100 ms", () => {
+  it("appends a large request after 100 ms even if the leader is overloaded and no message arrives to wake it", () => {
     const { cluster, replica } = startCluster();
     // Build up a backlog of uncommitted entries by delivering no messages.
     for (let i = 0; i < 2; i++) cluster.append(new Uint8Array(300_000));

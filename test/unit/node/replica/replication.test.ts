@@ -151,7 +151,7 @@ describe("Replication.handleAppendEntries", () => {
     ]);
   });
 
-  it("continues the checksum chain from the leader's message if the first entry of the message causes a truncation", () => {
+  it("keeps the log's chained checksums valid if the first entry from the leader replaces a conflicting entry", () => {
     const follower = createFollower([first, otherSecond], [1, 1], TRUNCATE_FROM_2);
     handleAppend(follower, appendFrame(1, 1, checksumOf(first), [second]));
     expect(follower.operations).toEqual([
@@ -178,7 +178,7 @@ describe("Replication.handleAppendEntries", () => {
       1,
     ],
     [
-      "reports diverged logs if an empty message carries a different checksum for the entry at prevLogIndex",
+      "reports diverged logs if a heartbeat carries a different checksum for the entry at prevLogIndex",
       1,
       appendFrame(1, 1, checksumOf(first), []),
       1,
@@ -196,7 +196,7 @@ describe("Replication.handleAppendEntries", () => {
   });
 });
 
-describe("Replication when the terms in memory disagree with the entries on disk", () => {
+describe("Replication when the terms cached in memory disagree with the log on disk", () => {
   const TERM_MISMATCH = /entry \d is stored with term \d, but the log's metadata says term \d/;
   it("throws instead of truncating an entry that is identical to the leader's entry", () => {
     const follower = createFollower([first, second, third], [1, 1, 1], TRUNCATE_FROM_2);
@@ -214,14 +214,14 @@ describe("Replication when the terms in memory disagree with the entries on disk
     expect(follower.steps).toEqual([]);
   });
 
-  it("truncates without throwing if the terms in memory are only estimates because the log is corrupt", () => {
+  it("still truncates the log normally if disk corruption is already known to have made the cached terms unreliable", () => {
     const follower = createFollower([first, second, third], [1, 1, 1], TRUNCATE_FROM_2);
     Object.assign(follower.core, { isLogStateKnown: false });
     handleAppend(follower, appendFrame(1, 1, checksumOf(first), [second, third]));
     expect(follower.operations[0]).toBe(`truncate 2 after ${checksumOf(first)}`);
   });
 
-  it("throws instead of sending an entry or comparing its checksum under the wrong term", () => {
+  it("throws instead of sending or verifying an entry with the wrong term", () => {
     const records = [first, second, third];
     const sendWithTerms = (terms: readonly number[], fromIndex: number) => () => {
       const { core, log } = createFollower(records, terms, null);
@@ -302,7 +302,7 @@ describe("Replication.sendAppendEntries", () => {
       true,
     ],
     [
-      "fills a whole datagram with committed entries if the datagram is larger than the default batch",
+      "fills a whole datagram for a lagging follower if the network allows very large datagrams",
       2,
       60_000,
       59_840,
@@ -317,20 +317,20 @@ describe("Replication.sendAppendEntries", () => {
     expect(performSend({}, { term: 3 })).toEqual({ reports: [], frames: [], read: [] });
   });
 
-  it("sends an empty message with the checksum of the last entry if there are no entries to send", () => {
+  it("sends a heartbeat with the checksum of the last entry if there are no entries to send", () => {
     const { reports, frames } = performSend({ fromIndex: 4 });
     expect(frames).toMatchObject([{ prevChecksum: 77, message: { prevLogIndex: 3 } }]);
     expect(reports).toEqual([[2, 2, 3, 3, 0, 5]]);
   });
 
-  it("reports a message to a disconnected follower as sent, so that the Raft core retries later", () => {
+  it("lets the Raft core retry later if the follower is disconnected when a message is due", () => {
     const { reports, frames } = performSend({}, { isConnected: false });
     expect([frames, reports.length]).toEqual([[], 1]);
   });
 });
 
 describe("DivergenceCheck", () => {
-  it("reports diverged logs on a checksum mismatch only if the local entry is committed and readable", () => {
+  it("reports that a follower's log has diverged if a committed entry has a different checksum than on the leader", () => {
     const { core, log } = createFollower([first, second], [1, 1], null);
     const check = new DivergenceCheck(core, log);
     const checksumFrame = (index: number, checksum: number) =>
@@ -344,7 +344,7 @@ describe("DivergenceCheck", () => {
     expect(new DivergenceCheck(core, seeking).isDivergent(checksumFrame(2, 1))).toBe(false);
   });
 
-  it("trims a follower's log on the leader's request only as far as both logs are known to match", () => {
+  it("does not let a follower trim entries until their checksum has been verified against the leader's", () => {
     const { core, log, operations } = createFollower([first, second, third], [1, 1, 2], null);
     const check = new DivergenceCheck(core, log);
     const differs = (checksum: number): boolean =>
@@ -356,7 +356,7 @@ describe("DivergenceCheck", () => {
     expect(operations).toEqual([0, 2, 1].map((index) => `trim before ${index}`));
   });
 
-  it("sends each follower the checksum at the highest index that both nodes know to be committed", () => {
+  it("compares a follower's log with the leader's at the highest index that both know to be committed", () => {
     const { log } = createFollower([first, second], [1, 1], null);
     const leader = { commitIndex: 2, termAt: () => 1 } as unknown as Core;
     const check = new DivergenceCheck(leader, log);
