@@ -16,7 +16,7 @@ import type { LeaderHint, RejectionCode } from "../protocol/responses.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { Configuration, MembershipChange } from "../raft/types.ts";
-import { indexGaps } from "../storage/directory/successor.ts";
+import { indexGaps } from "../protocol/successor.ts";
 import { isRaftError, RaftError, SAFE_TO_RETRY } from "./errors.ts";
 import {
   MIN_DISCOVERY_MS,

@@ -12,7 +12,7 @@ import type { ClusterId, MonotonicMs } from "../base/types.ts";
 import { type PeerName, formatPeer, shortId } from "../diagnostics/format.ts";
 import { formatTwoClusters } from "../diagnostics/request-failures.ts";
 import type { Response } from "../protocol/responses.ts";
-import { whichIsSuccessor } from "../storage/directory/successor.ts";
+import { whichIsSuccessor } from "../protocol/successor.ts";
 import type { NodeConnection } from "../transport/types.ts";
 import type { ClientNetwork } from "./environment.ts";
 import { RaftError } from "./errors.ts";

@@ -9,7 +9,7 @@ import { diagnoseFillingDisk, diagnoseFullDisks } from "../diagnostics/disk-usag
 import type { JoiningDiagnostic } from "../diagnostics/messages/membership.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
-import { countEntriesBetween } from "../storage/directory/successor.ts";
+import { countEntriesBetween } from "../protocol/successor.ts";
 import { mayVote, isDependable, brokenLinks, intendedVoterCount } from "./status-quorum.ts";
 import { MEMBER_CONTACT_TIMEOUT_MS, NON_MEMBER_CONTACT_TIMEOUT_MS } from "./status-reports.ts";
 import { STALL_THRESHOLD_MS, SUPERSEDED_REASON, peerNameOfRow } from "./status-rows.ts";

@@ -5,7 +5,7 @@ import type { LogIndex, NodeId } from "../base/types.ts";
 import type { PeerName } from "../diagnostics/format.ts";
 import type { NodeReport, PeerReport } from "../protocol/status-report.ts";
 import type { Member } from "../raft/types.ts";
-import { countEntriesBetween } from "../storage/directory/successor.ts";
+import { countEntriesBetween } from "../protocol/successor.ts";
 import {
   type ReceivedReport,
   MEMBER_CONTACT_TIMEOUT_MS,

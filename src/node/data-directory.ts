@@ -30,7 +30,7 @@ import {
   toDiskError,
 } from "../os/disk.ts";
 import { type Entropy, randomId } from "../os/entropy.ts";
-import { clusterIdOf, logIdOf } from "../storage/directory/cluster-id.ts";
+import { clusterIdOf, logIdOf } from "../protocol/cluster-id.ts";
 import { IDENTITY_FILE } from "../storage/directory/files.ts";
 import {
   tryReadIdentity,

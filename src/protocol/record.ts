@@ -21,7 +21,7 @@
  *
  * In a configuration record, the sequence number is normally 0. The first record of a restored or
  * recovered cluster uses that field for the last index that the record covers (see
- * storage/directory/successor.ts).
+ * protocol/successor.ts).
  */
 
 import { assert } from "../base/assert.ts";

@@ -6,7 +6,7 @@
 import type { BootstrapRecord, LogIndex, Term } from "../base/types.ts";
 import { DiskFailure, CorruptionError, UnsupportedFormatError } from "../os/disk.ts";
 import type { HardState } from "../raft/types.ts";
-import { initialStateOf } from "./directory/cluster-id.ts";
+import { initialStateOf } from "./directory/initial-state.ts";
 import { CorruptionMarker } from "./directory/corruption-marker.ts";
 import {
   createHardState,
@@ -17,7 +17,7 @@ import {
   openHardState,
   loadSlots,
 } from "./directory/hard-state.ts";
-import { maybeAppendSuccessorRecord } from "./directory/successor.ts";
+import { maybeAppendSuccessorRecord } from "./directory/successor-record.ts";
 import { listSegmentNames } from "./log/file-names.ts";
 import { findLog } from "./log/find-segments.ts";
 import { createLog, recoverLog } from "./log/recovery.ts";

@@ -15,8 +15,8 @@ import { DiskFailure, isDiskFull, CorruptionError, UnsupportedFormatError } from
 import { randomId, systemEntropy } from "../../os/entropy.ts";
 import { makeDirectory, maybeRemoveDirectory } from "../../os/file-system.ts";
 import { openOfflineDisk } from "../../os/real-disk.ts";
-import { clusterIdOf } from "../../storage/directory/cluster-id.ts";
-import { countEntriesBetween } from "../../storage/directory/successor.ts";
+import { clusterIdOf } from "../../protocol/cluster-id.ts";
+import { countEntriesBetween } from "../../protocol/successor.ts";
 import { maybeWriteClusterName } from "../../storage/offline/backup-name.ts";
 import {
   BackupWriter,

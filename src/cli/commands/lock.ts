@@ -20,7 +20,7 @@ import {
   DEFAULT_TTL_MS,
   MAX_TTL_MS,
 } from "../../protocol/leases.ts";
-import { countEntriesBetween } from "../../storage/directory/successor.ts";
+import { countEntriesBetween } from "../../protocol/successor.ts";
 import { moveConsumer, runConsumer } from "../../supervisor/consumer.ts";
 import { runWithLock } from "../../supervisor/lock.ts";
 import { runOnce } from "../../supervisor/once.ts";

@@ -16,7 +16,7 @@ import { type Disk, orNull } from "../../os/disk.ts";
 import { randomId, systemEntropy } from "../../os/entropy.ts";
 import { connectedInterfaces } from "../../os/host.ts";
 import { openOfflineDisk, openRealDisk } from "../../os/real-disk.ts";
-import { clusterIdOf } from "../../storage/directory/cluster-id.ts";
+import { clusterIdOf } from "../../protocol/cluster-id.ts";
 import { findUnrelatedFile } from "../../storage/directory/files.ts";
 import type { Identity } from "../../storage/directory/identity.ts";
 import { finishWipe, hasNoNodeData, wipeDisk } from "../../storage/directory/wipe.ts";

@@ -12,7 +12,7 @@ import { advice, labeled, shellQuote, shortId } from "../../diagnostics/format.t
 import { sleep, systemClock } from "../../os/clock.ts";
 import { connectedInterfaces } from "../../os/host.ts";
 import type { Response } from "../../protocol/responses.ts";
-import { clusterIdOf } from "../../storage/directory/cluster-id.ts";
+import { clusterIdOf } from "../../protocol/cluster-id.ts";
 import { FLAGS } from "../args/options.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";

@@ -31,7 +31,7 @@ import {
 import { commandMessageContext, type MessageContext } from "../../diagnostics/message-context.ts";
 import type { Caller, NodeEvent, NoticeTopic } from "../../node/events.ts";
 import type { AdminRequest } from "../../protocol/requests.ts";
-import { successorStartIndex } from "../../storage/directory/successor.ts";
+import { successorStartIndex } from "../../protocol/successor.ts";
 import { DIAGNOSTIC_EVENTS, type EventName } from "./log-events.ts";
 import type { LogMessage } from "./logger.ts";
 

@@ -10,8 +10,8 @@ import { clusterFlag, type CommandSuggestions } from "../../diagnostics/command-
 import { formatHost, type PeerName, shellQuote, shortId } from "../../diagnostics/format.ts";
 import type { NodeReport } from "../../protocol/status-report.ts";
 import { votersOf } from "../../raft/membership.ts";
-import { clusterIdOf, logIdOf } from "../../storage/directory/cluster-id.ts";
-import { isSuccessorOf } from "../../storage/directory/successor.ts";
+import { clusterIdOf, logIdOf } from "../../protocol/cluster-id.ts";
+import { isSuccessorOf } from "../../protocol/successor.ts";
 import { type Column, left, formatTable, right } from "./table.ts";
 
 /** The state of one cluster, as reported by its running nodes. */

@@ -10,7 +10,7 @@ import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import { wrapAtWords } from "../../diagnostics/terminal-width.ts";
 import { connectedInterfaces, userAtHost } from "../../os/host.ts";
-import { clusterIdOf } from "../../storage/directory/cluster-id.ts";
+import { clusterIdOf } from "../../protocol/cluster-id.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
 import {

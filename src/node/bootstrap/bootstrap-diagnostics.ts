@@ -11,7 +11,7 @@ import type { DiscoveredNode } from "../../discovery/discovered-nodes.ts";
 import type { DiscoveryReport } from "../../discovery/discovery.ts";
 import type { NodeHello } from "../../protocol/hello.ts";
 import type { Member, RaftTimings } from "../../raft/types.ts";
-import { whichIsSuccessor } from "../../storage/directory/successor.ts";
+import { whichIsSuccessor } from "../../protocol/successor.ts";
 import { hasKeyTag, type ClusterKey } from "../../transport/key.ts";
 import { formatTimings } from "../types.ts";
 import { type InitialMember, incarnationIn, isSameIds, isSameRecord } from "./bootstrap-record.ts";

@@ -2,7 +2,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { NodeHello } from "../../protocol/hello.ts";
-import { whichIsSuccessor } from "../../storage/directory/successor.ts";
+import { whichIsSuccessor } from "../../protocol/successor.ts";
 import { isSameRecord, incarnationIn } from "./bootstrap-record.ts";
 
 /**

@@ -24,8 +24,8 @@ import type { ValueOf } from "../../base/schema.ts";
 import type { ClusterId, BootstrapRecord } from "../../base/types.ts";
 import type { NodeHello } from "../../protocol/hello.ts";
 import { type successorCluster, MAX_SUCCESSOR_CLUSTERS } from "../../protocol/schemas.ts";
-import { clusterIdOf } from "../../storage/directory/cluster-id.ts";
-import { isSuccessorOf } from "../../storage/directory/successor.ts";
+import { clusterIdOf } from "../../protocol/cluster-id.ts";
+import { isSuccessorOf } from "../../protocol/successor.ts";
 import { isSameRecord } from "./bootstrap-record.ts";
 
 /** The ID of a successor cluster, and whether this cluster has resumed in spite of it. */

@@ -7,7 +7,7 @@ import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import type { Clock } from "../../os/clock.ts";
 import { readRecordHeader } from "../../protocol/record.ts";
-import { clusterIdOf } from "../../storage/directory/cluster-id.ts";
+import { clusterIdOf } from "../../protocol/cluster-id.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { Endpoint } from "../../transport/endpoint.ts";
 import type { DataDirectory } from "../data-directory.ts";

@@ -13,7 +13,7 @@ import type { Frame } from "../../protocol/frames.ts";
 import type { Core } from "../../raft/core.ts";
 import { votersOf } from "../../raft/membership.ts";
 import type { RaftTimings } from "../../raft/types.ts";
-import { countEntriesBetween } from "../../storage/directory/successor.ts";
+import { countEntriesBetween } from "../../protocol/successor.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { OpenedStore } from "../../storage/open.ts";
 import type { Endpoint } from "../../transport/endpoint.ts";

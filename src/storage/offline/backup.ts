@@ -26,7 +26,8 @@ import type { Lease } from "../../protocol/leases.ts";
 import { recordHeadersOf, verifyRecords } from "../../protocol/record.ts";
 import { ReplicatedState } from "../../state/replicated-state.ts";
 import { sessionsBefore } from "../../state/session-table.ts";
-import { initialStateOf, logIdOf } from "../directory/cluster-id.ts";
+import { logIdOf } from "../../protocol/cluster-id.ts";
+import { initialStateOf } from "../directory/initial-state.ts";
 import {
   BACKUP_INCARNATION,
   BATCH_HEADER_BYTES,

@@ -9,7 +9,7 @@ import { isDirectory } from "../../os/file-system.ts";
 import { openOfflineDisk } from "../../os/real-disk.ts";
 import { IDENTITY_FILE, isRaftStateFile } from "../directory/files.ts";
 import { readIdentity, type Identity } from "../directory/identity.ts";
-import { countEntriesBetween } from "../directory/successor.ts";
+import { countEntriesBetween } from "../../protocol/successor.ts";
 import { listSegmentNames, parseSegmentName } from "../log/file-names.ts";
 import { classifyFile } from "../log/find-segments.ts";
 import { SegmentFile } from "../log/segment-file.ts";

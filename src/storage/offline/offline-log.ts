@@ -9,7 +9,7 @@ import { assert } from "../../base/assert.ts";
 import type { ClusterId, LogIndex } from "../../base/types.ts";
 import { type Disk, CorruptionError } from "../../os/disk.ts";
 import { ReplicatedState, type StateSnapshot } from "../../state/replicated-state.ts";
-import { logIdOf } from "../directory/cluster-id.ts";
+import { logIdOf } from "../../protocol/cluster-id.ts";
 import { CORRUPTION_MARKER_FILE, readCorruptionMarker } from "../directory/corruption-marker.ts";
 import { IDENTITY_FILE } from "../directory/files.ts";
 import { HARD_STATE_FILE } from "../directory/hard-state.ts";

@@ -1,7 +1,7 @@
 /**
  * Creates a new single-node cluster from the log of another cluster. `restore` copies a log into an
  * empty directory, and `recover` reuses the log of a stopped node in place. The node appends the
- * new cluster's first record when it first starts (see ../directory/successor.ts).
+ * new cluster's first record when it first starts (see protocol/successor.ts).
  */
 
 import { assert } from "../../base/assert.ts";
@@ -15,7 +15,7 @@ import {
 import { recordHeadersOf, startsSuccessorCluster } from "../../protocol/record.ts";
 import { MAX_EARLIER_INDEXES } from "../../protocol/schemas.ts";
 import { ReplicatedState } from "../../state/replicated-state.ts";
-import { logIdOf } from "../directory/cluster-id.ts";
+import { logIdOf } from "../../protocol/cluster-id.ts";
 import { CORRUPTION_MARKER_FILE } from "../directory/corruption-marker.ts";
 import { syncFiles } from "../directory/files.ts";
 import { createHardState } from "../directory/hard-state.ts";

@@ -15,7 +15,7 @@ import {
   type RecordHeader,
   type RecordKind,
 } from "../../../src/protocol/record.ts";
-import { clusterIdOf } from "../../../src/storage/directory/cluster-id.ts";
+import { clusterIdOf } from "../../../src/protocol/cluster-id.ts";
 import { HARD_STATE_FILE } from "../../../src/storage/directory/hard-state.ts";
 import { writeIdentity } from "../../../src/storage/directory/identity.ts";
 import { parseSegmentName } from "../../../src/storage/log/file-names.ts";

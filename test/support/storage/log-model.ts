@@ -27,7 +27,7 @@ import { LeaseTable, NO_LEASES } from "../../../src/state/lease-table.ts";
 import { ReplicatedState } from "../../../src/state/replicated-state.ts";
 import type { ClientSession } from "../../../src/state/session-table.ts";
 import type { LogSummary } from "../../../src/state/summary.ts";
-import { initialStateOf } from "../../../src/storage/directory/cluster-id.ts";
+import { initialStateOf } from "../../../src/storage/directory/initial-state.ts";
 import {
   decodeSegmentHeader,
   encodeSegmentHeader,

@@ -20,7 +20,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   bench: FOUNDATION,
   diagnostics: ["storage", ...NETWORK, ...FOUNDATION],
   node: ["diagnostics", "storage", "state", ...NETWORK, ...FOUNDATION],
-  client: ["diagnostics", "storage", ...NETWORK, ...FOUNDATION],
+  client: ["diagnostics", ...NETWORK, ...FOUNDATION],
   supervisor: ["client", ...FOUNDATION],
   library: ["node", "client", "transport", ...FOUNDATION],
   http: ["node", "client", "diagnostics", "transport", ...FOUNDATION],

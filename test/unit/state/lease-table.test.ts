@@ -8,7 +8,7 @@ import { packedBytes } from "../../../src/base/msgpack.ts";
 import { MAX_FRAME_BYTES } from "../../../src/protocol/frames.ts";
 import type { LeaseChange, LeaseKind } from "../../../src/protocol/leases.ts";
 import { type LeaseSnapshot, LeaseTable, NO_LEASES } from "../../../src/state/lease-table.ts";
-import { initialStateOf } from "../../../src/storage/directory/cluster-id.ts";
+import { initialStateOf } from "../../../src/storage/directory/initial-state.ts";
 import {
   decodeSegmentHeader,
   encodeSegmentHeader,

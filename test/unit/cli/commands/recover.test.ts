@@ -9,7 +9,7 @@ import { RaftError } from "../../../../src/client/errors.ts";
 import { systemClock } from "../../../../src/os/clock.ts";
 import { openRealDisk } from "../../../../src/os/real-disk.ts";
 import type { NodeReport } from "../../../../src/protocol/status-report.ts";
-import { clusterIdOf } from "../../../../src/storage/directory/cluster-id.ts";
+import { clusterIdOf } from "../../../../src/protocol/cluster-id.ts";
 import { tryReadIdentity, type Identity } from "../../../../src/storage/directory/identity.ts";
 import { LOG_LIMITS } from "../../../../src/storage/types.ts";
 import { fakeCommandContext, fakeHost } from "../../../support/cli/fake-command-context.ts";

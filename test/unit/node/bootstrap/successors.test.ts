@@ -7,7 +7,7 @@ import { describe, expect, it } from "vitest";
 import type { BootstrapRecord } from "../../../../src/base/types.ts";
 import { mergeSuccessors, awaitedSuccessorOf } from "../../../../src/node/bootstrap/successors.ts";
 import type { NodeHello } from "../../../../src/protocol/hello.ts";
-import { clusterIdOf, logIdOf } from "../../../../src/storage/directory/cluster-id.ts";
+import { clusterIdOf, logIdOf } from "../../../../src/protocol/cluster-id.ts";
 import { BOOTSTRAP_RECORD } from "../../../support/storage/log-fixture.ts";
 
 type HelloFields = Pick<NodeHello, "bootstrapRecord" | "successors">;

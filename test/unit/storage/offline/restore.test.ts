@@ -10,7 +10,7 @@ import { type Disk, CorruptionError } from "../../../../src/os/disk.ts";
 import { encodeRetention, encodeTrim } from "../../../../src/protocol/control-command.ts";
 import { leaseChange } from "../../../../src/protocol/leases.ts";
 import { RECORD_KIND } from "../../../../src/protocol/record.ts";
-import { logIdOf } from "../../../../src/storage/directory/cluster-id.ts";
+import { logIdOf } from "../../../../src/protocol/cluster-id.ts";
 import { CorruptionMarker } from "../../../../src/storage/directory/corruption-marker.ts";
 import {
   openIdentity,
@@ -22,7 +22,7 @@ import {
   countEntriesBetween,
   isSuccessorOf,
   whichIsSuccessor,
-} from "../../../../src/storage/directory/successor.ts";
+} from "../../../../src/protocol/successor.ts";
 import { runToCompletion } from "../../../../src/storage/log/steps.ts";
 import type { LogStore } from "../../../../src/storage/log/store.ts";
 import { BackupWriter, PREDECESSOR_REASON } from "../../../../src/storage/offline/backup.ts";

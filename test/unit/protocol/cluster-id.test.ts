@@ -1,12 +1,9 @@
 /** Tests how the cluster ID is derived from the bootstrap record. */
 
 import { describe, expect, it } from "vitest";
-import { checksumSeed } from "../../../../src/protocol/record.ts";
-import {
-  clusterIdOf,
-  canonicalBootstrapText,
-} from "../../../../src/storage/directory/cluster-id.ts";
-import { CLUSTER_ID, BOOTSTRAP_RECORD } from "../../../support/storage/log-fixture.ts";
+import { checksumSeed } from "../../../src/protocol/record.ts";
+import { clusterIdOf, canonicalBootstrapText } from "../../../src/protocol/cluster-id.ts";
+import { CLUSTER_ID, BOOTSTRAP_RECORD } from "../../support/storage/log-fixture.ts";
 
 describe("clusterIdOf", () => {
   it("depends on the cluster name, but not on the order of the initial members", () => {

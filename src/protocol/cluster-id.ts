@@ -1,12 +1,7 @@
-/** Derives a cluster's ID and its initial state from its bootstrap record. */
+/** Derives a cluster's ID and its log ID from its bootstrap record. */
 
 import { createHash } from "node:crypto";
-import type { ClusterId, BootstrapRecord } from "../../base/types.ts";
-import { FIRST_FORMAT } from "../../protocol/format.ts";
-import type { Member } from "../../raft/types.ts";
-import { NO_LEASES } from "../../state/lease-table.ts";
-import type { StateSnapshot } from "../../state/replicated-state.ts";
-import { INITIAL_RETENTION } from "../../state/retention.ts";
+import type { ClusterId, BootstrapRecord } from "../base/types.ts";
 
 /**
  * Returns the text whose SHA-256 hash yields the cluster ID. It consists of these lines:
@@ -53,28 +48,4 @@ export function clusterIdOf(record: BootstrapRecord): ClusterId {
  */
 export function logIdOf(record: BootstrapRecord): ClusterId {
   return record.predecessor?.clusterId ?? clusterIdOf(record);
-}
-
-/** Returns the replicated state before the first log entry, in which all initial members vote. */
-export function initialStateOf(record: BootstrapRecord): StateSnapshot {
-  const initialMembers = record.initialMembers.toSorted((a, b) => a.id - b.id);
-  const members = initialMembers.map(({ id, incarnation }): Member => ({
-    id,
-    incarnation,
-    role: "voter",
-  }));
-  return {
-    summary: {
-      lastClientIndex: 0,
-      evictedUpTo: 0,
-      ...INITIAL_RETENTION,
-      recordBytes: 0,
-      newestTimeMs: 0,
-      format: FIRST_FORMAT,
-    },
-    termRuns: [],
-    configurations: [{ index: 0, members }],
-    sessions: new Uint8Array(0),
-    leases: NO_LEASES,
-  };
 }

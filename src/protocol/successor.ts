@@ -8,18 +8,11 @@
  * The successor's first record is a configuration with a single voter. It skips a large range of
  * indexes and terms, because the predecessor may have continued beyond the inherited log. An index
  * or fencing token that the predecessor gave to a client therefore never gets a second meaning. The
- * record also resets the retention policy.
+ * record also resets the retention policy. storage/directory/successor-record.ts appends it.
  */
 
-import type { BootstrapRecord, LogIndex, Term, WallMs } from "../../base/types.ts";
-import { CorruptionError } from "../../os/disk.ts";
-import { encodeMembers } from "../../protocol/control-command.ts";
-import { encodePayloads, encodeRecord, NO_CLIENT, RECORD_KIND } from "../../protocol/record.ts";
-import type { LogStore } from "../log/store.ts";
-import { initialStateOf, logIdOf } from "./cluster-id.ts";
-
-/** The number of terms that a restored or recovered cluster skips after the old cluster's term. */
-const SUCCESSOR_TERM_GAP = 1_000;
+import type { BootstrapRecord, LogIndex } from "../base/types.ts";
+import { logIdOf } from "./cluster-id.ts";
 
 /**
  * Returns the index of the first new entry in a cluster whose inherited log ends at `index`. The
@@ -71,35 +64,4 @@ export function whichIsSuccessor(
   if (first === null || second === null) return null;
   if (isSuccessorOf(first, second)) return 0;
   return isSuccessorOf(second, first) ? 1 : null;
-}
-
-/**
- * Appends the first record of a restored or recovered cluster, unless the log already has it.
- *
- * @param term - The node's current term.
- * @param timeMs - The timestamp of the newest record in the log.
- * @throws {CorruptionError} If the inherited log is incomplete.
- */
-export function maybeAppendSuccessorRecord(
-  log: LogStore,
-  bootstrapRecord: BootstrapRecord,
-  term: Term,
-  timeMs: WallMs,
-): void {
-  const { predecessor } = bootstrapRecord;
-  if (predecessor === null || log.lastIndex > predecessor.index) return;
-  if (log.lastChecksum !== predecessor.checksum) {
-    const reason = `the log ends at index ${log.lastIndex}, but entries up to ${predecessor.index} had been synced to disk`;
-    throw new CorruptionError(reason, log.activeSegmentName, 0);
-  }
-  const { members = [] } = initialStateOf(bootstrapRecord).configurations[0] ?? {};
-  const fields = {
-    firstIndex: predecessor.index + 1,
-    term: Math.max(term, predecessor.term) + SUCCESSOR_TERM_GAP,
-    kind: RECORD_KIND.configuration,
-    timeMs,
-    clientId: NO_CLIENT,
-    firstSequence: successorStartIndex(predecessor.index) - 1,
-  };
-  log.append(encodeRecord(fields, encodePayloads([encodeMembers(members)]), predecessor.checksum));
 }

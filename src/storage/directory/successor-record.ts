@@ -1,0 +1,46 @@
+/**
+ * Appends the first record of a restored or recovered cluster. protocol/successor.ts explains why
+ * this record skips indexes and terms.
+ */
+
+import type { BootstrapRecord, Term, WallMs } from "../../base/types.ts";
+import { CorruptionError } from "../../os/disk.ts";
+import { encodeMembers } from "../../protocol/control-command.ts";
+import { encodePayloads, encodeRecord, NO_CLIENT, RECORD_KIND } from "../../protocol/record.ts";
+import { successorStartIndex } from "../../protocol/successor.ts";
+import type { LogStore } from "../log/store.ts";
+import { initialStateOf } from "./initial-state.ts";
+
+/** The number of terms that a restored or recovered cluster skips after the old cluster's term. */
+const SUCCESSOR_TERM_GAP = 1_000;
+
+/**
+ * Appends the first record of a restored or recovered cluster, unless the log already has it.
+ *
+ * @param term - The node's current term.
+ * @param timeMs - The timestamp of the newest record in the log.
+ * @throws {CorruptionError} If the inherited log is incomplete.
+ */
+export function maybeAppendSuccessorRecord(
+  log: LogStore,
+  bootstrapRecord: BootstrapRecord,
+  term: Term,
+  timeMs: WallMs,
+): void {
+  const { predecessor } = bootstrapRecord;
+  if (predecessor === null || log.lastIndex > predecessor.index) return;
+  if (log.lastChecksum !== predecessor.checksum) {
+    const reason = `the log ends at index ${log.lastIndex}, but entries up to ${predecessor.index} had been synced to disk`;
+    throw new CorruptionError(reason, log.activeSegmentName, 0);
+  }
+  const { members = [] } = initialStateOf(bootstrapRecord).configurations[0] ?? {};
+  const fields = {
+    firstIndex: predecessor.index + 1,
+    term: Math.max(term, predecessor.term) + SUCCESSOR_TERM_GAP,
+    kind: RECORD_KIND.configuration,
+    timeMs,
+    clientId: NO_CLIENT,
+    firstSequence: successorStartIndex(predecessor.index) - 1,
+  };
+  log.append(encodeRecord(fields, encodePayloads([encodeMembers(members)]), predecessor.checksum));
+}
