@@ -4,7 +4,7 @@
  */
 
 import { formatAddress } from "../base/hosts.ts";
-import type { LeaseChange } from "../protocol/leases.ts";
+import type { Lease, LeaseChange } from "../protocol/leases.ts";
 import { type RaftError, isClusterReplaced } from "./errors.ts";
 import type { ClusterStatus, LeaderInfo, LogEntry, UnreachableDetails } from "./types.ts";
 
@@ -31,6 +31,11 @@ export function entryJson(entry: LogEntry, withKind: boolean): Record<string, un
   return json;
 }
 
+/** Returns the JSON form of the holder of a lease, in which the holder's ID is called "process". */
+export function holderJson({ id, userHost }: NonNullable<Lease["holder"]>): object {
+  return { process: id, userHost };
+}
+
 /** Returns the JSON form of a change to a lock, consumer or run-once job. */
 function changeJson(change: LeaseChange): Record<string, unknown> {
   const common = { type: change.type, name: change.name };
@@ -39,7 +44,7 @@ function changeJson(change: LeaseChange): Record<string, unknown> {
       return {
         ...common,
         kind: change.kind,
-        holder: change.holder,
+        holder: holderJson(change.holder),
         ttlMs: change.ttlMs,
         offset: change.offset,
         afterIndex: change.afterIndex,

@@ -50,7 +50,8 @@ const RENEWAL_ATTEMPTS_PER_TTL = 100;
 export interface AcquireOptions extends CallOptions {
   /**
    * Identifies the holder with 32 random lowercase hex digits. Use the same ID in every attempt to
-   * acquire the lease, and never share it between competing holders.
+   * acquire the lease, and never share it between competing holders. A lease reports the ID as
+   * `holder.id`.
    */
   readonly holderId: string;
   /** The name under which other users see the holder, such as "ana@lab-07". */
@@ -172,10 +173,10 @@ export class LeaseClientBase {
     checkArgument("name", name, RULES.leaseName);
     checkArgument("kind", kind, RULES.leaseKind);
     checkOptions(options, ACQUIRE_OPTION_RULES);
-    const { holderId: process, ttlMs, offset = null, waitForToken, signal } = options;
+    const { holderId, ttlMs, offset = null, waitForToken, signal } = options;
     const waitMs = waitForToken === undefined ? 0 : MAX_RELEASE_WAIT_MS;
     const deadlineMs = this.deadlineMs(options) + waitMs;
-    const holder = { process, userHost: truncateUserHost(options.userHost) };
+    const holder = { id: holderId, userHost: truncateUserHost(options.userHost) };
     const acquire = { type: "acquire", name, kind, holder, ttlMs, offset } as const;
     const getRequest = { type: "get", name, token: 0 } as const;
     let query: LeaseRequest =
@@ -190,7 +191,7 @@ export class LeaseClientBase {
         ).rows;
       // If the lease has no holder, another client's acquisition or release has not committed yet.
       if (lease !== undefined && lease.holder !== null) {
-        const isOwn = lease.holder.process === process && lease.done === null;
+        const isOwn = lease.holder.id === holderId && lease.done === null;
         return isOwn ? { acquired: true, lease } : { acquired: false, current: lease };
       }
       await sleep(this.rpc.clock, CONFLICT_RETRY_DELAY_MS);

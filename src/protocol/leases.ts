@@ -99,10 +99,10 @@ const token = integer(1, Number.MAX_SAFE_INTEGER);
 
 const holder = struct({
   /**
-   * The random ID of the holding process, as 32 hex digits. Two processes of one user have
-   * different IDs.
+   * The `holderId` with which the lease was acquired, as 32 random hex digits. Two processes of one
+   * user have different IDs.
    */
-  process: id16,
+  id: id16,
   userHost: validatedText(MAX_USER_HOST_BYTES, (text) => isPrintable(text, MAX_USER_HOST_BYTES)),
 });
 /**

@@ -37,7 +37,7 @@ export function runOnce(supervisor: Supervisor, key: string): Promise<Supervisor
     );
     await heldLease.release();
     if (!wasStarted) {
-      await supervisor.undoAcquire(key, "once", lease.holder?.process);
+      await supervisor.undoAcquire(key, "once", lease.holder?.id);
       if (startError === null) return supervisor.interruptedOutcome();
       return { type: "start failed", reason: startError, exitCode };
     }

@@ -212,7 +212,7 @@ export class Supervisor {
       const leases = await client.leases(kind).catch(ignoreRaftError);
       const lease = leases?.find((other) => other.name === name && other.holder !== null);
       if (lease === undefined) continue;
-      if (lease.holder?.process !== holderId) return;
+      if (lease.holder?.id !== holderId) return;
       const request =
         kind === "once" ? client.deleteLease(name, kind) : client.release(name, lease.token);
       if (await request.then(() => true, ignoreRaftError)) return;

@@ -39,8 +39,8 @@ describe("a lock", () => {
     const oldLeader = fixture.leader()!;
     const ben = await fixture.connectClient();
     fixture.cluster.partition([oldLeader], fixture.cluster.others(oldLeader));
-    const { ttlMs, holderId: process, userHost } = ANA;
-    const holder = { process, userHost };
+    const { ttlMs, holderId: id, userHost } = ANA;
+    const holder = { id, userHost };
     const rest = { holder, ttlMs, offset: null, afterIndex: 1_000 };
     const responses: Response[] = [];
     const respond = (response: Response): void => void responses.push(response);

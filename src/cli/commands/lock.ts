@@ -10,6 +10,7 @@
 
 import { parseDuration } from "../../base/parse.ts";
 import type { BootstrapRecord, LogIndex, WallMs } from "../../base/types.ts";
+import { holderJson } from "../../client/json.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
 import { advice, formatDayAndTime, labeled, formatPastTime } from "../../diagnostics/format.ts";
 import {
@@ -354,7 +355,7 @@ function leaseJson(lease: Lease): object {
   return {
     name,
     kind,
-    holder,
+    holder: holder === null ? null : holderJson(holder),
     ttlMs,
     token,
     offset,

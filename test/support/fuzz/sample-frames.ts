@@ -156,7 +156,7 @@ const append = {
   payloads: bytes,
 } as const;
 /** The lease holder in the sample requests and responses. */
-export const holder = { process: hex16(0xa1), userHost: "zoë@lab-07" };
+export const holder = { id: hex16(0xa1), userHost: "zoë@lab-07" };
 const row = { name: "vip", holder, ttlMs: 5_000, token: index, sinceMs: 1_700_000_000_000 };
 /** At least one sample of every request type. The first sample is an append. */
 export const requests: readonly Request[] = [

@@ -196,7 +196,7 @@ export class LogModel {
   private leaseRecord(): { readonly kind: RecordKind; readonly payload: Uint8Array } {
     const { lastIndex } = this.log;
     const name = ["a", "A", "\u00e9".repeat(32)][this.pick(3)]!;
-    const holder = { process: String(10 + this.pick(20)).repeat(16), userHost: "ana@lab-07" };
+    const holder = { id: String(10 + this.pick(20)).repeat(16), userHost: "ana@lab-07" };
     const rest = { ttlMs: 5_000, offset: null, afterIndex: lastIndex };
     const token = this.log.state.leases.get(name)?.token ?? 1;
     const change: LeaseChange =

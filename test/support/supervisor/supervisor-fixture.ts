@@ -127,7 +127,7 @@ export function sampleLease(changes: Partial<Lease> = {}): Lease {
   return {
     name: "vip",
     kind: "lock",
-    holder: { process: "0".repeat(32), userHost: "ben@lab-08" },
+    holder: { id: "0".repeat(32), userHost: "ben@lab-08" },
     ttlMs: TTL_MS,
     token: 4802,
     offset: null,

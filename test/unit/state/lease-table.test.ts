@@ -18,8 +18,8 @@ import { encodeFrame } from "../../../src/transport/codec.ts";
 import { FuzzRandom } from "../../support/fuzz/bytes.ts";
 import { CLUSTER_ID, BOOTSTRAP_RECORD } from "../../support/storage/log-fixture.ts";
 
-const ANA = { process: "a1".repeat(16), userHost: "ana@lab-07" };
-const BEN = { process: "b2".repeat(16), userHost: "ben@lab-08" };
+const ANA = { id: "a1".repeat(16), userHost: "ana@lab-07" };
+const BEN = { id: "b2".repeat(16), userHost: "ben@lab-08" };
 
 type Acquisition = Extract<LeaseChange, { type: "acquire" }>;
 

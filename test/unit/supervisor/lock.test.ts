@@ -20,7 +20,7 @@ const NOT_STARTED: RunResult = { ...SUCCESS, wasStarted: false };
 
 const otherHoldersLease = sampleLease({
   token: 4711,
-  holder: { process: "1".repeat(32), userHost: "ana@lab-07" },
+  holder: { id: "1".repeat(32), userHost: "ana@lab-07" },
 });
 
 describe("runWithLock (runs a command under a distributed lock)", () => {

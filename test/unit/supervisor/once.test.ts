@@ -53,8 +53,8 @@ describe("runOnce (runs a job on at most one machine)", () => {
         // previous leader had appended.
         async leases() {
           if (time.nowMs < 3_000) throw noResponse();
-          const [process = ""] = owner === "this process" ? holderIds : [];
-          const holder = { process, userHost: "ben@lab-08" };
+          const [id = ""] = owner === "this process" ? holderIds : [];
+          const holder = { id, userHost: "ben@lab-08" };
           return time.nowMs < 3_500 ? [] : [sampleLease({ name: "backup", kind: "once", holder })];
         },
       });

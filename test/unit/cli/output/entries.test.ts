@@ -59,7 +59,8 @@ describe("raft log output", () => {
     );
   });
 
-  const holder = { process: "0".repeat(32), userHost: "ana@lab-07" };
+  const holder = { id: "0".repeat(32), userHost: "ana@lab-07" };
+  const holderJson = { process: holder.id, userHost: holder.userHost };
   const acquire = {
     type: "acquire",
     name: "x",
@@ -78,7 +79,7 @@ describe("raft log output", () => {
         type: "acquire",
         name: "x",
         kind: "consumer",
-        holder,
+        holder: holderJson,
         ttlMs: 5_000,
         offset: 3,
         afterIndex: 6,
@@ -91,7 +92,7 @@ describe("raft log output", () => {
         type: "acquire",
         name: "x",
         kind: "lock",
-        holder,
+        holder: holderJson,
         ttlMs: 5_000,
         offset: null,
         afterIndex: 6,

@@ -12,7 +12,7 @@ import { ReplicaFixture } from "../../../support/fuzz/replica-fixture.ts";
 
 const TTL_MS = 5_000;
 const STEP_MS = 5;
-const holder = { process: "a1".repeat(16), userHost: "ana@lab-07" };
+const holder = { id: "a1".repeat(16), userHost: "ana@lab-07" };
 const defaults = { ttlMs: TTL_MS, offset: null, afterIndex: 1_000 };
 const ACQUIRE = { type: "acquire", name: "vip", kind: "lock", holder, ...defaults } as const;
 

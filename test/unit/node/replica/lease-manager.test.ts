@@ -23,8 +23,8 @@ import { stub, type Stub } from "../../../support/stub.ts";
 
 const TTL_MS = 5_000;
 const HOUR_MS = 3_600_000;
-const ANA = { process: "a1".repeat(16), userHost: "ana@lab-07" };
-const BEN = { process: "b2".repeat(16), userHost: "ben@lab-08" };
+const ANA = { id: "a1".repeat(16), userHost: "ana@lab-07" };
+const BEN = { id: "b2".repeat(16), userHost: "ben@lab-08" };
 
 function acquireRequest(holder: typeof ANA, kind: LeaseKind = "lock"): LeaseRequest {
   const defaults = { name: "vip", ttlMs: TTL_MS, offset: null, afterIndex: 1_000_000 };

@@ -4,8 +4,8 @@ import { describe, expect, it } from "vitest";
 import type { LeaseChange } from "../../../../src/protocol/leases.ts";
 import { CLIENT_A, AppendQueueFixture } from "../../../support/node/append-queue-fixture.ts";
 
-const ANA = { process: "a1".repeat(16), userHost: "ana@lab-07" };
-const BEN = { process: "b2".repeat(16), userHost: "ben@lab-08" };
+const ANA = { id: "a1".repeat(16), userHost: "ana@lab-07" };
+const BEN = { id: "b2".repeat(16), userHost: "ben@lab-08" };
 
 /**
  * A leader on which Ana's lock (fencing token 1) is committed, and her release is not committed

@@ -153,7 +153,7 @@ describe("LogStore on a full disk", () => {
       await advance();
     }
     // A lock acquisition may not use the reserve either.
-    const holder = { process: "a1".repeat(16), userHost: "ana@lab-07" };
+    const holder = { id: "a1".repeat(16), userHost: "ana@lab-07" };
     const times = { ttlMs: 5_000, offset: null, afterIndex: 20 };
     const acquisition = encode(leaseChange, {
       type: "acquire",

@@ -213,7 +213,7 @@ describe("restore", () => {
   it("preserves consumer offsets and client sessions even if the entries that created them were compacted away", async () => {
     const { disk } = await createPredecessor();
     const { log } = openTestStore(disk);
-    const holder = { process: "a1".repeat(16), userHost: "ana@lab-07" };
+    const holder = { id: "a1".repeat(16), userHost: "ana@lab-07" };
     const fields = { name: "list", holder, ttlMs: 5_000, offset: 20, afterIndex: 31 };
     const acquisition = encode(leaseChange, { type: "acquire", kind: "consumer", ...fields });
     log.append(nextRecord(log, 3, [acquisition], { kind: RECORD_KIND.acquire }));
