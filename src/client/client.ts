@@ -85,9 +85,10 @@ export class RaftClient extends AdminClient {
 
   /**
    * Creates a client, opens its UDP socket and starts discovery. The call does not wait for a node,
-   * so it also succeeds while the cluster is down. Call `close` when you no longer need the client.
+   * so it also succeeds while the cluster is down. Call `close` when you no longer need the client,
+   * because an open client keeps the process alive.
    *
-   * @param env - The clock and the network. Only simulations and tests replace the default.
+   * @param env - Internal. Only simulations and tests replace the clock and the network.
    * @throws {RaftError} `SOCKET_FAILED` if the socket cannot be opened.
    *
    * @example
@@ -386,8 +387,12 @@ export class RaftClient extends AdminClient {
   }
 
   /**
-   * Closes the client's socket and sessions. Pending calls fail as if they had timed out, and later
-   * calls fail with `CLOSED`. Closing a client again has no effect.
+   * Closes the client's socket and sessions. Later calls fail with `CLOSED`. Closing a client again
+   * has no effect.
+   *
+   * A pending call fails as if its timeout had just expired. The code is `OUTCOME_UNKNOWN` if its
+   * request may have been applied. Otherwise, it is `CLOSED` or a timeout code such as
+   * `UNREACHABLE` or `NO_RESPONSE`, which then says nothing about the health of the cluster.
    *
    * @example
    * await client.close();

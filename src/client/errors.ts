@@ -78,7 +78,8 @@ export interface RaftErrorDetails {
   LEASE_NOT_FOUND: undefined;
   /** The name belongs to a different kind of lease, for example to a lock instead of a job. */
   LEASE_KIND_MISMATCH: undefined;
-  /** A consumer or job cannot be deleted because another client is using it. */
+  /** A consumer or job cannot be deleted because another client is using it, or was changing it at
+   *  the same time. In the latter case, `advice` says that a retry is safe. */
   LEASE_IN_USE: undefined;
   /** A run-once job cannot be deleted because it has finished. */
   JOB_FINISHED: undefined;

@@ -57,8 +57,9 @@ export interface AcquireOptions extends CallOptions {
   /** The name under which other users see the holder, such as "ana@lab-07". */
   readonly userHost: string;
   /**
-   * The time to live, from 5,000 to 600,000 ms. No other client can acquire the lease until this
-   * long after its last renewal. A cluster with long election timeouts may grant a longer TTL.
+   * The time to live, from 5,000 to 600,000 ms. A lock or consumer expires no earlier than this
+   * long after its last renewal, and a new leader restarts the timer. A run-once job never expires.
+   * A cluster with long election timeouts may grant a longer TTL.
    */
   readonly ttlMs: number;
   /**
@@ -71,7 +72,7 @@ export interface AcquireOptions extends CallOptions {
    * that holder releases the lease.
    */
   readonly waitForToken?: LogIndex;
-  /** Aborts the wait for `waitForToken`. */
+  /** Aborts the wait for `waitForToken`. The call then rejects with the signal's reason. */
   readonly signal?: AbortSignal;
 }
 
@@ -101,7 +102,7 @@ export interface RenewOptions {
   readonly ttlMs: number;
   /** The timeout of the call, in milliseconds. Default: half of `ttlMs`. */
   readonly timeoutMs?: number;
-  /** Ends the call as if it had timed out. */
+  /** Aborts the call, which then rejects with the signal's reason. */
   readonly signal?: AbortSignal;
 }
 
@@ -158,6 +159,8 @@ export class LeaseClientBase {
    * call returns that holder instead of waiting.
    *
    * @param name - The name of the lease, with 1 to 64 bytes and no control characters.
+   * @param kind - "lock", "once" for a run-once job, or "consumer". Messages call the kind "once" a
+   *   job.
    * @throws {RaftError} `LEASE_KIND_MISMATCH` if the name belongs to another kind of lease. After
    *   `OUTCOME_UNKNOWN`, the request may still succeed, so repeat the call until it returns a
    *   holder.
@@ -204,7 +207,7 @@ export class LeaseClientBase {
    * Call this method every `ttlMs / 10`. Read the clock before each call. If the call returns true,
    * you may rely on the lease for `0.9 * ttlMs` from that reading. All work that depends on the
    * lease must stop by then, unless a later renewal succeeds. `LeaseDeadlines` implements these
-   * rules.
+   * rules with a margin. It asks the work to stop at `0.5 * ttlMs` and kills it at `0.8 * ttlMs`.
    *
    * @param token - The fencing token that you received when you acquired the lease.
    * @returns True if a quorum confirmed the lease, or false if the lease has been lost.
@@ -229,11 +232,15 @@ export class LeaseClientBase {
   }
 
   /**
-   * Releases a lease, so that a waiting client can acquire it immediately. The call also succeeds
+   * Releases a lock or a consumer, so that a waiting client can acquire it immediately. The call also succeeds
    * if `token` no longer holds the lease. A consumer must save its offset first, because the token
    * is invalid afterward.
    *
-   * @throws {RaftError} If the call times out. The lease then expires after its TTL at the latest.
+   * The call has no effect on a run-once job. End a job with `completeJob`, or use `deleteLease` to
+   * let it run again.
+   *
+   * @throws {RaftError} If the call times out. The lease then expires once a leader has received no
+   *   renewal for one TTL. Each new leader restarts that timer.
    *
    * @example
    * await client.release("vip", lease.token);
@@ -241,13 +248,13 @@ export class LeaseClientBase {
   async release(name: string, token: LogIndex): Promise<void> {
     checkArgument("name", name, RULES.leaseName);
     checkArgument("token", token, RULES.token);
-    // Any response means that the token no longer holds the lease.
+    // Any response means that the token no longer holds a lock or a consumer.
     await this.#request({ type: "release", name, token, deletes: false });
   }
 
   /**
    * Records that a consumer has processed all entries up to index `offset`. The saved offset never
-   * decreases.
+   * decreases. `offset` must not be beyond the end of the log, or the call times out.
    *
    * @throws {RaftError} `LEASE_LOST` if `token` no longer holds the consumer, or
    *   `LEASE_KIND_MISMATCH` if `token` belongs to a lock or a job.

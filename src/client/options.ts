@@ -48,7 +48,7 @@ export interface ClientOptions {
   readonly knownAddresses?: readonly Address[];
   /**
    * The default timeout of each call, in milliseconds. If omitted, it is 5,000 for `send` and 2,000
-   * for other calls.
+   * for other calls. It does not apply to `renew` or to the calls that take `JoinOptions`.
    */
   readonly timeoutMs?: number;
   /**
@@ -72,6 +72,14 @@ export interface SendOptions {
   /**
    * Appends only if the last entry that a client appended has this index, or if there is no such
    * entry and the value is 0. Otherwise, the call fails with `LAST_INDEX_MISMATCH`.
+   *
+   * Take the index from a read or from an earlier append. `retention().lastIndex` is the wrong
+   * value, because it also counts internal entries.
+   *
+   * @example
+   * let ifLast = 0;
+   * for await (const entry of client.log({ last: 1 })) ifLast = entry.index;
+   * await client.send("next", { ifLast });
    */
   readonly ifLast?: LogIndex;
   /**
@@ -86,7 +94,11 @@ export interface SendOptions {
   readonly requestId?: string;
   /** The timeout of the call, in milliseconds. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number;
-  /** Ends the call as if it had timed out. Entries that were already sent may still be appended. */
+  /**
+   * Ends the call as if its timeout had just expired. The code is `OUTCOME_UNKNOWN` if the entries
+   * may still be appended. Otherwise, it is a retryable code such as `UNREACHABLE` or
+   * `NO_RESPONSE`, so check `signal.aborted` before you retry or blame the cluster.
+   */
   readonly signal?: AbortSignal;
 }
 
@@ -114,8 +126,8 @@ export interface LogOptions {
   /** The timeout for each page of entries, in milliseconds. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number;
   /**
-   * Aborts the read. An aborted `follow` ends normally, whereas an aborted `log` fails as if it had
-   * timed out.
+   * Aborts the read. An aborted `follow` ends normally, whereas an aborted `log` throws the
+   * signal's reason.
    */
   readonly signal?: AbortSignal;
 }

@@ -3,8 +3,8 @@
  *
  * Every retry uses exponential backoff with jitter. The first delay is the time that a response
  * normally takes if a request is in flight, and 10 ms otherwise. The delay doubles with each
- * retry, up to 250 ms. In addition, a call always waits for half of its age, up to 500 ms, so that
- * thousands of waiting clients leave a struggling cluster time to recover.
+ * retry, up to 250 ms. In addition, the delay is at least half of the time since the call began, up
+ * to 500 ms, so that thousands of waiting clients leave a struggling cluster time to recover.
  */
 
 import type { Random } from "../base/random.ts";

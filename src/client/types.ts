@@ -85,7 +85,7 @@ export interface RetentionInfo {
   readonly policy: RetentionPolicy;
   /** The index of the oldest retained entry. A read of an earlier index fails with `TRIMMED`. */
   readonly firstIndex: LogIndex;
-  /** The index of the last committed entry. */
+  /** The index of the last committed entry, which may be an internal entry. */
   readonly lastIndex: LogIndex;
   /** The ranges of indexes (inclusive) that a restore or recovery skipped. They have no entries. */
   readonly gaps: readonly { readonly from: LogIndex; readonly to: LogIndex }[];

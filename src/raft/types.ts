@@ -82,7 +82,7 @@ export interface AppendAction {
 
 /** The heartbeat interval and the range of the election timeout (§5.2, §5.6). */
 export interface RaftTimings {
-  /** The interval between heartbeats in milliseconds, from 10 to 5,000. */
+  /** The interval between heartbeats in milliseconds. It must be less than `electionMinMs`. */
   readonly heartbeatMs: number;
   /** The shortest election timeout in milliseconds. */
   readonly electionMinMs: number;

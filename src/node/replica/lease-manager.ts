@@ -2,14 +2,18 @@
  * Grants, renews and expires leases on the leader. A lease is the common mechanism of locks,
  * run-once jobs and consumers. A lease expires in `LeaseManager.expireLeases`.
  *
- *     free --acquire--> held --release, or no renewal for one TTL--> free
- *                       |  ^
- *                       +--+ renew
+ *     lock or consumer:  free --acquire--> held --release, or no renewal for one TTL--> free
+ *     run-once job:      free --acquire--> held --complete--> finished
+ *                                          held --delete----> free
+ *
+ * A run-once job never expires, because it must not run twice. Its renewals only show that its
+ * holder is alive.
  *
  * Acquiring and releasing append an entry, and the index of the acquire entry is the fencing token.
  * The leader appends an acquire entry only if the lease is free at the end of the log, and other
  * changes only for the current token (see state/lease-table.ts). A renewal appends nothing. It
- * restarts a timer in the leader's memory.
+ * restarts a timer in the leader's memory. A new leader restarts all timers, so a lease can outlast
+ * its TTL but never expires early.
  *
  * The holder measures the TTL from when it sent its last confirmed renewal, and stops its work
  * within 0.9 TTL. The leader measures the TTL from when that renewal or a later one arrived. The
