@@ -58,6 +58,8 @@ const EXIT_BY_ERROR_CODE: Readonly<Record<ErrorCode, ExitCode>> = {
   OUT_OF_ORDER: EXIT.notApplied,
   CONCURRENT_CHANGE: EXIT.notApplied,
   TRANSFER_FAILED: EXIT.notApplied,
+  // The node was added, so the request did have an effect. It gets this exit code because
+  // repeating the command is safe.
   JOIN_INCOMPLETE: EXIT.notApplied,
   CLOSED: EXIT.notApplied,
   OUTCOME_UNKNOWN: EXIT.outcomeUnknown,

@@ -1,6 +1,7 @@
 /**
- * The only module that reads the system clock. All other code receives a `Clock`, so that a
- * simulation can substitute virtual time and reproduce a run exactly.
+ * Reads the system clock. Other code receives a `Clock`, so that a simulation can substitute
+ * virtual time and reproduce a run exactly. The exception is posix/boot-clock.ts, which reads a
+ * clock that also counts the time for which the machine sleeps.
  */
 
 import type { MonotonicMs, WallMs } from "../base/types.ts";

@@ -110,7 +110,7 @@ export const APPEND_ENTRIES_REPLY_CODE = 5;
 /** The possible results of AppendEntries. Each is encoded as its position in this list. */
 export const APPEND_RESULTS = ["matched", "conflict", "diverged", "lost data"] as const;
 
-/** The schema of the Raft messages. raft/types.ts documents their fields. */
+/** The schema of the Raft messages. raft/messages.ts documents their fields. */
 export const raftMessages = variants({
   preVote: [0, { ...termAndRound, lastLogIndex: uint, lastLogTerm: uint }],
   preVoteReply: [1, { ...termAndRound, result: voteResult, requestTerm: uint }],

@@ -8,9 +8,11 @@
  *        |                  |       +--- timeout ----+   |                |
  *        +------------------+----------------------------+----------------+
  *
- * Any node becomes a follower if it discovers a current leader or a higher term. A leader also
- * steps down if it loses its quorum, if its disk stalls, or if it is no longer a voter. In a
- * leadership transfer, a follower skips the pre-vote and becomes a candidate directly.
+ * Any node becomes a follower if it discovers a current leader or a higher term. However, it does
+ * not adopt the term of a pre-vote request, or of a vote request that it defers because it has a
+ * live leader (thesis §4.2.3) or is abstaining. A leader also steps down if it loses its quorum, if
+ * its disk stalls, or if it is no longer a voter. In a leadership transfer, a follower skips the
+ * pre-vote and becomes a candidate directly.
  */
 
 import { assert } from "../base/assert.ts";

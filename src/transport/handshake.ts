@@ -480,7 +480,8 @@ export class Handshake {
 
   /**
    * Registers a new pending handshake. If the table is full, this evicts the oldest handshake that
-   * has used all its attempts, so that a flood of forged beacons cannot displace real nodes.
+   * has used all its attempts and received no cookie, so that a flood of forged beacons cannot
+   * displace real nodes.
    */
   #addPending(address: Address, handshakes: readonly PendingHandshake[]): PendingHandshake {
     if (handshakes.length >= MAX_PENDING_HANDSHAKES) {

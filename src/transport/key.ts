@@ -15,7 +15,10 @@ export interface ClusterKey {
    * derived from the cluster name, which protects against corruption but not against attackers.
    */
   readonly auth: "open" | "key";
-  /** The client key, which allows a process to append and read entries. */
+  /**
+   * The client key, which allows a process to append and read entries, and to change any lease,
+   * including a lock or a consumer that another client holds.
+   */
   readonly client: Uint8Array;
   /** The public key of the static X25519 key pair that all nodes share. */
   readonly staticPublicKey: Uint8Array;
@@ -61,8 +64,8 @@ export function generateKey(cluster: string, entropy: Entropy): ClusterKey {
 }
 
 /**
- * Returns the subset of `key` that allows appends and reads, but not acting as a node or
- * administering the cluster.
+ * Returns the subset of `key` that allows appends, reads and all lease operations, but not acting
+ * as a node or administering the cluster.
  */
 export function toClientKey(key: ClusterKey): ClusterKey {
   return { ...key, node: null, previous: null };

@@ -9,7 +9,8 @@
  *                with "unknown" if this node loses leadership first.
  *     duplicate  The request is already in the log. Respond when the original is committed.
  *     hold       The request is early or large, or its condition cannot be evaluated yet.
- *                Decide again later. At the deadline, reject it as "out of order" or "busy".
+ *                Decide again later. At the deadline, append a request that was held only for its
+ *                size, and reject any other as "out of order" or "busy".
  *     reject     Respond immediately, for example with "disk full" or "lock lost".
  *
  * Entries commit in log order, so a small entry waits for all earlier entries. The leader therefore
