@@ -56,8 +56,8 @@ export interface OpenedStore {
  * The reason why a data directory could not be opened.
  *
  * - `corrupt`: The data is corrupt beyond repair at `offset` in `file`.
- * - `hard state lost`: The hard state is lost. The node may have forgotten a vote, so it must never vote
- *   again under its current identity.
+ * - `hard state lost`: The hard state is lost. The node may have forgotten a vote, so it must never
+ *   vote again under its current identity.
  * - `refused`: The operating system reported an error, such as a full disk or a missing permission,
  *   or the data requires another release.
  */

@@ -142,7 +142,7 @@ export class LogTrimmer {
   }
 
   /**
-   * Returns false if the segments before `firstReadableIndex` contain only a few internal entries. Each
+   * Returns false if the segments before `firstEntry` contain only a few internal entries. Each
    * trim creates an entry and a segment that later expire too, so an idle log would never stop
    * writing.
    */
@@ -189,7 +189,7 @@ export class LogTrimmer {
   }
 
   /**
-   * Appends a trim entry that deletes the entries before `firstReadableIndex`, unless they are already
+   * Appends a trim entry that deletes the entries before `firstEntry`, unless they are already
    * trimmed.
    */
   #trimBefore(firstEntry: LogIndex): PendingResponse {

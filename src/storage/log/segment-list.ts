@@ -89,7 +89,8 @@ export class SegmentList {
   }
 
   /**
-   * Removes and returns the segments that start before `firstStoredIndex`. The caller deletes their files.
+   * Removes and returns the segments that start before `firstStoredIndex`. The caller deletes their
+   * files.
    */
   trim(firstStoredIndex: LogIndex): readonly SegmentFile[] {
     return this.segments.splice(

@@ -285,7 +285,7 @@ export class LogStore {
   }
 
   /**
-   * Trims the entries before `firstReadableIndex` although this log does not have the trim entry yet. The
+   * Trims the entries before `firstEntry` although this log does not have the trim entry yet. The
    * caller must know that the trim entry is committed. Only committed, durable entries are trimmed.
    */
   trimBefore(firstEntry: LogIndex): void {

@@ -216,8 +216,8 @@ export class LogWriter {
   }
 
   /**
-   * Trims the entries before `firstReadableIndex`, which must be committed and durable. The trim takes
-   * effect when the header of the next segment is durable.
+   * Trims the entries before `firstReadableIndex`, which must be committed and durable. The trim
+   * takes effect when the header of the next segment is durable.
    */
   trim(firstReadableIndex: LogIndex): void {
     if (firstReadableIndex <= this.firstReadableIndex) return;

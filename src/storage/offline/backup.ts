@@ -217,7 +217,8 @@ export class BackupWriter {
    *
    * @param leases - The cluster's current leases, needed if the entries that created them have been
    *   trimmed. Used only in the first call for a new backup.
-   * @param firstReadableIndex - The first index that the source has not trimmed. Used only in that call.
+   * @param firstReadableIndex - The first index that the source has not trimmed. Used only in that
+   *   call.
    * @returns Null on success. Otherwise the reason why the records cannot be added.
    * @throws {DiskFailure} If the backup cannot be written.
    */

@@ -98,7 +98,7 @@ export const trim: Nemesis = {
 };
 
 /**
- * Proposes to trim all entries before `firstReadableIndex`. Returns false if `replica` is not the leader or
+ * Proposes to trim all entries before `firstEntry`. Returns false if `replica` is not the leader or
  * does not currently accept entries.
  */
 export function appendTrim(replica: Replica, firstEntry: LogIndex): boolean {

@@ -46,7 +46,7 @@ async function tenEntries(batch = 1): Promise<{ disk: FakeDisk; log: LogStore }>
   return { disk, log };
 }
 
-/** Appends and flushes a trim entry that deletes the entries before `firstReadableIndex`. */
+/** Appends and flushes a trim entry that deletes the entries before `firstEntry`. */
 async function trim(log: LogStore, firstEntry: number): Promise<void> {
   const kind = RECORD_KIND.trim;
   log.append(nextRecord(log, log.lastTerm, [encodeTrim(firstEntry)], { kind }));
@@ -190,7 +190,7 @@ describe("a trim entry (a command in the log to delete old entries)", () => {
 });
 
 describe("repair of corrupt entries that a peer has already compacted", () => {
-  /** Returns another member's log, with five entries per segment, trimmed before `firstReadableIndex`. */
+  /** Returns another member's log, with five entries per segment, trimmed before `firstEntry`. */
   async function donor(count: number, firstEntry: number): Promise<LogStore> {
     const limits = { ...SMALL_LIMITS, minSegmentBytes: 32_768 };
     const { log } = createLogFixture(limits);
