@@ -14,7 +14,7 @@ describe("assert", () => {
     },
   );
 
-  it("does not call the function that builds the error message if the condition is true", () => {
+  it("builds a lazy error message only if the assertion fails", () => {
     assert(true, () => {
       throw new Error("the message function was called");
     });

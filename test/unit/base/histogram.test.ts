@@ -10,7 +10,7 @@ function histogramOf(values: readonly number[]): Histogram {
 }
 
 describe("Histogram", () => {
-  it("counts a value that equals a bucket's upper bound in that bucket, not in the next one", () => {
+  it("treats the upper bound of a bucket as inclusive", () => {
     const histogram = histogramOf([0, 1, 2, 10, 100, 101]);
     expect(histogram).toMatchObject({ counts: [2, 2, 1, 1], count: 6, sum: 214, max: 101 });
   });

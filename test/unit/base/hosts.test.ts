@@ -66,7 +66,7 @@ describe("parseAddress", () => {
 });
 
 describe("externalAddress", () => {
-  it("prefers a peer's advertised LAN address to a loopback or bridge address that other machines cannot reach", () => {
+  it("prefers a peer's LAN address to a loopback or bridge address", () => {
     const [loopback, lan, other] = ["127.0.0.1", "10.0.0.8", "172.17.0.1"].map((host) => ({
       host,
       port: 7_402,

@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { readId } from "../../../src/base/ids.ts";
 
 describe("readId", () => {
-  it("returns a 16-byte ID as hex from any offset in a buffer, whichever IDs were read and cached before", () => {
+  it("returns the 16-byte ID at any offset of a buffer as a hex string", () => {
     // With only four possible values per byte, many IDs repeat or collide in the cache of `readId`.
     const byte = fc.constantFrom(0, 1, 0x80, 0xff);
     const bytes = fc.uint8Array({ minLength: 16, maxLength: 60 });
@@ -26,7 +26,7 @@ describe("readId", () => {
     );
   });
 
-  it("does not confuse two IDs that share a cache slot when they are read alternately", () => {
+  it("does not confuse two IDs that map to the same cache slot", () => {
     const id = Uint8Array.from({ length: 16 }, (_, index) => (index < 8 ? 7 : index));
     for (let byte = 8; byte < 16; byte++) {
       const other = id.with(byte, 0xee);

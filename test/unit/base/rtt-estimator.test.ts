@@ -28,11 +28,11 @@ describe("RttEstimator", () => {
     expect(estimator.timeoutMs(1)).toBe(90 + 50);
   });
 
-  it("increases the deviation for a sample below the estimate, as for one above it", () => {
+  it("increases the deviation even if a sample is faster than the estimate", () => {
     expect(estimatorWith([80, 0]).timeoutMs(1)).toBe(70 + 50);
   });
 
-  it("keeps the timeout a minimum margin above the round-trip time, even if that time never varies", () => {
+  it("keeps the timeout above the round-trip time even if all samples are equal", () => {
     const estimator = estimatorWith(Array.from({ length: 100 }, () => 10));
     expect(estimator.timeoutMs(4)).toBeCloseTo(10);
     expect(estimator.timeoutMs(4, 20)).toBe(30);

@@ -45,7 +45,7 @@ describe("size of discovery datagrams", () => {
 });
 
 describe("encoding of discovery messages", () => {
-  it("round-trips a query whose names and list of node IDs have the maximum length", () => {
+  it("round-trips the largest possible query", () => {
     const ids = Array.from({ length: 16 }, (_, position) => 984 + position);
     const names = { cluster: "x".repeat(32), userHost: "x".repeat(64), clusterId: bootId(1) };
     const beacon = beaconOf(999, { ...names, state: { type: "waiting", for: ids } });

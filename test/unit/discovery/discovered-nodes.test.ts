@@ -40,7 +40,7 @@ describe("DiscoveredNodes", () => {
     expect(table.list(DISCOVERED_NODE_TTL_MS + 1)).toEqual([]);
   });
 
-  it("evicts the node that was heard from least recently when the table is full", () => {
+  it("evicts the longest-silent node when the table is full", () => {
     const table = new DiscoveredNodes();
     for (let i = 0; i < 1_000; i++)
       table.add(discoveredNode(beaconOf(1, { bootId: bootId(i) }), i));

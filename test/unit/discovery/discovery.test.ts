@@ -43,7 +43,7 @@ const discoveredIds = ({ discovered }: DiscoveryFixture): number[] =>
   [...new Set(discovered.map(({ beacon }) => beacon.id))].sort((a, b) => a - b);
 
 describe("Discovery over loopback multicast", () => {
-  it("lets two nodes discover each other, but not themselves, when only one of them sends queries", async () => {
+  it("lets two nodes discover each other even if only one of them sends queries", async () => {
     const port = await freePort();
     const first = await openForTest(port, beaconOf(1));
     const second = await openForTest(port, beaconOf(2));
@@ -56,7 +56,7 @@ describe("Discovery over loopback multicast", () => {
 });
 
 describe("Discovery by unicast", () => {
-  it("queries a host given with --peers on both the node's own port and the shared discovery port", async () => {
+  it("queries a --peers host on both its node port and the shared discovery port", async () => {
     const queried = new Set<Socket>();
     const sockets = [await boundSocket("127.0.0.1"), await boundSocket("127.0.0.1")];
     for (const socket of sockets)
@@ -94,7 +94,7 @@ describe("Discovery by unicast", () => {
     expect(node.discovery.report().discovered).toHaveLength(1);
   });
 
-  it("forms a discovered node's address from the datagram's source host and the port that the node announces", async () => {
+  it("combines an announcement's source IP address and announced port into the sender's address", async () => {
     const client = await openForTest(await freePort(), null);
     client.discovery.receive(queryFrom(2), { host: "10.0.0.8", port: 1 });
     expect(client.discovered.map(({ address }) => address)).toEqual([
@@ -110,7 +110,7 @@ describe("Discovery with --peers and remembered addresses", () => {
     return () => {};
   };
 
-  it("passes on a peer's IP address immediately, and looks up a peer's host name repeatedly to notice address changes", async () => {
+  it("resolves a peer's host name repeatedly to notice address changes", async () => {
     let nowMs = 0;
     const reported: Address[] = [];
     const pendingLookups = new Map<string, (host: string | null) => void>();
@@ -176,7 +176,7 @@ describe("Discovery with --peers and remembered addresses", () => {
 });
 
 describe("Discovery timers and rate limits", () => {
-  it("still receives queries after each periodic renewal of its multicast group membership", async () => {
+  it("still receives queries after it rejoins its multicast group", async () => {
     const port = await freePort();
     let nowMs = 0;
     let scan = (): void => {};

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { MulticastProbe } from "../../../src/discovery/multicast-probe.ts";
 
 describe("MulticastProbe", () => {
-  it("reports that an interface blocks multicast if the host twice fails to receive its own multicast datagram", () => {
+  it("reports multicast as blocked if the host misses its own test datagram twice", () => {
     const probe = new MulticastProbe();
     probe.recordSent("10.0.0.7", 0);
     expect(probe.blockedInterfaces(["10.0.0.7"], 10_000)).toEqual([]);

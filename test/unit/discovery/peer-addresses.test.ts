@@ -22,7 +22,7 @@ describe("parsing of --peers", () => {
     expect(parsePeer(text)).toBeNull();
   });
 
-  it("expands a host without a port to the default ports of nodes 1 to 9", () => {
+  it("uses the default ports of nodes 1 to 9 if a peer is given without a port", () => {
     const bare = expandPeer({ id: null, host: "lab", port: null }, "10.0.0.8");
     expect(bare.map(({ port }) => port)).toEqual([
       7401, 7402, 7403, 7404, 7405, 7406, 7407, 7408, 7409,

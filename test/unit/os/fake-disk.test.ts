@@ -54,7 +54,7 @@ describe("FakeDisk asynchronous sync", () => {
   }
   const byte = (value: number): Uint8Array => new Uint8Array([value]);
 
-  it("persists only the writes made before a sync began, even if two syncs complete out of order", () => {
+  it("persists only the writes that preceded the sync, even if two syncs finish out of order", () => {
     for (const order of [
       [0, 1],
       [1, 0],

@@ -23,7 +23,7 @@ describe("retryWhileFileBusy", () => {
   it.each([
     ["ENOSPC", "win32"],
     ["EPERM", "linux"],
-  ])("does not retry an error that is not caused by a busy file (%s on %s)", (code, platform) => {
+  ])("retries only errors that indicate a busy file (not %s on %s)", (code, platform) => {
     const { tried, change } = failingOperation(1, code);
     expect(() => retryWhileFileBusy(change, platform)).toThrow(code);
     expect(tried.times).toBe(1);

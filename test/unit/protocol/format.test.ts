@@ -9,7 +9,7 @@ import {
 } from "../../../src/protocol/format.ts";
 
 describe("data format numbers", () => {
-  it("correspond to release versions, and the current format is not newer than the package version", () => {
+  it("are derived from release versions and never exceed the package's version", () => {
     expect(["1.2.3", "0.9.12-beta", "1.2", "simulated"].map(versionToFormat)).toEqual([
       10_203, 912, 0, 0,
     ]);

@@ -98,7 +98,7 @@ describe("the encoding of log records", () => {
     );
   });
 
-  it("rejects payloads that are malformed, too large or not in their shortest encoding", () => {
+  it("rejects a malformed, oversized or non-canonically encoded payload", () => {
     const bad: readonly (readonly number[])[] = [
       [0xdd, 0, 0, 0, 0],
       [0xdd, 0, 0, 0, 1, 0xc5, 0, 1, 65],

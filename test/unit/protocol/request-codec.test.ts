@@ -57,7 +57,7 @@ describe("request and response codec", () => {
     }
   });
 
-  it("decodes a response with log records correctly if the sender used the fast path that avoids a copy", () => {
+  it("round-trips a response with log records through the zero-copy encoder", () => {
     const page = responses.find((response) => response.type === "records")!;
     const frame = { type: "response", attemptId: 7, body: encodeResponse(page) } as const;
     const packed = pack(encodeFrame({ ...frame, body: packedPage(page) }));
@@ -71,7 +71,7 @@ describe("request and response codec", () => {
     expect(decodeResponse(encodeResponse(response))).toEqual({ type: "status", report: received });
   });
 
-  it("decodes a status report from an older release, which lacks the warnings field, as having no warnings", () => {
+  it("accepts an older release's status report that has no warnings field", () => {
     const read = { type: "status", report: { ...REPORT, warnings: [] } };
     expect(readReport({ ...REPORT_JSON, troubles: undefined })).toEqual(read);
   });

@@ -12,7 +12,7 @@ describe("buffer pool", () => {
     expect(acquireBuffer(50_000).buffer).toBe(first.buffer);
   });
 
-  it("does not hand out a buffer to two callers if it was released twice", () => {
+  it("never gives the same buffer to two callers, even after a double release", () => {
     const acquired = acquireBuffer(100);
     releaseBuffer(acquired);
     releaseBuffer(acquired);
@@ -34,7 +34,7 @@ describe("buffer pool", () => {
     expect(acquireBuffer(65_536).buffer).not.toBe(foreign.buffer);
   });
 
-  it("returns buffers whose slice() method makes a copy instead of sharing the pooled memory", () => {
+  it("returns buffers whose slice() method copies the data", () => {
     for (const bytes of [100, 2_600_000]) {
       const acquired = acquireBuffer(bytes);
       expect(acquired.slice().buffer).not.toBe(acquired.buffer);

@@ -141,7 +141,7 @@ describe("sending a large message in chunks", () => {
     );
   });
 
-  it("limits the receiver's memory for incomplete messages, and frees that memory if the sender stalls", () => {
+  it("limits the receiver's memory for incomplete messages from a stalled sender", () => {
     const shared = createFlowControl(3_000_000);
     const [first, second] = [receiverFor(shared), receiverFor(shared)];
     const size = { totalBytes: 2_000_000, chunkBytes: 1_000 };
@@ -155,7 +155,7 @@ describe("sending a large message in chunks", () => {
     expect(shared.bytes).toBe(0);
   });
 
-  it("releases the sender's buffer for reuse only when the whole message is acknowledged or is a duplicate", () => {
+  it("releases a message's buffer only once all of its chunks are acknowledged", () => {
     const { sender, emit, injectAck } = createChunkFixture();
     const [bytes, duplicate] = [acquireBuffer(200_000), acquireBuffer(200_000)];
     for (const buffer of [bytes, duplicate])
@@ -198,7 +198,7 @@ describe("sending a large message in chunks", () => {
     expect(reassembled.map(([first]) => first!).toSorted((a, b) => a - b)).toEqual(all);
   });
 
-  it("sends each chunk twice on a lossy network, but only for smaller messages", () => {
+  it("sends each chunk of a smaller message twice if the network is lossy", () => {
     const { sender, emit, injectAck } = createChunkFixture();
     const largeWindowBytes = 1_000_000;
     sender.add(new Uint8Array(3_000), null, 1_000, 0);
@@ -218,7 +218,7 @@ describe("sending a large message in chunks", () => {
     ["a node", 9_601, null, true],
     ["a client", 9_600, () => 0, true],
   ])(
-    "acknowledges the first chunk immediately, except for a fairly small message from another node (from %s, %d bytes)",
+    "acknowledges the first chunk at once unless the message is small and comes from a node (from %s, %d bytes)",
     (_, totalBytes, pendingRequestBytes, isAcknowledged) => {
       const receiver = receiverFor(createFlowControl(undefined, pendingRequestBytes));
       const bytes = new Uint8Array(1_000);
@@ -230,7 +230,7 @@ describe("sending a large message in chunks", () => {
     },
   );
 
-  it("does not treat the network as lossy, and keeps sending new chunks only once, after a single timeout", () => {
+  it("does not treat the network as lossy after a single timeout", () => {
     const { sender, emit, injectAck } = createChunkFixture();
     sender.add(new Uint8Array(3_000), null, 1_000, 0);
     emit(0);
@@ -240,7 +240,7 @@ describe("sending a large message in chunks", () => {
     expect(emit(21)).toEqual(["2:0", "2:1"]);
   });
 
-  it("tolerates acknowledgments that name an unknown message or have out-of-range values", () => {
+  it("tolerates an acknowledgment with an unknown message ID or out-of-range values", () => {
     const { sender, emit, injectAck } = createChunkFixture();
     sender.add(new Uint8Array(50_000), null, 1_000, 0);
     emit(1);

@@ -36,7 +36,7 @@ import { hex16, peerInfoOf } from "../../support/transport/sample-hellos.ts";
 /** A valid hello of node 4. */
 const HELLO = randomHello(new FuzzRandom(1), 4);
 
-describe("encoding of the description that a node sends in a handshake", () => {
+describe("encoding of a node's metadata in a handshake", () => {
   it.each([
     [16, null],
     [12, "d".repeat(128)],
@@ -131,7 +131,7 @@ describe("the handwritten fast decoders", () => {
   );
 });
 
-describe("decoding of the description that a node sends in a handshake", () => {
+describe("decoding of a node's metadata in a handshake", () => {
   it.each(["d\nd", "d".repeat(129), "\u202ed"])(
     "replaces an unprintable or overlong data directory path with null (path: %j)",
     (directory) => {
@@ -191,12 +191,9 @@ describe("frame decoding of malformed input", () => {
   it.each([
     ["a number", Uint8Array.of(7)],
     ["a list of strings", Uint8Array.of(0x92, 0xa1, 0x41, 0xa1, 0x42)],
-  ])(
-    "ignores an unknown field that a newer release appends to its handshake (field: %s)",
-    (_, value) => {
-      expect(decode(peerInfoSchema, withExtraField(value))).toBeTypeOf("object");
-    },
-  );
+  ])("ignores an unknown handshake field from a newer release (field: %s)", (_, value) => {
+    expect(decode(peerInfoSchema, withExtraField(value))).toBeTypeOf("object");
+  });
 
   it.each([
     ["trailing bytes", Uint8Array.of(0x92, 1, 0xc0, 0xc0), "unexpected trailing bytes"],

@@ -34,21 +34,18 @@ describe("handshake during a key rotation", () => {
   it.each([
     ["the previous", previous],
     ["the new", key],
-  ])(
-    "connects a node that has both the old and the new key to a node that has only one of them (%s key)",
-    (_, otherKey) => {
-      for (const initiator of [0, 1]) {
-        const network = new FakeNetwork();
-        const both = network.node({ id: 1, boot: 1, key: withPreviousKey(key, previous) });
-        const other = network.node({ id: 2, boot: 2, key: otherKey });
-        network.connect([both, other][initiator]!, [other, both][initiator]!);
-      }
-    },
-  );
+  ])("connects a node with both keys to a node with only one (%s key)", (_, otherKey) => {
+    for (const initiator of [0, 1]) {
+      const network = new FakeNetwork();
+      const both = network.node({ id: 1, boot: 1, key: withPreviousKey(key, previous) });
+      const other = network.node({ id: 2, boot: 2, key: otherKey });
+      network.connect([both, other][initiator]!, [other, both][initiator]!);
+    }
+  });
 });
 
 describe("Endpoint.helloChanged", () => {
-  it("delivers a node's updated description of itself to a connected peer despite 30% packet loss", () => {
+  it("delivers a node's updated metadata to a connected peer despite 30% packet loss", () => {
     const { network, a, b } = connectedPair({ loss: 0 });
     network.loss = 0.3;
     for (let version = 1; version <= 5; version++) {
@@ -89,8 +86,8 @@ describe("two processes with the same node ID", () => {
   });
 });
 
-describe("a second process that uses the ID of a connected node but another data directory", () => {
-  it("takes over the connection for that node ID only after the first process stops responding", () => {
+describe("a second process with the same node ID as a connected peer", () => {
+  it("replaces the first process only after the first process stops responding", () => {
     const { network, a, b, toB } = connectedPair();
     const other = network.node({ id: 2, boot: 33, incarnation: 99, address: OTHER_ADDRESS });
     other.endpoint.dial(a.address, network.nowMs);
@@ -131,7 +128,7 @@ function closeOneSide(network: FakeNetwork, a: TestProcess, b: TestProcess): voi
 }
 
 describe("reconnection after only one side has closed the connection", () => {
-  it("lets the side that closed the connection deliver large messages and updated node information again", () => {
+  it("lets the closing side send large messages and metadata updates again", () => {
     const { network, a, b } = connectedPair();
     // This payload does not fit into one datagram, so each frame becomes a stream of chunks.
     const largePayload = new Uint8Array(5_000);

@@ -33,7 +33,7 @@ function summarize(frame: Frame): unknown {
 }
 
 describe("Endpoint with frames that fit into a datagram", () => {
-  it("combines queued frames into one datagram when it is flushed, and delivers them in order", () => {
+  it("combines queued frames into one datagram, in order", () => {
     const { network, a, b, toB } = connectedPair({ delayMs: [0.2, 0.2] });
     const before = a.endpoint.counters.datagramsOut;
     for (let round = 0; round < 20; round++) a.endpoint.send(toB, heartbeat(round));
@@ -116,7 +116,7 @@ describe("Endpoint with frames larger than a datagram", () => {
     expect(large().map((arrived) => Buffer.compare(arrived, bytes))).toEqual([0]);
   });
 
-  it("does not transmit a frame again if the caller resends it while the first copy is still in flight", () => {
+  it("ignores a resend of a frame while the first copy is still in flight", () => {
     const { network, a, b, toB } = connectedPair({ delayMs: [5, 6] });
     const before = a.endpoint.counters.bytesOut;
     network.repeat(5, 2, () => a.endpoint.send(toB, appendFrame(1, pattern(500_000, 1))));
@@ -187,7 +187,7 @@ describe("Endpoint with clients", () => {
     expect(node.endpoint.nodeConnection(1)).toBeUndefined();
   });
 
-  it("drops Raft messages and responses that come from a client, which may only send requests", () => {
+  it("accepts only requests from a client, and drops other kinds of messages", () => {
     const { network, node, client, sendRequest } = nodeAndClient();
     sendRequest();
     const { connection } = client.hellos[0]!;
@@ -214,7 +214,7 @@ describe("Endpoint with clients", () => {
     expect(node.endpoint.connections().length).toBe(1);
   });
 
-  it("makes room for a new client at the connection limit by evicting a client of the host with the most connections", () => {
+  it("evicts a client of the host with the most connections when the connection limit is reached", () => {
     const { network, node } = oneNode();
     for (let i = 0; i < MAX_CLIENT_CONNECTIONS + 5; i++) {
       const address = { host: i === 0 ? "10.0.1.2" : "10.0.1.1", port: 1_000 + i };
@@ -231,7 +231,7 @@ describe("Endpoint with clients", () => {
     expect(hosts.filter((host) => host === "10.0.1.2").length).toBe(1);
   });
 
-  it("keeps at most five encrypted sessions per client, even if the client opens and uses more", () => {
+  it("keeps at most five encrypted sessions per client", () => {
     const { network, node } = oneNode();
     const peers = Array.from({ length: 20 }, () => network.fakePeer(node.address, null));
     const sendOnEachSession = (): void => {
@@ -269,7 +269,7 @@ describe("Endpoint with an attacker who has the cluster key", () => {
       to.endpoint.receive(sessions[0]!.encrypt(MESSAGE_TYPE.data, body), to.address, network.nowMs);
   }
 
-  it("drops Raft frames from a node that does not have the same cluster ID", () => {
+  it("drops Raft frames from a node with a different cluster ID", () => {
     const { network, b } = connectedPair();
     const sendBody = connectAttacker(network, b);
     const body = Uint8Array.from(pack([1, null, [1, 8, 1, 1]]));
@@ -308,7 +308,7 @@ describe("Endpoint with an attacker who has the cluster key", () => {
     expect(b.endpoint.counters.dropped["unknown type"]).toBe(1);
   });
 
-  it("drops a malformed datagram body, and a message that tries to change the sender's identity", () => {
+  it("drops a message that is malformed or tries to change the sender's identity", () => {
     const { network, b } = connectedPair();
     const sendBody = connectAttacker(network, b);
     sendBody(Uint8Array.from(pack([1, null, [9, 99, [new Uint8Array(16), 5, null]]])));
@@ -320,7 +320,7 @@ describe("Endpoint with an attacker who has the cluster key", () => {
 });
 
 describe("Endpoint.disconnect", () => {
-  it("removes the connection, and counts later frames in either direction as dropped", () => {
+  it("removes the connection and drops all later frames in both directions", () => {
     const { network, a, b, toB, toA } = connectedPair();
     a.endpoint.disconnect(toB);
     expect(a.endpoint.nodeConnection(2)).toBeUndefined();

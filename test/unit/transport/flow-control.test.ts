@@ -34,7 +34,7 @@ function createFlowFixture(pendingRequestBytes: (() => number) | null = () => 0)
 }
 
 describe("FlowControl for large incoming messages", () => {
-  it("makes additional senders wait in arrival order when the receive buffer is fully allocated", () => {
+  it("queues new senders in arrival order when the receive buffer is fully allocated", () => {
     const { flow, newStream, admitted } = createFlowFixture();
     const all = [1, 2, 3, 4, 5, 6, 7].map((id) => newStream(id));
     const results = all.map((stream) => flow.register(stream, 0));
@@ -69,13 +69,13 @@ describe("FlowControl for large incoming messages", () => {
     expect(flow.windowBytes(first)).toBe(WINDOW_BYTES);
   });
 
-  it("never makes a message of up to 128 KiB wait, even if the node is over its memory limit", () => {
+  it("admits a message of up to 128 KiB at once, even if the node is over its memory limit", () => {
     const { flow, newStream } = createFlowFixture(() => 100 * MIB);
     for (let id = 1; id <= 6; id++) flow.register(newStream(id), 0);
     expect(flow.register(newStream(7, MAX_INITIAL_WINDOW_BYTES), 0)).toBe("admitted");
   });
 
-  it("makes a sender wait if its message would exceed the node's memory limit, unless the node is idle", () => {
+  it("delays a message that would put a busy node over its memory limit", () => {
     let pendingBytes = 7.5 * MIB;
     const { flow, newStream, admitted } = createFlowFixture(() => pendingBytes);
     expect(flow.register(newStream(1), 0)).toBe("queued");
@@ -88,7 +88,7 @@ describe("FlowControl for large incoming messages", () => {
     expect(other.flow.register(other.newStream(1, 20 * MIB), 0)).toBe("admitted");
   });
 
-  it("does not let a stalled sender keep a new sender waiting", () => {
+  it("admits a new sender in place of a stalled one", () => {
     const { flow, newStream, admitted } = createFlowFixture();
     const all = [1, 2, 3, 4].map((id) => newStream(id));
     for (const stream of all) flow.register(stream, 0);
@@ -102,7 +102,7 @@ describe("FlowControl for large incoming messages", () => {
     expect(flow.register(newStream(6), 700)).toBe("queued");
   });
 
-  it("does not starve waiting senders: admits one every 250 ms even if the node is always over its memory limit", () => {
+  it("admits one waiting sender every 250 ms even if the node stays over its memory limit", () => {
     const { flow, newStream, admitted } = createFlowFixture(() => 100 * MIB);
     for (const id of [1, 2]) expect(flow.register(newStream(id), 0)).toBe("queued");
     flow.admitWaiting(249);
@@ -142,7 +142,7 @@ describe("FlowControl for large incoming messages", () => {
     expect(admitted).toEqual([]);
   });
 
-  it("never makes another node wait, because only clients are throttled", () => {
+  it("throttles only clients, never other nodes", () => {
     const { flow, newStream } = createFlowFixture(null);
     const all = Array.from({ length: 20 }, (_, id) => newStream(id));
     expect(all.map((stream) => flow.register(stream, 0))).toEqual(all.map(() => "admitted"));

@@ -22,7 +22,7 @@ describe("key file", () => {
     expect(parseKeyFile(text)).toEqual({ ok: true, key });
   });
 
-  it("contains none of the nodes' secrets if it is written for a client", () => {
+  it("omits the nodes' secrets when it is written for a client", () => {
     const clientFile = formatKeyFile(toClientKey(key));
     expect(clientFile).toMatch(
       /^raft key 1\ncluster lab\nclient [0-9a-f]{64}\nnodes [0-9a-f]{64}\n$/,
@@ -32,7 +32,7 @@ describe("key file", () => {
       expect(clientFile).not.toContain(toHex(secret));
   });
 
-  it("stores the previous key during a key rotation, or records that the cluster had no key before", () => {
+  it("also stores the previous key during a key rotation", () => {
     const other = generateKey("lab", seededEntropy(2));
     for (const previous of [other, unauthenticatedKey("lab")]) {
       const both = withPreviousKey(key, previous);

@@ -35,7 +35,7 @@ describe("key derivation", () => {
 });
 
 describe("validateClusterName", () => {
-  it("accepts valid cluster names and explains why others are invalid", () => {
+  it("accepts a valid cluster name and returns the reason for an invalid one", () => {
     for (const good of ["raft-1.a_B", "x", "x".repeat(32)])
       expect(validateClusterName(good)).toBeNull();
     for (const bad of ["", "-x", "a b", "x".repeat(33), "é", "raft\n"])

@@ -29,10 +29,10 @@ function installRelay(
   });
 }
 
-describe("Endpoint with an attacker who relays datagrams but has no key", () => {
+describe("Endpoint with an attacker who relays its encrypted datagrams", () => {
   const large: Frame = { type: "response", attemptId: 1, body: new Uint8Array(500) };
 
-  it("loses no messages when the attacker tricks the node into connecting to its peer through many different relays", () => {
+  it("loses no messages even if the attacker keeps switching relay addresses", () => {
     const { network, a, b } = twoNodes({ delayMs: [5, 5] });
     // Both nodes dial, so each node may end up sending on the session that it initiated.
     b.endpoint.dial(a.address, network.nowMs);
@@ -51,7 +51,7 @@ describe("Endpoint with an attacker who relays datagrams but has no key", () => 
     expect([a.frames.length, b.frames.length]).toEqual([sent, sent]);
   });
 
-  it("does not let the attacker divert a direct connection through the relay when the session keys are renewed", () => {
+  it("keeps a direct connection to the peer when the session keys are renewed", () => {
     const { network, a, b } = connectedPair();
     installRelay(network, a, b, RELAY_ADDRESS);
     // Drop every direct cookie request, and make its sender dial the relay at the same moment.
@@ -68,7 +68,7 @@ describe("Endpoint with an attacker who relays datagrams but has no key", () => 
     }
   });
 
-  it("changes the destination of a handshake only once, even if the attacker replays the reply from many addresses", () => {
+  it("follows only one address change per handshake, even if the reply is replayed from many addresses", () => {
     const { network, a, b } = twoNodes();
     installRelay(network, a, b, RELAY_ADDRESS);
     let port = 0;
@@ -103,7 +103,7 @@ describe("Endpoint with an attacker who relays datagrams but has no key", () => 
     expect(b.frames.length).toBeGreaterThan(3);
   });
 
-  it("returns to the peer's real address within 31 s after a network outage forced it to use the relay", () => {
+  it("returns to the peer's real address within 31 s after an outage of the direct path", () => {
     const { network, a, b } = connectedPair();
     installRelay(network, a, b, RELAY_ADDRESS, 200);
     network.filter = (_, from, to) => from === RELAY_ADDRESS || to === RELAY_ADDRESS;

@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { REPLAY_WINDOW_SIZE, ReplayWindow } from "../../../src/transport/replay-window.ts";
 
 describe("ReplayWindow", () => {
-  it("accepts each datagram only once, and rejects a datagram that is too old to be checked for a replay", () => {
+  it("rejects a datagram that is a duplicate or is older than the window", () => {
     // Generate each counter at a distance from the highest counter so far. Many distances are near
     // the boundary of a 32-bit word of the bitmap, or near the end of the window.
     const edge = fc.constantFrom(

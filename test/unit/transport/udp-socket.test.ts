@@ -35,7 +35,7 @@ describe("UdpSocket", () => {
     expect(foreign).toMatchObject({ ok: false, code: "EADDRNOTAVAIL" });
   });
 
-  it("does not lose a datagram because the previous datagram was sent to a closed port", async () => {
+  it("still delivers the next datagram after a send to a closed port", async () => {
     const deadAddress: Address = { host: "127.0.0.1", port: await freePort() };
     const received = new Set<number>();
     const receiver = await open({ onDatagram: (datagram) => received.add(datagram[0]!) });
@@ -67,7 +67,7 @@ describe("UdpSocket", () => {
     expect(processedBeforeTimer).toBeLessThan(50);
   });
 
-  it("counts the datagrams that it drops because they were queued for too long", async () => {
+  it("drops and counts datagrams that were queued for too long", async () => {
     const sender = await open();
     let processed = 0;
     const receiver = await open({

@@ -53,7 +53,7 @@ function recordHandshake(): {
 }
 
 describe("first message of a handshake (WIRE.md rule 1)", () => {
-  it("gets a reply of the same size and creates no state on the responder, so that a flood is harmless", () => {
+  it("creates no state on the responder, so that a flood is harmless", () => {
     const { network, b, cookieRequest } = recordHandshake();
     const fresh = network.node({ id: 3, boot: 3 });
     for (let i = 0; i < 1_000; i++)
@@ -81,7 +81,7 @@ describe("first message of a handshake (WIRE.md rule 1)", () => {
 });
 
 describe("reply to the first message of a handshake (WIRE.md rule 2)", () => {
-  it("lets a node connect to a peer that answers from a different address than the one that was dialed", () => {
+  it("is accepted even if it comes from a different address than the dialed one", () => {
     const { network, a, b } = twoNodes();
     network.processes.set("10.0.0.99:7402", b);
     a.endpoint.dial({ host: "10.0.0.99", port: 7402 }, network.nowMs);
@@ -196,7 +196,7 @@ describe("handshake retransmission (WIRE.md rule 5)", () => {
     );
   });
 
-  it("gives up on silent addresses after ten attempts, and does not let thousands of them block a live peer", () => {
+  it("gives up on an unresponsive address after ten attempts", () => {
     const { network, a, b } = twoNodes();
     a.endpoint.dial(OTHER_ADDRESS, network.nowMs);
     for (let port = 1; port <= 2_000; port++)
@@ -230,7 +230,7 @@ describe("handshake retransmission (WIRE.md rule 5)", () => {
     expect(sentTo(network, OTHER_ADDRESS, MESSAGE_TYPE.initiation).length).toBeLessThan(12);
   });
 
-  it("uses a fresh ephemeral key for a peer that comes online only after 40 s of attempts", () => {
+  it("uses a fresh ephemeral key after 40 s of failed attempts", () => {
     const { network, a, b } = twoNodes();
     const address = { host: "10.0.0.1", port: 7_403 };
     const ephemeralKeys = (to: Address) =>
@@ -318,7 +318,7 @@ describe("choice among several encrypted sessions with one peer (WIRE.md rule 7)
     expect(addressOfA()).toBe(a.address);
   });
 
-  it("switches to another session when the peer starts using it, but not because of a delayed datagram", () => {
+  it("follows the peer to another session, but ignores a single delayed datagram on an old one", () => {
     const { network, node } = oneNode();
     const [first, delayed, latest] = [1, 2, 3].map(() => network.fakePeer(node.address, null));
     const sendData = (peer: typeof first, times: number): void => {
@@ -336,7 +336,7 @@ describe("choice among several encrypted sessions with one peer (WIRE.md rule 7)
     expect(node.endpoint.connections()[0]!.remote.address).not.toBe(currentAddress);
   });
 
-  it("does not flip back and forth between the old and the new session when two busy nodes renew their keys", () => {
+  it("does not alternate between the old and the new session when two busy nodes renew their keys", () => {
     const { network, a } = connectedPair({ delayMs: [10, 10] });
     let [switches, initiations, lastIndex] = [0, 0, 0];
     network.filter = (datagram, from) => {
@@ -436,7 +436,7 @@ describe("keepalive and rekeying (WIRE.md rule 9)", () => {
     expect(a.endpoint.nodeConnection(2)!.remote.address).toEqual(b.address);
   });
 
-  it("does not make every client repeat its handshake when a node pauses briefly", () => {
+  it("keeps the clients' sessions, without new handshakes, when a node pauses briefly", () => {
     const { network, node } = oneNode();
     const clients = Array.from({ length: 20 }, (_, i) => network.client({ boot: 100 + i }));
     for (const client of clients) network.connect(client, node);
@@ -463,7 +463,7 @@ describe("keepalive and rekeying (WIRE.md rule 9)", () => {
     expect(sentTo(network, OTHER_ADDRESS, MESSAGE_TYPE.cookieReply).length).toBe(1);
   });
 
-  it("repeats the handshake less and less often if a peer completes handshakes but never sends data", () => {
+  it("backs off if a peer completes handshakes but never sends data", () => {
     const { network, a, b } = connectedPair();
     b.endpoint.disconnect(b.endpoint.nodeConnection(1)!);
     network.filter = (datagram, from) =>
@@ -544,7 +544,7 @@ describe("peer identity (WIRE.md rule 11)", () => {
     expect(a.endpoint.counters.dropped["earlier boot"]).toBeGreaterThan(0);
   });
 
-  it("rejects a peer that claims to be a node but has only the key for clients", () => {
+  it("rejects a peer that claims to be a node but has only the client key", () => {
     const { network, a } = connectedPair();
     const identity = { id: 2, incarnation: hex16(2), bootId: hex16(22) };
     const hello = helloOf(identity, { bootCount: 9 });
@@ -628,7 +628,7 @@ describe("forward secrecy", () => {
 });
 
 describe("dialing an unverified address from discovery (WIRE.md rule 13)", () => {
-  it("sends only one datagram to an address that never replies, but retransmits to an address that has replied", () => {
+  it("retransmits only if the address has replied at least once", () => {
     const { network, a, b } = twoNodes();
     a.endpoint.dial(OTHER_ADDRESS, network.nowMs, 1);
     let lost = 0;

@@ -12,7 +12,7 @@ import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 const discardUnsynced = (): number => 1;
 
 describe("CorruptionMarker (a file that stops a node with a corrupt log from voting)", () => {
-  it("survives power cuts, and is deleted only once the log is intact and as long as it was before", () => {
+  it("stays on disk until the log is repaired to its former length", () => {
     const disk = new FakeDisk();
     expect(CorruptionMarker.open(disk, false, 9).index).toBe(0);
     expect(disk.exists(CORRUPTION_MARKER_FILE)).toBe(false);
@@ -27,7 +27,7 @@ describe("CorruptionMarker (a file that stops a node with a corrupt log from vot
     expect(disk.exists(CORRUPTION_MARKER_FILE)).toBe(false);
   });
 
-  it("still blocks voting up to the log's last index if the marker file itself is corrupt", () => {
+  it("still blocks voting if the marker file itself is corrupt", () => {
     const disk = new FakeDisk();
     CorruptionMarker.open(disk, true, 8);
     disk.flipBit(CORRUPTION_MARKER_FILE, 3);

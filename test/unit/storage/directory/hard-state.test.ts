@@ -63,11 +63,11 @@ function runRandomRestarts(random: () => number): void {
 }
 
 describe("the hard state", () => {
-  it("keeps the acknowledged term and vote after any crash, or if one of its two copies on disk is corrupt", () => {
+  it("keeps the acknowledged term and vote after a crash or the corruption of one on-disk copy", () => {
     for (let seed = 0; seed < 150; seed += 1) runRandomRestarts(seededRandom(seed));
   });
 
-  it("is treated as lost, as after a wipe, if both of its copies on disk are corrupt", () => {
+  it("is reported as lost if both of its on-disk copies are corrupt", () => {
     const disk = new FakeDisk();
     createTestStore(disk);
     disk.flipBit("hardstate", 100);
@@ -75,7 +75,7 @@ describe("the hard state", () => {
     expect(tryOpenTestStore(disk)).toMatchObject({ ok: false, problem: "hard state lost" });
   });
 
-  it("adopts the term of the last log entry at startup, with no vote, if the stored term is lower", async () => {
+  it("adopts the last log entry's term at startup if the stored term is lower", async () => {
     const { disk, ...store } = createLogFixture();
     await appendAndFlush(store.log, 9, ["x"]);
     store.log.close();

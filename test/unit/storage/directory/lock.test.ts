@@ -59,7 +59,7 @@ function runInChildProcess(
 }
 
 describe("acquireLock on a data directory", () => {
-  it("fails and names the current holder until that holder releases the lock", () => {
+  it("fails and names the holder if the directory is already locked", () => {
     const directory = temporaryDirectory("identity");
     expect(lockHolder(directory)).toBeNull();
     const lock = mustAcquireLock(directory);
@@ -86,7 +86,7 @@ describe("acquireLock on a data directory", () => {
     lock.release();
   });
 
-  it("can leave no trace on release: it deletes the lock files, and the directory too if it created the directory", () => {
+  it("can remove the files and the directory that it created when the lock is released", () => {
     const directory = join(temporaryDirectory("identity"), "4");
     mustAcquireLock(directory).release(true);
     expect(existsSync(directory)).toBe(false);
@@ -124,7 +124,7 @@ describe("acquireLock on a data directory", () => {
   });
 });
 
-describe("lockHolder (a check of who has locked a data directory)", () => {
+describe("lockHolder (checks who has locked a data directory)", () => {
   /** Returns a script that calls `lockHolder` repeatedly and prints how often it found a holder. */
   const checkingScript = (count: number): string =>
     `let held = 0;
@@ -139,7 +139,7 @@ describe("lockHolder (a check of who has locked a data directory)", () => {
     expect(checkers.map(({ output }) => output)).toEqual(["0\n", "0\n", "0\n"]);
   });
 
-  it("does not make a starting node fail to get the lock, even if the check stalls for a second", async () => {
+  it("lets a starting node acquire the lock even if the check stalls for a second", async () => {
     const directory = temporaryDirectory("identity");
     mustAcquireLock(directory).release();
     const other = runInChildProcess(
@@ -154,7 +154,7 @@ describe("lockHolder (a check of who has locked a data directory)", () => {
     mustAcquireLock(directory).release();
   });
 
-  it("does not prevent a node from acquiring the lock, even if another process checks in a tight loop", async () => {
+  it("lets a node acquire the lock even if another process runs the check in a tight loop", async () => {
     const directory = temporaryDirectory("identity");
     mustAcquireLock(directory).release();
     const checker = runInChildProcess(

@@ -16,7 +16,7 @@ import { createTestStore } from "../../../support/storage/log-fixture.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 
 describe("wiping a data directory", () => {
-  it("deletes only the node's own files, and the node gets a new identity at its next start", () => {
+  it("deletes only the node's own files, including its identity", () => {
     const directory = temporaryDirectory("identity");
     const disk = openRealDisk(directory, true);
     openIdentity(disk, FIRST_START);
@@ -30,7 +30,7 @@ describe("wiping a data directory", () => {
     expect(openIdentity(disk, LATER_START)).toMatchObject({ ok: true, fresh: true, identity });
   });
 
-  it("is all or nothing after a power cut, because the next start finishes a wipe that has begun", () => {
+  it("is all or nothing, even if a power cut interrupts it", () => {
     for (let seed = 0; seed < 200; seed += 1) {
       const disk = new FakeDisk();
       openIdentity(disk, FIRST_START);

@@ -20,7 +20,7 @@ function fieldsAt(firstIndex: number) {
 }
 
 describe("LogCache", () => {
-  it("stores the same bytes whether it encodes a new record itself or receives the record already encoded", () => {
+  it("stores the same bytes for a locally encoded record as for a pre-encoded one", () => {
     const inPlace = new LogCache(0, 5, LIMITS);
     const copied = new LogCache(0, 5, LIMITS);
     let checksum = 5;
@@ -37,7 +37,7 @@ describe("LogCache", () => {
     expect(inPlace.bytes).toBe(copied.bytes);
   });
 
-  it("does not overwrite bytes that it has returned to a reader when records are truncated and replaced", () => {
+  it("leaves a reader's bytes unchanged when the cached records are truncated and replaced", () => {
     const cache = new LogCache(0, 5, LIMITS);
     cache.appendNew(fieldsAt(1), encodePayloads([new Uint8Array(9)]));
     const view = cache.read(1, 0)?.bytes ?? new Uint8Array(0);
@@ -47,7 +47,7 @@ describe("LogCache", () => {
     expect(view).toEqual(before);
   });
 
-  it("does not immediately reuse the memory of an evicted record, which a reader may still be using", () => {
+  it("delays the reuse of an evicted record's memory, because a reader may still need it", () => {
     const cache = new LogCache(0, 5, { ...LIMITS, maxCacheBytes: 1 });
     for (const index of [1, 2]) cache.appendNew(fieldsAt(index), PAYLOADS);
     const view = cache.read(1, 0)?.bytes ?? new Uint8Array(0);

@@ -49,7 +49,7 @@ describe("openStore with a missing segment", () => {
 });
 
 describe("a log with unrepaired corruption", () => {
-  it("accepts appends after a restart, but does not let the node vote until all of the stored entries are committed", async () => {
+  it("keeps the node from voting until all of the stored entries are committed", async () => {
     const disk = await createClosedLog(ENTRIES);
     const last = listSegmentNames(disk).at(-2) ?? "";
     disk.flipBit(last, 1_000 * 8);
@@ -80,7 +80,7 @@ describe("a log on a failed disk", () => {
 });
 
 describe("a log that restarts after a crash", () => {
-  it("does not accumulate segment files if the node keeps restarting without appending anything", async () => {
+  it("does not accumulate segment files over repeated restarts without appends", async () => {
     const { disk, ...first } = createLogFixture();
     await appendAndFlush(first.log, 1, ["x"]);
     disk.crash();
@@ -93,7 +93,7 @@ describe("a log that restarts after a crash", () => {
 
 const FILLS_A_SEGMENT = "x".repeat(15_000);
 
-describe("a corrupt batch of entries that is followed by a torn write", () => {
+describe("a corrupt batch of entries just before a torn write", () => {
   // The torn batch's header proves that the batch before it was durable. Recovery must therefore
   // report the earlier batch as corrupt instead of discarding it.
   it.each([
@@ -101,7 +101,7 @@ describe("a corrupt batch of entries that is followed by a torn write", () => {
     ["a segment created by a restart", ["a", "b"], true],
     ["a segment that begins with the batch", [FILLS_A_SEGMENT], false],
   ])(
-    "is reported as corrupt and repaired, not discarded with the torn write (location: %s)",
+    "is repaired instead of being discarded with the torn write (location: %s)",
     async (_, before, restarts) => {
       const { disk, ...initial } = createLogFixture();
       let { log } = initial;
@@ -186,7 +186,7 @@ describe("log repair", () => {
     expect(repairs).toBeLessThan(100);
   });
 
-  it("repairs an unreadable block with data from a peer, even if every response from the peer arrives twice", async () => {
+  it("succeeds even if every response from the helping peer arrives twice", async () => {
     const { log: intactLog } = openTestStore(await createClosedLog(ENTRIES));
     const { log } = openTestStore(withUnreadableBlock(await createClosedLog(ENTRIES), 1));
     for (let index = 1; index <= ENTRIES.length; index++) readWithSeek(log, index);
@@ -213,7 +213,7 @@ describe("log repair", () => {
     expect(readTexts(openTestStore(disk).log)).toEqual(["x".repeat(200), "two"]);
   });
 
-  it("does not bring back a segment file that compaction deleted while the repair was rewriting it", async () => {
+  it("does not recreate a segment file that was compacted away during the repair", async () => {
     const disk = await createClosedLog(ENTRIES);
     let resumeWrite = (): void => {};
     const slow = withFileOverrides(disk, (file) => {
@@ -238,7 +238,7 @@ describe("log repair", () => {
     expect(remainingFiles()).toEqual([]);
   });
 
-  it("does not replace a corrupt entry with a deposed leader's uncommitted entry, even if the next entry is corrupt too", async () => {
+  it("never replaces a corrupt entry with a deposed leader's uncommitted entry", async () => {
     const padded = (text: string): string[] => [text.padEnd(200, ".")];
     const [deposed, { disk, log: first }] = [createLogFixture().log, createLogFixture()];
     for (const log of [deposed, first]) await appendAndFlush(log, 1, ["one"]);
@@ -261,7 +261,7 @@ describe("log repair", () => {
 describe("LogStore.truncate", () => {
   afterEach(() => setBuggify(null));
 
-  it("corrupts no further entries if the log is truncated during a repair and the power then fails", async () => {
+  it("causes no new corruption if a power cut follows a truncation during a repair", async () => {
     const { disk, log } = createLogFixture();
     for (let i = 0; i < 40; i++) await appendAndFlush(log, 1, ["x".repeat(1_000)]);
     const intact = readWithSeek(log, 2)!.bytes.slice();
@@ -279,7 +279,7 @@ describe("LogStore.truncate", () => {
     expect(after.repair.corruptRanges.filter(({ from }) => from !== 2)).toEqual([]);
   });
 
-  it("treats the client sessions as unknown until the log is repaired, if a corrupt entry prevents rebuilding them", async () => {
+  it("cannot rebuild the client sessions until an earlier corrupt entry is repaired", async () => {
     const long = "x".repeat(200);
     const { disk, log: first } = createLogFixture();
     for (let i = 1; i <= 6; i += 1) await appendAndFlush(first, 1, [`${i} ${long}`]);
@@ -305,7 +305,7 @@ describe("LogStore.truncate", () => {
     log.close();
   });
 
-  it("finishes rebuilding the in-memory state from the remaining entries, even under a heavy load of new appends", async () => {
+  it("finishes rebuilding the log's in-memory state even under a heavy load of appends", async () => {
     const entries = Array.from({ length: 60 }, () => "x".repeat(1_000));
     const { disk, log: first } = createLogFixture(LOG_LIMITS);
     let expectedBytes = 0;
@@ -331,7 +331,7 @@ describe("LogStore.truncate", () => {
     log.close();
   });
 
-  it("stops rebuilding the in-memory state from the remaining entries if a snapshot replaces the log", async () => {
+  it("abandons its rebuild of the in-memory state if a snapshot replaces the log", async () => {
     const limits = { ...SMALL_LIMITS, minSegmentBytes: 65_536 };
     const entries = Array.from({ length: 40 }, (_, i) => `${i} ${"x".repeat(3_000)}`);
     const { log } = openTestStore(await createClosedLog(entries, limits), limits);
@@ -351,7 +351,7 @@ describe("LogStore.truncate", () => {
     log.close();
   });
 
-  it("leaves a repairable log if the truncation happens at any step of a scan for corrupt entries", async () => {
+  it("leaves a repairable log even if it interrupts a scan for corrupt entries", async () => {
     const entries = Array.from({ length: 4 }, (_, i) => `${i + 1} ${"x".repeat(200)}`);
     const disk = await createClosedLog(entries);
     for (let corrupt = 1; corrupt <= 4; corrupt += 1)

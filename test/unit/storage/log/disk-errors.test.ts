@@ -117,7 +117,7 @@ describe("LogStore with disk errors", () => {
     },
   );
 
-  it("either loses no entries or stops with a fatal error if one read fails", () => {
+  it("never loses entries silently if a disk read fails", () => {
     for (let after = 0; ; after++) {
       const fixture = new WorkloadFixture();
       fixture.failOnce("read", "", "EIO", after);

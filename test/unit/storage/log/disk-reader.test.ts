@@ -67,7 +67,7 @@ describe("reading old log segments from disk", () => {
     log.close();
   });
 
-  it("does not overwrite the data of an earlier read until the caller releases the read buffers", async () => {
+  it("keeps the returned data valid until the caller releases the read buffers", async () => {
     const { log } = openTestStore((await fullSegments()).disk, LIMITS);
     const first = log.read(1, READ_BYTES)?.bytes ?? new Uint8Array(0);
     const copy = new Uint8Array(first);
@@ -107,7 +107,7 @@ describe("reading old log segments from disk", () => {
     log.close();
   });
 
-  it("reports no corruption if only an empty batch, which holds no entries, is corrupt", async () => {
+  it("ignores corruption in a batch that holds no entries", async () => {
     const { disk, log: original } = createLogFixture(LIMITS);
     const appendTen = async (prefix: string): Promise<void> => {
       for (let i = 0; i < 10; i++) await appendAndFlush(original, 1, [`${prefix} ${i}`]);
@@ -172,7 +172,7 @@ describe("searching for an entry in a log segment of 32 MiB", () => {
     return maxBytes;
   }
 
-  it("does not block the event loop: reads less than 2 MiB at a time, even if the entry is corrupt", async () => {
+  it("reads less than 2 MiB at a time, so that the event loop is not blocked", async () => {
     const { disk, middle, index } = await fullSegment();
     expect(maxBytesPerIteration(disk, index, middle)).toBeLessThan(1 << 20);
     corruptRecord(disk, middle);
@@ -197,7 +197,7 @@ describe("reading from more log segments than can be open at once", () => {
       readWithSeek(log, index);
   }
 
-  it("does not have to search for an entry again after its segment file was closed and reopened", async () => {
+  it("remembers an entry's file offset even after the segment file was closed", async () => {
     const log = await tenSegments();
     readEach(log);
     for (const index of [15, RECORDS_PER_SEGMENT - 1]) readWithSeek(log, index);
@@ -205,7 +205,7 @@ describe("reading from more log segments than can be open at once", () => {
     log.close();
   });
 
-  it("does not close the file of the active segment while a write to it is in progress", async () => {
+  it("keeps the active segment's file open during a write", async () => {
     const log = await tenSegments();
     appendText(log, 1, ["another"]);
     let isDurable = false;

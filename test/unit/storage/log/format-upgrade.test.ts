@@ -66,7 +66,7 @@ function expectRejectedByOlderRelease(disk: FakeDisk): void {
 }
 
 describe("a log in a newer format", () => {
-  it("is rejected by an older release, which changes no file and reports the release that is required", async () => {
+  it("is rejected by an older release with an error that names the required release", async () => {
     const { disk, log } = createLogInNewerRelease();
     appendText(log, 1, ["one"]);
     await raiseFormat(log);
@@ -76,7 +76,7 @@ describe("a log in a newer format", () => {
     expect(readTexts(openTestStore(disk).log)).toHaveLength(3);
   });
 
-  it("is still rejected by an older release after the log has grown by several segments and been reopened", async () => {
+  it("is still rejected by an older release after several more segments were written", async () => {
     const { disk, log } = createLogInNewerRelease();
     await append(log, 1);
     await raiseFormat(log);
@@ -91,7 +91,7 @@ describe("a log in a newer format", () => {
     }
   });
 
-  it("is rejected by an older release as too new, not as corrupt, even if the preallocated next segment is missing", async () => {
+  it("is reported as too new by an older release even if the preallocated segment is missing", async () => {
     const { disk, log } = createLogInNewerRelease();
     await raiseFormat(log);
     await append(log, 10);
@@ -103,7 +103,7 @@ describe("a log in a newer format", () => {
     expect(readTexts(openTestStore(disk).log)).toHaveLength(11);
   });
 
-  it("opens in an older release again after the entry that upgraded the format is truncated", async () => {
+  it("becomes readable by an older release again if the format upgrade entry is truncated", async () => {
     const { disk, log } = createLogInNewerRelease();
     await append(log, 2);
     appendText(log, 1, [LARGE_ENTRY]);

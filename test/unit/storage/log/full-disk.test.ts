@@ -62,7 +62,7 @@ describe("log repair on a full disk", () => {
     log.close();
   });
 
-  it("does not block writes of new entries that fit into the active segment while the repair waits for space", async () => {
+  it("lets appends to the active segment continue while the repair waits for space", async () => {
     const { disk, log } = createLogFixture();
     disk.capacityBytes = disk.usedBytes();
     const intactRecord = await appendAndFlush(log, 1, ["x".repeat(200)]);
@@ -98,7 +98,7 @@ describe("log repair on a full disk", () => {
 });
 
 describe("LogStore on a full disk", () => {
-  it("deletes the partly written file if there is no space to preallocate the next segment", async () => {
+  it("leaves no partial file if the preallocation of the next segment fails", async () => {
     const { disk, log } = createLogFixture();
     const before = disk.usedBytes();
     disk.capacityBytes = before + 5_000;
@@ -135,7 +135,7 @@ describe("LogStore on a full disk", () => {
     log.close();
   });
 
-  it("uses its emergency disk space to store a new retention policy, but not for ordinary entries or locks", async () => {
+  it("uses its emergency disk space for a retention policy change, but not for ordinary entries", async () => {
     const { log } = createLogFixture(SMALL_LIMITS, ONLY_RESERVE_FREE);
     let nowMs = 0;
     const flushedIndexes: number[] = [];

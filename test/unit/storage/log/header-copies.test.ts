@@ -88,7 +88,7 @@ describe("a corrupt segment header", () => {
     },
   );
 
-  it("does not shorten the log, even if the entries in the same disk sector are destroyed too and need repair", async () => {
+  it("does not shorten the log, even if nearby entries are corrupt too", async () => {
     const { disk, log, names } = await scrubbedLog();
     log.close();
     disk.overwrite(names.at(-1)!, 0, new Uint8Array(512));
@@ -97,7 +97,7 @@ describe("a corrupt segment header", () => {
     expect(started.repair.corruptRanges).toHaveLength(1);
   });
 
-  it("causes no loss of entries if the power fails at any point while the header is being repaired", async () => {
+  it("loses no entries if the power fails during the header's repair", async () => {
     const { disk, log, names } = await scrubbedLog();
     log.close();
     const corrupt = disk.copy();
@@ -116,14 +116,14 @@ describe("a corrupt segment header", () => {
     }
   });
 
-  it("is repaired before the snapshot that it contains is sent to a follower", async () => {
+  it("is repaired before it is sent to a follower as a snapshot", async () => {
     const { disk, log, names } = await scrubbedLog();
     const header = headerOf(disk, names[0]!);
     disk.flipBit(names[0]!, 800);
     expect(header.equals(log.readSnapshot()!)).toBe(true);
   });
 
-  it("is reported, and never sent to a follower as a snapshot, if its backup copy is corrupt too", async () => {
+  it("is never sent to a follower as a snapshot if its backup copy is corrupt too", async () => {
     const { disk, log, names } = await scrubbedLog();
     for (const name of [names[0]!, copyOf(names[0]!)]) disk.flipBit(name, 800);
     expect(log.readSnapshot()).toBeNull();
@@ -165,7 +165,7 @@ describe("the backup copy of a segment header", () => {
     expect(contentsOf(disk, copy)).toEqual(before);
   });
 
-  it("is written as soon as there is free space if a full disk prevented the write earlier", async () => {
+  it("is written later if the disk is full at first", async () => {
     const { disk, log, names } = await scrubbedLog();
     const copy = copyOf(names[0]!);
     const before = contentsOf(disk, copy);

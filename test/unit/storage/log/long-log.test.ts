@@ -66,7 +66,7 @@ function measureStart(disk: FakeDisk) {
 }
 
 describe("LogStore with a long log", () => {
-  it("costs at most 4 KiB of startup reads, 2 KiB of memory and no open file for each additional segment", async () => {
+  it("needs at most 4 KiB of startup reads and 2 KiB of memory per additional segment", async () => {
     const disk = new FakeDisk();
     createTestStore(disk, LIMITS);
     const counted = new CountingDisk(disk);

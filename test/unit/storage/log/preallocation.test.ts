@@ -62,7 +62,7 @@ describe("preallocation of the next log segment", () => {
     expect(ready()).toBe(1);
   });
 
-  it("skips filling the file with zeros if the current segment is already full, so that appends do not wait", async () => {
+  it("skips zero-filling the file if appends are already waiting for the new segment", async () => {
     const { preallocator, filled, ready, steps } = await startPreallocation();
     await filled();
     const before = steps();
@@ -73,7 +73,7 @@ describe("preallocation of the next log segment", () => {
     expect(steps() - before).toBe(3);
   });
 
-  it("fills the file with zeros, which makes later syncs cheaper, if the current segment is nearly empty", async () => {
+  it("zero-fills the file if the current segment is still nearly empty", async () => {
     const { filled, ready } = await startPreallocation(0.01);
     expect([await filled(), ready()]).toEqual([2 * MIB, 0]);
   });

@@ -180,7 +180,7 @@ describe("log recovery", () => {
     ["torn", false],
     ["corrupt", true],
   ])(
-    "keeps the earlier entries if a damaged entry's payload looks like the start of a segment file (%s entry)",
+    "does not mistake a damaged entry's payload for a segment header (%s entry)",
     async (_, hasSyncMarker) => {
       const { disk, ...initial } = createLogFixture();
       let { log } = initial;

@@ -66,7 +66,7 @@ async function runBackgroundWork(log: LogStore): Promise<void> {
   }
 }
 
-describe("a trim entry (a command in the log to delete old entries)", () => {
+describe("a trim entry (a command to delete old log entries)", () => {
   it("deletes old segments as soon as it is committed, without waiting for another append", async () => {
     const { disk, log } = await tenEntries();
     const before = listSegmentNames(disk).length;
@@ -86,7 +86,7 @@ describe("a trim entry (a command in the log to delete old entries)", () => {
     log.close();
   });
 
-  it("does not cause a new segment file at every restart if the node crashed right after committing the trim", async () => {
+  it("does not make every restart create a new segment file after a crash during the trim", async () => {
     const { disk, log } = await tenEntries();
     await trim(log, 6);
     log.markCommitted(11);
@@ -102,7 +102,7 @@ describe("a trim entry (a command in the log to delete old entries)", () => {
     expect(activeSegments[2]).toBe(activeSegments[1]);
   });
 
-  it("deletes nothing after a restart until the node learns that the trim entry is committed", async () => {
+  it("takes effect after a restart only once the node knows that the entry is committed", async () => {
     const { disk, log } = await tenEntries();
     await trim(log, 6);
     for (let i = 0; i < 3; i++) appendText(log, 1, [LARGE_ENTRY]);
@@ -126,7 +126,7 @@ describe("a trim entry (a command in the log to delete old entries)", () => {
     log.close();
   });
 
-  it("also drops the terms and memberships of the deleted entries from memory, so that memory matches the disk", async () => {
+  it("also removes the deleted entries' terms and memberships from memory", async () => {
     const { disk, log } = createLogFixture();
     for (let term = 1; term <= 6; term++) {
       const members = encodeMembers([{ id: term, incarnation: INCARNATION, role: "voter" }]);
@@ -146,7 +146,7 @@ describe("a trim entry (a command in the log to delete old entries)", () => {
     log.close();
   });
 
-  it("never deletes uncommitted or unsynced entries, even if the node starts trimming before it receives the trim entry", async () => {
+  it("never deletes uncommitted or unsynced entries", async () => {
     const { log } = await tenEntries();
     appendText(log, 1, ["eleven"]);
     log.markCommitted(11);
@@ -160,7 +160,7 @@ describe("a trim entry (a command in the log to delete old entries)", () => {
     log.close();
   });
 
-  it("may use the reserve of disk space that is off limits to client entries", async () => {
+  it("may use the emergency reserve of disk space, unlike a client's entry", async () => {
     const { disk, log: filled } = await tenEntries();
     filled.close();
     const { log } = openTestStore(disk, SMALL_LIMITS, {
@@ -259,7 +259,7 @@ describe("repair of corrupt entries that a peer has already compacted", () => {
     },
   );
 
-  it("does not lose the cluster membership at the next restart after a peer's snapshot replaced the corrupt entries", async () => {
+  it("keeps the cluster membership across a restart after installing the peer's snapshot", async () => {
     const large = { ...SMALL_LIMITS, minSegmentBytes: 65_536 };
     const [{ disk, log }, other] = [createLogFixture(large), createLogFixture().log];
     const members = [{ id: 9, incarnation: INCARNATION, role: "voter" }] as const;
@@ -279,7 +279,7 @@ describe("repair of corrupt entries that a peer has already compacted", () => {
     expect(openTestStore(disk, large).log.state.configurations).toEqual([{ index: 1, members }]);
   });
 
-  it("leaves a log that can be reopened if a truncation and a crash interrupt the repair", async () => {
+  it("leaves a usable log if a truncation and a crash interrupt the repair", async () => {
     const large = { ...SMALL_LIMITS, minSegmentBytes: 65_536 };
     const { disk, log: first } = createLogFixture(large);
     await fill(first, 1, 8);
@@ -297,14 +297,14 @@ describe("repair of corrupt entries that a peer has already compacted", () => {
     expect(openTestStore(disk, large).log.lastIndex).toBeGreaterThanOrEqual(5);
   });
 
-  it("uses intact entries from a second peer, not the first peer's snapshot, while the corrupt entries may be uncommitted", async () => {
+  it("does not replace possibly uncommitted entries with the peer's snapshot, but fetches them from another peer", async () => {
     const { log } = openTestStore(await createLogCorruptAt(3));
     readWithSeek(log, 3);
     log.repair.handleData((await donor(10, 7)).readSnapshot()!, () => {});
     await repairFrom(log, (await tenEntries()).log);
   });
 
-  it("completes even if the end of the log is truncated while the repaired segment is being checked", async () => {
+  it("completes even if the log is truncated during the check of the repaired segment", async () => {
     const large = { ...SMALL_LIMITS, minSegmentBytes: 262_144 };
     const [{ disk, log }, intact] = [createLogFixture(large), createLogFixture().log];
     for (const eachLog of [log, intact]) await fill(eachLog, 1, 50);
@@ -358,7 +358,7 @@ describe("LogStore.closedSegments", () => {
 });
 
 describe("LogStore.installSnapshot", () => {
-  it("does not treat a second snapshot as durable when only the write of the first snapshot has finished", async () => {
+  it("reports the second of two snapshots as durable only after its own write has finished", async () => {
     const { log: donor } = await tenEntries();
     const snapshots: Uint8Array[] = [];
     for (const firstEntry of [5, 9]) {

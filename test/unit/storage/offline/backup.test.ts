@@ -95,7 +95,7 @@ function filesOf(disk: Disk): ReadonlyMap<string, string> {
 }
 
 describe("BackupWriter", () => {
-  it("backs up the log incrementally, adding one file per run and never changing an existing file", async () => {
+  it("backs up the log incrementally by adding one new file per run", async () => {
     const log = await createLog(25);
     const disk = new FakeDisk();
     for (let run = 1; run <= 3; run++) {
@@ -159,7 +159,7 @@ describe("BackupWriter", () => {
     expect(readOfflineTexts(disk)).toEqual(readTexts(log));
   });
 
-  it("keeps a backup readable and extendable when its oldest file is moved away and later put back", async () => {
+  it("can still read and extend a backup after its oldest file is moved away and put back", async () => {
     const log = await createLog(30, { ...SMALL_LIMITS, firstIndex: 100 });
     const disk = new FakeDisk();
     backUp(log, disk);
@@ -209,7 +209,7 @@ describe("BackupWriter", () => {
     );
   });
 
-  it("rejects a directory with another cluster's backup, a node's data or only unrelated files", async () => {
+  it("rejects a target directory that is already used for something else", async () => {
     const log = await createLog(5);
     const tryOpenWriter = (disk: Disk, bootstrapRecord = BOOTSTRAP_RECORD): unknown =>
       BackupWriter.open(disk, bootstrapRecord);
@@ -236,38 +236,35 @@ describe("two concurrent backup runs", () => {
   // Each run opens the directory, adds records, and closes its segment.
   const orders = "aaabbb aababb aabbab aabbba abaabb ababab ababba abbaab abbaba abbbaa".split(" ");
 
-  it.each(orders)(
-    "leave an intact backup however their steps interleave (order: %s)",
-    async (order) => {
-      const log = await createLog(20);
-      for (const ids of [
-        { a: "1", b: "2" },
-        { a: "2", b: "1" },
-      ]) {
-        const disk = new FakeDisk();
-        const finishedAt: number[] = [];
-        function* run(runId: string, to: number): Generator<void> {
-          const writer = openWriter(disk, runId);
-          try {
-            yield;
-            add(log, writer, to);
-            yield;
-            writer.close();
-            finishedAt.push(writer.lastIndex);
-          } catch (error) {
-            expect(error).toBeInstanceOf(ConcurrentBackupError);
-            writer.discard();
-          }
+  it.each(orders)("leave an intact backup in any interleaving (order: %s)", async (order) => {
+    const log = await createLog(20);
+    for (const ids of [
+      { a: "1", b: "2" },
+      { a: "2", b: "1" },
+    ]) {
+      const disk = new FakeDisk();
+      const finishedAt: number[] = [];
+      function* run(runId: string, to: number): Generator<void> {
+        const writer = openWriter(disk, runId);
+        try {
+          yield;
+          add(log, writer, to);
+          yield;
+          writer.close();
+          finishedAt.push(writer.lastIndex);
+        } catch (error) {
+          expect(error).toBeInstanceOf(ConcurrentBackupError);
+          writer.discard();
         }
-        const runs = { a: run(ids.a, 20), b: run(ids.b, 5) };
-        for (const name of order) runs[name as "a" | "b"].next();
-        expect(finishedAt).not.toEqual([]);
-        expect(openWriter(disk).lastIndex).toBe(Math.max(...finishedAt));
-        expect(disk.list()).toEqual(listSegmentNames(disk));
-        expect(verifyDisk(disk).ok).toBe(true);
       }
-    },
-  );
+      const runs = { a: run(ids.a, 20), b: run(ids.b, 5) };
+      for (const name of order) runs[name as "a" | "b"].next();
+      expect(finishedAt).not.toEqual([]);
+      expect(openWriter(disk).lastIndex).toBe(Math.max(...finishedAt));
+      expect(disk.list()).toEqual(listSegmentNames(disk));
+      expect(verifyDisk(disk).ok).toBe(true);
+    }
+  });
 });
 
 describe("BackupWriter.open", () => {

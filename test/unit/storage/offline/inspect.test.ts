@@ -19,7 +19,7 @@ describe("inspectDisk and verifyDisk", () => {
     expect(files).toContainEqual(expect.objectContaining({ state: "intact", entries: 2 }));
   });
 
-  it("report corruption for a flipped bit in a segment header exactly when the bit would prevent the node from starting", async () => {
+  it("report a flipped bit in a segment header as corruption only if the node could not start", async () => {
     const intact = await createMemberDisk();
     const counts = { intact: 0, corrupt: 0 };
     for (let bit = 0; bit < 120 * 8; bit += 3) {

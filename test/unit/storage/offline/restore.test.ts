@@ -137,8 +137,8 @@ describe.each([
       return { disk, entries, identity: mustRecover(disk, MEMBER_IDENTITY) };
     },
   ],
-] as const)("the log of a cluster that was %s from an old cluster's data", (_label, make) => {
-  it("keeps the old entries, has the local node as its only voter, and gives new entries much higher indexes", async () => {
+] as const)("the log of a new cluster built from an old cluster's data (%s)", (_label, make) => {
+  it("keeps the old entries and continues at a much higher index", async () => {
     const { disk, entries, identity } = await make();
     expect(identity).toMatchObject({
       member: true,
@@ -194,7 +194,7 @@ describe.each([
   });
 });
 
-describe("restore", () => {
+describe("restore (creates a new cluster from a backup or a stopped node's log)", () => {
   it("writes nothing if the end of the source log is corrupt", () => {
     const corruption = new CorruptionError("the file is incomplete", "0000000002.log", 7);
     const disk = new FakeDisk();
@@ -203,14 +203,14 @@ describe("restore", () => {
     expect(disk.list()).toEqual([]);
   });
 
-  it("finds no log to restore from in the directory of a member that never received an entry", () => {
+  it("finds nothing to restore if the source node never received an entry", () => {
     const disk = new FakeDisk();
     createTestStore(disk);
     writeIdentity(disk, MEMBER_IDENTITY);
     expect(OfflineLog.open(disk)).toBeNull();
   });
 
-  it("preserves consumer offsets and client sessions even if the entries that created them were compacted away", async () => {
+  it("preserves consumer offsets and client sessions even if the source log was compacted", async () => {
     const { disk } = await createPredecessor();
     const { log } = openTestStore(disk);
     const holder = { id: "a1".repeat(16), userHost: "ana@lab-07" };
@@ -232,7 +232,7 @@ describe("restore", () => {
     expect(successor.state.sessions.get("5".repeat(32))).toMatchObject({ lastIndex: 33 });
   });
 
-  it("moves a consumer's read position and fencing token back into the log if the backup ends before them", async () => {
+  it("rewinds a consumer's offset if it points past the end of the backup", async () => {
     const source = openOffline((await createPredecessor()).disk);
     const [copied, target] = [new FakeDisk(), new FakeDisk()];
     const writer = BackupWriter.open(copied, BOOTSTRAP_RECORD) as BackupWriter;
@@ -249,7 +249,7 @@ describe("restore", () => {
     });
   });
 
-  it("rejects a source log that has lost entries to corruption, and so does recover", async () => {
+  it("rejects a source log that has lost entries to corruption", async () => {
     const { disk } = await createPredecessor();
     CorruptionMarker.open(disk, true, 40);
     const missing = "the log lost entries to corruption and has not been repaired yet";
@@ -259,7 +259,7 @@ describe("restore", () => {
     expect(() => mustRecover(disk, MEMBER_IDENTITY)).toThrow(missing);
   });
 
-  it("leaves a directory that starts as an empty new node if the restore is interrupted", async () => {
+  it("leaves the target as an empty new node if the restore is interrupted", async () => {
     const { offlineLog } = await backup();
     const disk = new FakeDisk();
     const steps = restore(offlineLog, disk, NEW_MEMBER);
@@ -270,7 +270,7 @@ describe("restore", () => {
   });
 });
 
-describe("recover (which creates a new cluster from a surviving node's log)", () => {
+describe("recover (creates a new cluster from a surviving node's log)", () => {
   it("leaves the entries of the old log unchanged", async () => {
     const { disk, entries } = await createPredecessor();
     mustRecover(disk, MEMBER_IDENTITY);
@@ -298,7 +298,7 @@ describe("recover (which creates a new cluster from a surviving node's log)", ()
     expect(BackupWriter.open(copied, BOOTSTRAP_RECORD)).toBeInstanceOf(BackupWriter);
   });
 
-  it("lets the new cluster be backed up incrementally, including the entries inherited from the old cluster", async () => {
+  it("lets an incremental backup of the new cluster include the old cluster's entries", async () => {
     const { disk } = await createPredecessor();
     const identity = mustRecover(disk, MEMBER_IDENTITY);
     const log = openLog(optionsOf(disk, identity));
@@ -326,7 +326,7 @@ describe("recover (which creates a new cluster from a surviving node's log)", ()
     });
   });
 
-  it("can be repeated without losing entries, and records which cluster replaced which", async () => {
+  it("can be run several times in a row without losing entries", async () => {
     const { disk, entries } = await createPredecessor();
     const first = mustRecover(disk, MEMBER_IDENTITY);
     const second = mustRecover(disk, first, "8");
@@ -378,7 +378,7 @@ describe("countEntriesBetween", () => {
     [0, 2 * GAP_END + 3, 31 + 1 + 3],
     [GAP_END + 1, 2 * GAP_END + 3, 3],
   ])(
-    "does not count the unused indexes that a restore or recovery skipped (after index %i up to %i: %i entries)",
+    "excludes the log indexes that a restore skipped (after index %i up to %i: %i entries)",
     (after, to, entries) => {
       const fields = { clusterId: "", term: 0, checksum: 0 };
       const twice = { ...fields, index: GAP_END + 1, earlierIndexes: [31] };

@@ -84,7 +84,7 @@ describe("verifyDisk on a running node", () => {
     log.close();
   });
 
-  it("reports a segment that contains only zeros as corrupt, unless it is the preallocated last segment", async () => {
+  it("reports an all-zero segment as corrupt, except for the preallocated last segment", async () => {
     const { disk, log } = await createRunningNode();
     for (let step = 0; step < 20; step++) await drainMicrotasks();
     const [first = "", , , newest = ""] = usedSegments(disk);
@@ -113,7 +113,7 @@ describe("verifyDisk on a running node", () => {
     log.close();
   });
 
-  it("does not mistake the data directory for a copy if the node rewrites its identity file during the check", async () => {
+  it("still succeeds if the node rewrites its identity file during the check", async () => {
     const { disk, log } = await createRunningNode();
     const baseline = verifyRunning(disk);
     let replacementsLeft = 1;
@@ -145,7 +145,7 @@ describe("verifyDisk on a running node", () => {
     log.close();
   });
 
-  it("gives up with an error that names the file if a file in the directory listing cannot be found on any retry", async () => {
+  it("fails with the file's name if a listed file is still missing after all retries", async () => {
     const { disk, log } = await createRunningNode();
     const listed = [...disk.list(), "0000009999.log"];
     const view = Object.create(disk, { list: { value: () => listed } }) as Disk;
