@@ -15,7 +15,7 @@ describe("EntryFormat (the entries that the benchmark writes)", () => {
     }
   });
 
-  it("does not recognize an entry that is too short or has a wrong byte in its 16-byte header", () => {
+  it("rejects an entry whose header is truncated or corrupt", () => {
     const entry = FORMAT.createEntry();
     for (let i = 0; i < 16; i++) {
       const bytes = entry.slice();

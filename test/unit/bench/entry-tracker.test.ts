@@ -45,7 +45,7 @@ describe("EntryTracker.verify with a correct log", () => {
     });
   });
 
-  it("allows an unacknowledged entry to be absent or present once, but not twice", async () => {
+  it("allows an unacknowledged entry to appear in the log at most once", async () => {
     const { all: tracker, log } = createAcknowledged();
     const unacknowledged = { index: 111, bytes: FORMAT.createEntry() };
     tracker.assignSequence(unacknowledged.bytes);
@@ -113,7 +113,7 @@ describe("EntryTracker.verify with an incorrect log", () => {
     expect(verified).toBeGreaterThanOrEqual(COUNT - 1);
   });
 
-  it("counts all problems but describes only the first five", async () => {
+  it("counts all problems but lists only the first five", async () => {
     const { all: tracker } = createAcknowledged();
     const { problems, problemCount, verified } = await verify(tracker, []);
     expect([problems.length, problemCount, verified]).toEqual([5, COUNT, 0]);

@@ -19,7 +19,7 @@ describe("percentilesOf", () => {
     expect(histogram.count).toBe(100_000);
   });
 
-  it("reports the only recorded latency for every percentile, never a higher value", () => {
+  it("reports the same value for every percentile if only one latency was recorded", () => {
     const histogram = createLatencyHistogram();
     histogram.add(40.8228);
     const { maxUs, ...others } = percentilesOf(histogram);

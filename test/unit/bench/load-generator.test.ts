@@ -77,7 +77,7 @@ describe("LoadGenerator.runClosedLoop", () => {
     expect(load.tracker.acknowledged).toBe(6_000);
   });
 
-  it("counts a cluster pause in the maximum latency even if the pause is only partly within the measured period", async () => {
+  it("includes a cluster stall in the maximum latency even if the stall only partly overlaps the measurement", async () => {
     for (const isOpen of [false, true]) {
       const cluster = new FakeCluster(2);
       const load = cluster.load();
@@ -154,7 +154,7 @@ describe("LoadGenerator.runClosedLoop", () => {
     expect(stats).toMatchObject({ seconds: 0, entries: 0, entriesPerSecond: 0, p50Us: 0 });
   });
 
-  it("shows a cluster pause in the maximum latency but not in p99 if entries are sent one at a time", async () => {
+  it("reports a high maximum latency but a normal p99 if a cluster stall delays only one entry", async () => {
     const cluster = new FakeCluster(1);
     cluster.pause = { fromMs: 1_000, toMs: 1_200 };
     const stats = await cluster.time.settled(
@@ -174,7 +174,7 @@ describe("LoadGenerator.runOpenLoop", () => {
     expect(stats.p999Us).toBeCloseTo(2_000, -1);
   });
 
-  it("adds a 200 ms cluster pause to the latency of every entry that was due during the pause", async () => {
+  it("includes a cluster stall in the latency of every entry scheduled during the stall", async () => {
     const cluster = new FakeCluster(1);
     cluster.pause = { fromMs: 1_000, toMs: 1_200 };
     const stats = await cluster.time.settled(
@@ -188,7 +188,7 @@ describe("LoadGenerator.runOpenLoop", () => {
     expect(stats.p50Us).toBeLessThan(1_100);
   });
 
-  it("counts the waiting time of entries that were due but could not be sent because the cluster was stalled", async () => {
+  it("includes unsent entries in the latency statistics if the cluster stalls", async () => {
     const cluster = new FakeCluster(1);
     cluster.pause = { fromMs: 1_000, toMs: 61_000 };
     const load = cluster.load([cluster], LARGE_SIZE);
@@ -204,7 +204,7 @@ describe("LoadGenerator.runOpenLoop", () => {
     expect(stats.p50Us).toBeGreaterThan(990_000);
   });
 
-  it("ends the run with entries unsent if the cluster is far too slow for the requested rate", async () => {
+  it("leaves some entries unsent if the cluster is far too slow for the requested rate", async () => {
     const cluster = new FakeCluster(500);
     const load = cluster.load([cluster], LARGE_SIZE);
     const stats = await cluster.time.settled(

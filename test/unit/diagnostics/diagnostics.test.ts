@@ -235,7 +235,7 @@ describe("formatDiagnostic (the text for a cluster problem)", () => {
     expect(new Set(EXAMPLES.map(({ type }) => type))).toEqual(new Set(Object.keys(MESSAGES)));
   });
 
-  it("avoids the words 'here' and 'this machine' in messages that are shown on other machines", () => {
+  it("avoids 'here' and 'this machine' in a message if other machines also show that message", () => {
     const quoted = EXAMPLES.filter(({ type }) => NODE_LOCAL_TYPES.has(type));
     for (const diagnostic of quoted)
       expect(format(diagnostic, suggestions, "lab-07")).not.toMatch(/\bhere\b|this machine/i);
@@ -253,7 +253,7 @@ describe("formatDiagnostic (the text for a cluster problem)", () => {
     }
   });
 
-  it("says what is deleted or lost before it suggests a destructive command", () => {
+  it("warns about data loss before suggesting a destructive command", () => {
     const text = EXAMPLES.map((diagnostic) => format(diagnostic)).join("\n");
     const steps = text.match(/.*\n {4}\.\/raft (wipe|recover|trim|retention)/g) ?? [];
     expect(steps.length).toBeGreaterThan(10);

@@ -43,7 +43,7 @@ describe("diagnoseFullDisks", () => {
     ]);
   });
 
-  it("suggests a single log size limit that is low enough for every full disk that trimming can help", () => {
+  it("suggests the lowest of the log size limits if several nodes need to trim their logs", () => {
     const full = { freeBytes: 0, diskBytes: 250e9, fullInMs: null };
     const usages = [
       { ...full, peer: LAB_NODES[1], logBytes: 41e9 },
@@ -75,13 +75,13 @@ describe("estimateTimeUntilFull", () => {
   it.each([
     ["extrapolates the log's growth during the last week", 12e9, RETAIN_ALL, 12],
     [
-      "returns null if the retention size limit stops the growth before the disk is full",
+      "returns null if a size limit on the log keeps the disk from filling up",
       12e9,
       { bytes: 20e9, ageMs: null },
       null,
     ],
     [
-      "returns null if the retention age limit stops the growth before the disk is full",
+      "returns null if an age limit on the log keeps the disk from filling up",
       12e9,
       { bytes: null, ageMs: 20 * DAY_MS },
       null,
@@ -107,7 +107,7 @@ describe("estimateTimeUntilFull", () => {
 });
 
 describe("diagnoseFillingDisk", () => {
-  it("reports the disk that will be full first, but only if that is within 30 days", () => {
+  it("warns about the first disk that is expected to fill up within 30 days", () => {
     const usage = { freeBytes: 9e9, diskBytes: 250e9, logBytes: 41e9 };
     const later = { ...usage, peer: LAB_NODES[1], fullInMs: 20 * DAY_MS };
     const first = { ...usage, peer: LAB_NODES[3], fullInMs: 12 * DAY_MS };

@@ -147,7 +147,7 @@ describe("checkAccess of the HTTP gateway", () => {
     ["Bearer S3CRET", 'Bearer realm="raft", error="invalid_token"'],
     ["Bearer s3cre", 'Bearer realm="raft", error="invalid_token"'],
   ])(
-    "accepts only the correct bearer token, and otherwise responds with a challenge (header: %j, challenge: %s)",
+    "rejects a missing or wrong bearer token with an authentication challenge (header: %j, challenge: %s)",
     (authorization, challenge) => {
       const headers = new Headers({ authorization, host: "raft.example.org" });
       for (const remoteHost of [LOOPBACK, LAN]) {

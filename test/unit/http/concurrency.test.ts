@@ -12,11 +12,7 @@ describe("Semaphore (limits concurrent calls to the cluster)", () => {
       "NO_RESPONSE",
       "rejected",
     ],
-    [
-      "still runs the waiting calls if one call fails only because the cluster rejected it",
-      "REJECTED",
-      "fulfilled",
-    ],
+    ["still runs the waiting calls after the cluster rejects one call", "REJECTED", "fulfilled"],
   ] as const)("%s", async (_, code, status) => {
     const semaphore = new Semaphore(1);
     const results = await Promise.allSettled([

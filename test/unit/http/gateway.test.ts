@@ -9,7 +9,7 @@ import { systemClock } from "../../../src/os/clock.ts";
 import { FakeLogClient } from "../../support/http/fake-log-client.ts";
 
 describe("openGateway", () => {
-  it("signals that the HTTP gateway is out of memory once its process exceeds the memory limit", async () => {
+  it("reports an out-of-memory condition if the HTTP gateway's process exceeds its memory limit", async () => {
     const rss = vi.spyOn(process.memoryUsage, "rss").mockReturnValue(MAX_MEMORY_BYTES + 1);
     rss.mockReturnValueOnce(MAX_MEMORY_BYTES);
     onTestFinished(() => rss.mockRestore());

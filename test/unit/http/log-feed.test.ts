@@ -32,7 +32,7 @@ async function collectIndexes(feed: LogFeed, from: number, last: number, pause: 
 }
 
 describe("LogFeed (streams the log to HTTP clients)", () => {
-  it("delivers every entry once and in order to each subscriber, whatever its start index and speed", async () => {
+  it("delivers every entry once and in order, even if subscribers have different start indexes and speeds", async () => {
     const random = seededRandom(5);
     const log = new FakeLogClient();
     const feed = new LogFeed(log, new Semaphore(4));
@@ -100,7 +100,7 @@ describe("LogFeed (streams the log to HTTP clients) after a failed read", () => 
     return { log, feed, stalled, waiting };
   }
 
-  it("passes the error to the subscribers that are waiting for entries, but not to a busy or later subscriber", async () => {
+  it("reports the error only to the subscribers that are currently waiting for entries", async () => {
     const { log, feed, stalled, waiting } = await createStalledSubscriber();
     log.failWaitingReads(new RaftError("CORRUPT_LOG", "corrupt"));
     await expect(waiting).rejects.toThrow("corrupt");
@@ -109,7 +109,7 @@ describe("LogFeed (streams the log to HTTP clients) after a failed read", () => 
     expect((await stalled.next()).value).toMatchObject({ next: 3 });
   });
 
-  it("keeps serving an up-to-date subscriber if the read failed only because older entries were trimmed", async () => {
+  it("keeps serving an up-to-date subscriber if the error only concerns older, trimmed entries", async () => {
     const { log, waiting } = await createStalledSubscriber();
     const details = { requestedIndex: 1, firstIndex: 2 };
     log.failWaitingReads(new RaftError("TRIMMED", "trimmed", { details }));

@@ -30,11 +30,11 @@ describe("the metrics' lists of reasons for dropping a datagram", () => {
     .replace("`too many ${kind}s`", '"too many nodes" "too many clients"');
   const known = [...Object.values(DROP_LABELS).flat(), ...UNCOUNTED_DROPS];
 
-  it("contain no obsolete reason that the transport no longer uses", () => {
+  it("contain only reasons that the transport still uses", () => {
     expect(known.filter((reason) => !transport.includes(`"${reason}"`))).toEqual([]);
   });
 
-  it("contain every reason for which the transport drops a datagram", () => {
+  it("contain every reason that the transport uses", () => {
     const reasons = [...transport.matchAll(/countDrop\("([^"]+)"/g)].map((match) => match[1]!);
     expect(reasons.length).toBeGreaterThan(20);
     expect(reasons.filter((reason) => !known.includes(reason))).toEqual([]);

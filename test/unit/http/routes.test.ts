@@ -28,7 +28,7 @@ function createFixture(clock = systemClock) {
 const NDJSON = { "content-type": "application/x-ndjson" };
 
 describe("POST /log", () => {
-  it("appends the body unchanged, and passes the Idempotency-Key header and the if-last and lock parameters to the append", async () => {
+  it("appends the request body unchanged, with the options from the headers and the query string", async () => {
     const { log, post } = createFixture();
     const bytes = Uint8Array.of(0, 10, 255);
     const response = await post(
@@ -127,14 +127,14 @@ describe("POST /log", () => {
     },
   );
 
-  it("responds with 504 and no request ID if the outcome of an append is unknown and the client sent no Idempotency-Key", async () => {
+  it("responds with 504 if the outcome of an append without an Idempotency-Key is unknown", async () => {
     const { log, post } = createFixture();
     log.nextError = outcomeUnknownError("unknown", { requestId: "0123456789abcdef-2-5" });
     const detail = expect.stringContaining("no Idempotency-Key");
     expect(await (await post("a")).json()).toEqual({ status: 504, detail });
   });
 
-  it("appends nothing if the client requires a specific cluster ID and no leader is available to confirm that ID", async () => {
+  it("appends nothing if no leader is available to confirm the cluster ID in the request", async () => {
     const { log, post } = createFixture();
     log.clusterId = null;
     log.nextError = new RaftError("NO_RESPONSE", "no leader");
@@ -177,7 +177,7 @@ describe("POST /log", () => {
 });
 
 describe("GET /log", () => {
-  it("returns the entries that clients appended as lines of JSON, and the next index in the Raft-Next header", async () => {
+  it("returns the client entries as JSON Lines, with the next index in the Raft-Next header", async () => {
     const { log, ask: request } = createFixture();
     log.append("noop", "");
     log.append("entry", "olá", Uint8Array.of(255));
@@ -210,7 +210,7 @@ describe("GET /log", () => {
     expect(from).toBe("2506");
   });
 
-  it("waits for a new entry if the query has a wait parameter, and returns an empty response if none arrives in time", async () => {
+  it("waits up to the requested time for a new entry before returning an empty response", async () => {
     const { log, ask: request } = createFixture();
     log.append("entry", "a");
     const waiting = request("/log?from=2&wait=20s");
@@ -226,7 +226,7 @@ describe("GET /log", () => {
     ]);
   });
 
-  it("sends spaces to keep the connection alive while a client follows a log that has no new entries", async () => {
+  it("sends spaces as a keep-alive while a client is waiting for new entries", async () => {
     const { log, ask: request } = createFixture({
       ...systemClock,
       after: (_, run) => systemClock.after(1, run),
@@ -263,7 +263,7 @@ describe("GET /log/INDEX", () => {
 });
 
 describe("the router of the HTTP gateway", () => {
-  it("serves /leader, the health checks and /metrics, but not /status, if the gateway runs standalone, without a node", async () => {
+  it("serves /leader, /metrics and the health checks, but not /status, if the gateway runs without a node", async () => {
     const { log, ask: request } = createFixture();
     expect(await (await request("/leader")).json()).toEqual({
       id: 2,
@@ -296,7 +296,7 @@ describe("the router of the HTTP gateway", () => {
     },
   );
 
-  it("responds to OPTIONS with the allowed methods, but with 503 on a health check path if the cluster has no leader", async () => {
+  it("responds to OPTIONS with the allowed methods, except that health checks return 503 without a leader", async () => {
     const { log, ask: request } = createFixture();
     const { status, headers } = await request("/log", { method: "OPTIONS" });
     expect([status, headers.get("allow")]).toEqual([204, "POST, GET, HEAD, OPTIONS"]);

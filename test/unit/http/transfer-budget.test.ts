@@ -27,13 +27,13 @@ describe("TransferBudget (the memory limit for HTTP bodies)", () => {
     expect(() => budget.reserve(createExchange(), 16_384)).not.toThrow();
   });
 
-  it("accepts large bodies again once the request that used up the memory has ended", () => {
+  it("accepts large bodies again once an earlier request has released its memory", () => {
     const { budget, holder } = createExhaustedBudget();
     holder.active = false;
     expect(() => budget.reserve(createExchange(), 1 << 20)).not.toThrow();
   });
 
-  it("times out stalled connections sooner while memory is exhausted, so that they cannot block other clients", () => {
+  it("shortens the timeout for stalled connections while memory is exhausted", () => {
     const { budget, holder } = createExhaustedBudget();
     expect([budget.reclaim(), holder.timeouts]).toEqual([true, []]);
     budget.track(createExchange(), 1 << 20);

@@ -43,7 +43,7 @@ describe("runConsumer (runs a command for each log entry)", () => {
     expect(onUnavailable).toBe(supervisor.dependencies.onUnavailable);
   });
 
-  it("starts over instead of exiting if a read fails because a second cluster with the same name has appeared", async () => {
+  it("restarts instead of exiting if a second cluster with the same name appears", async () => {
     const { time, count, supervisor } = createConsumerFixture({
       async *pages() {
         yield pageOf([]);
@@ -80,7 +80,7 @@ describe("runConsumer (runs a command for each log entry)", () => {
     expect(new TextDecoder().decode(runs[3]?.run.input ?? undefined)).toBe("entry 4805");
   });
 
-  it("does not let the next command assume a fresh lease if lease renewals have been failing", async () => {
+  it("passes the time of the last successful lease renewal to the next command, even after renewals have failed", async () => {
     let isAvailable = true;
     const { time, runs, supervisor } = createConsumerFixture({
       renew: () => (isAvailable ? Promise.resolve(true) : Promise.reject(noResponse())),
@@ -94,7 +94,7 @@ describe("runConsumer (runs a command for each log entry)", () => {
     expect(runs[1]?.notifications).toEqual(["confirmed 500"]);
   });
 
-  it("saves its progress when a signal stops it, but does not count the interrupted entry as processed", async () => {
+  it("saves the position of the last completed entry if a signal interrupts a command", async () => {
     const { time, runs, calls, supervisor, signal } = createConsumerFixture();
     const code = consume(supervisor);
     await time.run(10);
@@ -109,7 +109,7 @@ describe("runConsumer (runs a command for each log entry)", () => {
     ]);
   });
 
-  it("starts no further commands while its position in the log cannot be saved", async () => {
+  it("stops processing entries while it cannot save its log position", async () => {
     const { time, runs, supervisor } = createConsumerFixture({
       saveOffset: () => Promise.reject(noResponse()),
     });
@@ -122,7 +122,7 @@ describe("runConsumer (runs a command for each log entry)", () => {
     expect(runs.length).toBe(2);
   });
 
-  it("continues with the next entry if an operator moves the saved log position past a failing entry", async () => {
+  it("skips a failing entry if an operator moves the consumer's position past that entry", async () => {
     let offset = 4_800;
     const { time, runs, supervisor } = createConsumerFixture({
       lease: async () => ({ ...consumer, offset }),
@@ -140,7 +140,7 @@ describe("runConsumer (runs a command for each log entry)", () => {
     expect(indexes).toEqual([...Array<string>(6).fill("4801"), "4803"]);
   });
 
-  it("lets an operator move a running consumer's log position without taking over the consumer's lease", async () => {
+  it("lets an operator change the log position of a running consumer", async () => {
     const { time, calls, supervisor } = createSupervisorFixture({
       acquire: async () => ({ acquired: false, current: { ...consumer, token: 4_790 } }),
       leases: async () => [consumer],

@@ -38,7 +38,7 @@ describe("LeaseDeadlines (when to stop a command that runs under a lease)", () =
     expect(actionsFor(...steady)).toEqual([[0.01, "start"]]);
   });
 
-  it("asks the command to terminate after 50% of the TTL without a confirmed renewal, and kills it after 80%", () => {
+  it("sends a termination signal after 50% of the TTL without a renewal, and a kill signal after 80%", () => {
     expect(actionsFor([0, 0.3])).toEqual([
       [0.3, "start"],
       [0.5, "terminate"],
@@ -46,13 +46,13 @@ describe("LeaseDeadlines (when to stop a command that runs under a lease)", () =
     ]);
   });
 
-  it("does not start the command if the lease is confirmed so late that it may be about to expire", () => {
+  it("does not start the command if the lease is already close to expiry", () => {
     expect(actionsFor([0, 0.5])).toEqual([]);
     expect(actionsFor([0, 1])).toEqual([]);
     expect(actionsFor([0, 1], [1.2, 1.3])[0]).toEqual([1.3, "start"]);
   });
 
-  it("kills a command on time once it has been asked to terminate, even if a late renewal succeeds", () => {
+  it("still kills the command if a renewal succeeds after the termination signal was sent", () => {
     expect(actionsFor([0, 0.01], [0.45, 0.55])).toEqual([
       [0.01, "start"],
       [0.5, "terminate"],
@@ -72,7 +72,7 @@ describe("LeaseDeadlines (when to stop a command that runs under a lease)", () =
     ]).toEqual(["terminate", "kill", null]);
   });
 
-  it("does not give a command that is already shutting down more time if the lease is renewed", () => {
+  it("does not let a lease renewal extend the deadline of a command that is shutting down", () => {
     const deadlines = new LeaseDeadlines(TTL_MS);
     deadlines.recordRenewal(0);
     deadlines.takeAction(0);

@@ -24,7 +24,7 @@ const otherHoldersLease = sampleLease({
 });
 
 describe("runWithLock (runs a command under a distributed lock)", () => {
-  it("waits while another process holds the lock, sends no renewals meanwhile, and runs the command once the lock is free", async () => {
+  it("runs the command only after another process has released the lock", async () => {
     const { time, calls, messages, runs, supervisor } = createSupervisorFixture({
       async acquire(_name, _kind, { waitForToken }) {
         // Like the real leader, delay the response for one second if the awaited token still holds
@@ -53,7 +53,7 @@ describe("runWithLock (runs a command under a distributed lock)", () => {
     expect(calls.at(-1)).toMatch(/release/);
   });
 
-  it("renews the lock ten times per TTL, and measures expiry from when a renewal was sent, so that a slow response cannot extend the lease", async () => {
+  it("measures the lock's TTL from the renewal request, not from the response", async () => {
     const { time, runs, count, supervisor } = createSupervisorFixture({
       renew: () => new Promise((resolve) => void time.after(100, () => resolve(true))),
     });
@@ -77,7 +77,7 @@ describe("runWithLock (runs a command under a distributed lock)", () => {
     expect([runs[0]?.run.ttlMs, count("renew")]).toEqual([4 * TTL_MS, 10]);
   });
 
-  it("keeps holding the lock after a termination signal until the command has actually exited", async () => {
+  it("holds the lock until the command has exited, even after a termination signal", async () => {
     const { time, runs, count, supervisor, signal } = createSupervisorFixture();
     const code = exitCodeOfRun(runWithLock(supervisor, "vip", LOCK_OPTIONS));
     await time.run(1_000);
@@ -108,7 +108,7 @@ describe("runWithLock (runs a command under a distributed lock)", () => {
     expect(await time.settled(code)).toBe(0);
   });
 
-  it("stops renewing a lock that it considers lost, but does not release the lock until the command has exited", async () => {
+  it("stops renewing an expired lock, and releases it only after the command exits", async () => {
     const { time, runs, count, supervisor } = createSupervisorFixture();
     const code = exitCodeOfRun(runWithLock(supervisor, "vip", LOCK_OPTIONS));
     await time.run(1_000);
@@ -143,7 +143,7 @@ describe("runWithLock (runs a command under a distributed lock)", () => {
     },
   );
 
-  it("keeps trying to acquire the lock while two clusters have the same name, but fails if a restore or recovery replaced the cluster", async () => {
+  it("retries if two clusters have the same name, but fails if a restored cluster has replaced the original", async () => {
     const conflict = nameConflict();
     const replaced = new RaftError("CLUSTER_REPLACED", "replaced");
     const errors = [null, conflict, replaced, conflict, null, conflict];
@@ -165,7 +165,7 @@ describe("runWithLock (runs a command under a distributed lock)", () => {
     expect(runs).toHaveLength(2);
   });
 
-  it("does not retry with --no-wait if another process holds the lock or the attempt has an unknown outcome", async () => {
+  it("makes only one attempt to acquire the lock if --no-wait is set", async () => {
     const options = { ...LOCK_OPTIONS, shouldWait: false };
     const cases: [LeaseClient["acquire"], number][] = [
       [async () => ({ acquired: false, current: otherHoldersLease }), 124],

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { OffsetTracker } from "../../../src/supervisor/offset-tracker.ts";
 
 describe("OffsetTracker (a consumer's position in the log)", () => {
-  it("pauses the consumer if its progress stays unsaved for 2 s, to limit the work repeated after a crash", () => {
+  it("pauses the consumer if its progress has not been saved for 2 s", () => {
     const tracker = new OffsetTracker(10);
     tracker.markProcessed(11, 0);
     // The 2 s limit counts from the end of the oldest unsaved entry. Sending an offset must not
@@ -21,13 +21,13 @@ describe("OffsetTracker (a consumer's position in the log)", () => {
     expect([tracker.offsetToSave, tracker.canStartEntry(1e9)]).toEqual([null, true]);
   });
 
-  it("does not pause the consumer for unsaved progress just because one entry took an hour to process", () => {
+  it("lets the consumer continue even if a single entry took an hour to process", () => {
     const tracker = new OffsetTracker(0);
     tracker.markProcessed(1, 3_600_000);
     expect(tracker.canStartEntry(3_600_001)).toBe(true);
   });
 
-  it("saves the position after a long run of internal entries, such as no-ops, but not after only a few", () => {
+  it("saves the position after skipping many internal entries, but not after skipping only a few", () => {
     const tracker = new OffsetTracker(10);
     tracker.skipTo(1_000);
     expect(tracker.offsetToSave).toBe(null);

@@ -22,7 +22,7 @@ describe("runOnce (runs a job on at most one machine)", () => {
     expect([runs.length, Math.floor(time.nowMs / MINUTE_MS)]).toEqual([0, 10]);
   });
 
-  it("does not give up during a long outage if it may already have claimed the job, because no other machine could then run the job", async () => {
+  it("keeps retrying through a long outage if its claim on the job may have been committed", async () => {
     const { time, runs, holderIds, supervisor } = createSupervisorFixture({
       acquire: async () => {
         if (time.nowMs > 11 * MINUTE_MS)
@@ -42,7 +42,7 @@ describe("runOnce (runs a job on at most one machine)", () => {
     ["between two attempts", 2_500, "this process", 1],
     ["during a request", 1_000, "another process", 0],
   ])(
-    "leaves the job free for other machines if interrupted before starting it, but never removes another process's claim (signal %s at %i ms, claimed by %s)",
+    "releases only its own claim on the job if a signal arrives before the job starts (signal %s at %i ms, claimed by %s)",
     async (_when, signalMs, owner, deletions) => {
       const { time, runs, count, holderIds, supervisor, signal } = createSupervisorFixture({
         async acquire() {

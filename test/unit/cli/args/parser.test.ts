@@ -110,7 +110,7 @@ describe("command-line parser", () => {
     ]);
   });
 
-  it("reports the missing KEY in `raft once -- PROGRAM`, instead of taking the program's name as the key", async () => {
+  it("reports that the KEY argument is missing in `raft once -- PROGRAM`", async () => {
     const missing = ['missing KEY before "--"\nUsage:\n    ./raft once KEY -- COMMAND...'];
     expect(await problemsOf(["--", "sh", "./job.sh"], onceCommand)).toEqual(missing);
     expect(await problemsOf(["--json", "--", "sh"], onceCommand)).toEqual(missing);
@@ -118,7 +118,7 @@ describe("command-line parser", () => {
   });
 
   it.each([[[]], [["--"]]])(
-    "passes the options after a program's name to the program instead of parsing them (separator: %j)",
+    "leaves options unparsed if they follow the name of the program to run (separator: %j)",
     async (separator) => {
       const program = ["sh", "--no-wait", "--help", "-_", "--ttl", "9s", "--", "-v"];
       const args = await parseArguments(lockCommand, "db", "--ttl", "6s", ...separator, ...program);
@@ -149,7 +149,7 @@ describe("command-line parser", () => {
     [["try --help"], "ok"],
     [["--request-id=--help", "x"], "ok"],
   ])(
-    "shows help for --help or -h, unless the flag is part of an entry or of an option's value (%j gives %s)",
+    "shows help only if --help or -h is given as a flag, not as data (arguments: %j, result: %s)",
     async (argv, type) => {
       expect((await parseLine(sendCommand, argv)).type).toBe(type);
     },

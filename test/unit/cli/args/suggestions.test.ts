@@ -24,7 +24,7 @@ async function isAccepted(line: string): Promise<boolean> {
 
 describe('"Did you mean" suggestions', () => {
   it.each(Object.entries(COMMAND_GUESSES))(
-    "correct only invalid command lines, and always to a valid command: %s",
+    "map invalid command lines to a valid command (suggestion: %s)",
     async (line, inputs) => {
       expect(await isAccepted(line)).toBe(true);
       for (const input of inputs.split(", ")) expect(await isAccepted(input), input).toBe(false);
@@ -49,7 +49,7 @@ describe('"Did you mean" suggestions', () => {
     ["snapshot restore x", "restore DIR --id N"],
     ["constructor"],
   ])(
-    "suggest the equivalent raft commands, if any, for an unknown command: %s",
+    "offer the equivalent raft commands for an unknown command (input: %s)",
     (input, ...expected) => {
       expect(suggestCommand(input.split(" "), NAMES_AND_ALIASES)).toEqual(expected);
     },

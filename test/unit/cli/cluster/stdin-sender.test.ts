@@ -98,7 +98,7 @@ describe("StdinSender (`raft send -`) with a long input", () => {
     [undefined, 4],
     ["abc", 1],
   ])(
-    "appends all lines in order without exceeding the limit on batches in flight (request ID: %s, limit: %i)",
+    "appends all lines in order and limits the number of batches in flight (request ID: %s, limit: %i)",
     async (requestId, limit) => {
       const { session, log, maxInFlight } = fakeSession();
       const { context, output, messages } = contextOf([numberedLines.join("")]);
@@ -110,7 +110,7 @@ describe("StdinSender (`raft send -`) with a long input", () => {
     },
   );
 
-  it("splits the same input into the same batches however it arrives, so that a rerun with the same request ID can be deduplicated", async () => {
+  it("always splits the same input into the same batches, so that the cluster can deduplicate a rerun", async () => {
     const chunkings = [
       numberedLines.join(""),
       numberedLines.join("").match(/[^]{1,777}/g) ?? [],
@@ -128,7 +128,7 @@ describe("StdinSender (`raft send -`) with a long input", () => {
 });
 
 describe("StdinSender (`raft send -`) with a slow input", () => {
-  it("tells the user that nothing has been sent yet if --request-id makes it wait for a full batch of lines", async () => {
+  it("tells the user that nothing has been sent yet while it waits for a full batch of lines", async () => {
     const { context, messages } = contextOf(["1\n", sleep(1_100, "2\n")]);
     await sendInput(fakeSession().session, QUIET, context, "abc");
     expect(messages[0]).toMatch(/^note: nothing has been sent yet\n +With --request-id/);
@@ -172,7 +172,7 @@ describe("StdinSender (`raft send -`) after Ctrl-C", () => {
     ]);
   });
 
-  it("warns that the remaining lines may already be in the log, because an earlier run may have used the same --request-id", async () => {
+  it("warns that an earlier run with the same --request-id may have appended the remaining lines", async () => {
     const retryAdvice =
       "may or may not be in the log. To append only the missing lines, run this with the same input:\n    ./raft send - --request-id abc";
     expect(await interrupt(1, Infinity, "abc")).toEqual([
@@ -198,7 +198,7 @@ describe("StdinSender (`raft send -`) after a failure", () => {
     details: { wasAppended: false },
   });
 
-  it("suggests running the command again with the same request ID, unless the request ID has expired", async () => {
+  it("suggests a retry with the same request ID only if that ID has not expired", async () => {
     const retryAdvice =
       "No input line was acknowledged, but some may be in the log. " +
       `To append only the missing lines, run this with the same input:\n    ./raft send - --request-id "a b"`;
@@ -229,7 +229,7 @@ describe("StdinSender (`raft send -`) after a failure", () => {
     expect(output.join("").match(/\n/g)).toHaveLength(2_050);
   });
 
-  it("reports which lines were appended, and that the outcome of the other lines is unknown", async () => {
+  it("reports which lines were appended and which have an unknown outcome", async () => {
     const error = await failureOf(fakeSession(2, outcomeUnknown).session);
     expect(error.exitCode).toBe(5);
     expect(error.message).toContain("The first input line was appended at index 1.");
@@ -292,7 +292,7 @@ describe("StdinSender (`raft send -`) after a failure", () => {
     expect(sent.flatMap(({ entries }) => entries)).toEqual(["a", "b"]);
   });
 
-  it("reports a read error on standard input together with the lines that were appended", async () => {
+  it("reports which lines were appended before standard input became unreadable", async () => {
     const { session, log } = fakeSession();
     function* failing() {
       yield "a\nb\nhal";

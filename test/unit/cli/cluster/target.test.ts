@@ -43,7 +43,7 @@ describe("readTarget", () => {
   });
 });
 
-describe("CommandSuggestions.up", () => {
+describe("CommandSuggestions.up (suggests a `raft up` command)", () => {
   const remoteNode = { id: 2, userHost: "lab-08", dataDir: null };
   const suggestions = new CommandSuggestions("./raft").with({
     directoryOf: (id) => (id === 1 ? "/home/ana/d1" : null),

@@ -44,7 +44,7 @@ async function statusError(home: string): Promise<string> {
 }
 
 describe("raft status with an unreachable cluster", () => {
-  it("suggests starting the stopped members on this machine, but not a node that never joined the cluster", async () => {
+  it("suggests starting a stopped local node only if that node is a cluster member", async () => {
     const text = await statusError(homeWith([{ id: 2, ...BOOTSTRAPPED_FIELDS }, { id: 4 }]));
     expect(text).toContain('Node 2 of cluster "g4" is on this machine, but is not running');
     expect(text).toContain("To start this node:\n    ./raft up --id 2 --cluster g4");
@@ -103,7 +103,7 @@ describe('"cluster unreachable" message', () => {
     );
   });
 
-  it("suggests rerunning the user's command with --peers or a longer --timeout, without repeating the other arguments", () => {
+  it("suggests retrying the command with --peers or a longer --timeout", () => {
     const format = (
       seconds: number,
       argv: readonly string[],

@@ -27,7 +27,7 @@ describe("readRecordPages (reads the log for a backup)", () => {
     expect(new Set(reads.map(({ node }) => node))).toEqual(new Set([2, 3]));
   });
 
-  it("starts at the first retained entry by default, and fails if the requested index was trimmed", async () => {
+  it("starts at the oldest retained entry unless the caller requests a specific index", async () => {
     const { cluster, client } = await connectToFilledCluster();
     cluster.trim(20);
     const first = await cluster.time.settled(

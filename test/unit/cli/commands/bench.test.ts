@@ -33,7 +33,7 @@ function benchResult(changes: Partial<LoadStats> = {}, problems: string[] = []):
 }
 
 describe("raft bench report", () => {
-  it("reports the shortfall if the benchmark did not reach the requested rate", () => {
+  it("warns if the benchmark did not reach the requested rate", () => {
     const text = formatBenchReport(
       OPEN_LOOP,
       benchResult({ entries: 20_000, latencySamples: 25_000, unsent: 300 }),

@@ -14,7 +14,7 @@ describe("formatAddresses", () => {
     ["0.0.0.0", false, [`${LOOPBACK}:80/log`, `${LAN}:80/metrics`]],
     ["0.0.0.0", true, [`${LOOPBACK}:80/log`, `${LAN}:80/log`]],
   ])(
-    "lists only the URLs that the HTTP gateway will serve (listen address: %s, has a token: %s)",
+    "lists the URLs at which clients can use the HTTP gateway (listen address: %s, has a token: %s)",
     (host, hasToken, urls) => {
       const lines = formatAddresses("the log", { host, port: 80 }, hasToken, [LAN, LOOPBACK]);
       expect(lines.join("\n").match(/(?<=http:\/\/)\S+/g)).toEqual(urls);

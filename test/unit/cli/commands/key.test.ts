@@ -35,7 +35,7 @@ async function runKeyNew(answer: string | null, flags: Record<string, unknown> =
 }
 
 describe("raft key new", () => {
-  it("warns about nodes that run without a key, and creates no key unless the user confirms", async () => {
+  it("creates no key without confirmation if nodes are already running without a key", async () => {
     const { error, messages, key } = await runKeyNew(null);
     expect([key, error]).toEqual([null, expect.stringContaining("./raft key new --yes")]);
     expect(messages).toBe(
@@ -53,7 +53,7 @@ describe("raft key new", () => {
     }
   });
 
-  it("never writes to a file or symbolic link that an attacker created in advance", async () => {
+  it("never writes the key to a file or symbolic link that already exists", async () => {
     const root = temporaryDirectory("key");
     const path = join(root, "raft.key");
     const [planted, target] = [`${path}.new`, join(root, "precious")];

@@ -12,7 +12,7 @@ describe("formatJoinProgress", () => {
       "Node 4 is joining: copied 25000 of 41000 entries, 2000/s, 8s left (Ctrl-C only stops waiting)",
     ],
   ])(
-    "shows a joining node's copy rate and remaining time only once they can be measured (%i entries in %i ms)",
+    "shows a joining node's copy rate and remaining time once there is enough progress to measure (%i entries in %i ms)",
     (copied, elapsedMs, line) => {
       const diagnostic = {
         type: "joining",

@@ -154,7 +154,7 @@ describe("raft recover", () => {
       HAS_LEADER,
     ],
     [
-      "checks again that the cluster has no leader before recovering, even if --yes skips the prompt",
+      "checks for a leader a second time even if --yes skips the confirmation prompt",
       null,
       [null, 2],
       confirmed([]),
@@ -186,7 +186,7 @@ describe("raft recover", () => {
       LOCAL_NODE,
     ],
     [
-      "recovers the cluster despite a reachable majority if those nodes belong to an old cluster that has already been replaced",
+      "recovers the cluster despite a reachable majority if that majority belongs to an obsolete cluster",
       null,
       [],
       paused,
@@ -194,7 +194,7 @@ describe("raft recover", () => {
       LOCAL_NODE,
     ],
     [
-      "fails if another reachable node has a longer log than the node to recover from",
+      "fails if another reachable node has a longer log than the local node",
       null,
       [],
       longerLog,

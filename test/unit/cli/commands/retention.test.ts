@@ -48,11 +48,11 @@ describe("raft retention output", () => {
       { bytes: 30e9, ageMs: 30 * DAY_MS },
       "keep up to 30 GB or 30 days, whichever limit is reached first.",
     ],
-  ])("describes the size and age limits of a policy in one sentence: %o", (rule, text) => {
+  ])("prints a retention policy's size and age limits in one sentence: %o", (rule, text) => {
     expect(formatPolicy(rule)).toBe(`Retention policy: ${text}`);
   });
 
-  it("describes the retained entries, and reports whether any have been trimmed", () => {
+  it("shows which indexes the log contains and whether older entries were trimmed", () => {
     const log = { policy: UNLIMITED, firstIndex: 1, lastIndex: 9, gaps: [], bytes: 41e9 };
     expect(formatRetained(log, entryAt(2))).toBe(
       "The log covers indexes 1 to 9 (41 GB on each node). The oldest entry was written on 16 Nov.",
@@ -63,7 +63,7 @@ describe("raft retention output", () => {
     );
   });
 
-  it("reports a trim as successful even if the cluster becomes unavailable directly afterward", async () => {
+  it("reports a completed trim as successful even if the cluster then becomes unavailable", async () => {
     const log = (): never => {
       throw new RaftError("NO_RESPONSE", "the cluster has no leader", { advice: SAFE_TO_RETRY });
     };
@@ -73,7 +73,7 @@ describe("raft retention output", () => {
     );
   });
 
-  it("explains a jump in the log's indexes that a restore or recovery caused, unless that part of the log has been trimmed", () => {
+  it("tells the user that a restore skipped some log indexes, as long as the log still contains the gap", () => {
     const gaps = [
       { from: 13, to: 1e9 },
       { from: 1e9 + 6, to: 2e9 },

@@ -56,7 +56,7 @@ describe("computeQuorumImpact", () => {
     ],
     ["the leader while a follower has voting disabled", withVotingDisabled, 2, [1], true],
   ])(
-    "predicts which voters remain, and whether the quorum is lost, if the user stops %s",
+    "predicts whether stopping a node causes a loss of quorum (node to stop: %s)",
     (_label, before, id, remainingVoters, quorumLost) => {
       expect(computeQuorumImpact(before, [id])).toEqual({
         remainingVoters,

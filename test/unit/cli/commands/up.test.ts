@@ -41,7 +41,7 @@ describe("raft up with sudo", () => {
     ["--id", "2"],
     ["--local", "3"],
   ])(
-    "refuses to start with an empty data directory if the user who ran sudo already has the node's data (%s %s)",
+    "refuses to start a node as root if the node's data belongs to the invoking user (%s %s)",
     async (flag, value) => {
       const argv = ["up", flag, value, "--cluster", "g4"];
       const context = { ...fakeCommandContext(machine, argv, []), signal: AbortSignal.abort() };

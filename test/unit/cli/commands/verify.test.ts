@@ -12,7 +12,7 @@ import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 const root = temporaryDirectory("verify", afterAll);
 
 describe("raft verify", () => {
-  it("finds the data directories to check, whether the given path holds one node, one cluster or several clusters", () => {
+  it("finds all data directories under the given path, even if they belong to several clusters", () => {
     for (const [cluster, id] of [
       ["g4", 1],
       ["g4", 2],
@@ -44,7 +44,7 @@ describe("raft verify", () => {
     ]);
   });
 
-  it("suggests restarting a running node with corrupt entries, so that it rereads them from disk", () => {
+  it("suggests restarting a running node if its log has corrupt entries", () => {
     const location = { firstIndex: 1, lastIndex: 5, entries: 5, offset: 9 };
     const files = [
       { file: "0000000001.log", state: "corrupt", reason: "bad checksum", ...location } as const,
@@ -54,7 +54,7 @@ describe("raft verify", () => {
     );
   });
 
-  it("explains how to repair corrupt entries, but advises replacing the node if its stored term and vote are corrupt", () => {
+  it("advises a repair if log entries are corrupt, but a node replacement if the term and vote are corrupt", () => {
     const file = { state: "corrupt", entries: 5, reason: "bad checksum", offset: 9 } as const;
     const corruptSegment = { ...file, file: "0000000001.log", firstIndex: 1, lastIndex: 5 };
     const corruptHardState = { ...file, file: "hardstate", firstIndex: null, lastIndex: null };

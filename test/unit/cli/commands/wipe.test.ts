@@ -47,7 +47,7 @@ describe("raft wipe", () => {
     },
   );
 
-  it("lists one wipe command per matching node, with --cluster where needed, if several nodes could be meant", () => {
+  it("lists the possible wipe commands if the arguments match several nodes", () => {
     const location = { directory: "", dataDir: null, lock: null };
     const node = (cluster: string, id: number) => ({ cluster, id, ...location });
     const labNodes = [node("lab", 1), node("lab", 2)];
@@ -73,7 +73,7 @@ describe("raft wipe", () => {
     expect(choice("lab", [...labNodes, ...twoClusters], "all")()).toEqual(labNodes);
   });
 
-  it("deletes nothing and suggests the same command with --yes if there is no terminal", async () => {
+  it("requires --yes if there is no terminal for the confirmation prompt", async () => {
     const { error, dataExists } = await wipe(null);
     expect(error).toContain("To proceed without a prompt:\n    ./raft wipe 7 --cluster g4 --yes");
     expect(dataExists).toBe(true);

@@ -108,7 +108,7 @@ describe.each(commands.map((command) => [command.name, command] as const))(
 );
 
 describe("command registry", () => {
-  it("finds a command by its alias, but not by an inherited property name such as toString", async () => {
+  it('finds a command by its alias, but does not mistake "toString" for a command', async () => {
     expect((await loadCommand("down"))?.name).toBe("stop");
     expect(await loadCommand("toString")).toBe(null);
     expect(await loadCommand("constructor")).toBe(null);

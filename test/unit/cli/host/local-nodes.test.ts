@@ -46,7 +46,7 @@ describe("summarizeLocalNodes", () => {
     return summarizeLocalNodes(nodes, suggestions).map((node) => node.startCommand);
   };
 
-  it("suggests a single `raft up --local` command to start all nodes of a one-machine cluster, with --data-dir if needed", () => {
+  it("suggests one `raft up --local` command to start all nodes of a single-machine cluster", () => {
     const withDefaultDirectory = startCommands("local", "default", "raft", "local");
     expect(withDefaultDirectory).toEqual(Array(3).fill("./raft up --local 3"));
     const withCustomDirectory = startCommands("local", "custom");

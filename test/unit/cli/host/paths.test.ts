@@ -49,7 +49,7 @@ describe("formatExecutable", () => {
     ["raft", "raft"],
     ["build/out/raft", "build\\out\\raft"],
   ])(
-    "writes the executable's path on Windows in a form that both cmd and PowerShell accept (%s becomes %s)",
+    "formats a Windows path so that both cmd and PowerShell can run it (%s becomes %s)",
     (argv0, expected) => {
       const machine = fakeHost({ platform: "win32", workingDirectory: "C:\\lab" });
       expect(formatExecutable(machine, argv0)).toBe(expected);

@@ -18,7 +18,7 @@ const diskFull = {
 } as const;
 
 describe("formatClientError", () => {
-  it("suggests a `raft log` command that starts at the oldest available entry if the requested entries were trimmed", () => {
+  it("suggests reading from the oldest available index if the requested entries were trimmed", () => {
     const details = { requestedIndex: 2, firstIndex: 4 };
     expect(formatClientError(new RaftError("TRIMMED", "trimmed", { details }), suggestions)).toBe(
       "trimmed\nTo read from the oldest available entry:\n    ./raft log --from 4 --cluster g4",
@@ -29,7 +29,7 @@ describe("formatClientError", () => {
     new RaftError("DISK_FULL", "full", { details: { diskFull }, advice: "Retry." }),
     outcomeUnknownError("full", { advice: "Retry." }, { diskFull }),
   ])(
-    "adds a suggestion to set a retention policy to an error that full disks caused (error: $code)",
+    "suggests setting a retention policy if a request failed because disks are full (error: $code)",
     (error) => {
       expect(formatClientError(error, suggestions)).toMatch(
         /^full\n +Alternatively, .*:\n +\.\/raft retention 5GB --cluster g4\nRetry\.$/,
@@ -42,7 +42,7 @@ describe("formatClientError", () => {
     expect(formatClientError(error)).toMatch(/^corrupt\nNothing was changed.*'raft verify'\.$/);
   });
 
-  it("does not claim that nothing was changed if the error occurred after an operation had started", () => {
+  it('omits "Nothing was changed" from the message if the operation had already started', () => {
     const error = progressUnknownError(
       "started",
       new RaftError("CLUSTER_REPLACED", "gone"),

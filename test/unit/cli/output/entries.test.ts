@@ -114,7 +114,7 @@ describe("raft log output", () => {
       { type: "offset", ...lease, offset: 9 },
     ],
   ])(
-    "describes an entry that changes a lock, consumer or run-once job, both as text and as JSON (case %#)",
+    "prints the log entries of locks, consumers and run-once jobs as text and as JSON (case %#)",
     (change, text, json) => {
       const value = entry("", { kind: change.type, change });
       expect(formatEntryLine(value)).toBe(`7  (${text})`);

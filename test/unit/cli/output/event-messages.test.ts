@@ -64,7 +64,7 @@ describe("createEventFormatter", () => {
     },
   );
 
-  it("logs a repeated status message only once, and tells the user how to stop a background node", () => {
+  it("logs a repeated status message only once", () => {
     const formatEvent = createEventFormatter(1, "raft", suggestions, "./raft stop 1");
     expect(formatEvent(notBootstrapped, localTime(14, 5))).toHaveLength(1);
     expect(formatEvent(notBootstrapped, localTime(14, 5, 1))).toEqual([]);
@@ -72,7 +72,7 @@ describe("createEventFormatter", () => {
     expect(ready?.message).toMatch(/^ready: [^]*To stop this node:\n {4}\.\/raft stop 1$/);
   });
 
-  it("logs a loss of quorum once per outage, and does not suppress a second outage as a duplicate", () => {
+  it("logs a loss of quorum exactly once for each outage", () => {
     const formatEvent = createEventFormatter(1, "raft", suggestions);
     const diagnostic = { type: "no quorum", ids: [2, 3], quorum: 2, voters: 3 } as const;
     const lost = { type: "diagnostic", diagnostic, durationSeconds: 0 } as const;
@@ -106,7 +106,7 @@ describe("createEventFormatter", () => {
     );
   });
 
-  it("logs only the first 20 of a flood of rejected admin requests, but still logs accepted ones", () => {
+  it("limits the log messages about rejected admin requests to 20 during a flood", () => {
     const formatEvent = createEventFormatter(1, "raft", suggestions);
     const request = {
       type: "admin",
@@ -134,7 +134,7 @@ describe("createEventFormatter", () => {
     expect(names).toEqual(["leader.elected", "leader.following"]);
   });
 
-  it("logs how long a peer has been unreachable, counted from the last contact with the peer", () => {
+  it("logs the time since the last contact with an unreachable peer", () => {
     const contact = {
       sinceMs: localTime(14, 5) - 760,
       unresponsiveMs: 760,

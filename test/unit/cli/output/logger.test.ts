@@ -36,7 +36,7 @@ function linesOf(
 }
 
 describe("logger", () => {
-  it("prefixes a message with only the time of day and a label if the output is a terminal", () => {
+  it("starts each message with the time of day and a label if the output is a terminal", () => {
     expect(linesOf([quorumLost], {}, true)).toEqual([
       "14:05:02  error: no quorum",
       "            Start node 3:",
@@ -97,7 +97,7 @@ describe("logger", () => {
   });
 
   it.each(["Segmentation fault", "null", '{"event":"constructor","message":"","time":"2026"}'])(
-    "wraps a child process's unstructured output, such as a crash message, in a process.output event: %j",
+    "logs a child process's plain-text output as a process.output event: %j",
     (message) => expect(parseChildLine(message)).toEqual({ event: "process.output", message }),
   );
 

@@ -19,7 +19,7 @@ describe("formatMarkdown", () => {
     expect(lines).toEqual(["Run", `\`${command}\``, "or:", "", `    ${command}`]);
   });
 
-  it("aligns the text and the code of a list item with its first line", () => {
+  it("indents the wrapped lines and code blocks of a list item to match the item's first line", () => {
     expect(format("- one two three\n  - four\n- five", 10)).toEqual([
       "- one two",
       "  three",
@@ -55,10 +55,7 @@ describe("formatMarkdown", () => {
     ["[Backup](#backup)", '"Backup"'],
     ["[Raft](https://raft.github.io/)", "Raft (https://raft.github.io/)"],
     ["[library](../client/README.md)", "library (src/client/README.md in the source code)"],
-  ])(
-    "prints a link as plain text that tells the reader where to find the target: %s",
-    (link, expected) => {
-      expect(format(link, 80)).toEqual([expected]);
-    },
-  );
+  ])("prints a link as plain text that names the link's target: %s", (link, expected) => {
+    expect(format(link, 80)).toEqual([expected]);
+  });
 });

@@ -69,7 +69,7 @@ describe("raft status summary", () => {
     );
   });
 
-  it("points to the guide on replacing a machine if a node is unreachable, unless the node's process is only suspended", () => {
+  it('refers to the "Replace a machine" guide for an unreachable node, but not for a suspended one', () => {
     const rows = [
       nodeStatus(1, asLeader),
       nodeStatus(2, {}),
@@ -123,7 +123,7 @@ describe("raft status table", () => {
     expect(versions).toEqual(["1.0.0", "1.1.0", "-"]);
   });
 
-  it("suggests `raft recover` with the surviving node's data directory if a majority lost its data", () => {
+  it("suggests running `raft recover` on the surviving node if a majority of the nodes lost their data", () => {
     const unreachable = { role: "unreachable" } as const;
     const reports = [{ ...REPORT, id: 1, dataDir: "/disk/1" }];
     const rows = [

@@ -38,7 +38,7 @@ describe("StdoutWriter", () => {
   });
 });
 
-describe("createDatedPrinter", () => {
+describe("createDatedPrinter (prints progress messages)", () => {
   const dayMs = 24 * 3_600_000;
   const printTwoDays = (answer: string | null): string[] => {
     const messages: string[] = [];
@@ -55,22 +55,25 @@ describe("createDatedPrinter", () => {
     expect(printTwoDays("yes")).toEqual(["one", "two", "15 Nov 2025", "three", "four"]);
   });
 
-  it("also prints the date before the very first line if the output is a file", () => {
+  it("starts the output with the date if the output is a file", () => {
     expect(printTwoDays(null).slice(0, 2)).toEqual(["14 Nov 2025", "one"]);
   });
 });
 
-describe("a command whose standard output is a full disk", () => {
-  it.skipIf(process.platform !== "linux")("reports the write error and exits with code 4", () => {
-    const main = fileURLToPath(new URL("../../../../src/cli/main.ts", import.meta.url));
-    const line = '"$0" "$1" simulate > /dev/full';
-    const result = spawnSync("bash", ["-c", line, process.execPath, main], { encoding: "utf8" });
-    expect(result).toMatchObject({
-      status: 4,
-      stderr:
-        "error: cannot write to standard output: ENOSPC: no space left on device\n  The output is incomplete.\n",
-    });
-  });
+describe("the raft executable", () => {
+  it.skipIf(process.platform !== "linux")(
+    "prints an error and exits with code 4 if standard output goes to a full disk",
+    () => {
+      const main = fileURLToPath(new URL("../../../../src/cli/main.ts", import.meta.url));
+      const line = '"$0" "$1" simulate > /dev/full';
+      const result = spawnSync("bash", ["-c", line, process.execPath, main], { encoding: "utf8" });
+      expect(result).toMatchObject({
+        status: 4,
+        stderr:
+          "error: cannot write to standard output: ENOSPC: no space left on device\n  The output is incomplete.\n",
+      });
+    },
+  );
 });
 
 const LINE_COUNT = 20_000;
@@ -78,7 +81,7 @@ const SPAWN_OPTIONS = { encoding: "utf8", timeout: 30_000 } as const;
 const source = fileURLToPath(new URL("../../../../src/cli/output/terminal.ts", import.meta.url));
 
 describe("OutputThread", () => {
-  it("counts the messages that could not be written, and reports the count when writing works again", () => {
+  it("reports the number of lost messages once the output is writable again", () => {
     const directory = temporaryDirectory("output");
     const [readyFile, log] = [join(directory, "ready"), join(directory, "log")];
     // The program closes standard output to make writes fail, as they do on a full disk. Before
@@ -110,7 +113,7 @@ describe("OutputThread", () => {
   });
 
   it.skipIf(process.platform === "win32")(
-    "drops messages instead of blocking if the output is not being read, and reports how many were dropped",
+    "drops and counts messages instead of blocking if nothing reads the output",
     () => {
       const directory = temporaryDirectory("output");
       const readyFile = join(directory, "ready");

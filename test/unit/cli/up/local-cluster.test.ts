@@ -7,7 +7,7 @@ import { formatEvents } from "../../../support/cli/format-events.ts";
 import { localTime, peer } from "../../../support/cli/sample-data.ts";
 
 describe("raft up --local output", () => {
-  it("logs an election once even if several nodes report it, unless a report comes much later", () => {
+  it("logs an election only once if several nodes report it at about the same time", () => {
     const lines: string[] = [];
     let nowMs = 0;
     const log = withoutDuplicates(({ message }) => void lines.push(message), {
@@ -27,7 +27,7 @@ describe("raft up --local output", () => {
     expect(lines).toEqual(["node 2, term 1", "node 1, term 2", "node 3, term 2"]);
   });
 
-  it("describes the startup of the cluster as a whole, not of each node", () => {
+  it("prints startup messages about the whole cluster instead of about individual nodes", () => {
     const startedEvent = (id: number) =>
       ({
         type: "started",

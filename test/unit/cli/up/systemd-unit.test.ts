@@ -53,7 +53,7 @@ describe("raft up --print-systemd-unit", () => {
     expect(unit).toContain(" --log-level warn --log-format json ");
   });
 
-  it("waits for the mount of a custom data directory, and quotes the directory's name", async () => {
+  it("makes the service wait until a custom data directory is mounted", async () => {
     const { unit } = await printUnit({ "data-dir": '/srv/100% $full "it"' });
     expect(unit).toContain(' --data-dir "/srv/100%% $$full \\"it\\""\n');
     expect(unit).toContain('\nRequiresMountsFor="/srv/100%% $full \\"it\\"" ');
