@@ -119,7 +119,7 @@ describe("the advice that client commands print", () => {
     await expectAdvice(fixture, /Waiting for nodes 2 and 3 to start\.\n.*\n.*\n +\S+ up --id 2 /);
   });
 
-  it("shows each node's --size option if the nodes of a new cluster were started with different sizes", async () => {
+  it("shows each node's --size option if the nodes of a new cluster disagree on the size", async () => {
     const fixture = createFixture();
     const nodes = [fixture.up(1), fixture.up(2, "--size", "5")];
     const advice =

@@ -40,7 +40,7 @@ describe("command-line parsing", () => {
     expect(codes).toContain(2);
   });
 
-  it("treats an argument such as -5 as an entry for raft send, and still parses the options after it", async () => {
+  it("treats an argument of raft send such as -5 as an entry, not as an option", async () => {
     const fixture = await startCluster(1);
     expect(await fixture.mustRun(["send", "-5", "--quiet", "-0.5", "--", "--help"])).toBe("");
     expect(await fixture.mustRun(["log", "--raw"])).toBe("-5\n-0.5\n--help\n");

@@ -57,7 +57,7 @@ describe("an attacker on the network", () => {
     expect(await fixture.leader()).toEqual(before);
   });
 
-  it("cannot use the nodes for traffic amplification by replaying datagrams or forging discovery responses", async () => {
+  it("cannot use the nodes to amplify traffic with replayed or forged datagrams", async () => {
     const { ports } = await startVictimCluster();
     const relay = await Relay.between(ports[1], ports[0]);
     await until(

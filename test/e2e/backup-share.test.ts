@@ -62,7 +62,7 @@ describe.skipIf(!canTrace)("raft backup on a network share", () => {
     await expectComplete(share);
   });
 
-  it("ignores the files that file servers and file managers create in the directory", async () => {
+  it("ignores files that a file server or file manager has added to the backup directory", async () => {
     const share = newShare();
     for (const name of [".DS_Store", "Thumbs.db", ".nfs0001"]) writeFileSync(join(share, name), "");
     for (const name of ["@eaDir", "#recycle", ".snapshot"]) mkdirSync(join(share, name));
@@ -98,7 +98,7 @@ describe.skipIf(!canTrace)("raft backup on a network share", () => {
     },
   );
 
-  it("tolerates a failing directory fsync, whereas raft up and raft restore reject such a data directory", async () => {
+  it("does not require directory fsync, unlike raft up and raft restore", async () => {
     const [backup, share] = [newShare(), newShare()];
     const options = withFailingSyscalls({ fsync: "error=EINVAL" }, share);
     const nodeFlags = ["--id", "1", "--cluster", "strict", "--data-dir", share];

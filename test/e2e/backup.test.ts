@@ -89,7 +89,7 @@ describe("raft backup and raft restore", () => {
     expect(await fixture.run(readAfterCorruption)).toMatchObject({ code: 7, stdout: rest, stderr });
   });
 
-  it("restores a backup as a new cluster that continues at a much higher log index and accepts new members", async () => {
+  it("restores a backup as a new cluster that new members can join", async () => {
     const fixture = await startCluster(1);
     await fixture.mustRun(["send", "one", "two"]);
     const directory = join(fixture.directory, "backup");

@@ -252,7 +252,7 @@ describe("a command on a single-node cluster", () => {
 });
 
 describe("cluster bootstrap", () => {
-  it("must finish before raft send works, so an earlier send fails and names the missing nodes", async () => {
+  it("must finish before raft send can append an entry", async () => {
     const fixture = createFixture();
     await fixture.up(1).waitForLine(/waiting for nodes 2 and 3/);
     await expectFailure(
@@ -266,7 +266,7 @@ describe("cluster bootstrap", () => {
     expect(status.stdout).toMatch(/not bootstrapped: .*\n.*\n\nWaiting for nodes 2 and 3/);
   });
 
-  it("fixes the cluster size, so a node restarted with a different --size ignores the option and logs one line", async () => {
+  it("sets the cluster size once, so a different --size is ignored on restart", async () => {
     const fixture = await startCluster(1);
     expect(await fixture.node(1).stop()).toBe(0);
     const restarted = fixture.up(1, "--size", "3");

@@ -50,7 +50,7 @@ describe("cluster bootstrap", () => {
 });
 
 describe("raft up --local (several nodes on one machine)", () => {
-  it("starts a cluster that clients find without --cluster, and is the command they suggest after the cluster stops", async () => {
+  it("starts a cluster that clients can find without the --cluster option", async () => {
     const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
     const early = fixture.start(["leader", "--wait"]);
     const up = fixture.start(["up", "--local", "3"]);
@@ -68,7 +68,7 @@ describe("raft up --local (several nodes on one machine)", () => {
     );
   });
 
-  it("stops its nodes when it is killed, and starts no duplicates if the nodes are already running", async () => {
+  it("stops all of its nodes when the command itself is killed", async () => {
     const fixture = createFixture();
     const up = fixture.start(["up", "--local", "4"]);
     await up.ready();
@@ -85,7 +85,7 @@ describe("raft up --local (several nodes on one machine)", () => {
 });
 
 describe("raft members add and remove", () => {
-  it("adds a running non-member as a voter and removes it again, and that node logs both changes", async () => {
+  it("adds a running node to the cluster as a voter, and removes it again", async () => {
     const fixture = createFixture();
     const newNode = fixture.up(17);
     for (const id of [1, 2, 3])

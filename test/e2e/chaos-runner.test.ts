@@ -92,7 +92,7 @@ describe("the chaos test runner", () => {
     expect(readdirSync(directory)).toEqual([]);
   });
 
-  it("plans 60 minutes in total for each group of test campaigns that runs in parallel", () => {
+  it("schedules exactly 60 minutes of tests for each parallel group", () => {
     const sums = PARALLEL_GROUPS.map((list) =>
       [...SERIAL_CAMPAIGNS, ...list].reduce((sum, { minutes }) => sum + minutes, 0),
     );

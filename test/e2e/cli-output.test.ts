@@ -94,7 +94,7 @@ describe("the output of raft up", () => {
     );
   });
 
-  it("describes the existing data and the unreachable nodes after a restart", async () => {
+  it("shows the number of stored entries and the unreachable nodes after a restart", async () => {
     const fixture = await startCluster(3);
     await fixture.mustRun(["send", "-q", "-"], { stdin: "entry\n".repeat(42) });
     await Promise.all(fixture.nodes.map((node) => node.kill()));
@@ -163,7 +163,7 @@ describe("the output of raft up", () => {
 });
 
 describe("the output of raft status", () => {
-  it("describes each state of a cluster: unreachable, not bootstrapped, healthy, degraded and without a leader", async () => {
+  it("shows whether the cluster is unreachable, not bootstrapped, healthy, degraded or leaderless", async () => {
     const fixture = createFixture();
     const unreachable = await expectFailure(
       fixture,

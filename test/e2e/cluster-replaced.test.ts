@@ -66,7 +66,7 @@ describe("replacing a cluster with a restored or recovered one", () => {
     );
   });
 
-  it("keeps a command that runs under raft lock or raft once from writing to the new cluster", async () => {
+  it("prevents a command started by raft lock or raft once from writing to the new cluster", async () => {
     const fixture = await startCluster(1);
     const backup = join(fixture.directory, "backup");
     // The command ignores SIGTERM, so it outlives the loss of the lock, as a paused process would.
@@ -87,7 +87,7 @@ describe("replacing a cluster with a restored or recovered one", () => {
     expect(await fixture.mustRun(["log", "--raw"])).toBe("");
   });
 
-  it("is not falsely reported when a command under raft lock writes to an unrelated cluster with another name", async () => {
+  it("is not reported by mistake when a command under raft lock writes to an unrelated cluster", async () => {
     const fixture = await startCluster(1);
     const other = createFixture({ sameNetworkAs: fixture });
     await other.bootstrap(1);
@@ -99,7 +99,7 @@ describe("replacing a cluster with a restored or recovered one", () => {
     expect(await other.mustRun(["log", "--raw"])).toBe("flag\nvariable\nnested\n");
   });
 
-  it("makes an existing client's calls fail, even if that client connected before the old cluster was bootstrapped", async () => {
+  it("makes calls fail even for a client that connected before the old cluster was bootstrapped", async () => {
     const fixture = createFixture();
     fixture.up(1, "--size", "2");
     const client = await fixture.client({ timeoutMs: 20_000 });
@@ -124,7 +124,7 @@ describe("replacing a cluster with a restored or recovered one", () => {
     expect(await fixture.mustRun(["log", "--raw"])).toBe("before\n");
   });
 
-  it("makes the log index jump ahead, and readers and consumer lag counts skip the unused indexes", async () => {
+  it("leaves a gap in the log indexes that does not count toward a consumer's lag", async () => {
     const fixture = await startCluster(1);
     const backup = join(fixture.directory, "backup");
     await fixture.mustRun(["send", "one", "two"]);

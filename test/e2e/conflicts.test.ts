@@ -10,7 +10,7 @@ import { startCluster, until, waitForText, createFixture } from "../support/e2e/
 import { normalizeOutput } from "../support/e2e/normalize-output.ts";
 
 describe("raft up with a conflicting node ID or data directory", () => {
-  it("rejects a second node with the ID of a running member, and leaves the member in place", async () => {
+  it("rejects a second node that has the same ID as a running member", async () => {
     const fixture = await startCluster(3);
     const [leader, id = 0] = await fixture.roles();
     const elsewhere = ["--data-dir", join(fixture.directory, "elsewhere")];

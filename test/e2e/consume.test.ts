@@ -8,7 +8,7 @@ import { startCluster, until } from "../support/e2e/cluster-fixture.ts";
 const COMMAND = ["sh", "-c", 'e=$(cat); echo "$e"; until [ -e "$e" ]; do sleep 0.05; done'];
 
 describe.skipIf(process.platform === "win32")("raft consume --from", () => {
-  it("moves a running consumer to the given log index once it has finished its current entry", async () => {
+  it("moves a running consumer to the given log index after the current entry is processed", async () => {
     const fixture = await startCluster(1);
     const client = await fixture.client({ timeoutMs: 30_000 });
     const { index } = await client.send(["a", "b", "c", "d", "e", "f"]);

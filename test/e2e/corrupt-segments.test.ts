@@ -44,7 +44,7 @@ describe("a corrupt header in a log segment file", () => {
 });
 
 describe("raft status on a single-node cluster with a corrupt log entry", () => {
-  it("suggests a working command to read the intact entries, and does not claim that nothing was lost", async () => {
+  it("suggests a working command for reading the entries that are still intact", async () => {
     const fixture = await startCluster(1);
     for (const entry of ["first", "second", "third"]) await fixture.mustRun(["send", entry]);
     await fixture.node(1).stop();

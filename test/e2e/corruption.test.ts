@@ -70,7 +70,7 @@ function readLogAt(fixture: ProcessFixture, id: number): Promise<string> {
 }
 
 describe("a corrupt record in an old log segment", () => {
-  it("is detected and repaired even if no client reads it, and raft status reports the repair", async () => {
+  it("is detected and repaired even if no client reads it", async () => {
     const fixture = await createStoppedCluster(3, OLD_ENTRY_BYTES);
     corruptText(fixture, 2, "old 20; ");
     await expectVerifyResult(fixture, 2, 7, /repairs them from another member/);
@@ -115,7 +115,7 @@ describe("a corrupt record in an old log segment", () => {
     await expectAcknowledgedEntries(fixture, writer.acknowledged);
   });
 
-  it("is repaired even if two nodes each have a different corrupt record and the third node is down", async () => {
+  it("is repaired even if both running nodes are corrupt, each in a different record", async () => {
     const fixture = await createStoppedCluster(3, OLD_ENTRY_BYTES);
     for (const id of [1, 2]) {
       expect(corruptText(fixture, id, `old ${id * 10}; `)).toBe("0000000001.log");
@@ -135,7 +135,7 @@ describe("a corrupt record in an old log segment", () => {
 });
 
 describe("raft recover (which creates a new cluster from a surviving node's log)", () => {
-  it("requires --discard-corrupt for a corrupt log, and new members can join once the corrupt entries are trimmed", async () => {
+  it("accepts a corrupt log only if --discard-corrupt is given", async () => {
     const fixture = await createStoppedCluster(3, OLD_ENTRY_BYTES);
     corruptText(fixture, 3, "old 0; ");
     const recover = ["recover", "--yes", "--data-dir", fixture.dataDirOf(3)];
@@ -175,7 +175,7 @@ describe("corruption in the last write to a stopped node's log", () => {
 });
 
 describe("a node with a corrupt metadata file or segment header", () => {
-  it("starts if one of the two copies of its term and vote is corrupt, and exits if both are", async () => {
+  it("starts only if at least one of the two copies of its term and vote is intact", async () => {
     const fixture = await createStoppedCluster(1);
     const file = join(fixture.dataDirOf(1), "hardstate");
     const offsets = [20, 4_096 + 20];

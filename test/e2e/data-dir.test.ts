@@ -23,7 +23,7 @@ function suggestedUpArgs(text: string): string[] {
 }
 
 describe("a node with a custom --data-dir", () => {
-  it("can be restarted with the command that raft status suggests after the node was stopped or killed", async () => {
+  it("can be restarted with the command that raft status suggests", async () => {
     const fixture = createFixture();
     await bootstrapWithDataDirs(fixture, "--election-timeout", "300ms");
     const timings = "--heartbeat-interval T --election-timeout T";
@@ -52,7 +52,7 @@ describe("a node with a custom --data-dir", () => {
     }
   });
 
-  it("gets restart advice that contains its directory, or the placeholder DIR if the directory is unknown", async () => {
+  it("has its directory included in the suggested restart command", async () => {
     const fixture = createFixture();
     await bootstrapWithDataDirs(fixture);
     for (const node of fixture.nodes) await node.stop();
@@ -90,7 +90,7 @@ describe("a node with a custom --data-dir", () => {
     expect(await fixture.mustRun(["log", "--raw"])).toBe("kept\n");
   });
 
-  it("is named in the error if a node with another ID is started on the same directory", async () => {
+  it("keeps a node with another ID from using the same directory", async () => {
     const fixture = createFixture({ cluster: "raft" });
     await bootstrapWithDataDirs(fixture);
     const other = ["up", "--id", "7", "--data-dir", "d2"];

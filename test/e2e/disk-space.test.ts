@@ -84,7 +84,7 @@ describe.skipIf(!canMount)("raft up on an unusable disk", () => {
 });
 
 describe.skipIf(!canMount)("a full disk", () => {
-  it("prevents a node from starting, but not from having its log read offline or its data deleted", async () => {
+  it("still lets the user read a node's log offline and wipe the node", async () => {
     const { fixture, disk, dataDirFlag } = createSmallDisk(100);
     await fixture.bootstrap(1, ...dataDirFlag);
     await fixture.mustRun(["send", "kept"]);
@@ -116,7 +116,7 @@ describe.skipIf(!canMount)("a full disk", () => {
     );
   });
 
-  it("does not leave a crashed process reported as the holder of a data directory's lock after another process takes it", () => {
+  it("does not cause a crashed process to be reported as the current user of a data directory", () => {
     const { disk } = createSmallDisk(1);
     const node = join(disk, "1");
     const holder = { user: "ana", host: "lab-07", address: "", machineBootId: null, sinceMs: 0 };
@@ -156,7 +156,7 @@ describe.skipIf(!canMount)("a full disk", () => {
     expect(await fixture.node(1).stop()).toBe(0);
   });
 
-  it("is reported by the node and by raft status, which explain that trimming cannot help if other files filled the disk", async () => {
+  it("triggers a warning that trimming the log will not help if other files use the space", async () => {
     const { fixture, disk, dataDirFlag } = createSmallDisk(40);
     fixture.up(1, ...dataDirFlag);
     for (const id of [2, 3]) fixture.up(id);

@@ -30,7 +30,7 @@ describe("a three-node cluster", () => {
     expect(await fixture.leader()).toEqual(before);
   });
 
-  it("starts no pre-vote when a follower process resumes after being suspended for longer than the election timeout", async () => {
+  it("starts no pre-vote when a follower wakes up from a long process pause", async () => {
     const fixture = await startCluster(3, "--verbose", ...ELECTION_FLAGS);
     const before = await fixture.leader();
     const [, id = 0] = await fixture.roles();

@@ -33,7 +33,7 @@ describe("raft log --follow", () => {
     }
   });
 
-  it("prints the last N entries for -n N and then every new entry, without skipping any in between", async () => {
+  it("continues from the last N entries (-n N) to new entries without skipping any", async () => {
     const fixture = await startCluster(1);
     const client = await fixture.client({ timeoutMs: 20_000 });
     // Append more data than fits into one read response.

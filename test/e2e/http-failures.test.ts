@@ -5,7 +5,7 @@ import { startCluster, until, createFixture } from "../support/e2e/cluster-fixtu
 import { startGateway, startWithGateway } from "../support/e2e/http-fixture.ts";
 
 describe("the HTTP gateway during a cluster outage", () => {
-  it("ends streaming reads, and tells the client whether a timed-out append is safe to retry", async () => {
+  it("tells the client whether a timed-out append is safe to retry", async () => {
     const fixture = await startCluster(1);
     const { api } = await startGateway(fixture, "--timeout", "2s");
     const { index } = await api.post("before");
@@ -45,7 +45,7 @@ describe("the HTTP gateway during a cluster outage", () => {
 });
 
 describe("the HTTP gateway after a cluster is restored from a backup", () => {
-  it("rejects requests that carry the old cluster's ID, and serves both the restored and the new entries", async () => {
+  it("rejects requests that carry the old cluster's ID", async () => {
     const fixture = await startCluster(1);
     const { api: old } = await startGateway(fixture);
     const { index } = await old.post("old entry");

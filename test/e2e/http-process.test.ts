@@ -24,7 +24,7 @@ describe.skipIf(noProc !== null)("the HTTP gateway process", () => {
     expect(await api.post("after")).toMatchObject({ status: 200 });
   });
 
-  it("is restarted after a crash, and fails its health checks while the node process is suspended", async () => {
+  it("is restarted automatically after it crashes", async () => {
     const { api, node } = await startWithGateway(createFixture());
     const first = gatewayPid(node);
     process.kill(first, "SIGKILL");
@@ -42,7 +42,7 @@ describe.skipIf(noProc !== null)("the HTTP gateway process", () => {
   });
 
   it.each(["SIGKILL", "SIGTERM"] as const)(
-    "does not block its node while suspended, and exits when the node exits (signal: %s)",
+    "exits with its node, even if the gateway was suspended (signal: %s)",
     async (signal) => {
       const fixture = createFixture();
       const { node } = await startWithGateway(fixture);
@@ -54,7 +54,7 @@ describe.skipIf(noProc !== null)("the HTTP gateway process", () => {
     },
   );
 
-  it("limits the memory that unfinished uploads use, and later accepts large entries again without a restart", async () => {
+  it("limits the memory used by unfinished uploads", async () => {
     const { api, node } = await startWithGateway(createFixture());
     const pids = [node.pid, ...childPids(node.pid)];
     const memory = (): number => pids.reduce((sum, pid) => sum + processUse(pid).rssBytes, 0);

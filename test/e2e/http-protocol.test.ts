@@ -111,7 +111,7 @@ describe("GET /log/INDEX", () => {
   });
 
   it.skipIf(noNamespace !== null)(
-    "fetches only the requested entry from the node, not the whole batch that it was appended in",
+    "fetches only the requested entry from the node, not the entry's whole batch",
     async () => {
       const [host] = createLan(1);
       const node = host!.up(1, "--size", "1", "--http", "8080");
@@ -142,7 +142,7 @@ describe("--http-token-file", () => {
     return join(directory, "token");
   };
 
-  it("requires a bearer token for every endpoint except monitoring, and silences the warning about unprotected access", async () => {
+  it("makes the HTTP gateway require a bearer token, except on the monitoring endpoints", async () => {
     const keyed = createFixture();
     const keyFile = ["--key-file", "raft.key"];
     await keyed.mustRun(["key", "new", ...keyFile]);

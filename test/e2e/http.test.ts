@@ -101,7 +101,7 @@ describe("the examples in `raft help http`", () => {
 });
 
 describe("the HTTP API", () => {
-  it("appends a retried request only once across a leader change, and rejects a conditional append with an outdated last index", async () => {
+  it("appends a retried request only once, even across a leader change", async () => {
     const key = { "idempotency-key": "invoice 17" };
     const first = await post("paid", key);
     expect(first).toMatchObject({ status: 200, duplicate: false });
@@ -131,7 +131,7 @@ describe("the HTTP API", () => {
     await mistyped.waitForLine(/cannot reach cluster/);
   });
 
-  it("stores every entry that the benchmark's HTTP client sends, over one connection or over many", async () => {
+  it("stores every entry from the HTTP benchmark client, over one connection or many", async () => {
     for (const connections of [0, 19]) {
       const others = Array.from({ length: connections }, () => new HttpClient("raft", port));
       const clients = [new HttpClient("raft", port), ...others] as const;

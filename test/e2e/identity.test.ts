@@ -33,7 +33,7 @@ describe("a node with a copied data directory", () => {
     return { fixture, id, copy };
   }
 
-  it("exits if the original node is running, and can otherwise take its place after raft members replace", async () => {
+  it("can take the original node's place only after raft members replace", async () => {
     const { fixture, id, copy } = await startClusterWithCopy();
     expect(await fixture.mustRun(["verify", copy])).toMatch(
       /until you add it to the cluster again\n[^]*^No corruption found\.$/m,
@@ -59,7 +59,7 @@ describe("a node with a copied data directory", () => {
     await fixture.waitUntilHealthy();
   });
 
-  it("exits together with the original node if both run and the copy is indistinguishable, as after a disk clone", async () => {
+  it("exits, and so does the original node, if both run from identical disk clones", async () => {
     const { fixture, id, copy } = await startClusterWithCopy();
     // A hard link gives both identity files the same inode, as a clone of the whole disk would.
     rmSync(join(copy, "identity"));
@@ -75,7 +75,7 @@ describe("a node with a copied data directory", () => {
 });
 
 describe("a node that has lost data", () => {
-  it("does not vote after its disk reverts to an older state, until it is wiped and replaced", async () => {
+  it("stops voting if its disk is rolled back to an older state", async () => {
     const fixture = await startCluster(3);
     await fixture.mustRun(["send", "one", "two"]);
     const [leader, id = 0, third = 0] = await fixture.roles();
@@ -127,7 +127,7 @@ describe("a node that has lost data", () => {
 });
 
 describe("bootstrap", () => {
-  it("does not create a second cluster after two of three nodes are wiped, and explains the options", async () => {
+  it("does not create a second cluster after two of three nodes are wiped", async () => {
     const fixture = await startCluster(3);
     await fixture.mustRun(["send", "precious"]);
     await Promise.all(fixture.nodes.map((node) => node.stop()));
@@ -164,7 +164,7 @@ describe("bootstrap", () => {
 });
 
 describe("raft recover after a permanent loss of quorum", () => {
-  it("creates a new cluster from the last surviving node, and an old member can join after deleting its data", async () => {
+  it("creates a new cluster from the last surviving node", async () => {
     const fixture = await startCluster(3);
     await fixture.mustRun(["send", "one", "two"]);
     await expectFailure(

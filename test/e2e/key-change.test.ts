@@ -8,7 +8,7 @@ import { startCluster, createFixture } from "../support/e2e/cluster-fixture.ts";
 const PREVIOUS_KEY_LINE = /^former .*\n/m;
 
 describe("raft key rotate", () => {
-  it("changes the key with rolling restarts, during which every send succeeds", async () => {
+  it("changes the cluster key through rolling restarts without failing any append", async () => {
     const fixture = await startCluster(3);
     const path = join(fixture.directory, "raft.key");
     const env: Record<string, string> = {};

@@ -21,7 +21,7 @@ function attributesOf(path: string): string {
 }
 
 describe("key rotation", () => {
-  it("updates the key file in place, so that links to the file and its read-only mode are preserved", async () => {
+  it("preserves the key file's read-only mode and any links to the file", async () => {
     const fixture = createFixture();
     const path = join(fixture.directory, "raft.key");
     await fixture.mustRun(["key", "new", "--key-file", path]);
@@ -35,7 +35,7 @@ describe("key rotation", () => {
     expect(attributesOf(path)).toBe(before);
   });
 
-  it("keeps long-running clients working while a cluster gets its first key and later replaces that key", async () => {
+  it("keeps long-running clients working while a cluster key is added and later replaced", async () => {
     const fixture = createFixture();
     const [nodeConfigDir = "", clientConfigDir = ""] = ["config", "clients"].map((name) => {
       fs.mkdirSync(join(fixture.directory, name, "raft"), { recursive: true });
@@ -159,7 +159,7 @@ describe.skipIf(!isRoot)("commands run as root", () => {
     expect([lock, join(data, "link")].map(lockOwnerPid)).toEqual([fixture.node(1).pid, null]);
   });
 
-  it("do not write to an empty key file or through a symbolic link that another user has created", async () => {
+  it("do not write a key to a file or symbolic link planted by another user", async () => {
     const fixture = createFixture();
     fs.chmodSync(fixture.directory, 0o1777);
     const planted = join(fixture.directory, "raft.key");

@@ -99,7 +99,7 @@ describe("RaftClient", () => {
     expect((await client.send("d")).term).toBeGreaterThan(before.term);
   });
 
-  it("does not time out a send whose response arrived in time while the event loop was blocked", async () => {
+  it("does not report a false timeout if a blocked event loop delays a response", async () => {
     const fixture = await startCluster(1);
     const client = await fixture.client();
     await client.send("first");

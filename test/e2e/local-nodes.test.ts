@@ -74,7 +74,7 @@ describe("a client command on a machine with several clusters", () => {
   });
 });
 
-describe("a command that manages the nodes on this machine", () => {
+describe("local node management (raft stop, wipe and status)", () => {
   it("stops and wipes all nodes of one cluster, without affecting another cluster", async () => {
     const fixture = createFixture();
     await startSingleNode(fixture, "other");
@@ -105,7 +105,7 @@ describe("a command that manages the nodes on this machine", () => {
     },
   );
 
-  it("stops a local node even if that node uses a different key or a custom data directory", async () => {
+  it("stops a node even if it uses a different key or a custom data directory", async () => {
     const fixture = createFixture();
     const keylessNode = await startSingleNode(fixture, fixture.cluster);
     const keyFile = ["--key-file", join(fixture.directory, "raft.key")];
@@ -123,7 +123,7 @@ describe("a command that manages the nodes on this machine", () => {
     expect(await stop("all")).toMatch(/^No node of cluster \S+ is running on this machine\.\n$/);
   });
 
-  it("reports which nodes raft stop all has stopped, and which suspended node it could not stop", async () => {
+  it("reports that raft stop all could not stop a suspended node", async () => {
     const fixture = await startCluster(3);
     // Keep the suspended node from being the leader, because a leaderless cluster has no quorum to
     // lose.
@@ -140,7 +140,7 @@ describe("a command that manages the nodes on this machine", () => {
     await fixture.mustRun(["stop", "2", "--kill"]);
   });
 
-  it("reports the time of the last log write as the time that a node was last used", async () => {
+  it('shows a stopped node\'s last log write as its "last used" time', async () => {
     const fixture = await startCluster(1);
     await fixture.node(1).kill();
     // Simulate a node that last wrote to its log two days after it started.
@@ -177,7 +177,7 @@ describe("raft up -d (start in the background)", () => {
     expect(log()).toBe(before);
   });
 
-  it("prints the node's output and returns once the node is ready or is waiting for other nodes", async () => {
+  it("returns as soon as the node is ready or is waiting for other nodes", async () => {
     const fixture = createFixture();
     const waiting = await startInBackground(fixture, ["--id", "2"]);
     expect(waiting.stderr).toMatch(/[Ww]aiting for nodes 1 and 3 to start/);

@@ -14,7 +14,7 @@ const IGNORE_SIGTERM_SCRIPT = 'trap "" TERM; echo $$ >>"$0"; exec sleep 600';
 describe.skipIf(process.platform !== "linux")(
   "the watchdog process that supervises a command under raft lock or raft consume",
   () => {
-    it("kills the command during a cluster outage, even if terminal output or the command's input pipe is blocked", async () => {
+    it("kills the command during a cluster outage, even if the terminal or a pipe is blocked", async () => {
       const fixture = await startCluster(1);
       const files = ["stopped", "unread"].map((name) => join(fixture.directory, name));
       const [stopped = "", unread = ""] = files;
@@ -67,7 +67,7 @@ describe.skipIf(process.platform !== "linux")(
 );
 
 describe.skipIf(process.platform !== "linux")("raft lock --restart", () => {
-  it("runs the command again after an outage, but exits if raft recover has replaced the cluster", async () => {
+  it("runs its command again after a cluster outage, unless the cluster was replaced", async () => {
     const fixture = await startCluster(1);
     const command = ["sh", "-c", 'echo "$RAFT_LOCK_TOKEN"; exec sleep 600'];
     const service = fixture.start(["lock", "api", "--restart", "--", ...command]);

@@ -151,7 +151,7 @@ describe.skipIf(!isSupported)("a command run by raft lock or raft once", () => {
     expect(await compare(script, ["flock"])).toMatch(/SigIgn:\t0000008000004207/);
   });
 
-  it("yields exit code 126 or 127 if it cannot be executed, as under timeout(1), and can then be retried", async () => {
+  it("yields exit code 126 or 127 if it cannot be executed, as in a shell", async () => {
     const script = String.raw`touch plain; printf '#!/missing\n' >orphan; chmod +x orphan
       for file in '' missing ./missing ./orphan ./plain plain . ./plain/x; do
         PATH=$PATH:. "$@" "$file" --json; echo $?
@@ -214,7 +214,7 @@ describe.skipIf(!isSupported)("a signal sent to raft lock", () => {
     expect(await result).toBe("ready\nTERM\n");
   });
 
-  it("terminates a raft lock that is still waiting for the lock, unless the caller has set the signal to be ignored", async () => {
+  it("ends the wait for a busy lock, unless the signal is set to be ignored", async () => {
     const holder = fixture.start(["lock", "busy", "--", "sleep", "600"]);
     await holder.waitForLine(/^Acquired lock/);
     const ignoreSigint = ["bash", "-c", `trap '' INT; exec "$0" "$@"`];
@@ -305,7 +305,7 @@ describe.skipIf(!isSupported)(
 );
 
 describe.skipIf(!isSupported)("killing raft lock with SIGKILL", () => {
-  it("also ends the wrapped command's children, through a watchdog process that pkill raft would not match", async () => {
+  it("also kills the child processes of the command that ran under the lock", async () => {
     const running = fixture.start([
       "lock",
       "named",

@@ -67,7 +67,7 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
     ["the holder receives SIGTERM", [0], "SIGTERM"],
     ["the holder's watchdog is killed", [1], "SIGKILL"],
   ])(
-    "passes the lock to a waiting client, and never runs both clients' commands at once (fault: %s)",
+    "passes the lock to a waiting client only after the holder's command has ended (fault: %s)",
     expectTakeover,
   );
 
@@ -76,7 +76,7 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
     ["the holder and its watchdog are killed", [0, 1], "SIGKILL"],
     ["the holder is suspended and its command ignores SIGTERM", [0], "SIGSTOP"],
   ])(
-    "passes an expired lock to a waiting client, and never runs both clients' commands at once (fault: %s)",
+    "passes an expired lock to a waiting client only after the holder's command has ended (fault: %s)",
     expectTakeover,
   );
 
@@ -99,7 +99,7 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
     await running.waitForLine(/^error: lock "steady" was lost, so the command "sh" was stopped$/);
   });
 
-  it("stays deadlocked if two holders wait for each other's lock, until one holder is stopped", async () => {
+  it("does not resolve a deadlock between two lock holders until one of them is stopped", async () => {
     const goFile = join(fixture.directory, "go");
     const script = 'until [ -e "$0" ]; do sleep 0.05; done; exec "$@"';
     const startNestedLocks = (outerLock: string, innerLock: string): RunningProcess => {
@@ -120,7 +120,7 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
     expect(right.stderrLines.join("\n")).not.toContain("background processes");
   });
 
-  it("exits with the wrapped command's exit code, or with a reserved code if the command cannot run or the lock is taken", async () => {
+  it("exits with the wrapped command's exit code, or with a reserved code if the command did not run", async () => {
     const lock = async (...args: string[]) => (await fixture.run(["lock", ...args])).code;
     expect(await lock("a", "--", "sh", "-c", "exit 3")).toBe(3);
     expect(await lock("a b/c", "sh", "-c", "kill -9 $$")).toBe(137);
@@ -216,7 +216,7 @@ describe.skipIf(Bun.which("python3") === null)("the example programs in raft hel
 });
 
 describe.skipIf(process.platform === "win32")("raft once", () => {
-  it("runs a job only once among concurrent callers, and reruns a killed job after its record is removed with --delete", async () => {
+  it("runs a job only once, even if several clients start it at the same time", async () => {
     const file = join(fixture.directory, "once");
     const job = ["once", "backup 1", "--", "sh", "-c", 'echo ran >>"$0"; exit 3', file];
     const results = await Promise.all([fixture.run(job), fixture.run(job), fixture.run(job)]);

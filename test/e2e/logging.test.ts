@@ -171,7 +171,7 @@ describe("JSON logs", () => {
 });
 
 describe("text logs", () => {
-  it("have a timestamp and a level on every line, and do not suggest deleting data after a crash", async () => {
+  it("have a timestamp and a level on every line", async () => {
     const fixture = createFixture({ env: { TZ: "Asia/Kolkata" } });
     await fixture.bootstrap(1);
     await fixture.node(1).kill();

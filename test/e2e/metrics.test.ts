@@ -105,7 +105,7 @@ describe("the metrics of a healthy cluster", () => {
   );
 
   it.skipIf(noProc !== null)(
-    "report the CPU time and open files of the node process, not of the HTTP gateway process that serves them",
+    "report the CPU time and open files of the node process, not of the HTTP gateway",
     async () => {
       const { pid } = fixture.node(1);
       const before = processUse(pid).cpuSeconds;

@@ -32,7 +32,7 @@ function suggestedArgs(name: string, text: string): string[] {
 }
 
 describe("a node that was started without the cluster's key file", () => {
-  it("causes a warning on itself and on its peer, and can still be stopped after the key file is copied to its machine", async () => {
+  it("warns that the other nodes require a key", async () => {
     const keyed = await createMachineWithKey();
     const keyless = createMachine(keyed);
     const [first, third] = [keyed.up(1, "--voters", "1,3"), keyless.up(3, "--voters", "1,3")];
@@ -68,7 +68,7 @@ describe("raft restore on a machine without the cluster's key file", () => {
     return { lost, backup, restore: ["restore", backup, "--id", "1"] };
   }
 
-  it("keeps the cluster's original name, and explains how to remove an empty node that blocks the restore", async () => {
+  it("gives the restored cluster its original name", async () => {
     const { lost, restore } = await backUpAndStopCluster();
     const fresh = createMachine(lost);
     await fresh.up(1, "--cluster", "prod").waitForLine(/waiting for nodes 2 and 3/);
@@ -90,7 +90,7 @@ describe("raft restore on a machine without the cluster's key file", () => {
     expect(withKey.stderr).toBe("");
   });
 
-  it('names the cluster "raft" if the backup has no name, and raft up still points to that data after the key file is added', async () => {
+  it('uses the default cluster name "raft" if the backup contains no name', async () => {
     const { lost, backup, restore } = await backUpAndStopCluster();
     rmSync(join(backup, "cluster-name"));
     const fresh = createMachine(lost);

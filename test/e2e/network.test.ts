@@ -154,7 +154,7 @@ describe.skipIf(noLanReason !== null).concurrent("raft on a LAN with connectivit
     expect(await one.mustRun(["members"])).toMatch(/^ 2 .* 10\.77\.0\.2:/m);
   });
 
-  it("reports that a host does not receive its own multicast if a firewall blocks discovery", async ({
+  it("warns that multicast does not work if a firewall blocks discovery", async ({
     onTestFinished,
   }) => {
     const machines = createLan(2, onTestFinished);
@@ -167,7 +167,7 @@ describe.skipIf(noLanReason !== null).concurrent("raft on a LAN with connectivit
     await Promise.all(nodes.map((node, i) => node.waitForLine(expected(i), 40_000)));
   });
 
-  it("points to the client's firewall if it blocks discovery, and still reaches the cluster with --peers", async ({
+  it("names the client's firewall as a likely cause when it blocks discovery", async ({
     onTestFinished,
   }) => {
     const [one, client] = createLan(2, onTestFinished) as [LanHost, LanHost];
@@ -182,7 +182,7 @@ describe.skipIf(noLanReason !== null).concurrent("raft on a LAN with connectivit
     await Promise.all(commands);
   });
 
-  it("waits while the machine lacks the IP address given with --listen, and resumes once the address is assigned", async ({
+  it("waits for the --listen address to be assigned to the machine, instead of exiting", async ({
     onTestFinished,
   }) => {
     const [one, two] = createLan(2, onTestFinished) as [LanHost, LanHost];

@@ -6,7 +6,7 @@ import { startCluster, until, createFixture } from "../support/e2e/cluster-fixtu
 import { runInTerminal } from "../support/e2e/terminal.ts";
 
 describe.skipIf(process.platform === "win32")("raft once", () => {
-  it("still runs a new job when 1,024 earlier jobs never finished, and does not rerun the oldest of them", async () => {
+  it("still runs a new job when 1,024 earlier jobs have never finished", async () => {
     const fixture = await startCluster(1);
     const client = await fixture.client({ timeoutMs: 60_000 });
     const holder = { holderId: "ab".repeat(16), userHost: "cron@lab", ttlMs: 5_000 };
@@ -44,7 +44,7 @@ describe.skipIf(process.platform === "win32")("raft once", () => {
     await expectFailure(fixture, ["once", "other", "--", "./missing"], 127, /command not found/);
   });
 
-  it("does not mark a job as finished if its supervising process is killed, because the job may still be running", async () => {
+  it("does not mark a job as finished if only the job's supervising process is killed", async () => {
     const fixture = await startCluster(1);
     const job = ["once", "orphan", "--", "sh", "-c", "kill -9 $PPID"];
     await expectFailure(

@@ -54,7 +54,7 @@ describe.skipIf(!canDropPrivileges)("data that belongs to another user", () => {
     }
   });
 
-  it("makes raft up name the data directory or log file that it cannot write", async () => {
+  it("makes raft up report which directory or log file is not writable", async () => {
     const fixture = createReadableFixture();
     const rootOwned = join(fixture.directory, "closed");
     const own = join(rootOwned, "own");
@@ -86,7 +86,7 @@ describe.skipIf(!canDropPrivileges)("data that belongs to another user", () => {
     ["in an empty home", false],
     ["on the user's existing data", true],
   ])(
-    "is not left behind by sudo raft up, and can be reclaimed with the suggested chown command (sudo %s)",
+    "can be reclaimed with the chown command that raft suggests (sudo %s)",
     async (_, hasUserData) => {
       const fixture = createReadableFixture();
       chownSync(fixture.directory, UNPRIVILEGED_UID, UNPRIVILEGED_UID);

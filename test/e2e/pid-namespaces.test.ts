@@ -56,7 +56,7 @@ describe.skipIf(!hasNamespaces)("a node in another PID namespace", () => {
     expect(bystander.signalCode).toBeNull();
   });
 
-  it("is never signaled by a raft stop --kill that runs in a container and cannot see the node's process", async () => {
+  it("is not signaled if raft stop --kill runs in a container that cannot see it", async () => {
     const fixture = await startCluster(1);
     const inside = { wrapper: CONTAINER };
     await expectFailure(fixture, ["wipe", "1", "--yes"], 8, "in another PID namespace", inside);

@@ -12,7 +12,7 @@ async function portOf(node: RunningProcess): Promise<number> {
 }
 
 describe.skipIf(noLanReason !== null)("raft up", () => {
-  it("chooses a port in 7401-7499 for a second cluster or a large node ID, and reuses it after a restart", async () => {
+  it("chooses a port in 7401-7499 for a second cluster or a large node ID", async () => {
     const machine = createLan(1)[0]!;
     expect(await portOf(machine.up(1, "--size", "1"))).toBe(7_401);
     const second = await portOf(machine.up(1, "--size", "1", "--cluster", "second"));
@@ -35,7 +35,7 @@ describe.skipIf(noLanReason !== null)("raft up", () => {
     expect(await portOf(machine.restart(150))).toBe(7_550);
   });
 
-  it("starts without a network connection, and logs both that the network is down and when it comes up", async () => {
+  it("starts without a network connection, and logs when the network comes up", async () => {
     const machine = createLan(1)[0]!;
     machine.setLinkUp(false);
     const node = machine.up(1, "--size", "1");

@@ -68,7 +68,7 @@ describe("raft bench", () => {
     );
   });
 
-  it("continues after the leader is killed, and reports partial results after Ctrl-C or a loss of quorum", async () => {
+  it("reports partial results after Ctrl-C or a loss of quorum", async () => {
     const fixture = await startCluster(3);
     const { id, term } = await fixture.leader();
     const startMeasuring = async (...flags: string[]) => {

@@ -42,7 +42,7 @@ describe("the README", () => {
     expect(["ci", ...Object.keys(manifest.scripts)]).toEqual(expect.arrayContaining(names));
   });
 
-  it("shows commands that work with the demo cluster, and their real output", async () => {
+  it("shows the real output of its example commands", async () => {
     const script = manifest.scripts["demo"] ?? "";
     // The path must be quoted, because Windows would otherwise treat its first slash as an option.
     const demo = /"build\/out\/raft" (.*)$/.exec(script)?.[1] ?? "";

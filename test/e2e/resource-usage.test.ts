@@ -109,7 +109,7 @@ describe.skipIf(!hasProc)("a cluster under heavy load", () => {
    * and decrypt one datagram, so that a busy machine does not distort the result. With only one
    * append in flight the disk dominates; test/simulation/costs.test.ts covers that case.
    */
-  it("stores every entry with 1,000 appends in flight (high CPU time per entry is only reported)", async () => {
+  it("stores every entry when 1,000 appends are in flight at once", async () => {
     const fixture = await startCluster(3);
     const load = new LibraryLoad([await fixture.client()], 100);
     const cpuUs = () =>

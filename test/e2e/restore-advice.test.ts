@@ -28,8 +28,8 @@ function corrupt(file: string, location: number | string): void {
   writeFileSync(file, bytes, { flag: "r+" });
 }
 
-describe("an old member of a cluster that raft recover rebuilt from another node's corrupt log", () => {
-  it("advises exporting its own log before deleting its data, because it may have the only intact copy of an entry", async () => {
+describe("an old member, after raft recover has rebuilt the cluster from a corrupt log", () => {
+  it("advises the user to export its log, which may hold the only intact copy of an entry", async () => {
     const fixture = await startClusterWithLongTimeout(3);
     const client = await fixture.client({ timeoutMs: 30_000 });
     await client.send("precious");
@@ -59,7 +59,7 @@ describe("an old member of a cluster that raft recover rebuilt from another node
 });
 
 describe("a cluster restored from a backup", () => {
-  it("is degraded until it has three voters again, if the original cluster had three", async () => {
+  it("is reported as degraded until it has as many voters as the original cluster", async () => {
     const fixture = await startClusterWithLongTimeout(3);
     const backup = join(fixture.directory, "backup");
     await fixture.mustRun(["backup", backup]);
@@ -75,7 +75,7 @@ describe("a cluster restored from a backup", () => {
     await fixture.runUntil(["status", "--check"], 0);
   });
 
-  it("does not count the indexes that an earlier restore skipped when it reports corrupt entries or consumer lag", async () => {
+  it("excludes gaps in the log indexes from its counts of corrupt entries and consumer lag", async () => {
     const fixture = await startClusterWithLongTimeout(1);
     const [first, second] = [join(fixture.directory, "first"), join(fixture.directory, "second")];
     const client = await fixture.client({ timeoutMs: 20_000 });
@@ -115,7 +115,7 @@ describe("a cluster restored from a backup", () => {
 });
 
 describe("raft restore of a corrupt backup", () => {
-  it("fails, and lists the backup files that can still be restored and the entries that can still be read", async () => {
+  it("fails, and tells the user which parts of the backup are still usable", async () => {
     const fixture = await startClusterWithLongTimeout(1);
     const backup = join(fixture.directory, "backup");
     for (const entry of ["alpha", "beta", "gamma"]) {

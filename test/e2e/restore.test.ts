@@ -97,7 +97,7 @@ describe("a cluster restored from a backup", () => {
     );
   });
 
-  it("waits one lock TTL before granting a lock, because the old cluster may have granted it after the backup", async () => {
+  it("grants no lock for one TTL, because a client of the old cluster may still hold it", async () => {
     const fixture = await startSingleNode();
     const backup = join(fixture.directory, "backup");
     await fixture.mustRun(["backup", backup]);

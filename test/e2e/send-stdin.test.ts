@@ -43,7 +43,7 @@ describe("raft send - (one entry per line of standard input)", () => {
 });
 
 describe("raft send", () => {
-  it("reports an unknown outcome if the quorum is lost, and a retry with the request ID appends no duplicate", async () => {
+  it("appends no duplicate when a send is retried with its request ID after a loss of quorum", async () => {
     // With this election timeout, the leader does not step down before the commands time out.
     const fixture = await startCluster(3, "--election-timeout", "2s");
     // A session cannot start until the leader has committed its no-op entry. A read waits for that.
@@ -93,7 +93,7 @@ describe("raft send --file", () => {
     expect(Buffer.from(entry?.base64 ?? "", "base64").equals(bytes)).toBe(true);
   });
 
-  it("explains the error if the file is too large, empty, missing or not a regular file", async () => {
+  it("fails with a specific message if the file is too large, empty, missing or not a regular file", async () => {
     const fixture = createFixture();
     const work = join(fixture.directory, "work");
     writeFileSync(join(work, "large"), Buffer.alloc(MEBIBYTE + 1, "line\n"));

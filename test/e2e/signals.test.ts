@@ -98,7 +98,7 @@ describe("a client command", () => {
     expect(running.lines).not.toContain("next");
   });
 
-  it("appends all of its input even if standard output is closed or full", async () => {
+  it("appends all of its input even if it cannot write to standard output", async () => {
     const fixture = await startCluster(1);
     const unread = runShell(fixture, "seq 10000 | raft send - | head -1");
     expect(unread).toMatchObject({

@@ -36,7 +36,7 @@ describe("raft simulate", () => {
     expect(await simulate(repeatOptions)).toBe(withRandomSeed);
   });
 
-  it("prints messages with the RPC and field names of the Raft paper under --trace", async () => {
+  it("uses the Raft paper's RPC and field names in its --trace output", async () => {
     const output = await simulate("--seed 5 --entries 1 --trace");
     const messages = [...output.matchAll(/ \d -> \d {2}(.*)$/gm)].map(([, message]) => message);
     expect(messages).toEqual(
@@ -52,7 +52,7 @@ describe("raft simulate", () => {
     );
   });
 
-  it("names the type, sender and receiver of messages that are dropped by packet loss", async () => {
+  it("prints the type, sender and receiver of each dropped message", async () => {
     const output = await simulate("--seed 5 --entries 40 --loss 20% --trace");
     expect(output).toMatch(
       /\d -> \d {2}DROPPED \(packet loss\): AppendEntries {2}term=\d+ prevLog/,

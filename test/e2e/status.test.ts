@@ -4,7 +4,7 @@ import { expectFailure } from "../support/e2e/assertions.ts";
 import { startCluster, sleep, until } from "../support/e2e/cluster-fixture.ts";
 
 describe("a node whose process was suspended and resumed", () => {
-  it("logs why it was unresponsive, and reports the length of the pause in its status", async () => {
+  it("reports in its status how long it was paused", async () => {
     const fixture = await startCluster(3);
     const node = fixture.node(1);
     const pauseWarning =

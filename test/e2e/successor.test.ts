@@ -56,7 +56,7 @@ function savedEntries(machine: LanHost, clusterId: string): (string | undefined)
 }
 
 describe("raft resume", () => {
-  it("reactivates a cluster that was replaced by a restore from backup, but only after the restored cluster is deleted", async () => {
+  it("reactivates the original cluster only after the cluster restored from its backup is deleted", async () => {
     const fixture = await startCluster(3);
     allowSlowCommands(fixture);
     const [backup, trial] = [
@@ -100,8 +100,8 @@ describe("raft resume", () => {
   });
 });
 
-describe("a stopped member whose node ID was reused by a cluster restored from a backup", () => {
-  it("is shown by raft status as belonging to the restored cluster, even after the remaining members restart", async () => {
+describe("raft status, after a restored cluster has reused a member's node ID", () => {
+  it("reports that the node now belongs to the restored cluster, even after the other members restart", async () => {
     const fixture = await startCluster(3);
     allowSlowCommands(fixture);
     // Restore on a separate machine, so that `raft status` can learn of it only from the members.
@@ -169,7 +169,7 @@ describe.skipIf(noLanReason !== null)(
       });
     }
 
-    it("creates a second cluster that interrupts a raft lock --restart service only until the recovered node is stopped", async () => {
+    it("interrupts a raft lock --restart service until the recovered node is stopped", async () => {
       const { leader, stray } = await recoverStray();
       const command = ["sh", "-c", "echo started; exec sleep 600"];
       const service = leader.start(["lock", "api", "--restart", "--", ...command]);
@@ -180,7 +180,7 @@ describe.skipIf(noLanReason !== null)(
       await until("the command runs again", () => service.stdoutLines.length >= 2);
     });
 
-    it("is refused unless forced, and can be undone with the steps that raft status suggests", async () => {
+    it("can be undone with the steps that raft status suggests", async () => {
       const { leader, stray, hostFor } = await recoverStray(async (machine) => {
         machine.bridge("docker0", "172.17.0.1/16");
         await expectFailure(
@@ -225,7 +225,7 @@ describe.skipIf(noLanReason !== null)(
       expect(savedEntries(stray, recovered!.id)).toEqual(["shared", "only in the stray"]);
     }, 120_000);
 
-    it("creates a second cluster, which the user can keep by following the steps that raft status suggests", async () => {
+    it("creates a second cluster, and raft status explains how to keep that one", async () => {
       const { leader, stray, hostFor } = await recoverStray();
       const [original, recovered] = parseChoices(await reconnect(stray, leader));
       await followAdvice(recovered!.steps, hostFor);
@@ -237,9 +237,9 @@ describe.skipIf(noLanReason !== null)(
 );
 
 describe.skipIf(noLanReason !== null)(
-  "a node of an old cluster that has the same ID as a node of the restored cluster",
+  "raft stop, when an old and a restored cluster use the same node ID",
   () => {
-    it("is the only one of the two that stops when raft stop runs on its machine", async () => {
+    it("stops only the node on the local machine", async () => {
       const [old, restored] = createLan(2) as [LanHost, LanHost];
       allowSlowCommands(old, restored);
       const backup = join(old.directory, "backup");

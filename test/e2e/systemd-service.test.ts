@@ -19,7 +19,7 @@ async function install(host: SystemdFixture, flags: string): Promise<void> {
 }
 
 describe.skipIf(noSystemdReason !== null)("a node installed as a systemd service", () => {
-  it("runs in a sandbox, and commands run as root find its data and key", async () => {
+  it("can be used by commands run as root, even though it runs in a sandbox", async () => {
     const host = await bootSystemd();
     await host.mustRun("./raft key new --cluster lab; (umask 077; echo secret >token)");
     await install(host, "--id 1 --size 1 --http 80 --http-token-file token --peers localhost");
@@ -60,7 +60,7 @@ describe.skipIf(noSystemdReason !== null)("a node installed as a systemd service
     expect(await host.mustRun(restart)).toBe("first\nsecond\n");
   });
 
-  it("keeps the log of the node that previously ran from a home directory, and can be given a cluster key later", async () => {
+  it("keeps the log entries that it stored before the installation", async () => {
     const host = await bootSystemd();
     await host.mustRun("./raft up --id 1 --size 1 -d; ./raft send --timeout 30s first");
     await install(host, "--id 1");
@@ -74,7 +74,7 @@ describe.skipIf(noSystemdReason !== null)("a node installed as a systemd service
     expect(await host.mustRun("sudo ls .local/state/raft/raft/1")).toBe("");
   });
 
-  it("mounts the disk that holds its data directory, and does not start if that disk cannot be mounted", async () => {
+  it("does not start if the disk with its data directory cannot be mounted", async () => {
     const host = await bootSystemd();
     const mountUnit = "/etc/systemd/system/srv-disk.mount";
     const lines = "[Mount] What=/srv/device Where=/srv/disk Options=bind";

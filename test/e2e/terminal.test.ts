@@ -10,7 +10,7 @@ const CTRL_S = "\u0013";
 const CTRL_Q = "\u0011";
 
 describe.skipIf(process.platform === "win32")("raft on a terminal", () => {
-  it("wraps a long suggested command with spaces instead of newlines, so that it can be copied as one line", async () => {
+  it("wraps a long suggested command so that it can still be copied as one line", async () => {
     const fixture = createFixture();
     const node = runInTerminal(fixture, ["up", "--id", "1", "--election-timeout", "300ms"]);
     const line = await until(

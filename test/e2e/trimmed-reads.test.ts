@@ -13,7 +13,7 @@ async function readEntries(
 }
 
 describe("raft trim and raft retention", () => {
-  it("hide deleted entries from online reads, offline reads and backups, even if no more entries are appended", async () => {
+  it("hide deleted entries from reads and backups, even on an idle cluster", async () => {
     const fixture = await startCluster(1);
     const client = await fixture.client();
     const { index } = await client.send(["first", "second", "third"]);

@@ -46,7 +46,7 @@ function hashFiles(directory: string): readonly (readonly [string, string])[] {
 }
 
 describe("an upgrade to a release with a newer data format", () => {
-  it("lets every append succeed during rolling restarts, and can be rolled back until the last node is upgraded", async () => {
+  it("can be rolled back until the last node is upgraded", async () => {
     const current = await startCluster(3);
     const next = createNextRelease(current);
     const writer = new BackgroundWriter(await current.client());
@@ -79,7 +79,7 @@ describe("an upgrade to a release with a newer data format", () => {
     expect(log).toEqual([...writer.acknowledged.keys()]);
   });
 
-  it("still lets raft recover use an old-format data directory that was moved to another path", async () => {
+  it("still lets raft recover read a moved data directory in the old format", async () => {
     const current = await startCluster(1);
     await current.mustRun(["send", "before"]);
     await current.node(1).stop();

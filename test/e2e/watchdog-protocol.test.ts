@@ -32,7 +32,7 @@ async function runScript(script: string, ttlMs: number) {
 }
 
 describe.skipIf(process.platform === "win32")("the watchdog process", () => {
-  it("runs a command for a parent of an earlier release", async () => {
+  it("runs a command on behalf of an older version of raft lock", async () => {
     const { received } = await runScript("exit 3", 600_000);
     await until("the command has exited", () => received.length === 2);
     expect(received).toEqual([
@@ -41,14 +41,14 @@ describe.skipIf(process.platform === "win32")("the watchdog process", () => {
     ]);
   });
 
-  it("kills the command if such a parent reports that the lease is lost", async () => {
+  it("kills the command when an older version of raft lock reports that the lock is lost", async () => {
     const { watchdog, received } = await runScript("exec sleep 600", 600_000);
     watchdog.send({ type: "lost" });
     await until("the command has been killed", () => received.length === 2);
     expect(received[1]).toMatchObject({ type: "ended", exit: 137, isLost: true });
   });
 
-  it("tells such a parent that the lease is about to expire", async () => {
+  it("warns an older version of raft lock that the lock is about to expire", async () => {
     const { received } = await runScript("exec sleep 600", 5_000);
     await until("the command has been stopped", () => received.length === 3);
     expect(received.slice(1)).toMatchObject([{ type: "given up" }, { isLost: true }]);

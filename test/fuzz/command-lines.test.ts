@@ -25,7 +25,7 @@ function expectUserMessage(message: string, argv: readonly string[]): void {
 }
 
 describe("command-line parser", () => {
-  it("accepts a random command line or rejects it with a message that exposes no internals", async () => {
+  it("never exposes internal errors when it is given random command lines", async () => {
     const outcomes = { ok: 0, invalid: 0, help: 0 };
     const check = fc.asyncProperty(commandLines(commands), async ({ command, argv }) => {
       const checked = await parseLine(command, argv);

@@ -36,7 +36,7 @@ describe("a UDP transport endpoint under fuzzing", () => {
     expect(fuzzer.fixture.decoded).toBeGreaterThan(100);
   });
 
-  it("fails the fuzzer's checks if a planted bug drops datagrams without counting them", () => {
+  it("fails the fuzz test if a deliberate bug stops it from counting dropped datagrams", () => {
     const fuzzer = new DatagramFuzzer(1);
     const { endpoint } = fuzzer.fixture.node;
     const receive = endpoint.receive.bind(endpoint);
@@ -66,8 +66,7 @@ describe("RaftClient, when nodes send malformed responses", () => {
 });
 
 describe("startup with a randomly corrupted data directory", () => {
-  it("recovers or rejects the directory, and never loses an acknowledged entry silently", () =>
-    fuzzRecovery(100));
+  it("never silently loses an acknowledged entry", () => fuzzRecovery(100));
 });
 
 describe("readIdentity", () => {

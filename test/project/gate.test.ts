@@ -64,12 +64,12 @@ describe("the random seeds of the test suite", () => {
     expect(fc.sample(fc.nat(), 20)).toEqual(fc.sample(fc.nat(), 20));
   });
 
-  it("refer only to test files and chaos campaigns that exist, if they are saved as regression seeds", () => {
+  it("include no regression seed for an unknown test file or chaos campaign", () => {
     const suites = [...testFiles, ...CAMPAIGNS.map(({ name }) => name)];
     expect(REGRESSION_SEEDS.filter(({ suite }) => !suites.includes(suite))).toEqual([]);
   });
 
-  it("are passed to their test file or chaos campaign, if they are saved as regression seeds", () => {
+  it("include regression seeds, each of which is passed to the test that it belongs to", () => {
     const commandOf = (suite: string) => regressionStage({ suite, seed: 7, bug: "" }).command("r");
     expect(commandOf("test/unit/base/text.test.ts").env).toMatchObject({
       [PROPERTY_SEED_VARIABLE]: "7",
@@ -113,7 +113,7 @@ describe("the summary at the end of a test run", () => {
     expect(closingLinesOf("throw new Error('at import');")).toMatch(/0 passed, 1 failed/);
   });
 
-  it("counts a chaos campaign as passed if it only missed a speed target", () => {
+  it("counts a chaos test as passed if its only failure is a missed speed target", () => {
     const outcomes = outcomesOfCampaigns([
       { name: "failover", verdict: "too slow", result: { failures: ["p50 700 ms"] } },
       { name: "pause", verdict: "passed", result: { failures: [] }, flakyFailure: "no leader" },

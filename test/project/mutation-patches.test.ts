@@ -12,14 +12,14 @@ import { applyEdit, root } from "../mutation/suites.ts";
 
 describe.each(BUGS)("a deliberate bug for mutation testing ($name)", (bug) => {
   it.each(editsOf(bug))(
-    "has a patch that matches the source exactly once and leaves valid syntax (file: $file)",
+    "has a patch that applies cleanly to the current source (file: $file)",
     (edit) => {
       const text = applyEdit(edit, readFileSync(join(root, edit.file), "utf8"));
       new Bun.Transpiler({ loader: "ts" }).transformSync(text);
     },
   );
 
-  it("names only existing test suites as the ones that should detect it", () => {
+  it("is assigned only to test suites that exist", () => {
     const names = ["simulator", "simulator under load", ...CAMPAIGNS.map(({ name }) => name)];
     for (const suite of bug.detectedBy)
       expect(names.includes(suite) || existsSync(join(root, suite)), suite).toBe(true);

@@ -53,7 +53,7 @@ describe("the project directory", () => {
     expect(names.toSorted()).toEqual(TOP_LEVEL.toSorted());
   });
 
-  it("is read recursively, so that the lint rules also check files in nested folders", () => {
+  it("is linted recursively, including the files in nested folders", () => {
     expect(files["src/node/replica/replica.ts"]).toContain("export class Replica");
   });
 });
