@@ -129,7 +129,7 @@ describe("flow control", () => {
     expect(fixture.cluster.minorFaults.get("queue full") ?? 0).toBe(0);
   });
 
-  it("makes a client that reads a large entry send fewer than half as many datagrams as it receives", async () => {
+  it("needs fewer than one acknowledgment per two datagrams when a client reads a large entry", async () => {
     const fixture = await ScenarioFixture.bootstrapped({
       linkQuality: { ...HEALTHY_LINK, minDelayMs: 0.1, maxDelayMs: 0.1 },
     });

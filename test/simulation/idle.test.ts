@@ -32,7 +32,7 @@ function countWakeups(machine: FaultyMachine): () => number {
 }
 
 describe("an idle cluster", () => {
-  it("wakes a follower fewer than three times per second, and checks each node's health only about once a second", async () => {
+  it("wakes a follower's process fewer than three times per second", async () => {
     const fixture = await startIdleCluster();
     const wakeups = countWakeups(fixture.follower());
     const checks = vi.spyOn(MemberWatch.prototype, "check");

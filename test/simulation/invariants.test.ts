@@ -69,7 +69,7 @@ describe("the simulator's Log Matching check", () => {
 });
 
 describe("the simulator's check that committed entries are durable", () => {
-  it("reports a committed entry that is not on a quorum of disks, and a batch of entries that is only partly committed", () => {
+  it("reports a committed entry that is not stored on a quorum of disks", () => {
     const fixture = new InvariantFixture(paper.committedIsDurable);
     const record = recordOf(1, 1, 11);
     const commit = { record, newRecords: [record] };
@@ -117,7 +117,7 @@ describe("the simulator's check of entry terms", () => {
 
 describe("a simulator check that reads a node's log", () => {
   it.each([paper.durableIndex, paper.matchIndex, paper.committedIsDurable])(
-    "fails if a node cannot read one of its entries but has not noticed any corruption (check: $name)",
+    "fails if a node has an unreadable entry without knowing of any corruption (check: $name)",
     (invariant) => {
       const fixture = new InvariantFixture(invariant);
       fixture.logs.set(1, [recordOf(1, 1, 11)]);
@@ -167,7 +167,7 @@ describe("the simulator's monotonicity check", () => {
 });
 
 describe("the simulator's check of log trimming", () => {
-  it("reports a node whose first log index decreases, or that trims more entries than the cluster agreed to trim", () => {
+  it("reports a node that trims too many entries or moves its first index backward", () => {
     const fixture = new InvariantFixture(implementation.firstEntry);
     const replica = new FakeReplica({ firstReadableIndex: 5 });
     fixture.onCommit({ newRecords: [recordOf(9, 1, 9, { firstEntry: 5 })] });
@@ -222,7 +222,7 @@ describe("the simulator's check that memory is bounded", () => {
 });
 
 describe("the simulator's check that network traffic is bounded", () => {
-  it("reports a node that sends a flood of datagrams, unless replicating entries explains the traffic", () => {
+  it("reports a node that sends far more datagrams than replication requires", () => {
     const fixture = new InvariantFixture(implementation.boundedTraffic);
     const sampleAfter = (replica: FakeReplica, ms: number, datagramsOut: number) => {
       fixture.nowMs += ms;

@@ -108,7 +108,7 @@ function sendRequest(cluster: ClusterFixture, clients: FakeClients, request: str
 }
 
 describe("a Raft leader", () => {
-  it("accepts or rejects each kind of request depending on its state, such as newly elected, removed or transferring leadership", () => {
+  it("accepts only the requests that its current state allows (newly elected, removed, transferring leadership and so on)", () => {
     const table = Object.entries(PHASES).flatMap(([phase, enter]) => {
       const responses = REQUESTS.map((request) => {
         const cluster = new ClusterFixture(CLUSTER);
@@ -163,7 +163,7 @@ describe("a Raft leader", () => {
   });
 
   it.each([2, 3, 5])(
-    "never lets a membership change stop the cluster from committing while one node is down (node %s)",
+    "keeps committing after any accepted membership change while one node is down (node %s)",
     (crashedId) => {
       for (const request of Object.keys(CHANGES))
         for (const waitMs of [0, TIMINGS.electionMaxMs]) {

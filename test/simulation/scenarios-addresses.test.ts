@@ -48,7 +48,7 @@ describe("a cluster whose machines all get new IP addresses", () => {
   });
 });
 
-describe("a client that has a list of peer addresses and no multicast", () => {
+describe("a client on a network without multicast", () => {
   const NEW_ADDRESS = "192.168.7.1";
 
   async function startWithClient(nodes: number) {
@@ -85,7 +85,7 @@ describe("a client that has a list of peer addresses and no multicast", () => {
     }
   });
 
-  it("resends a pending request immediately when it finds a node that has changed its IP address", async () => {
+  it("resends a pending request as soon as it finds a node's new IP address", async () => {
     const { fixture, cluster, network, clientHost, client, leader } = await startWithClient(1);
     network.cut(clientHost.host, leader.host);
     const sent = client.send("second", { timeoutMs: 10_000 });
@@ -99,7 +99,7 @@ describe("a client that has a list of peer addresses and no multicast", () => {
     expect(cluster.nowMs - foundMs).toBeLessThan(20);
   });
 
-  it("finds the new leader after a long idle period, even if the only node still connected to the client is partitioned from the others", async () => {
+  it("finds the new leader after a long idle period, even if its connections to most nodes have expired", async () => {
     const { fixture, cluster, network, clientHost, client, leader, followers } =
       await startWithClient(5);
     const [known, ...expired] = followers.map(({ host }) => host);
@@ -112,7 +112,7 @@ describe("a client that has a list of peer addresses and no multicast", () => {
     expect(await fixture.send(client, "second")).toBeGreaterThan(0);
   });
 
-  it("names the unreachable nodes in its error if an append fails because two of three nodes have crashed", async () => {
+  it("names the unreachable nodes in the append error after two of three nodes crash", async () => {
     const { fixture, client, leader, followers } = await startWithClient(3);
     for (const machine of [leader, followers[0]!]) machine.kill();
     await expect(fixture.send(client, "second")).rejects.toThrow(`sent to node ${leader.id},`);

@@ -104,7 +104,7 @@ describe("a node with corrupt log entries", () => {
     },
   );
 
-  it("does not block the cluster forever if it is elected leader while the only copy of an uncommitted entry is corrupt", async () => {
+  it("does not block the cluster forever as leader if an uncommitted entry cannot be repaired", async () => {
     fixture = await ScenarioFixture.bootstrapped();
     await fixture.sendAll(numberedEntries(1, 3));
     const leader = fixture.leader()!;

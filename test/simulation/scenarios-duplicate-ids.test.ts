@@ -79,8 +79,8 @@ describe("a cluster that shares its name, key and node IDs with another cluster"
   });
 });
 
-describe("a node that is waiting for the bootstrap when a second node starts with the same ID", () => {
-  it("keeps its ID and reports the duplicate once, while the second node exits", async () => {
+describe("two nodes that start with the same ID before bootstrap", () => {
+  it("resolve the conflict: the older node keeps the ID and the newer node exits", async () => {
     fixture = new ScenarioFixture();
     const { cluster } = fixture;
     const events: NodeEvent[] = [];

@@ -113,7 +113,7 @@ describe("cluster health", () => {
     expect(await status()).toMatchObject({ healthy: true, failureTolerance: 1 });
   });
 
-  it("is degraded while a follower cannot catch up because every copy of an entry that it needs is corrupt", async () => {
+  it("is degraded while a lagging follower needs an entry that has no intact copy", async () => {
     const { fixture, client, leader, followerA, followerB, runForSeconds, status } =
       await startCluster();
     followerB.kill();
@@ -167,7 +167,7 @@ describe("a corrupt header in the leader's oldest log segment", () => {
     );
   });
 
-  it("does not keep a lagging follower from catching up even if the header cannot be repaired, but marks the cluster as degraded", async () => {
+  it("degrades the cluster if it cannot be repaired, but still lets a lagging follower catch up", async () => {
     const { fixture, leader, followerB, file, hasCaughtUp, status } = await trimPastFollower();
     for (const name of [file, headerCopyName(parseSegmentName(file)!)])
       leader.disk.flipBit(name, 800);
@@ -240,7 +240,7 @@ describe("a former leader whose uncommitted entries are corrupt", () => {
     return scenario;
   }
 
-  it("is shown as not voting by `raft status`, which does not suggest a leadership transfer as the fix if the election would lack a quorum", async () => {
+  it("is shown as not voting in `raft status`, with no advice to transfer leadership while an election would fail", async () => {
     const { fixture, leader, runForSeconds, status } = await restartInNewTerm(5);
     const followers = fixture.cluster.others(leader).filter((other) => other !== fixture.leader());
     for (const machine of followers.slice(0, 2)) machine.kill();

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
 describe("RaftClient.removeMember", () => {
-  it("reports an unknown outcome if a client removes its own machine, misses the response and is no longer allowed to retry", async () => {
+  it("reports an unknown outcome if the response is lost after a client removes its own machine from the cluster", async () => {
     const fixture = await ScenarioFixture.bootstrapped();
     const { network } = fixture.cluster;
     const [leader, follower] = [fixture.leader()!, fixture.follower()];

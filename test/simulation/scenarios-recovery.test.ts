@@ -12,7 +12,7 @@ import {
 
 describe("a cluster that raft recover created from one node's log", () => {
   it.each(MAJORITY_LOSS_MODES)(
-    "stays separate from the original cluster if the nodes that were presumed lost come back (mode: %s)",
+    "stays separate from the original cluster if the supposedly lost nodes return (mode: %s)",
     async (loss) => {
       // With this seed, a delayed message from the old leader reaches a partitioned node.
       const fixture = await ScenarioFixture.bootstrapped({ seed: 2 });
@@ -21,7 +21,7 @@ describe("a cluster that raft recover created from one node's log", () => {
     },
   );
 
-  it("stays separate from the original cluster if the log came from a learner and the only voter was merely powered off", async () => {
+  it("stays separate from the original cluster even if the recovered node was only a learner", async () => {
     const fixture = await ScenarioFixture.bootstrapped({ nodes: 1 });
     fixture.cluster.addMachine(2).start();
     const client = await fixture.connectClient(fixture.machine(1).host);

@@ -80,7 +80,7 @@ describe("retention by age", () => {
     expect(await read()).toEqual(["new"]);
   });
 
-  it("never makes a consumer that has processed every entry appear to have missed some, even after all entries expire", async () => {
+  it("does not trim past the position of an up-to-date consumer, even after all entries expire", async () => {
     const { fixture, client, runForMs, read } = await startCluster();
     await fixture.waitFor("a policy", client.setRetention(POLICY));
     const offset = await fixture.send(client, "processed");

@@ -6,8 +6,8 @@ import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
 let fixture: ScenarioFixture;
 
-describe("the notification that a node sends when it shuts down", () => {
-  it("counts as contact, so that other nodes do not overstate how long the stopped node has been down", async () => {
+describe("a node's shutdown notification", () => {
+  it("updates the time at which other nodes last heard from the node", async () => {
     fixture = await ScenarioFixture.bootstrapped();
     const [stopped, observer] = fixture.cluster.others(fixture.leader()!) as [
       FaultyMachine,
@@ -25,7 +25,7 @@ describe("the notification that a node sends when it shuts down", () => {
     expect(contactMs).toBeGreaterThanOrEqual(stoppedMs);
   });
 
-  it("confirms to a client that its stop request succeeded, even if the response to that request was lost", async () => {
+  it("confirms a client's stop request even if the regular response was lost", async () => {
     fixture = await ScenarioFixture.bootstrapped();
     const follower = fixture.follower();
     const { host, id } = follower;

@@ -5,8 +5,8 @@ import type { NodeEvent } from "../../src/node/events.ts";
 import { appendTrim } from "../support/simulator/nemesis/admin.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
-describe("a former leader whose uncommitted entries are at indexes that the cluster has trimmed", () => {
-  it("catches up without reporting that the logs have diverged", async () => {
+describe("a former leader with uncommitted entries", () => {
+  it("catches up without a divergence error after the cluster has trimmed past those entries", async () => {
     const fixture = await ScenarioFixture.bootstrapped();
     const events: NodeEvent[] = [];
     fixture.onEvent = (event) => void events.push(event);

@@ -126,7 +126,7 @@ function expectAgreementOnEveryByte(disk: FakeDisk): void {
   expect(corrupt).toBeGreaterThan(1_000);
 }
 
-describe("verify, restore, recover and offline reads", { timeout: 120_000 }, () => {
+describe("the verify, restore, recover and offline read operations", { timeout: 120_000 }, () => {
   it("agree on whether a data directory is corrupt, whichever byte has a flipped bit", async () => {
     expectAgreementOnEveryByte(await stoppedNode());
   });
@@ -138,7 +138,7 @@ describe("verify, restore, recover and offline reads", { timeout: 120_000 }, () 
     },
   );
 
-  it("all treat a node's log as corrupt until the entries that the node lost have been repaired", async () => {
+  it("all treat a node's log as corrupt until its lost entries have been repaired", async () => {
     const disk = await stoppedNode();
     CorruptionMarker.open(disk, true, 5_000);
     expect(expectAgreement(disk, "an intact marker")).toBe(false);
@@ -157,8 +157,8 @@ describe("verify, restore, recover and offline reads", { timeout: 120_000 }, () 
   });
 });
 
-describe("backup and restore of a log that was trimmed in the middle of a batch of entries", () => {
-  it("do not bring back the trimmed entries", async () => {
+describe("backup and restore of a trimmed log", () => {
+  it("do not bring back trimmed entries, even if the trim split a batch", async () => {
     const { disk, log } = createLogFixture(LIMITS);
     writeIdentity(disk, MEMBER_IDENTITY);
     await appendAndFlush(log, 1, ["deleted", "deleted too", "retained"]);

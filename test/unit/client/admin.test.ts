@@ -43,7 +43,7 @@ function alterReport(cluster: FakeCluster, id: number, change: ReportChange): vo
 }
 
 describe("RaftClient.stopNode", () => {
-  it("does not stop a node a second time if the node restarts before the stop request is retransmitted", async () => {
+  it("does not stop a restarted node again when it retransmits the stop request", async () => {
     const { cluster, succeed } = await setUp();
     await cluster.time.run(20);
     let attempts = 0;
@@ -61,7 +61,7 @@ describe("RaftClient.stopNode", () => {
     expect(cluster.node(2).alive).toBe(true);
   });
 
-  it("explains the failure if the node is not a member, denies permission, or is unresponsive", async () => {
+  it("fails with a specific error if the node is not a member, denies permission, or is unresponsive", async () => {
     const { cluster, fail } = await setUp();
     expect(await fail((client) => client.stopNode(9))).toMatchObject({
       code: "NOT_A_MEMBER",
@@ -86,7 +86,7 @@ describe("RaftClient.stopNode", () => {
 });
 
 describe("RaftClient.transferLeadership", () => {
-  it("sends the current term with the request, and returns the new leader right after the election", async () => {
+  it("returns the new leader as soon as the election is over", async () => {
     const { cluster, succeed } = await setUp();
     const terms: number[] = [];
     let electedMs = Infinity;
@@ -104,12 +104,12 @@ describe("RaftClient.transferLeadership", () => {
 
   it.each([
     [
-      "succeeds if the request is rejected as outdated because the target node has already become the leader",
+      "succeeds despite a rejected request if the target node has already become the leader",
       2,
       null,
     ],
     [
-      "fails if the request is rejected as outdated because another node has won the election",
+      "fails if a node other than the target has won an election in the meantime",
       3,
       "leadership was not transferred as requested: node 3 won the election for term 3\nIt is safe to retry.",
     ],
@@ -146,7 +146,7 @@ describe("RaftClient.transferLeadership", () => {
     }
   });
 
-  it("reports why the leader last rejected the request if the leadership transfer fails", async () => {
+  it("includes the leader's last reason for rejecting the transfer in the error", async () => {
     const { cluster, fail } = await setUp();
     const reason = "node 2 is unreachable or cannot become the leader now";
     let transferRequests = 0;
@@ -209,7 +209,7 @@ describe("RaftClient.removeMember", () => {
     expect(cluster.time.nowMs).toBeLessThan(2_500);
   });
 
-  it("retries while the leader is not ready for a change, and reports the reason if the rejections continue", async () => {
+  it("retries a removal while the leader rejects it for a temporary reason", async () => {
     const { cluster, succeed, fail } = await setUp();
     const reason = "only 1 of the 2 remaining voters is reachable";
     let remainingRejections = 3;
@@ -228,7 +228,7 @@ describe("RaftClient.removeMember", () => {
 });
 
 describe("RaftClient.setRetention", () => {
-  it("makes the change conditional on the current retention policy, so that a concurrent change is detected", async () => {
+  it("fails with CONCURRENT_CHANGE if another client changes the retention policy at the same time", async () => {
     const { cluster, succeed, fail } = await setUp();
     const policy = { bytes: 5, ageMs: null };
     const reason = "another client changed the retention policy in the meantime, at index 9";
@@ -292,7 +292,7 @@ describe("RaftClient.addMember and RaftClient.replaceMember", () => {
     expect([...progress]).toEqual([0, 0.61]);
   });
 
-  it("fails with JOIN_INCOMPLETE and reports the progress if the timeout expires while the new member is catching up", async () => {
+  it("fails with JOIN_INCOMPLETE if the new member is still catching up at the timeout", async () => {
     for (let timeoutMs = 400; timeoutMs < 500; timeoutMs += 3) {
       const { cluster, client, told: joiningNode } = await setUpJoiningNode();
       joiningNode.entries = 61;
@@ -304,7 +304,7 @@ describe("RaftClient.addMember and RaftClient.replaceMember", () => {
     }
   });
 
-  it("keeps waiting while the new member makes progress, and gives up after a minute without progress", async () => {
+  it("gives up only after the new member has made no progress for a minute", async () => {
     const { cluster, client, told: joiningNode } = await setUpJoiningNode();
     const adding = client.addMember(4).catch(String);
     for (; joiningNode.entries < 20; joiningNode.entries += 10) await cluster.time.run(50_000);
@@ -322,7 +322,7 @@ describe("RaftClient.addMember and RaftClient.replaceMember", () => {
     expect(await cluster.time.settled(replacing)).toMatchObject({ index: 7 });
   });
 
-  it("reports that the membership change was applied if the leader is lost while the new member is catching up", async () => {
+  it("tells the caller that the member was already added if the leader fails during the member's catch-up", async () => {
     const { cluster, client } = await setUpJoiningNode();
     const adding = expectFailure(cluster, client.addMember(4, { timeoutMs: 4_000 }));
     cluster.time.after(500, () => cluster.clearLeader());
@@ -332,7 +332,7 @@ describe("RaftClient.addMember and RaftClient.replaceMember", () => {
     expect(message).not.toContain("Nothing was changed");
   });
 
-  it("advises replacing the existing member if the node to add has the same ID as that member", async () => {
+  it("suggests a replacement if the new node's ID already belongs to a member", async () => {
     const { cluster, fail } = await setUp();
     cluster.intercept("members", () => rejectionOf("bad request", "node 3 is already a member"));
     alterReport(cluster, 0, ({ peers }) => ({
@@ -375,7 +375,7 @@ describe("RaftClient.leader", () => {
 });
 
 describe("RaftClient.status", () => {
-  it("does not count a voter with a full disk when it computes how many failures the cluster tolerates", async () => {
+  it("excludes a voter with a full disk from the cluster's fault tolerance", async () => {
     const { cluster, succeed } = await setUp();
     alterReport(cluster, 3, () => ({ acceptsEntries: false }));
     const status = await succeed((client) => client.status());

@@ -102,7 +102,7 @@ describe("RaftClient that connects before the cluster is bootstrapped", () => {
     ["status", CALLS["status"]!],
     ["leader", CALLS["leader"]!],
   ])(
-    "remembers the cluster ID at its first call, and never switches to a cluster with another ID (first call: %s)",
+    "stays with the first cluster that it uses, even if another cluster replaces that one (first call: %s)",
     async (_, call) => {
       const { cluster, client } = await connectEarly();
       for (const node of cluster.nodes.values()) node.clusterId = OLD_CLUSTER_ID;
@@ -118,7 +118,7 @@ describe("RaftClient that connects before the cluster is bootstrapped", () => {
 });
 
 describe("RaftClient that has already used a cluster", () => {
-  it("fails pending calls before their timeout when it learns that the cluster was replaced", async () => {
+  it("fails pending calls as soon as it learns that the cluster was replaced", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     replaceCluster(cluster, [1]);
     const longTimeout = { timeoutMs: 3_600_000 };
@@ -132,7 +132,7 @@ describe("RaftClient that has already used a cluster", () => {
     expect(reasons.map(isClusterReplaced)).toEqual(calls.map(() => true));
   });
 
-  it("fails with CLUSTER_REPLACED if all of that cluster's nodes are dead and a new cluster with the same name appears", async () => {
+  it("fails with CLUSTER_REPLACED if a new cluster with the same name takes the dead cluster's place", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     await cluster.time.run(5_000);
     replaceCluster(cluster, [3]);
@@ -168,7 +168,7 @@ describe("RaftClient that has already used a cluster", () => {
     expect(nonQueryRequestTypes(cluster)).toEqual([]);
   });
 
-  it("resumes writing when its own cluster is back and another cluster with the same name has stopped", async () => {
+  it("resumes writing when the original cluster returns after a temporary replacement", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     replaceCluster(cluster, [3]);
     expect(await expectFailure(cluster, client.leader({ wait: true }))).toMatchObject(REPLACED);
@@ -181,7 +181,7 @@ describe("RaftClient that has already used a cluster", () => {
   });
 });
 
-describe("RaftClient after node 3 was recovered into a new cluster while node 2 still runs the old cluster", () => {
+describe("RaftClient of an old cluster, after disaster recovery created a new cluster", () => {
   const originalRecord: BootstrapRecord = {
     cluster: "raft",
     initialMembers: [],
@@ -212,7 +212,7 @@ describe("RaftClient after node 3 was recovered into a new cluster while node 2 
     return { cluster, client };
   }
 
-  it("reports CLUSTER_REPLACED when node 2 says that the old cluster has been replaced", async () => {
+  it("fails with CLUSTER_REPLACED when a node of the old cluster reports the recovery", async () => {
     const { cluster, client } = await recoverNode3();
     cluster.node(2).hello = supersededHello;
     expect(await expectFailure(cluster, client.follow({ from: 50 }).next())).toMatchObject(
@@ -220,7 +220,7 @@ describe("RaftClient after node 3 was recovered into a new cluster while node 2 
     );
   });
 
-  it("reports CLUSTER_REPLACED even if the client discovers the recovered node before node 2 does", async () => {
+  it("fails with CLUSTER_REPLACED even if it discovers the new cluster before the old nodes do", async () => {
     const { cluster, client } = await recoverNode3();
     cluster.announce(3);
     cluster.time.after(300, () => (cluster.node(2).hello = supersededHello));
@@ -230,7 +230,7 @@ describe("RaftClient after node 3 was recovered into a new cluster while node 2 
     );
   });
 
-  it("reports two clusters with the same name (AMBIGUOUS_CLUSTER) if node 2 never learns of the recovery", async () => {
+  it("fails with AMBIGUOUS_CLUSTER if a node of the old cluster keeps running, unaware of the recovery", async () => {
     const { cluster, client } = await recoverNode3();
     cluster.announce(3);
     const error = await expectFailure(cluster, client.follow({ from: 50 }).next());
@@ -239,7 +239,7 @@ describe("RaftClient after node 3 was recovered into a new cluster while node 2 
 });
 
 describe("RaftClient that has not used a cluster yet", () => {
-  it("reads from a restored or recovered cluster even if a node of the cluster that it replaced responds first", async () => {
+  it("prefers a recovered cluster to its predecessor, even if the predecessor responds first", async () => {
     const cluster = new FakeCluster(2);
     cluster.elect(2);
     const successors = [{ clusterId: NEW_CLUSTER_ID, resumed: false }];

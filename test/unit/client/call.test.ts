@@ -39,7 +39,7 @@ describe("Call.outcome", () => {
       "unknown",
     ],
   ])(
-    "determines whether a failed append was certainly not applied or has an unknown outcome: %s",
+    "classifies a failed append as either not applied or unknown: %s",
     (_, attempts, rejectedAttemptIds, rejection, outcome) => {
       const request = { type: "append", ifLast: 8 } as AppendRequest;
       const call = new (class extends Call {

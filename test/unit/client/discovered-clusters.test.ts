@@ -17,7 +17,7 @@ describe("groupByCluster", () => {
     fields: Partial<Beacon> = {},
   ): DiscoveredNode => discoveredNodeOf(id, { state, ...fields });
 
-  it("groups the discovered nodes into clusters, each with its latest leader and any nodes that it needs for bootstrap", () => {
+  it("groups the discovered nodes by cluster, and finds each cluster's latest leader", () => {
     const otherKey = generateKey("raft", systemEntropy);
     const clusters = groupByCluster(
       [

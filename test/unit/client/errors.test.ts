@@ -16,7 +16,7 @@ describe("RaftError", () => {
     expect(error).toMatchObject({ code: "CLOSED", isRetryable: false });
   });
 
-  it("names a key mismatch in its message, but not in the parts that commands print", async () => {
+  it("mentions a possibly wrong cluster key in its full message, but not in its summary or advice", async () => {
     const cluster = new FakeCluster(3);
     for (const node of cluster.nodes.values()) node.receivesFromClient = false;
     const client = await RaftClient.connect({ key: generateKey(KEY.cluster) }, cluster.environment);

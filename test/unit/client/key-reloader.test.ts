@@ -17,7 +17,7 @@ const NEW_KEY_WITH_PREVIOUS = withPreviousKey(NEW_KEY, OLD_KEY);
 const beaconOf = (key: ClusterKey) => ({ cluster: key.cluster, keyTag: keyTagOf(key) });
 
 describe("KeyReloader", () => {
-  it("keeps using the old key after the key file changes, until a node announces that it uses the new key", () => {
+  it("switches to a new key from the key file only after a node starts using that key", () => {
     const key = toClientKey(NEW_KEY);
     const reloader = new KeyReloader({ key: toClientKey(OLD_KEY), reloadKey: () => key }, 0);
     expect(reloader.handleBeacon(beaconOf(OLD_KEY), 1_000)).toBeNull();
@@ -31,7 +31,7 @@ describe("KeyReloader", () => {
     expect(reloader.handleBeacon(beaconOf(OLD_KEY), 2_000)).toBeNull();
   });
 
-  it("rereads the key file at most five times per second while nodes announce a key that the client does not have", () => {
+  it("rereads the key file at most five times per second when looking for a missing key", () => {
     let reloads = 0;
     const reloadKey = (): null => {
       reloads++;

@@ -41,7 +41,7 @@ describe("RaftClient.send with a large entry", () => {
     expect(await largeRequestAttemptTimes(Infinity, Infinity)).toHaveLength(1);
   });
 
-  it("does not forward the request through another node if the leader is briefly unresponsive during the upload", async () => {
+  it("keeps uploading directly to the leader if the leader is only briefly unresponsive", async () => {
     const { cluster, client } = await createClientWithEntry("first");
     await cluster.time.run(60);
     const before = cluster.requests.length;

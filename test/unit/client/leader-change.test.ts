@@ -67,7 +67,7 @@ describe("RaftClient when the leader fails or changes", () => {
     expect(cluster.requests.length - before).toBeLessThan(50);
   });
 
-  it("completes a pending append through a follower within 100 ms of an election if the client cannot reach the new leader", async () => {
+  it("completes a pending append through a follower within 100 ms if the newly elected leader is unreachable", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     cluster.kill(1);
     for (const id of [2, 3]) cluster.node(id).leader = null;
@@ -129,7 +129,7 @@ describe("RaftClient when the leader fails or changes", () => {
     },
   );
 
-  it("does not flood the cluster with status requests while it can reach the leader only through a follower", async () => {
+  it("sends few status requests while the leader is reachable only through a follower", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     cluster.node(1).receivesFromClient = false;
     for (let second = 0; second < 120; second++) {
@@ -167,7 +167,7 @@ describe("RaftClient when the leader fails or changes", () => {
 
 describe("RaftClient that discovers a second cluster with the same name", () => {
   it.each(["order 67", undefined])(
-    "never sends a pending append to the second cluster, and completes it in the original cluster (request ID: %s)",
+    "completes a pending append in the original cluster, never in the second one (request ID: %s)",
     async (requestId) => {
       const cluster = new FakeCluster(4);
       const other = cluster.node(4);

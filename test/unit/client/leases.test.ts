@@ -13,7 +13,7 @@ async function createClientWithLease(lease: Lease): ReturnType<typeof createClie
 }
 
 describe("RaftClient.acquire", () => {
-  it("returns another holder's lease as `current`, and not as the caller's `lease`", async () => {
+  it("returns the current holder's lease if the lock is already taken", async () => {
     const current = sampleLease();
     const { cluster, client } = await createClientWithLease(current);
     const options = { holderId: "ab".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
@@ -23,14 +23,14 @@ describe("RaftClient.acquire", () => {
 });
 
 describe("RaftClient.saveOffset", () => {
-  it("fails with LEASE_KIND_MISMATCH if the token holds a lock", async () => {
+  it("fails with LEASE_KIND_MISMATCH if the name belongs to a lock instead of a consumer", async () => {
     const lock = sampleLease();
     const { cluster, client } = await createClientWithLease(lock);
     const error = await expectFailure(cluster, client.saveOffset("vip", lock.token, 1));
     expect(error.code).toBe("LEASE_KIND_MISMATCH");
   });
 
-  it("fails with LEASE_LOST if a lock with another token has taken the name", async () => {
+  it("fails with LEASE_LOST if someone else now holds a lock under the consumer's name", async () => {
     const lock = sampleLease();
     const { cluster, client } = await createClientWithLease(lock);
     const error = await expectFailure(cluster, client.saveOffset("vip", lock.token - 1, 1));
@@ -39,7 +39,7 @@ describe("RaftClient.saveOffset", () => {
 });
 
 describe("RaftClient.completeJob", () => {
-  it("fails with LEASE_KIND_MISMATCH if the token holds a lock", async () => {
+  it("fails with LEASE_KIND_MISMATCH if the name belongs to a lock instead of a job", async () => {
     const lock = sampleLease();
     const { cluster, client } = await createClientWithLease(lock);
     const completion = client.completeJob("vip", lock.token, { exit: 0, tookMs: 1 });

@@ -22,8 +22,8 @@ import {
 /** A timeout that is longer than any outage in this file. */
 const LONG_TIMEOUT_MS = 60_000;
 
-describe("RaftClient.send when two calls are batched into one request and the first call times out", () => {
-  it("still appends the second call's entry if the first call is retried separately with its request ID", async () => {
+describe("RaftClient.send with two calls batched into one request", () => {
+  it("still appends the second call's entry if the first call times out and is retried alone", async () => {
     const { cluster, client } = await createClientWithEntry("first");
     let isLost = true;
     cluster.intercept("append", ({ count }) => (isLost && count > 1 ? "drop" : undefined));
@@ -36,7 +36,7 @@ describe("RaftClient.send when two calls are batched into one request and the fi
     expect(cluster.committed()).toEqual(["first", "short", "plain"]);
   });
 
-  it("appends the first call's original bytes even if the caller has reused the buffer since the timeout", async () => {
+  it("appends the original bytes even if a caller reuses its buffer after a timeout", async () => {
     const { cluster, client } = await createClientWithEntry("first");
     let isLost = true;
     cluster.intercept("append", ({ count }) => (isLost && count > 1 ? "drop" : undefined));
@@ -53,7 +53,7 @@ describe("RaftClient.send when two calls are batched into one request and the fi
   });
 });
 
-describe("RaftClient.send after an earlier call had an unknown outcome and was never retried", () => {
+describe("RaftClient.send after entry A timed out with an unknown outcome", () => {
   async function loseTwoCalls(timeoutMs: number) {
     const { cluster, client } = await createClientWithEntry("first");
     cluster.loss = 1;
@@ -68,14 +68,14 @@ describe("RaftClient.send after an earlier call had an unknown outcome and was n
     return { cluster, client, later };
   }
 
-  it("appends that earlier entry before the next entry once the network recovers", async () => {
+  it("appends A before the next entry once the network recovers", async () => {
     const { cluster, later } = await loseTwoCalls(5_000);
     cluster.loss = 0;
     await cluster.time.settled(later);
     expect(cluster.committed()).toEqual(["first", "earlier", "later"]);
   });
 
-  it("appends that earlier entry too when the caller retries only the next call", async () => {
+  it("also appends A when the caller retries only the next entry", async () => {
     const { cluster, client, later } = await loseTwoCalls(200);
     const { requestId } = await expectFailure(cluster, later);
     cluster.loss = 0;
@@ -83,7 +83,7 @@ describe("RaftClient.send after an earlier call had an unknown outcome and was n
     expect(cluster.committed()).toEqual(["first", "earlier", "later"]);
   });
 
-  it("rejects a retry of the next call from a different client, which cannot resend the missing earlier entry", async () => {
+  it("does not let a different client retry the next entry while A is missing from the log", async () => {
     const { cluster, client, later } = await loseTwoCalls(200);
     const { requestId } = await expectFailure(cluster, later);
     await client.close();

@@ -51,7 +51,7 @@ describe("ReadCursor.advance", () => {
     expect(entries.map(({ bytes }) => Buffer.from(bytes).toString())).toEqual(expected);
   });
 
-  it("throws if a read response is corrupt, skips entries, or comes from a log that differs from the entries already read", () => {
+  it("throws if a read response is corrupt, skips entries, or comes from a diverged log", () => {
     const corrupt = new Uint8Array(firstPage.bytes);
     corrupt[90] = (corrupt[90] ?? 0) ^ 1;
     expect(() => new ReadCursor(1).advance({ ...firstPage, bytes: corrupt })).toThrow(

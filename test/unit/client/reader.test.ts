@@ -56,7 +56,7 @@ describe("RaftClient.log", () => {
     expect(cluster.requests.map(({ request }) => request.type)).toEqual(["read", "read"]);
   });
 
-  it("reads the first page from the leader and later pages from one follower, switching if that follower dies", async () => {
+  it("reads the first page from the leader, and later pages from a live follower", async () => {
     const { cluster, client } = await setUp(40);
     await electNode3(cluster);
     const seen: string[] = [];
@@ -81,7 +81,7 @@ describe("RaftClient.log", () => {
     expect(await read()).toEqual(expected);
   });
 
-  it("needs only a few requests for the last N entries, even if a restore made the indexes jump by a billion", async () => {
+  it("finds the last N entries in a few requests, even if the log's indexes have a huge gap", async () => {
     const { cluster, read } = await setUp(100);
     cluster.log.appendRecord("0".repeat(32), 1e9, 1e9 - 101, RECORD_KIND.configuration);
     cluster.commit(["end"]);
@@ -89,7 +89,7 @@ describe("RaftClient.log", () => {
     expect(cluster.requests.length).toBeLessThan(6);
   });
 
-  it("fails on a trimmed log unless the read starts at the oldest entry or asks for the last N entries", async () => {
+  it("fails with TRIMMED if the requested range includes trimmed entries", async () => {
     const { cluster, read } = await setUp(5);
     cluster.trim(4);
     await expect(read()).rejects.toMatchObject({ code: "TRIMMED", details: { firstIndex: 4 } });
@@ -109,7 +109,7 @@ describe("RaftClient.log", () => {
 });
 
 describe("RaftClient.pages", () => {
-  it("tells the caller where the log continues if the requested indexes were skipped by a restore from backup", async () => {
+  it("returns the next existing index if a read starts in a gap in the log's indexes", async () => {
     const { cluster, client } = await setUp(100);
     cluster.log.appendRecord("0".repeat(32), 1e9, 1e9 - 101, RECORD_KIND.configuration);
     cluster.commit(["end"]);
@@ -119,7 +119,7 @@ describe("RaftClient.pages", () => {
 });
 
 describe("RaftClient.entry", () => {
-  it("merges concurrent reads into one request, and fails only the reads of trimmed entries", async () => {
+  it("batches concurrent reads without letting one trimmed entry fail the whole batch", async () => {
     const { cluster, client } = await setUp(5);
     cluster.intercept("readEntries", ({ indexes }) =>
       indexes[0]! < 3
@@ -151,7 +151,7 @@ describe("RaftClient.follow", () => {
     await expect(first).rejects.toMatchObject({ code: "TRIMMED", details: { firstIndex: 4 } });
   });
 
-  it('fails with TRIMMED if entries are trimmed before they are read, even when following from "oldest"', async () => {
+  it('fails with TRIMMED if a trim overtakes the reader, even when following from "oldest"', async () => {
     const { cluster, client } = await setUp(5);
     cluster.trim(6);
     const followed = client.follow({ from: "oldest" });

@@ -11,7 +11,7 @@ import { systemEntropy } from "../../../src/os/entropy.ts";
 import { SIMILAR_NAMES } from "../../support/similar-names.ts";
 
 describe("parseRequestId", () => {
-  it("restores every request ID that formatRequestId has formatted", () => {
+  it("is the inverse of formatRequestId for every request ID", () => {
     const position = fc.oneof(
       fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
       fc.constantFrom(1, 35, 36, 2 ** 32, 36 ** 10 - 1, 36 ** 10, Number.MAX_SAFE_INTEGER),

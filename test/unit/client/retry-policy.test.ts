@@ -31,7 +31,7 @@ describe("RetryPolicy", () => {
     expect(new RetryPolicy(() => 0.999).backoffMs(QUERY, 2, 0)).toBeCloseTo(60, 1);
   });
 
-  it("waits longer between retries the longer a call has been pending, up to 500 ms", () => {
+  it("increases the delay between retries as a call gets older, up to 500 ms", () => {
     const policy = withoutJitter();
     const delaysMs = [100, 800, 60_000].map((ageMs) => policy.backoffMs(QUERY, 0, ageMs));
     expect(delaysMs).toEqual([50, 400, 500]);
@@ -44,7 +44,7 @@ describe("RetryPolicy", () => {
     expect(policy.responseTimeoutMs(LONG_POLL)).toBeNull();
   });
 
-  it("retransmits after 100 ms or three round trips, whichever is longer, if no response time has been measured yet", () => {
+  it("initially retransmits after 100 ms or three round trips, whichever is longer", () => {
     const policy = withoutJitter();
     expect(policy.retransmitDelayMs(QUERY, 0, 0, 0, null)).toBe(100);
     expect(policy.retransmitDelayMs(QUERY, 0, 0, 0, 60)).toBe(180);

@@ -28,7 +28,7 @@ describe("RaftClient.send with a request ID", () => {
     expect(cluster.committed()).toEqual(["x"]);
   });
 
-  it("returns the caller's request ID after an unknown outcome, and a retry appends no duplicate", async () => {
+  it("appends no duplicate when the caller retries after an unknown outcome", async () => {
     const { cluster, client } = await createClient();
     cluster.commitDelayMs = 60_000;
     const error = await expectFailure(cluster, client.send("x", { ...CUSTOM_ID, timeoutMs: 300 }));
@@ -101,7 +101,7 @@ describe("RaftClient.send with a request ID", () => {
     expect(cluster.committed()).toEqual(["first", "x"]);
   });
 
-  it("waits for a new cluster to commit its first entry before appending, without flooding the cluster with queries", async () => {
+  it("sends few queries while it waits for a new cluster to become ready", async () => {
     const cluster = new FakeCluster(3);
     cluster.commitDelayMs = 300;
     cluster.elect(1);

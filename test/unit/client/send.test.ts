@@ -114,7 +114,7 @@ describe("RaftClient.send", () => {
       expect(error.code).toBe("OUTCOME_UNKNOWN");
     });
 
-    it("fails with REQUEST_ID_EXPIRED if a retry uses a request ID from a session that the cluster has evicted", async () => {
+    it("fails with REQUEST_ID_EXPIRED if a retry belongs to an evicted session", async () => {
       const { cluster, client } = await createClientWithEntry("first");
       const { clientId = "" } = cluster.log.headers.at(-1) ?? {};
       cluster.evictSession(clientId, 2);
@@ -124,7 +124,7 @@ describe("RaftClient.send", () => {
       expect(cluster.committed()).toEqual(["first"]);
     });
 
-    it("starts a new session and appends the entry if the cluster evicted the old session while the client was idle", async () => {
+    it("starts a new session automatically if the idle client's session was evicted", async () => {
       const { cluster, client } = await createClientWithEntry("first");
       const { clientId = "" } = cluster.log.headers.at(-1) ?? {};
       cluster.evictSession(clientId, 15);
@@ -139,7 +139,7 @@ describe("RaftClient.send", () => {
       expect(cluster.committed()).toEqual(["first", "second", "third"]);
     });
 
-    it('never appends an entry later if its call has already failed as "safe to retry"', async () => {
+    it('never appends an entry after reporting its failure as "safe to retry"', async () => {
       const { cluster, client } = await createClient(1);
       await cluster.time.settled(client.send("0"));
       cluster.intercept("append", () => rejectionOf("busy"));
@@ -192,7 +192,7 @@ describe("RaftClient.send", () => {
       expect(error.requestId).not.toBe(null);
     });
 
-    it("names the unreachable nodes in the error of a pending call when the client is closed", async () => {
+    it("fails a pending call with a list of the unreachable nodes when the client closes", async () => {
       const { cluster, client } = await createClient(3, null);
       for (const id of [2, 3]) cluster.node(id).alive = false;
       const sent = client.send("x", { timeoutMs: 60_000 });
@@ -211,7 +211,7 @@ describe("RaftClient.send", () => {
 });
 
 describe("RaftClient.diagnoseDelay", () => {
-  it("names the nodes that a pending call is waiting for, and returns null once the leader responds", async () => {
+  it("tells the caller which unreachable nodes are delaying a call", async () => {
     const { cluster, client } = await createClient(3, null);
     for (const node of cluster.nodes.values()) node.alive = false;
     const diagnose = (id: number | null) =>

@@ -25,7 +25,7 @@ function entriesOf(cluster: FakeCluster, session: number): string[] {
 }
 
 describe("RaftClient.session", () => {
-  it("gives each session its own client ID, and sends the concurrent requests of all sessions together", async () => {
+  it("sends the concurrent requests of several sessions together, each under its own client ID", async () => {
     const { cluster, client } = await createClient();
     const sessions = Array.from({ length: SESSION_COUNT }, () => client.session());
     const all = sessions.map((session, i) => session.send(`${i}:0`));
@@ -113,7 +113,7 @@ describe("RaftClient.session", () => {
     }
   });
 
-  it("fails only the calls of a closed session, and the calls of all sessions when the client closes", async () => {
+  it("keeps the other sessions working when one session is closed", async () => {
     const { cluster, client } = await createClient();
     const [first, second] = [client.session(), client.session()];
     await cluster.time.settled(Promise.all([first.send("1:0"), second.send("2:0")]));
@@ -136,7 +136,7 @@ describe("RaftClient.session", () => {
     expect(await codeOf(second.send("2:3"))).toBe("CLOSED");
   });
 
-  it("shares one queue limit among all sessions, and fails with QUEUE_FULL until the queue drains", async () => {
+  it("fails with QUEUE_FULL while the combined queue of all sessions is full", async () => {
     const { cluster, client } = await createClientWithEntry("0:0");
     cluster.node(1).receivesFromClient = false;
     const entry = new Uint8Array(1 << 20);

@@ -36,7 +36,7 @@ async function sendAndStall(step: number, { isResponseLost }: { isResponseLost: 
 
 describe("RaftClient in a program that blocks its event loop past the deadline of a call", () => {
   it.each([1, 2])(
-    "returns a response that arrived while the event loop was blocked, instead of timing out (case %i)",
+    "returns the response instead of timing out if the response arrived in the meantime (case %i)",
     async (step) => {
       const { cluster, sent, stalls } = await sendAndStall(step, { isResponseLost: false });
       expect(await cluster.time.settled(sent)).toMatchObject({ count: 1 });

@@ -60,7 +60,7 @@ describe("diagnoseCluster", () => {
     ).toEqual([{ type: "data mismatch", id: 2, createdAtMs: null }]);
   });
 
-  it("reports which voters lost their data and which node has the longest log if no quorum remains", () => {
+  it("names the node with the longest log if too many voters have lost their data to form a quorum", () => {
     const rows = (commitIndex: number): readonly NodeStatus[] => [
       nodeStatus(1, { lastIndex: 57, commitIndex }),
       ...[unreachableRow(2), unreachableRow(3), nonMemberRow(2), nonMemberRow(3)],
@@ -127,7 +127,7 @@ describe("diagnoseCluster", () => {
     ]);
   });
 
-  it("explains why a cluster has not bootstrapped: initial members are missing, or the nodes disagree on who they are", () => {
+  it("reports missing or disputed initial members as the reason that a cluster has not bootstrapped", () => {
     const rows = [...[1, 2, 3].map((id) => nonMemberRow(id, { role: "waiting" })), nonMemberRow(5)];
     const diagnose = (changes: Partial<ClusterStatus>): unknown =>
       diagnoseCluster(clusterStatus(rows, { bootstrapped: false, leader: null, ...changes }));

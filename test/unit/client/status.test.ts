@@ -52,7 +52,7 @@ describe("mergeStatus", () => {
     ).toContain("4 learner");
   });
 
-  it("lists non-members after the members, including non-members that only the leader has contact with", () => {
+  it("lists non-members after the members, even if only the leader has heard from them", () => {
     const nonMemberReport = report(22, {
       state: "non-member",
       clusterId: null,
@@ -138,7 +138,7 @@ describe("mergeStatus", () => {
     expect(isCompleteWith(leaderReport, report(3))).toBe(true);
   });
 
-  it("uses the reports of all nodes, not only the leader's, to find when an unreachable member was last heard from", () => {
+  it("takes an unreachable member's last contact time from the reports of all nodes, not only the leader's", () => {
     const early = peer(2, { lastContactMs: 20_000, lastContactWallMs: 1_000, matchIndex: 42 });
     const late = peer(2, { lastContactMs: 13_000, lastContactWallMs: 8_000, stopped: true });
     const leaderReport = { ...leader, peers: [early, peer(3)] };
@@ -207,7 +207,7 @@ describe("mergeStatus", () => {
     expect([isHealthy(1, 0), isHealthy(1, 1), isHealthy(3, 5)]).toEqual([true, true, true]);
   });
 
-  it("lists the voters whose data was deleted only if the remaining voters cannot form a quorum", () => {
+  it("lists wiped voters only if the remaining voters cannot form a quorum", () => {
     const wipedReport = (id: number): NodeReport =>
       report(id, { incarnation: incarnationOf(70 + id), state: "waiting", configuration: null });
     const alone = report(3, { leader: null, role: "pre-candidate" });
@@ -244,7 +244,7 @@ describe("mergeStatus with a non-member that uses a member's ID", () => {
     expect(formatRows(leaderReport, report(3)).at(-1)).toBe("2 none non-member null null");
   });
 
-  it("omits the non-member if it has not been heard from since the real member started", () => {
+  it("shows the non-member only if it was seen after the real member started", () => {
     const rows = (uptimeMs: number) =>
       merge(leaderReport, report(2, { uptimeMs }), report(3)).nodes.map(({ id }) => id);
     expect([rows(5_000), rows(60_000)]).toEqual([
@@ -287,13 +287,13 @@ describe("mergeStatus before bootstrap", () => {
 });
 
 describe("isComplete (whether all expected status reports have arrived)", () => {
-  it("waits for an initial member's report before bootstrap if another node heard from that member a few seconds ago", () => {
+  it("waits for the report of a recently seen initial member before bootstrap", () => {
     const complete = (lastContactMs: number): boolean =>
       isCompleteWith(report(1, { ...WAITING, peers: [peer(2, { lastContactMs })] }));
     expect([complete(4_000), complete(60_000)]).toEqual([false, true]);
   });
 
-  it("waits for a newly added learner to report, unless the learner has been silent for a long time", () => {
+  it("waits for a new learner's report only if the learner was seen recently", () => {
     const configuration = { index: 9, members: [...MEMBERS, memberOf(4, "learner")] };
     const complete = (fields: Partial<PeerReport>, ...more: NodeReport[]): boolean => {
       const leaderReport = { ...leader, configuration, peers: [...leader.peers, peer(4, fields)] };
@@ -306,7 +306,7 @@ describe("isComplete (whether all expected status reports have arrived)", () => 
     expect(complete({ matchIndex: 57, lastContactMs: 4_000 })).toBe(true);
   });
 
-  it("waits for every member's report, except for members that have no recent contact with the leader", () => {
+  it("waits for a report from every member that is in contact with the leader", () => {
     expect(isCompleteWith()).toBe(false);
     expect(isCompleteWith(leader)).toBe(false);
     expect(isCompleteWith(leader, report(3))).toBe(true);

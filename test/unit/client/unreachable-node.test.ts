@@ -26,7 +26,7 @@ describe("RaftClient when nodes stop responding", () => {
     expect((await expectFailure(cluster, client.send("second"))).code).toBe("UNREACHABLE");
   });
 
-  it("holds back new writes until an unresponsive leader responds again, so that their outcome does not become unknown", async () => {
+  it("delays new writes while the leader is unresponsive, to avoid unknown outcomes", async () => {
     const { cluster, client } = await createClient(1);
     await cluster.time.settled(client.send("before"));
     cluster.node(1).reachesClient = false;

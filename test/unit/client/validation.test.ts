@@ -98,7 +98,7 @@ describe("RaftClient argument validation", () => {
       "env must be omitted",
       () => RaftClient.connect({ key: unauthenticatedKey("demo") }, untyped({})),
     ],
-  ])("describes an invalid value with the words: %s", async (message, call) => {
+  ])("says what is wrong with an invalid value in the error message: %s", async (message, call) => {
     const { client } = await createClientWithEntry("before");
     await expect(async () => call(client)).rejects.toThrow(message);
   });

@@ -35,7 +35,7 @@ describe("startNode", () => {
     );
   });
 
-  it("fails with DATA_DIR_LOCKED, without suggesting a command, if the data directory is in use", async () => {
+  it("fails with DATA_DIR_LOCKED if the data directory is already in use", async () => {
     const dataDir = mkdtempSync(join(tmpdir(), "raft-library-"));
     const options = {
       id: 1,
