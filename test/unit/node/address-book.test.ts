@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { AddressBook } from "../../../src/node/address-book.ts";
 
 describe("AddressBook", () => {
-  it("tries to connect to each peer address only once every 5 s, and remembers at most 256 addresses", () => {
+  it("limits connection attempts to one every 5 s for each peer address", () => {
     const addressBook = new AddressBook();
     addressBook.add({ host: "127.0.0.1", port: 7_401 });
     expect(addressBook.takeDue(() => true, 0)).toEqual([]);

@@ -57,13 +57,13 @@ describe("AdminAudit", () => {
     expect(reportedOutcomes(REMOVE, invalid, invalid)).toEqual(["rejected"]);
   });
 
-  it("logs only the final outcome of an admin request that the client retries after 'busy' responses", () => {
+  it("logs only the final outcome if a client retries an admin request after 'busy' responses", () => {
     const retries = Array.from({ length: 5 }, () => rejection("busy"));
     expect(reportedOutcomes(REMOVE, ...retries, done(9))).toEqual(["done"]);
     expect(reportedOutcomes(REMOVE, ...retries)).toEqual(["rejected"]);
   });
 
-  it("logs an admin request with an unknown outcome as unknown, not as rejected", () => {
+  it("logs the outcome 'unknown', not 'rejected', if an admin request may have taken effect", () => {
     expect(reportedOutcomes(REMOVE, rejection("unknown"))).toEqual(["unknown"]);
   });
 
@@ -77,7 +77,7 @@ describe("AdminAudit", () => {
     expect(reportedOutcomes(dryRun, { type: "retained", firstEntry: 5 })).toEqual([]);
   });
 
-  it("does not let a client forge its address in the audit log, but trusts a client address that another node forwards", () => {
+  it("does not let a client forge its address in the audit log", () => {
     const audit = new AdminAudit(
       () => {},
       () => 0,

@@ -75,7 +75,7 @@ const segmentNameOf = (disk: Disk): string =>
   disk.list().find((name) => name.endsWith("log")) ?? "";
 
 describe("DataDirectory", () => {
-  it("computes the available disk space as the free space minus a safety reserve and the bytes written since the last check", async () => {
+  it("subtracts a safety reserve and recent writes from the free disk space", async () => {
     const space = { freeBytes: 1_000_000, diskBytes: 4_000_000 };
     const directory = open(new FakeDisk(), SMALL_LIMITS, space);
     directory.writeBootstrapRecord(BOOTSTRAP_RECORD, 0);
@@ -101,7 +101,7 @@ describe("DataDirectory", () => {
   });
 
   it.each(["identity", "segment"])(
-    "stops a running node if its %s file is deleted, on both the fake and the real disk",
+    "stops a running node if one of its files is deleted (file: %s)",
     (file) => {
       const path = temporaryDirectory("directory");
       for (const disk of [new FakeDisk(), openRealDisk(path, true)]) {
@@ -177,7 +177,7 @@ describe("DataDirectory", () => {
   }
 
   it.each(["crash", "power cut"])(
-    "lets a node whose disk filled up during its first start come up once there is space (after a %s)",
+    "lets a node start once there is space, even if the disk filled up during its first start (after a %s)",
     (failure) => {
       let failures = 0;
       for (let bytes = 0, hasSucceeded = false; !hasSucceeded; bytes += 250) {
@@ -200,7 +200,7 @@ describe("DataDirectory", () => {
 });
 
 describe("startNode", () => {
-  it("removes a data directory that it has just created if the start fails, but never removes existing files", async () => {
+  it("removes a newly created data directory if the start fails, but keeps existing files", async () => {
     const folder = temporaryDirectory("refused");
     const other = await boundSocket("127.0.0.1");
     onTestFinished(() => void other.close());

@@ -64,7 +64,7 @@ describe("DiagnosticTracker", () => {
     ]);
   });
 
-  it("reports a problem as new if the affected nodes change, but not if other details change", () => {
+  it("reports a problem again only if it now affects different nodes", () => {
     const dataMismatch = (createdAtMs: number): Diagnostic => ({
       type: "data mismatch",
       id: 2,

@@ -78,7 +78,7 @@ function progress(
 }
 
 describe("MemberWatch on the leader", () => {
-  it("reports a peer's shutdown immediately, and does not report the peer again while it is down", () => {
+  it("reports a peer's shutdown immediately, and only once", () => {
     const fixture = new MemberWatchFixture(1, { peers: [progress(2, 99)] });
     fixture.lastContactMs = { 2: 0, 3: 0 };
     fixture.stoppedId = 2;
@@ -92,7 +92,7 @@ describe("MemberWatch on the leader", () => {
     expect(fixture.checkEvents(600)).toMatchObject([{ type: "peer recovered" }]);
   });
 
-  it("gives a new learner time to connect before reporting it as unreachable, and omits it from the voter count", () => {
+  it("gives a new learner time to connect before reporting it as unreachable", () => {
     const [first, second, third] = leaderOfThree.configuration.members;
     const members = [first!, { ...second!, role: "learner" as const }, third!];
     const fixture = new MemberWatchFixture(1, {
@@ -111,7 +111,7 @@ describe("MemberWatch on the leader", () => {
     ["replicate", ["diagnostic", "peer recovered"]],
     ["lost data", ["diagnostic"]],
   ] as const)(
-    "reports that an unreachable peer has recovered only if the peer has caught up and has not lost data (state: %s)",
+    "reports a returning peer as recovered only once the peer has caught up with its data intact (state: %s)",
     (state, types) => {
       const fixture = new MemberWatchFixture(1);
       const events = [0, 5_050, 5_150].flatMap((contactMs, i) => {
@@ -148,7 +148,7 @@ describe("MemberWatch", () => {
     expect(types).toEqual(["leader changed", "ready", "leader unreachable", "leader changed"]);
   });
 
-  it("reports the unreachable members while there is no leader, and whether a quorum remains", () => {
+  it("lists the unreachable members while there is no leader", () => {
     const fixture = new MemberWatchFixture(1, { role: "pre-candidate", leader: null });
     fixture.lastContactMs = { 3: 5_000 };
     expect(fixture.checkDiagnostics(5_000)).toMatchObject([{ type: "undiscovered", ids: [2] }]);
@@ -218,7 +218,7 @@ describe("MemberWatch without a quorum", () => {
     [true, ["leader changed", "quorum restored", "ready"]],
     [false, ["leader changed", "ready"]],
   ])(
-    "logs on a follower that the quorum is back only if the follower had logged its loss (loss logged: %s)",
+    "logs the return of the quorum only if a follower has logged the loss of the quorum (loss logged: %s)",
     (isLogged, types) => {
       const fixture = new MemberWatchFixture(1, { role: "follower", leader: null });
       expect(fixture.checkEvents(4_000)).toEqual([]);

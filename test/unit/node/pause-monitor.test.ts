@@ -44,7 +44,7 @@ describe("PauseMonitor", () => {
     },
   );
 
-  it("does not warn about an event loop pause that is brief, or that is no worse than one it recently warned about", () => {
+  it("warns about an event loop pause only if the pause is long and exceeds recently reported pauses", () => {
     const pauses = new PauseMonitor(200, () => 0);
     expect(isReported(pauses, -9_900, -9_000, false)).toBe(false);
     expect(isReported(pauses, 1_000, 1_199)).toBe(false);

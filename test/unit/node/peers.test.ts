@@ -73,7 +73,7 @@ describe("Peers.isAdmin", () => {
     ["a member", [{ id: 2, incarnation: "2a" }]],
     ["a non-member", null],
   ])(
-    "allows admin requests in a cluster without a key only from this machine and from members' machines (on %s)",
+    "allows admin requests only from the cluster's own machines if no cluster key is set (on %s)",
     (_, members) => {
       const { peers } = setUp(
         [connectionOf(2, "10.0.0.2", { hasJoined: true }), connectionOf(5)],
@@ -143,13 +143,13 @@ describe("Peers.liveIncarnation (the ID of a peer's current data directory)", ()
     ["returns the new ID of a node that was wiped and restarted", [900, 100], null, "b1"],
     ["returns null if the peer has not responded recently", [900], null, null],
     [
-      "still returns a member's ID if the member is briefly silent while a second process claims to be the same node",
+      "keeps returning a briefly silent member's ID, even if a second process claims the same node ID",
       [900, 100],
       "b0",
       "b0",
     ],
     [
-      "returns the ID of a second process that claims to be the same node once the member has been silent for a long time",
+      "switches to a second process with the same node ID once the member has been silent for a long time",
       [5_000, 100],
       "b0",
       "b1",
@@ -168,12 +168,7 @@ describe("Peers.liveIncarnation (the ID of a peer's current data directory)", ()
 
 describe("Peers.findFreeId", () => {
   it.each([
-    [
-      "suggests the node ID of an initial voter that is still missing if the cluster has not been created yet",
-      null,
-      null,
-      3,
-    ],
+    ["suggests the ID of a missing initial voter before the cluster is created", null, null, 3],
     ["skips the IDs of the initial members of an existing cluster", [1, 2, 3], null, 4],
     [
       "does not suggest the node ID of an initial voter, even if the cluster was recovered from a single node",
@@ -198,7 +193,7 @@ describe("peerReports", () => {
   const { members } = leaderOfThree.configuration;
   const address = { host: "10.0.0.2", port: 7_402 };
 
-  it("lists a member and another process with the same node ID as two peers, each with its own time of last contact", () => {
+  it("lists two processes with the same node ID as separate peers", () => {
     const connections = [
       connectionOf(2, "10.0.0.2", { incarnation: "2b" }, 9_500),
       connectionOf(3, "10.0.0.3", {}, 9_990),
@@ -225,7 +220,7 @@ describe("peerReports", () => {
     ["127.0.0.1", "10.0.0.1"],
     ["10.0.0.2", "10.0.0.2"],
   ])(
-    "shows a peer's last known address after a restart, replacing loopback with the network address (saved: %s, shown: %s)",
+    "shows a peer's last known network address after a restart (saved: %s, shown: %s)",
     (remembered, host) => {
       const { reportDeps } = setUp([], members, remembered);
       expect(peerReports(reportDeps, leaderOfThree)[0]).toMatchObject({ id: 2, address: { host } });

@@ -127,7 +127,7 @@ describe("RequestRouter", () => {
     },
   );
 
-  it("accepts lease requests, and appends that require a lock, from a client without admin rights", () => {
+  it("lets a client use locks without admin rights", () => {
     const handled: string[] = [];
     const replica = {
       handleLeaseRequest: ({ type }: { type: string }) => void handled.push(type),
@@ -156,7 +156,7 @@ describe("RequestRouter", () => {
     [2, "done"],
     [3, "rejected"],
   ])(
-    "accepts a second leadership transfer request only if it does not conflict with the running transfer to node 2 (target: %s, response: %s)",
+    "rejects a request to transfer leadership if a transfer to a different node is in progress (target: %s, response: %s)",
     (to, type) => {
       const inProgress = {
         ok: false,
@@ -229,22 +229,19 @@ describe("RequestRouter with a membership change", () => {
     );
   }
 
-  it.each([2, 3])(
-    "refuses for now to replace a member that has not lost its data (node %i)",
-    (id) => {
-      const text = `there is nothing to replace: node ${id} is already a member with its current data directory`;
-      expect(requestChange("replace", id)).toMatchObject({ code: "busy", text });
-    },
-  );
+  it.each([2, 3])("refuses to replace a member that still has its data (node %i)", (id) => {
+    const text = `there is nothing to replace: node ${id} is already a member with its current data directory`;
+    expect(requestChange("replace", id)).toMatchObject({ code: "busy", text });
+  });
 
-  it("reports success if a client repeats a request to replace a member and the replacement is already running", () => {
+  it("reports success if a client retries a member replacement that has already succeeded", () => {
     const initialIds = [1, 2];
     expect(requestChange("replace", 3, 1, { initialIds })).toMatchObject({ type: "done" });
     const unresponsive = { initialIds, hasJustResponded: false };
     expect(requestChange("replace", 3, 1, unresponsive)).toMatchObject({ code: "busy" });
   });
 
-  it("passes a member replacement on to the leader's conflict check if the client saw an outdated configuration", () => {
+  it("checks a member replacement for conflicts if the client saw an outdated configuration", () => {
     expect(requestChange("replace", 3, 0)).toMatchObject({ text: "compared with 0" });
   });
 
@@ -254,7 +251,7 @@ describe("RequestRouter with a membership change", () => {
     expect(requestChange("replace", 1)).toMatchObject({ code: "busy", text });
   });
 
-  it("reports success and changes nothing if the node to add or promote is already a voter or is becoming one", () => {
+  it("treats adding or promoting an existing voter as a success that changes nothing", () => {
     const done = { type: "done", text: "", configuration: { index: 1 } };
     for (const type of ["add", "promote", "replace"] as const)
       expect(requestChange(type, 4, 0)).toMatchObject(done);

@@ -33,7 +33,7 @@ describe("LoopScheduler", () => {
     ["was requested", (scheduler: LoopScheduler) => scheduler.schedule(), 1_200],
     ["became due", (scheduler: LoopScheduler) => scheduler.scheduleBy(200, 0), 1_000],
   ])(
-    "delivers waiting heartbeats before it runs the node's timers when a suspended process resumes (the next run %s)",
+    "processes waiting heartbeats before timeouts when a suspended process resumes (the next run %s)",
     async (_, prepare, pauseMs) => {
       expect(await runScheduler(prepare, 1_200)).toEqual({
         events: ["heartbeat", "iteration at 1200"],

@@ -47,7 +47,7 @@ describe("Shutdown.transferLeadership", () => {
   });
 });
 
-describe("Shutdown of a new node whose ID is also used by another process", () => {
+describe("Shutdown of a new node with a duplicate node ID", () => {
   const RECORD = createBootstrapRecord("raft", [{ id: 2, incarnation: "2a" }]);
   const older = { incarnation: "2b", uptimeMs: 60_000 };
   const sameUptime = { incarnation: "1z", uptimeMs: 10_000 };

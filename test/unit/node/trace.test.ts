@@ -62,7 +62,7 @@ describe("MessageTrace", () => {
     );
   });
 
-  it("omits a heartbeat that is identical to the previous one from the same sender", () => {
+  it("omits repeated identical heartbeats from the trace", () => {
     const trace = new MessageTrace();
     expect(trace.line(2, 1, heartbeat)).not.toBeNull();
     expect(trace.line(2, 1, { ...heartbeat, round: 2 })).toBeNull();
@@ -80,7 +80,7 @@ describe("MessageTrace", () => {
 });
 
 describe("formatCoreEvent", () => {
-  it("shows the term of the proposed election for a pre-candidate, not its current term", () => {
+  it("shows a pre-candidate's proposed term instead of its current term", () => {
     const role = { type: "role", votes: [], reason: "timeout" } as const;
     expect(formatCoreEvent({ ...role, role: "pre-candidate", term: 3 })).toContain("for term 4");
     expect(formatCoreEvent({ ...role, role: "leader", term: 3 })).toContain("in term 3");

@@ -141,7 +141,7 @@ describe("Raft rate limit for a follower that is catching up", () => {
 });
 
 describe("CatchUpLimiter (token bucket for a lagging follower)", () => {
-  it("lets unused tokens expire within a second, so that an idle follower cannot save them up", () => {
+  it("discards unused tokens within a second, so that an idle follower cannot save them up", () => {
     const limiter = new CatchUpLimiter();
     limiter.reset(0, 0);
     expect(limiter.readyAtMs(10, 0, 1_000)).toBe(1_000);

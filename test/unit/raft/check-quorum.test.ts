@@ -16,7 +16,7 @@ describe("Raft CheckQuorum (thesis §6.2)", () => {
     expect(node.core.role).toBe("follower");
   });
 
-  it("makes a leader with a stalled disk step down, and not campaign until the write completes", () => {
+  it("makes a leader step down if its disk stalls", () => {
     const node = new CoreFixture().becomeLeader();
     node.autoSync = false;
     node.core.propose(1, 100);

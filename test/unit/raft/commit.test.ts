@@ -40,7 +40,7 @@ describe("Raft commit rule (§5.4.2)", () => {
     expect([core.role, core.lastIndex, core.takeReady().coreEntry]).toEqual(["follower", 0, null]);
   });
 
-  it("does not commit a new leader's no-op entry when only an earlier disk write has completed", () => {
+  it("does not commit a new leader's no-op entry before that entry is on disk", () => {
     const node = justElected();
     expect(node.core.propose(1, 1)).toMatchObject({ ok: false, reason: "busy" });
     node.core.reportLogWriteDone(node.core.reportLogWriteStarted(), node.nowMs);
@@ -87,7 +87,7 @@ describe("Core.persistedOn", () => {
 });
 
 describe("Raft divergence detection", () => {
-  it("makes a follower keep its log and reject further entries if a committed entry conflicts with the leader's log", () => {
+  it("makes a follower refuse to overwrite a committed entry that conflicts with the leader's log", () => {
     const node = new CoreFixture({ log: [1, 1, 1], commitIndex: 3 });
     expect(node.step(2, append(2, 1, 1, [2]))).toMatchObject([
       { result: "diverged", matchIndex: 2 },
@@ -102,7 +102,7 @@ describe("Raft divergence detection", () => {
     expect(node.core.lastIndex).toBe(3);
   });
 
-  it("makes a follower stop voting and inform the leader if their entries have the same index and term but different checksums", () => {
+  it("makes a follower stop voting if an entry matches the leader's index and term but not the leader's checksum", () => {
     const node = new CoreFixture({ log: [1, 1] });
     expect(node.step(2, append(2, 2, 1, [2]), 2)).toMatchObject([
       { result: "diverged", matchIndex: 2 },

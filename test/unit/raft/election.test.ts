@@ -89,7 +89,7 @@ describe("Raft election restriction (§5.4.1)", () => {
 });
 
 describe("Raft pre-vote (thesis §9.6)", () => {
-  it("rejects a pre-vote request for an old term, and the requester adopts the newer term from the reply", () => {
+  it("tells a node the current term if its pre-vote request has an old term", () => {
     const node = new CoreFixture({ term: 8 });
     expect(node.step(2, preVote(6, 0, 0))).toMatchObject([
       { result: "rejected", term: 8, requestTerm: 6 },
@@ -112,7 +112,7 @@ describe("Raft pre-vote (thesis §9.6)", () => {
     ["the requester is not a voter", TIMINGS.electionMinMs, 9, preVote(2, 1, 1)],
     ["the requester's term is too old", TIMINGS.electionMinMs, 2, preVote(1, 1, 1)],
   ])(
-    "does not let a pre-vote request from a node with a shorter log trigger the follower's own campaign if %s",
+    "does not start a campaign in response to a pre-vote request with a shorter log if %s",
     (_, elapsedMs, requester, request) => {
       const node = new CoreFixture({ log: [1, 1] });
       if (elapsedMs > 0) node.step(3, heartbeat(1, 0));
@@ -122,7 +122,7 @@ describe("Raft pre-vote (thesis §9.6)", () => {
     },
   );
 
-  it("avoids a split vote by briefly delaying a node's election if a node with a lower ID is also campaigning", () => {
+  it("delays a node's election briefly to avoid a split vote with a candidate that has a lower ID", () => {
     const node = new CoreFixture({ id: 2 });
     node.advance(TIMINGS.electionMaxMs);
     node.step(1, preVote(1, 0, 0));
@@ -136,7 +136,7 @@ describe("Raft pre-vote (thesis §9.6)", () => {
 });
 
 describe("Raft protection against disruptive candidates (thesis §4.2.3)", () => {
-  it("grants no vote or pre-vote, and keeps its term, while a follower is in contact with its leader", () => {
+  it("makes a follower refuse votes and pre-votes while it is in contact with its leader", () => {
     const node = new CoreFixture();
     node.step(2, heartbeat(1, 0));
     expect(node.step(3, preVote(2, 9, 9))).toMatchObject([{ result: "deferred" }]);
@@ -167,7 +167,7 @@ describe("Raft eligibility to vote and campaign", () => {
     expect(new CoreFixture().step(9, vote(1, 0, 0))).toMatchObject([{ result: "granted" }]);
   });
 
-  it("lets a node with a corrupt log accept entries, but not vote or campaign until the corrupt entries are known to be committed", () => {
+  it("lets a node with corrupt entries vote only once those entries are known to be committed", () => {
     const node = new CoreFixture({ log: [1, 1], minCommitIndexToVote: 2 });
     expect(node.core.status().votingDisabledReason).toMatch(/corrupt/);
     expect(node.step(2, vote(2, 2, 1))).toMatchObject([{ result: "rejected", term: 2 }]);
@@ -181,7 +181,7 @@ describe("Raft eligibility to vote and campaign", () => {
     expect(node.core.role).toBe("pre-candidate");
   });
 
-  it("stops a node from voting and campaigning until its log is repaired if a corrupt entry may be a membership change", () => {
+  it("stops a node from voting if a corrupt entry might contain a membership change", () => {
     const initial = { index: 0, members: membersOf([1, 2, 3, 4, 5]) };
     const later = { index: 1, members: membersOf([1, 2, 3, 4]) };
     const configurations = [initial];
@@ -206,7 +206,7 @@ describe("Raft eligibility to vote and campaign", () => {
     expect(node.lastTo(5, "preVote")).toBeUndefined();
   });
 
-  it("makes a node that finds corruption during a campaign end the campaign and stop voting until its log is repaired", () => {
+  it("ends a node's campaign if the node finds corruption in its log", () => {
     const node = new CoreFixture({ log: [1, 1] });
     const { core } = node;
     node.advance(TIMINGS.electionMaxMs);
@@ -266,7 +266,7 @@ describe("CoreStatus.longestContactGapMs", () => {
     expect(node.core.status().longestContactGapMs).toBe(0);
   });
 
-  it("includes a silence of the leader that was long enough to make the follower start a pre-vote", () => {
+  it("counts a gap between heartbeats even if the follower started a pre-vote during the gap", () => {
     const node = new CoreFixture();
     node.step(2, heartbeat(1, 0));
     node.advance(TIMINGS.electionMaxMs);

@@ -22,7 +22,7 @@ function retransmitLost(inflight: Inflight, round: number): number[] {
 }
 
 describe("Inflight (the leader's record of entries that a follower has not acknowledged)", () => {
-  it("retransmits entries that a follower reported as received if a later reply shows that they are missing", () => {
+  it("retransmits entries if a follower first reports them as received and later as missing", () => {
     const inflight = createInflight();
     // A late reply from the follower's previous process reports all five entries, unsynced.
     inflight.handleReply(15, 5, false);
@@ -63,7 +63,7 @@ describe("Inflight (the leader's record of entries that a follower has not ackno
     expect(inflight.bytes).toBe(0);
   });
 
-  it("does not retransmit entries that were presumed lost but have since been acknowledged", () => {
+  it("cancels a retransmission if the follower acknowledges the entries after all", () => {
     const inflight = createInflight();
     inflight.handleReply(15, 0, true);
     inflight.dropThrough(3);

@@ -89,7 +89,7 @@ describe("Raft follower", () => {
 });
 
 describe("Raft node identity", () => {
-  it("keeps the leader and term when a node that is unaware of its removal restarts", () => {
+  it("does not let a removed node disrupt the leader by restarting with its old configuration", () => {
     const cluster = new ClusterFixture({ voters: [1, 2, 3, 4] });
     cluster.elect(1);
     cluster.run(100);
@@ -167,14 +167,14 @@ describe("Raft timers and late messages", () => {
     expect(node.core.status().peers[0]).toMatchObject({ matchIndex: 0 });
   });
 
-  it("does not count duplicates of an old reply as contact with a quorum, so the leader steps down", () => {
+  it("makes the leader step down if it receives only duplicates of an old reply", () => {
     const node = new CoreFixture().becomeLeader();
     const round = node.lastRound();
     node.replyRepeatedly(2, 13, round);
     expect(node.core.role).toBe("follower");
   });
 
-  it("makes a leader that receives AppendEntries from a higher term step down and append the entries", () => {
+  it("makes a leader step down and accept the entries when AppendEntries has a higher term", () => {
     const node = createLeader(2);
     expect(node.step(3, append(9, 1, 1, [9], 2))).toMatchObject([
       { type: "appendReply", term: 9, matchIndex: 2 },
@@ -186,7 +186,7 @@ describe("Raft timers and late messages", () => {
     ]);
   });
 
-  it("acknowledges a delayed snapshot of entries that the follower already has, without changing the log", () => {
+  it("acknowledges a delayed snapshot without installing it if the follower already has the entries", () => {
     const node = new CoreFixture({ log: [1, 1, 1, 2], commitIndex: 2 });
     for (const matchIndex of [2, 3]) {
       const reply = { result: "matched", matchIndex };
@@ -204,7 +204,7 @@ describe("Raft timers and late messages", () => {
     expect(node.core.status().peers[0]).toMatchObject({ state: "replicate", nextIndex: 6 });
   });
 
-  it("keeps replicating to a follower whose log now matches, even if old rejections from that follower arrive late", () => {
+  it("ignores a follower's old rejections once the follower's log matches the leader's", () => {
     const node = createLeader(4);
     const rounds = node.sendAllTo(2);
     replyWithConflict(node, 2, rounds[1] ?? 0, 2, 1, 0);

@@ -41,7 +41,7 @@ function follower(options: ConstructorParameters<typeof CoreFixture>[0] = {}): C
 }
 
 describe("Raft leader with a follower that lost data", () => {
-  it("excludes a follower from the commit quorum if it reports fewer synced entries than it has acknowledged", () => {
+  it("stops counting a follower toward the quorum if acknowledged entries are missing from its disk", () => {
     const node = leaderWith(1);
     node.advance(50);
     node.step(2, heartbeatReply(node.lastRound(), 0));
@@ -64,7 +64,7 @@ describe("Raft leader with a follower that lost data", () => {
     });
   });
 
-  it("does not infer data loss from a delayed reply that was sent before the follower's last acknowledgment", () => {
+  it("does not mistake a follower's delayed, outdated reply for data loss", () => {
     const node = new CoreFixture().becomeLeader();
     const old = node.lastRound();
     node.advance(50);
@@ -89,7 +89,7 @@ describe("Raft leader with a follower that lost data", () => {
     expect(node.core.status().peers[0]?.state).toBe("lost data");
   });
 
-  it("keeps telling the follower about the loss as long as its replies show that acknowledged entries are missing", () => {
+  it("repeats the data loss notice as long as the follower lacks acknowledged entries", () => {
     const node = leaderWith(2);
     const old = node.lastRound();
     node.advance(50);
@@ -116,7 +116,7 @@ describe("Raft leader with a follower that lost data", () => {
     expect(node.core.status().peers[1]?.state).toBe("snapshot");
   });
 
-  it("believes a follower that reports its own data loss, and reminds the follower of the loss after it restarts", () => {
+  it("reminds a restarted follower of the data loss that the follower reported earlier", () => {
     const node = leaderWith(0);
     const reply = { result: "lost data", matchIndex: 7, prevLogIndex: 0, durableIndex: 0 } as const;
     expect(node.ack(2, 7, reply)).toEqual([lostDataNotice(7, 1, node.lastRound())]);
@@ -220,7 +220,7 @@ describe("Raft follower that a leader wrongly notifies of data loss", () => {
     expectNoDataLoss(node);
   });
 
-  it("ignores the notice if the missing entries are already known to be corrupt, and keeps accepting new entries", () => {
+  it("ignores the notice if known disk corruption explains the missing entries", () => {
     for (const corruption of [{ minCommitIndexToVote: 5 }, { isLogStateKnown: false }]) {
       const node = follower(corruption);
       node.step(1, lostDataNotice(5));

@@ -51,7 +51,7 @@ describe("changeMembers", () => {
     [4, "learner", "learner"],
     [5, "joining", "joining"],
   ])(
-    "gives a replacement node the old member's role, except that a voter must catch up first (node %i, new role: %s, old role: %s)",
+    "gives a replacement node the old member's role, but makes a replacement voter catch up first (node %i, new role: %s, old role: %s)",
     (id, role) => {
       const before = { index: 0, members: membersOf([1, 2, 3], [4], [5]) };
       const changed = changeMembers(before, { type: "replace", id, incarnation: "new" });
@@ -139,7 +139,7 @@ describe("Raft automatic promotion of a new member to voter (thesis §4.2.1)", (
     [[1, 2, 3], [2, 4], "only after the last voter replies, because the quorum grows"],
     [[1, 2, 3, 5], [2, 3, 4], "immediately, because the quorum stays the same"],
   ])(
-    "delays a promotion that enlarges the quorum until enough voters are reachable (voters: %j, replies: %j, promoted %s)",
+    "promotes a member only if the larger quorum would be reachable (voters: %j, replies: %j, promoted %s)",
     (voters, responders, when) => {
       const node = new CoreFixture({ voters, joining: [4] }).becomeLeader([2, 3]);
       for (const id of responders) node.ack(id, 1);
@@ -168,7 +168,7 @@ describe("Raft automatic promotion of a new member to voter (thesis §4.2.1)", (
     expect(voterIds(node.core)).toEqual([1, 2, 3]);
   });
 
-  it("postpones the promotion while a voter is unreachable, and completes it once that voter is removed", () => {
+  it("completes a blocked promotion once an unreachable voter is removed", () => {
     const cluster = new ClusterFixture({ voters: [1, 2, 3], nonMembers: [4] });
     cluster.elect(1);
     cluster.crash(3);
@@ -192,7 +192,7 @@ describe("Raft membership changes (§6)", () => {
     });
   });
 
-  it("keeps a leader in office until its own removal commits, and does not transfer leadership to a lagging voter", () => {
+  it("keeps a leader in office until its own removal is committed", () => {
     const node = createLeader(1);
     node.ack(3, 1);
     expect(node.core.proposeConfiguration({ type: "remove", id: 1 }, 0).ok).toBe(true);
@@ -216,7 +216,7 @@ describe("Raft membership changes (§6)", () => {
     expect(voterIds(cluster.core(2))).toEqual([2]);
   });
 
-  it("stops a node from campaigning after its removal, until a later configuration includes it", () => {
+  it("lets a removed node campaign again only after it has been added back", () => {
     const node = new CoreFixture({ id: 4, voters: [1, 2, 3, 4], log: [1] });
     node.advance(2 * TIMINGS.electionMaxMs);
     expect(node.core.role).toBe("pre-candidate");

@@ -28,7 +28,7 @@ describe("Raft replication on the leader (§5.3)", () => {
     expect(node.sends).toEqual([]);
   });
 
-  it("saves messages by announcing a new commit index with the next entries, and sends an extra heartbeat only when idle", () => {
+  it("sends a new commit index along with the next entries instead of in a separate message", () => {
     const node = new CoreFixture().becomeLeader();
     for (let index = 1; index <= 10; index++) {
       node.sendAll();
@@ -41,7 +41,7 @@ describe("Raft replication on the leader (§5.3)", () => {
     expect(node.advance(3)).toMatchObject([{ leaderCommit: 10 }, { leaderCommit: 10 }]);
   });
 
-  it("does not resend the whole log to a follower that restarts before it has replied to a new leader", () => {
+  it("does not resend the whole log if a follower restarts right after a leader change", () => {
     const node = new CoreFixture({ log: [1, 1, 1] }).becomeLeader();
     node.sendAll();
     for (const id of [2, 3])
@@ -64,7 +64,7 @@ describe("Raft replication on the leader (§5.3)", () => {
     expect(node.sends).toMatchObject([{ to: 2, fromIndex: 7, maxBytes: 200 }]);
   });
 
-  it("does not retransmit a large message that may still be in transit until a heartbeat reply shows that it was lost", () => {
+  it("retransmits a large message only after a heartbeat reply shows that the message was lost", () => {
     const node = createLeader(1);
     node.sendAll(2_000);
     node.advance(5);

@@ -50,7 +50,7 @@ describe("DatagramContents (labels dropped datagrams in a simulation trace)", ()
     ]);
   });
 
-  it("does not show the label of an earlier datagram for a new datagram that reuses the same buffer", () => {
+  it("does not reuse an old datagram's label when a new datagram occupies the same buffer", () => {
     const contents = new DatagramContents();
     const datagram = new Uint8Array(64);
     contents.record(FROM, TO, datagram, pack([0, null]));

@@ -37,7 +37,7 @@ describe("SafetyChecker", () => {
     expect(violations).toEqual([violation]);
   });
 
-  it("detects a leader of a restored or recovered cluster that lacks an entry committed by the original cluster", () => {
+  it("reports a violation if a restored cluster's leader lacks a committed entry of the original cluster", () => {
     const violations: string[] = [];
     const predecessor = { clusterId: "", index: 2, term: 1, checksum: 12, earlierIndexes: [] };
     const checker = new SafetyChecker((message) => violations.push(message), predecessor);

@@ -72,12 +72,12 @@ describe("LeaseTable.apply", () => {
       undefined,
     ],
     [
-      "does not grant a lock whose name is in use by a running log consumer",
+      "does not grant a lock if a running log consumer has the same name",
       "ana consumer, ben lock",
       { kind: "consumer" },
     ],
     [
-      "does not grant a lock whose name is in use by an idle log consumer",
+      "does not grant a lock if an idle log consumer has the same name",
       "ana consumer, release, ben lock",
       { holder: null },
     ],
@@ -89,7 +89,7 @@ describe("LeaseTable.apply", () => {
       { offset: 11 },
     ],
     [
-      "resumes a log consumer at its saved offset when another client takes over the consumer",
+      "resumes a log consumer at its saved offset when another client takes over",
       "ana consumer from 2, offset 7, release, ben consumer from 0",
       { offset: 7 },
     ],
@@ -100,7 +100,7 @@ describe("LeaseTable.apply", () => {
     ],
     ["limits a saved offset to the end of the log", "ana consumer, offset 99", { offset: 11 }],
     [
-      "does not let a client save a log consumer's offset after the client has released the consumer",
+      "ignores an offset that a client saves after it has released the log consumer",
       "ana consumer from 2, release, offset 7",
       { offset: 2 },
     ],
@@ -166,7 +166,7 @@ describe("a full LeaseTable", () => {
     expect([...table.active]).toHaveLength(2_048);
   });
 
-  it("forgets the oldest finished job to make room for a newer one, and restores it if that change is rolled back", () => {
+  it("forgets the oldest finished job to make room for a newer one", () => {
     const before = table.snapshotAt(next - 1);
     const [first, second] = before.rows.filter((row) => row.done !== null);
     const { name, token } = [...table.active].find((row) => row.kind === "once")!;
@@ -240,7 +240,7 @@ describe("LeaseTable history", () => {
     expect(table.get("vip")?.offset).toBe(count - 1);
   });
 
-  it("returns the same leases for a past index as a replay of the log up to that index, after random changes and rollbacks", () => {
+  it("returns the correct leases for any past log index after random changes and rollbacks", () => {
     for (let seed = 1; seed <= 100; seed++) {
       const rolls = new FuzzRandom(seed);
       const table = new LeaseTable(NO_LEASES);

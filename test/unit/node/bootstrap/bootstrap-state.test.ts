@@ -63,7 +63,7 @@ function diagnoseAfter(
 }
 
 describe("BootstrapState", () => {
-  it("does not finish creating a cluster if an initial member was wiped before it agreed to the member list", () => {
+  it("does not finish creating a cluster if an initial member is wiped midway", () => {
     const node1 = nodeOf(1, RECORD);
     receiveHellos(node1, acceptedHello(3));
     receiveHellos(
@@ -75,7 +75,7 @@ describe("BootstrapState", () => {
     expect(node1.hasJoined).toBe(true);
   });
 
-  it("proposes a new cluster only when all initial members are connected and none of them sees a duplicate node ID", () => {
+  it("proposes a new cluster only when all initial members are connected and no node ID is duplicated", () => {
     const node1 = nodeOf(1);
     const [self, node2, duplicate] = ["1a", "2a", "2b"].map((incarnation) => {
       return { id: Number.parseInt(incarnation, 10), incarnation };
@@ -90,7 +90,7 @@ describe("BootstrapState", () => {
     expect(node1.record).toEqual(RECORD);
   });
 
-  it("does not create a cluster if the nodes disagree about the initial voters, and reports the disagreement", () => {
+  it("refuses to create a cluster if the nodes disagree about the initial voters", () => {
     const node1 = nodeOf(1);
     const groups = [
       { initialVoters: [1, 2, 3], nodeIds: [1, 3] },
@@ -107,7 +107,7 @@ describe("BootstrapState", () => {
     expect(node1.record).toBeNull();
   });
 
-  it("refuses a proposal for a new cluster that has the wrong cluster name or the wrong data directory for this node", () => {
+  it("refuses a proposal to create a cluster if the proposal names the wrong cluster or data directory", () => {
     const node3 = nodeOf(3);
     const other = helloOf({ id: 1, bootstrapRecord: recordOf("1a", "2a", "3b") });
     expect(diagnoseAfter(node3, [helloOf({ id: 2 }), other])).toMatchObject([
@@ -128,7 +128,7 @@ describe("BootstrapState", () => {
     ]);
   });
 
-  it("lets a node that crashed while joining a cluster finish joining that cluster, but no other", () => {
+  it("lets a node join only the same cluster after a crash in the middle of joining", () => {
     expect(nodeOf(4).canJoin(RECORD)).toBe(true);
     // Node 4 crashed after writing the bootstrap record, but before creating its log.
     const node4 = nodeOf(4, RECORD);
@@ -150,13 +150,13 @@ describe("diagnosePeers", () => {
 
   it.each<[string, BootstrapState, readonly NodeHello[], readonly object[], ObservedCluster?]>([
     [
-      "reports an initial member that a peer can reach but this node cannot",
+      "reports a blocked connection if only other nodes can reach an initial member",
       nodeOf(1),
       [helloOf({ id: 2, connectedMembers: [{ id: 3, incarnation: "3a" }] })],
       [{ type: "peer blocked", reachableFrom: 2, blockedId: 3 }],
     ],
     [
-      "warns a wiped node that its old cluster still exists if the node reaches only one member of that cluster",
+      "warns a wiped node that its old cluster still exists, even if only one member responds",
       wipedNode2(),
       [memberHello(1)],
       [{ ...olderCluster, peer: nameOf(memberHello(1)), selfIsOlder: false, otherMembers: [3] }],
@@ -174,19 +174,19 @@ describe("diagnosePeers", () => {
       [{ ...olderCluster, peer: nameOf(memberHello(1)), otherMembers: [], lost: [2, 3] }],
     ],
     [
-      "reports a conflict if this node was wiped after a peer had agreed to create a cluster with it",
+      "reports a conflict if this node was wiped in the middle of creating a cluster",
       wipedNode2(),
       [acceptedHello(1)],
       [{ type: "bootstrap conflict" }],
     ],
     [
-      "reports a bootstrap conflict if an initial member is wiped after this node has agreed to create the cluster",
+      "reports a conflict if a peer was wiped in the middle of creating a cluster",
       nodeOf(1, RECORD),
       [node2],
       [{ type: "bootstrap conflict" }],
     ],
     [
-      "warns a member that has no quorum that another initial member has been wiped",
+      "warns a member about a wiped peer if the remaining members do not form a quorum",
       memberNode1(),
       [node2],
       [{ ...olderCluster, peer: nameOf(node2), selfIsOlder: true, otherMembers: [3] }],
@@ -212,13 +212,13 @@ describe("diagnosePeers", () => {
       activeCluster,
     ],
     [
-      "tells a node whose ID is not in an existing cluster that it is a non-member",
+      "tells a node that it is a non-member if the existing cluster does not include its ID",
       nodeOf(22),
       [memberHello(1)],
       [{ type: "non-member", id: 22, members: [1, 2, 3] }],
     ],
     [
-      "tells a node that runs on a copy of a member's data directory that the data was copied",
+      "warns a node that its data directory is a copy of a member's directory",
       nodeOf(3, RECORD, { incarnation: "3b" }),
       [memberHello(1)],
       [{ type: "data copied", id: 3, lost: [] }],
@@ -239,7 +239,7 @@ describe("diagnosePeers", () => {
     expect(diagnoseAfter(state, hellos, cluster)).toMatchObject(diagnostics);
   });
 
-  it("reports no conflict if a node is wiped early in the bootstrap and the cluster is created with its new data directory", () => {
+  it("creates the cluster without a conflict if a node is wiped early in the bootstrap", () => {
     const bootstrapRecord = recordOf("1a", "2b", "3a");
     const replacement = helloOf({
       id: 2,
@@ -258,7 +258,7 @@ describe("diagnosePeers", () => {
     ]);
   });
 
-  it("counts the current members, not the initial members, to decide whether the cluster still has a quorum", () => {
+  it("uses the current members, not the initial members, to check for a quorum", () => {
     const members = currentMembers.map((row) =>
       row.id === 2 ? { ...row, incarnation: "2b" } : row,
     );

@@ -148,7 +148,7 @@ describe("Bootstrapper", () => {
     ]);
   });
 
-  it("joins a cluster that adds this node, even if another cluster has sent a configuration with a higher index", () => {
+  it("lets a new node join a cluster, even if an unrelated cluster has sent a configuration with a higher index", () => {
     const { identity, receiveNotice } = setUp(4);
     receiveNotice("A", configuration(50, [1, 2, 3]));
     receiveNotice("B", configuration(7, [1, 2, 3]));
@@ -157,7 +157,7 @@ describe("Bootstrapper", () => {
     expect(identity.createdAtMs).toBe(42);
   });
 
-  it("tells a wiped node that it lacks the cluster's data once a connected member reports that the cluster has a leader", () => {
+  it("tells a wiped node that its data is missing only once the cluster is known to have a leader", () => {
     const { receiveHello, receiveNotice, diagnose } = setUp(2, null, "2b");
     const diagnoseBeacon = (bootId: string, leader: number | null): string | undefined => {
       const state = { type: "member", term: 1, leader } as const;
@@ -179,7 +179,7 @@ describe("Bootstrapper", () => {
     expect(types).toEqual([older, older, older, "data mismatch", "data mismatch"]);
   });
 
-  it("reports a node as a non-member after each removal, but not after the node has been added again", () => {
+  it("reports a node as a non-member every time it is removed from the cluster", () => {
     const { receiveNotice, diagnose, core } = setUp(4, configuration(0, [1, 2, 3, 4]));
     const removed = { type: "non-member", id: 4, members: [1, 2, 3] };
     receiveNotice("A", configuration(5, [1, 2, 3]));

@@ -67,7 +67,7 @@ describe("diagnoseBootstrap", () => {
     ]);
   });
 
-  it("suggests another machine's address to connect to, never a local address, if multicast is blocked", () => {
+  it("suggests connecting to another machine's address if multicast is blocked", () => {
     const diagnoseBlocked = (...discovered: readonly DiscoveredNode[]): unknown =>
       diagnose(newNode(1), { ...reportOf(...discovered), multicastBlocked: ["10.0.0.7"] });
     const local = [discoveredAt("127.0.0.1"), discoveredAt("10.0.0.7")];
@@ -88,7 +88,7 @@ describe("diagnoseBootstrap", () => {
     expect(diagnose(state, EMPTY_REPORT)).toEqual([{ ...UNDISCOVERED, ids: [3] }]);
   });
 
-  it("tells a node that it is not an initial member, unless the node has discovered an existing cluster", () => {
+  it("tells an extra node that it is not an initial member if no cluster exists yet", () => {
     const discovered = discoveredAt("10.0.0.8", { clusterId: "5f".repeat(16) });
     expect(diagnose(newNode(5), EMPTY_REPORT)).toEqual([
       { type: "not initial member", id: 5, initialVoters: [1, 2, 3] },
@@ -96,7 +96,7 @@ describe("diagnoseBootstrap", () => {
     expect(diagnose(newNode(5), reportOf(discovered))).toEqual([]);
   });
 
-  it("warns about a node with a different cluster key, unless that node is from another cluster and this member already has peers", () => {
+  it("warns an isolated member about a nearby node that uses a different cluster key", () => {
     const initialMembers = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a` }));
     const record = createBootstrapRecord(CLUSTER, initialMembers);
     const options = { cluster: CLUSTER, id: 1, incarnation: "1a", initialVoters: [1, 2, 3] };
@@ -112,7 +112,7 @@ describe("diagnoseBootstrap", () => {
     expect(diagnose(member, other, other.discovered)).toEqual([diagnostic]);
   });
 
-  it("reports a key mismatch instead of suggesting a new cluster if a cluster with the same name uses a different key", () => {
+  it("reports a key mismatch if a cluster with the same name uses a different key", () => {
     const key = { keyTag: 8, auth: "key" } as const;
     const missing = { type: "key mismatch", host: "10.0.0.8", cause: "no local key" };
     expect(diagnose(newNode(5), reportOf(discoveredAt("10.0.0.8", key)))).toEqual([missing]);

@@ -29,13 +29,13 @@ function waitingNode(ageMs: number) {
 }
 
 describe("Bootstrapper.resume", () => {
-  it("refuses to reactivate an old cluster while the restored cluster that replaced it is still responding", () => {
+  it("refuses to reactivate an old cluster while its restored replacement is still running", () => {
     const { bootstrapper, identity } = waitingNode(8_000);
     expect(bootstrapper.resume(["A", "B"], NOW_MS)).toBe("A");
     expect(identity.successors).toEqual(WAITING);
   });
 
-  it("keeps an old cluster suspended if two restored clusters replaced it and the user confirms that only one is gone", () => {
+  it("keeps an old cluster suspended if the user confirms that only one of its two replacements is gone", () => {
     const { bootstrapper, identity } = waitingNode(10_000);
     expect(bootstrapper.resume(["A"], NOW_MS)).toBeNull();
     expect(identity.successors).toEqual([{ clusterId: "A", resumed: true }, WAITING[1]]);

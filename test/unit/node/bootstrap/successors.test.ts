@@ -43,7 +43,7 @@ describe("mergeSuccessors (stops an old cluster from voting once a restored clus
     expect(awaitedSuccessorOf(waiting)?.clusterId).toBe(SUCCESSOR_ID);
   });
 
-  it("lets a node keep voting if it was still the leader when it discovered the restored cluster", () => {
+  it("lets the old cluster's leader keep voting when it discovers the restored cluster", () => {
     const resumed = mergeSuccessors([], BOOTSTRAP_RECORD, true, [helloWith(SUCCESSOR)]);
     expect(resumed).toEqual(RESUMED);
     expect(mergeSuccessors(resumed, BOOTSTRAP_RECORD, false, [helloWith(SUCCESSOR)])).toEqual(
@@ -60,7 +60,7 @@ describe("mergeSuccessors (stops an old cluster from voting once a restored clus
     ).toEqual(WAITING);
   });
 
-  it("lets a node vote again if it is the leader or another member has resumed voting", () => {
+  it("lets a suspended node vote again once the old cluster is known to be active", () => {
     expect(mergeSuccessors(WAITING, BOOTSTRAP_RECORD, true, [])).toEqual(RESUMED);
     const member = { bootstrapRecord: BOOTSTRAP_RECORD, successors: RESUMED };
     expect(
@@ -70,7 +70,7 @@ describe("mergeSuccessors (stops an old cluster from voting once a restored clus
     expect(mergeSuccessors(WAITING, BOOTSTRAP_RECORD, false, [otherCluster])).toEqual(WAITING);
   });
 
-  it("stops a node from voting only if the other cluster was restored, directly or indirectly, from the node's own cluster", () => {
+  it("stops a node from voting only if the restored cluster descends from the node's own cluster", () => {
     const secondSuccessor = successorOf(SUCCESSOR, 1_000_000_005, "8");
     const sibling = successorOf(BOOTSTRAP_RECORD, 25, "9");
     expect(mergeSuccessors([], BOOTSTRAP_RECORD, false, [helloWith(secondSuccessor)])).toHaveLength(

@@ -50,7 +50,7 @@ describe("AppendQueue", () => {
     expect(leader.lastIndex).toBe(3);
   });
 
-  it("rejects a request ID that is reused for different content, and reports the original index", () => {
+  it("rejects a request that reuses a request ID for different content", () => {
     const { responses, send, commit, takeResponses } = new AppendQueueFixture();
     send(CLIENT_A, 1, { sessionStartIndex: 0 });
     send(CLIENT_A, 1, {
@@ -68,7 +68,7 @@ describe("AppendQueue", () => {
     });
   });
 
-  it("responds to a retry that is too old to look up with 'unknown', or with 'session expired' once the client's entries are committed", () => {
+  it("never appends a retry that is too old to check for duplicates", () => {
     const { leader, send, commit, takeResponses } = new AppendQueueFixture();
     leader.appendRecord(CLIENT_A, 1, 1);
     for (let other = 1; other <= 4_200; other++) leader.appendRecord(CLIENT_B, other, 1);
@@ -82,7 +82,7 @@ describe("AppendQueue", () => {
     expect(takeResponses()).toEqual(["late session expired 2"]);
   });
 
-  it("recognizes a retry as a duplicate even if many other clients have appended large batches since the original request", () => {
+  it("recognizes a retry as a duplicate, even after many large appends from other clients", () => {
     const { leader, send, commit, takeResponses } = new AppendQueueFixture();
     const others = Array.from({ length: 39 }, (_, i) => String(i + 10).repeat(16));
     for (let round = 0; round < 16; round++)
@@ -104,7 +104,7 @@ describe("AppendQueue", () => {
     expect(read.mock.calls.length).toBeLessThan(4);
   });
 
-  it("responds to a retry of a request from an earlier term once the original entry commits", () => {
+  it("makes a new leader acknowledge a retried request only after the original entry commits", () => {
     const { leader, send, commit, takeResponses } = new AppendQueueFixture();
     leader.appendRecord(CLIENT_A, 1, 2);
     leader.term = 2;
@@ -227,7 +227,7 @@ describe("AppendQueue", () => {
     }
   });
 
-  it("answers all pending requests when leadership is lost: 'not leader' if not yet appended, 'unknown' if uncommitted", () => {
+  it("responds to every pending request when the node loses leadership", () => {
     const { leader, queue, send, commit, takeResponses } = new AppendQueueFixture();
     for (const sequence of [1, 2]) send(CLIENT_A, sequence);
     send(CLIENT_B, 2);
@@ -290,7 +290,7 @@ describe("AppendQueue with a real log store", () => {
   });
 
   it.each([1, 1_001])(
-    "recognizes a retry of an old request after a restart without scanning the whole log (first log index: %i)",
+    "recognizes an old request's retry without scanning the whole log, even after a restart (first log index: %i)",
     async (firstIndex) => {
       const disk = new FakeDisk();
       const before = createLeader(disk, firstIndex).log;

@@ -52,7 +52,7 @@ describe("ClusterClock", () => {
     ["the follower's clock", YEAR_MS, 0],
     ["the leader's clock", 0, YEAR_MS],
   ])(
-    "ignores a clock that is months behind the log's newest entry when two voters disagree about the time (wrong: %s)",
+    "chooses between two disagreeing clocks by ignoring the one that is months behind the log's timestamps (wrong: %s)",
     (_, localMs, otherMs) => {
       const { clocks, log, time } = createLeader(3);
       log.state.summary.newestTimeMs = YEAR_MS - 30 * 24 * HOUR_MS;
@@ -75,7 +75,7 @@ describe("ClusterClock", () => {
     expect(clocks.steadyTimeMs(60_000, 60_000)).not.toBeNull();
   });
 
-  it("waits an hour after a start or a clock jump before it lets a one-node cluster expire old entries", () => {
+  it("keeps old entries in a one-node cluster for at least an hour after a start or a clock jump", () => {
     const { clocks, time } = createLeader(1);
     const advance = (ms: number): number | null => {
       time.nowMs += ms;

@@ -11,7 +11,7 @@ import {
 } from "../../../support/node/append-queue-fixture.ts";
 
 describe("AppendQueue with a conditional (compare-and-swap) append", () => {
-  it("appends if the client expects the index of the last client entry, even if that entry is uncommitted or followed by no-ops", () => {
+  it("ignores no-op entries when it compares the expected index with the end of the log", () => {
     const { leader, send } = new AppendQueueFixture();
     leader.appendNoop();
     send(CLIENT_A, 1, { ifLast: 0 });
@@ -21,7 +21,7 @@ describe("AppendQueue with a conditional (compare-and-swap) append", () => {
   });
 
   it.each([0, 9])(
-    "reports a failed condition only after a quorum has confirmed that this node is still the leader (expected index: %i)",
+    "confirms its leadership with a quorum before it reports a failed condition (expected index: %i)",
     (ifLast) => {
       const { leader, send, commit, takeResponses } = new AppendQueueFixture();
       send(CLIENT_A, 1);
@@ -86,7 +86,7 @@ describe("AppendQueue with a conditional (compare-and-swap) append", () => {
     expect(takeResponses()).toEqual(["a1 at 1 t1", "b1 last index mismatch 1"]);
   });
 
-  it("waits after a restart until the conflicting entry is known to be committed before it reports a failed condition", () => {
+  it("reports a failed condition only once the conflicting entry is known to be committed, even after a restart", () => {
     const { leader, send, commit, takeResponses } = new AppendQueueFixture();
     for (const sequence of [1, 2, 3]) leader.appendRecord(CLIENT_A, sequence, 1);
     // Simulate a restart. The snapshot in the segment header names entry 2 as the last client

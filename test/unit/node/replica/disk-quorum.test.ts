@@ -43,7 +43,7 @@ describe("DiskQuorum", () => {
     expect(disks.isFull()).toBe(false);
   });
 
-  it("reports that the cluster is out of disk space if too few of the reachable voters have space, unless the quorum itself is lost", () => {
+  it("reports that the cluster is out of disk space if one follower is full and the other is unreachable", () => {
     const { disks, receiveReport } = createLeader(3);
     receiveReport(2, 0);
     receiveReport(3, 5_000);

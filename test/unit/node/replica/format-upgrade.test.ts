@@ -25,7 +25,7 @@ vi.mock("../../../../src/protocol/format.ts", async (load) => ({
 }));
 
 describe("Replica", () => {
-  it("elects a new leader and keeps the old log format if the leader upgrades to a format that its followers do not support", () => {
+  it("abandons an upgrade of the log format if the followers do not support the new format", () => {
     release.newestFormat = NEWER_FORMAT;
     const cluster = new ReplicaFixture(new FuzzRandom(1));
     const isLeader = ({ replica: { core } }: ReplicaNode): boolean =>

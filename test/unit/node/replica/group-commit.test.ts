@@ -29,7 +29,7 @@ class GroupCommitFixture {
 }
 
 describe("GroupCommit", () => {
-  it("lets a follower that is catching up wait at most 4 ms to write more entries in one batch", () => {
+  it("delays a lagging follower's disk write by at most 4 ms to collect a larger batch", () => {
     const fixture = new GroupCommitFixture();
     expect(fixture.shouldDelayWrite(100)).toBe(true);
     expect(fixture.groupCommit.nextDeadlineMs()).toBe(104);
@@ -49,7 +49,7 @@ describe("GroupCommit", () => {
     ["the node becomes a candidate", { role: "candidate" }],
     ["the batch has become large", { unflushedBytes: 262_144 }],
     ["no records are waiting to be written", { unflushedBytes: 0 }],
-  ] as const)("stops waiting for a larger batch of entries to write if %s", (_, change) => {
+  ] as const)("writes a delayed batch of entries immediately if %s", (_, change) => {
     const fixture = new GroupCommitFixture();
     expect(fixture.shouldDelayWrite(100)).toBe(true);
     Object.assign(fixture, change);

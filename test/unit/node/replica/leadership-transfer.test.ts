@@ -35,7 +35,7 @@ function transferTimes(matchIndexAt: (nowMs: number) => number): readonly number
 }
 
 describe("LeadershipTransfer", () => {
-  it("hands over leadership if the leader has been unable to commit for seconds although a follower's disk is keeping up", () => {
+  it("hands over leadership if commits stall for seconds even though a follower's disk is fast", () => {
     expect(transferTimes(() => 5)[0]).toBe(3_201);
   });
 
@@ -45,7 +45,7 @@ describe("LeadershipTransfer", () => {
     expect(transferTimes((nowMs) => (nowMs > 9_000 ? 5 : 4))).toEqual([]);
   });
 
-  it("makes a leader with a full disk try each voter with free space in turn as the new leader", () => {
+  it("makes a leader with a full disk offer leadership to each voter that has free space", () => {
     const transfers: number[] = [];
     const core = {
       role: "leader",

@@ -62,7 +62,7 @@ class LockFixture {
 }
 
 describe("LeaseManager in a three-node cluster", () => {
-  it("does not confirm a lock to its holder until a new leader has committed an entry in its own term", () => {
+  it("makes a new leader commit an entry in its own term before it confirms that a client holds a lock", () => {
     const fixture = new LockFixture();
     fixture.isolateLeader();
     fixture.runUntil(() => fixture.leader !== undefined);
@@ -79,7 +79,7 @@ describe("LeaseManager in a three-node cluster", () => {
     expect(responses).toMatchObject([{ type: "leases", rows: [{ token: fixture.token, holder }] }]);
   });
 
-  it("gives a lock's holder a full TTL after a failover, counted from when the new leader wins the election", () => {
+  it("restarts a lock's TTL when a new leader wins the election", () => {
     const fixture = new LockFixture();
     fixture.isolateLeader();
     const { cluster } = fixture;

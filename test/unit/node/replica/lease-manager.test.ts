@@ -176,7 +176,7 @@ describe("LeaseManager.expireLeases", () => {
     expectExpiryAt(leader, HOUR_MS + TTL_MS);
   });
 
-  it("measures a lock's TTL from the arrival of the last renewal, not from the time when the renewal was confirmed", () => {
+  it("restarts a lock's TTL when a renewal arrives, not when the renewal is confirmed", () => {
     const { leader, token } = leaderWithLock();
     leader.advanceTo(0.9 * TTL_MS);
     leader.manager.handleRequest(getRequest(token), () => {}, leader.nowMs);
@@ -232,7 +232,7 @@ describe("LeaseManager.expireLeases", () => {
 });
 
 describe("LeaseManager.handleRequest", () => {
-  it("does not confirm a renewal if the lock expires before a quorum has confirmed the leader", () => {
+  it("does not renew a lock that expires while the leader is confirming its leadership", () => {
     const { leader, token } = leaderWithLock();
     const responses: Response[] = [];
     leader.manager.handleRequest(
@@ -247,7 +247,7 @@ describe("LeaseManager.handleRequest", () => {
     expect(leader.query(getRequest(token))).toMatchObject({ type: "leases", rows: [] });
   });
 
-  it("does not tell the holder that a lock is lost if the leader is deposed or the expiry is uncommitted", () => {
+  it("does not report a lock as lost based on an uncommitted expiry or a deposed leader's state", () => {
     const leader = new LeaderFixture();
     const token = leader.acquire(ANA)!;
     expect(leader.query(getRequest(token), false)).toMatchObject({ code: "no leader" });
@@ -256,7 +256,7 @@ describe("LeaseManager.handleRequest", () => {
     expect(leader.query(getRequest(token))).toBeUndefined();
   });
 
-  it("tells a competing client who holds a lock only after the grant of the lock is committed", () => {
+  it("reveals a lock's holder to other clients only after the grant is committed", () => {
     const leader = new LeaderFixture();
     const token = leader.acquire(ANA);
     expect(leader.query(acquireRequest(BEN))).toMatchObject({ rows: [] });
@@ -265,7 +265,7 @@ describe("LeaseManager.handleRequest", () => {
     expect(leader.query(acquireRequest(BEN))).toMatchObject({ rows: [row], commitIndex: token });
   });
 
-  it("responds to a client that waits for a lock when the release is committed or the wait times out", () => {
+  it("responds to a waiting client when the lock is released or the wait times out", () => {
     const { leader, token } = leaderWithLock();
     const responses: Response[] = [];
     const wait = { type: "wait", name: "vip", token, waitMs: 1_000 } as const;
@@ -342,7 +342,7 @@ describe("LeaseManager in a cluster restored from a backup", () => {
     expect(restoredLeader(0).acquire(ANA, "once")).toBe(11);
   });
 
-  it("does not keep locks unavailable after the restore just because the leader's clock is an hour behind", () => {
+  it("grants locks after the restore even if the leader's clock is an hour behind", () => {
     expect(restoredLeader(-HOUR_MS).acquire(ANA)).toBe(11);
   });
 });
@@ -358,7 +358,7 @@ describe("LeaseManager at its limit of 1,024 unfinished run-once jobs", () => {
     return leader;
   }
 
-  it("makes room for a new job by abandoning the least recently renewed job, without letting that job run twice", () => {
+  it("abandons the least recently renewed job to make room for a new job", () => {
     const leader = leaderWithFullTable();
     const leases = leader.log.state.leases;
     leader.advanceTo(TTL_MS);
@@ -374,7 +374,7 @@ describe("LeaseManager at its limit of 1,024 unfinished run-once jobs", () => {
     expect(leader.log.lastIndex).toBe(lastIndex);
   });
 
-  it("remembers an abandoned job, so that it cannot run twice, for as long as it remembers a finished job", () => {
+  it("remembers abandoned jobs as long as finished jobs, so that they cannot run twice", () => {
     const leader = leaderWithFullTable();
     for (let i = 0; i < MAX_FINISHED_JOBS; i++) startJob(leader, `later ${i}`);
     expect(leader.log.state.leases.get("job 0")).toBeDefined();
@@ -383,7 +383,7 @@ describe("LeaseManager at its limit of 1,024 unfinished run-once jobs", () => {
     expect(leader.log.state.leases.get("one more")).toBeDefined();
   });
 
-  it("rejects a new job if the disk is full, and does not end an old job to make room", () => {
+  it("rejects a new job without abandoning an old job if the disk is full", () => {
     const leader = leaderWithFullTable();
     leader.log.acceptsEntries = false;
     expect(startJob(leader, "new")?.response).toMatchObject({ code: "disk full" });

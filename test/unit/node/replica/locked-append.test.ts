@@ -41,7 +41,7 @@ describe("AppendQueue with an append that requires a lock", () => {
     expect([leader.lastIndex, takeResponses()]).toEqual([2, []]);
   });
 
-  it("tells the client to retry while a release of the lock is uncommitted, and accepts the retry if the release is rolled back", () => {
+  it("accepts a retried append if the release of the lock has been rolled back", () => {
     const { leader, queue, send, commit, takeResponses } = new ReleasedLockFixture();
     send(CLIENT_A, 1, { lock });
     leader.respondToReadIndexes();
@@ -66,7 +66,7 @@ describe("AppendQueue with an append that requires a lock", () => {
     expect(leader.lastIndex).toBe(3);
   });
 
-  it("preserves the order of a client's requests while they wait for the outcome of an uncommitted lock release", () => {
+  it("keeps a client's requests in order while a release of the lock is uncommitted", () => {
     const { leader, send, commit, takeResponses } = new ReleasedLockFixture();
     send(CLIENT_A, 1, { lock });
     send(CLIENT_A, 2, { lock });

@@ -151,7 +151,7 @@ describe("LogTrimmer", () => {
   const policy = { bytes: 8, ageMs: null };
   const request = { type: "retention", replacesIndex: 0, policy } as const;
 
-  it("reports what a retention policy would keep in a dry run, without appending anything", () => {
+  it("previews the effect of a retention policy without changing the log (dry run)", () => {
     const { trimmer, appended } = createLeader();
     const pending = { index: 0, response: { type: "retained", firstEntry: 11 } };
     expect(trimmer.handleRequest({ ...request, replacesIndex: null })).toEqual(pending);
@@ -216,7 +216,7 @@ describe("LogTrimmer", () => {
     expect(appended).toEqual([]);
   });
 
-  it("deletes expired entries only after a quorum's clocks have agreed for a while, so that a wrong clock cannot delete data", () => {
+  it("deletes expired entries only after the clocks of a quorum have agreed on the time for a while", () => {
     const { trimmer, log, appended, time } = createLeader();
     expect(trimmer.lacksAgreedTime).toBe(false);
     log.state.summary.retention = { index: 5, policy: { bytes: null, ageMs: 5 } };

@@ -29,7 +29,7 @@ function setUp(...sizes: readonly number[]) {
 }
 
 describe("ReadQueue with linearizable reads", () => {
-  it("rejects a read of trimmed entries even if they are still on disk, and reports the first available index", () => {
+  it("rejects a read of trimmed entries, even if they are still on disk", () => {
     const { leader, reads, responses, send } = setUp(2, 3, 1);
     leader.firstReadableIndex = 6;
     for (let from = 1; from <= 6; from++) send({ from });
@@ -41,7 +41,7 @@ describe("ReadQueue with linearizable reads", () => {
     expect(responses.at(-1)).toMatchObject({ type: "records", firstIndex: 6, lastIndex: 6 });
   });
 
-  it("does not block the event loop by serving many large reads at once", () => {
+  it("spreads many large reads over time, so that they do not block the event loop", () => {
     const { leader, reads, responses, send } = setUp(...Array.from({ length: 50 }, () => 1_000));
     for (let reader = 0; reader < 30; reader++) send();
     for (const readId of leader.localReadIds) reads.handleReadIndex(readId, 50_000, 1);

@@ -38,7 +38,7 @@ function deliverResponse(repair: PeerRepair): readonly number[] | null {
 }
 
 describe("PeerRepair", () => {
-  it("keeps fetching intact copies of corrupt entries from a peer without pausing as long as the repair makes progress", () => {
+  it("requests the remaining entries immediately if a peer's response repairs only some corrupt entries", () => {
     const { repair, log } = setUp();
     log.entriesPerResponse = 2;
     expect(repair.nextRequest(PEERS, 0)?.frame).toMatchObject({ from: 5, to: 7 });
@@ -58,7 +58,7 @@ describe("PeerRepair", () => {
     expect(repair.nextRequest(PEERS, 1_000)?.connection).not.toBe(first);
   });
 
-  it("sends the snapshot to a peer that asks for copies of entries that this node has already trimmed", () => {
+  it("sends the snapshot if a peer asks for entries that are already trimmed", () => {
     const log = {
       baseIndex: 10,
       firstReadableIndex: 12,

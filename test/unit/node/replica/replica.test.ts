@@ -22,7 +22,7 @@ function startCluster(): { readonly cluster: ReplicaFixture; readonly replica: R
 }
 
 describe("Replica", () => {
-  it("responds to a change of the retention policy once it commits, or with an unknown outcome if leadership is lost", () => {
+  it("acknowledges a change of the retention policy only after the change is committed", () => {
     const { cluster, replica } = startCluster();
     const outcomes: string[] = [];
     const setRetention = (bytes: number): void => {
@@ -45,7 +45,7 @@ describe("Replica", () => {
     expect([replica.core.role === "leader", outcomes]).toEqual([false, ["retained", "unknown"]]);
   });
 
-  it("appends a large request after 100 ms even if the leader is overloaded and no message arrives to wake it", () => {
+  it("uses a timer to append a large request after 100 ms, even if the leader stays overloaded", () => {
     const { cluster, replica } = startCluster();
     // Build up a backlog of uncommitted entries by delivering no messages.
     for (let i = 0; i < 2; i++) cluster.append(new Uint8Array(300_000));

@@ -184,7 +184,7 @@ describe("Replication.handleAppendEntries", () => {
       1,
     ],
     [
-      "does not report diverged logs if two entries at the same index have different terms, which is an ordinary conflict",
+      "treats entries with the same index but different terms as an ordinary conflict, not as diverged logs",
       2,
       matching,
       null,
@@ -206,7 +206,7 @@ describe("Replication when the terms cached in memory disagree with the log on d
     expect([follower.steps, follower.operations]).toEqual([[], []]);
   });
 
-  it("throws instead of rejecting an AppendEntries message whose previous entry is in the log", () => {
+  it("throws instead of wrongly rejecting a matching AppendEntries message", () => {
     const follower = createFollower([first, second, third], [1, 1, 1], null);
     expect(() => handleAppend(follower, appendFrame(3, 2, checksumOf(third), []))).toThrow(
       TERM_MISMATCH,
@@ -214,7 +214,7 @@ describe("Replication when the terms cached in memory disagree with the log on d
     expect(follower.steps).toEqual([]);
   });
 
-  it("still truncates the log normally if disk corruption is already known to have made the cached terms unreliable", () => {
+  it("truncates the log instead of throwing if known disk corruption explains the mismatch", () => {
     const follower = createFollower([first, second, third], [1, 1, 1], TRUNCATE_FROM_2);
     Object.assign(follower.core, { isLogStateKnown: false });
     handleAppend(follower, appendFrame(1, 1, checksumOf(first), [second, third]));
@@ -344,7 +344,7 @@ describe("DivergenceCheck", () => {
     expect(new DivergenceCheck(core, seeking).isDivergent(checksumFrame(2, 1))).toBe(false);
   });
 
-  it("does not let a follower trim entries until their checksum has been verified against the leader's", () => {
+  it("lets a follower trim entries only after their checksum has matched the leader's checksum", () => {
     const { core, log, operations } = createFollower([first, second, third], [1, 1, 2], null);
     const check = new DivergenceCheck(core, log);
     const differs = (checksum: number): boolean =>

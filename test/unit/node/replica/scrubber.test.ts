@@ -17,7 +17,7 @@ const READ_COST_MS = 0.25;
 const ITERATION_COST_MS = 0.4;
 
 describe("Scrubber", () => {
-  it("finds corruption in entries that no client reads, using less than 2% of a CPU core", async () => {
+  it("finds corrupt entries with a background scan that uses less than 2% of a CPU core", async () => {
     const { disk, log } = createLogFixture();
     const records: Uint8Array[] = [];
     const write = async (): Promise<void> => {
