@@ -47,7 +47,7 @@ describe("statusJson", () => {
 });
 
 describe("raft status summary", () => {
-  it('reports "no quorum" if both followers are down, but "degraded" if the leader can still reach one of them', () => {
+  it("reports 'no quorum' if the leader reaches neither follower, and 'degraded' if it reaches one", () => {
     const changes = { healthy: false, leader: 1, reachableVoters: 1, failureTolerance: 0 };
     const withNode3 = (reachable: boolean): ClusterStatus => {
       const unreachable = { role: "unreachable" } as const;
@@ -69,7 +69,7 @@ describe("raft status summary", () => {
     );
   });
 
-  it('refers to the "Replace a machine" guide for an unreachable node, but not for a suspended one', () => {
+  it("refers to the guide on replacing a machine for an unreachable node, but not for a suspended one", () => {
     const rows = [
       nodeStatus(1, asLeader),
       nodeStatus(2, {}),
