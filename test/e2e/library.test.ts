@@ -51,7 +51,7 @@ describe.skipIf(python === undefined)(
           await fixture.mustRun(["key", "client", ...flags]);
         }
         await fixture.bootstrap(3, ...flags);
-        // The client gets only the followers' addresses, so it must learn the leader from a follower.
+        // The client gets only the followers' addresses, so it must ask them for the leader.
         const [, ...followers] = await fixture.roles();
         const status = await fixture.mustRun(["status", ...flags]);
         const addresses = followers.map(
