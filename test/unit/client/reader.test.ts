@@ -151,7 +151,7 @@ describe("RaftClient.follow", () => {
     await expect(first).rejects.toMatchObject({ code: "TRIMMED", details: { firstIndex: 4 } });
   });
 
-  it('fails with TRIMMED if a trim overtakes the reader, even when following from "oldest"', async () => {
+  it("fails with TRIMMED if a trim overtakes a reader that started at the oldest entry", async () => {
     const { cluster, client } = await setUp(5);
     cluster.trim(6);
     const followed = client.follow({ from: "oldest" });
