@@ -87,7 +87,7 @@ describe("replacing a cluster with a restored or recovered one", () => {
     expect(await fixture.mustRun(["log", "--raw"])).toBe("");
   });
 
-  it("is not reported by mistake when a command under raft lock writes to an unrelated cluster", async () => {
+  it("is not falsely detected when a script run by `raft lock` writes to a second, unrelated cluster", async () => {
     const fixture = await startCluster(1);
     const other = createFixture({ sameNetworkAs: fixture });
     await other.bootstrap(1);

@@ -111,11 +111,14 @@ describe("checkAccess of the HTTP gateway", () => {
       "http://127.0.0.1:8080",
       false,
     ],
-  ])("without a configured token, %s", (_, remoteHost, path, host, origin, isRejected) => {
-    const headers = new Headers({ host, ...(origin !== null && { origin }) });
-    const rejection = checkAccess(path, headers, remoteHost, { token: null, hostname: "lab-07" });
-    expect(rejection !== null).toBe(isRejected);
-  });
+  ])(
+    "decides by the request's origin if no token is configured: %s",
+    (_, remoteHost, path, host, origin, isRejected) => {
+      const headers = new Headers({ host, ...(origin !== null && { origin }) });
+      const rejection = checkAccess(path, headers, remoteHost, { token: null, hostname: "lab-07" });
+      expect(rejection !== null).toBe(isRejected);
+    },
+  );
 
   it.each([
     [{ "x-forwarded-for": "127.0.0.1" }, null],

@@ -75,7 +75,7 @@ describe("ClusterClock", () => {
     expect(clocks.steadyTimeMs(60_000, 60_000)).not.toBeNull();
   });
 
-  it("keeps old entries in a one-node cluster for at least an hour after a start or a clock jump", () => {
+  it("delays age-based retention in a one-node cluster for an hour after a start or a clock jump", () => {
     const { clocks, time } = createLeader(1);
     const advance = (ms: number): number | null => {
       time.nowMs += ms;

@@ -56,7 +56,7 @@ describe("AppendQueue with a conditional (compare-and-swap) append", () => {
     },
   );
 
-  it("appends if the log reaches the expected index while the leader is confirming its leadership", () => {
+  it("accepts an append whose condition fails on arrival but becomes true before the leader can reject it", () => {
     const { leader, send, commit, takeResponses } = new AppendQueueFixture();
     send(CLIENT_A, 1);
     commit();

@@ -279,7 +279,7 @@ describe("repair of corrupt entries that a peer has already compacted", () => {
     expect(openTestStore(disk, large).log.state.configurations).toEqual([{ index: 1, members }]);
   });
 
-  it("leaves a usable log if a truncation and a crash interrupt the repair", async () => {
+  it("leaves a usable log if a leader overwrites the newest entries during the repair and the node then crashes", async () => {
     const large = { ...SMALL_LIMITS, minSegmentBytes: 65_536 };
     const { disk, log: first } = createLogFixture(large);
     await fill(first, 1, 8);
