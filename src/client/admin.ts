@@ -491,7 +491,7 @@ export class AdminClient extends LeaseClientBase {
    *   cannot add the node.
    *
    * @example
-   * await client.addMember(4, { onProgress: ({ entries, of }) => console.log(entries, of) });
+   * await client.addMember(4, { onProgress: ({ entries }) => console.log(entries) });
    */
   async addMember(id: NodeId, options: AddMemberOptions = {}): Promise<Configuration> {
     checkArgument("id", id, RULES.nodeId);
