@@ -232,9 +232,9 @@ export class LeaseClientBase {
   }
 
   /**
-   * Releases a lock or a consumer, so that a waiting client can acquire it immediately. The call also succeeds
-   * if `token` no longer holds the lease. A consumer must save its offset first, because the token
-   * is invalid afterward.
+   * Releases a lock or a consumer, so that a waiting client can acquire it immediately. The call
+   * also succeeds if `token` no longer holds the lease. A consumer must save its offset first,
+   * because the token is invalid afterward.
    *
    * The call has no effect on a run-once job. End a job with `completeJob`, or use `deleteLease` to
    * let it run again.

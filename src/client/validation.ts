@@ -45,7 +45,7 @@ export function checkArgument(name: string, value: unknown, rule: Rule): void {
  * Checks that `options` is an object and that each of its properties satisfies its rule.
  *
  * @param name - The name of the argument, for the error message.
- * @throws {RaftError} `INVALID_ARGUMENT` if a property is invalid, unknown, or required but missing.
+ * @throws {RaftError} `INVALID_ARGUMENT` if a property is invalid, unknown or missing.
  */
 export function checkOptions(
   options: unknown,
