@@ -67,7 +67,7 @@ export type NodeEvent =
       readonly clusterId: ClusterId;
       readonly initialMembers: readonly PeerName[];
       /** The number of voters that can fail without a loss of the quorum. */
-      readonly faultTolerance: number;
+      readonly failureTolerance: number;
       /** Whether the initial members were started by more than one user. */
       readonly hasMixedUsers: boolean;
     }

@@ -416,7 +416,7 @@ function describeBootstrap(
   event: EventOf<"bootstrapped">,
   { suggestions, self }: MessageContext,
 ): LogMessage {
-  const { cluster, clusterId, initialMembers, faultTolerance } = event;
+  const { cluster, clusterId, initialMembers, failureTolerance } = event;
   const voters = initialMembers.map(({ id }) => id);
   const heading = `bootstrapped cluster "${cluster}" (${shortId(clusterId)}) with`;
   const fields = { clusterId, members: voters };
@@ -429,9 +429,9 @@ function describeBootstrap(
     return record("bootstrap.mixed_users", message, fields);
   }
   const tolerance =
-    faultTolerance === 0
+    failureTolerance === 0
       ? "it cannot tolerate the failure of any node"
-      : `it tolerates the failure of any ${spellNumber(faultTolerance)} ${faultTolerance === 1 ? "node" : "nodes"}`;
+      : `it tolerates the failure of any ${spellNumber(failureTolerance)} ${failureTolerance === 1 ? "node" : "nodes"}`;
   return record("bootstrap.completed", `${heading} ${formatNodes(voters)}; ${tolerance}`, fields);
 }
 

@@ -408,7 +408,7 @@ export class Bootstrapper {
       cluster: record.cluster,
       clusterId: directory.clusterId,
       initialMembers,
-      faultTolerance: initialMembers.length - majorityOf(initialMembers.length),
+      failureTolerance: initialMembers.length - majorityOf(initialMembers.length),
       hasMixedUsers: users.size > 1,
     });
   }

@@ -275,11 +275,11 @@ describe("RaftClient.addMember and RaftClient.replaceMember", () => {
       const peers = report.peers.map((peer) => ({ ...peer, matchIndex: joiningNode.entries }));
       return { commitIndex: 100, configuration: configuration(), peers };
     });
-    return { cluster, client, told: joiningNode };
+    return { cluster, client, joiningNode };
   }
 
   it("waits until the new member is a voter, and reports its progress", async () => {
-    const { cluster, client, told: joiningNode } = await setUpJoiningNode();
+    const { cluster, client, joiningNode } = await setUpJoiningNode();
     const progress = new Set<number>();
     const onJoining = ({ entries, totalEntries }: JoiningDiagnostic): void =>
       void progress.add(entries / totalEntries);
@@ -294,7 +294,7 @@ describe("RaftClient.addMember and RaftClient.replaceMember", () => {
 
   it("fails with JOIN_INCOMPLETE if the new member is still catching up at the timeout", async () => {
     for (let timeoutMs = 400; timeoutMs < 500; timeoutMs += 3) {
-      const { cluster, client, told: joiningNode } = await setUpJoiningNode();
+      const { cluster, client, joiningNode } = await setUpJoiningNode();
       joiningNode.entries = 61;
       expect(await expectFailure(cluster, client.replaceMember(4, { timeoutMs }))).toMatchObject({
         code: "JOIN_INCOMPLETE",
@@ -305,7 +305,7 @@ describe("RaftClient.addMember and RaftClient.replaceMember", () => {
   });
 
   it("gives up only after the new member has made no progress for a minute", async () => {
-    const { cluster, client, told: joiningNode } = await setUpJoiningNode();
+    const { cluster, client, joiningNode } = await setUpJoiningNode();
     const adding = client.addMember(4).catch(String);
     for (; joiningNode.entries < 20; joiningNode.entries += 10) await cluster.time.run(50_000);
     expect(await cluster.time.settled(adding, 70_000)).toContain("has copied 20% of the log");
@@ -313,7 +313,7 @@ describe("RaftClient.addMember and RaftClient.replaceMember", () => {
   });
 
   it("keeps waiting for a leader for as long as the timeout allows", async () => {
-    const { cluster, client, told: joiningNode } = await setUpJoiningNode();
+    const { cluster, client, joiningNode } = await setUpJoiningNode();
     joiningNode.role = "voter";
     cluster.clearLeader();
     const replacing = client.replaceMember(4, { timeoutMs: 15_000 });
@@ -344,7 +344,7 @@ describe("RaftClient.addMember and RaftClient.replaceMember", () => {
   });
 
   it("fails if the new member is removed before it becomes a voter", async () => {
-    const { cluster, client, told: joiningNode } = await setUpJoiningNode();
+    const { cluster, client, joiningNode } = await setUpJoiningNode();
     const adding = expectFailure(cluster, client.addMember(4));
     cluster.time.after(500, () => (joiningNode.role = null));
     expect((await adding).message).toContain(

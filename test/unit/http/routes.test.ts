@@ -22,7 +22,7 @@ function createFixture(clock = systemClock) {
     headers: Record<string, string> = {},
     query = "",
   ) => request(`/log${query}`, { method: "POST", body, headers });
-  return { log, ask: request, post };
+  return { log, request, post };
 }
 
 const NDJSON = { "content-type": "application/x-ndjson" };
@@ -178,7 +178,7 @@ describe("POST /log", () => {
 
 describe("GET /log", () => {
   it("returns the client entries as JSON Lines, with the next index in the Raft-Next header", async () => {
-    const { log, ask: request } = createFixture();
+    const { log, request } = createFixture();
     log.append("noop", "");
     log.append("entry", "olá", Uint8Array.of(255));
     log.append("noop", "");
@@ -195,7 +195,7 @@ describe("GET /log", () => {
   });
 
   it("returns at most 1,000 entries or 1 MiB per response", async () => {
-    const { log, ask: request } = createFixture();
+    const { log, request } = createFixture();
     log.append("entry", ...Array.from({ length: 2_500 }, (_, index) => `${index}`));
     log.append("entry", ...Array.from({ length: 5 }, () => "x".repeat(400_000)));
     const sizes: number[] = [];
@@ -211,7 +211,7 @@ describe("GET /log", () => {
   });
 
   it("waits up to the requested time for a new entry before returning an empty response", async () => {
-    const { log, ask: request } = createFixture();
+    const { log, request } = createFixture();
     log.append("entry", "a");
     const waiting = request("/log?from=2&wait=20s");
     await new Promise((resolve) => void setTimeout(resolve, 20));
@@ -227,7 +227,7 @@ describe("GET /log", () => {
   });
 
   it("sends spaces as a keep-alive while a client is waiting for new entries", async () => {
-    const { log, ask: request } = createFixture({
+    const { log, request } = createFixture({
       ...systemClock,
       after: (_, run) => systemClock.after(1, run),
     });
@@ -243,13 +243,13 @@ describe("GET /log", () => {
 
   it.each(["from=0", "wait=30", "follow=yes", "n=3"])(
     "rejects an invalid query with 400: %s",
-    async (query) => expect((await createFixture().ask(`/log?${query}`)).status).toBe(400),
+    async (query) => expect((await createFixture().request(`/log?${query}`)).status).toBe(400),
   );
 });
 
 describe("GET /log/INDEX", () => {
   it("returns the entry's bytes, 404 if no client appended an entry at the index, or 400 if the index is invalid", async () => {
-    const { log, ask: request } = createFixture();
+    const { log, request } = createFixture();
     log.append("noop", "");
     log.append("entry", Uint8Array.of(0, 255));
     expect(new Uint8Array(await (await request("/log/2")).arrayBuffer())).toEqual(
@@ -264,7 +264,7 @@ describe("GET /log/INDEX", () => {
 
 describe("the router of the HTTP gateway", () => {
   it("serves /leader, /metrics and the health checks, but not /status, if the gateway runs without a node", async () => {
-    const { log, ask: request } = createFixture();
+    const { log, request } = createFixture();
     expect(await (await request("/leader")).json()).toEqual({
       id: 2,
       address: "10.0.0.5:7402",
@@ -287,7 +287,7 @@ describe("the router of the HTTP gateway", () => {
   ])(
     "rejects an unsupported method with 405 and lists the allowed methods: %s %s",
     async (method, path, allowed) => {
-      const response = await createFixture().ask(path, { method });
+      const response = await createFixture().request(path, { method });
       expect([response.status, response.headers.get("allow")]).toEqual([405, allowed]);
       expect(await response.json()).toEqual({
         status: 405,
@@ -297,7 +297,7 @@ describe("the router of the HTTP gateway", () => {
   );
 
   it("responds to OPTIONS with the allowed methods, except that health checks return 503 without a leader", async () => {
-    const { log, ask: request } = createFixture();
+    const { log, request } = createFixture();
     const { status, headers } = await request("/log", { method: "OPTIONS" });
     expect([status, headers.get("allow")]).toEqual([204, "POST, GET, HEAD, OPTIONS"]);
     for (const path of ["/", "/readyz"]) {
@@ -307,7 +307,7 @@ describe("the router of the HTTP gateway", () => {
   });
 
   it("responds to an unknown path with 404 and lists the available paths", async () => {
-    const response = await createFixture().ask("/else");
+    const response = await createFixture().request("/else");
     expect(response.status).toBe(404);
     expect(await response.text()).toMatch(
       /\/else does not exist.* \/log, \/log\/INDEX, .* and \/metrics/,

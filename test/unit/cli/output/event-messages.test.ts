@@ -11,7 +11,7 @@ const bootstrapped: Extract<NodeEvent, { type: "bootstrapped" }> = {
   cluster: "raft",
   clusterId: "5f3c19ab00112233445566778899aabb",
   initialMembers: [LAB_NODES[1], LAB_NODES[2], LAB_NODES[3]],
-  faultTolerance: 1,
+  failureTolerance: 1,
   hasMixedUsers: false,
 };
 
@@ -57,9 +57,11 @@ describe("createEventFormatter", () => {
     "reports how many node failures a newly bootstrapped cluster tolerates (voters: %i)",
     (size, expected) => {
       const initialMembers = Array.from({ length: size }, (_, index) => peer(index + 1));
-      const faultTolerance = Math.ceil(size / 2) - 1;
+      const failureTolerance = Math.ceil(size / 2) - 1;
       expect(
-        formatEvents(1, [[localTime(14, 5), { ...bootstrapped, initialMembers, faultTolerance }]]),
+        formatEvents(1, [
+          [localTime(14, 5), { ...bootstrapped, initialMembers, failureTolerance }],
+        ]),
       ).toBe(`bootstrapped cluster "raft" (5f3c19ab) with ${expected}`);
     },
   );
