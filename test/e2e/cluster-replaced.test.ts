@@ -5,6 +5,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { isClusterReplaced } from "../../src/client/errors.ts";
 import { acquiredLease } from "../support/client/acquired-lease.ts";
 import { startCluster, executable, until, createFixture } from "../support/e2e/cluster-fixture.ts";
 
@@ -118,7 +119,8 @@ describe("replacing a cluster with a restored or recovered one", () => {
     await fixture.node(1).exited;
     await fixture.restart(1).ready();
     const stray = client.send("stray", { timeoutMs: 3_000 });
-    await expect(stray).rejects.toMatchObject({ code: "CLUSTER_REPLACED" });
+    // The outcome is unknown if the client sent the request before it learned of the replacement.
+    await expect(stray).rejects.toSatisfy(isClusterReplaced);
     await expect(client.log().next()).rejects.toMatchObject({ code: "CLUSTER_REPLACED" });
     expect(client.clusterId).toBe(clusterId);
     expect(await fixture.mustRun(["log", "--raw"])).toBe("before\n");
