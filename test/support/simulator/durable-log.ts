@@ -42,6 +42,8 @@ export class DurableLog {
    */
   readonly #entries: (DurableRecord | undefined)[] = [];
   #cursor: Cursor | null = null;
+  /** The last entry that the most recently installed snapshot covers. Null if there is none. */
+  #snapshotEnd: { readonly index: LogIndex; readonly checksum: number } | null = null;
 
   constructor(disk: FakeDisk, tree: RecordTree) {
     this.#disk = disk;
@@ -61,6 +63,16 @@ export class DurableLog {
   /** Returns the durable record that contains the entry at `index`, or null if there is none. */
   at(index: LogIndex): DurableRecord | null {
     return this.#entries[index] ?? null;
+  }
+
+  /**
+   * Returns the chained checksum at `index`, from a durable record or from a durable snapshot that
+   * ends at that index. Returns null if the disk has neither.
+   */
+  checksumAt(index: LogIndex): number | null {
+    const record = this.at(index);
+    if (record !== null) return record.header.checksum;
+    return this.#snapshotEnd?.index === index ? this.#snapshotEnd.checksum : null;
   }
 
   /** Reads all durable segments, in the order of their creation. */
@@ -99,6 +111,7 @@ export class DurableLog {
     if (first === null || !first.isFirst) return false;
     const { firstIndex, checksumBefore: checksum, firstBatch: batchNumber } = header;
     const kept = header.previousSegment === 0 ? 1 : firstIndex;
+    if (header.previousSegment === 0) this.#snapshotEnd = { index: firstIndex - 1, checksum };
     this.#entries.length = Math.min(this.#entries.length, kept);
     while (this.#entries.length < firstIndex) this.#entries.push(undefined);
     const baseConfiguration = header.snapshot?.configurations.at(-1) ?? null;

@@ -285,6 +285,8 @@ export const matchIndex: Invariant = {
 
 /**
  * Returns whether a follower has the entry on its disk, or has moved to a term later than `term`.
+ * The entry may be the last one of an installed snapshot, if the leader has trimmed less than the
+ * node that sent the snapshot.
  */
 function isMatchPlausible(
   { cluster, disks }: Observations,
@@ -297,7 +299,7 @@ function isMatchPlausible(
   const machine = cluster.machines.get(id);
   if ((machine?.node?.replica?.core.term ?? 0) > term) return true;
   for (const { log, hardState } of disks.disksOfVoter(id, incarnation)) {
-    if (log.at(index)?.header.checksum === checksum) return true;
+    if (log.checksumAt(index) === checksum) return true;
     if ((hardState?.hardState.term ?? 0) > term) return true;
   }
   return false;
