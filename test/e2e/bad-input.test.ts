@@ -206,14 +206,23 @@ describe("a command on a single-node cluster", () => {
   });
 
   it("fails with a clear error if it is given an unknown node ID", async () => {
+    // The timeouts leave room for a busy machine. The commands with 5 s wait for node 9 until then.
     const cases: [string, number, RegExp][] = [
-      ["stop 9", 8, /node 9 is not a member .*\(member IDs: 1\)/],
-      ["log --node 9", 8, /node 9 is not a member .*\(member IDs: 1\)/],
-      ["transfer-leader 9", 8, /^error: node 9 is not a member \(member IDs: 1\)/],
-      ["members promote 9", 8, /^error: node 9 is not a member/],
-      ["members remove 9", 8, /^error: node 9 is not a member/],
-      ["members add 9", 4, /node 9 is not connected to the leader; start the node first/],
-      ["members replace 9", 4, /node 9 is not connected to the leader; start the node first/],
+      ["stop 9 --timeout 5s", 8, /node 9 is not a member .*\(member IDs: 1\)/],
+      ["log --node 9 --timeout 5s", 8, /node 9 is not a member .*\(member IDs: 1\)/],
+      ["transfer-leader 9 --timeout 30s", 8, /^error: node 9 is not a member \(member IDs: 1\)/],
+      ["members promote 9 --timeout 30s", 8, /^error: node 9 is not a member/],
+      ["members remove 9 --timeout 30s", 8, /^error: node 9 is not a member/],
+      [
+        "members add 9 --timeout 5s",
+        4,
+        /node 9 is not connected to the leader; start the node first/,
+      ],
+      [
+        "members replace 9 --timeout 5s",
+        4,
+        /node 9 is not connected to the leader; start the node first/,
+      ],
       ["wipe 9 --yes", 2, /no data for node 9 of cluster \S+ was found on this machine/],
     ];
     await Promise.all(
