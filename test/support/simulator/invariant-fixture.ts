@@ -120,12 +120,11 @@ export class InvariantFixture {
     if (known !== undefined) return known;
     const { logs, votes } = this;
     const hardState = () => this.hardState;
+    const at = (index: LogIndex) =>
+      logs.get(id)?.find(({ header }) => header.lastIndex === index) ?? null;
     const disk = stub<DurableDisk>({
       incarnation: incarnationOf(id),
-      log: {
-        at: (index: LogIndex) =>
-          logs.get(id)?.find(({ header }) => header.lastIndex === index) ?? null,
-      },
+      log: { at, checksumAt: (index: LogIndex) => at(index)?.header.checksum ?? null },
       get votes() {
         return new Map([...(votes.get(id) ?? [])].map(([term, cast]) => [term, [...cast]]));
       },
