@@ -59,7 +59,7 @@ export type { Entry, Session } from "./client/session.ts";
 export type { ClusterKey } from "./transport/key.ts";
 export type { HeldLock, LeaseChange, LeaseKind, Lease } from "./protocol/leases.ts";
 export type { NodeReport, PeerReport } from "./protocol/status-report.ts";
-export { type LeaseAction, LeaseDeadlines } from "./supervisor/lease-deadlines.ts";
+export { type LeaseAction, LeaseDeadlines } from "./client/lease-deadlines.ts";
 export type { Diagnostic } from "./diagnostics/diagnostics.ts";
 export type { PeerName } from "./diagnostics/format.ts";
 export type { NodeEnd, NodeEvent } from "./node/events.ts";

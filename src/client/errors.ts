@@ -236,6 +236,12 @@ export function isClusterReplaced(error: unknown): boolean {
   return isRaftError(error, "CLUSTER_REPLACED");
 }
 
+/** Ignores a failed request, but rethrows any other error, which is a bug. Pass it to `catch`. */
+export function ignoreRaftError(error: unknown): undefined {
+  if (!(error instanceof RaftError)) throw error;
+  return undefined;
+}
+
 /** Returns the full disks that an error reports as its cause, or null if it reports none. */
 export function diskFullOf(error: RaftError): DiskFullDiagnostic | null {
   const mayReportDisks = error.code === "DISK_FULL" || error.code === "OUTCOME_UNKNOWN";

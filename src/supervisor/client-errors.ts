@@ -19,9 +19,3 @@ export function isNameConflict(error: unknown): error is RaftError {
 export function firstIndexAfterTrim(error: unknown): LogIndex | null {
   return isRaftError(error, "TRIMMED") ? error.details.firstIndex : null;
 }
-
-/** Ignores a failed request, but rethrows any other error, which is a bug. Pass it to `catch`. */
-export function ignoreRaftError(error: unknown): undefined {
-  if (!(error instanceof RaftError)) throw error;
-  return undefined;
-}

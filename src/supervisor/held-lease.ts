@@ -1,10 +1,9 @@
 /** Renews a lease from its acquisition until it is lost or released, and runs commands under it. */
 
-import { RaftError, isClusterReplaced } from "../client/errors.ts";
-import { sleep } from "../os/clock.ts";
+import { ignoreRaftError, type RaftError } from "../client/errors.ts";
+import { KILL_FRACTION, TERMINATE_FRACTION } from "../client/lease-deadlines.ts";
+import { renewPeriodically } from "../client/lease-renewal.ts";
 import type { Lease } from "../protocol/leases.ts";
-import { ignoreRaftError } from "./client-errors.ts";
-import { KILL_FRACTION, RENEW_INTERVAL_FRACTION, TERMINATE_FRACTION } from "./lease-deadlines.ts";
 import type { Supervisor } from "./supervisor.ts";
 import type { RunningCommand, RunOptions, RunResult } from "./types.ts";
 
@@ -21,7 +20,15 @@ export class HeldLease {
   constructor(supervisor: Supervisor, lease: Lease) {
     this.#supervisor = supervisor;
     this.#lease = lease;
-    void this.#renewPeriodically();
+    const { client, clock, sinceBootMs } = supervisor.dependencies;
+    void renewPeriodically(lease, {
+      client,
+      clock,
+      leaseClockMs: sinceBootMs,
+      signal: this.ended,
+      onRenewed: (sentMs) => this.#handleRenewal(sentMs),
+      onLost: (replacement) => this.#handleLoss(replacement),
+    });
   }
 
   /** An `AbortSignal` that is aborted when the lease is lost, is about to expire or is released. */
@@ -60,31 +67,6 @@ export class HeldLease {
     await this.#supervisor.dependencies.client.release(name, token).catch(ignoreRaftError);
   }
 
-  async #renewPeriodically(): Promise<void> {
-    const { client, clock, sinceBootMs, onEvent } = this.#supervisor.dependencies;
-    const { name, kind, token, ttlMs } = this.#lease;
-    // A confirmation that arrives later than this timeout is too old to keep a command running.
-    const options = { ttlMs, timeoutMs: ttlMs * TERMINATE_FRACTION, signal: this.ended };
-    while (!this.ended.aborted) {
-      const sentMs = sinceBootMs();
-      try {
-        if (await client.renew(name, token, options)) {
-          this.#renewalSentMs = sentMs;
-          this.#runningCommand?.recordRenewal(sentMs);
-        } else this.#handleLoss();
-      } catch (error) {
-        // A failed request does not mean that the lease is lost. The next renewal may succeed.
-        if (!(error instanceof RaftError) && !this.ended.aborted) throw error;
-        if (error instanceof RaftError && isClusterReplaced(error)) {
-          // A consumer or a run-once job reports the replacement when its next request fails.
-          if (kind === "lock") onEvent({ type: "cluster replaced", error });
-          this.#handleLoss();
-        }
-      }
-      await sleep(clock, sentMs + ttlMs * RENEW_INTERVAL_FRACTION - sinceBootMs(), this.ended);
-    }
-  }
-
   /**
    * Stops the renewals after the watchdog has sent SIGTERM to the command. The command is stopped
    * even if a later renewal succeeds, so renewing would only delay the next holder.
@@ -100,7 +82,15 @@ export class HeldLease {
     });
   }
 
-  #handleLoss(): void {
+  #handleRenewal(sentMs: number): void {
+    this.#renewalSentMs = sentMs;
+    this.#runningCommand?.recordRenewal(sentMs);
+  }
+
+  #handleLoss(replacement: RaftError | null): void {
+    // A consumer or a run-once job reports the replacement when its next request fails.
+    if (replacement !== null && this.#lease.kind === "lock")
+      this.#supervisor.dependencies.onEvent({ type: "cluster replaced", error: replacement });
     this.#isLost = true;
     this.#renewalController.abort();
     this.#runningCommand?.handleLeaseLost();

@@ -6,12 +6,12 @@
 import { constants } from "node:os";
 import type { LogIndex } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
-import { RaftError, isClusterReplaced } from "../client/errors.ts";
+import { RaftError, ignoreRaftError, isClusterReplaced } from "../client/errors.ts";
 import type { AcquireResult, AcquireOptions } from "../client/leases.ts";
 import { type Clock, sleep } from "../os/clock.ts";
 import { randomId, systemEntropy } from "../os/entropy.ts";
 import type { LeaseKind } from "../protocol/leases.ts";
-import { ignoreRaftError, isNameConflict, isTransient } from "./client-errors.ts";
+import { isNameConflict, isTransient } from "./client-errors.ts";
 import type {
   LeaseEvent,
   ReceivedSignal,

@@ -8,6 +8,7 @@
  */
 
 import { constants } from "node:os";
+import { LeaseDeadlines } from "../client/lease-deadlines.ts";
 import type { Clock } from "../os/clock.ts";
 import { sinceBootMs } from "../os/posix/boot-clock.ts";
 import {
@@ -24,7 +25,6 @@ import {
   sendSignal,
 } from "../os/posix/signals.ts";
 import { killWhenThisProcessDies, spawnCommand } from "../os/posix/spawn.ts";
-import { LeaseDeadlines } from "./lease-deadlines.ts";
 import type { RunResult } from "./types.ts";
 import {
   decodeMessage,

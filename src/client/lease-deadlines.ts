@@ -13,7 +13,7 @@
  * clock rates differ by less than 10% and the kill is delayed by no more than TTL/10.
  */
 
-import { checkArgument, RULES } from "../client/validation.ts";
+import { checkArgument, RULES } from "./validation.ts";
 
 /** The interval between two renewals, as a fraction of the TTL. */
 export const RENEW_INTERVAL_FRACTION = 1 / 10;
