@@ -1,17 +1,10 @@
 /**
- * The public API of the library: a client for a cluster, a node that runs inside the calling
- * process, and the functions that create keys. No other module is part of the API.
+ * The main entry point of the package `raft-lan`: a client for a cluster, and the functions that
+ * create keys. It runs on Node.js and on Bun, so nothing that it imports may load a `bun:` module.
+ * server.ts is the only other entry point.
  *
  * Every function validates its arguments and reports an invalid one as a `RaftError` with the code
  * `INVALID_ARGUMENT`.
- *
- * @example
- * const key = unauthenticatedKey("demo");
- * const node = await startNode({ id: 1, key, dataDir: "demo-data", initialVoters: [1] });
- * const client = await RaftClient.connect({ key });
- * await client.send("hello");
- * await client.close();
- * await node.stop();
  */
 
 export type { Address } from "./base/hosts.ts";
@@ -51,9 +44,6 @@ export type {
   UnreachableDetails,
 } from "./client/types.ts";
 export { formatKeyFile, generateKey, parseKeyFile, unauthenticatedKey } from "./library/keys.ts";
-export { startNode, type StartOptions } from "./library/start-node.ts";
-export { StartError, type StartErrorCode } from "./node/start-error.ts";
-export { DEFAULT_TIMINGS, type RunningNode } from "./node/types.ts";
 export type { Configuration, Member, RaftTimings } from "./raft/types.ts";
 export type { Entry, Session } from "./client/session.ts";
 export type { ClusterKey } from "./transport/key.ts";
@@ -62,4 +52,3 @@ export type { NodeReport, PeerReport } from "./protocol/status-report.ts";
 export { type LeaseAction, LeaseDeadlines } from "./client/lease-deadlines.ts";
 export type { Diagnostic } from "./diagnostics/diagnostics.ts";
 export type { PeerName } from "./diagnostics/format.ts";
-export type { NodeEnd, NodeEvent } from "./node/events.ts";

@@ -85,6 +85,6 @@ export default defineConfig({
         fileParallelism: false,
         sequence: { groupOrder: 2 },
       },
-    ].map((test) => ({ root, test })),
+    ].map((test) => ({ root, test, resolve: { tsconfigPaths: true } })),
   },
 });

@@ -263,7 +263,7 @@ export function jsonKey<T>(key: string, schema: Schema<T>): Field<T> {
 }
 
 /** A schema whose MessagePack form is an array. */
-interface ArraySchema<T> extends Schema<T> {
+export interface ArraySchema<T> extends Schema<T> {
   write(value: T): readonly MsgpackValue[];
 }
 

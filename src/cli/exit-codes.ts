@@ -87,6 +87,7 @@ const EXIT_BY_ERROR_CODE: Readonly<Record<ErrorCode, ExitCode>> = {
   DATA_DIR_UNUSABLE: EXIT.rejected,
   UNSUPPORTED_FORMAT: EXIT.rejected,
   PORT_UNAVAILABLE: EXIT.rejected,
+  UNSUPPORTED_RUNTIME: EXIT.rejected,
   DATA_CORRUPT: EXIT.corrupt,
 };
 

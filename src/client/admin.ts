@@ -128,6 +128,7 @@ export class AdminClient extends LeaseClientBase {
   /** The "user@host" that a node logs when this client stops it. */
   readonly #userHost: string;
 
+  /** @internal */
   constructor(rpc: RpcClient, { timeoutMs, userHost = "a client program" }: ClientOptions) {
     super(rpc, timeoutMs);
     this.#userHost = userHost;

@@ -137,19 +137,26 @@ const JOB_RESULT_RULES: Rules<JobResult> = {
 
 /** Provides the lease methods of `RaftClient`, which inherits from this class. */
 export class LeaseClientBase {
+  /** @internal */
   protected readonly rpc: RpcClient;
   readonly #timeoutMs: number;
 
+  /** @internal */
   constructor(rpc: RpcClient, timeoutMs = DEFAULT_CALL_TIMEOUT_MS) {
     this.rpc = rpc;
     this.#timeoutMs = timeoutMs;
   }
 
+  /** @internal */
   protected get nowMs(): MonotonicMs {
     return this.rpc.clock.monotonicMs();
   }
 
-  /** Returns the deadline of a call that starts now. */
+  /**
+   * Returns the deadline of a call that starts now.
+   *
+   * @internal
+   */
   protected deadlineMs({ timeoutMs }: CallOptions = {}): MonotonicMs {
     return this.nowMs + (timeoutMs ?? this.#timeoutMs);
   }

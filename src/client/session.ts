@@ -76,7 +76,11 @@ export class Session {
       : this.#handleRejected(request, finalRejection);
   };
 
-  /** Creates a session. Programs call `RaftClient.session` instead. */
+  /**
+   * Creates a session. Programs call `RaftClient.session` instead.
+   *
+   * @internal
+   */
   constructor(group: SessionGroup) {
     this.#group = group;
     this.#clusterSession = createClusterSession(group.entropy);

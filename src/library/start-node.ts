@@ -18,11 +18,14 @@ import {
 } from "../client/validation.ts";
 import type { NodeEventListener } from "../node/events.ts";
 import { StartError } from "../node/start-error.ts";
-import { startNode as startWithAllOptions } from "../node/start.ts";
 import { DEFAULT_TIMINGS, type NodeOptions, type RunningNode } from "../node/types.ts";
 import { MAX_DATAGRAM_BYTES } from "../protocol/frames.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import type { ClusterKey } from "../transport/key.ts";
+
+const NEEDS_BUN =
+  "cannot start a node in this process: a node needs Bun, and only the client runs on Node.js\n" +
+  "Run this program with Bun, or run the node as a separate process with the raft executable.";
 
 /** The options of `startNode`. */
 export interface StartOptions {
@@ -59,15 +62,15 @@ export interface StartOptions {
 }
 
 /**
- * Starts a node in this process. Resolves as soon as the node is listening, which may be before the
- * cluster has a leader.
+ * Starts a node in this process, which must run on Bun. Resolves as soon as the node is listening,
+ * which may be before the cluster has a leader.
  *
  * The call blocks the event loop while it locks the data directory and reads the log, which also
  * pauses any other node in this process. Locking takes 0.3 s if another process holds the lock, and
  * up to 6 s if a process was suspended while it inspected the lock. For this reason, run each node
  * of a production cluster in a process of its own.
  *
- * @throws {StartError} If the data directory or the port cannot be used.
+ * @throws {StartError} If the data directory or the port cannot be used, or the runtime is not Bun.
  * @throws {RaftError} `INVALID_ARGUMENT` if an option is invalid.
  *
  * @example
@@ -76,8 +79,12 @@ export interface StartOptions {
  */
 export async function startNode(options: StartOptions): Promise<RunningNode> {
   checkOptions(options, START_OPTION_RULES);
+  if (process.versions.bun === undefined) throw new StartError("UNSUPPORTED_RUNTIME", NEEDS_BUN);
+  const nodeOptions = withDefaults(options);
+  // A static import would make Node.js fail on a `bun:` module before the check above has run.
+  const { startNode: startWithAllOptions } = await import("../node/start.ts");
   try {
-    return await startWithAllOptions(withDefaults(options));
+    return await startWithAllOptions(nodeOptions);
   } catch (error) {
     if (!(error instanceof StartError)) throw error;
     // Drop the advice for operators, because its commands do not apply to an embedded node.

@@ -13,10 +13,12 @@ export type StartErrorCode =
   /** A file in the data directory is corrupt or missing. */
   | "DATA_CORRUPT"
   /** The node cannot listen on its UDP port. */
-  | "PORT_UNAVAILABLE";
+  | "PORT_UNAVAILABLE"
+  /** The program does not run on Bun. */
+  | "UNSUPPORTED_RUNTIME";
 
 /**
- * The error of a node that cannot use its data directory or its port.
+ * The error of a node that cannot start, for example because its port is in use.
  *
  * @example
  * if (error instanceof StartError && error.code === "DATA_DIR_LOCKED") console.log("in use");

@@ -31,6 +31,7 @@ export interface ClusterKey {
     readonly secret: Uint8Array;
     /** The node key, which is the pre-shared key in the handshakes of nodes and administrators. */
     readonly key: Uint8Array;
+    /** @internal */
     readonly staticKeyPair: KeyPair;
   } | null;
   /**

@@ -20,8 +20,12 @@ describe("the example in src/client/README.md", () => {
     expect(example.split("\n").filter((line) => line.trim() !== "").length).toBeLessThanOrEqual(12);
     const directory = temporaryDirectory("example");
     const program = join(directory, "example.ts");
-    // The example runs outside the repository, so its import of ./src/index.ts needs a full path.
-    writeFileSync(program, example.replaceAll(/"\.\/src\//g, `"${root}src/`));
+    // The example runs outside the repository, so it needs the paths of the package's sources.
+    writeFileSync(
+      join(directory, "tsconfig.json"),
+      JSON.stringify({ extends: `${root}tsconfig.json` }),
+    );
+    writeFileSync(program, example);
     const env = { ...process.env, HOME: directory };
     const options = { cwd: directory, env, encoding: "utf8", timeout: 60_000 } as const;
     const { status, stdout, stderr } = spawnSync(process.execPath, [program], options);

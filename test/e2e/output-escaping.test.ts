@@ -4,7 +4,8 @@
  */
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { DEFAULT_TIMINGS, unauthenticatedKey } from "../../src/index.ts";
+import { unauthenticatedKey } from "../../src/index.ts";
+import { DEFAULT_TIMINGS } from "../../src/server.ts";
 import { systemEnvironment } from "../../src/node/environment.ts";
 import { startNodeIn } from "../../src/node/start.ts";
 import { startCluster, until, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";

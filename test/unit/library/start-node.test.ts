@@ -8,9 +8,9 @@ import {
   formatKeyFile,
   generateKey,
   parseKeyFile,
-  startNode,
   unauthenticatedKey,
 } from "../../../src/index.ts";
+import { startNode } from "../../../src/server.ts";
 import { toClientKey } from "../../../src/transport/key.ts";
 import { freePort } from "../../support/sockets.ts";
 

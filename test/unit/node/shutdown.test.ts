@@ -6,7 +6,8 @@
 import { describe, expect, it } from "vitest";
 import { InvariantError } from "../../../src/base/assert.ts";
 import type { BootstrapRecord } from "../../../src/base/types.ts";
-import { unauthenticatedKey, RaftClient, startNode } from "../../../src/index.ts";
+import { unauthenticatedKey, RaftClient } from "../../../src/index.ts";
+import { startNode } from "../../../src/server.ts";
 import { createBootstrapRecord } from "../../../src/node/bootstrap/bootstrap-record.ts";
 import { RaftNode } from "../../../src/node/node.ts";
 import {
