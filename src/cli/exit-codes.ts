@@ -61,6 +61,7 @@ const EXIT_BY_ERROR_CODE: Readonly<Record<ErrorCode, ExitCode>> = {
   // The node was added, so the request did have an effect. It gets this exit code because
   // repeating the command is safe.
   JOIN_INCOMPLETE: EXIT.notApplied,
+  LOCK_BUSY: EXIT.notApplied,
   CLOSED: EXIT.notApplied,
   OUTCOME_UNKNOWN: EXIT.outcomeUnknown,
   CORRUPT_LOG: EXIT.corrupt,

@@ -125,13 +125,13 @@ const RETENTION_POLICY_RULES: Rules<RetentionPolicy> = {
 
 /** Provides the administrative methods of `RaftClient`, which extends this class. */
 export class AdminClient extends LeaseClientBase {
-  /** The "user@host" that a node logs when this client stops it. */
-  readonly #userHost: string;
+  /** The "user@host" under which nodes and other users see this client. */
+  protected readonly userHost: string;
 
   /** @internal */
   constructor(rpc: RpcClient, { timeoutMs, userHost = "a client program" }: ClientOptions) {
     super(rpc, timeoutMs);
-    this.#userHost = userHost;
+    this.userHost = userHost;
   }
 
   /**
@@ -309,7 +309,7 @@ export class AdminClient extends LeaseClientBase {
     asLeader: boolean,
   ): Promise<void> {
     const { bootId } = await this.rpc.request({ type: "leader" }, id, deadlineMs);
-    const request = { type: "stop", bootId, kill, by: this.#userHost, asLeader } as const;
+    const request = { type: "stop", bootId, kill, by: this.userHost, asLeader } as const;
     await this.rpc.request(request, id, deadlineMs).catch((error: unknown) => {
       // The rejection "outdated" means that the process has already exited, which is the requested
       // result.

@@ -33,6 +33,7 @@ import { type Entry, Session } from "./session.ts";
 import { Survey } from "./survey.ts";
 import type { DiscoveredCluster, LogEntry, LogPage, AppendResult } from "./types.ts";
 import { checkArgument, checkOptions, objectWith, orValue, RULES } from "./validation.ts";
+import { type LockCallback, withLock, type WithLockOptions } from "./with-lock.ts";
 
 /** The time for which `clusters` collects responses to its discovery queries. */
 const DISCOVERY_DURATION_MS = 1_500;
@@ -259,6 +260,37 @@ export class RaftClient extends AdminClient {
       // A request for the next page may still be pending. This flag stops its retries.
       isFinished = true;
     }
+  }
+
+  /**
+   * Waits for a cluster-wide lock, runs `callback` while renewing the lock, and releases the lock
+   * when the callback has ended. The call also waits through elections and outages.
+   *
+   * The callback's signal is aborted if the lock is lost, if no renewal has been confirmed for half
+   * of the TTL, or if the client is closed. The callback must then stop within 0.3 TTL (1.5 s by
+   * default). Nothing can force it to stop, so pass the fencing token with every write.
+   *
+   * Calls for the same name exclude each other, even on one client. The lock is not reentrant, so a
+   * nested call for the same name waits until its `waitMs` has passed.
+   *
+   * @param name - The name of the lock, with 1 to 64 bytes and no control characters.
+   * @returns The result of the callback. If the callback throws, the call rejects with that error.
+   * @throws {RaftError} `LEASE_LOST` if the lock was lost or in doubt before the callback ended,
+   *   even if the callback returned normally. If it threw, its error is the `cause`. After any other
+   *   error of this method, the callback has not been called: `LOCK_BUSY` or the reason for an
+   *   outage if `waitMs` has passed, `UNREACHABLE` if the client has never found its cluster,
+   *   `LEASE_KIND_MISMATCH` if the name belongs to a job or a consumer, or `CLOSED`.
+   *
+   * @example
+   * await client.withLock("report", async (signal, token) => {
+   *   const response = await fetch("http://10.0.0.9/report", { signal });
+   *   await client.send(await response.text(), { lock: { name: "report", token } });
+   * });
+   */
+  withLock<T>(name: string, callback: LockCallback<T>, options: WithLockOptions = {}): Promise<T> {
+    const { rpc, userHost } = this;
+    const dependencies = { client: this, rpc, entropy: this.#env.entropy, userHost };
+    return withLock(dependencies, name, callback, options);
   }
 
   /**

@@ -3,6 +3,7 @@
 import type { LogIndex, NodeId } from "../base/types.ts";
 import type { PeerName } from "../diagnostics/format.ts";
 import type { DiskFullDiagnostic } from "../diagnostics/request-failures.ts";
+import type { Lease } from "../protocol/leases.ts";
 import type { ClusterStatus, UnreachableDetails } from "./types.ts";
 
 /** Maps each error code to the type of `RaftError.details`. The type is `undefined` if errors with
@@ -35,6 +36,11 @@ export interface RaftErrorDetails {
   TRANSFER_FAILED: undefined;
   /** A node was added to the cluster, but it had not become a voter when the call ended. */
   JOIN_INCOMPLETE: undefined;
+  /** Another holder had the lock for as long as `withLock` was allowed to wait. */
+  LOCK_BUSY: {
+    /** The lease of that holder. */
+    readonly lease: Lease;
+  };
   /** The client or session was already closed, so the request was not sent. Use a new one. */
   CLOSED: undefined;
 
@@ -72,7 +78,8 @@ export interface RaftErrorDetails {
     /** True if an earlier attempt certainly appended the entries. False if that is not known. */
     readonly wasAppended: boolean;
   };
-  /** The fencing token of the request no longer holds its lock, consumer or job. */
+  /** The fencing token of the request no longer holds its lock, consumer or job. `withLock` also
+   *  uses this code if it could not confirm in time that it still holds its lock. */
   LEASE_LOST: undefined;
   /** No consumer or job has the specified name. */
   LEASE_NOT_FOUND: undefined;
@@ -131,6 +138,7 @@ const RETRYABLE_CODES: ReadonlySet<RaftErrorCode> = new Set([
   "CONCURRENT_CHANGE",
   "TRANSFER_FAILED",
   "JOIN_INCOMPLETE",
+  "LOCK_BUSY",
 ]);
 
 /** The advice of an error whose request was not applied and may succeed later. */

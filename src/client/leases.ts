@@ -40,7 +40,7 @@ const DEFAULT_CALL_TIMEOUT_MS = 2_000;
 /** The delay before a retry if another client's change to the same lease has not committed yet. */
 const CONFLICT_RETRY_DELAY_MS = 20;
 /** The maximum time for which the leader holds a request that waits for a lease to be released. */
-const MAX_RELEASE_WAIT_MS = 1_000;
+export const MAX_RELEASE_WAIT_MS = 1_000;
 /**
  * An unanswered renewal is retransmitted at an interval of the lease's TTL divided by this number.
  */
@@ -163,7 +163,8 @@ export class LeaseClientBase {
 
   /**
    * Tries to acquire a lock, a run-once job or a consumer. If another client holds the lease, the
-   * call returns that holder instead of waiting.
+   * call returns that holder instead of waiting. For a lock, prefer `withLock`, which also waits,
+   * renews and releases.
    *
    * @param name - The name of the lease, with 1 to 64 bytes and no control characters.
    * @param kind - "lock", "once" for a run-once job, or "consumer". Messages call the kind "once" a

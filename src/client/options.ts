@@ -57,7 +57,10 @@ export interface ClientOptions {
   readonly loopbackOnly?: boolean;
   /** The UDP port for discovery. Default: 7400. */
   readonly multicastPort?: number;
-  /** The name under which a node logs this client if the client stops it, such as "ana@lab-07". */
+  /**
+   * The name under which other users see this client, such as "ana@lab-07". It appears as the
+   * holder of a lock from `withLock`, and in the log output of a node that this client stops.
+   */
   readonly userHost?: string;
 }
 

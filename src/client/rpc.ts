@@ -89,6 +89,7 @@ export class RpcClient {
   readonly #attempts = new Map<number, Attempt>();
   /** The connections that were sent a probe in place of a write, and have not responded since. */
   readonly #probed = new WeakSet<NodeConnection>();
+  readonly #closeHandlers = new Set<() => void>();
   #nextAttemptId = 1;
   #isClosed = false;
 
@@ -200,9 +201,16 @@ export class RpcClient {
     if (call.isBackingOff && !call.isDone) this.#attempt(call);
   }
 
+  /** Calls `handler` when the client closes. Returns a function that removes the handler. */
+  onClose(handler: () => void): () => void {
+    this.#closeHandlers.add(handler);
+    return () => void this.#closeHandlers.delete(handler);
+  }
+
   /** Fails every unfinished call as if it had timed out, and stops all timers. */
   close(): void {
     this.#isClosed = true;
+    for (const handler of this.#closeHandlers) handler();
     this.#monitor.close();
     const nowMs = this.clock.monotonicMs();
     for (const call of this.#calls) {

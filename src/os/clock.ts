@@ -24,6 +24,9 @@ export interface Clock {
  */
 export const MAINTENANCE_SLACK_MS = 100;
 
+/** The smallest jump of the wall clock that counts as a suspension. Smaller ones are jitter. */
+const MIN_SUSPENSION_MS = 50;
+
 /**
  * Calls `run` after `delayMs`, but only once the event loop has also handled pending I/O.
  *
@@ -48,6 +51,26 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
     const cancelTimer = clock.after(delayMs, finish);
     signal?.addEventListener("abort", finish);
   });
+}
+
+/**
+ * Returns a function that reads a monotonic clock which also counts the time for which the machine
+ * was suspended. Unlike posix/boot-clock.ts, it needs no native code.
+ *
+ * `Clock.monotonicMs` stands still during a suspension, but the wall clock does not. Every jump of
+ * the wall clock ahead of the monotonic clock is therefore added to the result. Setting the wall
+ * clock forward has the same effect, so the result can run ahead of real time, but never goes back.
+ */
+export function sleepAwareClock(clock: Pick<Clock, "monotonicMs" | "wallMs">): () => number {
+  let lastOffsetMs = clock.wallMs() - clock.monotonicMs();
+  let suspendedMs = 0;
+  return () => {
+    const nowMs = clock.monotonicMs();
+    const offsetMs = clock.wallMs() - nowMs;
+    if (offsetMs - lastOffsetMs >= MIN_SUSPENSION_MS) suspendedMs += offsetMs - lastOffsetMs;
+    lastOffsetMs = offsetMs;
+    return nowMs + suspendedMs;
+  };
 }
 
 /** The real clock of the operating system. */

@@ -1,0 +1,350 @@
+/**
+ * Implements `RaftClient.withLock`, which runs a callback while the client holds a lock.
+ *
+ *     acquire --> confirm with a renewal --> run the callback, and keep renewing --> release
+ *
+ * The timing rules are those of `raft lock` (see lease-deadlines.ts). Where that command sends
+ * SIGTERM, this file aborts the callback's signal. SIGKILL has no equivalent, because JavaScript
+ * cannot stop a function from outside.
+ */
+
+import type { LogIndex, MonotonicMs } from "../base/types.ts";
+import { formatLatency } from "../diagnostics/durations.ts";
+import { sleep, sleepAwareClock } from "../os/clock.ts";
+import { type Entropy, randomId } from "../os/entropy.ts";
+import { DEFAULT_TTL_MS, formatHolder, type Lease, MAX_TTL_MS } from "../protocol/leases.ts";
+import { ignoreRaftError, isClusterReplaced, isRaftError, RaftError, reworded } from "./errors.ts";
+import { withSinceTime } from "./failures.ts";
+import { LeaseDeadlines, TERMINATE_FRACTION } from "./lease-deadlines.ts";
+import { renewPeriodically } from "./lease-renewal.ts";
+import { type LeaseClientBase, MAX_RELEASE_WAIT_MS } from "./leases.ts";
+import type { RpcClient } from "./rpc.ts";
+import { checkArgument, checkOptions, integerBetween, RULES, type Rules } from "./validation.ts";
+
+/** The delay before the next attempt to acquire a lock after the cluster was unavailable. */
+const RETRY_DELAY_MS = 1_000;
+/** The interval between attempts once too little time remains for the leader to hold a request. */
+const FINAL_POLL_INTERVAL_MS = 100;
+
+const LOST_ADVICE =
+  "The callback was started, but may not have completed its work while it held the lock. Check the state of that work before you repeat it.";
+
+/**
+ * The work that `withLock` runs while it holds the lock.
+ *
+ * @param signal - Aborted when the work must stop. The reason is a `RaftError` with the code
+ *   `LEASE_LOST`, or the reason of the caller's own signal.
+ * @param token - The fencing token, which is higher than that of every earlier holder.
+ */
+export type LockCallback<T> = (signal: AbortSignal, token: LogIndex) => T | PromiseLike<T>;
+
+/** The options of `withLock`. */
+export interface WithLockOptions {
+  /**
+   * The time to live of the lock, from 5,000 (the default) to 600,000 ms. The callback survives an
+   * outage or a blocked event loop of up to 0.4 TTL. If the holder crashes, the next holder waits
+   * for one TTL. A cluster with long election timeouts may grant a longer TTL.
+   */
+  readonly ttlMs?: number;
+  /**
+   * The time for which the call keeps trying to acquire the lock, in milliseconds. With 0, it tries
+   * once. An attempt that has begun is completed, which can take longer if the cluster is
+   * unavailable. This option does not limit the callback. Default: no limit.
+   */
+  readonly waitMs?: number;
+  /**
+   * Before the callback has started, aborts the call, which then rejects with the signal's reason.
+   * Afterward, only aborts the callback's signal. The lock is then held until the callback ends.
+   */
+  readonly signal?: AbortSignal;
+}
+
+const WITH_LOCK_OPTION_RULES: Rules<WithLockOptions> = {
+  ttlMs: integerBetween(DEFAULT_TTL_MS, MAX_TTL_MS),
+  waitMs: RULES.duration,
+  signal: RULES.signal,
+};
+
+/** The parts of a client that {@link withLock} uses. */
+interface LockDependencies {
+  readonly client: Pick<LeaseClientBase, "acquire" | "renew" | "release" | "lease">;
+  readonly rpc: Pick<RpcClient, "clock" | "tracker" | "onClose">;
+  readonly entropy: Entropy;
+  /** The name under which other users see the holder, such as "ana@lab-07". */
+  readonly userHost: string;
+}
+
+/** A lock that a recent renewal has confirmed, so that work may start under it. */
+interface ConfirmedLock {
+  readonly lease: Lease;
+  readonly deadlines: LeaseDeadlines;
+}
+
+/** Runs `callback` while holding the lock `name`. `RaftClient.withLock` documents the behavior. */
+export async function withLock<T>(
+  dependencies: LockDependencies,
+  name: string,
+  callback: LockCallback<T>,
+  options: WithLockOptions,
+): Promise<T> {
+  checkArgument("name", name, RULES.leaseName);
+  checkArgument("callback", callback, RULES.function);
+  checkOptions(options, WITH_LOCK_OPTION_RULES);
+  options.signal?.throwIfAborted();
+  return new LockCall(dependencies, name).run(callback, options);
+}
+
+/** The state of one call of `withLock`. */
+class LockCall {
+  readonly #dependencies: LockDependencies;
+  readonly #name: string;
+  /**
+   * The ID by which the cluster recognizes a retry of the acquisition. Each call has its own ID, so
+   * two calls on the same client also exclude each other.
+   */
+  readonly #holderId: string;
+  readonly #leaseClockMs: () => number;
+  /** Interrupts the acquisition at first, and the callback once it has started. */
+  readonly #workController = new AbortController();
+  readonly #renewalController = new AbortController();
+  /**
+   * The fencing token that the call must release. "unknown" if the outcome of an acquisition is
+   * unknown, and null if the call certainly does not hold the lock.
+   */
+  #token: LogIndex | "unknown" | null = null;
+  #hasStarted = false;
+  /** The error that reports why the callback could no longer rely on the lock, or null. */
+  #loss: RaftError | null = null;
+
+  constructor(dependencies: LockDependencies, name: string) {
+    this.#dependencies = dependencies;
+    this.#name = name;
+    this.#holderId = randomId(dependencies.entropy);
+    this.#leaseClockMs = sleepAwareClock(dependencies.rpc.clock);
+  }
+
+  /** Acquires the lock, runs the callback, and releases the lock however the call ends. */
+  async run<T>(callback: LockCallback<T>, options: WithLockOptions): Promise<T> {
+    const { ttlMs = DEFAULT_TTL_MS, waitMs = Infinity, signal } = options;
+    const { rpc } = this.#dependencies;
+    const forwardAbort = (): void => this.#workController.abort(signal?.reason);
+    signal?.addEventListener("abort", forwardAbort);
+    const removeCloseHandler = rpc.onClose(() => this.#handleClose());
+    try {
+      const lock = await this.#acquire(ttlMs, rpc.clock.monotonicMs() + waitMs);
+      return await this.#hold(lock, callback);
+    } finally {
+      signal?.removeEventListener("abort", forwardAbort);
+      removeCloseHandler();
+      // If the release fails, the lock expires after its TTL.
+      await this.#release().catch(ignoreRaftError);
+    }
+  }
+
+  /** Tries to acquire the lock until an attempt succeeds, or ends after `deadlineMs`. */
+  async #acquire(ttlMs: number, deadlineMs: MonotonicMs): Promise<ConfirmedLock> {
+    const { clock } = this.#dependencies.rpc;
+    const { signal } = this.#workController;
+    const remainingMs = (): number => deadlineMs - clock.monotonicMs();
+    let waitForToken: LogIndex | null = null;
+    for (;;) {
+      signal.throwIfAborted();
+      let result: ConfirmedLock | Lease | null;
+      try {
+        result = await this.#attempt(ttlMs, waitForToken);
+      } catch (error) {
+        if (isRaftError(error, "OUTCOME_UNKNOWN")) this.#token = "unknown";
+        signal.throwIfAborted();
+        if (!isRaftError(error)) throw error;
+        if (!this.#isTransient(error) || remainingMs() <= 0)
+          throw notAcquiredError(this.#name, error);
+        waitForToken = null;
+        await sleep(clock, Math.min(RETRY_DELAY_MS, remainingMs()), signal);
+        continue;
+      }
+      waitForToken = null;
+      if (result === null) continue;
+      if ("deadlines" in result) return result;
+      if (remainingMs() <= 0) throw lockBusyError(result);
+      if (remainingMs() >= MAX_RELEASE_WAIT_MS) waitForToken = result.token;
+      else await sleep(clock, Math.min(FINAL_POLL_INTERVAL_MS, remainingMs()), signal);
+    }
+  }
+
+  /**
+   * Makes one attempt to acquire the lock, and confirms it with a renewal, because the response to
+   * the acquisition may have been delayed.
+   *
+   * @returns The confirmed lock, or the lease of another holder. Null if the lock was acquired, but
+   *   has already been lost or was confirmed too late.
+   */
+  async #attempt(
+    ttlMs: number,
+    waitForToken: LogIndex | null,
+  ): Promise<ConfirmedLock | Lease | null> {
+    const { client, userHost } = this.#dependencies;
+    const { signal } = this.#workController;
+    const options = { holderId: this.#holderId, userHost, ttlMs, signal };
+    const result = await client.acquire(this.#name, "lock", {
+      ...options,
+      ...(waitForToken !== null && { waitForToken }),
+    });
+    this.#token = result.acquired ? result.lease.token : null;
+    if (!result.acquired) return result.current;
+    const { lease } = result;
+    const sentMs = this.#leaseClockMs();
+    if (!(await client.renew(lease.name, lease.token, { ttlMs: lease.ttlMs, signal }))) return null;
+    const deadlines = new LeaseDeadlines(lease.ttlMs);
+    deadlines.recordRenewal(sentMs);
+    return deadlines.takeAction(this.#leaseClockMs()) === "start" ? { lease, deadlines } : null;
+  }
+
+  /**
+   * Reports whether to keep waiting after an error. A client that has never found its cluster does
+   * not wait for it, because a wrong cluster name or key would otherwise hang the program.
+   */
+  #isTransient(error: RaftError): boolean {
+    if (error.code === "OUTCOME_UNKNOWN") return !isClusterReplaced(error);
+    const { clusterId } = this.#dependencies.rpc.tracker.binding;
+    return error.isRetryable && (error.code !== "UNREACHABLE" || clusterId !== null);
+  }
+
+  /** Runs the callback until it ends, and aborts its signal if the lock is lost or in doubt. */
+  async #hold<T>(lock: ConfirmedLock, callback: LockCallback<T>): Promise<T> {
+    const { signal } = this.#workController;
+    signal.throwIfAborted();
+    this.#hasStarted = true;
+    void this.#renew(lock);
+    void this.#watchDeadlines(lock);
+    refreshOnRead(signal, () => this.#checkDeadlines(lock));
+    const [outcome] = await Promise.allSettled([
+      (async () => callback(signal, lock.lease.token))(),
+    ]);
+    // If the callback has blocked the event loop, the deadline may have passed without any timer.
+    this.#checkDeadlines(lock);
+    this.#renewalController.abort();
+    const loss = this.#loss;
+    if (outcome.status === "fulfilled") {
+      if (loss !== null) throw loss;
+      return outcome.value;
+    }
+    const cause: unknown = outcome.reason;
+    if (loss === null || cause === loss) throw cause;
+    throw reworded(loss, loss.summary, { advice: loss.advice, cause });
+  }
+
+  async #renew({ lease, deadlines }: ConfirmedLock): Promise<void> {
+    const { client, rpc } = this.#dependencies;
+    const { signal } = this.#renewalController;
+    await sleep(rpc.clock, deadlines.renewIntervalMs, signal);
+    await renewPeriodically(lease, {
+      client,
+      clock: rpc.clock,
+      leaseClockMs: this.#leaseClockMs,
+      signal,
+      onRenewed: (sentMs) => deadlines.recordRenewal(sentMs),
+      onLost: (replacement) => {
+        this.#token = null;
+        this.#handleLoss(replacement?.summary ?? "it has expired or was released by another call");
+      },
+    });
+  }
+
+  async #watchDeadlines(lock: ConfirmedLock): Promise<void> {
+    const { signal } = this.#renewalController;
+    while (!signal.aborted) {
+      const delayMs = lock.deadlines.nextCheckDelayMs(this.#leaseClockMs()) ?? 0;
+      await sleep(this.#dependencies.rpc.clock, delayMs, signal);
+      this.#checkDeadlines(lock);
+    }
+  }
+
+  #checkDeadlines({ lease, deadlines }: ConfirmedLock): void {
+    if (this.#renewalController.signal.aborted) return;
+    if (deadlines.takeAction(this.#leaseClockMs()) === null) return;
+    this.#handleLoss(
+      `no renewal was confirmed for ${formatLatency(lease.ttlMs * TERMINATE_FRACTION)}, which is half of the TTL`,
+      "Either the cluster was unavailable, or this process was suspended or blocked its event loop. A higher ttlMs tolerates longer delays.",
+    );
+  }
+
+  #handleClose(): void {
+    if (this.#hasStarted) return this.#handleLoss("the client was closed");
+    const summary = `cannot acquire lock "${this.#name}": the client was closed`;
+    const advice = "The callback was not called. It is safe to retry with a new client.";
+    this.#workController.abort(new RaftError("CLOSED", summary, { advice }));
+  }
+
+  /**
+   * Tells the callback to stop. The renewals also stop, so that a callback that never ends cannot
+   * keep the lock from the next holder.
+   */
+  #handleLoss(reason: string, hint: string | null = null): void {
+    if (this.#renewalController.signal.aborted) return;
+    const summary = `lost lock "${this.#name}": ${reason}`;
+    this.#loss = new RaftError("LEASE_LOST", summary, { hint, advice: LOST_ADVICE });
+    this.#renewalController.abort();
+    this.#workController.abort(this.#loss);
+  }
+
+  /** Releases the lock if this call holds it, even if the response with its token was lost. */
+  async #release(): Promise<void> {
+    const { client } = this.#dependencies;
+    if (this.#token === null) return;
+    if (this.#token !== "unknown") return client.release(this.#name, this.#token);
+    const lease = await client.lease(this.#name);
+    if (lease?.holder?.id === this.#holderId) await client.release(this.#name, lease.token);
+  }
+}
+
+/**
+ * Makes `signal.aborted` and `signal.throwIfAborted()` call `refresh` first. Code that checks the
+ * signal then sees a missed deadline before any timer has run, for example in a synchronous loop or
+ * just after the machine has woken up.
+ */
+function refreshOnRead(signal: AbortSignal, refresh: () => void): void {
+  const isAborted = (): boolean => {
+    refresh();
+    return Reflect.get(AbortSignal.prototype, "aborted", signal);
+  };
+  const throwIfAborted = (): void => {
+    if (isAborted()) throw signal.reason;
+  };
+  Object.defineProperties(signal, {
+    aborted: { get: isAborted, configurable: true },
+    throwIfAborted: { value: throwIfAborted, configurable: true, writable: true },
+  });
+}
+
+function lockBusyError(lease: Lease): RaftError {
+  const summary = withSinceTime(formatHolder(lease.name, lease), lease.sinceMs);
+  const advice = "The callback was not called. Retry later, or wait longer with the option waitMs.";
+  return new RaftError("LOCK_BUSY", summary, { details: { lease }, advice });
+}
+
+/**
+ * Returns the error for a call that gives up because a request failed with `cause`. The code is
+ * never `OUTCOME_UNKNOWN`, because the callback has certainly not run.
+ */
+function notAcquiredError(name: string, cause: RaftError): RaftError {
+  const heading = `cannot acquire lock "${name}"`;
+  const safeToRetry = "The callback was not called. It is safe to retry.";
+  if (cause.code !== "OUTCOME_UNKNOWN") {
+    const advice = cause.isRetryable ? safeToRetry : cause.advice;
+    return reworded(cause, `${heading}: ${cause.summary}`, { advice, cause });
+  }
+  if (isClusterReplaced(cause)) {
+    const summary = `${heading}: the cluster has been replaced by another one with the same name`;
+    const advice = "The callback was not called. Connect a new client to use the new cluster.";
+    return new RaftError("CLUSTER_REPLACED", summary, { advice, cause });
+  }
+  return new RaftError(
+    "NO_RESPONSE",
+    `${heading}: the cluster did not confirm the request in time`,
+    {
+      hint: "If the cluster has granted the lock nevertheless, the lock expires after its TTL.",
+      advice: safeToRetry,
+      cause,
+    },
+  );
+}
