@@ -276,8 +276,8 @@ export class RaftClient extends AdminClient {
    * @param name - The name of the lock, with 1 to 64 bytes and no control characters.
    * @returns The result of the callback. If the callback throws, the call rejects with that error.
    * @throws {RaftError} `LEASE_LOST` if the lock was lost or in doubt before the callback ended,
-   *   even if the callback returned normally. If it threw, its error is the `cause`. After any other
-   *   error of this method, the callback has not been called: `LOCK_BUSY` or the reason for an
+   *   even if the callback returned normally. If it threw, its error is the `cause`. After any
+   *   other error of this method, the callback has not been called: `LOCK_BUSY` or the cause of an
    *   outage if `waitMs` has passed, `UNREACHABLE` if the client has never found its cluster,
    *   `LEASE_KIND_MISMATCH` if the name belongs to a job or a consumer, or `CLOSED`.
    *
