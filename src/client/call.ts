@@ -68,6 +68,10 @@ const RESPONSE_TYPES = {
   sessions: "sessions",
   readEntries: "entries",
   resume: "done",
+  listStateMachines: "stateMachines",
+  createStateMachine: "done",
+  deleteStateMachine: "done",
+  stateMachineAppend: "appended",
   // A `caller` message, which names the user behind a request, is sent outside of any call. Only
   // nodes of older versions respond to it.
   caller: "rejected",

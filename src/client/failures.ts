@@ -323,7 +323,7 @@ function connectivityError(context: FailureContext, name: string | null = null):
 export function isMutating(request: Request): boolean {
   if (request.type === "retention") return request.replacesIndex !== null;
   if (request.type === "leases") return !["get", "wait"].includes(request.operation.type);
-  return ["stop", "transfer", "members", "trim"].includes(request.type);
+  return ["stop", "transfer", "members", "trim", "deleteStateMachine"].includes(request.type);
 }
 
 /** Returns the error for a read of trimmed entries. A reader never skips such entries silently. */

@@ -1,7 +1,11 @@
 /** Verifies the records that a node returns, and decodes them into pages of entries. */
 
 import type { LogIndex, Term } from "../base/types.ts";
-import { decodeControlCommand, NO_COMMAND } from "../protocol/control-command.ts";
+import {
+  decodeControlCommand,
+  hasControlCommand,
+  NO_COMMAND,
+} from "../protocol/control-command.ts";
 import {
   forEachPayload,
   startsSuccessorCluster,
@@ -186,12 +190,17 @@ const ENTRY_KINDS: Readonly<Record<RecordKind, LogEntry["kind"]>> = {
   [RECORD_KIND.done]: "done",
   [RECORD_KIND.offset]: "offset",
   [RECORD_KIND.format]: "format",
+  [RECORD_KIND.create]: "create",
+  [RECORD_KIND.command]: "command",
+  [RECORD_KIND.chunk]: "chunk",
+  [RECORD_KIND.snapshot]: "snapshot",
+  [RECORD_KIND.delete]: "delete",
 };
 
 function createEntry(header: RecordHeader, index: LogIndex, bytes: Uint8Array): LogEntry {
   const { term, timeMs } = header;
   const entry = { index, term, timeMs, kind: ENTRY_KINDS[header.kind], bytes };
-  if (header.kind <= RECORD_KIND.noop) return entry;
+  if (!hasControlCommand(header.kind)) return entry;
   const { members, ...command } = decodeControlCommand(header.kind, bytes) ?? NO_COMMAND;
   return { ...entry, ...(members && { configuration: { index, members } }), ...command };
 }

@@ -6,6 +6,7 @@ import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import type { InitialVotersGroup } from "../diagnostics/messages/bootstrap.ts";
 import type { RelativeVersion } from "../discovery/beacon.ts";
 import type { LeaseChange } from "../protocol/leases.ts";
+import type { StateMachineChange } from "../protocol/state-machines.ts";
 import type { NodeReport, SuccessorNode } from "../protocol/status-report.ts";
 import type { Configuration, Member } from "../raft/types.ts";
 
@@ -39,7 +40,8 @@ export interface LogEntry {
    */
   readonly kind:
     | ("entry" | "noop" | "configuration" | "trim" | "retention" | "format")
-    | LeaseChange["type"];
+    | LeaseChange["type"]
+    | (StateMachineChange["type"] | "command" | "chunk");
   /** The entry's payload. */
   readonly bytes: Uint8Array;
   /** The new membership of the cluster. Set only if `kind` is "configuration". */
@@ -58,6 +60,8 @@ export interface LogEntry {
    * 1.2.3. Set only if `kind` is "format".
    */
   readonly format?: number;
+  /** The change to a state machine. Set only if `kind` is "create", "snapshot" or "delete". */
+  readonly stateMachineChange?: StateMachineChange;
 }
 
 /**

@@ -9,7 +9,7 @@ import { shortId } from "../diagnostics/format.ts";
 import type { Clock } from "../os/clock.ts";
 import type { Frame } from "../protocol/frames.ts";
 import { decodeRequest, encodeResponse, packedPage } from "../protocol/request-codec.ts";
-import { isAdminRequest, type Request } from "../protocol/requests.ts";
+import { isAdminRequest, isAppendRequest, type Request } from "../protocol/requests.ts";
 import type { RejectionCode, Response } from "../protocol/responses.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { Member, MembershipChange } from "../raft/types.ts";
@@ -45,6 +45,9 @@ const NON_ADMIN_REQUESTS: ReadonlySet<Request["type"]> = new Set([
   "append",
   "lockedAppend",
   "leases",
+  "listStateMachines",
+  "createStateMachine",
+  "stateMachineAppend",
 ]);
 
 /**
@@ -102,9 +105,7 @@ export class RequestRouter {
     const { attemptId, hops } = frame;
     const request = decodeRequest(frame.body);
     const isClientAppend =
-      from.remote.kind === "client" &&
-      typeof request !== "string" &&
-      (request.type === "append" || request.type === "lockedAppend");
+      from.remote.kind === "client" && typeof request !== "string" && isAppendRequest(request);
     const sendResponse = (result: Response): void => {
       const { peers, endpoint } = this.#deps;
       if (isClientAppend && result.type === "rejected")
@@ -195,9 +196,14 @@ export class RequestRouter {
     switch (request.type) {
       case "append":
       case "lockedAppend":
+      case "stateMachineAppend":
         return replica.appends.handleRequest(request, respond, nowMs);
       case "leases":
         return replica.handleLeaseRequest(request.operation, respond, nowMs);
+      case "listStateMachines":
+      case "createStateMachine":
+      case "deleteStateMachine":
+        return replica.handleStateMachineRequest(request, respond, nowMs);
       case "transfer":
         return respond(this.#handleTransfer(replica, request.term, request.to, nowMs));
       case "members":

@@ -13,6 +13,7 @@ import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "./form
 import { type LeaseChange, leaseChange } from "./leases.ts";
 import { RECORD_KIND, type RecordKind, payloadsOf } from "./record.ts";
 import { retentionPolicy, members } from "./schemas.ts";
+import { type StateMachineChange, stateMachineChange } from "./state-machines.ts";
 
 /** A decoded control command. At most one field is set, depending on the kind of the record. */
 export interface ControlCommand {
@@ -26,10 +27,22 @@ export interface ControlCommand {
   readonly change?: LeaseChange;
   /** The format version that is required to read the log after this entry. */
   readonly format?: number;
+  /** A change to the table of state machines. */
+  readonly stateMachineChange?: StateMachineChange;
 }
 
-/** The command of a client entry or a no-op entry, neither of which is a state change. */
+/** The command of a record for which {@link hasControlCommand} is false. */
 export const NO_COMMAND: ControlCommand = {};
+
+/** Reports whether nodes interpret the payload of records of a kind. */
+export function hasControlCommand(kind: RecordKind): boolean {
+  return (
+    kind !== RECORD_KIND.client &&
+    kind !== RECORD_KIND.noop &&
+    kind !== RECORD_KIND.command &&
+    kind !== RECORD_KIND.chunk
+  );
+}
 
 /**
  * Returns the control command in the record at `offset`.
@@ -42,7 +55,7 @@ export function readControlCommand(
   bytes: Uint8Array,
   offset: number,
 ): ControlCommand | string {
-  if (kind === RECORD_KIND.client || kind === RECORD_KIND.noop) return NO_COMMAND;
+  if (!hasControlCommand(kind)) return NO_COMMAND;
   const payload = payloadsOf(bytes, offset)?.[0];
   const command = payload === undefined ? null : decodeControlCommand(kind, payload);
   if (command === null) return "an internal entry cannot be decoded";
@@ -84,6 +97,11 @@ export function decodeControlCommand(kind: RecordKind, payload: Uint8Array): Con
   if (kind === RECORD_KIND.format) {
     const format = decode(formatPayload, payload);
     return typeof format === "string" ? null : format;
+  }
+  if (kind === RECORD_KIND.create || kind === RECORD_KIND.snapshot || kind === RECORD_KIND.delete) {
+    const change = decode(stateMachineChange, payload);
+    const isValid = typeof change !== "string" && RECORD_KIND[change.type] === kind;
+    return isValid ? { stateMachineChange: change } : null;
   }
   const change = decode(leaseChange, payload);
   return typeof change === "string" || RECORD_KIND[change.type] !== kind ? null : { change };

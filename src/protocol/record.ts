@@ -55,10 +55,33 @@ export const RECORD_KIND = {
   offset: 8,
   /** An increase of the format version that is required to read the rest of the log. */
   format: 9,
+  /** The creation of a state machine. This kind and the next four need format 1.1.0. */
+  create: 10,
+  /** Commands for the replicas of a state machine to apply. */
+  command: 11,
+  /** A part of the snapshot of a state machine. */
+  chunk: 12,
+  /** The declaration that all chunks of a snapshot are in the log. */
+  snapshot: 13,
+  /** The deletion of a state machine. */
+  delete: 14,
 } as const;
 
 /** The number that identifies the kind of a record. See {@link RECORD_KIND}. */
 export type RecordKind = (typeof RECORD_KIND)[keyof typeof RECORD_KIND];
+
+/**
+ * Reports whether records of a kind are appended in client sessions. Such records have a client ID
+ * and sequence numbers, so that the leader can detect a retry (§8).
+ */
+export function isSessionKind(kind: RecordKind): boolean {
+  return (
+    kind === RECORD_KIND.client ||
+    kind === RECORD_KIND.command ||
+    kind === RECORD_KIND.chunk ||
+    kind === RECORD_KIND.snapshot
+  );
+}
 
 /** The decoded fields of a record, without its payloads. */
 export interface RecordHeader {
@@ -74,7 +97,7 @@ export interface RecordHeader {
   readonly kind: RecordKind;
   /** The time at which the leader appended the record. */
   readonly timeMs: WallMs;
-  /** The session ID of the client, as 32 hex digits. It is `NO_CLIENT` for internal entries. */
+  /** The session ID of the client, as 32 hex digits. It is `NO_CLIENT` outside sessions. */
   readonly clientId: string;
   /** The sequence number of the first entry in the client's session. */
   readonly firstSequence: number;
@@ -178,6 +201,11 @@ export function checkPayloads(bytes: Uint8Array, maxEntryBytes: number): number 
     if (offset > bytes.length) return `payload ${entry} is truncated`;
   }
   return offset === bytes.length ? count : "unexpected bytes after the last payload";
+}
+
+/** Returns a view of the payload in a valid payload array that has exactly one entry. */
+export function onlyPayloadOf(payloads: Uint8Array): Uint8Array {
+  return payloads.subarray(payloads.length - payloadLength(payloads, 5));
 }
 
 /** Returns the length of the payload at `offset`, or -1 if its header is not canonical. */
@@ -314,7 +342,7 @@ export function readRecordHeader(bytes: Uint8Array, offset: number): RecordHeade
   if (term < 1 || !Number.isSafeInteger(term)) return "invalid term in a record";
   if (!Number.isSafeInteger(timeMs) || !Number.isSafeInteger(firstSequence + count))
     return "invalid timestamp or sequence number in a record";
-  const clientId = kind === RECORD_KIND.client ? readId(bytes, offset + 40) : NO_CLIENT;
+  const clientId = isSessionKind(kind) ? readId(bytes, offset + 40) : NO_CLIENT;
   const checksum = readU32(bytes, offset);
   return {
     firstIndex,
@@ -352,7 +380,7 @@ export function recordHeadersOf(
 }
 
 function isKind(kind: number): kind is RecordKind {
-  return kind <= RECORD_KIND.format;
+  return kind <= RECORD_KIND.delete;
 }
 
 /** Returns the term of the first record in `bytes`. The record must already be verified. */

@@ -26,6 +26,7 @@ import {
 import type { MembershipChange } from "../raft/types.ts";
 import { heldLock, leaseRequest } from "./leases.ts";
 import { address, retentionPolicy } from "./schemas.ts";
+import { stateMachineId, stateMachineName } from "./state-machines.ts";
 import { messageText } from "./status-report.ts";
 
 const MAX_SUCCESSORS_PER_REQUEST = 64;
@@ -149,21 +150,57 @@ export const requests = variants({
   /** Names the sender of the administrative request `attemptId`, for the node's log. It has no
    *  response. `address` is set by a node that forwards the request. */
   caller: [15, { attemptId: uint, userHost: nullable(text(128)), address: nullable(address) }],
+  /** A linearizable read of the table of state machines. */
+  listStateMachines: [16, {}],
+  /** Adds a state machine to the table, unless the name is taken or the table is full. */
+  createStateMachine: [17, { name: stateMachineName }],
+  /** Removes the state machine `id` from the table. `name` is only for the node's log. */
+  deleteStateMachine: [18, { id: stateMachineId, name: stateMachineName }],
+  /** Appends commands, chunks or one snapshot record of a state machine. `ifLast` must be null. */
+  stateMachineAppend: [19, { ...appendFields, kind: choice("command", "chunk", "snapshot") }],
 });
 /** Any request that a node can receive. */
 export type Request = ValueOf<typeof requests>;
-/** A request to append entries, with or without a lock as its condition. */
-export type AppendRequest = Extract<Request, { type: "append" | "lockedAppend" }>;
+/** A request to append user entries, or records of a state machine, in a client session. */
+export type AppendRequest = Extract<
+  Request,
+  { type: "append" | "lockedAppend" | "stateMachineAppend" }
+>;
+/** The kind of record that an append creates. "client" stands for user entries. */
+export type AppendKind = "client" | Extract<Request, { type: "stateMachineAppend" }>["kind"];
 /** A request to read a page of committed records. */
 export type ReadRequest = Extract<Request, { type: "read" }>;
 /** A request that sets the retention policy or trims the log. */
 export type RetentionRequest = Extract<Request, { type: "retention" | "trim" }>;
+/** A request that reads or changes the table of state machines. */
+export type StateMachineRequest = Extract<
+  Request,
+  { type: "listStateMachines" | "createStateMachine" | "deleteStateMachine" }
+>;
 /** The request that names the sender of the next administrative request. */
 export type CallerRequest = Extract<Request, { type: "caller" }>;
 
-const ADMIN_TYPES = ["members", "transfer", "retention", "trim", "resume", "stop"] as const;
+const ADMIN_TYPES = [
+  "members",
+  "transfer",
+  "retention",
+  "trim",
+  "resume",
+  "stop",
+  "deleteStateMachine",
+] as const;
 /** A request that needs administrative permission. See {@link isAdminRequest}. */
 export type AdminRequest = Extract<Request, { type: (typeof ADMIN_TYPES)[number] }>;
+
+/** Reports whether a request appends in a client session. */
+export function isAppendRequest(request: Request): request is AppendRequest {
+  return "payloads" in request;
+}
+
+/** Returns the kind of record that an append request creates. */
+export function appendKindOf(request: AppendRequest): AppendKind {
+  return request.type === "stateMachineAppend" ? request.kind : "client";
+}
 
 /** Reports whether a request needs administrative permission and is logged with its sender. */
 export function isAdminRequest(request: Request): request is AdminRequest {

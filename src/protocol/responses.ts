@@ -26,6 +26,7 @@ import {
 import { decodeLeases, encodeLeases } from "./leases.ts";
 import { positiveInteger, entryCount, MAX_POINT_READS_PER_REQUEST } from "./requests.ts";
 import { address, configuration } from "./schemas.ts";
+import { MAX_STATE_MACHINES, stateMachineStatus } from "./state-machines.ts";
 import { messageText, nodeReport } from "./status-report.ts";
 
 /** The decoder's size limit for a page of records. Nodes send at most 1 MiB plus one record. */
@@ -187,6 +188,8 @@ export const responses = variants({
     10,
     { payloads: list(nullable(copiedBytes(MAX_ENTRY_BYTES)), MAX_POINT_READS_PER_REQUEST) },
   ],
+  /** The table of state machines as of `commitIndex`. */
+  stateMachines: [11, { rows: list(stateMachineStatus, MAX_STATE_MACHINES), commitIndex: uint }],
 });
 /** Any response that a node can send. */
 export type Response = ValueOf<typeof responses>;

@@ -4,6 +4,7 @@ import { DISCOVERY_PORT } from "../base/hosts.ts";
 import type { Random } from "../base/random.ts";
 import type { MonotonicMs, NodeId } from "../base/types.ts";
 import type { ClientOptions } from "../client/options.ts";
+import { CURRENT_FORMAT, formatToVersion } from "../protocol/format.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import type { LogLimits } from "../storage/types.ts";
 import { unauthenticatedKey, type ClusterKey } from "../transport/key.ts";
@@ -133,7 +134,7 @@ export class SimCluster {
         multicastPort: DISCOVERY_PORT,
         verbose: plan.verbose,
         executable: "raft",
-        version: "simulated",
+        version: formatToVersion(CURRENT_FORMAT),
       },
       limits: plan.limits,
       observer: this.#observer,

@@ -1,6 +1,6 @@
 /**
- * The state that every node computes from its log: terms, configurations, client sessions, leases
- * and the retention policy.
+ * The state that every node computes from its log: terms, configurations, client sessions, leases,
+ * the retention policy and the table of state machines.
  *
  * Unlike the state machine of the paper (§5.3), this state is updated when an entry is appended,
  * not when it commits, and it is rolled back if the entry is truncated. README.md explains why.
@@ -11,7 +11,7 @@ import { buggify } from "../base/buggify.ts";
 import { partitionPoint } from "../base/lists.ts";
 import type { LogIndex } from "../base/types.ts";
 import { type ControlCommand, readControlCommand } from "../protocol/control-command.ts";
-import { RECORD_KIND, type RecordHeader, recordHeadersOf } from "../protocol/record.ts";
+import { isSessionKind, type RecordHeader, recordHeadersOf } from "../protocol/record.ts";
 import type { Configuration, TermRun } from "../raft/types.ts";
 import { type LeaseSnapshot, LeaseTable } from "./lease-table.ts";
 import { type ClientSession, MAX_SESSIONS, SessionTable } from "./session-table.ts";
@@ -88,10 +88,9 @@ export class ReplicatedState {
     if (members !== undefined) this.configurations.push({ index: header.firstIndex, members });
     if (change !== undefined) this.leases.apply(change, header.firstIndex, header.timeMs);
     const lastSequence = header.firstSequence + header.count - 1;
-    const sessionUndo =
-      header.kind === RECORD_KIND.client
-        ? this.sessions.recordAppend(header.clientId, lastSequence, header.lastIndex)
-        : null;
+    const sessionUndo = isSessionKind(header.kind)
+      ? this.sessions.recordAppend(header.clientId, lastSequence, header.lastIndex)
+      : null;
     const applied = summarizeRecord(this.summary, header, command, sessionUndo);
     this.applied.push(applied);
     this.summary = applied;
@@ -171,14 +170,21 @@ export class ReplicatedState {
 
   /**
    * The index of the latest entry that starts a term, changes the configuration, sets the retention
-   * policy or trims the log. These essential entries may use the reserved disk space, because an
-   * operator may need them to deal with a full disk. Lease entries do not count.
+   * policy, trims the log or deletes a state machine. These essential entries may use the reserved
+   * disk space, because an operator may need them to deal with a full disk. Lease entries do not
+   * count.
    */
   get lastEssentialIndex(): LogIndex {
-    const { retention, trim } = this.summary;
+    const { retention, trim, stateMachines } = this.summary;
     const termStart = this.termRuns.at(-1)?.firstIndex ?? 0;
     const configurationIndex = this.configurations.at(-1)?.index ?? 0;
-    return Math.max(termStart, configurationIndex, retention.index, trim.index);
+    return Math.max(
+      termStart,
+      configurationIndex,
+      retention.index,
+      trim.index,
+      stateMachines.lastDeleteIndex,
+    );
   }
 
   /**

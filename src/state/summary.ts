@@ -2,7 +2,8 @@
 
 import type { LogIndex, WallMs } from "../base/types.ts";
 import type { ControlCommand } from "../protocol/control-command.ts";
-import { startsSuccessorCluster, type RecordHeader } from "../protocol/record.ts";
+import { RECORD_KIND, startsSuccessorCluster, type RecordHeader } from "../protocol/record.ts";
+import { applyStateMachineChange, type StateMachineTable } from "../protocol/state-machines.ts";
 import { applyTrim, INITIAL_RETENTION, type RetentionState, type TrimState } from "./retention.ts";
 import type { SessionUndo } from "./session-table.ts";
 
@@ -36,6 +37,8 @@ export interface LogSummary {
    * The format version that an executable must support to continue this log (protocol/format.ts).
    */
   readonly format: number;
+  /** The state machines and their latest snapshots. The table has at most 16 rows. */
+  readonly stateMachines: StateMachineTable;
 }
 
 /**
@@ -45,7 +48,7 @@ export interface LogSummary {
 export interface AppliedRecord extends LogSummary {
   readonly firstIndex: LogIndex;
   readonly lastIndex: LogIndex;
-  /** The change to the session table, or null if the record is an internal entry. */
+  /** The change to the session table, or null if the record belongs to no session. */
   readonly sessionUndo: SessionUndo | null;
 }
 
@@ -63,6 +66,7 @@ export function copySummary(summary: LogSummary): LogSummary {
     recordBytes,
     newestTimeMs,
     format,
+    stateMachines: summary.stateMachines,
   };
 }
 
@@ -70,7 +74,7 @@ export function copySummary(summary: LogSummary): LogSummary {
 export function summarizeRecord(
   before: LogSummary,
   header: RecordHeader,
-  { firstEntry, retention: policy, format }: ControlCommand,
+  { firstEntry, retention: policy, format, stateMachineChange }: ControlCommand,
   sessionUndo: SessionUndo | null,
 ): AppliedRecord {
   const index = header.firstIndex;
@@ -80,12 +84,16 @@ export function summarizeRecord(
     firstIndex: index,
     lastIndex: header.lastIndex,
     sessionUndo,
-    lastClientIndex: sessionUndo === null ? before.lastClientIndex : header.lastIndex,
+    lastClientIndex: header.kind === RECORD_KIND.client ? header.lastIndex : before.lastClientIndex,
     evictedUpTo: Math.max(before.evictedUpTo, evictedUpTo),
     trim: firstEntry === undefined ? inherited.trim : applyTrim(before.trim, index, firstEntry),
     retention: policy === undefined ? inherited.retention : { index, policy: policy },
     recordBytes: before.recordBytes + header.bytes,
     newestTimeMs: Math.max(before.newestTimeMs, header.timeMs),
     format: format === undefined ? before.format : Math.max(before.format, format),
+    stateMachines:
+      stateMachineChange === undefined
+        ? before.stateMachines
+        : applyStateMachineChange(before.stateMachines, stateMachineChange, index, header.timeMs),
   };
 }

@@ -5,10 +5,11 @@ import { printable } from "../../base/text.ts";
 import { decodeUtf8 } from "../../client/json.ts";
 import type { LogEntry, AppendResult } from "../../client/types.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
-import { formatEntryCount, formatRetentionPolicy } from "../../diagnostics/format.ts";
+import { formatCount, formatEntryCount, formatRetentionPolicy } from "../../diagnostics/format.ts";
 import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
 import { formatToVersion } from "../../protocol/format.ts";
 import { type LeaseChange, UNKNOWN_OUTCOME } from "../../protocol/leases.ts";
+import { PREFIX_BYTES, readPrefix } from "../../protocol/state-machines.ts";
 
 /** The maximum number of terminal columns of an entry's text that `raft send` repeats. */
 const MAX_ECHO_COLUMNS = 40;
@@ -81,6 +82,13 @@ function formatEntryBody(entry: LogEntry): string {
       return `(${entry.change === undefined ? "lease change" : formatLeaseChange(entry.change)})`;
     case "format":
       return `(log format: later entries require raft ${formatToVersion(entry.format ?? 0)} or newer)`;
+    case "create":
+    case "snapshot":
+    case "delete":
+      return `(${formatStateMachineChange(entry)})`;
+    case "command":
+    case "chunk":
+      return `(${formatStateMachinePayload(entry)})`;
     case "entry": {
       const text = decodeUtf8(entry.bytes);
       return text === null ? escapeBytes(entry.bytes) : printable(text);
@@ -91,6 +99,21 @@ function formatEntryBody(entry: LogEntry): string {
 function formatMembers(entry: LogEntry): string {
   const members = entry.configuration?.members ?? [];
   return members.map(({ id, role }) => `node ${id} ${role}`).join(", ");
+}
+
+function formatStateMachineChange({ index, stateMachineChange: change }: LogEntry): string {
+  if (change === undefined) return "state machine change";
+  if (change.type === "create")
+    return `state machine ${index} created with the name "${change.name}"`;
+  if (change.type === "delete") return `state machine ${change.id} deleted`;
+  return `state machine ${change.id}: snapshot up to index ${change.lastIncludedIndex}, ${formatCount(change.bytes, "byte")}`;
+}
+
+function formatStateMachinePayload({ kind, bytes }: LogEntry): string {
+  const prefix = readPrefix(bytes, 0, bytes.length);
+  if (prefix === null) return `malformed ${kind}, which replicas ignore`;
+  const what = kind === "chunk" ? `snapshot chunk ${prefix.counter + 1}` : "command";
+  return `state machine ${prefix.id}: ${what}, ${formatCount(bytes.length - PREFIX_BYTES, "byte")}`;
 }
 
 function formatLeaseChange(change: LeaseChange): string {

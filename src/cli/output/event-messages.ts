@@ -561,6 +561,11 @@ function describeAction(action: AdminRequest, previousPolicy?: RetentionPolicy):
         before,
       });
     }
+    case "deleteStateMachine": {
+      const { name, id } = action;
+      const rest = `state machine "${name}"`;
+      return text("state_machine.deleted", "delete", "deleted", rest, { name, stateMachineId: id });
+    }
     case "resume": {
       const rest = `this cluster back into service after it had been replaced by ${formatList(action.successors.map((id) => `cluster ${shortId(id)}`))}`;
       return text("cluster.resumed", "put", "put", rest, { replacedBy: action.successors });

@@ -90,6 +90,7 @@ export const EVENT_LEVELS = {
   "retention.delayed": "info",
   "retention.clock_skew": "warn",
   "log.trimmed": "info",
+  "state_machine.deleted": "info",
   "log.read_trimmed": "warn",
 
   "storage.recovery": "warn",

@@ -24,24 +24,19 @@
 import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
 import { Histogram, LATENCY_BOUNDS_MS } from "../../base/histogram.ts";
-import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import { partitionPoint } from "../../base/lists.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import type { Clock } from "../../os/clock.ts";
 import { type HeldLock, formatHolder } from "../../protocol/leases.ts";
-import {
-  checkPayloads,
-  PAYLOADS_OFFSET,
-  RECORD_KIND,
-  type RecordHeader,
-} from "../../protocol/record.ts";
-import type { AppendRequest } from "../../protocol/requests.ts";
+import { PAYLOADS_OFFSET, RECORD_KIND, type RecordHeader } from "../../protocol/record.ts";
+import { appendKindOf, type AppendRequest } from "../../protocol/requests.ts";
 import type { Response } from "../../protocol/responses.ts";
 import type { Core } from "../../raft/core.ts";
 import { checkSequence } from "../../state/duplicate-detection.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import { type Respond, rejection } from "../responses.ts";
 import type { LoopScheduler } from "../scheduler.ts";
+import { validateAppend } from "./append-validation.ts";
 import type { ClusterClock } from "./cluster-clock.ts";
 import type { DiskQuorum } from "./disk-quorum.ts";
 import { findOriginalRecord, hasSamePayloads } from "./duplicate-lookup.ts";
@@ -134,11 +129,9 @@ export class AppendQueue {
    *   of the same request arrives in the meantime.
    */
   handleRequest(request: AppendRequest, respond: Respond, nowMs: MonotonicMs): void {
-    const count = checkPayloads(request.payloads, MAX_ENTRY_BYTES);
-    if (typeof count === "string")
-      return respond(rejection("bad request", `the request is malformed (${count})`));
-    if (count !== request.count)
-      return respond(rejection("bad request", "the request is malformed (wrong entry count)"));
+    const defect = validateAppend(request, this.#deps.log.state.summary.format);
+    if (defect !== null)
+      return respond(rejection("bad request", `the request is malformed (${defect})`));
     const decision = this.#decide(request, null);
     if (decision === "hold") this.#hold(request, respond, nowMs);
     else if (this.#applyDecision(decision, request, respond, nowMs))
@@ -375,7 +368,7 @@ export class AppendQueue {
     }
     const { firstIndex, term } = proposed;
     const timeMs = clusterClock.timeMs();
-    const kind = RECORD_KIND.client;
+    const kind = RECORD_KIND[appendKindOf(request)];
     log.appendNew({ firstIndex, term, kind, timeMs, clientId, firstSequence }, payloads);
     const previous = this.#pending.at(-1);
     assert(

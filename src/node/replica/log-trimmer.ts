@@ -15,6 +15,7 @@ import { encodeRetention, encodeTrim } from "../../protocol/control-command.ts";
 import { RECORD_KIND, type RecordKind } from "../../protocol/record.ts";
 import type { RetentionRequest } from "../../protocol/requests.ts";
 import type { Response } from "../../protocol/responses.ts";
+import { lastIncludedIndexOf } from "../../protocol/state-machines.ts";
 import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { ClusterClock } from "./cluster-clock.ts";
@@ -129,6 +130,14 @@ export class LogTrimmer {
    * entries is in progress. If `wallMs` is null, only the size limit applies.
    */
   #firstRetained(policy: RetentionPolicy, wallMs: WallMs | null): LogIndex | null {
+    const firstEntry = this.#firstRetainedByPolicy(policy, wallMs);
+    if (firstEntry === null) return null;
+    const { log } = this.#deps;
+    const needed = log.state.summary.stateMachines.rows.map((row) => lastIncludedIndexOf(row) + 1);
+    return Math.max(Math.min(firstEntry, ...needed), log.firstReadableIndex);
+  }
+
+  #firstRetainedByPolicy(policy: RetentionPolicy, wallMs: WallMs | null): LogIndex | null {
     const { core, log } = this.#deps;
     const bySize = Math.max(
       firstRetainedBySegment(policy, log, core, null),
@@ -178,11 +187,18 @@ export class LogTrimmer {
   }
 
   #handleTrimRequest(firstEntry: LogIndex): PendingResponse {
-    const { core } = this.#deps;
+    const { core, log } = this.#deps;
     if (firstEntry > core.commitIndex) {
       // Reject the index instead of lowering it to the commit index, because each retry of the
       // request would then trim more entries.
       const text = `cannot trim before index ${firstEntry} because the last committed index is ${core.commitIndex}`;
+      return immediateRejection("bad request", text);
+    }
+    const needing = log.state.summary.stateMachines.rows.find(
+      (row) => firstEntry > Math.max(lastIncludedIndexOf(row) + 1, log.firstReadableIndex),
+    );
+    if (needing !== undefined) {
+      const text = `cannot trim before index ${firstEntry} because state machine "${needing.name}" needs the entries from index ${lastIncludedIndexOf(needing) + 1} on; write a snapshot of the state machine, or delete it`;
       return immediateRejection("bad request", text);
     }
     return this.#trimBefore(firstEntry);

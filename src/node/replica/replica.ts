@@ -14,7 +14,7 @@ import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import { MAINTENANCE_SLACK_MS, type Clock } from "../../os/clock.ts";
 import type { Entropy } from "../../os/entropy.ts";
 import { encodeFormat, encodeMembers } from "../../protocol/control-command.ts";
-import { CURRENT_FORMAT, versionToFormat } from "../../protocol/format.ts";
+import { CURRENT_FORMAT } from "../../protocol/format.ts";
 import type { Frame } from "../../protocol/frames.ts";
 import type { LeaseRequest } from "../../protocol/leases.ts";
 import {
@@ -25,7 +25,7 @@ import {
   RECORD_KIND,
   type RecordKind,
 } from "../../protocol/record.ts";
-import type { RetentionRequest } from "../../protocol/requests.ts";
+import type { RetentionRequest, StateMachineRequest } from "../../protocol/requests.ts";
 import type { NodeHealth } from "../../protocol/status-report.ts";
 import { Core } from "../../raft/core.ts";
 import type { RaftMessage } from "../../raft/messages.ts";
@@ -50,6 +50,7 @@ import { ClusterClock } from "./cluster-clock.ts";
 import { CorruptionTracker } from "./corruption-tracker.ts";
 import { DiskQuorum } from "./disk-quorum.ts";
 import { DivergenceCheck } from "./divergence-check.ts";
+import { FormatUpgrade } from "./format-upgrade.ts";
 import { validateRaftFrame } from "./frame-validation.ts";
 import { GroupCommit } from "./group-commit.ts";
 import type { PendingResponse } from "./internal-entries.ts";
@@ -60,6 +61,7 @@ import { Replication } from "./replication.ts";
 import { LogTrimmer } from "./log-trimmer.ts";
 import { Scrubber } from "./scrubber.ts";
 import { StallWatch } from "./stall-watch.ts";
+import { StateMachineManager } from "./state-machine-manager.ts";
 import { assertStoredTermMatches } from "./term-check.ts";
 
 /** The sizes of a replica's in-memory structures. Simulations check that they stay bounded. */
@@ -116,9 +118,10 @@ export class Replica {
   readonly #clusterClock: ClusterClock;
   readonly #trimmer: LogTrimmer;
   readonly #leases: LeaseManager;
+  readonly #formatUpgrade: FormatUpgrade;
+  readonly #stateMachines: StateMachineManager;
   /**
-   * The membership, retention and lease requests that wait for their internal entry to be
-   * committed. Only membership changes have a `term`.
+   * The requests that wait for their internal entry to be committed. Only membership changes have a `term`.
    */
   #pendingChanges: (PendingResponse & { readonly respond: Respond; readonly term?: Term })[] = [];
   readonly #corruptionTracker: CorruptionTracker;
@@ -178,6 +181,9 @@ export class Replica {
     });
     this.#trimmer = new LogTrimmer({ core, log, clusterClock, append });
     this.#leases = new LeaseManager({ timings, core, log, reads, directory, clock, append });
+    const formatUpgrade = new FormatUpgrade({ self, core, log, peers, append });
+    this.#formatUpgrade = formatUpgrade;
+    this.#stateMachines = new StateMachineManager({ core, log, reads, formatUpgrade, append });
     this.#corruptionTracker = new CorruptionTracker({
       timings,
       core,
@@ -272,6 +278,21 @@ export class Replica {
   handleLeaseRequest(request: LeaseRequest, respond: Respond, nowMs: MonotonicMs): void {
     const pending = this.#leases.handleRequest(request, respond, nowMs);
     if (pending !== null) this.#respondWhenEffective(pending, respond);
+  }
+
+  /** Handles a request to list, create or delete state machines. Call it only on the leader. */
+  handleStateMachineRequest(
+    request: StateMachineRequest,
+    respond: Respond,
+    nowMs: MonotonicMs,
+  ): void {
+    const manager = this.#stateMachines;
+    if (request.type === "listStateMachines") return manager.handleListRequest(respond, nowMs);
+    const pending =
+      request.type === "createStateMachine"
+        ? manager.handleCreateRequest(request.name, nowMs)
+        : manager.handleDeleteRequest(request.id);
+    this.#respondWhenEffective(pending, respond);
   }
 
   #respondWhenEffective(pending: PendingResponse, respond: Respond): void {
@@ -403,7 +424,7 @@ export class Replica {
       this.#send(this.#connectionTo(id), this.#resourceReport());
     if (this.core.role !== "leader") return;
     this.#stallWatch.sample(nowMs);
-    this.#maybeRaiseFormat(nowMs);
+    this.#formatUpgrade.maybeRaise(nowMs);
     this.#applyRetention(nowMs);
     for (const { to, frame } of this.#divergenceCheck.framesToSend())
       this.#send(this.#connectionTo(to), frame);
@@ -430,25 +451,6 @@ export class Replica {
         if (type === "retained") this.#deps.emit({ type: "trimmed", firstIndex: firstEntry });
       },
     );
-  }
-
-  /**
-   * Appends an entry that enables this release's log format, once all members are connected and
-   * support that format. Until then, every member can be downgraded to the previous release.
-   */
-  #maybeRaiseFormat(nowMs: MonotonicMs): void {
-    if (this.log.state.summary.format >= CURRENT_FORMAT) return;
-    const { self, peers } = this.#deps;
-    const isReady = this.core.configuration.members.every(({ id, incarnation }) => {
-      const connection = peers.connectionTo(id, incarnation);
-      if (
-        connection?.remote.kind !== "node" ||
-        nowMs - connection.lastContactMs > RECENT_CONTACT_MS
-      )
-        return id === self.id;
-      return versionToFormat(connection.remote.hello.version) >= CURRENT_FORMAT;
-    });
-    if (isReady) this.proposeInternalEntry(RECORD_KIND.format, encodeFormat(CURRENT_FORMAT));
   }
 
   /** The diagnostics that tell the operator about corruption and about delayed retention. */
@@ -505,10 +507,17 @@ export class Replica {
 
   /**
    * Stores an entry that the Raft core has created: a new leader's no-op or a new configuration.
+   *
+   * If the format is due to be raised, the format entry takes the place of the no-op. Any entry of
+   * the new term serves the purpose of the no-op (§5.4.2). A new cluster thus has the current format
+   * from its first entry on, and does not need all its members again to use that format.
    */
   appendCoreEntry({ index, term, members }: CoreEntry): void {
-    if (members === null) this.#appendInternalRecord(RECORD_KIND.noop, index, term, EMPTY);
-    else this.#appendInternalRecord(RECORD_KIND.configuration, index, term, encodeMembers(members));
+    if (members !== null)
+      this.#appendInternalRecord(RECORD_KIND.configuration, index, term, encodeMembers(members));
+    else if (this.#formatUpgrade.isDue(this.#deps.clock.monotonicMs()))
+      this.#appendInternalRecord(RECORD_KIND.format, index, term, encodeFormat(CURRENT_FORMAT));
+    else this.#appendInternalRecord(RECORD_KIND.noop, index, term, EMPTY);
   }
 
   /**
@@ -672,8 +681,6 @@ export class Replica {
 
 const EMPTY = new Uint8Array(0);
 const PERIODIC_TASKS_INTERVAL_MS = 1_000;
-/** The time for which a member counts as connected after its last message, for a format change. */
-const RECENT_CONTACT_MS = 1_000;
 
 /** The rejection code for each reason why the Raft core can reject a membership change. */
 const MEMBERSHIP_REJECTION_CODES = {

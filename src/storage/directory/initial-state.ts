@@ -2,6 +2,7 @@
 
 import type { BootstrapRecord } from "../../base/types.ts";
 import { FIRST_FORMAT } from "../../protocol/format.ts";
+import { NO_STATE_MACHINES } from "../../protocol/state-machines.ts";
 import type { Member } from "../../raft/types.ts";
 import { NO_LEASES } from "../../state/lease-table.ts";
 import type { StateSnapshot } from "../../state/replicated-state.ts";
@@ -23,6 +24,7 @@ export function initialStateOf(record: BootstrapRecord): StateSnapshot {
       recordBytes: 0,
       newestTimeMs: 0,
       format: FIRST_FORMAT,
+      stateMachines: NO_STATE_MACHINES,
     },
     termRuns: [],
     configurations: [{ index: 0, members }],

@@ -1,8 +1,8 @@
 /**
  * Encodes and decodes segment headers. ../FORMAT.md lists the offset of every field.
  *
- *     | fixed fields (200 bytes) | terms | configurations | sessions | leases | CRC-32 |
- *     |<----------------- brief header ----------------->|
+ *     | fixed (200 bytes) | terms | configurations | state machines | sessions | leases | CRC-32 |
+ *     |<---------------------- brief header ----------------------->|
  *
  * A header is also the Raft snapshot (§7), because it contains the replicated state before the
  * segment's first entry. After a restart, the node therefore replays only the last segment.
@@ -13,11 +13,18 @@
  */
 
 import { readId, writeId } from "../../base/ids.ts";
+import { decode, encode } from "../../base/schema.ts";
 import type { ClusterId, LogIndex, Term } from "../../base/types.ts";
 import { crc32, readU32, readU64, writeU32, writeU64 } from "../../protocol/bytes.ts";
 import { decodeMembers, encodeMembers } from "../../protocol/control-command.ts";
 import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "../../protocol/format.ts";
 import { decodeLeases, encodeLeases } from "../../protocol/leases.ts";
+import {
+  NO_STATE_MACHINES,
+  STATE_MACHINES_FORMAT,
+  type StateMachineTable,
+  stateMachineTable,
+} from "../../protocol/state-machines.ts";
 import type { Configuration, TermRun } from "../../raft/types.ts";
 import type { StateSnapshot } from "../../state/replicated-state.ts";
 import { MAX_SESSIONS, SESSION_ROW_BYTES } from "../../state/session-table.ts";
@@ -99,7 +106,9 @@ export function encodeSegmentHeader(header: Omit<SegmentHeader, "headerBytes">):
   const termRuns = snapshot?.termRuns ?? [];
   const sessions = snapshot?.sessions ?? new Uint8Array(0);
   const leases = encodeLeases(snapshot?.leases.rows ?? []);
+  const stateMachines = encodeStateMachines(snapshot?.summary);
   let size = FIXED_BYTES + termRuns.length * 16 + sessions.length + leases.length + 4;
+  size += stateMachines.length;
   for (const payload of members) size += 12 + payload.length;
   const bytes = new Uint8Array(size);
   bytes.set(MAGIC);
@@ -133,11 +142,19 @@ export function encodeSegmentHeader(header: Omit<SegmentHeader, "headerBytes">):
     bytes.set(payload, offset + 12);
     offset += 12 + payload.length;
   }
+  bytes.set(stateMachines, offset);
+  offset += stateMachines.length;
   if (snapshot !== null) writeU32(bytes, BRIEF_CHECKSUM_OFFSET, briefChecksum(bytes, offset));
   bytes.set(sessions, offset);
   bytes.set(leases, offset + sessions.length);
   writeU32(bytes, size - 4, crc32(bytes.subarray(0, size - 4), 0));
   return bytes;
+}
+
+/** Encodes the table of state machines, which headers of an older format do not have. */
+function encodeStateMachines(summary: LogSummary | undefined): Uint8Array {
+  const hasTable = summary !== undefined && summary.format >= STATE_MACHINES_FORMAT;
+  return hasTable ? encode(stateMachineTable, summary.stateMachines) : new Uint8Array(0);
 }
 
 function writeSummary(bytes: Uint8Array, { trim, retention, ...summary }: LogSummary): void {
@@ -152,7 +169,7 @@ function writeSummary(bytes: Uint8Array, { trim, retention, ...summary }: LogSum
   writeU64(bytes, 180, summary.newestTimeMs);
 }
 
-function readSummary(bytes: Uint8Array): LogSummary {
+function readSummary(bytes: Uint8Array, stateMachines: StateMachineTable): LogSummary {
   const readLimit = (offset: number): number | null => {
     const limit = readU64(bytes, offset);
     return limit === NO_LIMIT ? null : limit;
@@ -168,6 +185,7 @@ function readSummary(bytes: Uint8Array): LogSummary {
     recordBytes: readU64(bytes, 172),
     newestTimeMs: readU64(bytes, 180),
     format: readU32(bytes, 8),
+    stateMachines,
   };
 }
 
@@ -312,8 +330,13 @@ function decodeBriefSnapshot(bytes: Uint8Array, size: number): BriefHeader["snap
     configurations.push({ index: readU64(bytes, offset), members });
     offset += 12 + length;
   }
-  if (offset !== end || readU32(bytes, 112) > MAX_SESSIONS)
+  const hasTable = readU32(bytes, 8) >= STATE_MACHINES_FORMAT;
+  if ((hasTable ? offset >= end : offset !== end) || readU32(bytes, 112) > MAX_SESSIONS)
     return "inconsistent lengths in the segment header";
+  const table = hasTable
+    ? decode(stateMachineTable, bytes.subarray(offset, end))
+    : NO_STATE_MACHINES;
+  if (typeof table === "string") return "malformed state machine in the segment header";
   if (configurations.length === 0) return "no configuration in the segment header";
-  return { summary: readSummary(bytes), termRuns, configurations };
+  return { summary: readSummary(bytes, table), termRuns, configurations };
 }

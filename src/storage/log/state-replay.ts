@@ -4,8 +4,11 @@
  */
 
 import { CorruptionError } from "../../os/disk.ts";
-import { readControlCommand, NO_COMMAND } from "../../protocol/control-command.ts";
-import { RECORD_KIND } from "../../protocol/record.ts";
+import {
+  hasControlCommand,
+  readControlCommand,
+  NO_COMMAND,
+} from "../../protocol/control-command.ts";
 import { ReplicatedState } from "../../state/replicated-state.ts";
 import { termAtIndex } from "../../state/terms.ts";
 import type { SegmentFile } from "./segment-file.ts";
@@ -65,8 +68,7 @@ export function replayState(
     const scan = segment === last ? lastScan : segment.scan();
     if (scan.corruptRanges.length > 0) isStateKnown = false;
     for (const { header: record, offset } of scan.records) {
-      const isCommand = record.kind !== RECORD_KIND.client && record.kind !== RECORD_KIND.noop;
-      const command = isCommand
+      const command = hasControlCommand(record.kind)
         ? readControlCommand(record.kind, segment.open().readSync(offset, record.bytes), 0)
         : NO_COMMAND;
       if (typeof command === "string") throw new CorruptionError(command, segment.name, offset);

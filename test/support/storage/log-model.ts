@@ -22,6 +22,7 @@ import {
   type RecordHeader,
   type RecordKind,
 } from "../../../src/protocol/record.ts";
+import { NO_STATE_MACHINES } from "../../../src/protocol/state-machines.ts";
 import type { Configuration, TermRun } from "../../../src/raft/types.ts";
 import { LeaseTable, NO_LEASES } from "../../../src/state/lease-table.ts";
 import { ReplicatedState } from "../../../src/state/replicated-state.ts";
@@ -466,7 +467,7 @@ function summaryOf(
   }
   const recordBytes = records.reduce((sum, { header }) => sum + header.bytes, 0);
   const newestTimeMs = Math.max(0, ...records.map(({ header }) => header.timeMs));
-  return { trim, retention, recordBytes, newestTimeMs, format };
+  return { trim, retention, recordBytes, newestTimeMs, format, stateMachines: NO_STATE_MACHINES };
 }
 
 /** Checks that the client sessions in `state` are those that result from `records`. */

@@ -38,6 +38,7 @@ import {
   encodeRequest,
   encodeResponse,
 } from "../../../src/protocol/request-codec.ts";
+import { NO_STATE_MACHINES } from "../../../src/protocol/state-machines.ts";
 import {
   CORRUPTION_MARKER_FILE,
   CorruptionMarker,
@@ -143,6 +144,7 @@ const segmentHeader: Omit<SegmentHeader, "headerBytes"> = {
       recordBytes: 5_000_000_000,
       newestTimeMs: 1_700_000_000_000,
       format: FIRST_FORMAT,
+      stateMachines: NO_STATE_MACHINES,
     },
     termRuns: [{ firstIndex: 650, term: 3 }],
     configurations: [configuration],

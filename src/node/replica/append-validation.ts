@@ -1,0 +1,26 @@
+/** Checks an untrusted append request, so that every member can process the resulting record. */
+
+import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
+import { decodeControlCommand } from "../../protocol/control-command.ts";
+import { checkPayloads, onlyPayloadOf, RECORD_KIND } from "../../protocol/record.ts";
+import type { AppendRequest } from "../../protocol/requests.ts";
+import { STATE_MACHINES_FORMAT } from "../../protocol/state-machines.ts";
+
+/**
+ * Returns the reason why the leader must not append a request, or null if the request is valid.
+ *
+ * @param format - The format version at the end of the leader's log.
+ */
+export function validateAppend(request: AppendRequest, format: number): string | null {
+  const count = checkPayloads(request.payloads, MAX_ENTRY_BYTES);
+  if (typeof count === "string") return count;
+  if (count !== request.count) return "wrong entry count";
+  if (request.type !== "stateMachineAppend") return null;
+  if (format < STATE_MACHINES_FORMAT) return "the log has no state machines yet";
+  if (request.ifLast !== null) return "only user entries can have a condition";
+  if (request.kind !== "snapshot") return null;
+  const isSnapshot =
+    count === 1 &&
+    decodeControlCommand(RECORD_KIND.snapshot, onlyPayloadOf(request.payloads)) !== null;
+  return isSnapshot ? null : "invalid snapshot record";
+}

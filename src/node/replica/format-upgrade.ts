@@ -1,0 +1,87 @@
+/**
+ * Raises the format version of the log once every member can read the new format. Until then, any
+ * member can be downgraded to the previous release. The README of `storage` lists the rules.
+ */
+
+import { formatNodes } from "../../base/lists.ts";
+import type { MonotonicMs, NodeId, NodeIdentity } from "../../base/types.ts";
+import { encodeFormat } from "../../protocol/control-command.ts";
+import { CURRENT_FORMAT, formatToVersion, versionToFormat } from "../../protocol/format.ts";
+import { RECORD_KIND } from "../../protocol/record.ts";
+import type { Core } from "../../raft/core.ts";
+import type { LogStore } from "../../storage/log/store.ts";
+import type { Peers } from "../peers.ts";
+import {
+  type AppendInternal,
+  immediateRejection,
+  type PendingResponse,
+} from "./internal-entries.ts";
+
+/** The time for which a member counts as connected after its last message. */
+const RECENT_CONTACT_MS = 1_000;
+
+/** The dependencies of `FormatUpgrade`. */
+export interface FormatUpgradeDependencies {
+  readonly self: Pick<NodeIdentity, "id">;
+  readonly core: Pick<Core, "configuration">;
+  readonly log: Pick<LogStore, "state">;
+  readonly peers: Pick<Peers, "connectionTo">;
+  readonly append: AppendInternal;
+}
+
+/** Decides on the leader when to append the entry that enables this release's format. */
+export class FormatUpgrade {
+  readonly #deps: FormatUpgradeDependencies;
+
+  constructor(deps: FormatUpgradeDependencies) {
+    this.#deps = deps;
+  }
+
+  /** Reports whether the log has an older format, and all members are connected and upgraded. */
+  isDue(nowMs: MonotonicMs): boolean {
+    if (this.#deps.log.state.summary.format >= CURRENT_FORMAT) return false;
+    const { outdated, disconnected } = this.#blockingMembers(nowMs);
+    return outdated.length === 0 && disconnected.length === 0;
+  }
+
+  /** Appends the format entry if it is due. Call once a second. */
+  maybeRaise(nowMs: MonotonicMs): void {
+    if (this.isDue(nowMs)) this.#deps.append(RECORD_KIND.format, encodeFormat(CURRENT_FORMAT));
+  }
+
+  /**
+   * Makes sure that the log has at least the given format, raising the format if it is due.
+   *
+   * @returns Null if the log has the format. Otherwise, a rejection that names the members that
+   *   prevent the upgrade.
+   */
+  require(format: number, nowMs: MonotonicMs): PendingResponse | null {
+    this.maybeRaise(nowMs);
+    if (this.#deps.log.state.summary.format >= format) return null;
+    const { outdated, disconnected } = this.#blockingMembers(nowMs);
+    const requirement = `every member must run raft ${formatToVersion(CURRENT_FORMAT)} or later`;
+    if (outdated.length > 0)
+      return immediateRejection("bad request", `${requirement}; upgrade ${formatNodes(outdated)}`);
+    if (disconnected.length === 0) return immediateRejection("busy");
+    const text = `${requirement}, and the leader cannot check this while it has no connection to ${formatNodes(disconnected)}`;
+    return immediateRejection("busy", text);
+  }
+
+  /** Returns the members that run an older release, and those whose release is unknown. */
+  #blockingMembers(nowMs: MonotonicMs): { outdated: NodeId[]; disconnected: NodeId[] } {
+    const { self, core, peers } = this.#deps;
+    const outdated: NodeId[] = [];
+    const disconnected: NodeId[] = [];
+    for (const { id, incarnation } of core.configuration.members) {
+      if (id === self.id) continue;
+      const connection = peers.connectionTo(id, incarnation);
+      if (
+        connection?.remote.kind !== "node" ||
+        nowMs - connection.lastContactMs > RECENT_CONTACT_MS
+      )
+        disconnected.push(id);
+      else if (versionToFormat(connection.remote.hello.version) < CURRENT_FORMAT) outdated.push(id);
+    }
+    return { outdated, disconnected };
+  }
+}

@@ -1,0 +1,109 @@
+/**
+ * Lists, creates and deletes state machines on the leader. The commands and snapshots of a state
+ * machine do not pass through this file, because they are appends (append-queue.ts).
+ *
+ * The response to a create or delete request only says that the leader has dealt with it. The
+ * client learns the result by listing the table afterward, which is linearizable. A request that
+ * would have no effect, such as a retry, therefore needs no special response.
+ */
+
+import { encode } from "../../base/schema.ts";
+import type { MonotonicMs } from "../../base/types.ts";
+import { RECORD_KIND } from "../../protocol/record.ts";
+import type { Response } from "../../protocol/responses.ts";
+import {
+  applyStateMachineChange,
+  lastIncludedIndexOf,
+  type StateMachineChange,
+  stateMachineChange,
+  type StateMachineRow,
+  STATE_MACHINES_FORMAT,
+} from "../../protocol/state-machines.ts";
+import type { Core } from "../../raft/core.ts";
+import type { LogStore } from "../../storage/log/store.ts";
+import type { Respond } from "../responses.ts";
+import type { FormatUpgrade } from "./format-upgrade.ts";
+import {
+  type AppendInternal,
+  immediateRejection,
+  type PendingResponse,
+} from "./internal-entries.ts";
+import type { ReadQueue } from "./read-queue.ts";
+
+const DONE: Response = { type: "done", text: "", configuration: null };
+
+/** The dependencies of `StateMachineManager`. */
+export interface StateMachineManagerDependencies {
+  readonly core: Pick<Core, "commitIndex">;
+  readonly log: Pick<
+    LogStore,
+    "lastIndex" | "acceptsEntries" | "state" | "closedSegments" | "recordBytes"
+  >;
+  readonly reads: Pick<ReadQueue, "handleRequest">;
+  readonly formatUpgrade: Pick<FormatUpgrade, "require">;
+  readonly append: AppendInternal;
+}
+
+/** Serves the requests that read or change the table of state machines. Only the leader uses it. */
+export class StateMachineManager {
+  readonly #deps: StateMachineManagerDependencies;
+
+  constructor(deps: StateMachineManagerDependencies) {
+    this.#deps = deps;
+  }
+
+  /** Responds with the committed table, once a quorum has confirmed this leader (thesis §6.4). */
+  handleListRequest(respond: Respond, nowMs: MonotonicMs): void {
+    const onReadIndex: Respond = (response) =>
+      respond(response.type === "readIndex" ? this.#listCommitted() : response);
+    this.#deps.reads.handleRequest(null, onReadIndex, nowMs);
+  }
+
+  /** Appends a create record, unless the name is taken or the table is full at the end of the log. */
+  handleCreateRequest(name: string, nowMs: MonotonicMs): PendingResponse {
+    const { log, formatUpgrade } = this.#deps;
+    if (!log.acceptsEntries) return immediateRejection("disk full");
+    return (
+      formatUpgrade.require(STATE_MACHINES_FORMAT, nowMs) ?? this.#append({ type: "create", name })
+    );
+  }
+
+  /**
+   * Appends a delete record, unless no state machine has the ID at the end of the log. This works
+   * on a full disk, because the state machine may be what keeps the log from being trimmed.
+   */
+  handleDeleteRequest(id: number): PendingResponse {
+    return this.#append({ type: "delete", id });
+  }
+
+  #append(change: StateMachineChange): PendingResponse {
+    const { log, append } = this.#deps;
+    const table = log.state.summary.stateMachines;
+    const hasEffect = applyStateMachineChange(table, change, log.lastIndex + 1, 0) !== table;
+    // Wait for the end of the log, because the entry that made this request redundant may not be
+    // committed yet.
+    if (!hasEffect) return { index: log.lastIndex, response: DONE };
+    const index = append(RECORD_KIND[change.type], encode(stateMachineChange, change));
+    return index === null ? immediateRejection("busy") : { index, response: DONE };
+  }
+
+  #listCommitted(): Response {
+    const { core, log } = this.#deps;
+    const { commitIndex } = core;
+    const rows = log.state
+      .summaryAt(commitIndex)
+      .stateMachines.rows.map((row) => ({ ...row, retainedBytes: retainedBytesOf(row, log) }));
+    return { type: "stateMachines", rows, commitIndex };
+  }
+}
+
+/** Returns the size of the records in the segments that a state machine keeps from being deleted. */
+export function retainedBytesOf(
+  row: StateMachineRow,
+  log: Pick<LogStore, "closedSegments" | "recordBytes">,
+): number {
+  const deletable = log.closedSegments.filter(
+    ({ lastIndex }) => lastIndex <= lastIncludedIndexOf(row),
+  );
+  return deletable.reduce((bytes, { recordBytes }) => bytes - recordBytes, log.recordBytes);
+}

@@ -1,0 +1,192 @@
+/**
+ * Defines the table of state machines, the rules for changing it, and the payloads of the five
+ * kinds of record that belong to state machines.
+ *
+ * A state machine (§2) is a name in the table. Its replicas are clients that apply its commands in
+ * log order, and its snapshots are stored in the log itself (thesis §5.4.1):
+ *
+ *     create  command  command  chunk  command  chunk  snapshot  command
+ *       |                 |                               |
+ *       ID                S                               E
+ *
+ * The chunks hold the state after index S. The snapshot record at index E declares them complete.
+ * A new replica therefore needs every entry after S, and no earlier entry.
+ *
+ * Nodes maintain the table, but never interpret commands or chunks. The rules are in this folder
+ * because nodes and replicas must reach the same conclusions from the same records.
+ */
+
+import { isClusterName } from "../base/limits.ts";
+import {
+  integer,
+  list,
+  nullable,
+  rawText,
+  struct,
+  transform,
+  uint,
+  type ValueOf,
+  variants,
+} from "../base/schema.ts";
+import type { LogIndex, WallMs } from "../base/types.ts";
+import { readU64, writeU64 } from "./bytes.ts";
+
+/** The format version that introduced state machines, which is that of release 1.1.0. */
+export const STATE_MACHINES_FORMAT = 10_100;
+
+/** The maximum number of state machines in a cluster. */
+export const MAX_STATE_MACHINES = 16;
+
+/** Reports whether a value is a valid state machine name. The rule is that for cluster names. */
+export function isStateMachineName(value: unknown): value is string {
+  return isClusterName(value);
+}
+
+/** The schema for a string that {@link isStateMachineName} accepts. */
+export const stateMachineName = transform(
+  rawText(32),
+  (name) => (isStateMachineName(name) ? name : undefined),
+  (name) => name,
+);
+
+/** The schema for the ID of a state machine, which is the index of its create record. */
+export const stateMachineId = integer(1, Number.MAX_SAFE_INTEGER);
+
+const rowFields = {
+  name: stateMachineName,
+  /** The index of the create record. If a name is deleted and created again, it gets a new ID. */
+  id: stateMachineId,
+  /** The latest snapshot, or null if replicas still start from the initial state. */
+  snapshot: nullable(
+    struct({
+      /** The index of the last entry that the snapshot includes (S). */
+      lastIncludedIndex: uint,
+      /** The index of the snapshot record (E). */
+      recordIndex: uint,
+      /** The random ID that the snapshot's chunks carry. */
+      attemptId: uint,
+      /** The total size of the chunks' contents, in bytes. */
+      bytes: uint,
+      /** The timestamp of the snapshot record, in milliseconds since the Unix epoch. */
+      timeMs: uint,
+    }),
+  ),
+};
+const stateMachineRow = struct(rowFields);
+/** One row of the table of state machines. */
+export type StateMachineRow = ValueOf<typeof stateMachineRow>;
+
+/** The schema of a row as the leader reports it. Later releases may add fields at the end. */
+export const stateMachineStatus = struct(
+  {
+    ...rowFields,
+    /** The size of the log that cannot be trimmed until there is a newer snapshot, in bytes. */
+    retainedBytes: uint,
+  },
+  true,
+);
+/** A state machine, its latest snapshot, and the amount of log that it retains. */
+export type StateMachineStatus = ValueOf<typeof stateMachineStatus>;
+
+/** The schema of the table, as stored in a segment header. */
+export const stateMachineTable = struct({
+  /** The state machines, oldest first. */
+  rows: list(stateMachineRow, MAX_STATE_MACHINES),
+  /** The index of the last record that deleted a state machine, or 0 if there is none. */
+  lastDeleteIndex: uint,
+});
+/** The table of state machines. It is immutable, so every change creates a new table. */
+export type StateMachineTable = ValueOf<typeof stateMachineTable>;
+
+/** The table of a log in which no state machine has ever been created. */
+export const NO_STATE_MACHINES: StateMachineTable = { rows: [], lastDeleteIndex: 0 };
+
+/** The schema of the payload of a create, snapshot or delete record. */
+export const stateMachineChange = variants({
+  create: [0, { name: stateMachineName }],
+  snapshot: [1, { id: stateMachineId, attemptId: uint, lastIncludedIndex: uint, bytes: uint }],
+  delete: [2, { id: stateMachineId }],
+});
+/** A change to the table of state machines. */
+export type StateMachineChange = ValueOf<typeof stateMachineChange>;
+
+/**
+ * Returns the index after which a new replica starts to read the log (S). The leader never trims
+ * a later entry.
+ */
+export function lastIncludedIndexOf({ id, snapshot }: StateMachineRow): LogIndex {
+  return snapshot?.lastIncludedIndex ?? id;
+}
+
+/** Returns the index up to which a new replica must read the log before it has a state (E). */
+export function loadedIndexOf({ id, snapshot }: StateMachineRow): LogIndex {
+  return snapshot?.recordIndex ?? id;
+}
+
+/**
+ * Returns the table after the record at `index`, or the same object if the record has no effect.
+ *
+ * A snapshot record has an effect only if it is newer than the current snapshot, because the log
+ * may already be trimmed up to the current one. It must not claim entries that follow the record,
+ * because those entries could then be trimmed although no snapshot includes them.
+ */
+export function applyStateMachineChange(
+  table: StateMachineTable,
+  change: StateMachineChange,
+  index: LogIndex,
+  timeMs: WallMs,
+): StateMachineTable {
+  const { rows } = table;
+  if (change.type === "create") {
+    const { name } = change;
+    if (rows.length >= MAX_STATE_MACHINES || rows.some((row) => row.name === name)) return table;
+    return { ...table, rows: [...rows, { name, id: index, snapshot: null }] };
+  }
+  const row = rows.find(({ id }) => id === change.id);
+  if (row === undefined) return table;
+  if (change.type === "delete")
+    return { rows: rows.filter((other) => other !== row), lastDeleteIndex: index };
+  const { lastIncludedIndex, attemptId, bytes } = change;
+  if (lastIncludedIndex <= lastIncludedIndexOf(row) || lastIncludedIndex >= index) return table;
+  const snapshot = { lastIncludedIndex, recordIndex: index, attemptId, bytes, timeMs };
+  return { ...table, rows: rows.map((other) => (other === row ? { ...row, snapshot } : other)) };
+}
+
+/**
+ * The size of the prefix with which the payload of every command and chunk begins. The prefix
+ * consists of three big-endian integers of 8 bytes each.
+ */
+export const PREFIX_BYTES = 24;
+
+/** The fields that precede the content of a command or chunk. Each is below 2^53. */
+export interface PayloadPrefix {
+  /** The ID of the state machine. Replicas ignore payloads with any other ID than their own. */
+  readonly id: LogIndex;
+  /** The random ID of the replica that proposed the command, or of the attempt to write a snapshot. */
+  readonly senderId: number;
+  /** The position of the payload among those with the same `senderId`, counted from 0. */
+  readonly counter: number;
+}
+
+/** Encodes the payload of a command or chunk in a new buffer. */
+export function encodePrefixed(prefix: PayloadPrefix, content: Uint8Array): Uint8Array {
+  const bytes = new Uint8Array(PREFIX_BYTES + content.length);
+  writeU64(bytes, 0, prefix.id);
+  writeU64(bytes, 8, prefix.senderId);
+  writeU64(bytes, 16, prefix.counter);
+  bytes.set(content, PREFIX_BYTES);
+  return bytes;
+}
+
+/**
+ * Decodes the prefix of the command or chunk that lies between the offsets `from` and `to`.
+ * Returns null if the payload is too short, in which case it belongs to no state machine.
+ */
+export function readPrefix(bytes: Uint8Array, from: number, to: number): PayloadPrefix | null {
+  if (to - from < PREFIX_BYTES) return null;
+  return {
+    id: readU64(bytes, from),
+    senderId: readU64(bytes, from + 8),
+    counter: readU64(bytes, from + 16),
+  };
+}
