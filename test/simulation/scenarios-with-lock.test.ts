@@ -1,6 +1,6 @@
 /** Tests `RaftClient.withLock` on a simulated cluster, with partitions, crashes and pauses. */
 
-import { beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
 import { isRaftError } from "../../src/client/errors.ts";
 import type { LockCallback, WithLockOptions } from "../../src/client/with-lock.ts";
@@ -278,6 +278,22 @@ describe("withLock while it waits for the lock", () => {
     expect(first.started).toBeNull();
     second.finish();
     expect((await started(first)).token).toBeGreaterThan(second.started!.token);
+  });
+});
+
+describe("withLock when the first renewal is confirmed late", () => {
+  it("does not start the callback, because the lock may have expired since", async () => {
+    const renew = ana.client.renew.bind(ana.client);
+    vi.spyOn(ana.client, "renew").mockImplementationOnce(async (...args) => {
+      const isHeld = await renew(...args);
+      await ana.simClient.sleep(2 * TTL_MS);
+      return isHeld;
+    });
+    const first = lock(ana);
+    await runFor(100);
+    await hold(ben);
+    await runFor(2 * TTL_MS);
+    expect(first.started).toBeNull();
   });
 });
 
