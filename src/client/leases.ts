@@ -262,10 +262,11 @@ export class LeaseClientBase {
 
   /**
    * Records that a consumer has processed all entries up to index `offset`. The saved offset never
-   * decreases. `offset` must not be beyond the end of the log, or the call times out.
+   * decreases.
    *
-   * @throws {RaftError} `LEASE_LOST` if `token` no longer holds the consumer, or
-   *   `LEASE_KIND_MISMATCH` if `token` belongs to a lock or a job.
+   * @throws {RaftError} `LEASE_LOST` if `token` no longer holds the consumer,
+   *   `LEASE_KIND_MISMATCH` if `token` belongs to a lock or a job, or `REJECTED` if `offset` is
+   *   beyond the end of the log.
    *
    * @example
    * await client.saveOffset("mailer", lease.token, entry.index);

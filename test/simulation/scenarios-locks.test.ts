@@ -102,3 +102,21 @@ describe("a lock", () => {
     expect(fixture.entries(fixture.leader()!.id)).toEqual(["one", "two", "three"]);
   });
 });
+
+describe("a consumer", () => {
+  it("is refused an offset beyond the end of the log without waiting for the timeout", async () => {
+    fixture = await ScenarioFixture.bootstrapped();
+    const client = await fixture.connectClient();
+    const acquisition = await settle("a consumer", client.acquire("mailer", "consumer", ANA));
+    const { token } = acquiredLease(acquisition);
+    const index = await fixture.send(client, "last");
+    const startedMs = fixture.cluster.nowMs;
+    const error = await rejectionOf("a rejection", client.saveOffset("mailer", token, index + 1));
+    expect(error).toMatchObject({
+      code: "REJECTED",
+      summary: expect.stringContaining(`the log ends at index ${index}`),
+    });
+    expect(fixture.cluster.nowMs - startedMs).toBeLessThan(100);
+    await settle("the last index is saved", client.saveOffset("mailer", token, index));
+  });
+});
