@@ -22,6 +22,7 @@ export type {
   AddMemberOptions,
   CallOptions,
   ClientOptions,
+  ConnectOptions,
   FollowOptions,
   JoinOptions,
   LeaderOptions,

@@ -2,6 +2,8 @@
 
 import { defaultPort, isIpv4 } from "./hosts.ts";
 import { MAX_NODE_ID } from "./limits.ts";
+import { type Parsed, parseFailure } from "./parse.ts";
+import { quoted } from "./text.ts";
 import type { NodeId } from "./types.ts";
 
 /** One element of `--peers`, written as HOST, HOST:PORT or ID=HOST:PORT. */
@@ -34,4 +36,16 @@ export function parsePeer(text: string): PeerSpec | null {
 
 function isNullOrInRange(value: number | null, max: number): boolean {
   return value === null || (value >= 1 && value <= max);
+}
+
+/** Parses a comma-separated list of peers, each written as HOST, HOST:PORT or ID=HOST:PORT. */
+export function parsePeers(text: string): Parsed<readonly string[]> {
+  const peers = text
+    .split(",")
+    .map((peer) => peer.trim())
+    .filter((peer) => peer !== "");
+  const invalidPeer = peers.find((peer) => parsePeer(peer) === null);
+  return invalidPeer === undefined
+    ? { ok: true, value: peers }
+    : parseFailure(`${quoted(invalidPeer)} is not ${PEER_SYNTAX}`);
 }

@@ -3,6 +3,7 @@
  */
 
 import { advice, shellQuote } from "../diagnostics/format.ts";
+import type { HostEnvironment } from "../lookup/paths.ts";
 import type { Clock } from "../os/clock.ts";
 import { DiskFailure } from "../os/disk.ts";
 import type { TerminationSignal } from "../os/signals.ts";
@@ -10,7 +11,7 @@ import type { ArgumentReader } from "./args/argument-reader.ts";
 import type { FlagDefinition } from "./args/options.ts";
 import type { PositionalSyntax } from "./args/syntax.ts";
 import type { CommandError, ExitCode } from "./exit-codes.ts";
-import { type HostEnvironment, SERVICE_USER } from "./host/paths.ts";
+import { SERVICE_USER } from "./host/paths.ts";
 import type { Terminal } from "./output/terminal.ts";
 
 /** A command's access to the process and the machine. Tests replace each part with a fake. */

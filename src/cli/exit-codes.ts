@@ -67,6 +67,7 @@ const EXIT_BY_ERROR_CODE: Readonly<Record<ErrorCode, ExitCode>> = {
   CORRUPT_LOG: EXIT.corrupt,
   CORRUPT_RESPONSE: EXIT.corrupt,
   INVALID_ARGUMENT: EXIT.rejected,
+  LOOKUP_FAILED: EXIT.usage,
   TRIMMED: EXIT.rejected,
   LAST_INDEX_MISMATCH: EXIT.rejected,
   REQUEST_ID_REUSED: EXIT.rejected,

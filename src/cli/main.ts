@@ -8,9 +8,10 @@ import { dirname } from "node:path";
 import { version } from "../../package.json";
 import { quoted, shellQuote } from "../base/text.ts";
 import { advice, labeled } from "../diagnostics/format.ts";
+import { LookupError } from "../lookup/lookup-error.ts";
+import { currentHost } from "../lookup/paths.ts";
 import { systemClock } from "../os/clock.ts";
 import { DiskFailure, isDiskFull } from "../os/disk.ts";
-import { homeDirectoryOf } from "../os/host.ts";
 import { exitBySignal, type TerminationSignal, onTerminationSignal } from "../os/signals.ts";
 import { WATCHDOG_ARGUMENT } from "../supervisor/watchdog-protocol.ts";
 import { ArgumentReader } from "./args/argument-reader.ts";
@@ -20,7 +21,8 @@ import { formatSudoAdvice, type CommandContext, type RaftCommand } from "./comma
 import { CommandError, EXIT, UsageError, type ExitCode } from "./exit-codes.ts";
 import { formatGuide, GUIDE_NAMES, GUIDES } from "./help/guides.ts";
 import { formatCommandHelp, formatMainHelp } from "./help/usage.ts";
-import { type HostEnvironment, formatExecutable } from "./host/paths.ts";
+import { explainLookupError } from "./host/lookup-failure.ts";
+import { formatExecutable } from "./host/paths.ts";
 import { openTerminal, type OutputFailure } from "./output/terminal.ts";
 import { loadAllCommands, loadCommand, NAMES_AND_ALIASES } from "./registry.ts";
 
@@ -45,15 +47,7 @@ let signalInterceptor: ((signal: TerminationSignal) => void) | null = null;
 /** The handler that receives the final error, if a command has called `interceptFailures`. */
 let failureInterceptor: ((failure: CommandError, stack?: string) => void) | null = null;
 const terminal = openTerminal((lost) => outputLoss.abort(lost));
-const machine: HostEnvironment = {
-  platform: process.platform,
-  environment: process.env,
-  homeDirectory: homeDirectoryOf,
-  executableDirectory: isCompiled ? dirname(process.execPath) : null,
-  workingDirectory: process.cwd(),
-  // Tests set RAFT_SERVICE_ROOT, so that they never touch a real service.
-  serviceRoot: process.platform === "linux" ? (process.env["RAFT_SERVICE_ROOT"] ?? "/") : undefined,
-};
+const machine = currentHost(isCompiled ? dirname(process.execPath) : null);
 const context: CommandContext = {
   argv: process.argv.slice(2),
   executable: isCompiled ? formatExecutable(machine, process.argv0) : "./raft",
@@ -206,9 +200,10 @@ function reportError(error: unknown, invocation: string, argv: readonly string[]
   return interruption.signal.aborted ? EXIT.interrupted : exitCode;
 }
 
-/** Converts an error that no command has handled. Anything other than a disk failure is a bug. */
+/** Converts an error that no command has handled. An unknown kind of error is a bug. */
 function toCommandError(error: unknown, argv: readonly string[]): CommandError {
   if (interruption.signal.aborted) return new CommandError("", EXIT.interrupted);
+  if (error instanceof LookupError) return explainLookupError(error);
   if (error instanceof DiskFailure) {
     const prefix = error.owner === null ? "cannot access " : "";
     const message = `${prefix}${error.message}${formatSudoAdvice(error, context)}`;

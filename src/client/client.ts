@@ -10,6 +10,7 @@ import type { ReadRequest } from "../protocol/requests.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import { unauthenticatedKey } from "../transport/key.ts";
 import { AdminClient } from "./admin.ts";
+import { resolveConnectOptions } from "./connect-options.ts";
 import { groupByCluster } from "./discovered-clusters.ts";
 import type { ClientNetwork, ClientEnvironment } from "./environment.ts";
 import { RaftError } from "./errors.ts";
@@ -17,11 +18,11 @@ import { delayReason, rejectionOf } from "./failures.ts";
 import { systemEnvironment } from "./network.ts";
 import {
   type ClientOptions,
+  type ConnectOptions,
   type FollowOptions,
   type LogOptions,
   type SendOptions,
   type PagesOptions,
-  CLIENT_OPTION_RULES,
   READ_OPTION_RULES,
 } from "./options.ts";
 import { PointReads } from "./point-reads.ts";
@@ -32,18 +33,13 @@ import { SessionGroup } from "./session-group.ts";
 import { type Entry, Session } from "./session.ts";
 import { Survey } from "./survey.ts";
 import type { DiscoveredCluster, LogEntry, LogPage, AppendResult } from "./types.ts";
-import { checkArgument, checkOptions, objectWith, orValue, RULES } from "./validation.ts";
+import { checkArgument, checkOptions, orValue, RULES } from "./validation.ts";
 import { type LockCallback, withLock, type WithLockOptions } from "./with-lock.ts";
 
 /** The time for which `clusters` collects responses to its discovery queries. */
 const DISCOVERY_DURATION_MS = 1_500;
 /** The time for which `diagnoseDelay` waits for the status reports of the nodes. */
 const STATUS_REPORT_WAIT_MS = 150;
-
-/** Catches a caller that passes further options as the second argument of `connect`. */
-const ENVIRONMENT_RULE = objectWith("omitted, except in simulations and tests", {
-  openNetwork: RULES.function,
-});
 
 /**
  * A client of one cluster. It discovers the nodes, finds the leader, and retries each request until
@@ -54,7 +50,7 @@ const ENVIRONMENT_RULE = objectWith("omitted, except in simulations and tests", 
  * which `isRetryable` is true, such as `UNREACHABLE` or `NO_LEADER`.
  *
  * @example
- * const client = await RaftClient.connect({ key: unauthenticatedKey("demo") });
+ * const client = await RaftClient.connect();
  * const { index } = await client.send("hello");
  * for await (const entry of client.log({ from: index })) console.log(entry.bytes);
  * await client.close();
@@ -89,18 +85,28 @@ export class RaftClient extends AdminClient {
    * so it also succeeds while the cluster is down. Call `close` when you no longer need the client,
    * because an open client keeps the process alive.
    *
-   * @param env - Internal. Only simulations and tests replace the clock and the network.
-   * @throws {RaftError} `SOCKET_FAILED` if the socket cannot be opened.
+   * Without the option `key`, the call finds the cluster and its key as the `raft` commands do. It
+   * reads RAFT_CLUSTER, RAFT_KEY_FILE and RAFT_PEERS, searches for `raft.key`, and checks which
+   * cluster runs on this machine. Options take precedence over what it finds.
+   *
+   * @throws {RaftError} `LOOKUP_FAILED` if a variable or the key file is unusable, or if several
+   *   clusters run on this machine and none is named. `SOCKET_FAILED` if no socket can be opened.
    *
    * @example
-   * const client = await RaftClient.connect({ key, peers: ["10.0.0.7"] });
+   * const client = await RaftClient.connect();
+   * @example
+   * const client = await RaftClient.connect({ keyFile: "client.key", peers: ["10.0.0.7"] });
    */
-  static async connect(
-    options: ClientOptions,
-    env: ClientEnvironment = systemEnvironment,
-  ): Promise<RaftClient> {
-    checkOptions(options, CLIENT_OPTION_RULES);
-    checkArgument("env", env, ENVIRONMENT_RULE);
+  static async connect(options: ConnectOptions = {}): Promise<RaftClient> {
+    return RaftClient.connectWith(resolveConnectOptions(options), systemEnvironment);
+  }
+
+  /**
+   * Creates a client on the clock and network of a simulation or a test.
+   *
+   * @internal
+   */
+  static async connectWith(options: ClientOptions, env: ClientEnvironment): Promise<RaftClient> {
     let rpc: RpcClient | null = null;
     const network = await env.openNetwork(options, {
       onConnected: () => rpc?.handleConnected(),
@@ -435,6 +441,16 @@ export class RaftClient extends AdminClient {
     for (const session of this.#sessions.openSessions) session.close();
     this.rpc.close();
     await this.#network.close();
+  }
+
+  /**
+   * Closes the client at the end of an `await using` block.
+   *
+   * @example
+   * await using client = await RaftClient.connect();
+   */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   #read(request: ReadRequest, options: LogOptions): Promise<RecordsResponse> {

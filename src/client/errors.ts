@@ -59,6 +59,9 @@ export interface RaftErrorDetails {
 
   /** An argument has the wrong type or is out of range. The client sent no request. */
   INVALID_ARGUMENT: undefined;
+  /** `connect` could not determine the cluster or its key from the environment variables and the
+   *  files on this machine, for example because the key file is invalid. */
+  LOOKUP_FAILED: undefined;
   /** The requested entries have been deleted by a trim or by the retention policy. */
   TRIMMED: {
     /** The index of the entry that could not be read. */

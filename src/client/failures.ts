@@ -33,13 +33,15 @@ import { diagnoseDisks } from "./status-diagnostics.ts";
 import { lacksDiskQuorum } from "./status-quorum.ts";
 import { peerNameOfRow } from "./status-rows.ts";
 import { mergeStatus } from "./status.ts";
-import type { ClusterStatus } from "./types.ts";
+import type { ClusterStatus, UnreachableDetails } from "./types.ts";
 
 /**
  * A node counts as responsive if it sent a datagram within this time, even if the failed call was
  * shorter.
  */
 const RECENT_CONTACT_MS = 1_000;
+/** The maximum number of other clusters that an error names. A classroom can have dozens. */
+const MAX_LISTED_CLUSTERS = 5;
 /**
  * The shortest wait from which the client concludes that a node is down. Discovery queries are sent
  * once a second, so a shorter wait may not include a complete round.
@@ -116,9 +118,18 @@ export function unreachableError(
   return new RaftError("UNREACHABLE", summary, {
     details,
     requestId: name,
-    hint: formatIncompatibleNode(details.diagnostics),
+    hint: formatIncompatibleNode(details.diagnostics) ?? formatOtherClusters(details),
     advice: name === null ? advice : SAME_ID_ADVICE,
   });
+}
+
+/** Names the discovered clusters that the caller may have meant. Returns null if there are none. */
+function formatOtherClusters({ cluster, discovered }: UnreachableDetails): string | null {
+  const names = new Set(discovered.map((other) => other.cluster));
+  if (names.size === 0 || names.has(cluster)) return null;
+  const listed = [...names].slice(0, MAX_LISTED_CLUSTERS).map((name) => `"${name}"`);
+  if (names.size > listed.length) listed.push("...");
+  return `Other clusters were found: ${listed.join(", ")}. To use one, connect with its name.`;
 }
 
 /** Describes a discovered node that the client cannot connect to. Returns null if there is none. */

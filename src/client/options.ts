@@ -11,17 +11,31 @@ import {
   integerBetween,
   objectWith,
   orValue,
-  required,
   RULES,
   type Rules,
+  stringWhere,
 } from "./validation.ts";
 
 /** The default timeout of an append, in the library, the command line and the HTTP gateway. */
 export const DEFAULT_SEND_TIMEOUT_MS = 5_000;
 
 /** The options of `RaftClient.connect`. */
+export interface ConnectOptions extends Partial<ClientOptions> {
+  /**
+   * The name of the cluster. By default, the name comes from RAFT_CLUSTER, the key file, or the
+   * only cluster on this machine, and otherwise is "raft".
+   */
+  readonly cluster?: string;
+  /** The path of the key file. Default: RAFT_KEY_FILE, or the first `raft.key` that is found. */
+  readonly keyFile?: string;
+}
+
+/** The settings of a client whose cluster and key are known. */
 export interface ClientOptions {
-  /** The cluster's name and key, from `parseKeyFile`, `generateKey` or `unauthenticatedKey`. */
+  /**
+   * The cluster's name and key, from `parseKeyFile`, `generateKey` or `unauthenticatedKey`. A
+   * client that is given a key reads no environment variables and no files.
+   */
   readonly key: ClusterKey;
   /**
    * The ID of the only cluster that this client may use, taken from an earlier client's
@@ -33,7 +47,8 @@ export interface ClientOptions {
    * Returns the current key, typically by reading the key file again, or null if there is none.
    * A long-running client needs this to follow a key rotation. The client switches to the returned
    * key once a node of its cluster announces that key. The function is called at most five times a
-   * second, and must not throw.
+   * second, and must not throw. If `connect` finds the key file itself, the default reads that
+   * file.
    */
   readonly reloadKey?: () => ClusterKey | null;
   /**
@@ -190,9 +205,11 @@ export interface StopOptions extends CallOptions {
 /** The validation rules for `CallOptions`. */
 export const CALL_OPTION_RULES: Rules<CallOptions> = { timeoutMs: RULES.duration };
 
-/** The validation rules for `ClientOptions`. */
-export const CLIENT_OPTION_RULES: Rules<ClientOptions> = {
-  key: required(RULES.key),
+/** The validation rules for `ConnectOptions`. */
+export const CONNECT_OPTION_RULES: Rules<ConnectOptions> = {
+  cluster: RULES.clusterName,
+  keyFile: stringWhere("a path", (text) => text !== ""),
+  key: RULES.key,
   clusterId: RULES.id,
   reloadKey: RULES.function,
   peers: RULES.peers,

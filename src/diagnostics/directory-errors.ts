@@ -5,9 +5,10 @@
 import type { NodeId } from "../base/types.ts";
 import { formatHourAndMinute } from "../os/clock.ts";
 import { DiskFailure } from "../os/disk.ts";
-import { isSuspended, machineBootId } from "../os/process.ts";
+import { machineBootId } from "../os/host.ts";
+import { isSuspended } from "../os/process.ts";
 import type { IdentityProblem } from "../storage/directory/identity.ts";
-import type { LockHolder } from "../storage/directory/lock.ts";
+import type { LockHolder } from "../storage/directory/lock-holder.ts";
 import { clusterFlag, CommandSuggestions } from "./command-suggestions.ts";
 import { advice, shellQuote } from "./format.ts";
 

@@ -32,16 +32,16 @@ import {
 import { type Entropy, randomId } from "../os/entropy.ts";
 import { clusterIdOf, logIdOf } from "../protocol/cluster-id.ts";
 import { IDENTITY_FILE } from "../storage/directory/files.ts";
+import type { SuccessorMember, Identity } from "../storage/directory/identity-file.ts";
 import {
   tryReadIdentity,
   openIdentity,
   readIdentity,
-  type SuccessorMember,
   writeIdentity,
   writeIdentityAsync,
-  type Identity,
 } from "../storage/directory/identity.ts";
-import type { acquireLock, DirectoryLock, LockHolder } from "../storage/directory/lock.ts";
+import type { LockHolder } from "../storage/directory/lock-holder.ts";
+import type { acquireLock, DirectoryLock } from "../storage/directory/lock.ts";
 import { wipeDisk } from "../storage/directory/wipe.ts";
 import { listSegmentNames } from "../storage/log/file-names.ts";
 import { inspectDisk } from "../storage/offline/inspect.ts";

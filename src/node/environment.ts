@@ -9,8 +9,13 @@ import { type DiscoveryEnvironment, systemDiscovery } from "../discovery/discove
 import { type Clock, systemClock } from "../os/clock.ts";
 import { queryDiskSpace } from "../os/disk-space.ts";
 import { isNetworkDisk } from "../os/file-system.ts";
-import { datagramSizeLimits, localHosts, cpuTimeMs, userAtHost } from "../os/host.ts";
-import { machineBootId } from "../os/process.ts";
+import {
+  datagramSizeLimits,
+  localHosts,
+  cpuTimeMs,
+  userAtHost,
+  machineBootId,
+} from "../os/host.ts";
 import { hasFullSync, openRealDisk } from "../os/real-disk.ts";
 import { acquireLock } from "../storage/directory/lock.ts";
 import { LOG_LIMITS } from "../storage/types.ts";

@@ -1,6 +1,6 @@
 /** Information about the local machine: its names, its network interfaces and its CPU time. */
 
-import { existsSync, readdirSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { spawnSync } from "node:child_process";
 import { homedir, hostname, networkInterfaces, userInfo } from "node:os";
 import type { NetworkInterfaceInfo } from "node:os";
@@ -8,6 +8,7 @@ import { type Address, isLoopback } from "../base/hosts.ts";
 import { printable } from "../base/text.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import { systemClock } from "./clock.ts";
+import { orNull } from "./disk.ts";
 
 /** The size limit for an encrypted datagram to this machine, where no network MTU applies. */
 export const LOOPBACK_DATAGRAM_BYTES = 60_000;
@@ -146,4 +147,12 @@ export function datagramSizeLimits(
 export function cpuTimeMs(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1_000;
+}
+
+/**
+ * Returns the ID that Linux assigns to the current boot of this machine, or null on other systems.
+ * The ID distinguishes cloned machines that have the same host name.
+ */
+export function machineBootId(): string | null {
+  return orNull(() => readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim());
 }

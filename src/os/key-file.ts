@@ -4,24 +4,8 @@ import * as fs from "node:fs";
 import { dirname } from "node:path";
 import { DiskFailure, orNull } from "./disk.ts";
 import { withDiskErrors } from "./file-errors.ts";
-import { FILE_MODE, inheritedOwner } from "./file-ownership.ts";
+import { inheritedOwner } from "./file-ownership.ts";
 import { RealFile } from "./real-disk.ts";
-
-/**
- * Tests whether `chmod` has an effect on a file, and then restores the file's permissions. It has
- * none on FAT, on many network shares and on another user's file.
- */
-export function canChangeMode(path: string): boolean {
-  const { mode } = fs.statSync(path);
-  try {
-    fs.chmodSync(path, FILE_MODE);
-    if (fs.statSync(path).mode === mode) return false;
-    fs.chmodSync(path, mode);
-    return true;
-  } catch {
-    return false;
-  }
-}
 
 /**
  * Replaces the text of an existing key file in place, and syncs it. Unlike a rename, this preserves

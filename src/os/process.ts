@@ -10,14 +10,6 @@ const FLOCK_WORDS = 8;
 const FLOCK_PID_WORD = 6;
 
 /**
- * Returns the ID that Linux assigns to the current boot of this machine, or null on other systems.
- * The ID distinguishes cloned machines that have the same host name.
- */
-export function machineBootId(): string | null {
-  return orNull(() => fs.readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim());
-}
-
-/**
  * Asks the Linux kernel which process holds a write lock (fcntl(2)) on a file.
  *
  * Do not call this function for a file that this process has locked, because closing any descriptor

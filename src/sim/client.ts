@@ -35,7 +35,7 @@ export class SimClient {
   connect(): Promise<RaftClient> {
     const { network, random, host, client, requestMicrotaskFlush } = this.#options;
     requestMicrotaskFlush();
-    return RaftClient.connect(
+    return RaftClient.connectWith(
       client,
       createEnvironment(() => ({
         ...network.environmentFor(this.process, host, entropyOf(random)),

@@ -3,13 +3,9 @@
 import { DISCOVERY_PORT } from "../../base/hosts.ts";
 import { type Parsed, parseInteger } from "../../base/parse.ts";
 import { quoted } from "../../base/text.ts";
+import { LOOPBACK_VARIABLE, MULTICAST_PORT_VARIABLE } from "../../lookup/variables.ts";
 import { UsageError } from "../exit-codes.ts";
-import {
-  FLAG_VARIABLES,
-  type FLAGS,
-  LOOPBACK_VARIABLE,
-  MULTICAST_PORT_VARIABLE,
-} from "./options.ts";
+import { FLAG_VARIABLES, type FLAGS } from "./options.ts";
 
 /** The result of citty's parser: options by name, and positional arguments in `_`. */
 export type ParsedArguments = Readonly<Record<string, unknown>> & {

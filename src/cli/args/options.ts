@@ -9,6 +9,8 @@ import { MAX_ENTRY_BYTES, MAX_MEMBERS, MAX_NODE_ID } from "../../base/limits.ts"
 import { formatDurationArgument } from "../../base/parse.ts";
 import { MIN_BENCH_ENTRY_BYTES } from "../../bench/entry-format.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
+import { DEFAULT_CLUSTER } from "../../lookup/cluster-choice.ts";
+import { CLUSTER_VARIABLE, KEY_FILE_VARIABLE, PEERS_VARIABLE } from "../../lookup/variables.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
 import { LOOPBACK_DATAGRAM_BYTES, NETWORK_DATAGRAM_BYTES } from "../../os/host.ts";
 import { DEFAULT_TTL_MS, MAX_TTL_MS } from "../../protocol/leases.ts";
@@ -43,8 +45,6 @@ function booleanFlag(description: string, alias?: string) {
   return { type: "boolean" as const, description, ...(alias === undefined ? {} : { alias }) };
 }
 
-/** The default name of a cluster. */
-export const DEFAULT_CLUSTER = "raft";
 /** The default name of a cluster that `up --local N` starts. */
 export const LOCAL_CLUSTER = "local";
 /** The number of initial voters if neither --size nor --voters is given. */
@@ -336,18 +336,11 @@ export const ENTRY_TIMEOUT_FLAG = valueFlag(
 
 /** The environment variables that supply an option that is not on the command line, by option. */
 export const FLAG_VARIABLES: Readonly<Record<string, string>> = {
-  cluster: "RAFT_CLUSTER",
-  "key-file": "RAFT_KEY_FILE",
-  peers: "RAFT_PEERS",
+  cluster: CLUSTER_VARIABLE,
+  "key-file": KEY_FILE_VARIABLE,
+  peers: PEERS_VARIABLE,
   timeout: "RAFT_TIMEOUT",
   "data-dir": "RAFT_DATA_DIR",
   "log-level": "RAFT_LOG_LEVEL",
   "log-format": "RAFT_LOG_FORMAT",
 };
-
-/** The environment variable that changes the multicast discovery port. It is meant for tests. */
-export const MULTICAST_PORT_VARIABLE = "RAFT_MULTICAST_PORT";
-/**
- * The environment variable that restricts nodes and clients to loopback if it is "1". For tests.
- */
-export const LOOPBACK_VARIABLE = "RAFT_LOOPBACK";

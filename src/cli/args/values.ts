@@ -4,7 +4,6 @@ import { type Address, parseAddress } from "../../base/hosts.ts";
 import { MAX_MEMBERS, MAX_NODE_ID } from "../../base/limits.ts";
 import { formatList } from "../../base/lists.ts";
 import { type Parsed, parseInteger, parseFailure } from "../../base/parse.ts";
-import { parsePeer, PEER_SYNTAX } from "../../base/peer-spec.ts";
 import { quoted } from "../../base/text.ts";
 import type { LogIndex, NodeId } from "../../base/types.ts";
 import { validateClusterName } from "../../transport/key.ts";
@@ -71,18 +70,6 @@ export function parseVoters(text: string): Parsed<readonly NodeId[]> {
   if (ids.length > MAX_MEMBERS)
     return parseFailure(`a cluster can have at most ${MAX_MEMBERS} members`);
   return { ok: true, value: ids.toSorted((a, b) => a - b) };
-}
-
-/** Parses a comma-separated list of peers, each written as HOST, HOST:PORT or ID=HOST:PORT. */
-export function parsePeers(text: string): Parsed<readonly string[]> {
-  const peers = text
-    .split(",")
-    .map((peer) => peer.trim())
-    .filter((peer) => peer !== "");
-  const invalidPeer = peers.find((peer) => parsePeer(peer) === null);
-  return invalidPeer === undefined
-    ? { ok: true, value: peers }
-    : parseFailure(`${quoted(invalidPeer)} is not ${PEER_SYNTAX}`);
 }
 
 /** Parses the address of the HTTP gateway, which is `HOST:PORT`, or `PORT` for loopback. */

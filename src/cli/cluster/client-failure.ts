@@ -15,7 +15,9 @@ import {
   formatEntryCount,
   shellQuote,
 } from "../../diagnostics/format.ts";
-import { DEFAULT_CLUSTER, LOCAL_CLUSTER } from "../args/options.ts";
+import { DEFAULT_CLUSTER } from "../../lookup/cluster-choice.ts";
+import { inheritedClusterId } from "../../lookup/variables.ts";
+import { LOCAL_CLUSTER } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, exitCodeOf } from "../exit-codes.ts";
 import {
@@ -27,7 +29,6 @@ import {
 } from "../host/local-nodes.ts";
 import { formatClientError, formatErrorSummary } from "../output/client-errors.ts";
 import { formatDiagnosticParagraphs, suggestionsForLocalCluster } from "../output/status-table.ts";
-import { inheritedClusterId } from "./inherited-cluster.ts";
 import type { ClusterTarget } from "./target.ts";
 import { type LocalNodeSummary, formatUnreachable } from "./unreachable-message.ts";
 

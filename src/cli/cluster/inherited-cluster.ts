@@ -8,8 +8,8 @@
  */
 
 import type { ClusterId } from "../../base/types.ts";
-import { UsageError } from "../exit-codes.ts";
-import type { HostEnvironment } from "../host/paths.ts";
+import type { HostEnvironment } from "../../lookup/paths.ts";
+import { parseClusterId } from "../../lookup/variables.ts";
 
 type Environment = HostEnvironment["environment"];
 
@@ -30,34 +30,12 @@ export function clusterVariables(
 }
 
 /**
- * Returns the ID that the cluster called `name` must have, or undefined if any is acceptable.
- *
- * @throws {UsageError} If RAFT_CLUSTER_ID is malformed.
- */
-export function inheritedClusterId(name: string, environment: Environment): ClusterId | undefined {
-  const inherited = parseClusterId(environment);
-  return inherited?.name === name ? inherited.clusterId : undefined;
-}
-
-/**
  * Returns the name of the lock that an enclosing command holds in the cluster called `name`, or
  * null if there is none.
  *
- * @throws {UsageError} If RAFT_CLUSTER_ID is malformed.
+ * @throws {LookupError} If RAFT_CLUSTER_ID is malformed.
  */
 export function inheritedLock(name: string, environment: Environment): string | null {
   const cluster = parseClusterId(environment)?.name ?? environment["RAFT_CLUSTER"];
   return cluster === name ? environment["RAFT_LOCK"] || null : null;
-}
-
-function parseClusterId({
-  RAFT_CLUSTER_ID: text = "",
-}: Environment): { readonly name: string; readonly clusterId: ClusterId } | null {
-  if (text === "") return null;
-  const [, name, clusterId] = /^(.+):([0-9a-f]{32})$/.exec(text) ?? [];
-  if (name !== undefined && clusterId !== undefined) return { name, clusterId };
-  throw new UsageError(
-    `invalid value "${text}" in RAFT_CLUSTER_ID: expected a cluster name, a colon and 32 hex digits`,
-    false,
-  );
 }

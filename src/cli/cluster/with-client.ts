@@ -1,22 +1,23 @@
 /** Opens a client for the duration of one command, configured from the command's options. */
 
 import { parseTimeout } from "../../base/parse.ts";
+import { parsePeers } from "../../base/peer-spec.ts";
 import type { NodeId } from "../../base/types.ts";
 import { RaftClient } from "../../client/client.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { asParagraph } from "../../diagnostics/format.ts";
+import { savedPeerAddresses } from "../../lookup/node-directories.ts";
+import { inheritedClusterId } from "../../lookup/variables.ts";
 import { DEFAULT_TIMINGS, formatTimingFlags } from "../../node/types.ts";
 import { sleep } from "../../os/clock.ts";
 import { userAtHost } from "../../os/host.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { CLIENT_TIMEOUT_MS, pickFlags } from "../args/options.ts";
-import { parsePeers } from "../args/values.ts";
 import type { CommandContext } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
-import { listDefaultNodes, savedPeerAddresses } from "../host/local-nodes.ts";
+import { listDefaultNodes } from "../host/local-nodes.ts";
 import { formatErrorSummary } from "../output/client-errors.ts";
 import { explainClientError } from "./client-failure.ts";
-import { inheritedClusterId } from "./inherited-cluster.ts";
 import { readTarget } from "./target.ts";
 
 /** The time after which a command tells the user why it is still waiting for the cluster. */

@@ -11,6 +11,7 @@ import type { ClusterStatus } from "../../client/types.ts";
 import { formatCorruption, UNSUPPORTED_FORMAT_ADVICE } from "../../diagnostics/directory-errors.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
 import { advice, shellQuote, shortId, formatSize } from "../../diagnostics/format.ts";
+import { absolutePath } from "../../lookup/paths.ts";
 import { DiskFailure, isDiskFull, CorruptionError, UnsupportedFormatError } from "../../os/disk.ts";
 import { randomId, systemEntropy } from "../../os/entropy.ts";
 import { makeDirectory, maybeRemoveDirectory } from "../../os/file-system.ts";
@@ -29,7 +30,6 @@ import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-cl
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError } from "../exit-codes.ts";
 import { CORRUPT_BACKUP_ADVICE } from "../host/offline-log.ts";
-import { absolutePath } from "../host/paths.ts";
 import { formatRange } from "../output/retained-log.ts";
 
 const NEW_DIRECTORY_ADVICE =

@@ -2,6 +2,14 @@
 
 import { groupBy, formatList, formatNodes } from "../../base/lists.ts";
 import { advice, labeled, shellQuote } from "../../diagnostics/format.ts";
+import { defaultCluster, findClusterKey, type KeySearch } from "../../lookup/cluster-choice.ts";
+import {
+  type FoundKey,
+  MAX_KEY_FILE_BYTES,
+  serviceKeyPath,
+  defaultKeyPaths,
+} from "../../lookup/key-file.ts";
+import { absolutePath, type HostEnvironment, platformPath } from "../../lookup/paths.ts";
 import { DiskFailure } from "../../os/disk.ts";
 import { systemEntropy } from "../../os/entropy.ts";
 import { fileSize, fileIdentity, untrustedOwnerOf, writeNewFile } from "../../os/file-system.ts";
@@ -17,19 +25,13 @@ import {
 } from "../../transport/key.ts";
 import { customFlag } from "../args/options.ts";
 import { parseClusterName } from "../args/values.ts";
-import { defaultCluster, findClusterKey, type KeySearch, TARGET_FLAGS } from "../cluster/target.ts";
+import { TARGET_FLAGS } from "../cluster/target.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
 import { CommandError, UsageError, type ExitCode } from "../exit-codes.ts";
-import {
-  type FoundKey,
-  MAX_KEY_FILE_BYTES,
-  readUserFile,
-  serviceKeyPath,
-  defaultKeyPaths,
-} from "../host/key-file.ts";
 import { findLocalNodes } from "../host/local-nodes.ts";
-import { absolutePath, type HostEnvironment, platformPath, SERVICE_USER } from "../host/paths.ts";
+import { SERVICE_USER } from "../host/paths.ts";
+import { readUserFile } from "../host/user-file.ts";
 
 /** The name of the client key file, which is created next to the cluster key file. */
 const CLIENT_KEY_FILE_NAME = "client.key";
@@ -89,13 +91,16 @@ export const keyCommand: RaftCommand = {
     args.throwIfInvalid();
     const specifiedPath = args.text("key-file");
     const findActiveKey = (): FoundKey | null =>
-      findClusterKey({ specifiedCluster, specifiedPath, candidates: [] }, machine).found;
+      findClusterKey({ specifiedCluster, specifiedPath, listCandidates: () => [] }, machine).found;
     if (action === "show") return showKey(findActiveKey(), context);
     if (action === "client") return createClientKey(findActiveKey(), context);
     const running = findLocalNodes(machine).filter(({ lock }) => lock !== null);
     const clusters = running.map((node) => node.cluster);
     if (action === "rotate")
-      return rotateKey({ specifiedCluster, specifiedPath, candidates: clusters }, context);
+      return rotateKey(
+        { specifiedCluster, specifiedPath, listCandidates: () => clusters },
+        context,
+      );
     const cluster = specifiedCluster ?? defaultCluster(clusters, machine);
     // Other commands start to use the new key automatically only if it is in the default location
     // and no other key is in use.
@@ -155,7 +160,7 @@ async function rotateKey(
   const isNew = specifiedPath !== null && fileSize(specifiedPath) === 0;
   const { cluster, found } = isNew
     ? {
-        cluster: search.specifiedCluster ?? defaultCluster(search.candidates ?? [], machine),
+        cluster: search.specifiedCluster ?? defaultCluster(search.listCandidates(), machine),
         found: null,
       }
     : findClusterKey(search, machine);

@@ -19,6 +19,7 @@ import {
   shellQuote,
   shortId,
 } from "../../diagnostics/format.ts";
+import { absolutePath } from "../../lookup/paths.ts";
 import { awaitedSuccessorOf } from "../../node/bootstrap/successors.ts";
 import { randomId, systemEntropy } from "../../os/entropy.ts";
 import { connectedInterfaces, ipv4Interfaces } from "../../os/host.ts";
@@ -26,8 +27,8 @@ import { openRealDisk } from "../../os/real-disk.ts";
 import type { NodeReport } from "../../protocol/status-report.ts";
 import { majorityOf } from "../../raft/membership.ts";
 import { clusterIdOf, logIdOf } from "../../protocol/cluster-id.ts";
-import type { Identity } from "../../storage/directory/identity.ts";
 import { successorStartIndex } from "../../protocol/successor.ts";
+import type { Identity } from "../../storage/directory/identity-file.ts";
 import type { Inspection } from "../../storage/offline/inspect.ts";
 import { recover } from "../../storage/offline/restore.ts";
 import { verifyDirectory } from "../../storage/offline/verify.ts";
@@ -49,7 +50,6 @@ import {
   nodeRunningError,
 } from "../host/local-nodes.ts";
 import { withCorruptionReport } from "../host/offline-log.ts";
-import { absolutePath } from "../host/paths.ts";
 import { formatDiagnosticParagraphs } from "../output/status-table.ts";
 
 const SPLIT_BRAIN_WARNING =

@@ -12,26 +12,28 @@ import {
   shellQuote,
   shortId,
 } from "../../diagnostics/format.ts";
+import { DEFAULT_CLUSTER } from "../../lookup/cluster-choice.ts";
+import { installedClusters } from "../../lookup/key-file.ts";
+import { absolutePath } from "../../lookup/paths.ts";
 import { type Disk, orNull } from "../../os/disk.ts";
 import { randomId, systemEntropy } from "../../os/entropy.ts";
 import { connectedInterfaces } from "../../os/host.ts";
 import { openOfflineDisk, openRealDisk } from "../../os/real-disk.ts";
 import { clusterIdOf } from "../../protocol/cluster-id.ts";
 import { findUnrelatedFile } from "../../storage/directory/files.ts";
-import type { Identity } from "../../storage/directory/identity.ts";
+import type { Identity } from "../../storage/directory/identity-file.ts";
 import { finishWipe, hasNoNodeData, wipeDisk } from "../../storage/directory/wipe.ts";
 import { parseSegmentName } from "../../storage/log/file-names.ts";
 import { readClusterName } from "../../storage/offline/backup-name.ts";
 import { restore } from "../../storage/offline/restore.ts";
 import { type FileReport, verifyDirectory } from "../../storage/offline/verify.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import { DEFAULT_CLUSTER, customFlag, FLAGS } from "../args/options.ts";
+import { customFlag, FLAGS } from "../args/options.ts";
 import { parseClusterName, parseNodeId } from "../args/values.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
 import { successorNotes } from "../help/successor-notes.ts";
-import { installedClusters } from "../host/key-file.ts";
 import {
   tryInspect,
   defaultDataDirectory,
@@ -39,7 +41,7 @@ import {
   lockDataDirectory,
 } from "../host/local-nodes.ts";
 import { openOfflineLog, withCorruptionReport } from "../host/offline-log.ts";
-import { absolutePath, isUserDataDirectory } from "../host/paths.ts";
+import { isUserDataDirectory } from "../host/paths.ts";
 
 /** The declaration of `raft restore`. */
 export const restoreCommand: RaftCommand = {

@@ -9,6 +9,7 @@ import { RaftError, isRaftError } from "../../client/errors.ts";
 import { type SendOptions, DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
 import type { AppendResult } from "../../client/types.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
+import { absolutePath, type HostEnvironment } from "../../lookup/paths.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { inheritedLock } from "../cluster/inherited-cluster.ts";
@@ -16,8 +17,7 @@ import { type SenderClient, StdinSender } from "../cluster/stdin-sender.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, UsageError, exitCodeOf } from "../exit-codes.ts";
-import { readUserFile } from "../host/key-file.ts";
-import { absolutePath, type HostEnvironment } from "../host/paths.ts";
+import { readUserFile } from "../host/user-file.ts";
 import { formatErrorSummary } from "../output/client-errors.ts";
 import { formatAppendResult } from "../output/entries.ts";
 

@@ -9,6 +9,7 @@ import { printable, shellQuote } from "../../base/text.ts";
 import { CommandSuggestions, serviceNameOf } from "../../diagnostics/command-suggestions.ts";
 import { errorReason, explainUnusable } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
+import { platformPath } from "../../lookup/paths.ts";
 import type { NodeEnd, NodeEvent, NodeEventListener } from "../../node/events.ts";
 import { StartError } from "../../node/start-error.ts";
 import { startNode } from "../../node/start.ts";
@@ -41,7 +42,7 @@ import {
   findLocalNodes,
   directoryInUseError,
 } from "../host/local-nodes.ts";
-import { isUserDataDirectory, platformPath, sudoUserDataDirectory } from "../host/paths.ts";
+import { isUserDataDirectory, sudoUserDataDirectory } from "../host/paths.ts";
 import { createEventFormatter } from "../output/event-messages.ts";
 import {
   dropLinesIfBlocked,

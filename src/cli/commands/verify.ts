@@ -8,6 +8,7 @@ import type { NodeId } from "../../base/types.ts";
 import { clusterFlag, CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { rejoinAdvice } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
+import type { HostEnvironment } from "../../lookup/paths.ts";
 import { CORRUPTION_MARKER_FILE } from "../../storage/directory/corruption-marker.ts";
 import {
   type DirectoryReport,
@@ -20,7 +21,7 @@ import type { RaftCommand } from "../command.ts";
 import { findNodesWithData } from "../host/data-search.ts";
 import type { LocalNode } from "../host/local-nodes.ts";
 import { CORRUPT_BACKUP_ADVICE } from "../host/offline-log.ts";
-import { isUserDataDirectory, type HostEnvironment } from "../host/paths.ts";
+import { isUserDataDirectory } from "../host/paths.ts";
 import { type Column, left, formatTable } from "../output/table.ts";
 
 /** The declaration of `raft verify`. */

@@ -7,12 +7,14 @@ import { formatList, formatNodes } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
 import { clusterFlag } from "../../diagnostics/command-suggestions.ts";
 import { advice, formatDayAndTime, formatEntryCount } from "../../diagnostics/format.ts";
+import { DEFAULT_CLUSTER, chooseOnlyCluster } from "../../lookup/cluster-choice.ts";
+import { absolutePath } from "../../lookup/paths.ts";
 import { awaitedSuccessorOf } from "../../node/bootstrap/successors.ts";
 import { checkAccess } from "../../os/file-system.ts";
 import { wipeDirectory } from "../../storage/directory/wipe.ts";
-import { DEFAULT_CLUSTER, customFlag, FLAGS } from "../args/options.ts";
+import { customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeIdOr } from "../args/values.ts";
-import { chooseOnlyCluster, readSpecifiedCluster, TARGET_FLAGS } from "../cluster/target.ts";
+import { readSpecifiedCluster, TARGET_FLAGS } from "../cluster/target.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
 import { CommandError, UsageError } from "../exit-codes.ts";
@@ -25,7 +27,7 @@ import {
   nodeRunningError,
   type LocalNode,
 } from "../host/local-nodes.ts";
-import { absolutePath } from "../host/paths.ts";
+import { withLookupErrors } from "../host/lookup-failure.ts";
 
 /** The declaration of `raft wipe`. */
 export const wipeCommand: RaftCommand = {
@@ -145,7 +147,9 @@ export function chooseNodes(
       2,
     );
   }
-  const chosenCluster = chooseOnlyCluster(matching.map((node) => node.cluster));
+  const chosenCluster = withLookupErrors(() =>
+    chooseOnlyCluster(matching.map((node) => node.cluster)),
+  );
   if (matching.length === 1 || target === "all") return matching;
   const choices = [...matching.map((node) => node.id), "all"];
   const commands = choices.map(

@@ -2,8 +2,9 @@
 
 import { join } from "node:path";
 import { UNSUPPORTED_FORMAT_ADVICE } from "../../diagnostics/directory-errors.ts";
+import { DEFAULT_CLUSTER } from "../../lookup/cluster-choice.ts";
+import { absolutePath, type HostEnvironment, findStateDirectory } from "../../lookup/paths.ts";
 import { isDirectory, listDirectories } from "../../os/file-system.ts";
-import { DEFAULT_CLUSTER } from "../args/options.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 import {
   tryInspect,
@@ -12,7 +13,6 @@ import {
   checkTreeAccess,
   type LocalNode,
 } from "./local-nodes.ts";
-import { absolutePath, type HostEnvironment, findStateDirectory } from "./paths.ts";
 
 /**
  * Returns the data directories and backups in or below `path`. If `path` is null, returns the nodes

@@ -4,7 +4,7 @@
  */
 
 import { join } from "node:path";
-import { type Address, parseAddress, splitUserHost } from "../../base/hosts.ts";
+import { splitUserHost } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import { clusterFlag, CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import {
@@ -14,31 +14,28 @@ import {
   formatSuspended,
 } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
-import { type Clock, sleep, systemClock, formatHourAndMinute } from "../../os/clock.ts";
-import { orNull, toDiskError } from "../../os/disk.ts";
-import { checkAccess, isReadable, isSameFile, listDirectories } from "../../os/file-system.ts";
-import { userAtHost } from "../../os/host.ts";
-import { machineBootId } from "../../os/process.ts";
-import { openRealDisk } from "../../os/real-disk.ts";
-import { IDENTITY_FILE } from "../../storage/directory/files.ts";
-import { tryReadIdentity, type Identity } from "../../storage/directory/identity.ts";
-import {
-  acquireLock,
-  type DirectoryLock,
-  lockHolder,
-  type LockHolder,
-} from "../../storage/directory/lock.ts";
-import { hasNoNodeData } from "../../storage/directory/wipe.ts";
-import { inspect, type Inspection } from "../../storage/offline/inspect.ts";
-import { parseClusterName, parseNodeId } from "../args/values.ts";
-import { CommandError, EXIT } from "../exit-codes.ts";
+import { listNodeDirectories } from "../../lookup/node-directories.ts";
 import {
   findStateDirectory,
   platformPath,
   type HostEnvironment,
   serviceDataDirectory,
-  userDataDirectory,
-} from "./paths.ts";
+} from "../../lookup/paths.ts";
+import { type Clock, sleep, systemClock, formatHourAndMinute } from "../../os/clock.ts";
+import { orNull, toDiskError } from "../../os/disk.ts";
+import { checkAccess, isReadable, isSameFile, listDirectories } from "../../os/file-system.ts";
+import { userAtHost, machineBootId } from "../../os/host.ts";
+import { openRealDisk } from "../../os/real-disk.ts";
+import { IDENTITY_FILE } from "../../storage/directory/files.ts";
+import type { Identity } from "../../storage/directory/identity-file.ts";
+import { tryReadIdentity } from "../../storage/directory/identity.ts";
+import type { LockHolder } from "../../storage/directory/lock-holder.ts";
+import { acquireLock, type DirectoryLock, lockHolder } from "../../storage/directory/lock.ts";
+import { hasNoNodeData } from "../../storage/directory/wipe.ts";
+import { inspect, type Inspection } from "../../storage/offline/inspect.ts";
+import { parseNodeId } from "../args/values.ts";
+import { CommandError, EXIT } from "../exit-codes.ts";
+import { userDataDirectory } from "./paths.ts";
 
 /**
  * The maximum number of subdirectories of the working directory that are searched for nodes. A
@@ -93,22 +90,11 @@ function listNodesIn(
   machine: HostEnvironment,
   areServices: boolean,
 ): readonly LocalNode[] {
-  const { join } = platformPath(machine);
-  return listDirectories(state)
-    .filter((cluster) => parseClusterName(cluster).ok)
-    .flatMap((cluster) =>
-      listDirectories(join(state, cluster), areServices)
-        .flatMap((name) => {
-          const id = parseNodeId(name);
-          return id.ok ? [id.value] : [];
-        })
-        .toSorted((a, b) => a - b)
-        .map((id) => {
-          const directory = join(state, cluster, String(id));
-          const dataDir = areServices ? directory : null;
-          return { cluster, id, directory, dataDir, lock: readLockState(directory) };
-        }),
-    );
+  return listNodeDirectories(state, machine, areServices).map((node) => ({
+    ...node,
+    dataDir: areServices ? node.directory : null,
+    lock: readLockState(node.directory),
+  }));
 }
 
 /** Returns true if one of `nodes` keeps its data in `directory`, possibly under another path. */
@@ -367,21 +353,6 @@ export function readLocalNode(directory: string, fallback: NodeOfCluster): Local
 /** Returns a summary of a data directory, or null if it has no raft data or cannot be read. */
 export function tryInspect(directory: string): Inspection | null {
   return orNull(() => inspect(directory));
-}
-
-/**
- * Returns the last known peer addresses from the identity files of `nodes`.
- *
- * @param cluster - The cluster whose addresses to return, or null for all clusters.
- */
-export function savedPeerAddresses(
-  nodes: readonly LocalNode[],
-  cluster: string | null,
-): readonly Address[] {
-  const texts = nodes
-    .filter((node) => (cluster ?? node.cluster) === node.cluster)
-    .flatMap((node) => Object.values(readLocalIdentity(node.directory)?.addresses ?? {}));
-  return [...new Set(texts)].flatMap((text) => parseAddress(text) ?? []);
 }
 
 /**

@@ -1,10 +1,10 @@
 /** Reads the bearer token of the HTTP gateway from `--http-token-file`. */
 
 import { advice, shellQuote } from "../../diagnostics/format.ts";
+import { absolutePath, type HostEnvironment } from "../../lookup/paths.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
-import { readUserFile } from "./key-file.ts";
-import { absolutePath, type HostEnvironment } from "./paths.ts";
+import { readUserFile } from "./user-file.ts";
 
 const MAX_TOKEN_FILE_BYTES = 4_096;
 

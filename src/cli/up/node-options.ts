@@ -3,34 +3,29 @@
 import { type Address, formatAddress, isLoopback } from "../../base/hosts.ts";
 import { MAX_MEMBERS, MIN_MTU_BYTES } from "../../base/limits.ts";
 import { parseDuration } from "../../base/parse.ts";
+import { parsePeers } from "../../base/peer-spec.ts";
 import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import { DEFAULT_CLUSTER } from "../../lookup/cluster-choice.ts";
+import {
+  absolutePath,
+  type HostEnvironment,
+  platformPath,
+  serviceDataDirectory,
+} from "../../lookup/paths.ts";
 import { DEFAULT_TIMINGS, type NodeOptions, formatTimingFlags } from "../../node/types.ts";
 import { isSameFile } from "../../os/file-system.ts";
 import { MAX_DATAGRAM_BYTES } from "../../protocol/frames.ts";
 import type { RaftTimings } from "../../raft/types.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import {
-  DEFAULT_CLUSTER,
-  DEFAULT_VOTER_COUNT,
-  customFlag,
-  pickFlags,
-  LOCAL_CLUSTER,
-} from "../args/options.ts";
-import { parseHttpAddress, parseNodeId, parsePeers, parseVoters } from "../args/values.ts";
+import { DEFAULT_VOTER_COUNT, customFlag, pickFlags, LOCAL_CLUSTER } from "../args/options.ts";
+import { parseHttpAddress, parseNodeId, parseVoters } from "../args/values.ts";
 import { readTarget, type ClusterTarget } from "../cluster/target.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError } from "../exit-codes.ts";
-import {
-  absolutePath,
-  isUserDataDirectory,
-  type HostEnvironment,
-  platformPath,
-  serviceDataDirectory,
-  userDataDirectory,
-} from "../host/paths.ts";
+import { isUserDataDirectory, userDataDirectory } from "../host/paths.ts";
 import { readTokenFile } from "../host/token-file.ts";
 import type { LogLevel } from "../output/log-events.ts";
 import type { LogSettings } from "../output/logger.ts";

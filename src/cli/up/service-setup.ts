@@ -3,6 +3,14 @@
 
 import { dirname, join } from "node:path/posix";
 import { printable, shellQuote } from "../../base/text.ts";
+import { KEY_FILE_NAME } from "../../lookup/key-file.ts";
+import {
+  absolutePath,
+  type HostEnvironment,
+  serviceConfigDirectory,
+  serviceDataDirectory,
+} from "../../lookup/paths.ts";
+import { LOOPBACK_VARIABLE, MULTICAST_PORT_VARIABLE } from "../../lookup/variables.ts";
 import { orNull } from "../../os/disk.ts";
 import {
   inaccessibleParentOf,
@@ -14,24 +22,12 @@ import {
 import { openRealDisk } from "../../os/real-disk.ts";
 import { findUnrelatedFile } from "../../storage/directory/files.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import {
-  type FlagDefinition,
-  type FLAGS,
-  LOOPBACK_VARIABLE,
-  MULTICAST_PORT_VARIABLE,
-} from "../args/options.ts";
+import type { FlagDefinition, FLAGS } from "../args/options.ts";
 import { parseHttpAddress } from "../args/values.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
-import { KEY_FILE_NAME } from "../host/key-file.ts";
 import { readLockState, readLocalIdentity } from "../host/local-nodes.ts";
-import {
-  absolutePath,
-  type HostEnvironment,
-  sudoUserDataDirectory,
-  serviceConfigDirectory,
-  serviceDataDirectory,
-} from "../host/paths.ts";
+import { sudoUserDataDirectory } from "../host/paths.ts";
 import { type NodeSettings, UP_FLAGS, type UpSettings } from "./node-options.ts";
 import { formatInstallCommands, formatSystemdUnit } from "./systemd-unit.ts";
 

@@ -10,101 +10,21 @@
  */
 
 import { DISCOVERY_PORT, defaultPort } from "../../base/hosts.ts";
-import { MAX_MEMBERS } from "../../base/limits.ts";
-import {
-  clusterName,
-  uint,
-  finiteNumber,
-  bool,
-  fromJson,
-  id16,
-  type Schema,
-  list,
-  nullable,
-  nodeId,
-  rawText,
-  struct,
-  DecodeError,
-  withDefault,
-  type ValueOf,
-  jsonKey,
-  toJsonValue,
-} from "../../base/schema.ts";
+import { toJsonValue } from "../../base/schema.ts";
 import type { Incarnation, NodeId, WallMs } from "../../base/types.ts";
 import { type Disk, type DiskError, UnsupportedFormatError } from "../../os/disk.ts";
 import { textChecksum } from "../../protocol/bytes.ts";
-import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "../../protocol/format.ts";
-import {
-  successorCluster,
-  MAX_SUCCESSOR_CLUSTERS,
-  bootstrapRecord,
-} from "../../protocol/schemas.ts";
+import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { IDENTITY_FILE, syncFiles, isRaftStateFile, findUnrelatedFile } from "./files.ts";
 import { HARD_STATE_FILE } from "./hard-state.ts";
+import {
+  decodeIdentityFile,
+  type Identity,
+  identityFields,
+  MAX_IDENTITY_BYTES,
+} from "./identity-file.ts";
 import { openReplacement, replaceFile } from "./replace-file.ts";
 import { wipeDisk, finishWipe } from "./wipe.ts";
-
-const MAX_IDENTITY_BYTES = 262_144;
-
-/**
- * The schema for a JSON object with arbitrary keys and string values. It has no MessagePack form.
- */
-const stringMap: Schema<Readonly<Record<string, string>>> = {
-  write: () => null,
-  read: (input) =>
-    Object.values(input ?? [0]).every((value) => typeof value === "string")
-      ? { ...(input as Readonly<Record<string, string>>) }
-      : new DecodeError("expected an object with string values"),
-};
-
-const successorMember = struct({
-  id: nodeId,
-  /** The member's incarnation, so that this record does not apply to the member's replacement. */
-  incarnation: id16,
-  clusterId: id16,
-  userHost: rawText(1_024),
-  dataDir: nullable(rawText(1_024)),
-});
-/** A member whose node ID was last used by a node of a restored or recovered cluster. */
-export type SuccessorMember = ValueOf<typeof successorMember>;
-
-/**
- * The schema of the identity. All its JSON keys are frozen, because existing data directories
- * contain them and older releases must be able to read the file after a downgrade.
- */
-const identityFields = struct({
-  cluster: clusterName,
-  id: nodeId,
-  incarnation: id16,
-  /** The incarnation that the directory had when its log was created. It seeds log checksums. */
-  logIncarnation: id16,
-  /** The number of times the node has started. Peers use it to detect a copied directory. */
-  bootCount: uint,
-  /** The definition of the cluster. Null until this node has accepted or learned one. */
-  bootstrapRecord: jsonKey("founding", nullable(bootstrapRecord)),
-  /** The wall-clock time at which this node learned that the cluster was bootstrapped. */
-  createdAtMs: jsonKey("foundedMs", nullable(finiteNumber)),
-  /** True once this node has bootstrapped or joined a cluster. It then never bootstraps again. */
-  member: bool,
-  /** The clusters that are known to have been restored or recovered from this cluster's log. */
-  successors: jsonKey("children", list(successorCluster, MAX_SUCCESSOR_CLUSTERS)),
-  /** The members last seen in a restored or recovered cluster, for advice in `raft status`. */
-  successorMembers: jsonKey(
-    "successors",
-    withDefault<readonly SuccessorMember[] | undefined>(
-      list(successorMember, MAX_MEMBERS),
-      undefined,
-    ),
-  ),
-  /** The last working "host:port" of each peer by node ID, as a starting point for discovery. */
-  addresses: stringMap,
-  /** The port to use at the next start. Null stands for 7400 + ID, even if that exceeds 7499. */
-  port: nullable(uint),
-  /** The wall-clock time of the node's latest start or clean shutdown. */
-  lastUsedMs: finiteNumber,
-});
-/** The content of the identity file, which ties a data directory to one node of one cluster. */
-export type Identity = ValueOf<typeof identityFields>;
 
 /** The reason why a node cannot use a data directory. */
 export type IdentityProblem = {
@@ -115,9 +35,6 @@ export type IdentityProblem = {
   /** True if the identity file is intact but has a format that this version cannot read. */
   readonly isUnsupported?: boolean;
 };
-
-/** The schema of the identity file. `file` is the file's own inode number and creation time. */
-const identityFile = struct({ file: rawText(64), identity: identityFields });
 
 /** The identity that a starting node expects to find, or writes to an empty directory. */
 interface IdentityOptions {
@@ -284,20 +201,9 @@ function encodeIdentityFile(disk: Disk, identity: Identity, includeBirthTime: bo
   return new TextEncoder().encode(`${body}\n${textChecksum(body)}\n`);
 }
 
-/** Parses the identity file. Returns a string with the reason if the file is corrupt. */
-function parseIdentityFile(
-  disk: Disk,
-): { readonly file: string; readonly identity: Identity } | UnsupportedFormatError | string {
+function parseIdentityFile(disk: Disk): ReturnType<typeof decodeIdentityFile> {
   const file = disk.open(IDENTITY_FILE, false);
-  const text = new TextDecoder().decode(
-    file.readSync(0, Math.min(file.size(), MAX_IDENTITY_BYTES)),
-  );
+  const bytes = file.readSync(0, Math.min(file.size(), MAX_IDENTITY_BYTES));
   file.close();
-  const [body = "", storedChecksum = ""] = text.split("\n");
-  if (textChecksum(body) !== storedChecksum) return "checksum mismatch in the identity file";
-  const bytes = new TextEncoder().encode(body);
-  const { format } = fromJson(struct({ format: uint }), bytes) ?? { format: 0 };
-  if (!isSupportedFormat(format))
-    return new UnsupportedFormatError(unsupportedFormatReason(format), IDENTITY_FILE, 0);
-  return fromJson(identityFile, bytes) ?? "a field of the identity file is missing or invalid";
+  return decodeIdentityFile(bytes);
 }

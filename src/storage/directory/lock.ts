@@ -10,32 +10,22 @@
 import { Database } from "bun:sqlite";
 import { hostname } from "node:os";
 import { join } from "node:path";
-import {
-  uint,
-  finiteNumber,
-  fromJson,
-  nullable,
-  struct,
-  text,
-  toJsonValue,
-  type ValueOf,
-} from "../../base/schema.ts";
+import { toJsonValue } from "../../base/schema.ts";
 import { type Disk, DiskFailure, isDiskFull, orNull } from "../../os/disk.ts";
 import {
   checkAccess,
   fileIdentity,
   makeDirectory,
   maybeRemoveDirectory,
-  readSmallFile,
   removeFile,
   writeFileAtomically,
 } from "../../os/file-system.ts";
-import { lockOwnerPid, machineBootId } from "../../os/process.ts";
+import { machineBootId } from "../../os/host.ts";
+import { lockOwnerPid } from "../../os/process.ts";
 import { openRealDisk } from "../../os/real-disk.ts";
+import { HOLDER_FILE, holderFields, type LockHolder, readStoredHolder } from "./lock-holder.ts";
 
 const LOCK_FILE = "lock";
-const HOLDER_FILE = "lock.holder";
-const MAX_HOLDER_BYTES = 4_096;
 
 /** The locks that this process holds, each with the `fileIdentity` of its file. The reference also
  *  keeps the garbage collector from closing the database, which would release the lock. */
@@ -50,27 +40,6 @@ const MAX_LOCK_ATTEMPTS = 20;
 
 /** How many times the lock file may be replaced during `acquireLock` before it gives up. */
 const MAX_LOCK_FILE_REPLACEMENTS = 10;
-
-/** The schema of the file `lock.holder`. Its JSON keys are frozen, as other releases read it. */
-const holderFields = struct({
-  user: text(MAX_HOLDER_BYTES),
-  host: text(MAX_HOLDER_BYTES),
-  /**
-   * The holder's process ID. The file stores the PID from the holder's own PID namespace. This
-   * module returns the PID in the caller's namespace, or null if the holder is not visible there.
-   */
-  pid: nullable(uint),
-  /**
-   * The node's address, such as "10.0.0.7:7401". It is empty until the node has opened its port.
-   */
-  address: text(MAX_HOLDER_BYTES),
-  /** The kernel's ID for the current boot of the holder's machine. Null if there is no such ID. */
-  machineBootId: nullable(text(MAX_HOLDER_BYTES)),
-  /** The wall-clock time at which the holder started. */
-  sinceMs: finiteNumber,
-});
-/** A description of the process that holds the lock on a data directory. */
-export type LockHolder = ValueOf<typeof holderFields>;
 
 /** The lock that this process holds on a data directory. */
 export interface DirectoryLock {
@@ -273,11 +242,6 @@ function readCrashedHolder(directory: string, newHolder: LockHolder): CrashedHol
   const isComparable = stored.host === newHolder.host && stored.machineBootId !== null;
   const rebooted = isComparable && stored.machineBootId !== newHolder.machineBootId;
   return { wasNode: stored.address !== "", startedMs: stored.sinceMs, rebooted };
-}
-
-function readStoredHolder(directory: string): LockHolder | null {
-  const file = orNull(() => readSmallFile(join(directory, HOLDER_FILE), MAX_HOLDER_BYTES));
-  return (file && fromJson(holderFields, file.bytes)) ?? null;
 }
 
 function readHolder(directory: string): LockHolder | null {

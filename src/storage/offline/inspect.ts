@@ -8,7 +8,8 @@ import { type Disk, DiskFailure, UnsupportedFormatError } from "../../os/disk.ts
 import { isDirectory } from "../../os/file-system.ts";
 import { openOfflineDisk } from "../../os/real-disk.ts";
 import { IDENTITY_FILE, isRaftStateFile } from "../directory/files.ts";
-import { readIdentity, type Identity } from "../directory/identity.ts";
+import type { Identity } from "../directory/identity-file.ts";
+import { readIdentity } from "../directory/identity.ts";
 import { countEntriesBetween } from "../../protocol/successor.ts";
 import { listSegmentNames, parseSegmentName } from "../log/file-names.ts";
 import { classifyFile } from "../log/find-segments.ts";

@@ -9,7 +9,8 @@ import {
   ONE_INVALID_SLOT_REASON,
   loadSlots,
 } from "../directory/hard-state.ts";
-import { readIdentity, type Identity, type IdentityProblem } from "../directory/identity.ts";
+import type { Identity } from "../directory/identity-file.ts";
+import { readIdentity, type IdentityProblem } from "../directory/identity.ts";
 import { listSegmentNames, parseSegmentName, segmentName } from "../log/file-names.ts";
 import {
   findLog,

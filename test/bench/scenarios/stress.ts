@@ -132,7 +132,7 @@ async function connectClients(
   const clients: RaftClient[] = [];
   defer(() => Promise.all(clients.map((client) => client.close())));
   const connect = async (): Promise<void> => {
-    const client = await RaftClient.connect(options, environment);
+    const client = await RaftClient.connectWith(options, environment);
     clients.push(client);
     await client.send("entry");
   };

@@ -47,7 +47,7 @@ export async function createClientWithEntries(count: number): ReturnType<typeof 
  * receiver of the cluster's events.
  */
 export function connectClient({ environment }: FakeCluster): Promise<RaftClient> {
-  return RaftClient.connect({ key: KEY, userHost: "ana@lab-07" }, environment);
+  return RaftClient.connectWith({ key: KEY, userHost: "ana@lab-07" }, environment);
 }
 
 /**

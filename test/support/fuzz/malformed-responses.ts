@@ -49,7 +49,10 @@ export async function fuzzClient(clusters: number, seed?: number): Promise<void>
     const random = new FuzzRandom(runSeed);
     const cluster = new FakeCluster(3, runSeed);
     cluster.elect(1);
-    const client = await RaftClient.connect({ key: KEY }, corruptingEnvironment(cluster, random));
+    const client = await RaftClient.connectWith(
+      { key: KEY },
+      corruptingEnvironment(cluster, random),
+    );
     for (let call = 0; call < CALLS_PER_CLUSTER; call++) {
       const startedMs = cluster.time.nowMs;
       const failure: unknown = await cluster.time.settled(random.pick(CALLS)(client)).then(

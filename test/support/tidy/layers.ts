@@ -20,13 +20,14 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   bench: FOUNDATION,
   diagnostics: ["storage", ...NETWORK, ...FOUNDATION],
   node: ["diagnostics", "storage", "state", ...NETWORK, ...FOUNDATION],
-  client: ["diagnostics", ...NETWORK, ...FOUNDATION],
+  lookup: ["storage", "transport", ...FOUNDATION],
+  client: ["lookup", "diagnostics", ...NETWORK, ...FOUNDATION],
   supervisor: ["client", ...FOUNDATION],
   library: ["node", "client", "transport", ...FOUNDATION],
   http: ["node", "client", "diagnostics", "transport", ...FOUNDATION],
   sim: ["node", "client", "storage", "state", ...NETWORK, ...FOUNDATION],
   cli: [
-    ...["http", "supervisor", "sim", "bench", "docs", "node", "client", "diagnostics"],
+    ...["http", "supervisor", "sim", "bench", "docs", "node", "client", "lookup", "diagnostics"],
     ...["storage", "state", ...NETWORK, ...FOUNDATION],
   ],
 };

@@ -254,13 +254,13 @@ describe("RaftClient that has not used a cluster yet", () => {
   it("writes only to the cluster whose ID is given in the clusterId option", async () => {
     const cluster = new FakeCluster(3);
     cluster.elect(1);
-    const mismatched = await RaftClient.connect(
+    const mismatched = await RaftClient.connectWith(
       { key: KEY, clusterId: NEW_CLUSTER_ID },
       cluster.environment,
     );
     expect(await expectFailure(cluster, mismatched.send("never"))).toMatchObject(REPLACED);
     await mismatched.close();
-    const matching = await RaftClient.connect(
+    const matching = await RaftClient.connectWith(
       { key: KEY, clusterId: OLD_CLUSTER_ID },
       cluster.environment,
     );

@@ -19,11 +19,22 @@ describe("RaftError", () => {
   it("mentions a possibly wrong cluster key in its full message, but not in its summary or advice", async () => {
     const cluster = new FakeCluster(3);
     for (const node of cluster.nodes.values()) node.receivesFromClient = false;
-    const client = await RaftClient.connect({ key: generateKey(KEY.cluster) }, cluster.environment);
+    const client = await RaftClient.connectWith(
+      { key: generateKey(KEY.cluster) },
+      cluster.environment,
+    );
     const error = await expectFailure(cluster, client.send("x"));
     expect(error.code).toBe("UNREACHABLE");
     expect(error.message).toContain("does not match this client's key");
     expect(`${error.summary} ${error.advice}`).not.toContain("key");
+  });
+
+  it("names the other clusters that were discovered if its own is unreachable", async () => {
+    const cluster = new FakeCluster(3);
+    for (const node of cluster.nodes.values()) node.receivesFromClient = false;
+    const client = await RaftClient.connectWith({ key: generateKey("typo") }, cluster.environment);
+    const error = await expectFailure(cluster, client.send("x"));
+    expect(error.hint).toContain(`Other clusters were found: "${KEY.cluster}".`);
   });
 });
 

@@ -180,7 +180,7 @@ describe("RaftClient that discovers a second cluster with the same name", () => 
         discover = (node) => listener.onDiscovered(node);
         return environment.openNetwork(options, listener);
       };
-      const client = await RaftClient.connect({ key: KEY }, { ...environment, openNetwork });
+      const client = await RaftClient.connectWith({ key: KEY }, { ...environment, openNetwork });
       await cluster.time.settled(client.send("before"));
       let appends = 0;
       other.script = (request) => {

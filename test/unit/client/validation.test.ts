@@ -62,8 +62,11 @@ describe("RaftClient argument validation", () => {
   });
 
   it.each([
-    undefined,
-    {},
+    null,
+    { cluster: "two words" },
+    { keyFile: "" },
+    { key: unauthenticatedKey("demo"), keyFile: "raft.key" },
+    { key: unauthenticatedKey("demo"), cluster: "other" },
     { key: "secret" },
     { key: unauthenticatedKey("demo"), peers: "lab-07" },
     { key: unauthenticatedKey("demo"), peers: ["lab-07:99999"] },
@@ -97,10 +100,6 @@ describe("RaftClient argument validation", () => {
     [
       "options must be an object, but is an instance of Promise",
       (client) => client.log(untyped(Promise.resolve({}))),
-    ],
-    [
-      "env must be omitted",
-      () => RaftClient.connect({ key: unauthenticatedKey("demo") }, untyped({})),
     ],
   ])("says what is wrong with an invalid value in the error message: %s", async (message, call) => {
     const { client } = await createClientWithEntry("before");

@@ -9,11 +9,8 @@ import { describe, expect, it } from "vitest";
 import { pack } from "../../../src/base/msgpack.ts";
 import { decodeResponse, encodeResponse } from "../../../src/protocol/request-codec.ts";
 import type { NodeReport } from "../../../src/protocol/status-report.ts";
-import {
-  type Identity,
-  readIdentity,
-  writeIdentity,
-} from "../../../src/storage/directory/identity.ts";
+import type { Identity } from "../../../src/storage/directory/identity-file.ts";
+import { readIdentity, writeIdentity } from "../../../src/storage/directory/identity.ts";
 import { acquireLock, lockHolder } from "../../../src/storage/directory/lock.ts";
 import {
   CLUSTER_NAME_FILE,

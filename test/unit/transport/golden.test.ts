@@ -49,11 +49,8 @@ import {
   HARD_STATE_FILE,
   decodeSlots,
 } from "../../../src/storage/directory/hard-state.ts";
-import {
-  readIdentity,
-  writeIdentity,
-  type Identity,
-} from "../../../src/storage/directory/identity.ts";
+import type { Identity } from "../../../src/storage/directory/identity-file.ts";
+import { readIdentity, writeIdentity } from "../../../src/storage/directory/identity.ts";
 import { encodeBatchHeader, readBatchHeader } from "../../../src/storage/log/batch-header.ts";
 import {
   decodeSegmentHeader,

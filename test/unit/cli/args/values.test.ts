@@ -2,12 +2,12 @@
 
 import { describe, expect, it } from "vitest";
 import { parseDuration, parseTimeout, type Parsed } from "../../../../src/base/parse.ts";
+import { parsePeers } from "../../../../src/base/peer-spec.ts";
 import { ArgumentReader } from "../../../../src/cli/args/argument-reader.ts";
 import {
   parseClusterName,
   parseHttpAddress,
   parseNodeId,
-  parsePeers,
   parseVoters,
 } from "../../../../src/cli/args/values.ts";
 

@@ -10,7 +10,7 @@ import { statusCommand } from "../../../../src/cli/commands/status.ts";
 import { unreachableJson } from "../../../../src/client/json.ts";
 import type { DiscoveredCluster, UnreachableDetails } from "../../../../src/client/types.ts";
 import { CommandSuggestions } from "../../../../src/diagnostics/command-suggestions.ts";
-import type { Identity } from "../../../../src/storage/directory/identity.ts";
+import type { Identity } from "../../../../src/storage/directory/identity-file.ts";
 import { fakeCommandContext, fakeHost } from "../../../support/cli/fake-command-context.ts";
 import { createNodeDirectory } from "../../../support/cli/node-directory.ts";
 import { runCommand } from "../../../support/cli/run-command.ts";

@@ -5,11 +5,11 @@ import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { openRealDisk } from "../../../../src/os/real-disk.ts";
+import type { LockHolder } from "../../../../src/storage/directory/lock-holder.ts";
 import {
   acquireLock,
   type DirectoryLock,
   lockHolder,
-  type LockHolder,
 } from "../../../../src/storage/directory/lock.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 

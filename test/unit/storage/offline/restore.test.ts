@@ -12,11 +12,11 @@ import { leaseChange } from "../../../../src/protocol/leases.ts";
 import { RECORD_KIND } from "../../../../src/protocol/record.ts";
 import { logIdOf } from "../../../../src/protocol/cluster-id.ts";
 import { CorruptionMarker } from "../../../../src/storage/directory/corruption-marker.ts";
+import type { Identity } from "../../../../src/storage/directory/identity-file.ts";
 import {
   openIdentity,
   readIdentity,
   writeIdentity,
-  type Identity,
 } from "../../../../src/storage/directory/identity.ts";
 import {
   countEntriesBetween,

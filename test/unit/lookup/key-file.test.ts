@@ -11,13 +11,14 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
-import { CommandError } from "../../../../src/cli/exit-codes.ts";
-import { findKey, defaultKeyPaths } from "../../../../src/cli/host/key-file.ts";
-import { openAppend } from "../../../../src/os/file-system.ts";
-import { formatKeyFile } from "../../../../src/transport/key-file.ts";
-import { generateKey } from "../../../../src/transport/key.ts";
-import { fakeHost } from "../../../support/cli/fake-command-context.ts";
-import { temporaryDirectory } from "../../../support/temporary-directory.ts";
+import { CommandError } from "../../../src/cli/exit-codes.ts";
+import { withLookupErrors } from "../../../src/cli/host/lookup-failure.ts";
+import { findKey, defaultKeyPaths } from "../../../src/lookup/key-file.ts";
+import { openAppend } from "../../../src/os/file-system.ts";
+import { formatKeyFile } from "../../../src/transport/key-file.ts";
+import { generateKey } from "../../../src/transport/key.ts";
+import { fakeHost } from "../../support/cli/fake-command-context.ts";
+import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 /** A user ID that belongs to no account on this machine. */
 const OTHER_USER_ID = 60_001;
@@ -41,7 +42,7 @@ describe("findKey", () => {
   }
 
   function expectRejected(message?: RegExp): void {
-    const find = () => findKey(null, machine);
+    const find = () => withLookupErrors(() => findKey(null, machine));
     expect(find).toThrow(CommandError);
     expect(find).toThrow(expect.objectContaining({ exitCode: 8 }));
     expect(find).toThrow(message);

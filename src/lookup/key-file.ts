@@ -1,18 +1,18 @@
 /** Finds and reads the cluster key file. */
 
 import { dirname } from "node:path";
-import { advice, shellQuote } from "../../diagnostics/format.ts";
+import { isClusterName } from "../base/limits.ts";
 import {
+  canChangeMode,
   isDirectory,
   listDirectories,
   readSmallFile,
+  realPath,
   untrustedOwnerOf,
-} from "../../os/file-system.ts";
-import { canChangeMode } from "../../os/key-file.ts";
-import { parseKeyFile } from "../../transport/key-file.ts";
-import type { ClusterKey } from "../../transport/key.ts";
-import { parseClusterName } from "../args/values.ts";
-import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
+} from "../os/file-system.ts";
+import { parseKeyFile } from "../transport/key-file.ts";
+import type { ClusterKey } from "../transport/key.ts";
+import { LookupError } from "./lookup-error.ts";
 import {
   absolutePath,
   configurationDirectory,
@@ -40,21 +40,26 @@ export interface FoundKey {
  * Reads the key file at `specifiedPath`, or else the first key file in the default locations.
  * Returns null if there is none, in which case the cluster is unauthenticated.
  *
- * @throws {CommandError} With exit code 2 if the file is missing, unreadable or invalid, or 8 if
- *   every user can access the file or an untrusted user may have placed it there.
+ * @throws {LookupError} If the file is missing, unreadable or invalid, if every user can access it,
+ *   or if an untrusted user may have placed it there.
  */
 export function findKey(specifiedPath: string | null, machine: HostEnvironment): FoundKey | null {
   if (specifiedPath !== null) {
     const path = absolutePath(machine, specifiedPath);
     const key = readKeyFile(path, machine);
-    if (key === null) throw new CommandError(`the key file ${path} does not exist`, EXIT.usage);
+    if (key === null) throw new LookupError(`the key file ${path} does not exist`);
     return { key, path };
   }
   for (const path of defaultKeyPaths(machine)) {
     if (!isDirectory(dirname(path))) continue;
     const untrustedOwner = untrustedOwnerOf(path);
+    // Ignoring the file would be worse than failing, because a user who relies on that key would
+    // then run without authentication.
     if (untrustedOwner !== null)
-      throw new CommandError(formatUntrustedKeyFile(path, untrustedOwner), EXIT.rejected);
+      throw new LookupError(
+        `refusing to use the key file ${path}: it belongs to ${untrustedOwner} and is in a directory that other users can write to`,
+        { type: "untrusted key file", path },
+      );
     const key = readKeyFile(path, machine);
     if (key !== null) return { key, path };
   }
@@ -69,6 +74,27 @@ export function defaultKeyPaths(machine: HostEnvironment): readonly string[] {
     .map((directory) => join(directory, KEY_FILE_NAME));
 }
 
+/**
+ * Returns the `executableDirectory` for a program that uses the library. It is the directory of the
+ * program's main file if that has a key file, or else the directory of the `raft` command on the
+ * PATH, or else null. The working directory is not searched, because it may be untrusted.
+ */
+export function programKeyDirectory(
+  mainFile: string | undefined,
+  machine: HostEnvironment,
+): string | null {
+  const { delimiter, isAbsolute, join } = platformPath(machine);
+  const program = mainFile !== undefined && isAbsolute(mainFile) ? realPath(mainFile) : null;
+  if (program !== null && realPath(join(dirname(program), KEY_FILE_NAME)) !== null)
+    return dirname(program);
+  const command = machine.platform === "win32" ? "raft.exe" : "raft";
+  for (const directory of (machine.environment["PATH"] ?? "").split(delimiter)) {
+    const executable = isAbsolute(directory) ? realPath(join(directory, command)) : null;
+    if (executable !== null && !isDirectory(executable)) return dirname(executable);
+  }
+  return null;
+}
+
 /** Returns the path at which a cluster's service keeps its key, whether or not it has one. Returns
  *  null if no service of that cluster is installed. */
 export function serviceKeyPath(machine: HostEnvironment, cluster: string): string | null {
@@ -79,56 +105,26 @@ export function serviceKeyPath(machine: HostEnvironment, cluster: string): strin
 /** Returns the names of the clusters that have a service on this machine. */
 export function installedClusters(machine: HostEnvironment): readonly string[] {
   if (machine.serviceRoot === undefined) return [];
-  return listDirectories(serviceConfigDirectory(machine)).filter(
-    (name) => parseClusterName(name).ok,
-  );
-}
-
-/**
- * Formats the error for a key file that another user may have planted. Ignoring the file would be
- * worse than failing, because a user who relies on that key would then run without authentication.
- */
-function formatUntrustedKeyFile(path: string, untrustedOwner: string): string {
-  return (
-    `refusing to use the key file ${path}: it belongs to ${untrustedOwner} and is in a directory that other users can write to\n` +
-    `If you trust the file, add --key-file ${shellQuote(path)} to the command. Otherwise, copy the raft executable to a directory that you own.`
-  );
+  return listDirectories(serviceConfigDirectory(machine)).filter(isClusterName);
 }
 
 function readKeyFile(path: string, machine: HostEnvironment): ClusterKey | null {
-  const file = readUserFile("the key file", path, MAX_KEY_FILE_BYTES);
+  let file: ReturnType<typeof readSmallFile>;
+  try {
+    file = readSmallFile(path, MAX_KEY_FILE_BYTES);
+  } catch (error) {
+    const reason = error instanceof Error ? error.message : String(error);
+    throw new LookupError(`cannot read the key file: ${reason}`);
+  }
   if (file === null) return null;
   const isWorldAccessible = machine.platform !== "win32" && (file.mode & WORLD_ACCESS_MODE) !== 0;
   // Accept the file if its mode cannot be changed, as on a USB stick with a FAT file system.
-  if (isWorldAccessible && canChangeMode(path)) {
-    throw new CommandError(
-      advice(
-        `refusing to use the key file ${path}: every user of this machine has access to it\nTo restrict it to its owner:`,
-        `chmod 600 ${shellQuote(path)}`,
-      ),
-      EXIT.rejected,
+  if (isWorldAccessible && canChangeMode(path))
+    throw new LookupError(
+      `refusing to use the key file ${path}: every user of this machine has access to it`,
+      { type: "exposed key file", path },
     );
-  }
   const parsed = parseKeyFile(new TextDecoder().decode(file.bytes));
-  if (!parsed.ok) throw new CommandError(`invalid key file ${path}: ${parsed.reason}`, EXIT.usage);
+  if (!parsed.ok) throw new LookupError(`invalid key file ${path}: ${parsed.reason}`);
   return parsed.key;
-}
-
-/**
- * Reads a small file that the user provides. Returns null if the file does not exist.
- *
- * @param description - The file's role for the error message, such as "the key file".
- * @throws {UsageError} If the file cannot be read or is larger than `maxBytes`.
- */
-export function readUserFile(
-  description: string,
-  path: string,
-  maxBytes: number,
-): ReturnType<typeof readSmallFile> {
-  try {
-    return readSmallFile(path, maxBytes);
-  } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
-    throw new UsageError(`cannot read ${description}: ${reason}`, false);
-  }
 }

@@ -1,0 +1,119 @@
+/** Completes the options of `RaftClient.connect` from the environment and the files on this
+ *  machine. */
+
+import { isClusterName } from "../base/limits.ts";
+import { formatList } from "../base/lists.ts";
+import { type Parsed, parseFailure, parseInteger } from "../base/parse.ts";
+import { parsePeers } from "../base/peer-spec.ts";
+import { quoted, shellQuote } from "../base/text.ts";
+import { advice } from "../diagnostics/format.ts";
+import { chooseCluster } from "../lookup/cluster-choice.ts";
+import { programKeyDirectory } from "../lookup/key-file.ts";
+import { LookupError, type LookupProblem } from "../lookup/lookup-error.ts";
+import {
+  hasLiveHolder,
+  listDefaultDirectories,
+  savedPeerAddresses,
+} from "../lookup/node-directories.ts";
+import { currentHost, type HostEnvironment } from "../lookup/paths.ts";
+import {
+  CLUSTER_VARIABLE,
+  inheritedClusterId,
+  KEY_FILE_VARIABLE,
+  LOOPBACK_VARIABLE,
+  MULTICAST_PORT_VARIABLE,
+  PEERS_VARIABLE,
+} from "../lookup/variables.ts";
+import { DiskFailure } from "../os/disk.ts";
+import { userAtHost } from "../os/host.ts";
+import { RaftError } from "./errors.ts";
+import { type ClientOptions, CONNECT_OPTION_RULES, type ConnectOptions } from "./options.ts";
+import { checkOptions, RULES } from "./validation.ts";
+
+/**
+ * Validates the options and, unless they include a key, looks up those that are missing.
+ *
+ * @param describeHost - Describes the machine. Tests replace it.
+ * @throws {RaftError} `INVALID_ARGUMENT` or `LOOKUP_FAILED`.
+ */
+export function resolveConnectOptions(
+  options: ConnectOptions,
+  describeHost = describeProgramHost,
+): ClientOptions {
+  checkOptions(options, CONNECT_OPTION_RULES);
+  const { key, cluster, keyFile } = options;
+  if (key !== undefined) {
+    if (keyFile !== undefined)
+      throw conflict("options.keyFile cannot be combined with options.key");
+    if (cluster !== undefined && cluster !== key.cluster)
+      throw conflict(
+        `options.cluster is "${cluster}", but options.key belongs to "${key.cluster}"`,
+      );
+    return { ...options, key };
+  }
+  try {
+    return lookUp(options, describeHost());
+  } catch (error) {
+    if (error instanceof LookupError)
+      throw new RaftError("LOOKUP_FAILED", error.message, { advice: adviceFor(error.problem) });
+    if (!(error instanceof DiskFailure)) throw error;
+    throw new RaftError("LOOKUP_FAILED", `cannot look up the cluster key: ${error.message}`, {
+      advice: "Set the option keyFile or RAFT_KEY_FILE to a key file that this user can read.",
+      cause: error,
+    });
+  }
+}
+
+function describeProgramHost(): HostEnvironment {
+  const machine = currentHost(null);
+  return { ...machine, executableDirectory: programKeyDirectory(process.argv[1], machine) };
+}
+
+function lookUp(options: ConnectOptions, machine: HostEnvironment): ClientOptions {
+  const { environment } = machine;
+  const read = <T>(variable: string, parse: (text: string) => Parsed<T>): T | undefined => {
+    const text = environment[variable] ?? "";
+    if (text === "") return undefined;
+    const parsed = parse(text);
+    if (parsed.ok) return parsed.value;
+    throw new LookupError(`invalid value ${quoted(text)} in ${variable}: ${parsed.rule}`);
+  };
+  const nodes = listDefaultDirectories(machine);
+  const search = {
+    specifiedCluster: options.cluster ?? read(CLUSTER_VARIABLE, parseCluster) ?? null,
+    specifiedPath: options.keyFile ?? (environment[KEY_FILE_VARIABLE] || null),
+    listCandidates: () => nodes.filter(hasLiveHolder).map(({ cluster }) => cluster),
+  };
+  const { cluster, key, reloadKey } = chooseCluster(search, machine);
+  return {
+    ...options,
+    key,
+    reloadKey: options.reloadKey ?? reloadKey,
+    clusterId: options.clusterId ?? inheritedClusterId(cluster, environment),
+    peers: options.peers ?? read(PEERS_VARIABLE, parsePeers),
+    knownAddresses: options.knownAddresses ?? savedPeerAddresses(nodes, cluster),
+    loopbackOnly: options.loopbackOnly ?? environment[LOOPBACK_VARIABLE] === "1",
+    multicastPort:
+      options.multicastPort ??
+      read(MULTICAST_PORT_VARIABLE, (text) => parseInteger(text, "a port", 1, 65_535)),
+    userHost: options.userHost ?? userAtHost(),
+  };
+}
+
+function parseCluster(text: string): Parsed<string> {
+  if (isClusterName(text)) return { ok: true, value: text };
+  return parseFailure(`expected ${RULES.clusterName.expected}`);
+}
+
+function adviceFor(problem: LookupProblem | null): string | null {
+  if (problem === null) return null;
+  if (problem.type === "several clusters")
+    return `Set the option cluster or RAFT_CLUSTER to ${formatList(problem.names.map(quoted), "or")}.`;
+  return problem.type === "exposed key file"
+    ? advice("To restrict it to its owner:", `chmod 600 ${shellQuote(problem.path)}`)
+    : "If you trust the file, set the option keyFile or RAFT_KEY_FILE to its path.";
+}
+
+function conflict(reason: string): RaftError {
+  return new RaftError("INVALID_ARGUMENT", `invalid argument: ${reason}`);
+}

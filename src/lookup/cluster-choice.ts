@@ -1,0 +1,108 @@
+/** Chooses the cluster and its key, from what the user specified and the files on this machine. */
+
+import { orNull } from "../os/disk.ts";
+import { checkAccess, isReadable } from "../os/file-system.ts";
+import { type ClusterKey, unauthenticatedKey } from "../transport/key.ts";
+import { findKey, type FoundKey, installedClusters, serviceKeyPath } from "./key-file.ts";
+import { LookupError } from "./lookup-error.ts";
+import type { HostEnvironment } from "./paths.ts";
+
+/** The default name of a cluster. */
+export const DEFAULT_CLUSTER = "raft";
+
+/** A cluster and the key with which a client connects to it. */
+export interface ChosenCluster {
+  readonly cluster: string;
+  readonly key: ClusterKey;
+  /** The key file, or null if the cluster is unauthenticated. */
+  readonly found: FoundKey | null;
+  /** Reads the key file again, so that a running client can follow a key rotation. */
+  readonly reloadKey: () => ClusterKey | null;
+}
+
+/**
+ * Determines the cluster and the key for a client. If there is no key file, the cluster is
+ * unauthenticated.
+ *
+ * @throws In the same cases as {@link findClusterKey}.
+ */
+export function chooseCluster(search: KeySearch, machine: HostEnvironment): ChosenCluster {
+  const { cluster, found } = findClusterKey(search, machine);
+  const key = found === null ? unauthenticatedKey(cluster) : { ...found.key, cluster };
+  const reloadKey = (): ClusterKey | null => {
+    // A missing or half-written key file must not downgrade a client to no authentication.
+    const latest = orNull(() => findClusterKey({ ...search, specifiedCluster: cluster }, machine))
+      ?.found?.key;
+    return latest === undefined ? null : { ...latest, cluster };
+  };
+  return { cluster, key, found, reloadKey };
+}
+
+/** The inputs from which {@link findClusterKey} determines the cluster and key. */
+export interface KeySearch {
+  /** The cluster name that the user specified, or null. */
+  readonly specifiedCluster: string | null;
+  /** The key file that the user specified, or null. */
+  readonly specifiedPath: string | null;
+  /** Lists the clusters to choose from if none is named, usually those with a running local
+   *  node. */
+  readonly listCandidates: () => readonly string[];
+  /** True to continue without a key if this user may not read the service's key file. */
+  readonly isKeyOptional?: boolean;
+}
+
+/**
+ * Determines the cluster and key file.
+ *
+ * The key of an installed service takes precedence over the user's own key for the same cluster.
+ * The user's file is usually the original from which the service's was copied, and is outdated
+ * after a key rotation.
+ *
+ * @throws {LookupError} In the same cases as `findKey` and `defaultCluster`.
+ * @throws {DiskFailure} If the only key belongs to a service and this user may not read it.
+ */
+export function findClusterKey(
+  { specifiedCluster, specifiedPath, listCandidates, isKeyOptional = false }: KeySearch,
+  machine: HostEnvironment,
+): { readonly cluster: string; readonly found: FoundKey | null } {
+  const readServiceKey = (cluster: string): FoundKey | null => {
+    const path = specifiedPath === null ? serviceKeyPath(machine, cluster) : null;
+    return path !== null && isReadable(path) ? findKey(path, machine) : null;
+  };
+  const initialKey =
+    (specifiedCluster === null ? null : readServiceKey(specifiedCluster)) ??
+    findKey(specifiedPath, machine);
+  const cluster =
+    specifiedCluster ?? initialKey?.key.cluster ?? defaultCluster(listCandidates(), machine);
+  const found = (specifiedCluster === null ? readServiceKey(cluster) : null) ?? initialKey;
+  const unreadablePath = found === null && !isKeyOptional ? serviceKeyPath(machine, cluster) : null;
+  // This check throws an error that names the key file's owner.
+  if (unreadablePath !== null) checkAccess(unreadablePath, false);
+  return { cluster, found };
+}
+
+/**
+ * Returns the only cluster that runs on this machine or, if none runs, the only cluster with an
+ * installed service. Otherwise returns the default name.
+ *
+ * @throws {LookupError} If several clusters are running.
+ */
+export function defaultCluster(running: readonly string[], machine: HostEnvironment): string {
+  if (running.length > 0) return chooseOnlyCluster(running);
+  const installed = installedClusters(machine);
+  return chooseOnlyCluster(installed.length === 1 ? installed : []);
+}
+
+/**
+ * Returns the only cluster name in `running`, or the default name if `running` is empty.
+ *
+ * @throws {LookupError} If there are several names.
+ */
+export function chooseOnlyCluster(running: readonly string[]): string {
+  const names = [...new Set(running)].toSorted();
+  if (names.length < 2) return names[0] ?? DEFAULT_CLUSTER;
+  throw new LookupError("more than one cluster has nodes on this machine", {
+    type: "several clusters",
+    names,
+  });
+}

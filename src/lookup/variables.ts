@@ -1,0 +1,48 @@
+/** Defines the environment variables that select a cluster and say how to reach it. */
+
+import type { ClusterId } from "../base/types.ts";
+import { LookupError } from "./lookup-error.ts";
+import type { HostEnvironment } from "./paths.ts";
+
+type Environment = HostEnvironment["environment"];
+
+/** The environment variable with the name of the cluster. */
+export const CLUSTER_VARIABLE = "RAFT_CLUSTER";
+/** The environment variable with the path of the key file. */
+export const KEY_FILE_VARIABLE = "RAFT_KEY_FILE";
+/** The environment variable with a comma-separated list of nodes to contact. */
+export const PEERS_VARIABLE = "RAFT_PEERS";
+
+/** The environment variable that changes the multicast discovery port. It is meant for tests. */
+export const MULTICAST_PORT_VARIABLE = "RAFT_MULTICAST_PORT";
+
+/**
+ * The environment variable that restricts nodes and clients to loopback if it is "1". For tests.
+ */
+export const LOOPBACK_VARIABLE = "RAFT_LOOPBACK";
+
+/**
+ * Returns the ID that the cluster called `name` must have, or undefined if any is acceptable.
+ *
+ * @throws {LookupError} If RAFT_CLUSTER_ID is malformed.
+ */
+export function inheritedClusterId(name: string, environment: Environment): ClusterId | undefined {
+  const inherited = parseClusterId(environment);
+  return inherited?.name === name ? inherited.clusterId : undefined;
+}
+
+/**
+ * Returns the cluster of an enclosing `raft lock`, `once` or `consume`, or null if there is none.
+ *
+ * @throws {LookupError} If RAFT_CLUSTER_ID is malformed.
+ */
+export function parseClusterId({
+  RAFT_CLUSTER_ID: text = "",
+}: Environment): { readonly name: string; readonly clusterId: ClusterId } | null {
+  if (text === "") return null;
+  const [, name, clusterId] = /^(.+):([0-9a-f]{32})$/.exec(text) ?? [];
+  if (name !== undefined && clusterId !== undefined) return { name, clusterId };
+  throw new LookupError(
+    `invalid value "${text}" in RAFT_CLUSTER_ID: expected a cluster name, a colon and 32 hex digits`,
+  );
+}

@@ -1,0 +1,115 @@
+/**
+ * Defines and decodes the content of the identity file. Unlike identity.ts, which reads and writes
+ * the file, this module also loads on Node.js.
+ */
+
+import { MAX_MEMBERS } from "../../base/limits.ts";
+import {
+  clusterName,
+  uint,
+  finiteNumber,
+  bool,
+  fromJson,
+  id16,
+  type Schema,
+  list,
+  nullable,
+  nodeId,
+  rawText,
+  struct,
+  DecodeError,
+  withDefault,
+  type ValueOf,
+  jsonKey,
+} from "../../base/schema.ts";
+import { UnsupportedFormatError } from "../../os/disk.ts";
+import { textChecksum } from "../../protocol/bytes.ts";
+import { isSupportedFormat, unsupportedFormatReason } from "../../protocol/format.ts";
+import {
+  successorCluster,
+  MAX_SUCCESSOR_CLUSTERS,
+  bootstrapRecord,
+} from "../../protocol/schemas.ts";
+import { IDENTITY_FILE } from "./files.ts";
+
+/** The maximum size of the identity file. */
+export const MAX_IDENTITY_BYTES = 262_144;
+
+/**
+ * The schema for a JSON object with arbitrary keys and string values. It has no MessagePack form.
+ */
+const stringMap: Schema<Readonly<Record<string, string>>> = {
+  write: () => null,
+  read: (input) =>
+    Object.values(input ?? [0]).every((value) => typeof value === "string")
+      ? { ...(input as Readonly<Record<string, string>>) }
+      : new DecodeError("expected an object with string values"),
+};
+
+const successorMember = struct({
+  id: nodeId,
+  /** The member's incarnation, so that this record does not apply to the member's replacement. */
+  incarnation: id16,
+  clusterId: id16,
+  userHost: rawText(1_024),
+  dataDir: nullable(rawText(1_024)),
+});
+
+/** A member whose node ID was last used by a node of a restored or recovered cluster. */
+export type SuccessorMember = ValueOf<typeof successorMember>;
+
+/**
+ * The schema of the identity. All its JSON keys are frozen, because existing data directories
+ * contain them and older releases must be able to read the file after a downgrade.
+ */
+export const identityFields = struct({
+  cluster: clusterName,
+  id: nodeId,
+  incarnation: id16,
+  /** The incarnation that the directory had when its log was created. It seeds log checksums. */
+  logIncarnation: id16,
+  /** The number of times the node has started. Peers use it to detect a copied directory. */
+  bootCount: uint,
+  /** The definition of the cluster. Null until this node has accepted or learned one. */
+  bootstrapRecord: jsonKey("founding", nullable(bootstrapRecord)),
+  /** The wall-clock time at which this node learned that the cluster was bootstrapped. */
+  createdAtMs: jsonKey("foundedMs", nullable(finiteNumber)),
+  /** True once this node has bootstrapped or joined a cluster. It then never bootstraps again. */
+  member: bool,
+  /** The clusters that are known to have been restored or recovered from this cluster's log. */
+  successors: jsonKey("children", list(successorCluster, MAX_SUCCESSOR_CLUSTERS)),
+  /** The members last seen in a restored or recovered cluster, for advice in `raft status`. */
+  successorMembers: jsonKey(
+    "successors",
+    withDefault<readonly SuccessorMember[] | undefined>(
+      list(successorMember, MAX_MEMBERS),
+      undefined,
+    ),
+  ),
+  /** The last working "host:port" of each peer by node ID, as a starting point for discovery. */
+  addresses: stringMap,
+  /** The port to use at the next start. Null stands for 7400 + ID, even if that exceeds 7499. */
+  port: nullable(uint),
+  /** The wall-clock time of the node's latest start or clean shutdown. */
+  lastUsedMs: finiteNumber,
+});
+
+/** The content of the identity file, which ties a data directory to one node of one cluster. */
+export type Identity = ValueOf<typeof identityFields>;
+
+/** The schema of the identity file. `file` is the file's own inode number and creation time. */
+const identityFile = struct({ file: rawText(64), identity: identityFields });
+
+/** Decodes the identity file. Returns a string with the reason if the file is corrupt. */
+export function decodeIdentityFile(
+  content: Uint8Array,
+): { readonly file: string; readonly identity: Identity } | UnsupportedFormatError | string {
+  const text = new TextDecoder().decode(content);
+  const [body = "", storedChecksum = ""] = text.split("\n");
+  if (textChecksum(body) !== storedChecksum) return "checksum mismatch in the identity file";
+  const bytes = new TextEncoder().encode(body);
+  const { format } = fromJson(struct({ format: uint }), bytes) ?? { format: 0 };
+  if (!isSupportedFormat(format))
+    return new UnsupportedFormatError(unsupportedFormatReason(format), IDENTITY_FILE, 0);
+  return fromJson(identityFile, bytes) ?? "a field of the identity file is missing or invalid";
+}

@@ -1,0 +1,50 @@
+/**
+ * Defines the file that describes the process that has locked a data directory. Unlike lock.ts,
+ * this module also loads on Node.js.
+ */
+
+import { join } from "node:path";
+import {
+  uint,
+  finiteNumber,
+  fromJson,
+  nullable,
+  struct,
+  text,
+  type ValueOf,
+} from "../../base/schema.ts";
+import { orNull } from "../../os/disk.ts";
+import { readSmallFile } from "../../os/file-system.ts";
+
+/** The name of the file that describes the holder. */
+export const HOLDER_FILE = "lock.holder";
+
+const MAX_HOLDER_BYTES = 4_096;
+
+/** The schema of the file `lock.holder`. Its JSON keys are frozen, as other releases read it. */
+export const holderFields = struct({
+  user: text(MAX_HOLDER_BYTES),
+  host: text(MAX_HOLDER_BYTES),
+  /**
+   * The holder's process ID. The file stores the PID from the holder's own PID namespace.
+   * `lockHolder` returns it in the caller's namespace, or null if the holder is not visible there.
+   */
+  pid: nullable(uint),
+  /**
+   * The node's address, such as "10.0.0.7:7401". It is empty until the node has opened its port.
+   */
+  address: text(MAX_HOLDER_BYTES),
+  /** The kernel's ID for the current boot of the holder's machine. Null if there is no such ID. */
+  machineBootId: nullable(text(MAX_HOLDER_BYTES)),
+  /** The wall-clock time at which the holder started. */
+  sinceMs: finiteNumber,
+});
+
+/** A description of the process that holds the lock on a data directory. */
+export type LockHolder = ValueOf<typeof holderFields>;
+
+/** Reads the holder file, which a crash leaves behind. Returns null if it is missing or invalid. */
+export function readStoredHolder(directory: string): LockHolder | null {
+  const file = orNull(() => readSmallFile(join(directory, HOLDER_FILE), MAX_HOLDER_BYTES));
+  return (file && fromJson(holderFields, file.bytes)) ?? null;
+}
