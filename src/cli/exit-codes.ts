@@ -63,6 +63,7 @@ const EXIT_BY_ERROR_CODE: Readonly<Record<ErrorCode, ExitCode>> = {
   JOIN_INCOMPLETE: EXIT.notApplied,
   LOCK_BUSY: EXIT.notApplied,
   CLOSED: EXIT.notApplied,
+  ABORTED: EXIT.notApplied,
   OUTCOME_UNKNOWN: EXIT.outcomeUnknown,
   CORRUPT_LOG: EXIT.corrupt,
   CORRUPT_RESPONSE: EXIT.corrupt,

@@ -171,7 +171,8 @@ export class AdminClient extends LeaseClientBase {
       const reports = tracker.reportsSince(startedMs);
       const sinceFirstReportMs = nowMs - Math.min(...reports.map(({ atMs }) => atMs));
       const hasAllReports = isComplete(reports) && !tracker.hasDiscoveredOtherCluster();
-      if (hasAllReports || sinceFirstReportMs >= STATUS_GRACE_MS || nowMs >= deadlineMs) {
+      const mustEnd = nowMs >= deadlineMs || this.rpc.isClosed;
+      if (hasAllReports || sinceFirstReportMs >= STATUS_GRACE_MS || mustEnd) {
         this.rpc.throwIfUnusable();
         if (reports.length === 0)
           throw unreachableError(this.rpc.failureContext(startedMs), null, "It is safe to retry.");

@@ -428,9 +428,9 @@ export class RaftClient extends AdminClient {
    * Closes the client's socket and sessions. Later calls fail with `CLOSED`. Closing a client again
    * has no effect.
    *
-   * A pending call fails as if its timeout had just expired. The code is `OUTCOME_UNKNOWN` if its
-   * request may have been applied. Otherwise, it is `CLOSED` or a timeout code such as
-   * `UNREACHABLE` or `NO_RESPONSE`, which then says nothing about the health of the cluster.
+   * A pending call fails with `OUTCOME_UNKNOWN` if its request may have been applied, and with
+   * `CLOSED` otherwise. A running callback of `withLock` is told to stop, and its lock is left to
+   * expire.
    *
    * @example
    * await client.close();
@@ -438,7 +438,7 @@ export class RaftClient extends AdminClient {
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
-    for (const session of this.#sessions.openSessions) session.close();
+    this.#sessions.close();
     this.rpc.close();
     await this.#network.close();
   }

@@ -41,8 +41,10 @@ export interface RaftErrorDetails {
     /** The lease of that holder. */
     readonly lease: Lease;
   };
-  /** The client or session was already closed, so the request was not sent. Use a new one. */
+  /** The client or session was closed before the request had any effect. Use a new one. */
   CLOSED: undefined;
+  /** The caller aborted an append before it had any effect. */
+  ABORTED: undefined;
 
   /** The request may or may not have been applied. To retry an append without creating a
    *  duplicate, pass `RaftError.requestId` as the `requestId` option. */

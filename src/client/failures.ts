@@ -83,12 +83,27 @@ const REJECTION_REASONS: Readonly<Record<RejectionCode, string>> = {
 /** The entries of one `send` call, and the request ID that the caller chose for them, if any. */
 type Append = Pick<Submission, "payloads" | "requestId">;
 
+/** An action of the caller that ends a call before its timeout, in the words of a message. */
+export type Interruption =
+  | "the client was closed"
+  | "the session was closed"
+  | "the call was aborted";
+
+/** The advice for an interrupted call that had no effect. */
+const INTERRUPTION_ADVICE: Readonly<Record<Interruption, string>> = {
+  "the client was closed": "Nothing was changed. It is safe to retry with a new client.",
+  "the session was closed": "Nothing was changed. It is safe to retry in another session.",
+  "the call was aborted": "Nothing was changed. It is safe to retry with a new signal.",
+};
+
 /** The client's view of the cluster at the moment when a call fails. */
 export interface FailureContext {
   readonly tracker: LeaderTracker;
   /** The time for which the call has been waiting. */
   readonly waitedMs: number;
   readonly nowMs: MonotonicMs;
+  /** The action with which the caller ended the call, or null if there was none. */
+  readonly interruption: Interruption | null;
 }
 
 /**
@@ -184,6 +199,12 @@ export function appendError(
     return unacknowledgedError(formatEntriesWere(append), call, { requestId, advice }, context);
   }
   if (rejection !== null) return rejectedAppendError(rejection, append);
+  if (context.interruption !== null) {
+    const reason = timeoutError(call?.lastRejection ?? null, "leader", context);
+    const advice = name === null ? reason.advice : SAME_ID_ADVICE;
+    const summary = `${formatNotAppended(append)}: ${context.interruption}`;
+    return reworded(reason, summary, { advice, requestId: name });
+  }
   const unreachable = connectivityError(context, name);
   if (unreachable !== null) return unreachable;
   if (name !== null && call?.lastRejection?.code === "out of order")
@@ -288,7 +309,7 @@ function mayFollowSuccess(request: Request, code: RejectionCode): boolean {
 }
 
 /**
- * Returns the error for a request that timed out without having any effect.
+ * Returns the error for a request that timed out or was interrupted without having any effect.
  *
  * @param rejection - The last rejection that the request received, or null if it received none.
  */
@@ -297,6 +318,11 @@ export function timeoutError(
   target: CallTarget,
   context: FailureContext,
 ): RaftError {
+  const { interruption } = context;
+  if (interruption !== null) {
+    const diagnosis = timeoutError(rejection, target, { ...context, interruption: null });
+    return interruptedError(interruption, diagnosis, context.waitedMs);
+  }
   const unreachable = connectivityError(context);
   if (unreachable !== null) return unreachable;
   if (rejection?.code === "corrupt") {
@@ -311,6 +337,26 @@ export function timeoutError(
   }
   const reason = diagnoseTimeout(rejection, context);
   return reworded(reason, reason.summary, { advice: SAFE_TO_RETRY });
+}
+
+/**
+ * Returns the error for a request that the caller ended before it had any effect.
+ *
+ * @param diagnosis - The error that a timeout would have caused. It becomes the hint if the call
+ *   waited long enough to find a problem, because that problem may be why the caller gave up.
+ */
+function interruptedError(
+  interruption: Interruption,
+  diagnosis: RaftError,
+  waitedMs: number,
+): RaftError {
+  const code = interruption === "the call was aborted" ? "ABORTED" : "CLOSED";
+  // A missing response is no evidence of a problem, because the request may be a long poll.
+  const hasProblem = waitedMs >= MIN_DISCOVERY_MS && diagnosis.code !== "NO_RESPONSE";
+  return new RaftError(code, `the request was canceled: ${interruption}`, {
+    hint: hasProblem ? asParagraph(diagnosis.summary) : null,
+    advice: INTERRUPTION_ADVICE[interruption],
+  });
 }
 
 /** Returns the error for an operation that has started, but whose progress could not be checked
@@ -434,6 +480,8 @@ function unacknowledgedError(
   }
   const errorWith = (explanation: string): RaftError =>
     outcomeUnknownError(`${sent} ${explanation}`, details);
+  if (context.interruption !== null)
+    return errorWith(`had not confirmed the request when ${context.interruption}`);
   const time = formatLatency(Math.max(1, waitedMs));
   if (waitedMs < MIN_DISCOVERY_MS) return errorWith(`did not respond within ${time}`);
   const recipient = tracker.connection(call.nodeId ?? 0);

@@ -113,9 +113,8 @@ export interface SendOptions {
   /** The timeout of the call, in milliseconds. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number;
   /**
-   * Ends the call as if its timeout had just expired. The code is `OUTCOME_UNKNOWN` if the entries
-   * may still be appended. Otherwise, it is a retryable code such as `UNREACHABLE` or
-   * `NO_RESPONSE`, so check `signal.aborted` before you retry or blame the cluster.
+   * Aborts the call, which then fails with `OUTCOME_UNKNOWN` if the entries may still be appended,
+   * and with `ABORTED` otherwise.
    */
   readonly signal?: AbortSignal;
 }

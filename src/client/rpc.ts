@@ -113,6 +113,11 @@ export class RpcClient {
     );
   }
 
+  /** Whether `close` has been called. */
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
   /**
    * Sends a request, with retries, and returns its response.
    *
@@ -165,7 +170,8 @@ export class RpcClient {
   /** Returns the information from which an error explains the failure of a call. */
   failureContext(startedMs: MonotonicMs): FailureContext {
     const nowMs = this.clock.monotonicMs();
-    return { tracker: this.tracker, nowMs, waitedMs: nowMs - startedMs };
+    const interruption = this.#isClosed ? "the client was closed" : null;
+    return { tracker: this.tracker, nowMs, waitedMs: nowMs - startedMs, interruption };
   }
 
   /** Reruns discovery and asks every node for its status, so that a message can explain a delay. */
@@ -207,7 +213,7 @@ export class RpcClient {
     return () => void this.#closeHandlers.delete(handler);
   }
 
-  /** Fails every unfinished call as if it had timed out, and stops all timers. */
+  /** Fails every unfinished call, and stops all timers. */
   close(): void {
     this.#isClosed = true;
     for (const handler of this.#closeHandlers) handler();

@@ -51,6 +51,8 @@ export interface Submission {
   readonly reject: (error: RaftError) => void;
   /** Whether the promise has been resolved or rejected. */
   isSettled: boolean;
+  /** Whether the caller has aborted the submission through its signal. */
+  isAborted: boolean;
   /** Stops listening to the caller's abort signal. Null if the caller supplied no signal. */
   removeAbortListener: (() => void) | null;
 }

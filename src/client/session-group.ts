@@ -27,8 +27,10 @@ export class SessionGroup {
   /** The default timeout of a `send` call. */
   readonly timeoutMs: number;
   readonly gapFiller: GapFiller;
-  /** The sessions that have not been closed. The client closes them when it closes. */
+  /** The sessions that have not been closed. */
   readonly openSessions = new Set<{ close(): void }>();
+  /** Whether the client has been closed, and all sessions with it. */
+  isClosed = false;
   #deferred: (() => void)[] = [];
   /** The number of entries that are queued or in flight in all sessions. */
   #pendingEntries = 0;
@@ -39,6 +41,12 @@ export class SessionGroup {
     this.entropy = entropy;
     this.gapFiller = new GapFiller(rpc);
     this.timeoutMs = timeoutMs;
+  }
+
+  /** Closes all sessions, because the client is closing. */
+  close(): void {
+    this.isClosed = true;
+    for (const session of this.openSessions) session.close();
   }
 
   /**

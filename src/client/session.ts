@@ -23,7 +23,7 @@ import {
 } from "./append-call.ts";
 import { type Rejection, REJECTION_ACTIONS } from "./call.ts";
 import { RaftError } from "./errors.ts";
-import { appendError } from "./failures.ts";
+import { appendError, type Interruption } from "./failures.ts";
 import { createAppendRequest } from "./gap-filler.ts";
 import { type SendOptions, SEND_OPTION_RULES } from "./options.ts";
 import { parseRequestId } from "./request-id.ts";
@@ -130,6 +130,7 @@ export class Session {
         resolve,
         reject,
         isSettled: false,
+        isAborted: false,
         removeAbortListener: null,
       };
       this.#group.reserve(submission);
@@ -139,7 +140,10 @@ export class Session {
     });
   }
 
-  /** Closes the session. Unfinished calls of `send` fail as if they had timed out. */
+  /**
+   * Closes the session. An unfinished call of `send` fails with `OUTCOME_UNKNOWN` if its entries
+   * may still be appended, and with `CLOSED` otherwise.
+   */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -155,6 +159,7 @@ export class Session {
   /** Makes a submission time out as soon as `signal` is aborted. */
   #watchAbortSignal(signal: AbortSignal, submission: Submission): void {
     const abort = (): void => {
+      submission.isAborted = true;
       submission.deadlineMs = this.#group.rpc.clock.monotonicMs();
       const request = this.#requests.find(({ submissions }) => submissions.includes(submission));
       if (request === undefined) this.#queue.expire();
@@ -375,7 +380,14 @@ export class Session {
     if (request?.outcome === "unknown" && !needsOwnRequest(submission))
       this.#pin(request, submission);
     const context = this.#group.rpc.failureContext(submission.startedMs);
-    submission.reject(appendError(request, submission, requestId, context));
+    const interruption = this.#interruptionOf(submission);
+    submission.reject(appendError(request, submission, requestId, { ...context, interruption }));
+  }
+
+  #interruptionOf({ isAborted }: Submission): Interruption | null {
+    if (isAborted) return "the call was aborted";
+    if (this.#group.isClosed) return "the client was closed";
+    return this.#isClosed ? "the session was closed" : null;
   }
 
   /**

@@ -33,7 +33,7 @@ function startProgram(name: string, body: string): RunningProcess {
     ${body}`,
   );
   const program = new RunningProcess(spawn(process.execPath, [path]));
-  onTestFinished(async () => void (await program.kill()));
+  onTestFinished(async () => await program.kill());
   return program;
 }
 

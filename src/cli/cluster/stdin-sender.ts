@@ -357,8 +357,6 @@ function isTooLong(line: Uint8Array): boolean {
  * so, but only the first failure's message is shown, so later rejections count as unknown outcomes.
  */
 function mayBeAppended(error: unknown, isAfterFailure: boolean): boolean {
-  return (
-    error instanceof RaftError &&
-    (error.code === "OUTCOME_UNKNOWN" || (isAfterFailure && !error.isRetryable))
-  );
+  if (!(error instanceof RaftError) || error.code === "ABORTED") return false;
+  return error.code === "OUTCOME_UNKNOWN" || (isAfterFailure && !error.isRetryable);
 }

@@ -172,7 +172,7 @@ async function sendEntries(
     result = await client.send(entries, { ...options, timeoutMs, signal });
   } catch (error) {
     if (!(error instanceof RaftError)) throw error;
-    if (error.isRetryable && signal.aborted)
+    if (error.code === "ABORTED")
       throw new CommandError("interrupted: this command appended nothing", exitCodeOf(error));
     const { requestId } = error;
     if (error.code !== "OUTCOME_UNKNOWN" || requestId === null) throw error;

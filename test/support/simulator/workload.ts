@@ -384,6 +384,7 @@ export async function recordSend(
 /** The codes with which an append is rejected permanently and has certainly not been applied. */
 const REJECTED_APPEND_CODES: ReadonlySet<RaftErrorCode> = new Set([
   "CLOSED",
+  "ABORTED",
   "INVALID_ARGUMENT",
   "LAST_INDEX_MISMATCH",
   "LEASE_LOST",

@@ -174,13 +174,13 @@ describe("RaftClient.send", () => {
       },
     );
 
-    it("reports NO_RESPONSE if aborted before the request is sent, and OUTCOME_UNKNOWN if aborted afterward", async () => {
+    it("reports ABORTED if aborted before the request is sent, and OUTCOME_UNKNOWN if aborted afterward", async () => {
       const { cluster, client } = await createClient(1, null);
       const early = new AbortController();
       const first = client.send("x", { signal: early.signal });
       await cluster.time.run(50);
       early.abort();
-      expect((await expectFailure(cluster, first)).code).toBe("NO_RESPONSE");
+      expect((await expectFailure(cluster, first)).code).toBe("ABORTED");
       cluster.elect(1);
       cluster.commitDelayMs = 10_000;
       const late = new AbortController();

@@ -124,7 +124,7 @@ describe("RaftClient.session", () => {
     const unsent = codeOf(first.send("1:2"));
     first.close();
     const codes = Promise.all([inFlight, unsent, codeOf(first.send("1:3"))]);
-    expect(await cluster.time.settled(codes)).toEqual(["OUTCOME_UNKNOWN", "NO_RESPONSE", "CLOSED"]);
+    expect(await cluster.time.settled(codes)).toEqual(["OUTCOME_UNKNOWN", "CLOSED", "CLOSED"]);
     cluster.node(1).receivesFromClient = true;
     await cluster.time.settled(second.send("2:1"));
     expect(cluster.committed().toSorted()).toEqual(["1:0", "2:0", "2:1"]);

@@ -260,7 +260,7 @@ describe("StdinSender (`raft send -`) after a failure", () => {
     }
 
     it("aborts the later batches and reports that the whole input is safe to send again", async () => {
-      const error = await failFirstBatch(busy);
+      const error = await failFirstBatch(new RaftError("ABORTED", "the call was aborted"));
       expect(error.exitCode).toBe(4);
       expect(error.message).toBe(
         "not added: busy.\nNothing was appended, so it is safe to send the input again.",
