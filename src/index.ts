@@ -47,6 +47,15 @@ export type {
 export { formatKeyFile, generateKey, parseKeyFile, unauthenticatedKey } from "./library/keys.ts";
 export type { Configuration, Member, RaftTimings } from "./raft/types.ts";
 export type { Entry, Session } from "./client/session.ts";
+export type { StateMachineReplica } from "./client/state-machine/replica.ts";
+export type {
+  ApplyContext,
+  ProposeOptions,
+  ReplicateOptions,
+  StateMachine,
+  StateReadOptions,
+} from "./client/state-machine/types.ts";
+export type { StateMachineChange, StateMachineStatus } from "./protocol/state-machines.ts";
 export type { ClusterKey } from "./transport/key.ts";
 export type { HeldLock, LeaseChange, LeaseKind, Lease } from "./protocol/leases.ts";
 export type { NodeReport, PeerReport } from "./protocol/status-report.ts";

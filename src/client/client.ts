@@ -7,6 +7,7 @@
 import type { ClusterId, BootstrapRecord, LogIndex, NodeId } from "../base/types.ts";
 import { sleep } from "../os/clock.ts";
 import type { ReadRequest } from "../protocol/requests.ts";
+import type { StateMachineStatus } from "../protocol/state-machines.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import { unauthenticatedKey } from "../transport/key.ts";
 import { AdminClient } from "./admin.ts";
@@ -17,12 +18,14 @@ import { RaftError } from "./errors.ts";
 import { delayReason, rejectionOf } from "./failures.ts";
 import { systemEnvironment } from "./network.ts";
 import {
+  type CallOptions,
   type ClientOptions,
   type ConnectOptions,
   type FollowOptions,
   type LogOptions,
   type SendOptions,
   type PagesOptions,
+  CALL_OPTION_RULES,
   READ_OPTION_RULES,
 } from "./options.ts";
 import { PointReads } from "./point-reads.ts";
@@ -31,6 +34,15 @@ import { entriesOf, FOLLOW_POLL_MS, readLog, readRecords } from "./reader.ts";
 import { RpcClient } from "./rpc.ts";
 import { SessionGroup } from "./session-group.ts";
 import { type Entry, Session } from "./session.ts";
+import { ReplicaSet } from "./state-machine/replica-set.ts";
+import type { StateMachineReplica } from "./state-machine/replica.ts";
+import { SNAPSHOT_LIMITS } from "./state-machine/snapshot-limits.ts";
+import { deleteStateMachine, listStateMachines, type TableAccess } from "./state-machine/table.ts";
+import {
+  type ReplicateOptions,
+  STATE_MACHINE_NAME_RULE,
+  type StateMachine,
+} from "./state-machine/types.ts";
 import { Survey } from "./survey.ts";
 import type { DiscoveredCluster, LogEntry, LogPage, AppendResult } from "./types.ts";
 import { checkArgument, checkOptions, orValue, RULES } from "./validation.ts";
@@ -63,7 +75,9 @@ export class RaftClient extends AdminClient {
   readonly #options: ClientOptions;
   readonly #env: ClientEnvironment;
   readonly #pointReads: PointReads;
-  #closed = false;
+  readonly #replicas: ReplicaSet;
+  /** The result of the first call of `close`, or null while the client is open. */
+  #closing: Promise<void> | null = null;
 
   private constructor(
     options: ClientOptions,
@@ -78,6 +92,8 @@ export class RaftClient extends AdminClient {
     this.#env = env;
     this.#defaultSession = this.session();
     this.#pointReads = new PointReads(rpc.clock, (indexes) => this.#readEntries(indexes));
+    const limits = env.snapshotLimits ?? SNAPSHOT_LIMITS;
+    this.#replicas = new ReplicaSet(this.#sessions, () => this.status(), limits);
   }
 
   /**
@@ -158,6 +174,68 @@ export class RaftClient extends AdminClient {
    */
   session(): Session {
     return new Session(this.#sessions);
+  }
+
+  /**
+   * Starts a replica of the named state machine (§2), and creates the state machine if it does not
+   * exist. Resolves once the replica has loaded the latest snapshot and has applied every command
+   * that was committed before the call.
+   *
+   * The state lives in this process, and nodes never run the definition's functions. Every replica
+   * of a name must use an equivalent definition. A cluster has up to 16 state machines.
+   *
+   * @param name - 1 to 32 letters, digits, ".", "_" or "-", starting with a letter or digit.
+   * @throws {RaftError} `UPGRADE_REQUIRED` if a member runs a release before 1.1.0,
+   *   `TOO_MANY_STATE_MACHINES`, `STATE_MACHINE_INCOMPLETE`, `SNAPSHOT_FAILED` if `restore` throws,
+   *   or `APPLY_FAILED` if `apply` throws.
+   *
+   * @example
+   * const counter = await client.replicate("counter", {
+   *   initial: () => ({ value: 0 }),
+   *   apply: (state, amount: number) => (state.value += amount),
+   * });
+   * console.log(await counter.propose(5));
+   */
+  replicate<State extends object, Command, Result>(
+    name: string,
+    definition: StateMachine<State, Command, Result>,
+    options: ReplicateOptions = {},
+  ): Promise<StateMachineReplica<State, Command, Result>> {
+    return this.#replicas.start(name, definition, options);
+  }
+
+  /**
+   * Lists the state machines of the cluster, oldest first. The read is linearizable.
+   *
+   * @throws {RaftError} `UPGRADE_REQUIRED` if the leader runs a release before 1.1.0.
+   *
+   * @example
+   * for (const { name, snapshot } of await client.stateMachines()) console.log(name,
+   * snapshot?.bytes);
+   */
+  async stateMachines(options: CallOptions = {}): Promise<readonly StateMachineStatus[]> {
+    return listStateMachines(this.#tableAccess(options));
+  }
+
+  /**
+   * Deletes a state machine permanently, and stops its replicas. The log no longer retains entries
+   * for it. The call needs the cluster key, and also works if the disks are full.
+   *
+   * @returns The state machine as it was before the deletion.
+   * @throws {RaftError} `STATE_MACHINE_NOT_FOUND`, `PERMISSION_DENIED` or `OUTCOME_UNKNOWN`.
+   *
+   * @example
+   * await client.deleteStateMachine("counter");
+   */
+  async deleteStateMachine(name: string, options: CallOptions = {}): Promise<StateMachineStatus> {
+    checkArgument("name", name, STATE_MACHINE_NAME_RULE);
+    return deleteStateMachine(this.#tableAccess(options), name);
+  }
+
+  #tableAccess(options: CallOptions): TableAccess {
+    checkOptions(options, CALL_OPTION_RULES);
+    const timeoutMs = this.deadlineMs(options) - this.nowMs;
+    return { rpc: this.rpc, status: () => this.status(), timeoutMs };
   }
 
   /**
@@ -252,7 +330,8 @@ export class RaftClient extends AdminClient {
             error instanceof RaftError &&
             error.isRetryable &&
             (hasReceivedPage || error.code !== "UNREACHABLE");
-          const shouldStop = isFinished || this.#closed || options.signal?.aborted === true;
+          const shouldStop =
+            isFinished || this.#closing !== null || options.signal?.aborted === true;
           if (!isTransient || shouldStop) throw error;
           options.onUnavailable?.(error);
         }
@@ -425,8 +504,8 @@ export class RaftClient extends AdminClient {
   }
 
   /**
-   * Closes the client's socket and sessions. Later calls fail with `CLOSED`. Closing a client again
-   * has no effect.
+   * Closes the client's replicas, sessions and socket. Later calls fail with `CLOSED`. Closing a
+   * client again has no effect.
    *
    * A pending call fails with `OUTCOME_UNKNOWN` if its request may have been applied, and with
    * `CLOSED` otherwise. A running callback of `withLock` is told to stop, and its lock is left to
@@ -436,8 +515,14 @@ export class RaftClient extends AdminClient {
    * await client.close();
    */
   async close(): Promise<void> {
-    if (this.#closed) return;
-    this.#closed = true;
+    return (this.#closing ??= this.#close());
+  }
+
+  async #close(): Promise<void> {
+    const hasReplicas = !this.#replicas.isEmpty;
+    const replicasClosed = this.#replicas.close();
+    // A replica still needs the client, because it may have to write a snapshot.
+    if (hasReplicas) await replicasClosed;
     this.#sessions.close();
     this.rpc.close();
     await this.#network.close();

@@ -115,6 +115,27 @@ export interface RaftErrorDetails {
   CLUSTER_REPLACED: undefined;
   /** A backup cannot be continued because it extends beyond the end of the cluster's log. */
   BACKUP_MISMATCH: undefined;
+  /** A replica has stopped because `apply` threw an error, which is the `cause`, or returned a
+   *  promise. The command is committed. */
+  APPLY_FAILED: {
+    /** The index of the command that could not be applied. */
+    readonly index: LogIndex;
+  };
+  /** The program's state could not be turned into a snapshot, or a snapshot into a state. */
+  SNAPSHOT_FAILED: undefined;
+  /** A replica has stopped because its state machine was deleted. */
+  STATE_MACHINE_DELETED: undefined;
+  /** A restored or recovered log lacks the snapshot of a state machine, or commands after it. */
+  STATE_MACHINE_INCOMPLETE: undefined;
+  /** No state machine has the specified name. */
+  STATE_MACHINE_NOT_FOUND: undefined;
+  /** A state machine cannot be created because the cluster already has 16. */
+  TOO_MANY_STATE_MACHINES: undefined;
+  /** The call needs a newer release of raft on every member of the cluster. */
+  UPGRADE_REQUIRED: {
+    /** The members that are known to run an older release. */
+    readonly nodes: readonly { readonly id: NodeId; readonly version: string }[];
+  };
   /** The client's key or machine is not authorized to make the request. */
   PERMISSION_DENIED: undefined;
   /** The cluster rejected the request for another reason, which the message states. */

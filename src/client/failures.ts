@@ -81,7 +81,7 @@ const REJECTION_REASONS: Readonly<Record<RejectionCode, string>> = {
 };
 
 /** The entries of one `send` call, and the request ID that the caller chose for them, if any. */
-type Append = Pick<Submission, "payloads" | "requestId">;
+type Append = Pick<Submission, "kind" | "payloads" | "requestId">;
 
 /** An action of the caller that ends a call before its timeout, in the words of a message. */
 export type Interruption =
@@ -174,7 +174,8 @@ function formatNotAppended(append: Append): string {
   return `${formatEntriesWere(append)} not appended${append.requestId === null ? "" : " by this attempt"}`;
 }
 
-function formatEntriesWere({ payloads }: Append): string {
+function formatEntriesWere({ kind, payloads }: Append): string {
+  if (kind !== "client") return `the ${kind === "snapshot" ? "snapshot record" : kind} was`;
   return payloads.length === 1 ? "the entry was" : "the entries were";
 }
 

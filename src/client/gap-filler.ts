@@ -9,7 +9,6 @@
  */
 
 import type { MonotonicMs } from "../base/types.ts";
-import type { HeldLock } from "../protocol/leases.ts";
 import { encodePayloads } from "../protocol/record.ts";
 import type { AppendRequest } from "../protocol/requests.ts";
 import type { SessionPosition } from "./request-id.ts";
@@ -24,7 +23,7 @@ const MAX_RETAINED_ENTRIES = 100_000;
 /** The largest total size of the retained entries. */
 const MAX_RETAINED_BYTES = 16 << 20;
 
-type RetainedSubmission = Pick<Submission, "payloads" | "bytes" | "lock">;
+type RetainedSubmission = Pick<Submission, "kind" | "payloads" | "bytes" | "lock">;
 
 /** Fills gaps in a client's sessions from the entries of `send` calls whose outcome is unknown. */
 export class GapFiller {
@@ -43,9 +42,9 @@ export class GapFiller {
   /** Retains the entries of a submission. The caller must not modify the entries afterward. */
   add(
     { clientId, firstSequence }: SessionPosition,
-    { payloads, bytes, lock }: RetainedSubmission,
+    { kind, payloads, bytes, lock }: RetainedSubmission,
   ): void {
-    this.#retained.set(keyOf(clientId, firstSequence), { payloads, bytes, lock });
+    this.#retained.set(keyOf(clientId, firstSequence), { kind, payloads, bytes, lock });
     this.#entries += payloads.length;
     this.#bytes += bytes;
     for (const [key, oldest] of this.#retained) {
@@ -74,7 +73,7 @@ export class GapFiller {
     if (first === undefined) return;
     const entries = missing.slice(0, batchLength(missing, 0)).flatMap(({ payloads }) => payloads);
     const position = { ...blocked, firstSequence: expectedSequence };
-    const request = createAppendRequest(position, entries, null, first.lock);
+    const request = createAppendRequest(position, entries, { ...first, ifLast: null });
     this.#filling.add(clientId);
     // Ignore the result, because the next attempt of the blocked request shows whether the gap was
     // filled.
@@ -87,13 +86,13 @@ export class GapFiller {
 export function createAppendRequest(
   { clientId, firstSequence, sessionStartIndex }: SessionPosition,
   entries: readonly Uint8Array[],
-  ifLast: AppendRequest["ifLast"],
-  lock: HeldLock | null,
+  { kind, ifLast, lock }: Pick<Submission, "kind" | "ifLast" | "lock">,
 ): AppendRequest {
   const payloads = encodePayloads(entries);
   const count = entries.length;
   const type = "append" as const;
   const append = { type, clientId, firstSequence, sessionStartIndex, count, ifLast, payloads };
+  if (kind !== "client") return { ...append, type: "stateMachineAppend", kind };
   return lock === null ? append : { ...append, type: "lockedAppend", lock };
 }
 

@@ -21,6 +21,13 @@ import type { LogEntry, LogPage } from "./types.ts";
 /** A node's response to a read request, which contains consecutive encoded records. */
 export type RecordsResponse = Extract<Response, { type: "records" }>;
 
+/** Verified records of all kinds. The bytes are valid only until the next page is requested. */
+export interface RecordPage {
+  readonly bytes: Uint8Array;
+  /** The header of each record, and its byte offset in `bytes`. */
+  readonly records: readonly Pick<RecordSlice, "header" | "offset">[];
+}
+
 /**
  * A reader's position in the log. The cursor returns each entry once and in order, and never skips
  * an entry.
@@ -63,8 +70,21 @@ export class ReadCursor {
     untilIndex: LogIndex = Infinity,
     includeInternal = false,
   ): LogPage {
+    const slices = this.#advance(page, untilIndex, includeInternal);
+    return createPage(page.bytes, slices, this.next);
+  }
+
+  /**
+   * Like `advance`, but returns whole records of all kinds, without copying their entries. The
+   * first record may begin before `next`.
+   */
+  advanceByRecords(page: RecordsResponse): RecordPage {
+    return { bytes: page.bytes, records: this.#advance(page, Infinity, true) };
+  }
+
+  #advance(page: RecordsResponse, untilIndex: LogIndex, includeInternal: boolean): RecordSlice[] {
     const slices: RecordSlice[] = [];
-    if (page.bytes.length === 0) return createPage(page.bytes, slices, this.next);
+    if (page.bytes.length === 0) return slices;
     const { firstIndex, prevChecksum } = page;
     if (firstIndex > this.next)
       throw corruptResponseError(
@@ -99,7 +119,7 @@ export class ReadCursor {
       }
       offset += header.bytes;
     }
-    return createPage(page.bytes, slices, this.next);
+    return slices;
   }
 }
 

@@ -8,7 +8,7 @@ import type { ReadRequest } from "../protocol/requests.ts";
 import { releaseBuffer } from "../transport/buffer-pool.ts";
 import { RaftError, isRaftError } from "./errors.ts";
 import type { LogOptions } from "./options.ts";
-import { type RecordsResponse, ReadCursor, joinLines } from "./read-cursor.ts";
+import { type RecordPage, type RecordsResponse, ReadCursor, joinLines } from "./read-cursor.ts";
 import type { LogEntry, LogPage } from "./types.ts";
 
 /** The largest page that the client normally requests. */
@@ -129,6 +129,16 @@ export async function* readRecords(
       );
     if (page.bytes.length > 0) yield page;
   }
+}
+
+/** Yields the records from index `from` on, and then new records as they commit, for replicas. */
+export async function* followRecords(
+  fetchPage: FetchPage,
+  from: LogIndex,
+): AsyncGenerator<RecordPage, void> {
+  const cursor = new ReadCursor(from);
+  for await (const { page } of fetchPages({ fetchPage, waitMs: FOLLOW_POLL_MS }, cursor, Infinity))
+    yield cursor.advanceByRecords(page);
 }
 
 /**

@@ -5,6 +5,7 @@ import type { LogIndex, MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import type { HeldLock } from "../protocol/leases.ts";
 import { payloadBytes } from "../protocol/record.ts";
+import type { AppendKind } from "../protocol/requests.ts";
 import { RaftError } from "./errors.ts";
 import type { AppendResult } from "./types.ts";
 
@@ -23,6 +24,8 @@ const MAX_CONSUMED_SLOTS = 4_096;
 
 /** One call of `send`: its entries, its options and its promise. */
 export interface Submission {
+  /** The kind of record to append, which is the same for all submissions of a session. */
+  readonly kind: AppendKind;
   /** The caller's buffers, or copies of them once the call has failed with an unknown outcome. */
   payloads: readonly Uint8Array[];
   /** The encoded size of `payloads` in bytes. */

@@ -13,6 +13,7 @@
  */
 
 import type { MonotonicMs } from "../base/types.ts";
+import type { AppendKind } from "../protocol/requests.ts";
 import {
   type ClusterSession,
   createClusterSession,
@@ -58,6 +59,8 @@ export type Entry = string | Uint8Array;
  */
 export class Session {
   readonly #group: SessionGroup;
+  /** The kind of record that the session appends. Programs append only user entries. */
+  readonly #kind: AppendKind;
   readonly #queue: SendQueue;
   /** The identity under which the next ordered request is sent. */
   #clusterSession: ClusterSession;
@@ -81,8 +84,9 @@ export class Session {
    *
    * @internal
    */
-  constructor(group: SessionGroup) {
+  constructor(group: SessionGroup, kind: AppendKind = "client") {
     this.#group = group;
+    this.#kind = kind;
     this.#clusterSession = createClusterSession(group.entropy);
     this.#queue = new SendQueue(group.rpc.clock, (submission) => this.#reject(null, submission));
     group.openSessions.add(this);
@@ -119,6 +123,7 @@ export class Session {
       const payloads = toPayloads(entries);
       const startedMs = rpc.clock.monotonicMs();
       const submission: Submission = {
+        kind: this.#kind,
         payloads,
         bytes: validateEntries(payloads),
         order: this.#nextOrder++,
@@ -231,9 +236,8 @@ export class Session {
     submissions: readonly Submission[],
   ): AppendCall {
     const { clientId, sessionStartIndex } = session;
-    const { ifLast, lock } = submissions[0]!;
     const position = { clientId, firstSequence, sessionStartIndex };
-    const request = createAppendRequest(position, entriesOf(submissions), ifLast, lock);
+    const request = createAppendRequest(position, entriesOf(submissions), submissions[0]!);
     return new AppendCall(request, session, submissions, this.#onResult, this.#group.gapFiller);
   }
 

@@ -121,7 +121,8 @@ export class Replica {
   readonly #formatUpgrade: FormatUpgrade;
   readonly #stateMachines: StateMachineManager;
   /**
-   * The requests that wait for their internal entry to be committed. Only membership changes have a `term`.
+   * The requests that wait for their internal entry to be committed. Only membership changes have a
+   * `term`.
    */
   #pendingChanges: (PendingResponse & { readonly respond: Respond; readonly term?: Term })[] = [];
   readonly #corruptionTracker: CorruptionTracker;
@@ -509,8 +510,8 @@ export class Replica {
    * Stores an entry that the Raft core has created: a new leader's no-op or a new configuration.
    *
    * If the format is due to be raised, the format entry takes the place of the no-op. Any entry of
-   * the new term serves the purpose of the no-op (§5.4.2). A new cluster thus has the current format
-   * from its first entry on, and does not need all its members again to use that format.
+   * the new term serves the purpose of the no-op (§5.4.2). A new cluster thus has the current
+   * format from its first entry on, and does not need all its members again to use that format.
    */
   appendCoreEntry({ index, term, members }: CoreEntry): void {
     if (members !== null)

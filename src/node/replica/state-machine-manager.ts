@@ -2,9 +2,9 @@
  * Lists, creates and deletes state machines on the leader. The commands and snapshots of a state
  * machine do not pass through this file, because they are appends (append-queue.ts).
  *
- * The response to a create or delete request only says that the leader has dealt with it. The
- * client learns the result by listing the table afterward, which is linearizable. A request that
- * would have no effect, such as a retry, therefore needs no special response.
+ * The response to a create or delete request only says that the leader has dealt with it. A
+ * request that would have no effect, such as a retry, therefore needs no special response. After a
+ * create request, the client learns the result by listing the table, which is linearizable.
  */
 
 import { encode } from "../../base/schema.ts";
@@ -59,7 +59,8 @@ export class StateMachineManager {
     this.#deps.reads.handleRequest(null, onReadIndex, nowMs);
   }
 
-  /** Appends a create record, unless the name is taken or the table is full at the end of the log. */
+  /** Appends a create record, unless the name is taken or the table is full at the end of the
+   *  log. */
   handleCreateRequest(name: string, nowMs: MonotonicMs): PendingResponse {
     const { log, formatUpgrade } = this.#deps;
     if (!log.acceptsEntries) return immediateRejection("disk full");
@@ -97,7 +98,8 @@ export class StateMachineManager {
   }
 }
 
-/** Returns the size of the records in the segments that a state machine keeps from being deleted. */
+/** Returns the size of the records in the segments that a state machine keeps from being
+ *  deleted. */
 export function retainedBytesOf(
   row: StateMachineRow,
   log: Pick<LogStore, "closedSegments" | "recordBytes">,

@@ -7,7 +7,11 @@ import type { ReadRequest, Request } from "../../../src/protocol/requests.ts";
 
 const QUERY: Request = { type: "leader" };
 const POSITION = { clientId: "0".repeat(32), firstSequence: 1, sessionStartIndex: 1 };
-const APPEND = createAppendRequest(POSITION, [new Uint8Array(1)], null, null);
+const APPEND = createAppendRequest(POSITION, [new Uint8Array(1)], {
+  kind: "client",
+  ifLast: null,
+  lock: null,
+});
 const LONG_POLL: ReadRequest = {
   type: "read",
   from: 1,

@@ -12,6 +12,7 @@ import {
 } from "../../../../src/node/replica/log-trimmer.ts";
 import { encodeRetention, encodeTrim } from "../../../../src/protocol/control-command.ts";
 import { RECORD_KIND } from "../../../../src/protocol/record.ts";
+import { NO_STATE_MACHINES } from "../../../../src/protocol/state-machines.ts";
 import { stub } from "../../../support/stub.ts";
 
 const RETAIN_ALL: RetentionPolicy = { bytes: null, ageMs: null };
@@ -37,7 +38,11 @@ function logOf(closedBytes: readonly number[], activeBytes: number, firstEntry =
     commitIndex: 0,
     state: {
       leases: { active: [] },
-      summary: { trim: { index: 0, firstEntry }, retention: { index: 0, policy: RETAIN_ALL } },
+      summary: {
+        trim: { index: 0, firstEntry },
+        retention: { index: 0, policy: RETAIN_ALL },
+        stateMachines: NO_STATE_MACHINES,
+      },
     },
   };
 }

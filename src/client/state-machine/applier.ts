@@ -1,0 +1,185 @@
+/**
+ * Turns committed records into the state of one state machine. Performs no I/O.
+ *
+ * A new replica reads the log from the index after its snapshot (S), in a single pass:
+ *
+ *     S + 1 ................................ E ............................
+ *     collect the snapshot's chunks,         restore the state, apply the
+ *     and set commands aside                 commands set aside, and continue
+ */
+
+import type { LogIndex, WallMs } from "../../base/types.ts";
+import { readControlCommand } from "../../protocol/control-command.ts";
+import { forEachPayload, RECORD_KIND, type RecordHeader } from "../../protocol/record.ts";
+import {
+  applyStateMachineChange,
+  lastIncludedIndexOf,
+  loadedIndexOf,
+  type PayloadPrefix,
+  PREFIX_BYTES,
+  readPrefix,
+  type StateMachineRow,
+} from "../../protocol/state-machines.ts";
+import { applyFailedError, deletedError, incompleteError, restoreFailedError } from "./errors.ts";
+import { decodeValue } from "./plain-data.ts";
+import { restoreSnapshot } from "./snapshot-format.ts";
+import type { StateMachine } from "./types.ts";
+
+/** The callbacks through which an `Applier` reports its progress. */
+export interface ApplierListener<Result> {
+  /** Called after `apply` has returned. The prefix identifies the proposal. */
+  readonly onApplied: (prefix: PayloadPrefix, result: Result) => void;
+  /** Called if a command cannot be applied, with the error that `handleRecord` is about to
+   *  throw. */
+  readonly onFailed: (prefix: PayloadPrefix, error: Error) => void;
+  /** Called for each chunk of this state machine that follows the loaded snapshot. */
+  readonly onChunk: (attemptId: number) => void;
+}
+
+/** A command that precedes the snapshot record, and so waits for the state to be restored. */
+interface DeferredCommand {
+  readonly prefix: PayloadPrefix;
+  readonly content: Uint8Array;
+  readonly index: LogIndex;
+  readonly timeMs: WallMs;
+}
+
+/** Holds the state of one replica, and advances it record by record. */
+export class Applier<State extends object, Command, Result> {
+  /** The state machine's row in the table, as of `appliedIndex`. */
+  row: StateMachineRow;
+  /** The index of the last entry that has been processed, whatever its kind. */
+  appliedIndex: LogIndex;
+  /** The size of the records after the latest snapshot record, not counting chunks. */
+  bytesSinceSnapshot = 0;
+  readonly #definition: StateMachine<State, Command, Result>;
+  readonly #listener: ApplierListener<Result>;
+  /** The state, or null while the snapshot is being loaded. */
+  #state: State | null;
+  #chunks: Uint8Array[] = [];
+  #deferred: DeferredCommand[] = [];
+
+  /** @param initialState - The result of `definition.initial`. It is unused if there is a
+   *  snapshot. */
+  constructor(
+    row: StateMachineRow,
+    definition: StateMachine<State, Command, Result>,
+    initialState: State,
+    listener: ApplierListener<Result>,
+  ) {
+    this.row = row;
+    this.appliedIndex = lastIncludedIndexOf(row);
+    this.#definition = definition;
+    this.#listener = listener;
+    this.#state = row.snapshot === null ? initialState : null;
+  }
+
+  /** The state after `appliedIndex`. It is available once that index has reached E. */
+  get state(): State {
+    return this.#state!;
+  }
+
+  /**
+   * Processes the entries after `appliedIndex` in the verified record at `offset`.
+   *
+   * @throws {RaftError} `APPLY_FAILED`, `STATE_MACHINE_DELETED`, `STATE_MACHINE_INCOMPLETE` or
+   *   `SNAPSHOT_FAILED`. The state may then be half updated, so the applier must not be used again.
+   */
+  handleRecord(header: RecordHeader, bytes: Uint8Array, offset: number): void {
+    const { kind } = header;
+    if (kind !== RECORD_KIND.chunk) this.bytesSinceSnapshot += header.bytes;
+    if (kind === RECORD_KIND.command || kind === RECORD_KIND.chunk)
+      this.#handlePayloads(header, bytes, offset);
+    else if (kind === RECORD_KIND.snapshot || kind === RECORD_KIND.delete)
+      this.#handleTableChange(header, bytes, offset);
+    if (this.#state === null && header.lastIndex >= loadedIndexOf(this.row)) this.#restore(header);
+    this.appliedIndex = header.lastIndex;
+  }
+
+  #handlePayloads(header: RecordHeader, bytes: Uint8Array, offset: number): void {
+    const { kind, timeMs } = header;
+    let index = header.firstIndex - 1;
+    forEachPayload(bytes, offset, (from, to) => {
+      const prefix = readPrefix(bytes, from, to);
+      if (++index <= this.appliedIndex || prefix?.id !== this.row.id) return;
+      const content = bytes.subarray(from + PREFIX_BYTES, to);
+      if (kind === RECORD_KIND.chunk) this.#handleChunk(prefix.senderId, content);
+      else if (this.#state !== null) this.#apply(prefix, content, index, timeMs);
+      else this.#deferred.push({ prefix, content: new Uint8Array(content), index, timeMs });
+    });
+  }
+
+  #handleChunk(attemptId: number, content: Uint8Array): void {
+    if (this.#state !== null) this.#listener.onChunk(attemptId);
+    else if (attemptId === this.row.snapshot?.attemptId) this.#chunks.push(new Uint8Array(content));
+  }
+
+  /** Updates `row` by the same rules by which the nodes update their tables. */
+  #handleTableChange(header: RecordHeader, bytes: Uint8Array, offset: number): void {
+    const command = readControlCommand(header.kind, bytes, offset);
+    const change = typeof command === "string" ? undefined : command.stateMachineChange;
+    if (change === undefined) return;
+    const table = { rows: [this.row], lastDeleteIndex: 0 };
+    const [row] = applyStateMachineChange(table, change, header.firstIndex, header.timeMs).rows;
+    if (row === undefined) throw deletedError(this.row.name, header.firstIndex);
+    if (row === this.row) return;
+    this.row = row;
+    this.bytesSinceSnapshot = 0;
+  }
+
+  /** Restores the state, given the record that covers the index of the snapshot record. */
+  #restore({ kind, firstIndex }: RecordHeader): void {
+    const { name, snapshot } = this.row;
+    if (kind !== RECORD_KIND.snapshot || firstIndex !== snapshot?.recordIndex)
+      throw incompleteError(
+        name,
+        `the log lacks the snapshot record at index ${snapshot?.recordIndex}`,
+      );
+    const chunks = this.#chunks.splice(0);
+    const bytes = chunks.reduce((sum, { length }) => sum + length, 0);
+    if (bytes !== snapshot.bytes)
+      throw incompleteError(name, `the log has ${bytes} of the snapshot's ${snapshot.bytes} bytes`);
+    try {
+      this.#state = checkState("restore()", restoreSnapshot(this.#definition, chunks));
+    } catch (error) {
+      throw restoreFailedError(name, error);
+    }
+    this.bytesSinceSnapshot = 0;
+    for (const { prefix, content, index, timeMs } of this.#deferred.splice(0))
+      this.#apply(prefix, content, index, timeMs);
+  }
+
+  #apply(prefix: PayloadPrefix, content: Uint8Array, index: LogIndex, timeMs: WallMs): void {
+    let result: Result;
+    try {
+      // The proposing replica also applies the decoded command and not the caller's object, so that
+      // all replicas see exactly the same value.
+      const command = decodeValue(content) as Command;
+      result = this.#definition.apply(this.state, command, { index, timeMs });
+      if (result instanceof Promise) {
+        result.catch(() => {});
+        throw new TypeError("apply() returned a promise, but it must be synchronous");
+      }
+    } catch (cause) {
+      const error = applyFailedError(this.row.name, index, cause);
+      this.#listener.onFailed(prefix, error);
+      throw error;
+    }
+    this.#listener.onApplied(prefix, result);
+  }
+}
+
+/**
+ * Returns `state` if it is an object, which `apply` can mutate.
+ *
+ * @param source - The function that returned the state, for the error message.
+ * @throws {TypeError} If `state` is a primitive value or a promise.
+ */
+export function checkState<State>(source: string, state: State): State {
+  if (state instanceof Promise)
+    throw new TypeError(`${source} returned a promise, but it must be synchronous`);
+  if (typeof state === "object" && state !== null) return state;
+  throw new TypeError(
+    `${source} must return an object that apply() can mutate, such as { value: 0 }`,
+  );
+}

@@ -1,0 +1,92 @@
+/** Builds the errors of state machines and their replicas. */
+
+import type { LogIndex } from "../../base/types.ts";
+import { MAX_STATE_MACHINES } from "../../protocol/state-machines.ts";
+import { RaftError, reworded } from "../errors.ts";
+import { outcomeUnknownError } from "../failures.ts";
+
+const UNKNOWN_OUTCOME_ADVICE =
+  "The command is applied at most once. Read the state to find out whether it was, because proposing it again could apply it a second time.";
+
+/** Returns the message of a thrown value, which need not be an `Error`. */
+export function messageOf(cause: unknown): string {
+  return cause instanceof Error ? cause.message : String(cause);
+}
+
+/** Returns the error of a replica that could not apply the command at `index`. */
+export function applyFailedError(name: string, index: LogIndex, cause: unknown): RaftError {
+  const summary = `the replica of state machine "${name}" has stopped, because it cannot apply the command at index ${index}: ${messageOf(cause)}`;
+  const advice =
+    "The command is committed and stays in the log, so every replica must apply it. Change apply() to handle the command, then start a new replica.";
+  return new RaftError("APPLY_FAILED", summary, { details: { index }, advice, cause });
+}
+
+/** Returns the error for a state that could not be turned into a snapshot. */
+export function captureFailedError(name: string, cause: unknown): RaftError {
+  const summary = `cannot write a snapshot of state machine "${name}": ${messageOf(cause)}`;
+  const advice =
+    "The log cannot be trimmed until a snapshot is written. Keep only plain data in the state, or convert the state with snapshot() and restore().";
+  return new RaftError("SNAPSHOT_FAILED", summary, { advice, cause });
+}
+
+/** Returns the error for a complete snapshot that could not be turned into a state. */
+export function restoreFailedError(name: string, cause: unknown): RaftError {
+  const summary = `cannot load the snapshot of state machine "${name}": ${messageOf(cause)}`;
+  const advice =
+    "Nothing was changed. Check that restore() accepts what snapshot() returns, in every version of the program.";
+  return new RaftError("SNAPSHOT_FAILED", summary, { advice, cause });
+}
+
+/** Returns the error of a replica that has read the record that deletes its state machine. */
+export function deletedError(name: string, index: LogIndex): RaftError {
+  const summary = `the replica of state machine "${name}" has stopped, because the state machine was deleted at index ${index}`;
+  const advice = "A new replica of this name would create a new, empty state machine.";
+  return new RaftError("STATE_MACHINE_DELETED", summary, { advice });
+}
+
+/** Returns the error for a state machine whose snapshot or later commands are not in the log. */
+export function incompleteError(name: string, reason: string): RaftError {
+  const summary = `state machine "${name}" is incomplete: ${reason}`;
+  const hint =
+    "This happens if a cluster is restored or recovered from a log that lacks a part of the state machine.";
+  const advice =
+    "Nothing was changed. Restore the cluster from a complete backup, or delete the state machine to start again from its initial state.";
+  return new RaftError("STATE_MACHINE_INCOMPLETE", summary, { hint, advice });
+}
+
+/** Returns the error for a new name while the table is full. */
+export function tooManyError(name: string, existing: readonly string[]): RaftError {
+  const summary = `cannot create state machine "${name}": the cluster already has the maximum of ${MAX_STATE_MACHINES} (${existing.join(", ")})`;
+  const advice = "Nothing was changed. Delete a state machine that is no longer needed.";
+  return new RaftError("TOO_MANY_STATE_MACHINES", summary, { advice });
+}
+
+/** Converts the error that ended a replica's reading of the log into the reason for its stop. */
+export function readFailedError(name: string, cause: RaftError): RaftError {
+  const heading = `the replica of state machine "${name}" has stopped`;
+  if (cause.code !== "TRIMMED")
+    return reworded(cause, `${heading}: ${cause.summary}`, { advice: cause.advice, cause });
+  const summary = `${heading}, because it fell behind and the log was trimmed past index ${cause.details.requestedIndex}`;
+  const advice = "Start a new replica, which loads the latest snapshot.";
+  return reworded(cause, summary, { hint: null, advice, cause });
+}
+
+/** Returns the error for a call to a replica that has been closed. */
+export function replicaClosedError(name: string): RaftError {
+  return new RaftError("CLOSED", `the replica of state machine "${name}" is closed`, {
+    advice: "Nothing was changed. It is safe to retry with a new replica.",
+  });
+}
+
+/**
+ * Returns the error for a proposal that is or may be in the log, but has no result.
+ *
+ * @param cause - The error of the append or the reason for the replica's stop, if there is one.
+ */
+export function unknownProposalError(summary: string, cause?: RaftError): RaftError {
+  const causes =
+    cause?.code === "OUTCOME_UNKNOWN"
+      ? cause.details
+      : { isClusterReplaced: cause?.code === "CLUSTER_REPLACED" };
+  return outcomeUnknownError(summary, { advice: UNKNOWN_OUTCOME_ADVICE, cause }, causes);
+}

@@ -1,0 +1,122 @@
+/**
+ * Encodes commands and states with msgpackr, in its `structuredClone` mode.
+ *
+ * A replica that starts from a snapshot must have the same state as one that applied every command.
+ * msgpackr silently changes some values, for example by turning a class instance into a plain
+ * object, so this module rejects those values instead. The only change that it permits is from -0
+ * to 0.
+ */
+
+import { Packr } from "msgpackr/pack";
+import { Unpackr } from "msgpackr/unpack";
+import { printableJson } from "../../base/text.ts";
+
+// These options determine the bytes in the log, so they must not change.
+const OPTIONS = { structuredClone: true, useBigIntExtension: true, useToJSON: false };
+const packr = new Packr(OPTIONS);
+// Copy byte strings, because the buffers of a page are reused.
+const unpackr = new Unpackr({ ...OPTIONS, copyBuffers: true });
+
+/** The deepest nesting of objects that is allowed. It keeps decoders within their stack limits. */
+const MAX_DEPTH = 256;
+const MAX_RETAINED_BUFFER_BYTES = 1 << 20;
+const BYTE_ORDER_MARK = 0xfeff;
+
+/** The prototypes of the classes, other than containers, whose instances survive the encoding. */
+const LEAF_PROTOTYPES: ReadonlySet<unknown> = new Set(
+  [
+    ...[Date, Uint8Array, Buffer, Uint16Array, Uint32Array, BigUint64Array],
+    ...[Int8Array, Int16Array, Int32Array, BigInt64Array, Float32Array, Float64Array],
+  ].map(({ prototype }) => prototype),
+);
+
+/** A value that cannot be encoded. The message says where the value is and what is wrong. */
+export class NotPlainDataError extends Error {
+  override readonly name = "NotPlainDataError";
+}
+
+/**
+ * Encodes plain data. The result is a view of a larger buffer, and later calls do not change it.
+ *
+ * @param name - The name of the value for the error message, such as "command".
+ * @throws {NotPlainDataError} If decoding the result would not produce an equal value.
+ */
+export function encodeValue(name: string, value: unknown): Uint8Array {
+  const defect = findDefect(value, []);
+  if (defect !== null) throw new NotPlainDataError(`${name}${defect}`);
+  const bytes = packr.pack(value);
+  // Replace a buffer that has grown for a large state, because the encoder would keep it forever.
+  if (bytes.length > MAX_RETAINED_BUFFER_BYTES) packr.useBuffer(Buffer.allocUnsafeSlow(8_192));
+  return bytes;
+}
+
+/**
+ * Decodes the result of `encodeValue`. A `Buffer` becomes a `Uint8Array`.
+ *
+ * @throws {Error} If the bytes are malformed.
+ */
+export function decodeValue(bytes: Uint8Array): unknown {
+  return unpackr.unpack(bytes);
+}
+
+/**
+ * Returns the path and description of the first part of `value` that is not plain data, such as
+ * ".owner is a function", or null if there is no such part.
+ *
+ * @param ancestors - The containers that enclose `value`, outermost first.
+ */
+function findDefect(value: unknown, ancestors: object[]): string | null {
+  if (typeof value === "string") return findStringDefect(value);
+  if (typeof value === "function" || typeof value === "symbol") return ` is a ${typeof value}`;
+  if (typeof value !== "object" || value === null) return null;
+  if (ancestors.includes(value)) return " contains itself";
+  if (ancestors.length === MAX_DEPTH) return ` is nested more than ${MAX_DEPTH} levels deep`;
+  ancestors.push(value);
+  const defect = findObjectDefect(value, ancestors);
+  ancestors.pop();
+  return defect;
+}
+
+function findStringDefect(text: string): string | null {
+  if (!text.isWellFormed()) return " is a string with half of a surrogate pair";
+  return text.charCodeAt(0) === BYTE_ORDER_MARK
+    ? " is a string that starts with a byte order mark"
+    : null;
+}
+
+function findObjectDefect(value: object, ancestors: object[]): string | null {
+  const prototype: unknown = Object.getPrototypeOf(value);
+  if (prototype === Object.prototype) {
+    for (const key of Object.keys(value)) {
+      if (key === "__proto__") return ' has a property named "__proto__"';
+      const item = (value as Readonly<Record<string, unknown>>)[key];
+      const defect = findStringDefect(key) ?? findDefect(item, ancestors);
+      if (defect !== null) return formatKey(key) + defect;
+    }
+    return null;
+  }
+  if (prototype === Map.prototype) {
+    for (const [key, item] of value as ReadonlyMap<unknown, unknown>) {
+      const defect = findDefect(key, ancestors) ?? findDefect(item, ancestors);
+      if (defect !== null) return formatKey(key) + defect;
+    }
+    return null;
+  }
+  if (prototype === Array.prototype || prototype === Set.prototype) {
+    let position = 0;
+    for (const item of value as Iterable<unknown>) {
+      const defect = findDefect(item, ancestors);
+      if (defect !== null) return `[${position}]${defect}`;
+      position++;
+    }
+    return null;
+  }
+  if (LEAF_PROTOTYPES.has(prototype)) return null;
+  if (prototype === null) return " is an object without a prototype";
+  return ` is an instance of ${value.constructor.name}`;
+}
+
+function formatKey(key: unknown): string {
+  if (typeof key !== "string") return typeof key === "number" ? `[${key}]` : "[...]";
+  return /^[a-z_]\w{0,39}$/i.test(key) ? `.${key}` : `[${printableJson(key.slice(0, 40))}]`;
+}

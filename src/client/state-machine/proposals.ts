@@ -1,0 +1,179 @@
+/**
+ * Tracks the proposals of one replica until each has a result.
+ *
+ * A proposal is appended once, in the replica's session, and is never proposed again. Its result
+ * comes from the log and not from the response to the append: the replica recognizes its own ID and
+ * counter when it applies the command. A late or lost response therefore does not matter.
+ */
+
+import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
+import type { LogIndex, MonotonicMs } from "../../base/types.ts";
+import { formatLatency } from "../../diagnostics/durations.ts";
+import type { Clock } from "../../os/clock.ts";
+import { encodePrefixed, type PayloadPrefix, PREFIX_BYTES } from "../../protocol/state-machines.ts";
+import { CallTimer } from "../call-timer.ts";
+import { RaftError } from "../errors.ts";
+import type { SessionGroup } from "../session-group.ts";
+import { Session } from "../session.ts";
+import { messageOf, unknownProposalError } from "./errors.ts";
+import { encodeValue } from "./plain-data.ts";
+import { randomSenderId } from "./sender-id.ts";
+import type { ProposeOptions } from "./types.ts";
+
+/** The maximum size of an encoded command, in bytes. */
+const MAX_COMMAND_BYTES = MAX_ENTRY_BYTES - PREFIX_BYTES;
+
+/** One call of `propose` that has no result yet. */
+interface Proposal<Result> {
+  readonly resolve: (result: Result) => void;
+  readonly reject: (error: Error) => void;
+  readonly startedMs: MonotonicMs;
+  /** The time at which the call times out. Set to the current time if the caller aborts. */
+  deadlineMs: MonotonicMs;
+  /**
+   * The command's index if the append has succeeded, or its error if it has ended with an unknown
+   * outcome. Null while the append is pending.
+   */
+  append: LogIndex | RaftError | null;
+  /** Stops listening to the caller's abort signal. Null if the caller supplied no signal. */
+  removeAbortListener: (() => void) | null;
+}
+
+/** Appends the commands of one replica, and settles each call when its command is applied. */
+export class Proposals<Result> {
+  readonly #stateMachineId: LogIndex;
+  readonly #replicaId: number;
+  readonly #clock: Clock;
+  readonly #timeoutMs: number;
+  readonly #session: Session;
+  readonly #timer: CallTimer;
+  /** The pending proposals by counter. */
+  readonly #pending = new Map<number, Proposal<Result>>();
+  #nextCounter = 0;
+
+  constructor(stateMachineId: LogIndex, group: SessionGroup) {
+    this.#stateMachineId = stateMachineId;
+    this.#replicaId = randomSenderId(group.entropy);
+    this.#clock = group.rpc.clock;
+    this.#timeoutMs = group.timeoutMs;
+    this.#session = new Session(group, "command");
+    this.#timer = new CallTimer(this.#clock, (nowMs) => this.#expire(nowMs));
+  }
+
+  /**
+   * Appends a command, and calls `resolve` or `reject` later.
+   *
+   * @throws {RaftError} `INVALID_ARGUMENT` if the command is not plain data or is too large.
+   */
+  add(
+    command: unknown,
+    options: ProposeOptions | undefined,
+    resolve: (result: Result) => void,
+    reject: (error: Error) => void,
+  ): void {
+    const content = encodeCommand(command);
+    const counter = this.#nextCounter++;
+    const prefix = { id: this.#stateMachineId, senderId: this.#replicaId, counter };
+    const startedMs = this.#clock.monotonicMs();
+    const deadlineMs = startedMs + (options?.timeoutMs ?? this.#timeoutMs);
+    const proposal: Proposal<Result> = {
+      resolve,
+      reject,
+      startedMs,
+      deadlineMs,
+      append: null,
+      removeAbortListener: null,
+    };
+    this.#pending.set(counter, proposal);
+    if (options?.signal !== undefined) this.#watchAbortSignal(options.signal, proposal);
+    this.#session.send(encodePrefixed(prefix, content), options).then(
+      ({ index }) => this.#awaitResult(proposal, index),
+      (error: RaftError) => {
+        const mayBeInLog = error.code === "OUTCOME_UNKNOWN" || error.code === "REQUEST_ID_EXPIRED";
+        if (mayBeInLog) this.#awaitResult(proposal, error);
+        else this.#take(counter)?.reject(error);
+      },
+    );
+  }
+
+  /** Resolves the call that proposed a command, if this replica proposed it. */
+  handleApplied({ senderId, counter }: PayloadPrefix, result: Result): void {
+    if (senderId === this.#replicaId) this.#take(counter)?.resolve(result);
+  }
+
+  /** Rejects the call that proposed a command that could not be applied. */
+  handleFailed({ senderId, counter }: PayloadPrefix, error: Error): void {
+    if (senderId === this.#replicaId) this.#take(counter)?.reject(error);
+  }
+
+  /** Rejects all pending calls with `OUTCOME_UNKNOWN`, because the replica has stopped. */
+  stop(reason: RaftError): void {
+    const summary = `outcome unknown: the command has no result, because ${reason.summary}`;
+    for (const counter of this.#pending.keys())
+      this.#take(counter)?.reject(unknownProposalError(summary, reason));
+    this.#session.close();
+    this.#timer.cancel();
+  }
+
+  #watchAbortSignal(signal: AbortSignal, proposal: Proposal<Result>): void {
+    const abort = (): void => {
+      proposal.deadlineMs = this.#clock.monotonicMs();
+      this.#timer.fireBy(proposal.deadlineMs);
+    };
+    signal.addEventListener("abort", abort);
+    proposal.removeAbortListener = () => signal.removeEventListener("abort", abort);
+  }
+
+  /** Lets a proposal whose append has ended wait for its result until its deadline. */
+  #awaitResult(proposal: Proposal<Result>, append: LogIndex | RaftError): void {
+    proposal.append = append;
+    if (this.#pending.size > 0) this.#timer.fireBy(proposal.deadlineMs);
+  }
+
+  /**
+   * Rejects the proposals whose deadlines have passed. A proposal with a pending append is left to
+   * the session, which has the same deadline and knows whether the command can still be appended.
+   */
+  #expire(nowMs: MonotonicMs): void {
+    for (const [counter, { append, deadlineMs, startedMs }] of this.#pending) {
+      if (append === null) continue;
+      if (deadlineMs > nowMs) this.#timer.fireBy(deadlineMs);
+      else this.#take(counter)?.reject(timeoutError(append, nowMs - startedMs));
+    }
+  }
+
+  #take(counter: number): Proposal<Result> | undefined {
+    const proposal = this.#pending.get(counter);
+    this.#pending.delete(counter);
+    proposal?.removeAbortListener?.();
+    return proposal;
+  }
+}
+
+function encodeCommand(command: unknown): Uint8Array {
+  let content: Uint8Array;
+  try {
+    content = encodeValue("command", command);
+  } catch (cause) {
+    const advice =
+      "Nothing was proposed. A command must be plain data, such as objects, arrays, strings and numbers.";
+    const summary = `invalid argument: ${messageOf(cause)}`;
+    throw new RaftError("INVALID_ARGUMENT", summary, { advice, cause });
+  }
+  if (content.length <= MAX_COMMAND_BYTES) return content;
+  const summary = `invalid argument: the encoded command has ${content.length} bytes, but the limit is ${MAX_COMMAND_BYTES} bytes`;
+  const advice = "Nothing was proposed. Split the command into smaller commands.";
+  throw new RaftError("INVALID_ARGUMENT", summary, { advice });
+}
+
+function timeoutError(append: LogIndex | RaftError, waitedMs: number): RaftError {
+  if (typeof append === "number")
+    return unknownProposalError(
+      `outcome unknown: the command was committed at index ${append}, but this replica did not reach it within ${formatLatency(waitedMs)}, so its result is not known`,
+    );
+  const summary =
+    append.code === "OUTCOME_UNKNOWN"
+      ? append.summary
+      : "outcome unknown: the cluster no longer remembers whether it appended the command";
+  return unknownProposalError(summary, append);
+}

@@ -1,0 +1,123 @@
+/**
+ * Makes reads linearizable (§8, thesis §6.4). A read asks the leader for its commit index, and
+ * waits until the replica has processed that index. The state then includes every command that was
+ * committed before the read began.
+ */
+
+import type { LogIndex, MonotonicMs } from "../../base/types.ts";
+import { formatLatency } from "../../diagnostics/durations.ts";
+import { CallTimer } from "../call-timer.ts";
+import { RaftError, SAFE_TO_RETRY } from "../errors.ts";
+import { timeoutError } from "../failures.ts";
+import type { RpcClient } from "../rpc.ts";
+
+/** A caller that waits for the replica to catch up. */
+export interface BarrierWaiter {
+  /** Called synchronously, between two records, once the replica has caught up. */
+  readonly onReached: () => void;
+  readonly onFailed: (error: unknown) => void;
+  readonly timeoutMs: number;
+  readonly signal?: AbortSignal | undefined;
+}
+
+interface PendingRead extends BarrierWaiter {
+  readonly startedMs: MonotonicMs;
+  /** The commit index that the leader confirmed after the read began, or null until then. */
+  readIndex: LogIndex | null;
+  readonly abort: () => void;
+}
+
+/** Holds the linearizable reads of one replica. Reads that begin together share one request. */
+export class ReadBarrier {
+  readonly #rpc: RpcClient;
+  readonly #appliedIndex: () => LogIndex;
+  readonly #timer: CallTimer;
+  readonly #pending = new Set<PendingRead>();
+  /** The reads for which no request has been sent yet. */
+  #nextBatch: PendingRead[] = [];
+  /** Cancels the requests in flight. There is one controller for each request. */
+  readonly #requests = new Set<AbortController>();
+
+  constructor(rpc: RpcClient, appliedIndex: () => LogIndex) {
+    this.#rpc = rpc;
+    this.#appliedIndex = appliedIndex;
+    this.#timer = new CallTimer(rpc.clock, (nowMs) => this.#expire(nowMs));
+  }
+
+  /** Calls exactly one of the waiter's callbacks, after this method has returned. */
+  add(waiter: BarrierWaiter): void {
+    const { clock } = this.#rpc;
+    const abort = (): void => this.#fail(read, waiter.signal?.reason);
+    const read: PendingRead = { ...waiter, startedMs: clock.monotonicMs(), readIndex: null, abort };
+    this.#pending.add(read);
+    waiter.signal?.addEventListener("abort", abort);
+    this.#timer.fireBy(read.startedMs + read.timeoutMs);
+    // A read must not join a request that has already been sent, because the leader may have
+    // confirmed that index before the read began.
+    if (this.#nextBatch.push(read) === 1) clock.defer(() => this.#requestReadIndex());
+  }
+
+  /** Completes the reads whose index the replica has reached. Call after applying records. */
+  handleProgress(): void {
+    for (const read of this.#pending) this.#maybeComplete(read);
+  }
+
+  /** Fails all pending reads, and cancels their requests. */
+  stop(reason: RaftError): void {
+    for (const read of this.#pending) this.#fail(read, reason);
+    for (const request of this.#requests) request.abort(reason);
+    this.#timer.cancel();
+  }
+
+  #requestReadIndex(): void {
+    const batch = this.#nextBatch.splice(0).filter((read) => this.#pending.has(read));
+    if (batch.length === 0) return;
+    const deadlineMs = batch.reduce((ms, read) => Math.max(ms, read.startedMs + read.timeoutMs), 0);
+    const controller = new AbortController();
+    this.#requests.add(controller);
+    const { signal } = controller;
+    this.#rpc.request({ type: "readIndex" }, "leader", deadlineMs, { signal }).then(
+      ({ index }) => {
+        this.#requests.delete(controller);
+        for (const read of batch) {
+          read.readIndex = index;
+          this.#maybeComplete(read);
+        }
+      },
+      (error: unknown) => {
+        this.#requests.delete(controller);
+        for (const read of batch) this.#fail(read, error);
+      },
+    );
+  }
+
+  #maybeComplete(read: PendingRead): void {
+    if (read.readIndex === null || read.readIndex > this.#appliedIndex()) return;
+    if (this.#remove(read)) read.onReached();
+  }
+
+  #expire(nowMs: MonotonicMs): void {
+    for (const read of this.#pending) {
+      const deadlineMs = read.startedMs + read.timeoutMs;
+      if (deadlineMs > nowMs) this.#timer.fireBy(deadlineMs);
+      else this.#fail(read, this.#timeoutError(read));
+    }
+  }
+
+  #timeoutError({ readIndex, startedMs, timeoutMs }: PendingRead): RaftError {
+    if (readIndex === null)
+      return timeoutError(null, "leader", this.#rpc.failureContext(startedMs));
+    const summary = `the replica did not catch up within ${formatLatency(timeoutMs)}: it has reached index ${this.#appliedIndex()}, but the read needs index ${readIndex}`;
+    return new RaftError("NO_RESPONSE", summary, { advice: SAFE_TO_RETRY });
+  }
+
+  #fail(read: PendingRead, error: unknown): void {
+    if (this.#remove(read)) read.onFailed(error);
+  }
+
+  /** Returns false if the read has already ended. */
+  #remove(read: PendingRead): boolean {
+    read.signal?.removeEventListener("abort", read.abort);
+    return this.#pending.delete(read);
+  }
+}

@@ -1,0 +1,165 @@
+/** Starts the replicas of one client, and closes them when the client closes. */
+
+import { loadedIndexOf, type StateMachineRow } from "../../protocol/state-machines.ts";
+import { isRaftError, RaftError } from "../errors.ts";
+import type { SessionGroup } from "../session-group.ts";
+import { checkArgument, checkOptions } from "../validation.ts";
+import { checkState } from "./applier.ts";
+import { incompleteError, messageOf, replicaClosedError } from "./errors.ts";
+import { encodeValue } from "./plain-data.ts";
+import { StateMachineReplica } from "./replica.ts";
+import type { SnapshotLimits } from "./snapshot-limits.ts";
+import { findOrCreate, type TableAccess } from "./table.ts";
+import {
+  REPLICATE_OPTION_RULES,
+  type ReplicateOptions,
+  STATE_MACHINE_NAME_RULE,
+  STATE_MACHINE_RULES,
+  type StateMachine,
+} from "./types.ts";
+
+/** The running replicas of one client. */
+export class ReplicaSet {
+  readonly #group: SessionGroup;
+  readonly #status: TableAccess["status"];
+  readonly #limits: SnapshotLimits;
+  /** The replicas that are running, and the calls of `start` that are in progress. */
+  readonly #open = new Set<{ close(): Promise<void> | void }>();
+  #isClosed = false;
+
+  constructor(group: SessionGroup, status: TableAccess["status"], limits: SnapshotLimits) {
+    this.#group = group;
+    this.#status = status;
+    this.#limits = limits;
+  }
+
+  /** Whether no replica is running or starting. */
+  get isEmpty(): boolean {
+    return this.#open.size === 0;
+  }
+
+  /** Implements `RaftClient.replicate`. */
+  async start<State extends object, Command, Result>(
+    name: string,
+    definition: StateMachine<State, Command, Result>,
+    options: ReplicateOptions,
+  ): Promise<StateMachineReplica<State, Command, Result>> {
+    checkArgument("name", name, STATE_MACHINE_NAME_RULE);
+    checkDefinition(definition);
+    checkOptions(options, REPLICATE_OPTION_RULES);
+    if (this.#isClosed) throw replicaClosedError(name);
+    options.signal?.throwIfAborted();
+    const controller = new AbortController();
+    const abort = (): void => controller.abort(options.signal?.reason);
+    const call = { close: () => controller.abort(replicaClosedError(name)) };
+    options.signal?.addEventListener("abort", abort);
+    this.#open.add(call);
+    try {
+      const replica = await this.#load(name, definition, options, controller.signal);
+      this.#open.add(replica);
+      const forget = (): void => void this.#open.delete(replica);
+      replica.closed.then(forget, forget);
+      return replica;
+    } finally {
+      options.signal?.removeEventListener("abort", abort);
+      this.#open.delete(call);
+    }
+  }
+
+  /** Aborts the starts in progress, and closes all replicas. Never rejects. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await Promise.allSettled([...this.#open].map(async (each) => each.close()));
+  }
+
+  /** Starts replicas until one of them catches up, or until the state machine proves incomplete. */
+  async #load<State extends object, Command, Result>(
+    name: string,
+    definition: StateMachine<State, Command, Result>,
+    options: ReplicateOptions,
+    signal: AbortSignal,
+  ): Promise<StateMachineReplica<State, Command, Result>> {
+    const group = this.#group;
+    const { timeoutMs = group.timeoutMs } = options;
+    const access = { rpc: group.rpc, status: this.#status, timeoutMs, signal };
+    let failed: { readonly row: StateMachineRow; readonly error: RaftError } | null = null;
+    for (;;) {
+      // Call `initial` first, so that a faulty definition does not create a state machine.
+      const initialState = createInitialState(definition);
+      const { row, commitIndex } = await findOrCreate(access, name);
+      // Entries that were missing stay missing, unless a newer snapshot has replaced them.
+      if (failed?.row.id === row.id && loadedIndexOf(failed.row) === loadedIndexOf(row))
+        throw failed.error;
+      if (loadedIndexOf(row) > commitIndex)
+        throw incompleteError(
+          name,
+          `the log ends before its snapshot record at index ${loadedIndexOf(row)}`,
+        );
+      const limits = this.#limits;
+      const replica = new StateMachineReplica({
+        row,
+        definition,
+        initialState,
+        group,
+        limits,
+        options,
+      });
+      try {
+        await replica.start(commitIndex, timeoutMs, signal);
+        return replica;
+      } catch (error) {
+        failed = { row, error: asIncomplete(name, error) };
+      }
+    }
+  }
+}
+
+/**
+ * Returns the error to report if a start has failed for lack of entries and the table has not
+ * changed since. Rethrows an error with any other cause.
+ */
+function asIncomplete(name: string, error: unknown): RaftError {
+  if (isRaftError(error, "TRIMMED")) {
+    const { requestedIndex, firstIndex } = error.details;
+    const reason = `it needs the entries from index ${requestedIndex} on, but the log begins at index ${firstIndex}`;
+    return incompleteError(name, reason);
+  }
+  if (isRaftError(error, "STATE_MACHINE_INCOMPLETE") || isRaftError(error, "STATE_MACHINE_DELETED"))
+    return error;
+  throw error;
+}
+
+/** Checks the functions of a definition, which may also be an instance of a class. */
+function checkDefinition(definition: StateMachine<object, never, unknown>): void {
+  const isObject = typeof definition === "object" && definition !== null;
+  const isInstance = isObject && Object.getPrototypeOf(definition) !== Object.prototype;
+  const properties = definition as unknown as Readonly<Record<string, unknown>>;
+  const { initial, apply, snapshot, restore } = properties ?? {};
+  // Reject unknown properties of an object literal, because they are probably misspelled.
+  checkOptions(
+    isInstance ? { initial, apply, snapshot, restore } : definition,
+    STATE_MACHINE_RULES,
+    "definition",
+  );
+  if ((snapshot === undefined) !== (restore === undefined))
+    throw new RaftError(
+      "INVALID_ARGUMENT",
+      "invalid argument: definition must have both snapshot and restore, or neither",
+    );
+}
+
+/** Calls `initial`, and checks early that a snapshot of such a state is possible. */
+function createInitialState<State extends object>(
+  definition: StateMachine<State, never, unknown>,
+): State {
+  try {
+    const state = checkState("initial()", definition.initial());
+    if (definition.snapshot === undefined) encodeValue("state", state);
+    return state;
+  } catch (cause) {
+    const summary = `invalid argument: cannot create the initial state: ${messageOf(cause)}`;
+    const advice =
+      "Nothing was changed. The state must be an object of plain data, unless snapshot() and restore() convert it.";
+    throw new RaftError("INVALID_ARGUMENT", summary, { advice, cause });
+  }
+}

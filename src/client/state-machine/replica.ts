@@ -1,0 +1,300 @@
+/**
+ * Defines `StateMachineReplica`, a client-side copy of a state machine (§2, Figure 1).
+ *
+ *     propose() --> proposals.ts --> leader --> log --> log-follower.ts --> applier.ts --> apply()
+ *         ^                                                                      |
+ *         +------------------------------- result -------------------------------+
+ */
+
+import type { LogIndex } from "../../base/types.ts";
+import { emitWarning } from "../../os/warning.ts";
+import { loadedIndexOf, type StateMachineRow } from "../../protocol/state-machines.ts";
+import { RaftError } from "../errors.ts";
+import type { SessionGroup } from "../session-group.ts";
+import { checkArgument, checkOptions, RULES } from "../validation.ts";
+import { Applier } from "./applier.ts";
+import { readFailedError, replicaClosedError } from "./errors.ts";
+import { followLog } from "./log-follower.ts";
+import { Proposals } from "./proposals.ts";
+import { ReadBarrier } from "./read-barrier.ts";
+import type { SnapshotLimits } from "./snapshot-limits.ts";
+import { SnapshotWriter } from "./snapshot-writer.ts";
+import {
+  PROPOSE_OPTION_RULES,
+  type ProposeOptions,
+  type ReplicateOptions,
+  STATE_READ_OPTION_RULES,
+  type StateMachine,
+  type StateReadOptions,
+} from "./types.ts";
+
+/**
+ * What a replica is made from.
+ *
+ * @internal
+ */
+export interface ReplicaSetup<State extends object, Command, Result> {
+  readonly row: StateMachineRow;
+  readonly definition: StateMachine<State, Command, Result>;
+  readonly initialState: State;
+  readonly group: SessionGroup;
+  readonly limits: SnapshotLimits;
+  readonly options: ReplicateOptions;
+}
+
+/**
+ * A replica of a state machine. It keeps the state in this process's memory, and applies every
+ * committed command in log order. Create one with `RaftClient.replicate`.
+ *
+ * A replica waits through elections and outages. It stops permanently for the reasons that `closed`
+ * lists, and every later call then fails with that reason.
+ *
+ * @example
+ * const counter = await client.replicate("counter", {
+ *   initial: () => ({ value: 0 }),
+ *   apply: (state, amount: number) => (state.value += amount),
+ * });
+ * await counter.propose(5);
+ * console.log(await counter.read((state) => state.value));
+ * await counter.close();
+ */
+export class StateMachineReplica<State extends object, Command, Result> {
+  /** The name of the state machine. */
+  readonly name: string;
+  /** The ID of the state machine. If a name is deleted and created again, it gets a new ID. */
+  readonly id: LogIndex;
+  /**
+   * Resolves when `close` has finished, and rejects if the replica stops for another reason:
+   *
+   * - `APPLY_FAILED`: `apply` threw an error or returned a promise.
+   * - `TRIMMED`: The replica fell so far behind that the entries it needs were deleted.
+   * - `STATE_MACHINE_DELETED`: An operator deleted the state machine.
+   * - `CLUSTER_REPLACED`: The cluster was restored or recovered. Connect a new client.
+   * - `CORRUPT_RESPONSE`: A node sent corrupt entries.
+   *
+   * The program may then call `replicate` again. It need not handle the rejection.
+   */
+  readonly closed: Promise<void>;
+  readonly #group: SessionGroup;
+  readonly #applier: Applier<State, Command, Result>;
+  readonly #proposals: Proposals<Result>;
+  readonly #barrier: ReadBarrier;
+  readonly #snapshots: SnapshotWriter<State>;
+  /** Aborted when the replica stops, with a `RaftError` as the reason. */
+  readonly #stopped = new AbortController();
+  /** The error for further calls, or null while the replica accepts calls. */
+  #refusal: RaftError | null = null;
+  #settleClosed: (failure: RaftError | null) => void = () => {};
+
+  /**
+   * Creates a replica that has not read anything yet. Programs call `RaftClient.replicate` instead.
+   *
+   * @internal
+   */
+  constructor(setup: ReplicaSetup<State, Command, Result>) {
+    const { row, definition, initialState, group, limits, options } = setup;
+    this.name = row.name;
+    this.id = row.id;
+    this.#group = group;
+    this.closed = new Promise((resolve, reject) => {
+      this.#settleClosed = (failure) => (failure === null ? resolve() : reject(failure));
+    });
+    this.closed.catch(() => {});
+    const proposals = new Proposals<Result>(row.id, group);
+    const applier = new Applier(row, definition, initialState, {
+      onApplied: (prefix, result) => proposals.handleApplied(prefix, result),
+      onFailed: (prefix, error) => proposals.handleFailed(prefix, error),
+      onChunk: (attemptId) => this.#snapshots.handleChunk(attemptId),
+    });
+    this.#proposals = proposals;
+    this.#applier = applier;
+    this.#barrier = new ReadBarrier(group.rpc, () => applier.appliedIndex);
+    this.#snapshots = new SnapshotWriter({
+      definition,
+      applier,
+      group,
+      limits,
+      catchUp: () => this.#readLinearizably(() => {}, {}),
+      stopSignal: this.#stopped.signal,
+      onError: options.onSnapshotError ?? warnOfProgramError,
+    });
+  }
+
+  /** The index of the last log entry that the replica has processed, whatever its kind. */
+  get appliedIndex(): LogIndex {
+    return this.#applier.appliedIndex;
+  }
+
+  /**
+   * Appends a command to the log, and resolves with the result of `apply` once this replica has
+   * applied the command. The client retries after packet loss or a leader change, and the command
+   * is still applied only once.
+   *
+   * Concurrent calls are applied in call order, provided that none of them fails. If the result
+   * refers to a part of the state, later commands may change it, so let `apply` return a copy.
+   *
+   * @param command - Plain data that is at most about 1 MiB when encoded.
+   * @throws {RaftError} If `isRetryable` is true, the command was not applied and never will be, so
+   *   it is safe to propose it again. After `OUTCOME_UNKNOWN`, it is applied at most once, possibly
+   *   later. `INVALID_ARGUMENT` if the command is too large or not plain data. `APPLY_FAILED` if
+   *   `apply` threw an error, for this command or an earlier one.
+   *
+   * @example
+   * const balance = await bank.propose({ type: "deposit", account: "ana", amount: 5 });
+   */
+  propose(command: Command, options?: ProposeOptions): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      if (options !== undefined) checkOptions(options, PROPOSE_OPTION_RULES);
+      this.#throwIfRefusing();
+      this.#proposals.add(command, options, resolve, reject);
+    });
+  }
+
+  /**
+   * Calls `select` with the state, and resolves with its result. The read is linearizable unless
+   * `stale` is set: the state includes every command that was committed before the call began
+   * (thesis §6.4). A read appends nothing to the log.
+   *
+   * @param select - Must not mutate the state. It should return a copy of any object that it takes
+   *   from the state, because later commands may change that object.
+   * @throws {RaftError} With a retryable code if no leader confirms the read in time, or if the
+   *   replica does not catch up in time. An error thrown by `select` is passed on unchanged.
+   *
+   * @example
+   * const balance = await bank.read((state) => state.balances.get("ana"));
+   */
+  async read<T>(select: (state: State) => T, options: StateReadOptions = {}): Promise<T> {
+    checkArgument("select", select, RULES.function);
+    checkOptions(options, STATE_READ_OPTION_RULES);
+    this.#throwIfRefusing();
+    options.signal?.throwIfAborted();
+    if (options.stale === true) return select(this.#applier.state);
+    return this.#readLinearizably(select, options);
+  }
+
+  /**
+   * Writes a snapshot now, so that new replicas start from it and the log before it can be trimmed.
+   * Programs rarely need this method, because replicas write snapshots as the log grows.
+   *
+   * @throws {RaftError} `SNAPSHOT_FAILED` if the state is not plain data, or `DISK_FULL`. After any
+   *   error, the state is unchanged and it is safe to retry.
+   *
+   * @example
+   * await bank.snapshot();
+   */
+  async snapshot(): Promise<void> {
+    this.#throwIfRefusing();
+    await this.#snapshots.write();
+  }
+
+  /**
+   * Stops the replica. If a snapshot is due, the replica writes it first, so that the log is also
+   * trimmed if only short-lived replicas run. The state machine stays in the cluster.
+   *
+   * Pending proposals fail with `OUTCOME_UNKNOWN`, and later calls fail with `CLOSED`. This method
+   * never rejects. Closing the client also closes its replicas.
+   *
+   * @example
+   * await bank.close();
+   */
+  async close(): Promise<void> {
+    if (this.#refusal === null) {
+      const reason = replicaClosedError(this.name);
+      this.#refusal = reason;
+      this.#proposals.stop(reason);
+      try {
+        await this.#snapshots.flush();
+      } finally {
+        this.#stop(reason);
+      }
+    }
+    await this.closed.catch(() => {});
+  }
+
+  /**
+   * Loads the snapshot and applies the log up to `commitIndex`. The replica then continues to
+   * follow the log in the background. If the start fails, the replica has stopped.
+   *
+   * @param signal - Aborts the start.
+   * @internal
+   */
+  start(commitIndex: LogIndex, timeoutMs: number, signal: AbortSignal): Promise<void> {
+    const readyIndex = Math.max(commitIndex, loadedIndexOf(this.#applier.row));
+    return new Promise((resolve, reject) => {
+      const abort = (): void => {
+        reject(signal.reason as Error);
+        this.#stop(replicaClosedError(this.name));
+      };
+      if (signal.aborted) return abort();
+      signal.addEventListener("abort", abort);
+      const onReady = (): void => {
+        signal.removeEventListener("abort", abort);
+        resolve();
+      };
+      this.#follow(readyIndex, timeoutMs, onReady).catch((error: unknown) => {
+        signal.removeEventListener("abort", abort);
+        if (!(error instanceof RaftError)) throw error;
+        reject(error);
+        this.#stop(readFailedError(this.name, error));
+      });
+    });
+  }
+
+  /** Applies the log until the replica stops. Calls `onReady` once, on reaching `readyIndex`. */
+  async #follow(readyIndex: LogIndex, timeoutMs: number, onReady: () => void): Promise<void> {
+    const applier = this.#applier;
+    const { signal } = this.#stopped;
+    const isReady = (): boolean => applier.appliedIndex >= readyIndex;
+    if (isReady()) onReady();
+    const options = { timeoutMs, signal, isPatient: isReady };
+    for await (const page of followLog(this.#group.rpc, applier.appliedIndex + 1, options)) {
+      if (signal.aborted) return;
+      const wasReady = isReady();
+      try {
+        for (const { header, offset } of page.records)
+          applier.handleRecord(header, page.bytes, offset);
+      } catch (error) {
+        // Refuse calls before any other code can run, because the state may be half updated.
+        if (error instanceof RaftError) this.#stop(error);
+        throw error;
+      }
+      if (!isReady()) continue;
+      if (!wasReady) onReady();
+      this.#barrier.handleProgress();
+      this.#snapshots.maybeSchedule();
+    }
+  }
+
+  #readLinearizably<T>(select: (state: State) => T, options: StateReadOptions): Promise<T> {
+    return new Promise((resolve, reject) => {
+      this.#stopped.signal.throwIfAborted();
+      const onReached = (): void => {
+        try {
+          resolve(select(this.#applier.state));
+        } catch (error) {
+          reject(error);
+        }
+      };
+      const { timeoutMs = this.#group.timeoutMs, signal } = options;
+      this.#barrier.add({ onReached, onFailed: reject, timeoutMs, signal });
+    });
+  }
+
+  #throwIfRefusing(): void {
+    if (this.#refusal !== null) throw this.#refusal;
+  }
+
+  /** Ends all activity of the replica. Only the first call has an effect. */
+  #stop(reason: RaftError): void {
+    if (this.#stopped.signal.aborted) return;
+    this.#refusal ??= reason;
+    this.#proposals.stop(reason);
+    this.#barrier.stop(reason);
+    this.#stopped.abort(reason);
+    this.#settleClosed(reason.code === "CLOSED" ? null : reason);
+  }
+}
+
+function warnOfProgramError(error: RaftError): void {
+  if (error.code === "SNAPSHOT_FAILED") emitWarning(error);
+}

@@ -1,0 +1,191 @@
+/**
+ * Decides when a replica writes a snapshot, and appends the snapshot to the log (thesis §5.4.1).
+ *
+ * Any replica may write a snapshot. Replicas do not coordinate: a random delay usually lets one of
+ * them go first, and the others back off when they read its chunks. Concurrent attempts waste space
+ * but are safe, because each has its own ID and only its snapshot record gives it any effect.
+ */
+
+import { encode } from "../../base/schema.ts";
+import type { LogIndex, MonotonicMs } from "../../base/types.ts";
+import { sleep } from "../../os/clock.ts";
+import {
+  encodePrefixed,
+  lastIncludedIndexOf,
+  stateMachineChange,
+} from "../../protocol/state-machines.ts";
+import { RaftError, reworded } from "../errors.ts";
+import type { SessionGroup } from "../session-group.ts";
+import { Session } from "../session.ts";
+import type { Applier } from "./applier.ts";
+import { captureFailedError } from "./errors.ts";
+import { randomSenderId } from "./sender-id.ts";
+import { captureSnapshot } from "./snapshot-format.ts";
+import type { SnapshotLimits } from "./snapshot-limits.ts";
+import type { StateMachine } from "./types.ts";
+
+/** The dependencies of `SnapshotWriter`. */
+export interface SnapshotWriterDependencies<State extends object> {
+  readonly definition: Pick<StateMachine<State, unknown, unknown>, "snapshot" | "restore">;
+  readonly applier: Pick<
+    Applier<State, unknown, unknown>,
+    "row" | "state" | "appliedIndex" | "bytesSinceSnapshot"
+  >;
+  readonly group: SessionGroup;
+  readonly limits: SnapshotLimits;
+  /** Resolves once the replica has applied every command that was committed before the call. */
+  readonly catchUp: () => Promise<void>;
+  /** Aborted, with a `RaftError` as the reason, when the replica stops. */
+  readonly stopSignal: AbortSignal;
+  /** Receives the errors of the snapshots that no caller has asked for. */
+  readonly onError: (error: RaftError) => void;
+}
+
+/** One attempt to write a snapshot. */
+interface SnapshotAttempt {
+  readonly id: number;
+  /** The ID of the attempt whose chunk the replica read first after this attempt began, or null. */
+  firstSeenId: number | null;
+}
+
+/** Writes the snapshots of one replica, one at a time. */
+export class SnapshotWriter<State extends object> {
+  readonly #deps: SnapshotWriterDependencies<State>;
+  /** The time at which the replica last read a chunk of its state machine, or ended an attempt. */
+  #lastActivityMs: MonotonicMs = -Infinity;
+  #attempt: SnapshotAttempt | null = null;
+  /** Settles when the writes that have been requested so far have ended. */
+  #queue: Promise<unknown> = Promise.resolve();
+  #isScheduled = false;
+
+  constructor(deps: SnapshotWriterDependencies<State>) {
+    this.#deps = deps;
+  }
+
+  /**
+   * Whether the log has grown enough to justify a snapshot. Chunks do not count, because the
+   * snapshots of several idle state machines would otherwise trigger each other forever.
+   */
+  get #isDue(): boolean {
+    const { applier, limits } = this.#deps;
+    const thresholdBytes = limits.growthFactor * (applier.row.snapshot?.bytes ?? 0);
+    return applier.bytesSinceSnapshot > Math.max(limits.minLogBytes, thresholdBytes);
+  }
+
+  /** Notes that the replica has read a chunk of the given attempt. */
+  handleChunk(attemptId: number): void {
+    this.#lastActivityMs = this.#deps.group.rpc.clock.monotonicMs();
+    if (this.#attempt !== null) this.#attempt.firstSeenId ??= attemptId;
+  }
+
+  /** Starts to write a snapshot in the background if one is due. Call after applying records. */
+  maybeSchedule(): void {
+    if (this.#isScheduled || !this.#isDue) return;
+    this.#isScheduled = true;
+    void this.#writeAfterQuietPeriod().finally(() => {
+      this.#isScheduled = false;
+      if (!this.#deps.stopSignal.aborted) this.maybeSchedule();
+    });
+  }
+
+  /** Waits for the writes in progress, then writes a snapshot if one is due. Never rejects. */
+  async flush(): Promise<void> {
+    await this.#queue;
+    await this.#writeIf(() => this.#isDue);
+  }
+
+  /**
+   * Writes a snapshot that includes every command that was committed before the call, and waits
+   * until the replica has read it back.
+   *
+   * @throws {RaftError} If the state cannot be encoded, or if a request fails.
+   */
+  write(): Promise<void> {
+    return this.#enqueue(() => true, false);
+  }
+
+  async #writeAfterQuietPeriod(): Promise<void> {
+    const { group, limits, stopSignal } = this.#deps;
+    const { clock } = group.rpc;
+    const remainingMs = (): number => this.#lastActivityMs + limits.quietMs - clock.monotonicMs();
+    const jitterMs = (randomSenderId(group.entropy) / 2 ** 53) * limits.maxJitterMs;
+    await sleep(clock, Math.max(0, remainingMs()) + jitterMs, stopSignal);
+    await this.#writeIf(() => this.#isDue && remainingMs() <= 0);
+  }
+
+  /** Writes a snapshot if `isWanted` holds both before and after catching up. Never rejects. */
+  async #writeIf(isWanted: () => boolean): Promise<void> {
+    const { stopSignal, onError } = this.#deps;
+    if (stopSignal.aborted || !isWanted()) return;
+    await this.#enqueue(isWanted, true).catch((error: RaftError) => {
+      if (!stopSignal.aborted) onError(error);
+    });
+  }
+
+  /** @param yields - Whether to abandon the attempt if another replica's attempt came first. */
+  #enqueue(isWanted: () => boolean, yields: boolean): Promise<void> {
+    const { group, catchUp, applier } = this.#deps;
+    const run = async (): Promise<void> => {
+      try {
+        await catchUp();
+        // A new state machine without any later entry has nothing to put in a snapshot.
+        if (!isWanted() || applier.appliedIndex <= lastIncludedIndexOf(applier.row)) return;
+        if (await this.#append(yields)) await catchUp();
+      } finally {
+        this.#attempt = null;
+        this.#lastActivityMs = group.rpc.clock.monotonicMs();
+      }
+    };
+    const result = this.#queue.then(run);
+    this.#queue = result.catch(() => {});
+    return result;
+  }
+
+  /**
+   * Appends the chunks and then the snapshot record, each after the previous one is committed. The
+   * snapshot record therefore never precedes a chunk, and a failure leaves nothing that has effect.
+   *
+   * @returns False if the attempt was abandoned in favor of another replica's.
+   */
+  async #append(yields: boolean): Promise<boolean> {
+    const { definition, applier, group, limits, stopSignal } = this.#deps;
+    const { id, name } = applier.row;
+    const attempt: SnapshotAttempt = { id: randomSenderId(group.entropy), firstSeenId: null };
+    this.#attempt = attempt;
+    // Use separate sessions, so that commands do not queue behind chunks or fail with them.
+    const chunkSession = new Session(group, "chunk");
+    const recordSession = new Session(group, "snapshot");
+    try {
+      // A replica that has stopped may have a half-updated state.
+      stopSignal.throwIfAborted();
+      const lastIncludedIndex: LogIndex = applier.appliedIndex;
+      let bytes = 0;
+      let counter = 0;
+      for (const chunk of captureSnapshot(definition, applier.state, limits.chunkBytes)) {
+        const payload = encodePrefixed({ id, senderId: attempt.id, counter: counter++ }, chunk);
+        await chunkSession.send(payload, { signal: stopSignal });
+        stopSignal.throwIfAborted();
+        if (yields && (attempt.firstSeenId ?? attempt.id) !== attempt.id) return false;
+        bytes += chunk.length;
+      }
+      const change = {
+        type: "snapshot",
+        id,
+        attemptId: attempt.id,
+        lastIncludedIndex,
+        bytes,
+      } as const;
+      await recordSession.send(encode(stateMachineChange, change), { signal: stopSignal });
+      return true;
+    } catch (error) {
+      stopSignal.throwIfAborted();
+      if (!(error instanceof RaftError)) throw captureFailedError(name, error);
+      const summary = `cannot write a snapshot of state machine "${name}": ${error.summary}`;
+      const advice = "The state is not affected. It is safe to retry.";
+      throw reworded(error, summary, { advice, cause: error });
+    } finally {
+      chunkSession.close();
+      recordSession.close();
+    }
+  }
+}

@@ -1,0 +1,108 @@
+/** Reads and changes the cluster's table of state machines. */
+
+import { formatList } from "../../base/lists.ts";
+import type { LogIndex } from "../../base/types.ts";
+import { formatToVersion, versionToFormat } from "../../protocol/format.ts";
+import type { StateMachineRequest } from "../../protocol/requests.ts";
+import {
+  MAX_STATE_MACHINES,
+  STATE_MACHINES_FORMAT,
+  type StateMachineStatus,
+} from "../../protocol/state-machines.ts";
+import type { ResponseTo } from "../call.ts";
+import { ignoreRaftError, RaftError, RETRY_WILL_FAIL } from "../errors.ts";
+import { rejectionOf } from "../failures.ts";
+import type { RpcClient } from "../rpc.ts";
+import type { ClusterStatus } from "../types.ts";
+import { tooManyError } from "./errors.ts";
+
+/** What the functions in this file need in order to send requests. */
+export interface TableAccess {
+  readonly rpc: RpcClient;
+  /** Returns the status of the cluster, which tells the release that each node runs. */
+  readonly status: () => Promise<ClusterStatus>;
+  /** The timeout of each request. */
+  readonly timeoutMs: number;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * Returns the committed table, linearizably.
+ *
+ * @throws {RaftError} `UPGRADE_REQUIRED` if the leader runs a release without state machines.
+ */
+export async function listStateMachines(
+  access: TableAccess,
+): Promise<readonly StateMachineStatus[]> {
+  return (await request(access, { type: "listStateMachines" })).rows;
+}
+
+/**
+ * Returns the row of a state machine, which it creates if necessary, and an index that was
+ * committed when the row was read.
+ *
+ * @throws {RaftError} `TOO_MANY_STATE_MACHINES` or `UPGRADE_REQUIRED`.
+ */
+export async function findOrCreate(
+  access: TableAccess,
+  name: string,
+): Promise<{ readonly row: StateMachineStatus; readonly commitIndex: LogIndex }> {
+  for (;;) {
+    const { rows, commitIndex } = await request(access, { type: "listStateMachines" });
+    const row = rows.find((each) => each.name === name);
+    if (row !== undefined) return { row, commitIndex };
+    const names = rows.map((each) => each.name);
+    if (rows.length >= MAX_STATE_MACHINES) throw tooManyError(name, names);
+    await request(access, { type: "createStateMachine", name });
+  }
+}
+
+/**
+ * Deletes a state machine, and returns its last row.
+ *
+ * @throws {RaftError} `STATE_MACHINE_NOT_FOUND`, `PERMISSION_DENIED` or `OUTCOME_UNKNOWN`.
+ */
+export async function deleteStateMachine(
+  access: TableAccess,
+  name: string,
+): Promise<StateMachineStatus> {
+  const row = (await listStateMachines(access)).find((each) => each.name === name);
+  if (row === undefined)
+    throw new RaftError("STATE_MACHINE_NOT_FOUND", `there is no state machine named "${name}"`, {
+      advice: RETRY_WILL_FAIL,
+    });
+  // The request names the ID, so a delayed attempt cannot delete a later state machine of that
+  // name.
+  await request(access, { type: "deleteStateMachine", id: row.id, name });
+  return row;
+}
+
+async function request<R extends StateMachineRequest>(
+  { rpc, status, timeoutMs, signal }: TableAccess,
+  body: R,
+): Promise<ResponseTo<R>> {
+  try {
+    return await rpc.request(body, "leader", rpc.clock.monotonicMs() + timeoutMs, { signal });
+  } catch (error) {
+    // An old node cannot decode the request, and a new leader rejects it if a member is old.
+    if (!(error instanceof RaftError) || rejectionOf(error)?.code !== "bad request") throw error;
+    throw upgradeRequiredError(await status().catch(ignoreRaftError), error);
+  }
+}
+
+function upgradeRequiredError(status: ClusterStatus | undefined, cause: RaftError): RaftError {
+  const nodes = (status?.nodes ?? []).flatMap(({ id, member, version }) =>
+    member !== "none" && version !== null && versionToFormat(version) < STATE_MACHINES_FORMAT
+      ? [{ id, version }]
+      : [],
+  );
+  const required = formatToVersion(STATE_MACHINES_FORMAT);
+  const outdated = nodes.map(({ id, version }) => `node ${id} runs ${version}`);
+  const summary =
+    nodes.length > 0
+      ? `state machines require raft ${required} or later on every member, but ${formatList(outdated)}`
+      : `state machines require raft ${required} or later on every member (${cause.summary})`;
+  const advice =
+    "Nothing was changed. Upgrade the members one at a time, which needs no downtime, and then retry.";
+  return new RaftError("UPGRADE_REQUIRED", summary, { details: { nodes }, advice, cause });
+}

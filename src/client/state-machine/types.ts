@@ -1,0 +1,128 @@
+/** Defines the public types of replicated state machines, and the rules that validate them. */
+
+import type { LogIndex, WallMs } from "../../base/types.ts";
+import { isStateMachineName } from "../../protocol/state-machines.ts";
+import type { RaftError } from "../errors.ts";
+import { required, type Rule, RULES, type Rules, stringWhere } from "../validation.ts";
+
+/**
+ * The definition of a state machine (§2): an initial state, and a function that applies a command.
+ *
+ * The state and the commands must be plain data: `undefined`, `null`, booleans, numbers, bigints,
+ * strings, arrays, plain objects, `Map`, `Set`, `Date` and typed arrays. Functions and instances of
+ * other classes are rejected, because they would not survive a snapshot.
+ *
+ * @example
+ * const counter: StateMachine<{ value: number }, number, number> = {
+ *   initial: () => ({ value: 0 }),
+ *   apply: (state, amount) => (state.value += amount),
+ * };
+ */
+export interface StateMachine<State extends object, Command, Result> {
+  /** Creates the state before the first command. It must be the same on every replica. */
+  initial(): State;
+  /**
+   * Applies a committed command by mutating `state`, and returns the result for the proposer.
+   *
+   * The function must be synchronous and deterministic. It must not depend on a clock, on random
+   * numbers, or on anything else outside its arguments. This is not checked.
+   *
+   * To reject a command, return a result that says so. Throwing stops the replica, which is the
+   * right reaction to a command that this version of the program does not know.
+   */
+  apply(state: State, command: Command, context: ApplyContext): Result;
+  /**
+   * Splits the state into values that later commands do not mutate. The replica encodes them a few
+   * at a time while it continues to apply commands. Without this function, the replica encodes the
+   * whole state at once, which blocks the process. Define it together with `restore`.
+   */
+  snapshot?(state: State): readonly unknown[];
+  /** Rebuilds the state from copies of the values that `snapshot` returned, in the same order. */
+  restore?(values: unknown[]): State;
+}
+
+/** The facts about a command that are the same on every replica. */
+export interface ApplyContext {
+  /** The index of the command in the log. It is unique, and higher for each later command. */
+  readonly index: LogIndex;
+  /**
+   * The leader's time when it appended the command, in milliseconds since the Unix epoch. Use it
+   * instead of `Date.now()`. It can decrease if a clock is set or the leader changes.
+   */
+  readonly timeMs: WallMs;
+}
+
+/** The options of `RaftClient.replicate`. */
+export interface ReplicateOptions {
+  /**
+   * The timeout of each request while the replica starts, in milliseconds. The start as a whole has
+   * no limit, because it takes longer for a larger state. Default: as for `send`.
+   */
+  readonly timeoutMs?: number;
+  /** Aborts the start, which then throws the signal's reason. It has no effect afterward. */
+  readonly signal?: AbortSignal;
+  /**
+   * Called if the replica fails to write a snapshot that is due. The replica continues, and tries
+   * again later. By default, the code `SNAPSHOT_FAILED`, which indicates a bug in the program, is
+   * reported as a process warning, and other errors are ignored.
+   */
+  readonly onSnapshotError?: (error: RaftError) => void;
+}
+
+/** The options of `StateMachineReplica.propose`. */
+export interface ProposeOptions {
+  /** The time to wait for the result, in milliseconds. Default: as for `send`. */
+  readonly timeoutMs?: number;
+  /** Ends the call like a timeout. The error's code says whether the command may still apply. */
+  readonly signal?: AbortSignal;
+}
+
+/** The options of `StateMachineReplica.read`. */
+export interface StateReadOptions {
+  /**
+   * If true, the call reads the replica's current state without contacting the cluster. That state
+   * includes the replica's own completed proposals, but may lack any number of other commands.
+   */
+  readonly stale?: boolean;
+  /** The timeout of the call, in milliseconds. Default: as for `send`. */
+  readonly timeoutMs?: number;
+  /** Aborts the call, which then throws the signal's reason. */
+  readonly signal?: AbortSignal;
+}
+
+/** The validation rule for the name of a state machine. */
+export const STATE_MACHINE_NAME_RULE: Rule = stringWhere(
+  RULES.clusterName.expected,
+  isStateMachineName,
+);
+
+const SYNCHRONOUS_FUNCTION: Rule = {
+  expected: "a function that is neither async nor a generator",
+  accepts: (value) => Object.prototype.toString.call(value) === "[object Function]",
+};
+
+/** The validation rules for `StateMachine`. */
+export const STATE_MACHINE_RULES: Rules<StateMachine<object, unknown, unknown>> = {
+  initial: required(SYNCHRONOUS_FUNCTION),
+  apply: required(SYNCHRONOUS_FUNCTION),
+  snapshot: SYNCHRONOUS_FUNCTION,
+  restore: SYNCHRONOUS_FUNCTION,
+};
+
+/** The validation rules for `ProposeOptions`. */
+export const PROPOSE_OPTION_RULES: Rules<ProposeOptions> = {
+  timeoutMs: RULES.duration,
+  signal: RULES.signal,
+};
+
+/** The validation rules for `ReplicateOptions`. */
+export const REPLICATE_OPTION_RULES: Rules<ReplicateOptions> = {
+  ...PROPOSE_OPTION_RULES,
+  onSnapshotError: RULES.function,
+};
+
+/** The validation rules for `StateReadOptions`. */
+export const STATE_READ_OPTION_RULES: Rules<StateReadOptions> = {
+  ...PROPOSE_OPTION_RULES,
+  stale: RULES.boolean,
+};
