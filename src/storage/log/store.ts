@@ -11,8 +11,17 @@ import { buggify } from "../../base/buggify.ts";
 import type { Histogram } from "../../base/histogram.ts";
 import type { ClusterId, LogIndex, MonotonicMs, Term } from "../../base/types.ts";
 import { toDiskError } from "../../os/disk.ts";
-import { NO_COMMAND } from "../../protocol/control-command.ts";
-import { readRecordHeader, type RecordFields, recordHeadersOf } from "../../protocol/record.ts";
+import {
+  decodeControlCommand,
+  hasControlCommand,
+  NO_COMMAND,
+} from "../../protocol/control-command.ts";
+import {
+  onlyPayloadOf,
+  readRecordHeader,
+  type RecordFields,
+  recordHeadersOf,
+} from "../../protocol/record.ts";
 import type { WriteId } from "../../raft/types.ts";
 import { decodeCommand, ReplicatedState } from "../../state/replicated-state.ts";
 import { termAtIndex } from "../../state/terms.ts";
@@ -186,7 +195,7 @@ export class LogStore {
   }
 
   /**
-   * Encodes a record of client entries directly into the cache. The leader uses this method
+   * Encodes the record of an append request directly into the cache. The leader uses this method
    * instead of `append`, because it saves one copy of the payloads.
    *
    * @param payloads - The validated output of `encodePayloads`. The bytes are copied.
@@ -198,7 +207,11 @@ export class LogStore {
       () => `cannot append index ${firstIndex} after index ${this.lastIndex}`,
     );
     const header = this.cache.appendNew(fields, payloads);
-    this.state.apply(header, NO_COMMAND);
+    const command = hasControlCommand(fields.kind)
+      ? decodeControlCommand(fields.kind, onlyPayloadOf(payloads))
+      : NO_COMMAND;
+    assert(command !== null, "cannot append a malformed control command");
+    this.state.apply(header, command);
     this.lastIndex = header.lastIndex;
     this.lastChecksum = header.checksum;
     this.appendedBytes += header.bytes;
