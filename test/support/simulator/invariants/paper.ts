@@ -7,7 +7,7 @@
  */
 
 import type { Incarnation, LogIndex, NodeId, Term } from "../../../../src/base/types.ts";
-import { RECORD_KIND } from "../../../../src/protocol/record.ts";
+import { isSessionKind } from "../../../../src/protocol/record.ts";
 import type { Core } from "../../../../src/raft/core.ts";
 import { majorityOf, votersOf } from "../../../../src/raft/membership.ts";
 import type { Member } from "../../../../src/raft/types.ts";
@@ -322,7 +322,7 @@ export const sessions: Invariant = {
     return {
       onCommit({ newRecords }) {
         for (const { header } of newRecords) {
-          if (header.kind !== RECORD_KIND.client) continue;
+          if (!isSessionKind(header.kind)) continue;
           const { clientId, firstSequence, count, firstIndex } = header;
           const expected = (last.get(clientId) ?? 0) + 1;
           if (firstSequence !== expected) {
