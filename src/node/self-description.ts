@@ -34,6 +34,7 @@ import type { PauseMonitor } from "./pause-monitor.ts";
 import { peerReports } from "./peer-reports.ts";
 import type { Peers } from "./peers.ts";
 import type { Replica } from "./replica/replica.ts";
+import { stateMachinesAt } from "./replica/state-machine-manager.ts";
 import { commandSuggestionsFor, advertisedDataDir, type NodeOptions } from "./types.ts";
 
 /** The dependencies of `SelfDescription`. */
@@ -171,6 +172,8 @@ export class SelfDescription {
       lostData: status?.hasLostData ?? false,
       peers: peerReports(this.#deps, status),
       health: replica?.health(nowMs),
+      stateMachines:
+        replica === null ? undefined : stateMachinesAt(replica.core.commitIndex, replica.log),
     };
   }
 

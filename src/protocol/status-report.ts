@@ -27,6 +27,11 @@ import {
 } from "../base/schema.ts";
 import { printable } from "../base/text.ts";
 import { address, configuration, retentionPolicy, predecessor } from "./schemas.ts";
+import {
+  MAX_STATE_MACHINES,
+  type StateMachineStatus,
+  stateMachineStatus,
+} from "./state-machines.ts";
 
 const MAX_PEERS = 1_024;
 /** The maximum number of warnings in one status report. */
@@ -209,6 +214,14 @@ export const nodeReport = struct({
   peers: list(peerReport, MAX_PEERS),
   /** The problems that reduce fault tolerance. Undefined for a non-member or an older release. */
   health: withDefault<NodeHealth | undefined>(health, undefined),
+  /**
+   * The state machines as of `commitIndex`, oldest first, with the size of the log that each one
+   * retains on this node. Undefined for a non-member or an older release.
+   */
+  stateMachines: withDefault<readonly StateMachineStatus[] | undefined>(
+    list(stateMachineStatus, MAX_STATE_MACHINES),
+    undefined,
+  ),
 });
 /** One node's view of itself and of its peers. */
 export type NodeReport = ValueOf<typeof nodeReport>;

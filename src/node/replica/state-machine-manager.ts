@@ -8,7 +8,7 @@
  */
 
 import { encode } from "../../base/schema.ts";
-import type { MonotonicMs } from "../../base/types.ts";
+import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import { RECORD_KIND } from "../../protocol/record.ts";
 import type { Response } from "../../protocol/responses.ts";
 import {
@@ -17,6 +17,7 @@ import {
   type StateMachineChange,
   stateMachineChange,
   type StateMachineRow,
+  type StateMachineStatus,
   STATE_MACHINES_FORMAT,
 } from "../../protocol/state-machines.ts";
 import type { Core } from "../../raft/core.ts";
@@ -91,11 +92,17 @@ export class StateMachineManager {
   #listCommitted(): Response {
     const { core, log } = this.#deps;
     const { commitIndex } = core;
-    const rows = log.state
-      .summaryAt(commitIndex)
-      .stateMachines.rows.map((row) => ({ ...row, retainedBytes: retainedBytesOf(row, log) }));
-    return { type: "stateMachines", rows, commitIndex };
+    return { type: "stateMachines", rows: stateMachinesAt(commitIndex, log), commitIndex };
   }
+}
+
+/** Returns the state machines as of `commitIndex`, each with the size of the log that it retains. */
+export function stateMachinesAt(
+  commitIndex: LogIndex,
+  log: Pick<LogStore, "state" | "closedSegments" | "recordBytes">,
+): StateMachineStatus[] {
+  const { rows } = log.state.summaryAt(commitIndex).stateMachines;
+  return rows.map((row) => ({ ...row, retainedBytes: retainedBytesOf(row, log) }));
 }
 
 /** Returns the size of the records in the segments that a state machine keeps from being

@@ -336,6 +336,7 @@ export const REPORT: NodeReport = {
   dataDir: "/home/ana/.local/state/raft/test/1",
   dataPath: undefined,
   awaitedSuccessor: undefined,
+  stateMachines: undefined,
   warnings: ["10.0.0.9 is heard"],
   peers: [
     {

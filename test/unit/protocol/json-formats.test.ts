@@ -161,6 +161,7 @@ const REPORT: NodeReport = {
     intactFrom: 30,
     stalledPeers: [{ id: 2, stalledMs: 16 }],
   },
+  stateMachines: undefined,
 };
 
 const REPORT_TEXT = [
@@ -198,6 +199,23 @@ describe("the status report", () => {
 
   it("is decoded from the JSON text that other releases send", () => {
     expect(decodeResponse(encoded)).toEqual({ type: "status", report: REPORT });
+  });
+
+  it("ends with the state machines since release 1.1.0", () => {
+    const snapshot = { lastIncludedIndex: 20, recordIndex: 23, attemptId: 7, bytes: 9, timeMs: 8 };
+    const stateMachines = [
+      { name: "bank", id: 5, snapshot, retainedBytes: 47 },
+      { name: "counter", id: 6, snapshot: null, retainedBytes: 48 },
+    ];
+    const text = [
+      REPORT_TEXT.slice(0, -1),
+      ',"stateMachines":[{"name":"bank","id":5,"snapshot":{"lastIncludedIndex":20,',
+      '"recordIndex":23,"attemptId":7,"bytes":9,"timeMs":8},"retainedBytes":47},',
+      '{"name":"counter","id":6,"snapshot":null,"retainedBytes":48}]}',
+    ].join("");
+    const response = { type: "status", report: { ...REPORT, stateMachines } } as const;
+    expect(encodeResponse(response)).toEqual(pack([STATUS_CODE, utf8(text)]));
+    expect(decodeResponse(pack([STATUS_CODE, utf8(text)]))).toEqual(response);
   });
 });
 
