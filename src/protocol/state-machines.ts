@@ -124,6 +124,40 @@ export function loadedIndexOf({ id, snapshot }: StateMachineRow): LogIndex {
 }
 
 /**
+ * Returns the reason why no replica can start from a log, or null if the log has all that a replica
+ * needs. Such a state machine is called incomplete. The leader never trims that far, but a log can
+ * begin too late if it comes from a partial backup, or from a follower that was still catching up.
+ *
+ * The end of the log does not matter, because a table only ever learns of a snapshot from the
+ * snapshot record itself. That includes the table of a backup (`seedTable`).
+ *
+ * @param row - A row of the table at the end of the log.
+ * @param firstIndex - The index of the log's oldest readable entry.
+ */
+export function incompleteReasonOf(row: StateMachineRow, firstIndex: LogIndex): string | null {
+  if (firstIndex <= lastIncludedIndexOf(row) + 1) return null;
+  return `the log begins at index ${firstIndex}, and has no snapshot that includes all earlier commands`;
+}
+
+/**
+ * Returns the table with which a backup of a trimmed log starts. Applying the records from
+ * `firstIndex` on then reproduces `laterRows`.
+ *
+ * A state machine that was created from `firstIndex` on is left out, because its own record adds
+ * it. The others get no snapshot, because the record of every usable snapshot is still in the log.
+ * The table is therefore true wherever the backup ends, even if that is before the latest snapshot.
+ *
+ * @param laterRows - The cluster's table at some time after `firstIndex` was committed.
+ */
+export function seedTable(
+  laterRows: readonly StateMachineRow[],
+  firstIndex: LogIndex,
+): StateMachineTable {
+  const rows = laterRows.filter(({ id }) => id < firstIndex);
+  return { ...NO_STATE_MACHINES, rows: rows.map(({ name, id }) => ({ name, id, snapshot: null })) };
+}
+
+/**
  * Returns the table after the record at `index`, or the same object if the record has no effect.
  *
  * A snapshot record has an effect only if it is newer than the current snapshot, because the log
