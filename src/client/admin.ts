@@ -164,6 +164,7 @@ export class AdminClient extends LeaseClientBase {
       );
     };
     for (;;) {
+      this.rpc.throwIfClosed();
       tracker.discover(this.nowMs);
       for (const { remote } of tracker.nodes())
         requestReport(remote.identity.bootId, remote.identity.id, null);

@@ -154,10 +154,7 @@ export class RpcClient {
    *   client's cluster has been replaced.
    */
   throwIfUnusable(): void {
-    if (this.#isClosed)
-      throw new RaftError("CLOSED", "this client is closed", {
-        advice: "Nothing was changed. It is safe to retry with a new client.",
-      });
+    this.throwIfClosed();
     if (!this.#binding.isContested) return;
     const nowMs = this.clock.monotonicMs();
     const conflict = this.#binding.conflict(nowMs);
@@ -165,6 +162,14 @@ export class RpcClient {
     // Keep searching, because the client's own cluster may come back.
     this.tracker.discover(nowMs);
     throw conflict;
+  }
+
+  /** Throws a `RaftError` with the code `CLOSED` if the client has been closed. */
+  throwIfClosed(): void {
+    if (this.#isClosed)
+      throw new RaftError("CLOSED", "this client is closed", {
+        advice: "Nothing was changed. It is safe to retry with a new client.",
+      });
   }
 
   /** Returns the information from which an error explains the failure of a call. */

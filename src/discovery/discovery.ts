@@ -137,6 +137,8 @@ export class Discovery {
   /** The addresses to query by unicast, keyed by "host:port". */
   readonly #addresses = new Map<string, Address>();
   readonly #methods = new Set<DiscoveryReport["methods"][number]>();
+  /** Ends the lookups that are in progress when discovery closes. */
+  readonly #closing = new AbortController();
   #lan: Lan | null = null;
   #cancelBroadcast: (() => void) | null = null;
 
@@ -247,6 +249,7 @@ export class Discovery {
   /** Closes the sockets and cancels any pending broadcast. */
   async close(): Promise<void> {
     this.#cancelBroadcast?.();
+    this.#closing.abort();
     const lan = this.#lan;
     this.#lan = null;
     await lan?.close();
@@ -352,7 +355,9 @@ export class Discovery {
     };
     // Handle the result in a timer callback, so that an exception is treated like one from any
     // other external event and does not become an unhandled rejection.
-    void this.#env.resolve(name).then((host) => this.#options.after(0, () => handleResult(host)));
+    void this.#env
+      .resolve(name, this.#closing.signal)
+      .then((host) => this.#options.after(0, () => handleResult(host)));
   }
 }
 

@@ -261,9 +261,20 @@ class InterfaceSockets implements Lan {
       onDatagram(datagram, from, (reply) => sendDatagram(replySocket, reply, from, ignoreResult));
     }, shared);
     return new Promise((resolve) => {
-      socket.on("error", (error) => resolve(socketErrorCode(error)));
-      if (!tryCall(() => socket.bind({ address, port, exclusive: !shared }, () => resolve(socket))))
-        resolve("EINVAL");
+      let isBound = false;
+      const fail = (code: string): void => {
+        if (isBound) return;
+        void closeSocket(socket);
+        resolve(code);
+      };
+      const succeed = (): void => {
+        isBound = true;
+        resolve(socket);
+      };
+      socket.on("error", (error) => fail(socketErrorCode(error)));
+      // Without `exclusive`, the workers of `node:cluster` would share one socket, and each
+      // datagram would reach only one of them. The option does not affect `reuseAddr`.
+      if (!tryCall(() => socket.bind({ address, port, exclusive: true }, succeed))) fail("EINVAL");
     });
   }
 }

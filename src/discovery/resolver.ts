@@ -1,13 +1,14 @@
-/** Resolves host names in a child process. */
+/** Resolves host names without blocking the threads that a node needs. */
 
 import { execFile } from "node:child_process";
+import { lookup } from "node:dns/promises";
 import { isIpv4 } from "../base/hosts.ts";
 
 /**
  * A function that resolves a host name to an IPv4 address, or to null if the lookup fails. It may
- * take several seconds.
+ * take several seconds. After `signal` is aborted, the result is no longer needed.
  */
-export type Resolve = (name: string) => Promise<string | null>;
+export type Resolve = (name: string, signal: AbortSignal) => Promise<string | null>;
 
 /** The time after which a lookup is abandoned if the name server does not respond. */
 const RESOLVE_TIMEOUT_MS = 30_000;
@@ -20,10 +21,19 @@ const LOOKUP_SCRIPT = `require("node:dns").lookup(process.argv[1], { family: 4 }
  * Resolves a host name with the system's resolver, which also covers /etc/hosts and mDNS names such
  * as lab-07.local.
  *
- * The lookup runs in a child process because it can block for ten seconds. In this process, it
- * would occupy one of the few threads that also sync the log to disk.
+ * On Bun, the lookup runs in a child process because it can block for ten seconds. In this process,
+ * it would occupy one of the few threads that also sync the log to disk. Node.js runs only clients,
+ * and its `process.execPath` may be a packaged application that cannot run a script.
  */
-export function systemResolve(name: string): Promise<string | null> {
+export function systemResolve(name: string, signal: AbortSignal): Promise<string | null> {
+  if (process.versions.bun !== undefined) return resolveInChildProcess(name, signal);
+  return lookup(name, { family: 4 }).then(
+    ({ address }) => address,
+    () => null,
+  );
+}
+
+function resolveInChildProcess(name: string, signal: AbortSignal): Promise<string | null> {
   return new Promise((resolve) => {
     const options = {
       // `BUN_BE_BUN` makes the compiled executable act as the Bun runtime, so that it runs the
@@ -33,6 +43,8 @@ export function systemResolve(name: string): Promise<string | null> {
       // directory.
       cwd: "/",
       timeout: RESOLVE_TIMEOUT_MS,
+      // A running child would keep the program alive after it has closed its client.
+      signal,
     };
     execFile(process.execPath, ["-e", LOOKUP_SCRIPT, name], options, (_, address) =>
       resolve(isIpv4(address) ? address : null),

@@ -73,12 +73,15 @@ export function sleepAwareClock(clock: Pick<Clock, "monotonicMs" | "wallMs">): (
   };
 }
 
+/** The longest delay of `setTimeout`, about 25 days. With a longer one, it fires after 1 ms. */
+const MAX_TIMER_DELAY_MS = 2 ** 31 - 1;
+
 /** The real clock of the operating system. */
 export const systemClock: Clock = {
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
   after(delayMs, run) {
-    const timer = setTimeout(run, Math.max(0, delayMs));
+    const timer = setTimeout(run, Math.min(Math.max(0, delayMs), MAX_TIMER_DELAY_MS));
     return () => clearTimeout(timer);
   },
   defer(run) {

@@ -5,7 +5,15 @@ import { systemResolve } from "../../../src/discovery/resolver.ts";
 
 describe("systemResolve", () => {
   it("resolves localhost, and returns null for an unknown host name", async () => {
-    expect(await systemResolve("localhost")).toBe("127.0.0.1");
-    expect(await systemResolve("unknown.invalid")).toBeNull();
+    const { signal } = new AbortController();
+    expect(await systemResolve("localhost", signal)).toBe("127.0.0.1");
+    expect(await systemResolve("unknown.invalid", signal)).toBeNull();
+  });
+
+  it("ends a lookup when its signal is aborted", async () => {
+    const closing = new AbortController();
+    const result = systemResolve("localhost", closing.signal);
+    closing.abort();
+    expect(await result).toBeNull();
   });
 });
