@@ -48,6 +48,11 @@ export const GUIDES: readonly Guide[] = [
     load: () => import("../../docs/locks.md", { with: { type: "text" } }),
   },
   {
+    name: "library",
+    description: "The client library for Node.js and Bun",
+    load: () => import("../../docs/library.md", { with: { type: "text" } }),
+  },
+  {
     name: "http",
     description: "The HTTP API, with examples in several languages",
     load: () => import("../../docs/http.md", { with: { type: "text" } }),

@@ -1,0 +1,124 @@
+/** Packs the npm package, installs it in an empty project, and uses it as a user would. */
+
+import { mkdirSync, readdirSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { createFixture, type RunningProcess, until } from "../support/e2e/cluster-fixture.ts";
+import { readDocument, root } from "../support/guides.ts";
+import {
+  sampleModules,
+  samplesInDeclarations,
+  samplesInDocument,
+} from "../support/package/code-samples.ts";
+import { ProjectFixture, RUNTIMES } from "../support/package/project-fixture.ts";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
+
+/** The documents whose TypeScript code blocks must compile. */
+const DOCUMENTS = ["README.md", "src/docs/library.md", "src/docs/locks.md", "src/client/README.md"];
+const SETUP_TIMEOUT_MS = 180_000;
+const EXIT_TIMEOUT_MS = 60_000;
+
+const project = new ProjectFixture(temporaryDirectory("package", afterAll));
+const installed = join(project.directory, "node_modules", "raft-lan");
+const compiled = join(installed, "build", "out", "package");
+
+beforeAll(() => {
+  project.install();
+  project.copy("test/support/package/programs", "programs");
+  project.compile("programs");
+}, SETUP_TIMEOUT_MS);
+
+/** Waits until a program exits by itself, checks that it succeeded, and returns its output. */
+async function outputOf(program: RunningProcess): Promise<string> {
+  const description = () => `the program exits. It printed:\n${program.lines.join("\n")}`;
+  await until(description, () => !program.isRunning, EXIT_TIMEOUT_MS);
+  expect(program.stderrLines.join("\n")).toBe("");
+  expect((await program.exited).code).toBe(0);
+  return program.stdoutLines.join("\n");
+}
+
+describe("the npm package", () => {
+  it("contains only compiled code, declarations and notices, and installs no other package", () => {
+    const packages = readdirSync(join(project.directory, "node_modules"));
+    expect(packages.filter((name) => !name.startsWith("."))).toEqual(["raft-lan"]);
+    const otherFiles = readdirSync(installed, { recursive: true, withFileTypes: true })
+      .filter((file) => file.isFile())
+      .filter(({ name, parentPath }) => parentPath !== compiled || !/\.(js|d\.ts)$/.test(name))
+      .map(({ name }) => name);
+    expect(otherFiles.toSorted()).toEqual([
+      "LICENSE",
+      "README.md",
+      "THIRD-PARTY-LICENSES.txt",
+      "package.json",
+    ]);
+  });
+
+  it("passes publint", () => {
+    project.runDevelopmentTool("publint", "--strict", project.tarball);
+  });
+
+  it("passes @arethetypeswrong/cli", () => {
+    project.runDevelopmentTool("attw", project.tarball, "--config-path", join(root, ".attw.json"));
+  });
+
+  it.each([
+    ["nodenext", "nodenext"],
+    ["bundler", "preserve"],
+  ])(
+    "has declarations that need no other types (module resolution: %s)",
+    (moduleResolution, module) => {
+      project.write(moduleResolution, {
+        "main.ts": 'export * from "raft-lan";\nexport * from "raft-lan/server";',
+      });
+      // The standard library declares `AbortSignal` only for browsers.
+      const overrides = { moduleResolution, module, types: [], lib: ["es2022", "dom"] };
+      project.compile(moduleResolution, overrides);
+    },
+  );
+
+  it("compiles every example of its comments and documents", () => {
+    const examples = samplesInDeclarations(compiled);
+    expect(examples.length).toBeGreaterThan(40);
+    const blocks = DOCUMENTS.map(readDocument).flatMap(samplesInDocument);
+    project.write("samples", sampleModules([...examples, ...blocks], compiled));
+    project.compile("samples", { noEmit: true });
+  });
+});
+
+describe.each(RUNTIMES)("a program that uses the npm package on %s", (runtime) => {
+  it("finds the cluster and its key, loses no entry when the leader is killed, and exits", async () => {
+    const fixture = createFixture();
+    const keyFile = join(fixture.env["XDG_CONFIG_HOME"] ?? "", "raft", "raft.key");
+    mkdirSync(dirname(keyFile), { recursive: true });
+    await fixture.mustRun(["key", "new", "--key-file", keyFile]);
+    await fixture.bootstrap(3);
+    const env = { ...fixture.env, RAFT_CLUSTER: "" };
+    const program = project.start(runtime, ["programs/failover.js"], env);
+    await program.waitForLine(/^appending$/);
+    await fixture.node((await fixture.leader()).id).kill();
+    expect(await outputOf(program)).toBe(`appending\ndone on ${runtime}`);
+  });
+
+  it("runs the first example of the guide on the only local cluster, without multicast", async () => {
+    const fixture = createFixture();
+    await fixture.bootstrap(3);
+    const [example = ""] = samplesInDocument(readDocument("src/docs/library.md"));
+    project.write("guide", { "hello.js": example });
+    // On another discovery port, the program can only use the addresses that the nodes have saved.
+    const RAFT_MULTICAST_PORT = String(createFixture().multicastPort);
+    const env = { ...fixture.env, RAFT_CLUSTER: "", RAFT_MULTICAST_PORT };
+    expect(await outputOf(project.start(runtime, ["guide/hello.js"], env))).toMatch(/^\d+ hello$/);
+  });
+
+  it("exits after a failed connect, and after it closes a client with pending calls", async () => {
+    const program = project.start(runtime, ["programs/no-cluster.js"], createFixture().env);
+    expect(await outputOf(program)).toBe("done");
+  });
+
+  it(runtime === "bun" ? "embeds a node" : "is told that embedding a node needs Bun", async () => {
+    const program = project.start(runtime, ["programs/embedded-node.js"], createFixture().env);
+    expect(await outputOf(program)).toMatch(
+      runtime === "bun" ? /^appended at index 2$/ : /^UNSUPPORTED_RUNTIME: .* needs Bun/,
+    );
+  });
+});

@@ -1,0 +1,64 @@
+/** Turns the code samples of the public API's comments and documents into modules that compile. */
+
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+
+/** The variables that a sample may use without declaring them. Add new ones here. */
+const SAMPLE_CONTEXT = `
+declare const client: import("raft-lan").RaftClient;
+declare const session: import("raft-lan").Session;
+declare const key: import("raft-lan").ClusterKey;
+declare const lease: import("raft-lan").Lease;
+declare const entry: import("raft-lan").LogEntry;
+declare const node: import("raft-lan/server").RunningNode;
+declare const event: import("raft-lan/server").NodeEvent;
+declare const error: unknown;
+declare const job: { isStopping: boolean; start(): void; requestStop(): void; kill(): void };
+declare let from: number;
+declare function apply(entry: import("raft-lan").LogEntry): void;
+declare function serveUntilAborted(signal: AbortSignal, token?: number): Promise<void>;
+declare const sleep: typeof import("node:timers/promises").setTimeout;
+declare const readFile: typeof import("node:fs/promises").readFile;
+declare const writeFile: typeof import("node:fs/promises").writeFile;
+`;
+
+const ENTRY_POINTS = { "raft-lan": "index.d.ts", "raft-lan/server": "server.d.ts" };
+
+/** Returns the code of every `@example` in the declaration files of `directory`. */
+export function samplesInDeclarations(directory: string): string[] {
+  return readdirSync(directory)
+    .filter((name) => name.endsWith(".d.ts"))
+    .map((name) => readFileSync(join(directory, name), "utf8"))
+    .flatMap((text) => [...text.matchAll(/@example\n(.*?)(?=^ *\* @|\*\/)/gms)])
+    .map(([, code = ""]) => code.replaceAll(/^ *\* ?/gm, ""));
+}
+
+/** Returns the TypeScript code blocks of a Markdown document. */
+export function samplesInDocument(markdown: string): string[] {
+  return [...markdown.matchAll(/^```ts\n(.*?)^```/gms)].map(([, code = ""]) => code);
+}
+
+/**
+ * Returns one module for each sample, and the declarations that they share, by file name. A sample
+ * that does not import the package gets imports of all its exports.
+ *
+ * @param directory - The directory with the package's declaration files.
+ */
+export function sampleModules(
+  samples: readonly string[],
+  directory: string,
+): Record<string, string> {
+  const imports = Object.entries(ENTRY_POINTS).map(([specifier, file]) => {
+    const text = readFileSync(join(directory, file), "utf8");
+    const listed = [...text.matchAll(/^export (?:type )?\{(.*)\}/gm)].flatMap(([, names = ""]) =>
+      names.split(",").flatMap((name) => /\w+(?=\s*$)/.exec(name) ?? []),
+    );
+    const declared = [...text.matchAll(/^export (?:declare )?\w+ (\w+)/gm)].map(([, name]) => name);
+    return `import { ${[...new Set([...listed, ...declared])].join(", ")} } from "${specifier}";\n`;
+  });
+  const modules = samples.map((code, position) => [
+    `sample-${position}.ts`,
+    code.includes('from "raft-lan') ? code : imports.join("") + code,
+  ]);
+  return { ...Object.fromEntries(modules), "context.d.ts": SAMPLE_CONTEXT };
+}

@@ -1,0 +1,123 @@
+/** Installs the npm package in an empty project, and compiles and runs programs there. */
+
+import { spawn, spawnSync } from "node:child_process";
+import { cpSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { delimiter, join } from "node:path";
+import { onTestFinished } from "vitest";
+import { RunningProcess } from "../e2e/running-process.ts";
+import { root } from "../guides.ts";
+
+/** The runtimes on which the package works. */
+export const RUNTIMES = ["node", "bun"] as const;
+/** The name of a runtime. */
+export type Runtime = (typeof RUNTIMES)[number];
+
+/** How long npm, tsc or a checker may take. */
+const TOOL_TIMEOUT_MS = 120_000;
+
+/** The search path without the directory in which `bun --bun` disguises itself as `node`. */
+const PATH = (process.env["PATH"] ?? "")
+  .split(delimiter)
+  .filter((directory) => !directory.includes("bun-node-"))
+  .join(delimiter);
+
+/** The settings of a strict project that has the types of Node.js, but not those of Bun. */
+const COMPILER_OPTIONS = {
+  strict: true,
+  exactOptionalPropertyTypes: true,
+  noUncheckedIndexedAccess: true,
+  skipLibCheck: false,
+  target: "es2023",
+  lib: ["es2023"],
+  module: "nodenext",
+  rewriteRelativeImportExtensions: true,
+  types: ["node"],
+  typeRoots: [join(root, "node_modules", "@types")],
+};
+
+/** A user's project, whose only dependency is the package. */
+export class ProjectFixture {
+  readonly directory: string;
+
+  /** @param directory - An empty directory outside the repository. */
+  constructor(directory: string) {
+    this.directory = directory;
+  }
+
+  /** The path of the tarball, once `install` has created it. */
+  get tarball(): string {
+    return join(
+      this.directory,
+      readdirSync(this.directory).find((name) => name.endsWith(".tgz"))!,
+    );
+  }
+
+  /** Runs `npm pack` in the repository, and installs the tarball without using the network. */
+  install(): void {
+    runTool("npm", ["pack", "--pack-destination", this.directory], root);
+    this.write(".", { "package.json": JSON.stringify({ private: true, type: "module" }) });
+    // With an empty cache, the installation fails if the package has a dependency.
+    const cache = join(this.directory, "npm-cache");
+    runTool("npm", ["install", "--offline", "--cache", cache, this.tarball], this.directory);
+  }
+
+  /** Copies a folder of the repository, such as `src/examples`, to `folder` in the project. */
+  copy(source: string, folder: string): void {
+    cpSync(join(root, source), join(this.directory, folder), { recursive: true });
+  }
+
+  /** Writes files, given by name, into a folder of the project. */
+  write(folder: string, files: Readonly<Record<string, string>>): void {
+    mkdirSync(join(this.directory, folder), { recursive: true });
+    for (const [name, text] of Object.entries(files))
+      writeFileSync(join(this.directory, folder, name), text);
+  }
+
+  /**
+   * Compiles the TypeScript files of a folder. Each JavaScript file is written next to its source.
+   *
+   * @throws If the compiler reports an error.
+   */
+  compile(folder: string, overrides: object = {}): void {
+    const compilerOptions = { ...COMPILER_OPTIONS, ...overrides };
+    this.write(folder, { "tsconfig.json": JSON.stringify({ compilerOptions }) });
+    this.runDevelopmentTool("tsc", "--project", folder);
+  }
+
+  /**
+   * Runs one of the repository's development tools in the project.
+   *
+   * @throws If the tool fails.
+   */
+  runDevelopmentTool(name: string, ...args: string[]): void {
+    runTool(join(root, "node_modules", ".bin", name), args, this.directory);
+  }
+
+  /**
+   * Starts a compiled program, and kills it at the end of the test if it is still running.
+   *
+   * @param args - The path of the program in the project, followed by its arguments.
+   * @param env - The complete environment, usually that of a `ProcessFixture`.
+   */
+  start(runtime: Runtime, args: readonly string[], env: Record<string, string>): RunningProcess {
+    const options = { cwd: this.directory, env: { ...env, PATH } };
+    const program = new RunningProcess(
+      runtime === "bun"
+        ? spawn(process.execPath, ["--no-install", ...args], options)
+        : spawn("node", ["--no-addons", ...args], options),
+    );
+    onTestFinished(() => program.kill());
+    return program;
+  }
+}
+
+function runTool(command: string, args: readonly string[], cwd: string): void {
+  // Remove the settings that `npm run` passes to its scripts, such as the project's directory.
+  const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("npm_"));
+  const env = { ...Object.fromEntries(inherited), PATH };
+  const run = spawnSync(command, args, { cwd, env, encoding: "utf8", timeout: TOOL_TIMEOUT_MS });
+  if (run.status !== 0)
+    throw new Error(
+      `${command} ${args.join(" ")} failed:\n${run.error ?? run.stdout + run.stderr}`,
+    );
+}
