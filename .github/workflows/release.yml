@@ -1,5 +1,6 @@
-# Builds the executables for all platforms when a version tag is pushed, and attaches them and
-# their checksums to a draft release. A maintainer reviews the draft and publishes it.
+# Builds the executables for all platforms and the npm package when a version tag is pushed, and
+# attaches them and their checksums to a draft release. A maintainer reviews the draft and publishes
+# it. Nothing is published on npm.
 name: Release
 
 on:
@@ -36,6 +37,11 @@ jobs:
             exit 1
           fi
       - run: npm ci
+      # The next step writes the checksums of all files in this directory, including the tarball.
+      - name: Pack the library
+        run: |
+          mkdir -p build/out/release
+          npm pack --pack-destination build/out/release
       - name: Build all targets
         run: npm run build -- --targets all
       - name: Verify the checksums
