@@ -12,6 +12,7 @@ import type { NodeHello } from "../../../src/protocol/hello.ts";
 import { encodeRequest, encodeResponse } from "../../../src/protocol/request-codec.ts";
 import type { Request } from "../../../src/protocol/requests.ts";
 import type { Response } from "../../../src/protocol/responses.ts";
+import type { StateMachineRow } from "../../../src/protocol/state-machines.ts";
 import type { NodeReport } from "../../../src/protocol/status-report.ts";
 import type { RaftMessage } from "../../../src/raft/messages.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
@@ -158,6 +159,46 @@ const append = {
 /** The lease holder in the sample requests and responses. */
 export const holder = { id: hex16(0xa1), userHost: "zoë@lab-07" };
 const row = { name: "vip", holder, ttlMs: 5_000, token: index, sinceMs: 1_700_000_000_000 };
+/** A state machine with a snapshot, and one without. */
+export const stateMachineRows: readonly StateMachineRow[] = [
+  {
+    name: "bank",
+    id: 9,
+    snapshot: {
+      lastIncludedIndex: 500,
+      recordIndex: 800,
+      attemptId: 2 ** 52 + 1,
+      bytes: 50e6,
+      timeMs: 1_700_000_000_000,
+    },
+  },
+  { name: "counter", id: 12, snapshot: null },
+];
+
+/** A sample of every request that concerns state machines. */
+export const stateMachineRequests: readonly Request[] = [
+  { type: "listStateMachines" },
+  { type: "createStateMachine", name: "bank" },
+  { type: "deleteStateMachine", id: 9, name: "bank" },
+  ...(["command", "chunk", "snapshot"] as const).map((kind) => ({
+    type: "stateMachineAppend" as const,
+    clientId: hex16(0xc1),
+    firstSequence: 5,
+    count: 1,
+    sessionStartIndex: index,
+    ifLast: null,
+    payloads: bytes,
+    kind,
+  })),
+];
+
+/** A sample of the list of state machines. */
+export const stateMachineResponse: Response = {
+  type: "stateMachines",
+  rows: stateMachineRows.map((row) => ({ ...row, retainedBytes: 5e9 })),
+  commitIndex: index,
+};
+
 /** At least one sample of every request type. The first sample is an append. */
 export const requests: readonly Request[] = [
   append,
@@ -204,6 +245,7 @@ export const requests: readonly Request[] = [
   { type: "readEntries", indexes: [5, index] },
   { type: "caller", attemptId: 7, userHost: "ana@lab-07", address: null },
   { type: "resume", successors: [hex16(0xdd)] },
+  ...stateMachineRequests,
 ];
 
 /**
@@ -258,6 +300,7 @@ export const responses: readonly Response[] = [
     leader: { ...leader, address: null },
     number: null,
   },
+  stateMachineResponse,
 ];
 
 /** The beacon of a follower in a cluster that has a key. */

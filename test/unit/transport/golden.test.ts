@@ -27,6 +27,7 @@ import { type LeaseChange, leaseChange } from "../../../src/protocol/leases.ts";
 import {
   encodePayloads,
   encodeRecord,
+  isSessionKind,
   NO_CLIENT,
   payloadsOf,
   verifyRecords,
@@ -38,7 +39,15 @@ import {
   encodeRequest,
   encodeResponse,
 } from "../../../src/protocol/request-codec.ts";
-import { NO_STATE_MACHINES } from "../../../src/protocol/state-machines.ts";
+import type { Request } from "../../../src/protocol/requests.ts";
+import type { Response } from "../../../src/protocol/responses.ts";
+import {
+  encodePrefixed,
+  NO_STATE_MACHINES,
+  STATE_MACHINES_FORMAT,
+  type StateMachineChange,
+  stateMachineChange,
+} from "../../../src/protocol/state-machines.ts";
 import {
   CORRUPTION_MARKER_FILE,
   CorruptionMarker,
@@ -71,6 +80,9 @@ import {
   REPORT,
   requests,
   responses,
+  stateMachineRequests,
+  stateMachineResponse,
+  stateMachineRows,
 } from "../../support/fuzz/sample-frames.ts";
 import { FakeDisk } from "../../support/storage/fake-disk.ts";
 import { hex16 } from "../../support/transport/sample-hellos.ts";
@@ -121,6 +133,21 @@ const records: readonly (readonly [keyof typeof RECORD_KIND, readonly Uint8Array
   ["format", [encodeFormat(10_203)], { format: 10_203 }],
 ];
 
+const stateMachineChanges: readonly StateMachineChange[] = [
+  { type: "create", name: "bank" },
+  { type: "snapshot", id: 9, attemptId: 2 ** 52 + 1, lastIncludedIndex: 500, bytes: 50e6 },
+  { type: "delete", id: 9 },
+];
+const prefixed = encodePrefixed({ id: 9, senderId: 2 ** 52 + 1, counter: 3 }, bytes);
+const stateMachineRecords: typeof records = [
+  ["command", [prefixed, prefixed], null],
+  ["chunk", [prefixed], null],
+  ...stateMachineChanges.map(
+    (change) =>
+      [change.type, [encode(stateMachineChange, change)], { stateMachineChange: change }] as const,
+  ),
+];
+
 const segmentHeader: Omit<SegmentHeader, "headerBytes"> = {
   segmentBytes: 4_194_304,
   segmentNumber: 9,
@@ -149,6 +176,17 @@ const segmentHeader: Omit<SegmentHeader, "headerBytes"> = {
     leases: {
       rows: [{ ...lock, token: 9, offset: null, sinceMs: 5, done: null, live: null }],
       maxReleasedToken: 8,
+    },
+  },
+};
+const headerWithStateMachines = {
+  ...segmentHeader,
+  snapshot: {
+    ...segmentHeader.snapshot!,
+    summary: {
+      ...segmentHeader.snapshot!.summary,
+      format: STATE_MACHINES_FORMAT,
+      stateMachines: { rows: stateMachineRows, lastDeleteIndex: 7 },
     },
   },
 };
@@ -188,9 +226,9 @@ function frameSample(frame: WireFrame): Sample {
 
 function recordSample([name, payloads, expectedCommand]: (typeof records)[number]): Sample {
   const kind = RECORD_KIND[name];
-  const clientId = kind === RECORD_KIND.client ? hex16(0xc1) : NO_CLIENT;
+  const clientId = isSessionKind(kind) ? hex16(0xc1) : NO_CLIENT;
   const header = { firstIndex: index, term: 4, kind, timeMs: 1_700_000_000_000, clientId };
-  const fields = { ...header, firstSequence: kind === RECORD_KIND.client ? 5 : 0 };
+  const fields = { ...header, firstSequence: isSessionKind(kind) ? 5 : 0 };
   const written = encodeRecord(fields, encodePayloads(payloads), 0xfedc_ba98);
   const read = (input: Uint8Array): unknown => {
     const verified = verifyRecords(input, 0xfedc_ba98, index);
@@ -216,6 +254,22 @@ function recordSample([name, payloads, expectedCommand]: (typeof records)[number
   return { name: `record ${label}`, value, written, read };
 }
 
+function requestSample(request: Request): Sample {
+  const name = `request ${GOLDEN_LABELS[request.type] ?? request.type}`;
+  return { name, value: request, written: encodeRequest(request), read: decodeRequest };
+}
+
+function responseSample(response: Response): Sample {
+  const name = `response ${GOLDEN_LABELS[response.type] ?? response.type}`;
+  return { name, value: response, written: encodeResponse(response), read: decodeResponse };
+}
+
+function segmentHeaderSample(header: Omit<SegmentHeader, "headerBytes">): Sample {
+  const written = encodeSegmentHeader(header);
+  const value = { ...header, headerBytes: written.length };
+  return { name: "head of a segment", value, written, read: decodeSegmentHeader };
+}
+
 /** The labels in `golden.txt` of the record kinds, requests and responses that were renamed. */
 const GOLDEN_LABELS: Readonly<Record<string, string>> = {
   client: "user",
@@ -230,18 +284,8 @@ const GOLDEN_LABELS: Readonly<Record<string, string>> = {
 const zeroEntropy = (count: number): Uint8Array => new Uint8Array(count);
 const samples: readonly Sample[] = [
   ...frames.map(frameSample),
-  ...requests.map((request) => ({
-    name: `request ${GOLDEN_LABELS[request.type] ?? request.type}`,
-    value: request,
-    written: encodeRequest(request),
-    read: decodeRequest,
-  })),
-  ...responses.map((response) => ({
-    name: `response ${GOLDEN_LABELS[response.type] ?? response.type}`,
-    value: response,
-    written: encodeResponse(response),
-    read: decodeResponse,
-  })),
+  ...requests.filter((request) => !stateMachineRequests.includes(request)).map(requestSample),
+  ...responses.filter((response) => response !== stateMachineResponse).map(responseSample),
   ...beacons.map((sample) => ({
     name: `beacon ${sample.state.type === "nonMember" ? "outside" : sample.state.type}`,
     value: { type: "beacon", beacon: sample },
@@ -269,11 +313,7 @@ const samples: readonly Sample[] = [
     isText: true,
   },
   ...records.map(recordSample),
-  ...[segmentHeader, { ...segmentHeader, snapshot: null }].map((header) => {
-    const written = encodeSegmentHeader(header);
-    const value = { ...header, headerBytes: written.length };
-    return { name: "head of a segment", value, written, read: decodeSegmentHeader };
-  }),
+  ...[segmentHeader, { ...segmentHeader, snapshot: null }].map(segmentHeaderSample),
   ...[batch, { ...batch, isFirst: false }].map((header) => ({
     name: "head of a batch",
     value: header,
@@ -296,6 +336,11 @@ const samples: readonly Sample[] = [
     ),
     read: (text) => CorruptionMarker.open(diskWith(CORRUPTION_MARKER_FILE, text), false, 0).index,
   },
+  // Release 1.1.0 added the following samples.
+  ...stateMachineRequests.map(requestSample),
+  responseSample(stateMachineResponse),
+  ...stateMachineRecords.map(recordSample),
+  segmentHeaderSample(headerWithStateMachines),
 ];
 
 function writtenTo(path: string, write: (disk: Disk) => void): Uint8Array {
