@@ -2,6 +2,7 @@
  * Starts real nodes for the benchmark. Each node is a process of the compiled executable that
  * listens on the loopback interface and stores its data on a real disk.
  */
+import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { ProcessFixture } from "../support/e2e/process-fixture.ts";
 
@@ -48,5 +49,13 @@ export class BenchCluster extends ProcessFixture {
   /** The process IDs of the nodes. */
   get pids(): readonly number[] {
     return this.nodes.map(({ pid }) => pid);
+  }
+
+  /** Returns the total size of the files in a node's data directory. */
+  diskBytesOf(id: number): number {
+    const directory = this.dataDirOf(id);
+    const bytesOf = (name: string) =>
+      statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0;
+    return readdirSync(directory).reduce((sum, name) => sum + bytesOf(name), 0);
   }
 }

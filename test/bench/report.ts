@@ -13,7 +13,7 @@ export interface BenchReport extends BenchResults {
   readonly seconds: number;
 }
 
-/** Formats the report: the conditions, a table of measurements, and the verification result. */
+/** Formats the report: the conditions, a table of measurements, the aims, and the verification result. */
 export function formatReport({ conditions, seed, seconds, runs, failures }: BenchReport): string {
   const rounds = formatCount(new Set(runs.map(({ round }) => round)).size, "round");
   return [
@@ -21,6 +21,7 @@ export function formatReport({ conditions, seed, seconds, runs, failures }: Benc
     `workload:   ${conditions.workloadHash} (seed ${seed}, ${seconds} s per measurement, ${rounds} in random order)`,
     "",
     ...formatTable(runs),
+    ...formatAims(runs),
     ...formatBusyWarning(runs),
     ...failures.map((failure) => `FAILED: ${failure}`),
     ...(failures.length > 0 ? ["NOT verified: see above"] : formatVerification(runs)),
@@ -32,6 +33,26 @@ export function formatBusyWarning(runs: readonly ScenarioRun[]): readonly string
   const busyRuns = runs.filter(({ wasIdle }) => !wasIdle).length;
   const all = formatCount(runs.length, "run");
   return busyRuns === 0 ? [] : [`${busyRuns} of ${all} started while the machine was busy`, ""];
+}
+
+/** Formats one line for each measurement that has an aim, which says whether its median met it. */
+export function formatAims(runs: readonly ScenarioRun[]): readonly string[] {
+  const measurements = runs
+    .filter(({ isBefore }) => !isBefore)
+    .flatMap((run) => run.measurements.map((item) => ({ ...item, scenario: run.scenario })));
+  const groups = Map.groupBy(measurements, ({ scenario, name }) => `${scenario}, ${name}`);
+  const lines = [...groups].flatMap(([label, items]) => {
+    const { aim, unit } = items[0]!;
+    if (aim === undefined) return [];
+    const value = median(items.map((item) => item.value));
+    const [isMet, limit] =
+      "atLeast" in aim
+        ? [value >= aim.atLeast, `at least ${formatNumber(aim.atLeast)}`]
+        : [value <= aim.atMost, `at most ${formatNumber(aim.atMost)}`];
+    const verdict = isMet ? "aim met:   " : "aim MISSED:";
+    return `${verdict} ${label} is ${formatNumber(value)} ${unit} (${limit} ${unit})`;
+  });
+  return lines.length === 0 ? [] : [...lines, ""];
 }
 
 function formatVerification(runs: readonly ScenarioRun[]): readonly string[] {

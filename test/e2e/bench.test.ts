@@ -17,9 +17,12 @@ if (skipReason !== null) console.warn(`skipped: npm run bench (${skipReason})`);
  * Starts one run of a benchmark scenario with its data in a temporary directory. The run is stopped
  * when the current test ends.
  */
-function startBenchmark(...flags: string[]): { running: RunningProcess; directory: string } {
+function startBenchmark(
+  scenario: string,
+  ...flags: string[]
+): { running: RunningProcess; directory: string } {
   const directory = temporaryDirectory("bench");
-  const command = [script, "closed-64", "--runs", "1", "--dir", directory, ...flags];
+  const command = [script, scenario, "--runs", "1", "--dir", directory, ...flags];
   const running = new RunningProcess(spawn(process.execPath, command, { stdio: "pipe" }));
   onTestFinished(async () => void (await running.stop("SIGTERM", 30_000)));
   return { running, directory };
@@ -39,7 +42,7 @@ function processesUsing(directory: string): readonly string[] {
 
 describe.skipIf(skipReason !== null)("npm run bench", () => {
   it("measures a cluster and verifies the entries that were written", async () => {
-    const { running, directory } = startBenchmark("--seconds", "0.3", "--json");
+    const { running, directory } = startBenchmark("closed-64", "--seconds", "0.3", "--json");
     expect((await running.exited).code, running.lines.join("\n")).toBe(0);
     const { conditions: setting, runs } = JSON.parse(running.stdoutLines.join("\n")) as BenchReport;
     expect(setting.executable).toMatch(/^[0-9a-f]{12}$/);
@@ -55,7 +58,7 @@ describe.skipIf(skipReason !== null)("npm run bench", () => {
   });
 
   it("prints the throughput relative to a baseline executable given with --before", async () => {
-    const { running } = startBenchmark("--seconds", "0.3", "--before", executable);
+    const { running } = startBenchmark("closed-64", "--seconds", "0.3", "--before", executable);
     expect((await running.exited).code, running.lines.join("\n")).toBe(0);
     const row = running.stdoutLines.find((line) => line.startsWith("closed-64")) ?? "";
     const [current = 0, before = 0, ratio] = row
@@ -65,8 +68,30 @@ describe.skipIf(skipReason !== null)("npm run bench", () => {
     expect(ratio).toBeCloseTo(current / before, 1);
   });
 
+  it("measures proposals, reads, a snapshot and new replicas, and reports the aims", async () => {
+    const { running, directory } = startBenchmark("state-machines", "--seconds", "0.05");
+    expect((await running.exited).code, running.lines.join("\n")).toBe(0);
+    const report = running.stdoutLines.join("\n");
+    for (const call of ["propose", "send", "read"])
+      expect(report).toMatch(new RegExp(`64 in flight: ${call} p99 +[\\d.,]+ ms`));
+    // The state shrinks with --seconds, from 50 MB at 2 seconds.
+    expect(report).toMatch(/snapshot: size +1\.25 MB/);
+    expect(report.match(/^aim (met|MISSED): /gm)).toHaveLength(5);
+    expect(report).toMatch(/^verified: all [1-9]/m);
+    expect(readdirSync(directory)).toEqual([]);
+  });
+
+  it("reports the growth of memory and disk use while replicas propose", async () => {
+    const { running } = startBenchmark("state-machine-soak", "--seconds", "0.01");
+    expect((await running.exited).code, running.lines.join("\n")).toBe(0);
+    const report = running.stdoutLines.join("\n");
+    for (const resource of ["node memory", "replica memory", "disk"])
+      expect(report).toMatch(new RegExp(`^aim .* ${resource} at end / after warm-up is \\d`, "m"));
+    expect(report).toMatch(/^verified: all [1-9]/m);
+  });
+
   it("removes all of its processes and directories after Ctrl-C", async () => {
-    const { running, directory } = startBenchmark("--seconds", "600");
+    const { running, directory } = startBenchmark("closed-64", "--seconds", "600");
     const nodes = () => processesUsing(directory).filter((line) => line.includes(" up ")).length;
     await until("three nodes run", () => nodes() === 3, 60_000);
     expect(await running.stop("SIGINT", 30_000)).toBe(130);

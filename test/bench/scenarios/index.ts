@@ -5,6 +5,7 @@ import type { Scenario } from "../scenario.ts";
 import { idleScenario } from "./idle.ts";
 import { longLogScenarios } from "./long-logs.ts";
 import { soakScenario } from "./soak.ts";
+import { stateMachineScenarios } from "./state-machines.ts";
 import { stressScenarios } from "./stress.ts";
 import { throughputScenarios } from "./throughput.ts";
 import { waitsScenario } from "./waits.ts";
@@ -17,4 +18,5 @@ export const SCENARIOS: readonly Scenario[] = [
   idleScenario,
   ...stressScenarios,
   soakScenario,
+  ...stateMachineScenarios,
 ];

@@ -2,8 +2,7 @@
  * Checks that memory, file descriptors and disk use stay constant while the log is continuously
  * appended to and trimmed. Each load lasts ten times `--seconds`, so the default total is one hour.
  */
-import { readdirSync, rmSync, statSync } from "node:fs";
-import { join } from "node:path";
+import { readdirSync, rmSync } from "node:fs";
 import { sleep } from "../../support/e2e/wait.ts";
 import type { BenchCluster } from "../cluster.ts";
 import { processUse } from "../process-use.ts";
@@ -108,12 +107,9 @@ async function replaceLeader(cluster: BenchCluster): Promise<void> {
 /** Returns the memory (MB), open file descriptors and disk use (MB) of a node. */
 function readUsage(cluster: BenchCluster, id: number) {
   const { pid } = cluster.node(id);
-  const bytesOf = (name: string) =>
-    statSync(join(cluster.dataDirOf(id), name), { throwIfNoEntry: false })?.size ?? 0;
-  const bytes = readdirSync(cluster.dataDirOf(id)).reduce((sum, name) => sum + bytesOf(name), 0);
   const descriptors = readdirSync(`/proc/${pid}/fd`).length;
   const memory = Math.round(processUse(pid).rssBytes / 1e6);
-  return { pid, memory, descriptors, disk: Math.round(bytes / 1e6) };
+  return { pid, memory, descriptors, disk: Math.round(cluster.diskBytesOf(id) / 1e6) };
 }
 
 /**
