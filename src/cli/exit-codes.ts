@@ -90,6 +90,7 @@ const EXIT_BY_ERROR_CODE: Readonly<Record<ErrorCode, ExitCode>> = {
   STATE_MACHINE_NOT_FOUND: EXIT.rejected,
   TOO_MANY_STATE_MACHINES: EXIT.rejected,
   UPGRADE_REQUIRED: EXIT.rejected,
+  CLIENT_TOO_OLD: EXIT.rejected,
   PERMISSION_DENIED: EXIT.rejected,
   REJECTED: EXIT.rejected,
   DATA_DIR_LOCKED: EXIT.rejected,

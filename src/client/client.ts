@@ -243,7 +243,8 @@ export class RaftClient extends AdminClient {
    * is linearizable unless `stale` is set (thesis §6.4).
    *
    * @throws {RaftError} `TRIMMED` if an entry that is still to be read has been deleted.
-   *   `CORRUPT_LOG` or `CORRUPT_RESPONSE` if an entry is corrupt.
+   *   `CORRUPT_LOG` or `CORRUPT_RESPONSE` if an entry is corrupt. `CLIENT_TOO_OLD` if an entry
+   *   requires a newer release of the client.
    *
    * @example
    * for await (const { index, bytes } of client.log({ last: 10 })) console.log(index, bytes);

@@ -136,6 +136,11 @@ export interface RaftErrorDetails {
     /** The members that are known to run an older release. */
     readonly nodes: readonly { readonly id: NodeId; readonly version: string }[];
   };
+  /** The log contains an intact record that only a newer release of the client can read. */
+  CLIENT_TOO_OLD: {
+    /** The index of the first entry that could not be read. */
+    readonly index: LogIndex;
+  };
   /** The client's key or machine is not authorized to make the request. */
   PERMISSION_DENIED: undefined;
   /** The cluster rejected the request for another reason, which the message states. */

@@ -6,6 +6,7 @@ import {
   hasControlCommand,
   NO_COMMAND,
 } from "../protocol/control-command.ts";
+import { unknownFormatReason } from "../protocol/format.ts";
 import {
   forEachPayload,
   startsSuccessorCluster,
@@ -51,6 +52,8 @@ export class ReadCursor {
    * read.
    */
   #term: Term = 0;
+  /** The reason why this release cannot decode the record at `next`, or null if none is known. */
+  #tooNewReason: string | null = null;
 
   constructor(next: LogIndex, isFixed = true) {
     this.next = next;
@@ -59,7 +62,7 @@ export class ReadCursor {
 
   /**
    * Verifies a response, returns its entries from `next` to `untilIndex` inclusive, and moves the
-   * cursor past them.
+   * cursor past them. Stops before a record from a newer release; see `throwIfBlocked`.
    *
    * @param includeInternal - Whether to return internal entries, such as no-ops and configurations.
    * @throws {RaftError} With the code `CORRUPT_RESPONSE` if the records are corrupt or do not
@@ -82,6 +85,21 @@ export class ReadCursor {
     return { bytes: page.bytes, records: this.#advance(page, Infinity, true) };
   }
 
+  /**
+   * Checks that the cursor has not stopped before a record from a newer release. Call this method
+   * after the entries of each page have been delivered.
+   *
+   * @throws {RaftError} With the code `CLIENT_TOO_OLD`.
+   */
+  throwIfBlocked(): void {
+    if (this.#tooNewReason === null) return;
+    const summary = `this client is too old to read the log from index ${this.next} on, because ${unknownFormatReason(this.#tooNewReason)}`;
+    throw new RaftError("CLIENT_TOO_OLD", summary, {
+      details: { index: this.next },
+      advice: "The log is intact. Upgrade this client to the release that the nodes run.",
+    });
+  }
+
   #advance(page: RecordsResponse, untilIndex: LogIndex, includeInternal: boolean): RecordSlice[] {
     const slices: RecordSlice[] = [];
     if (page.bytes.length === 0) return slices;
@@ -95,7 +113,7 @@ export class ReadCursor {
     const isContiguous = this.#checksum !== null && firstIndex === this.next;
     if (isContiguous && this.#checksum !== prevChecksum) throw divergedLogsError(this.next);
     const verified = verifyRecords(page.bytes, prevChecksum, firstIndex);
-    if ("reason" in verified)
+    if ("reason" in verified && !verified.isTooNew)
       throw corruptResponseError(
         `the entries received from index ${firstIndex} onward are corrupt (${verified.reason})`,
       );
@@ -119,6 +137,7 @@ export class ReadCursor {
       }
       offset += header.bytes;
     }
+    if ("reason" in verified && this.next <= untilIndex) this.#tooNewReason = verified.reason;
     return slices;
   }
 }

@@ -170,6 +170,7 @@ async function* fetchPages(
       // reading.
       releaseBuffer(page.bytes);
     }
+    cursor.throwIfBlocked();
   }
 }
 

@@ -25,6 +25,11 @@ export function versionToFormat(version: string): number {
   return patch === undefined ? 0 : Number(major) * 10_000 + Number(minor) * 100 + Number(patch);
 }
 
+/** Reports whether a release such as "1.2.3" can read data of the given format version. */
+export function supportsFormat(version: string, format: number): boolean {
+  return format <= FIRST_FORMAT || versionToFormat(version) >= format;
+}
+
 /** Converts a format version such as 10203 to a release such as "1.2.3". */
 export function formatToVersion(format: number): string {
   return [Math.floor(format / 10_000), Math.floor(format / 100) % 100, format % 100].join(".");

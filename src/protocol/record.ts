@@ -435,37 +435,59 @@ export function forEachPayload(
   return at === end;
 }
 
+/** The first record that `verifyRecords` does not accept. */
+export interface RecordDefect {
+  readonly reason: string;
+  /** The byte offset of the record. */
+  readonly offset: number;
+  /** The headers of the valid records before it. */
+  readonly headers: readonly RecordHeader[];
+  /**
+   * True if the record has a correct checksum but a header that this release cannot decode, such as
+   * an unknown kind. The record is then not corrupt, but was written by a newer release.
+   */
+  readonly isTooNew: boolean;
+}
+
 /**
  * Verifies a sequence of zero or more complete records. Their headers must be valid, their indexes
  * consecutive, their terms non-decreasing and their checksums correct.
  *
  * @param checksumBefore - The checksum of the record before the first one in `bytes`.
- * @returns The headers and the last checksum, or the reason and byte offset of the first defect.
+ * @returns The headers and the last checksum, or the first defect.
  */
 export function verifyRecords(
   bytes: Uint8Array,
   checksumBefore: number,
   expectedFirstIndex: LogIndex,
-):
-  | { readonly headers: readonly RecordHeader[]; readonly lastChecksum: number }
-  | { readonly reason: string; readonly offset: number } {
+): { readonly headers: readonly RecordHeader[]; readonly lastChecksum: number } | RecordDefect {
   const headers: RecordHeader[] = [];
   let checksum = checksumBefore;
   let index = expectedFirstIndex;
   let term = 0;
+  const defect = (reason: string, offset: number, isTooNew = false): RecordDefect => {
+    return { reason, offset, headers, isTooNew };
+  };
   for (let offset = 0; offset < bytes.length;) {
     const header = readRecordHeader(bytes, offset);
-    if (typeof header === "string") return { reason: header, offset };
+    if (typeof header === "string")
+      return defect(header, offset, hasCorrectChecksum(bytes, offset, checksum));
     if (header.firstIndex !== index)
-      return { reason: `expected index ${index}, but found ${header.firstIndex}`, offset };
+      return defect(`expected index ${index}, but found ${header.firstIndex}`, offset);
     if (header.term < term)
-      return { reason: `the term decreases from ${term} to ${header.term}`, offset };
+      return defect(`the term decreases from ${term} to ${header.term}`, offset);
     checksum = computeChecksum(bytes, offset, header.bytes, checksum);
-    if (checksum !== header.checksum) return { reason: "checksum mismatch", offset };
+    if (checksum !== header.checksum) return defect("checksum mismatch", offset);
     headers.push(header);
     index = header.lastIndex + 1;
     term = header.term;
     offset += header.bytes;
   }
   return { headers, lastChecksum: checksum };
+}
+
+function hasCorrectChecksum(bytes: Uint8Array, offset: number, checksumBefore: number): boolean {
+  const size = recordBytesAt(bytes, offset);
+  if (size === 0 || offset + size > bytes.length) return false;
+  return computeChecksum(bytes, offset, size, checksumBefore) === readU32(bytes, offset);
 }

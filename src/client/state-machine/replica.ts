@@ -71,6 +71,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
    * - `STATE_MACHINE_DELETED`: An operator deleted the state machine.
    * - `CLUSTER_REPLACED`: The cluster was restored or recovered. Connect a new client.
    * - `CORRUPT_RESPONSE`: A node sent corrupt entries.
+   * - `CLIENT_TOO_OLD`: The log has a record that only a newer release of the client can read.
    *
    * The program may then call `replicate` again. It need not handle the rejection.
    */

@@ -22,6 +22,7 @@ import {
   UnsupportedFormatError,
 } from "../../os/disk.ts";
 import { readControlCommand, raisesToUnsupportedFormat } from "../../protocol/control-command.ts";
+import { unknownFormatReason } from "../../protocol/format.ts";
 import type { Lease } from "../../protocol/leases.ts";
 import { recordHeadersOf, verifyRecords } from "../../protocol/record.ts";
 import { ReplicatedState } from "../../state/replicated-state.ts";
@@ -239,7 +240,10 @@ export class BackupWriter {
       if (firstIndex > 1) contents.replicatedState.leases.seedFromLater(leases, firstIndex);
     }
     const verified = verifyRecords(bytes, contents.lastChecksum, contents.lastIndex + 1);
-    if ("reason" in verified) return verified.reason;
+    if ("reason" in verified)
+      return verified.isTooNew
+        ? new UnsupportedFormatError(unknownFormatReason(verified.reason), ".", 0)
+        : verified.reason;
     let offset = 0;
     for (const { kind, bytes: size } of verified.headers) {
       const command = readControlCommand(kind, bytes, offset);
