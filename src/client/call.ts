@@ -56,6 +56,7 @@ const RESPONSE_TYPES = {
   append: "appended",
   lockedAppend: "appended",
   read: "records",
+  readAllKinds: "records",
   readIndex: "readIndex",
   status: "status",
   leader: "leader",

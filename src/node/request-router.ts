@@ -21,6 +21,7 @@ import type { BootstrapState } from "./bootstrap/bootstrap-state.ts";
 import type { Bootstrapper } from "./bootstrap/bootstrapper.ts";
 import type { DataDirectory } from "./data-directory.ts";
 import type { Caller, Emit } from "./events.ts";
+import { limitForOldClient } from "./old-clients.ts";
 import type { ResponseHandler, OutgoingRequests } from "./outgoing-requests.ts";
 import type { Peers } from "./peers.ts";
 import type { Replica } from "./replica/replica.ts";
@@ -182,7 +183,13 @@ export class RequestRouter {
     }
     if (this.#deps.shutdown.isShuttingDown)
       return respond(rejection("stopping", "the node is shutting down"));
-    if (request.type === "read") return replica.reads.handleRequest(request, respond, nowMs);
+    if (request.type === "readAllKinds")
+      return replica.reads.handleRequest({ ...request, type: "read" }, respond, nowMs);
+    if (request.type === "read") {
+      const respondToOldClient: Respond = (response) => respond(limitForOldClient(response));
+      const isClient = from.remote.kind === "client";
+      return replica.reads.handleRequest(request, isClient ? respondToOldClient : respond, nowMs);
+    }
     if (request.type === "readEntries")
       return replica.reads.handleEntriesRequest(request.indexes, respond, nowMs);
     if (request.type === "readIndex") {

@@ -82,27 +82,33 @@ const appendFields = {
   payloads: bytes(MAX_PAYLOADS_BYTES),
 };
 
+/** The fields of a request to read a page of records. */
+const readFields = {
+  from: uint,
+  maxBytes: uint,
+  /**
+   * A linearizable read first confirms the commit index with a quorum (thesis §6.4). A stale
+   * read immediately returns what the node knows to be committed.
+   */
+  consistency: choice("linearizable", "stale"),
+  /** The maximum time for which the node waits if no entry at or after `from` is committed. */
+  waitMs: uint,
+};
+
+/** The first release that accepts `readAllKinds`, as a format version. */
+export const READ_ALL_KINDS_SINCE = 10_100;
+
 /** The maximum number of indexes in one `readEntries` request. */
 export const MAX_POINT_READS_PER_REQUEST = 64;
 
 /** The schema of all requests, with the wire code and the fields of each type. */
 export const requests = variants({
   append: [APPEND_REQUEST_CODE, appendFields],
-  /** Reads committed records, starting with the record that contains the index `from`. */
-  read: [
-    1,
-    {
-      from: uint,
-      maxBytes: uint,
-      /**
-       * A linearizable read first confirms the commit index with a quorum (thesis §6.4). A stale
-       * read immediately returns what the node knows to be committed.
-       */
-      consistency: choice("linearizable", "stale"),
-      /** The maximum time for which the node waits if no entry at or after `from` is committed. */
-      waitMs: uint,
-    },
-  ],
+  /**
+   * Reads committed records, starting with the record that contains the index `from`. A client gets
+   * only the kinds of record that release 1.0.0 knows; see `readAllKinds`.
+   */
+  read: [1, readFields],
   /**
    * Asks the leader for a confirmed commit index, so that a follower can serve a linearizable read.
    */
@@ -158,6 +164,11 @@ export const requests = variants({
   deleteStateMachine: [18, { id: stateMachineId, name: stateMachineName }],
   /** Appends commands, chunks or one snapshot record of a state machine. `ifLast` must be null. */
   stateMachineAppend: [19, { ...appendFields, kind: choice("command", "chunk", "snapshot") }],
+  /**
+   * Like `read`, but returns records of every kind, including those of later releases. Clients send
+   * it in place of `read` to nodes of release 1.1.0 or later.
+   */
+  readAllKinds: [20, readFields],
 });
 /** Any request that a node can receive. */
 export type Request = ValueOf<typeof requests>;

@@ -434,7 +434,8 @@ export class FakeCluster {
         }
         return respond(rejectionOf(node.leader === null ? "no leader" : "not leader", "", node));
       case "read":
-        return this.#handleRead(node, request, respond);
+      case "readAllKinds":
+        return this.#handleRead(node, { ...request, type: "read" }, respond);
       case "stop":
         if (request.bootId !== bootIdOf(node))
           return respond(rejectionOf("outdated", "that process has ended already"));

@@ -246,6 +246,7 @@ export const requests: readonly Request[] = [
   { type: "caller", attemptId: 7, userHost: "ana@lab-07", address: null },
   { type: "resume", successors: [hex16(0xdd)] },
   ...stateMachineRequests,
+  { type: "readAllKinds", from: index, maxBytes: 65_536, consistency: "stale", waitMs: 100 },
 ];
 
 /**
