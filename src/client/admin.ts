@@ -561,7 +561,7 @@ export class AdminClient extends LeaseClientBase {
     const changed = await this.#changeMembership(
       change,
       this.nowMs + (timeoutMs ?? ADD_MEMBER_TIMEOUT_MS),
-    ).catch((error: unknown) => this.#explainRejectedJoin(id, error));
+    ).catch((error: unknown) => this.#explainRejectedJoin(change, error));
     if (memberOf(changed, id)?.role === "learner") return changed;
     let failure: RaftError = new RaftError(
       "JOIN_INCOMPLETE",
@@ -617,8 +617,8 @@ export class AdminClient extends LeaseClientBase {
    * Throws `MEMBER_EXISTS` if a join was rejected because the node has the ID of an existing
    * member. Throws the original `error` otherwise.
    */
-  async #explainRejectedJoin(id: NodeId, error: unknown): Promise<never> {
-    if (rejectionCodeOf(error) !== "bad request") throw error;
+  async #explainRejectedJoin({ type, id }: MembershipChange, error: unknown): Promise<never> {
+    if (type === "replace" || rejectionCodeOf(error) !== "bad request") throw error;
     const report = await this.#leaderReport(this.nowMs + LEADER_REPORT_TIMEOUT_MS);
     const hasNonMember = report.peers.some((peer) => peer.id === id && !peer.member);
     if (!hasNonMember || memberOf(configurationOf(report), id) === undefined) throw error;

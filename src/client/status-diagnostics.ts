@@ -7,6 +7,7 @@ import type { ClusterId, NodeId } from "../base/types.ts";
 import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import { diagnoseFillingDisk, diagnoseFullDisks } from "../diagnostics/disk-usage.ts";
 import type { JoiningDiagnostic } from "../diagnostics/messages/membership.ts";
+import { FIRST_FORMAT, supportsFormat } from "../protocol/format.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
 import { countEntriesBetween } from "../protocol/successor.ts";
@@ -91,6 +92,9 @@ function diagnoseStorage(
   if ((own?.writePendingMs ?? 0) >= STALL_THRESHOLD_MS)
     return [...diagnostics, { type: "stalled", peer, stalledMs, cause: "disk" }];
   if (cutOff !== null || votingDisabledReason !== null) return diagnostics;
+  // The leader's own warning explains the stall of a member that is too old for the log.
+  const format = healthOfNode(leader)?.format ?? FIRST_FORMAT;
+  if (row.version !== null && !supportsFormat(row.version, format)) return diagnostics;
   const cause = rows.some((other) => other.id === leader && other.corrupt)
     ? "leader's log"
     : "unknown";

@@ -73,6 +73,7 @@ export function formatResolution(diagnostic: Diagnostic): string | null {
  */
 export const NODE_LOCAL_TYPES: ReadonlySet<Diagnostic["type"]> = new Set<Diagnostic["type"]>([
   "version mismatch",
+  "member too old",
   "key mismatch",
   "multicast blocked",
   "discovery failed",

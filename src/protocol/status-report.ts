@@ -125,6 +125,8 @@ const health = struct({
    * leader fills in this list.
    */
   stalledPeers: list(struct({ id: nodeId, stalledMs: finiteNumber }), MAX_MEMBERS),
+  /** The format version of the node's log. Undefined for release 1.0.0. */
+  format: withDefault<number | undefined>(uint, undefined),
 });
 /** The part of a status report that lists problems that reduce the cluster's fault tolerance. */
 export type NodeHealth = ValueOf<typeof health>;

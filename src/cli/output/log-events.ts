@@ -59,6 +59,7 @@ export const EVENT_LEVELS = {
   "member.data_mismatch": "warn",
   "member.data_copied": "warn",
   "member.not_voting": "warn",
+  "member.too_old": "warn",
   "admin.rejected": "warn",
   "admin.outcome_unknown": "warn",
 
@@ -154,6 +155,7 @@ export const DIAGNOSTIC_EVENTS: Readonly<
   "leader link down": ["network.leader_link_down", "diagnostic.cleared"],
   "follower link down": ["network.follower_link_down", "diagnostic.cleared"],
   joining: ["member.joining", null],
+  "member too old": ["member.too_old", "diagnostic.cleared"],
   "too few voters": ["cluster.too_few_voters", "diagnostic.cleared"],
   "clock skew": ["retention.clock_skew", "diagnostic.cleared"],
   "retention delayed": ["retention.delayed", null],

@@ -22,6 +22,7 @@ import { formatMemberExists, memberExistsAdvice } from "../request-failures.ts";
 export type MembershipDiagnostic =
   | JoiningDiagnostic
   | TooFewVotersDiagnostic
+  | MemberTooOldDiagnostic
   | DuplicateIdDiagnostic
   | IdInUseDiagnostic
   | NonMemberDiagnostic
@@ -53,6 +54,16 @@ export interface TooFewVotersDiagnostic {
   readonly voters: number;
   /** The number of voters that the predecessor cluster had. */
   readonly intendedVoters: number;
+}
+
+/** Reports a member that stores no new entries because its release cannot read the log's format. */
+export interface MemberTooOldDiagnostic {
+  readonly type: "member too old";
+  readonly id: NodeId;
+  /** The release that the member runs, such as "1.0.0". */
+  readonly version: string;
+  /** The oldest release that can read the log. */
+  readonly requiredVersion: string;
 }
 
 /** Reports a second process that uses the node ID of a running member. */
@@ -139,6 +150,12 @@ export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
         "It cannot tolerate the failure of any voter. Start more nodes, then add each one by its node ID:",
         suggestions.command("members add ID"),
       ),
+    ),
+
+  "member too old": ({ id, version, requiredVersion }) =>
+    lines(
+      `node ${id} runs raft ${version}, but the cluster's log requires raft ${requiredVersion} or later`,
+      `The node cannot store new entries. Its data is intact. Stop it, replace its executable with the newer one, and start it again.`,
     ),
 
   "duplicate id": ({ peer }) =>

@@ -1,14 +1,18 @@
 /**
  * Raises the format version of the log once every member can read the new format. Until then, any
- * member can be downgraded to the previous release. The README of `storage` lists the rules.
+ * member can be downgraded to the previous release. Afterward, the leader adds no node that runs
+ * that release. The README of `storage` lists the rules.
  */
 
 import { formatNodes } from "../../base/lists.ts";
 import type { MonotonicMs, NodeId, NodeIdentity } from "../../base/types.ts";
+import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
+import type { MemberTooOldDiagnostic } from "../../diagnostics/messages/membership.ts";
 import { encodeFormat } from "../../protocol/control-command.ts";
-import { CURRENT_FORMAT, formatToVersion, versionToFormat } from "../../protocol/format.ts";
+import { CURRENT_FORMAT, formatToVersion, supportsFormat } from "../../protocol/format.ts";
 import { RECORD_KIND } from "../../protocol/record.ts";
 import type { Core } from "../../raft/core.ts";
+import type { Member, MembershipChange } from "../../raft/types.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { Peers } from "../peers.ts";
 import {
@@ -63,8 +67,36 @@ export class FormatUpgrade {
     if (outdated.length > 0)
       return immediateRejection("bad request", `${requirement}; upgrade ${formatNodes(outdated)}`);
     if (disconnected.length === 0) return immediateRejection("busy");
-    const text = `${requirement}, and the leader cannot check this while it has no connection to ${formatNodes(disconnected)}`;
+    const text = `${requirement}, but the leader cannot check ${formatNodes(disconnected)}, to which it has no connection; start every member, or remove those that will not return`;
     return immediateRejection("busy", text);
+  }
+
+  /** Returns the reason why a change would add a node that cannot read the log, or null. */
+  checkNewMember(change: MembershipChange): string | null {
+    const problem = "incarnation" in change ? this.#diagnose(change) : null;
+    if (problem === null) return null;
+    const { id, version, requiredVersion } = problem;
+    return `node ${id} runs raft ${version}, but the cluster's log requires raft ${requiredVersion} or later; upgrade node ${id} first`;
+  }
+
+  /**
+   * The diagnostics for members that cannot read the log. There is such a member only if it was
+   * downgraded before it had stored the format entry.
+   */
+  get diagnostics(): readonly Diagnostic[] {
+    return this.#deps.core.configuration.members.flatMap((member) => this.#diagnose(member) ?? []);
+  }
+
+  /** Returns a diagnostic if the node is connected and its release cannot read the log. */
+  #diagnose({
+    id,
+    incarnation,
+  }: Pick<Member, "id" | "incarnation">): MemberTooOldDiagnostic | null {
+    const { format } = this.#deps.log.state.summary;
+    const remote = this.#deps.peers.connectionTo(id, incarnation)?.remote;
+    if (remote?.kind !== "node" || supportsFormat(remote.hello.version, format)) return null;
+    const { version } = remote.hello;
+    return { type: "member too old", id, version, requiredVersion: formatToVersion(format) };
   }
 
   /** Returns the members that run an older release, and those whose release is unknown. */
@@ -80,7 +112,7 @@ export class FormatUpgrade {
         nowMs - connection.lastContactMs > RECENT_CONTACT_MS
       )
         disconnected.push(id);
-      else if (versionToFormat(connection.remote.hello.version) < CURRENT_FORMAT) outdated.push(id);
+      else if (!supportsFormat(connection.remote.hello.version, CURRENT_FORMAT)) outdated.push(id);
     }
     return { outdated, disconnected };
   }

@@ -252,6 +252,8 @@ export class Replica {
     expectedIndex: LogIndex,
     respond: Respond,
   ): void {
+    const problem = this.#formatUpgrade.checkNewMember(change);
+    if (problem !== null) return respond(rejection("bad request", problem));
     const proposed = this.core.proposeConfiguration(change, expectedIndex);
     if (!proposed.ok)
       return respond(rejection(MEMBERSHIP_REJECTION_CODES[proposed.kind], proposed.reason));
@@ -457,7 +459,9 @@ export class Replica {
   /** The diagnostics that tell the operator about corruption and about delayed retention. */
   get diagnostics(): readonly Diagnostic[] {
     const diagnostics: Diagnostic[] =
-      this.core.role === "leader" ? [...this.#trimmer.diagnostics] : [];
+      this.core.role === "leader"
+        ? [...this.#trimmer.diagnostics, ...this.#formatUpgrade.diagnostics]
+        : [];
     return [...diagnostics, ...this.#corruptionTracker.diagnostics];
   }
 
@@ -480,6 +484,7 @@ export class Replica {
       corruptHeader: log.headerScrubber.corrupt.length > 0,
       intactFrom: log.repair.intactFrom,
       stalledPeers: this.#stallWatch.stalled(nowMs),
+      format: log.state.summary.format,
     };
   }
 

@@ -10,6 +10,7 @@ import { buggify } from "../../base/buggify.ts";
 import type { Address } from "../../base/hosts.ts";
 import type { LogIndex, MonotonicMs, NodeIdentity, Term } from "../../base/types.ts";
 import { readControlCommand } from "../../protocol/control-command.ts";
+import { supportsFormat, unknownFormatReason } from "../../protocol/format.ts";
 import type { Frame } from "../../protocol/frames.ts";
 import { termOf, verifyRecords, type RecordHeader } from "../../protocol/record.ts";
 import type { Core } from "../../raft/core.ts";
@@ -87,7 +88,12 @@ export class Replication {
       isBackground ? CATCH_UP_APPEND_BYTES : 0,
     );
     const limitBytes = Math.min(action.maxBytes, appendBytes);
-    const maxBytes = buggify("small append") ? 1 : limitBytes;
+    // Send single records to a follower that is too old for the log. It then rejects the format
+    // entry, which names the release that it needs, and not a later record of an unknown kind.
+    const isTooOld =
+      connection?.remote.kind === "node" &&
+      !supportsFormat(connection.remote.hello.version, log.state.summary.format);
+    const maxBytes = buggify("small append") || isTooOld ? 1 : limitBytes;
     const read = action.fromIndex <= log.lastIndex ? log.read(action.fromIndex, maxBytes) : null;
     const prevLogIndex = read === null ? action.fromIndex - 1 : read.firstIndex - 1;
     const lastIndex = read === null ? prevLogIndex : read.lastIndex;
@@ -158,7 +164,8 @@ export class Replication {
     let headers: readonly RecordHeader[] = [];
     if (bytes.length > 0) {
       const verified = verifyRecords(bytes, prevChecksum, prevLogIndex + 1);
-      if ("reason" in verified) return verified.reason;
+      if ("reason" in verified)
+        return verified.isTooNew ? unknownFormatReason(verified.reason) : verified.reason;
       headers = verified.headers;
     }
     const metadata = metadataOf(headers, bytes);

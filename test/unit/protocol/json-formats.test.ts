@@ -160,6 +160,7 @@ const REPORT: NodeReport = {
     corruptHeader: false,
     intactFrom: 30,
     stalledPeers: [{ id: 2, stalledMs: 16 }],
+    format: undefined,
   },
   stateMachines: undefined,
 };

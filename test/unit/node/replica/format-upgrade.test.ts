@@ -1,13 +1,11 @@
-/**
- * Tests a downgrade during a format upgrade. The leader runs a newer release and has just appended
- * an entry that switches to a newer format, but the followers run the older release again.
- */
+/** Tests when a leader raises the format of the log, and what it does about older members. */
 
-import { describe, expect, it, vi } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import type * as Format from "../../../../src/protocol/format.ts";
 import { encodeFormat } from "../../../../src/protocol/control-command.ts";
-import { CURRENT_FORMAT } from "../../../../src/protocol/format.ts";
-import { RECORD_KIND } from "../../../../src/protocol/record.ts";
+import { CURRENT_FORMAT, FIRST_FORMAT, formatToVersion } from "../../../../src/protocol/format.ts";
+import { RECORD_KIND, recordHeadersOf } from "../../../../src/protocol/record.ts";
+import type { Response } from "../../../../src/protocol/responses.ts";
 import { FuzzRandom } from "../../../support/fuzz/bytes.ts";
 import { ReplicaFixture, type ReplicaNode } from "../../../support/fuzz/replica-fixture.ts";
 
@@ -24,7 +22,144 @@ vi.mock("../../../../src/protocol/format.ts", async (load) => ({
   isSupportedFormat: (format: number) => format <= release.newestFormat,
 }));
 
+const NEW = formatToVersion(CURRENT_FORMAT);
+const OLD = "1.0.0";
+
+beforeEach(() => void (release.newestFormat = CURRENT_FORMAT));
+
+/**
+ * Runs three replicas until node 1 has committed its first entry as the leader.
+ *
+ * @param versions - The release that node 1 sees on each other node, or null if it has had no
+ *   recent contact with that node. The test may change these values later.
+ */
+function setUp(versions: Record<2 | 3, string | null>) {
+  const cluster = new ReplicaFixture(new FuzzRandom(1));
+  const { replica, connections } = cluster.node(1);
+  for (const id of [2, 3] as const) {
+    const connection = connections.get(id)!;
+    if (connection.remote.kind !== "node") throw new Error("the peer is not a node");
+    Object.defineProperty(connection.remote.hello, "version", { get: () => versions[id] ?? NEW });
+    const get = (): number => (versions[id] === null ? -Infinity : cluster.nowMs);
+    Object.defineProperty(connection, "lastContactMs", { get });
+  }
+  cluster.runUntil(() => {
+    cluster.inFlight = cluster.inFlight.filter(
+      ({ from, frame }) => from === 1 || frame.type !== "raft" || frame.message.type !== "preVote",
+    );
+    return replica.core.commitIndex > 0;
+  });
+  const runFor = (ms: number): void => {
+    const endMs = cluster.nowMs + ms;
+    cluster.runUntil(() => cluster.nowMs >= endMs);
+  };
+  const kindsOn = (id: number): readonly number[] =>
+    recordHeadersOf(cluster.node(id).replica.log.read(1, 1 << 20)!.bytes).map(({ kind }) => kind);
+  const responseTo = (send: (respond: (response: Response) => void) => void): Response => {
+    const responses: Response[] = [];
+    send((response) => responses.push(response));
+    cluster.runUntil(() => responses.length > 0);
+    return responses[0]!;
+  };
+  const create = (): Response =>
+    responseTo((respond) => {
+      const request = { type: "createStateMachine", name: "counter" } as const;
+      replica.handleStateMachineRequest(request, respond, cluster.nowMs);
+    });
+  return { cluster, replica, versions, runFor, kindsOn, responseTo, create };
+}
+
+describe("FormatUpgrade", () => {
+  it("replaces the no-op of a new leader if every member is upgraded", () => {
+    const { runFor, kindsOn } = setUp({ 2: NEW, 3: NEW });
+    runFor(3_000);
+    for (const id of [1, 2, 3]) expect(kindsOn(id)).toEqual([RECORD_KIND.format]);
+  });
+
+  it.each([
+    ["runs an older release", OLD],
+    ["is not connected", null],
+  ])("waits while a member %s, and then raises the format once", (_, version) => {
+    const { versions, runFor, kindsOn } = setUp({ 2: NEW, 3: version });
+    runFor(3_000);
+    expect(kindsOn(1)).toEqual([RECORD_KIND.noop]);
+    versions[3] = NEW;
+    runFor(3_000);
+    expect(kindsOn(1)).toEqual([RECORD_KIND.noop, RECORD_KIND.format]);
+  });
+
+  it("raises the format for a create request, without waiting for the periodic check", () => {
+    const { versions, kindsOn, create } = setUp({ 2: NEW, 3: OLD });
+    versions[3] = NEW;
+    expect(create().type).toBe("done");
+    expect(kindsOn(1)).toEqual([RECORD_KIND.noop, RECORD_KIND.format, RECORD_KIND.create]);
+  });
+
+  it.each([
+    [OLD, OLD, "bad request", "upgrade nodes 2 and 3"],
+    [null, OLD, "bad request", "upgrade node 3"],
+    [null, NEW, "busy", "cannot check node 2"],
+  ])("rejects a create request if the others run %s and %s", (second, third, code, text) => {
+    const { kindsOn, create } = setUp({ 2: second, 3: third });
+    expect(create()).toMatchObject({ code, text: expect.stringContaining(text) });
+    expect(kindsOn(1)).toEqual([RECORD_KIND.noop]);
+  });
+
+  it("accepts a create request while a member is down once the format has been raised", () => {
+    const { versions, create } = setUp({ 2: NEW, 3: NEW });
+    versions[3] = null;
+    expect(create().type).toBe("done");
+  });
+
+  it("adds a node of an older release only until the format has been raised", () => {
+    const { cluster, replica, versions, runFor, responseTo } = setUp({ 2: NEW, 3: OLD });
+    const { incarnation } = cluster.node(3).self;
+    const change = (type: "remove" | "addLearner"): Response =>
+      responseTo((respond) => {
+        const { index } = replica.core.configuration;
+        const request = type === "remove" ? { type, id: 3 } : { type, id: 3, incarnation };
+        replica.handleMembershipChange(request, index, respond);
+      });
+    versions[2] = OLD;
+    expect([change("remove").type, change("addLearner").type]).toEqual(["done", "done"]);
+    versions[2] = NEW;
+    expect(change("remove").type).toBe("done");
+    runFor(2_000);
+    expect(change("addLearner")).toMatchObject({
+      code: "bad request",
+      text: `node 3 runs raft 1.0.0, but the cluster's log requires raft ${NEW} or later; upgrade node 3 first`,
+    });
+    versions[3] = NEW;
+    expect(change("addLearner").type).toBe("done");
+  });
+
+  it("reports an older member only if the log has a format that it cannot read", () => {
+    expect(setUp({ 2: NEW, 3: OLD }).replica.diagnostics).toEqual([]);
+    const { replica, versions } = setUp({ 2: NEW, 3: NEW });
+    versions[3] = OLD;
+    expect(replica.diagnostics).toEqual([
+      { type: "member too old", id: 3, version: OLD, requiredVersion: NEW },
+    ]);
+  });
+});
+
 describe("Replica", () => {
+  it("sends the format entry alone to a member that was downgraded just before it", () => {
+    const { cluster, replica, versions } = setUp({ 2: NEW, 3: OLD });
+    versions[3] = NEW;
+    const request = { type: "createStateMachine", name: "counter" } as const;
+    replica.handleStateMachineRequest(request, () => {}, cluster.nowMs);
+    versions[3] = OLD;
+    cluster.inFlight = [];
+    cluster.step(1);
+    const firstAppendTo = (id: number): readonly number[] | undefined =>
+      cluster.inFlight
+        .flatMap(({ to, frame }) => (to === id && frame.type === "raft" && frame.bytes) || [])
+        .map((bytes) => recordHeadersOf(bytes).map(({ kind }) => kind))[0];
+    expect(firstAppendTo(2)).toEqual([RECORD_KIND.format, RECORD_KIND.create]);
+    expect(firstAppendTo(3)).toEqual([RECORD_KIND.format]);
+  });
+
   it("abandons an upgrade of the log format if the followers do not support the new format", () => {
     release.newestFormat = NEWER_FORMAT;
     const cluster = new ReplicaFixture(new FuzzRandom(1));
@@ -52,9 +187,9 @@ describe("Replica", () => {
     expect(leader.replica.log.state.summary.format).toBe(NEWER_FORMAT);
     runUntil(() => cluster.nodes.every(({ replica: { core } }) => core.commitIndex >= index));
     expect(cluster.nodes.map(({ replica }) => replica.log.state.summary.format)).toEqual([
-      CURRENT_FORMAT,
-      CURRENT_FORMAT,
-      CURRENT_FORMAT,
+      FIRST_FORMAT,
+      FIRST_FORMAT,
+      FIRST_FORMAT,
     ]);
     expect(isLeader(leader)).toBe(false);
   });

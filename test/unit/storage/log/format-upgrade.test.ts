@@ -3,7 +3,11 @@
 import { describe, expect, it, vi } from "vitest";
 import type * as Format from "../../../../src/protocol/format.ts";
 import { encodeFormat } from "../../../../src/protocol/control-command.ts";
-import { CURRENT_FORMAT, unsupportedFormatReason } from "../../../../src/protocol/format.ts";
+import {
+  CURRENT_FORMAT,
+  FIRST_FORMAT,
+  unsupportedFormatReason,
+} from "../../../../src/protocol/format.ts";
 import { RECORD_KIND } from "../../../../src/protocol/record.ts";
 import { segmentHeaderBytes } from "../../../../src/storage/log/segment-header.ts";
 import type { LogStore } from "../../../../src/storage/log/store.ts";
@@ -110,7 +114,7 @@ describe("a log in a newer format", () => {
     await raiseFormat(log);
     await append(log, 5);
     log.truncate(4);
-    expect(log.state.summary.format).toBe(CURRENT_FORMAT);
+    expect(log.state.summary.format).toBe(FIRST_FORMAT);
     await append(log, 1);
     log.close();
     release.maxFormat = CURRENT_FORMAT;
