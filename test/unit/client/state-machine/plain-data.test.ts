@@ -1,0 +1,133 @@
+/** Tests that commands and states either survive their encoding unchanged or are rejected. */
+
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import {
+  decodeValue,
+  encodeValue,
+  NotPlainDataError,
+} from "../../../../src/client/state-machine/plain-data.ts";
+
+function roundTrip(value: unknown): unknown {
+  return decodeValue(new Uint8Array(encodeValue("value", value)));
+}
+
+const text = fc.string({ unit: "binary", size: "+1" }).filter((each) => !each.startsWith("\ufeff"));
+const key = fc
+  .oneof(text, fc.constantFrom("constructor", "toJSON", "length", "0", ""))
+  .filter((each) => each !== "__proto__");
+const { plainData } = fc.letrec((tie) => ({
+  plainData: fc.oneof(
+    { maxDepth: 4 },
+    fc.oneof(
+      fc.constantFrom(undefined, null, true, false),
+      fc.double().filter((each) => !Object.is(each, -0)),
+      fc.maxSafeInteger(),
+      fc.bigInt(),
+      text,
+      fc.date({ noInvalidDate: true }),
+      fc.uint8Array(),
+      fc.int32Array(),
+      fc.bigUint64Array(),
+    ),
+    fc.array(tie("plainData")),
+    fc.array(fc.tuple(key, tie("plainData"))).map((entries) => Object.fromEntries(entries)),
+    fc.array(fc.tuple(tie("plainData"), tie("plainData"))).map((entries) => new Map(entries)),
+    fc.array(tie("plainData")).map((items) => new Set(items)),
+    tie("plainData").map((shared) => [shared, { shared }]),
+  ),
+}));
+
+describe("encodeValue", () => {
+  it("encodes any plain data so that it decodes to an equal value", () => {
+    fc.assert(
+      fc.property(plainData, (value) => void expect(roundTrip(value)).toEqual(value)),
+      { numRuns: 500 },
+    );
+  });
+
+  it("preserves shared objects in a state that outgrows the encoder's buffer", () => {
+    const accounts = Array.from({ length: 30_000 }, (_, id) => ({
+      id,
+      tags: new Set(["x".repeat(id % 90)]),
+    }));
+    const state = { accounts, byId: new Map(accounts.map((account) => [account.id, account])) };
+    const copy = roundTrip(state) as typeof state;
+    expect(
+      copy.accounts.every((account, id) => account.id === id && copy.byId.get(id) === account),
+    ).toBe(true);
+    expect(copy.accounts.at(-1)).toEqual(accounts.at(-1));
+  });
+
+  it("leaves an earlier result unchanged when it encodes further values", () => {
+    const first = encodeValue("value", { a: "first" });
+    for (const length of [10, 2_000_000, 10, 100_000]) encodeValue("value", "x".repeat(length));
+    expect(decodeValue(first)).toEqual({ a: "first" });
+  });
+
+  // Logs contain these bytes, so a new version of msgpackr must still write and read them.
+  it.each([
+    ["a number", 5, "05"],
+    ["an object", { to: "b", amount: 5 }, "d4724092a2746fa6616d6f756e74a16205"],
+    ["collections", [new Map([["a", 1]]), new Set([2])], "9281a16101d473009102"],
+    [
+      "other values",
+      [undefined, 2n ** 70n, new Date(1e12), Uint8Array.of(1), Int32Array.of(1)],
+      "95d40000d84200000000000000400000000000000000d6ff3b9aca00c702740101c705740501000000",
+    ],
+  ])("keeps the stored encoding of %s", (_, value, hex) => {
+    expect(Buffer.from(encodeValue("value", value)).toString("hex")).toBe(hex);
+    expect(decodeValue(new Uint8Array(Buffer.from(hex, "hex")))).toEqual(value);
+  });
+
+  const cyclic = { children: [] as unknown[] };
+  cyclic.children.push(cyclic);
+  let deep: unknown = 0;
+  for (let depth = 0; depth < 100_000; depth++) deep = [deep];
+
+  it.each([
+    ["a function", { a: [() => 1] }, "value.a[0] is a function"],
+    ["a symbol", new Set([Symbol("a")]), "value[0] is a symbol"],
+    [
+      "an instance of a class",
+      new Map([["a b", new URL("http://a")]]),
+      'value["a b"] is an instance of URL',
+    ],
+    ["a subclass of Map", new (class Index extends Map {})(), "value is an instance of Index"],
+    [
+      "an object without a prototype",
+      Object.create(null),
+      "value is an object without a prototype",
+    ],
+    [
+      "a property named __proto__",
+      JSON.parse('{"__proto__": 1}'),
+      'value has a property named "__proto__"',
+    ],
+    [
+      "half of a surrogate pair",
+      ["😀".slice(0, 1)],
+      "value[0] is a string with half of a surrogate pair",
+    ],
+    [
+      "a leading byte order mark",
+      "\ufeffa",
+      "value is a string that starts with a byte order mark",
+    ],
+    ["a cycle", cyclic, "value.children[0] contains itself"],
+    ["very deep nesting", deep, "is nested more than 256 levels deep"],
+  ])("rejects %s, and says where it is", (_, value, message) => {
+    expect(() => encodeValue("value", value)).toThrow(NotPlainDataError);
+    expect(() => encodeValue("value", value)).toThrow(message);
+  });
+});
+
+describe("decodeValue", () => {
+  it("returns byte arrays that stay valid when the input buffer is reused", () => {
+    const value = [Uint8Array.of(1, 2), Buffer.of(3, 4), Int32Array.of(5, 6), "x".repeat(300)];
+    const input = new Uint8Array(encodeValue("value", value));
+    const decoded = decodeValue(input);
+    input.fill(0);
+    expect(decoded).toEqual([Uint8Array.of(1, 2), Uint8Array.of(3, 4), value[2], value[3]]);
+  });
+});

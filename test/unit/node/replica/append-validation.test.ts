@@ -1,0 +1,45 @@
+/** Tests which append requests the leader refuses to turn into records. */
+
+import { describe, expect, it } from "vitest";
+import { encode } from "../../../../src/base/schema.ts";
+import { validateAppend } from "../../../../src/node/replica/append-validation.ts";
+import { FIRST_FORMAT } from "../../../../src/protocol/format.ts";
+import { encodePayloads } from "../../../../src/protocol/record.ts";
+import {
+  STATE_MACHINES_FORMAT,
+  stateMachineChange,
+} from "../../../../src/protocol/state-machines.ts";
+
+const SNAPSHOT = encode(stateMachineChange, {
+  type: "snapshot",
+  id: 2,
+  attemptId: 1,
+  lastIncludedIndex: 5,
+  bytes: 9,
+});
+const DELETE = encode(stateMachineChange, { type: "delete", id: 2 });
+
+function request(kind: "command" | "chunk" | "snapshot", ...entries: Uint8Array[]) {
+  const position = { clientId: "c1".repeat(16), firstSequence: 1, sessionStartIndex: 1 };
+  const content = { count: entries.length, payloads: encodePayloads(entries) };
+  return { type: "stateMachineAppend", kind, ifLast: null, ...position, ...content } as const;
+}
+
+describe("validateAppend", () => {
+  it.each(["command", "chunk", "snapshot"] as const)(
+    "accepts a %s only in the new format",
+    (kind) => {
+      expect(validateAppend(request(kind, SNAPSHOT), STATE_MACHINES_FORMAT)).toBeNull();
+      expect(validateAppend(request(kind, SNAPSHOT), FIRST_FORMAT)).not.toBeNull();
+    },
+  );
+
+  it.each([
+    ["a deletion that is disguised as a snapshot record", request("snapshot", DELETE)],
+    ["two snapshots in one record", request("snapshot", SNAPSHOT, SNAPSHOT)],
+    ["an empty snapshot record", request("snapshot", new Uint8Array(0))],
+    ["a command with a condition", { ...request("command", SNAPSHOT), ifLast: 0 }],
+  ])("rejects %s", (_, invalid) => {
+    expect(validateAppend(invalid, STATE_MACHINES_FORMAT)).not.toBeNull();
+  });
+});
