@@ -19,6 +19,8 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
+          # The upgrade tests build the previous release from the history.
+          fetch-depth: 0
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:

@@ -1,12 +1,12 @@
 /**
  * Tests upgrades with two real executables: the current build, and a build of the same sources with
- * a higher format version.
+ * a higher format version. previous-release.test.ts tests the upgrade to the current build.
  */
 import { cpSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { CURRENT_FORMAT, formatToVersion } from "../../src/protocol/format.ts";
-import { expectFailure } from "../support/e2e/assertions.ts";
+import { expectFailure, parseLog } from "../support/e2e/assertions.ts";
 import { BackgroundWriter } from "../support/e2e/background-writer.ts";
 import {
   startCluster,
@@ -36,7 +36,8 @@ function createNextRelease(current: ProcessFixture): ProcessFixture {
 
 async function isFormatRaised(fixture: ProcessFixture): Promise<boolean> {
   const log = await fixture.mustRun(["log", "--stale", "--all", "--json", "--node", "1"]);
-  return log.includes('"kind":"format"');
+  // The first format entry is that of the current release.
+  return parseLog(log).filter(({ kind }) => kind === "format").length === 2;
 }
 
 /** Returns the name and hash of each file in a data directory, except for the lock files. */
