@@ -106,3 +106,19 @@ groups:
         annotations:
           summary: Consumer {{ $labels.consumer }} is far behind the end of the log.
           description: Run 'raft consume' to see whether the consumer is running.
+
+      # A running replica writes a snapshot once the log has grown by 16 MB and by four times the
+      # size of its last snapshot. The retained log also holds the snapshots of all state machines.
+      - alert: RaftStateMachineRetainsLog
+        expr: >
+          max by (job, state_machine) (raft_state_machine_retained_log_bytes)
+          > on (job) group_left ()
+          256e6 + 10 * sum by (job) (
+            max by (job, state_machine) (raft_state_machine_snapshot_bytes)
+          )
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: State machine {{ $labels.state_machine }} keeps the log from being trimmed.
+          description: Start a replica so that it writes a snapshot, or see 'raft state-machine -h'.

@@ -101,6 +101,7 @@ export async function formatMetrics(node: ParentStatus | null, version: string):
   if (node === null) return builder.registry.metrics();
   addClusterMetrics(builder, node);
   addLogMetrics(builder, node);
+  addStateMachineMetrics(builder, node.report);
   if (node.metrics !== undefined) {
     addConsumerMetrics(builder, node.report, node.metrics);
     addErrorMetrics(builder, node.metrics);
@@ -177,6 +178,28 @@ function addLogMetrics(builder: MetricsBuilder, { report, measures }: ParentStat
     "append_duration_seconds",
     "The time from appending a request to the log until it is committed, on the leader.",
     measures.appends,
+  );
+}
+
+function addStateMachineMetrics(builder: MetricsBuilder, { stateMachines = [] }: NodeReport): void {
+  builder.gauge(
+    "state_machine_snapshot_bytes",
+    "The size of a state machine's latest snapshot, or 0 if it has none.",
+    { state_machine: stateMachines.map(({ name, snapshot }) => [name, snapshot?.bytes ?? 0]) },
+  );
+  builder.gauge(
+    "state_machine_snapshot_timestamp_seconds",
+    "The Unix time at which a state machine's latest snapshot was written.",
+    {
+      state_machine: stateMachines.flatMap(({ name, snapshot }) =>
+        snapshot === null ? [] : [[name, snapshot.timeMs / 1_000] as const],
+      ),
+    },
+  );
+  builder.gauge(
+    "state_machine_retained_log_bytes",
+    "The size of the log that cannot be trimmed until a state machine has a newer snapshot.",
+    { state_machine: stateMachines.map(({ name, retainedBytes }) => [name, retainedBytes]) },
   );
 }
 

@@ -13,6 +13,10 @@ import { hasPromtool, promtool } from "../support/http/promtool.ts";
 const docs = join(import.meta.dirname, "../../src/docs");
 const page = readFileSync(join(docs, "metrics.md"), "utf8");
 const alerts = readFileSync(join(docs, "alerts.yml"), "utf8");
+const SUM = {
+  initial: () => ({ value: 0 }),
+  apply: (state: { value: number }, amount: number) => (state.value += amount),
+};
 const noProc = noProcReason();
 if (noProc !== null) console.warn(`skipped: the metrics that need /proc (${noProc})`);
 
@@ -63,7 +67,38 @@ describe("the metrics of a healthy cluster", () => {
     await until("the series is gone", async () => !(series in (await scrape(1))));
   });
 
+  it("report each state machine on every node, until it is deleted", async () => {
+    const client = await fixture.client({ timeoutMs: 30_000 });
+    const seriesOf = (name: string) => `raft_state_machine_${name}{state_machine="sum"}`;
+    const replica = await client.replicate("sum", SUM);
+    await waitForMetrics(1, { [seriesOf("snapshot_bytes")]: 0 });
+    expect(await scrape(1)).not.toHaveProperty([seriesOf("snapshot_timestamp_seconds")]);
+    await replica.propose(5);
+    await replica.snapshot();
+    await replica.close();
+    const { snapshot } = (await client.stateMachines())[0]!;
+    for (const id of fixture.ids) {
+      await waitForMetrics(id, {
+        [seriesOf("snapshot_bytes")]: snapshot!.bytes,
+        [seriesOf("snapshot_timestamp_seconds")]: snapshot!.timeMs / 1_000,
+      });
+      const values = await scrape(id);
+      const retained = values[seriesOf("retained_log_bytes")];
+      expect(retained).toBeGreaterThan(snapshot!.bytes);
+      expect(retained).toBeLessThanOrEqual(values["raft_log_bytes"]!);
+    }
+    await client.deleteStateMachine("sum");
+    for (const id of fixture.ids)
+      await until("the series are gone", async () => !(await scrapeText(id)).includes('"sum"'));
+  });
+
   it.skipIf(noProc !== null)("match the list in the metrics documentation exactly", async () => {
+    const client = await fixture.client({ timeoutMs: 30_000 });
+    const replica = await client.replicate("total", SUM);
+    onTestFinished(async () => void (await client.deleteStateMachine("total")));
+    await replica.propose(1);
+    await replica.snapshot();
+    await replica.close();
     const consumer = fixture.start(["consume", "audit", "--", "true"]);
     const text = await until("a consumer is reported", async () => {
       const scraped = await scrapeText((await fixture.leader()).id);

@@ -29,6 +29,17 @@ tests:
       - { series: 'raft_consumer_lag_entries{instance="a",consumer="mail"}', values: 0x9 2000x60 }
       - { series: 'raft_consumer_lag_entries{instance="b",consumer="mail"}', values: 0x9 2000x60 }
       - { series: 'raft_consumer_lag_entries{instance="a",consumer="audit"}', values: 5x70 }
+      - series: 'raft_state_machine_retained_log_bytes{instance="a",state_machine="abandoned"}'
+        values: 100000000x9 900000000x60
+      # This state machine retains more than 256 MB, but not too much for the size of its snapshot.
+      - series: 'raft_state_machine_retained_log_bytes{instance="a",state_machine="large"}'
+        values: 300000000x70
+      - series: 'raft_state_machine_snapshot_bytes{instance="a",state_machine="abandoned"}'
+        values: 0x70
+      - series: 'raft_state_machine_snapshot_bytes{instance="a",state_machine="large"}'
+        values: 50000000x70
+      - series: 'raft_state_machine_snapshot_bytes{instance="b",state_machine="large"}'
+        values: 50000000x70
       - { series: 'raft_fsync_duration_seconds_bucket{le="0.1"}', values: 0+10x9 90x60 }
       - { series: 'raft_fsync_duration_seconds_bucket{le="1"}', values: 0+10x70 }
       - { series: 'raft_fsync_duration_seconds_bucket{le="+Inf"}', values: 0+10x70 }
@@ -38,7 +49,9 @@ tests:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 9m
         exp_samples: []
-      - expr: count by (alertname, instance, follower, reason, consumer) (ALERTS{alertstate="firing"})
+      - expr: >
+          count by (alertname, instance, follower, reason, consumer, state_machine)
+          (ALERTS{alertstate="firing"})
         eval_time: 30m
         exp_samples:
           - { labels: '{alertname="RaftNodeDown",instance="a"}', value: 1 }
@@ -52,6 +65,8 @@ tests:
           - { labels: '{alertname="RaftCorruptionNotRepaired",instance="a"}', value: 1 }
           - { labels: '{alertname="RaftDatagramsDropped",reason="wrong_key"}', value: 1 }
           - { labels: '{alertname="RaftConsumerLagging",consumer="mail"}', value: 1 }
+          - labels: '{alertname="RaftStateMachineRetainsLog",state_machine="abandoned"}'
+            value: 1
       - expr: count by (instance) (ALERTS{alertname="RaftDiskFillingUp",alertstate="firing"})
         eval_time: 65m
         exp_samples:
