@@ -21,6 +21,7 @@ export type { AcquireOptions, AcquireResult, JobResult, RenewOptions } from "./c
 export type {
   AddMemberOptions,
   CallOptions,
+  DeleteStateMachineOptions,
   ClientOptions,
   ConnectOptions,
   FollowOptions,

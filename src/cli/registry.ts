@@ -40,6 +40,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandLoader>>>> 
     lock: async () => (await import("./commands/lock.ts")).lockCommand,
     once: async () => (await import("./commands/lock.ts")).onceCommand,
     consume: async () => (await import("./commands/lock.ts")).consumeCommand,
+    "state-machine": async () => (await import("./commands/state-machine.ts")).stateMachineCommand,
   },
   Tools: {
     http: async () => (await import("./commands/http.ts")).httpCommand,

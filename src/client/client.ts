@@ -26,6 +26,8 @@ import {
   type SendOptions,
   type PagesOptions,
   CALL_OPTION_RULES,
+  DELETE_STATE_MACHINE_OPTION_RULES,
+  type DeleteStateMachineOptions,
   READ_OPTION_RULES,
 } from "./options.ts";
 import { PointReads } from "./point-reads.ts";
@@ -227,9 +229,14 @@ export class RaftClient extends AdminClient {
    * @example
    * await client.deleteStateMachine("counter");
    */
-  async deleteStateMachine(name: string, options: CallOptions = {}): Promise<StateMachineStatus> {
+  async deleteStateMachine(
+    name: string,
+    options: DeleteStateMachineOptions = {},
+  ): Promise<StateMachineStatus> {
     checkArgument("name", name, STATE_MACHINE_NAME_RULE);
-    return deleteStateMachine(this.#tableAccess(options), name);
+    checkOptions(options, DELETE_STATE_MACHINE_OPTION_RULES);
+    const { id, ...callOptions } = options;
+    return deleteStateMachine(this.#tableAccess(callOptions), name, id);
   }
 
   #tableAccess(options: CallOptions): TableAccess {

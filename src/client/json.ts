@@ -4,7 +4,15 @@
  */
 
 import { formatAddress } from "../base/hosts.ts";
+import type { LogIndex } from "../base/types.ts";
 import type { Lease, LeaseChange } from "../protocol/leases.ts";
+import {
+  incompleteReasonOf,
+  PREFIX_BYTES,
+  readPrefix,
+  type StateMachineChange,
+  type StateMachineStatus,
+} from "../protocol/state-machines.ts";
 import { type RaftError, isClusterReplaced } from "./errors.ts";
 import type { ClusterStatus, LeaderInfo, LogEntry, UnreachableDetails } from "./types.ts";
 
@@ -28,7 +36,23 @@ export function entryJson(entry: LogEntry, withKind: boolean): Record<string, un
     if (text === null) json["base64"] = encodeBase64(bytes);
     else json["entry"] = text;
   } else if (entry.change !== undefined) json["change"] = changeJson(entry.change);
+  else if (kind === "command" || kind === "chunk") json["stateMachine"] = payloadJson(entry);
+  else if (entry.stateMachineChange !== undefined)
+    json["stateMachine"] = tableChangeJson(entry.stateMachineChange, index);
   return json;
+}
+
+/** Describes a command or chunk without its content. Returns null if the payload is malformed. */
+function payloadJson({ bytes }: LogEntry): object | null {
+  const prefix = readPrefix(bytes, 0, bytes.length);
+  return prefix === null ? null : { id: prefix.id, bytes: bytes.length - PREFIX_BYTES };
+}
+
+/** Describes the create, snapshot or delete record at `index`. */
+function tableChangeJson(change: StateMachineChange, index: LogIndex): object {
+  if (change.type === "create") return { id: index, name: change.name };
+  if (change.type === "delete") return { id: change.id };
+  return { id: change.id, snapshotIndex: change.lastIncludedIndex, bytes: change.bytes };
 }
 
 /** Returns the JSON form of the holder of a lease, in which the holder's ID is called "process". */
@@ -86,6 +110,10 @@ export function publicAuth(auth: ClusterStatus["auth"]): "none" | "key" {
 
 /** Returns the object that `raft status --json` prints and `GET /cluster` responds with. */
 export function statusJson(status: ClusterStatus): Record<string, unknown> {
+  // A member's table is as of its commit index, so the highest commit index has the newest one.
+  const [newest] = status.reports
+    .filter(({ stateMachines }) => stateMachines !== undefined)
+    .toSorted((a, b) => b.commitIndex - a.commitIndex);
   return {
     cluster: status.cluster,
     auth: publicAuth(status.auth),
@@ -119,6 +147,29 @@ export function statusJson(status: ClusterStatus): Record<string, unknown> {
       corrupt: node.corrupt,
       scrubbedMs: node.disk?.scrubbedMs ?? null,
     })),
+    stateMachines:
+      newest?.stateMachines?.map((row) => stateMachineJson(row, newest.firstIndex)) ?? null,
+  };
+}
+
+/**
+ * Returns the JSON form of a state machine.
+ *
+ * @param firstIndex - The index of the oldest entry in the log.
+ */
+export function stateMachineJson(
+  row: StateMachineStatus,
+  firstIndex: LogIndex,
+): Record<string, unknown> {
+  const { name, id, snapshot, retainedBytes } = row;
+  return {
+    name,
+    id,
+    snapshotIndex: snapshot?.lastIncludedIndex ?? null,
+    snapshotBytes: snapshot?.bytes ?? null,
+    snapshotTimeMs: snapshot?.timeMs ?? null,
+    retainedBytes,
+    incomplete: incompleteReasonOf(row, firstIndex) !== null,
   };
 }
 

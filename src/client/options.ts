@@ -85,6 +85,15 @@ export interface CallOptions {
   readonly timeoutMs?: number;
 }
 
+/** The options of `deleteStateMachine`. */
+export interface DeleteStateMachineOptions extends CallOptions {
+  /**
+   * Deletes only the state machine with this ID. If the name has been deleted and created again,
+   * the call fails with `STATE_MACHINE_NOT_FOUND`. Default: the one that has the name now.
+   */
+  readonly id?: LogIndex;
+}
+
 /** The options of `send`. */
 export interface SendOptions {
   /**
@@ -203,6 +212,12 @@ export interface StopOptions extends CallOptions {
 
 /** The validation rules for `CallOptions`. */
 export const CALL_OPTION_RULES: Rules<CallOptions> = { timeoutMs: RULES.duration };
+
+/** The validation rules for `DeleteStateMachineOptions`. */
+export const DELETE_STATE_MACHINE_OPTION_RULES: Rules<DeleteStateMachineOptions> = {
+  ...CALL_OPTION_RULES,
+  id: RULES.index,
+};
 
 /** The validation rules for `ConnectOptions`. */
 export const CONNECT_OPTION_RULES: Rules<ConnectOptions> = {

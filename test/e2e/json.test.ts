@@ -18,6 +18,7 @@ const ARGS_BY_COMMAND: Readonly<Record<string, readonly string[]>> = {
   simulate: [],
   bench: ["--seconds", "0.3"],
   once: [],
+  "state-machine": [],
   stop: ["1"],
 };
 
@@ -42,6 +43,8 @@ describe("--json output", () => {
     expect(rejected.code).toBe(8);
     const { lastIndex } = JSON.parse(rejected.stdout) as { lastIndex: number };
     await fixture.mustRun(["send", "--if-last", String(lastIndex), "in time"]);
+    const client = await fixture.client();
+    await (await client.replicate("idle", { initial: () => ({}), apply: () => null })).close();
     for (const [name, args] of Object.entries(ARGS_BY_COMMAND)) {
       const [line = ""] = (await fixture.mustRun([name, "--json", ...args])).split("\n");
       const help = await fixture.mustRun([name, "--help"]);

@@ -50,6 +50,10 @@ export const COMMAND_GUESSES: Guesses = {
   "lock NAME -- COMMAND": "locks, lease, elect, mutex, flock, exec, run",
   "once KEY -- COMMAND": "job, jobs, cron",
   "consume NAME -- COMMAND": "each, consumer, consumers, consumer-groups, subscribe, sub",
+  "state-machine list":
+    "state-machines, statemachine, statemachines, sm, fsm, replicas, state-machine ls, state-machine show",
+  "state-machine delete NAME":
+    "state-machines delete, state-machine rm, state-machine remove, state-machine del, state-machine drop",
   "http PORT": "gateway, proxy, api, serve",
   bench: "benchmark, perf, check perf",
   "help operations": "running",

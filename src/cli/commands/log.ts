@@ -24,7 +24,8 @@ export const logCommand: RaftCommand = {
   notes: [
     "Each line shows the index of an entry and then its text. Control characters are escaped, unless you use --raw.",
     "Reads are linearizable: the output includes every entry that was acknowledged before the command started. With --stale, a node answers from its own copy of the log, which works without a leader but may omit the newest entries.",
-    "Indexes can skip numbers, because the cluster also writes internal entries, such as a no-op for each new leader and membership changes. Use --all to show them.",
+    "Indexes can skip numbers, because the cluster also writes internal entries, such as a no-op for each new leader, membership changes, and the commands and snapshots of state machines. Use --all to show them. Of a command or snapshot, it shows only the size.",
+    "In a new cluster, the first leader begins its term with an entry that sets the log format, instead of a no-op. That entry has index 1.",
     "Without --from, the output starts at the oldest entry that has not been trimmed (deleted). If your program needs every entry, pass --from 1. The command then fails with exit code 8 if any entries have been trimmed, instead of silently skipping them.",
     "With --follow, the command exits with code 8 if entries are trimmed before it has read them. It also exits with code 8 if `raft restore` or `raft recover` replaces the cluster with a new one.",
     "With --offline, the command reads a backup or the data directory of a stopped node instead of contacting the cluster. A stopped node's log may end with uncommitted entries, which are printed too. The output stops at a corrupt entry; to read the entries after it, pass a later index to --from.",
@@ -43,7 +44,7 @@ export const logCommand: RaftCommand = {
       ["base64", 'Replaces the field "entry" if the entry is not valid UTF-8'],
       [
         "kind",
-        "Only with --all. The value is entry if a client appended the entry. Internal entries have the kinds noop, configuration, trim, retention, format, acquire, release, done and offset",
+        "Only with --all. The value is entry if a client appended the entry. Internal entries have the kinds noop, configuration, trim, retention, format, acquire, release, done and offset. State machines add the kinds create, command, chunk, snapshot and delete",
       ],
       ["members", "For the kind configuration: the members of the cluster"],
       ["firstEntry", "For the kind trim: the first index that is kept"],
@@ -52,6 +53,10 @@ export const logCommand: RaftCommand = {
       [
         "change",
         "For the kinds acquire, release, done and offset: the change to a lock, run-once job or consumer",
+      ],
+      [
+        "stateMachine",
+        "For the kinds of state machines: an object with the id and, where they apply, the name, the size in bytes, and the snapshotIndex up to which a snapshot reaches",
       ],
     ],
   },
@@ -119,9 +124,10 @@ async function printEntries(
   { terminal, clock }: CommandContext,
 ): Promise<ExitCode> {
   const isRaw = args.isEnabled("raw");
+  let previous: LogEntry | undefined;
   const formatEntry = args.isEnabled("json")
     ? (entry: LogEntry) => printableJson(entryJson(entry, args.isEnabled("all")))
-    : formatEntryLine;
+    : (entry: LogEntry) => formatEntryLine(entry, previous);
   // Collect many lines in one string, so that they are encoded and written together.
   let text = "";
   const write = async (lines: string | Uint8Array = text): Promise<void> => {
@@ -136,6 +142,7 @@ async function printEntries(
       if (isRaw) await write(page.lines());
       for (const entry of isRaw ? [] : page.entries()) {
         text += `${formatEntry(entry)}\n`;
+        previous = entry;
         if (text.length >= WRITE_BATCH_BYTES) await write();
       }
       if (args.isEnabled("follow")) await write();

@@ -44,7 +44,7 @@ export const statusCommand: RaftCommand = {
   },
   json: {
     shape:
-      "{cluster, auth, leader, term, healthy, voters, reachableVoters, failureTolerance, bootstrapped, nodes: [{id, member, role, stopped, term, lastIndex, commitIndex, lag, lastContactMs, rttMs, fsyncMs, longestPauseMs, address, host, uptimeS, version, firstIndex, diskFull, stalledMs, corrupt, scrubbedMs}]}",
+      "{cluster, auth, leader, term, healthy, voters, reachableVoters, failureTolerance, bootstrapped, nodes: [{id, member, role, stopped, term, lastIndex, commitIndex, lag, lastContactMs, rttMs, fsyncMs, longestPauseMs, address, host, uptimeS, version, firstIndex, diskFull, stalledMs, corrupt, scrubbedMs}], stateMachines: [{name, id, snapshotIndex, snapshotBytes, snapshotTimeMs, retainedBytes, incomplete}]}",
     fields: [
       ["failureTolerance", "Number of voters that can fail without loss of quorum"],
       ["stopped", "True if the node is unreachable because it was shut down gracefully"],
@@ -58,6 +58,7 @@ export const statusCommand: RaftCommand = {
         "scrubbedMs",
         "Time at which the node last finished checking its log for corruption, as Unix time in milliseconds",
       ],
+      ["stateMachines", "The state machines; see `raft state-machine --help`"],
       ["any field", "Null if its value is unknown"],
     ],
   },

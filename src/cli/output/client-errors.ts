@@ -3,7 +3,7 @@
 
 import { diskFullOf, RaftError, type RaftErrorCode } from "../../client/errors.ts";
 import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
-import { lines } from "../../diagnostics/format.ts";
+import { advice, lines } from "../../diagnostics/format.ts";
 import { retentionAdvice } from "../../diagnostics/remedies.ts";
 import {
   memberExistsAdvice,
@@ -39,6 +39,11 @@ export function formatErrorSummary(error: RaftError, suggestions = DEFAULT_SUGGE
 function suggestedCommands(error: RaftError, suggestions: CommandSuggestions): string | null {
   if (error.code === "TRIMMED") return trimmedReadAdvice(error.details.firstIndex, suggestions);
   if (error.code === "MEMBER_EXISTS") return memberExistsAdvice(error.details.id, suggestions);
+  if (error.code === "UPGRADE_REQUIRED")
+    return advice(
+      'For the procedure, see "Upgrade" in:',
+      `${suggestions.executable} help operations`,
+    );
   if (error.code === "AMBIGUOUS_CLUSTER") return twoClustersAdvice(suggestions);
   const limitBytes = diskFullOf(error)?.suggestedLimitBytes ?? null;
   if (limitBytes === null) return null;

@@ -60,12 +60,16 @@ export function formatAppendSummary(
   return `Appended ${formatEntryCount(entries)} at ${span} in ${formatLatency(tookMs)}.${between}`;
 }
 
-/** Formats one line of `raft log`: the index and the entry, with control characters escaped. */
-export function formatEntryLine(entry: LogEntry): string {
-  return `${entry.index}  ${formatEntryBody(entry)}`;
+/**
+ * Formats one line of `raft log`: the index and the entry, with control characters escaped.
+ *
+ * @param previous - The entry on the line before, which shows whether `entry` starts a term.
+ */
+export function formatEntryLine(entry: LogEntry, previous?: LogEntry): string {
+  return `${entry.index}  ${formatEntryBody(entry, previous)}`;
 }
 
-function formatEntryBody(entry: LogEntry): string {
+function formatEntryBody(entry: LogEntry, previous: LogEntry | undefined): string {
   switch (entry.kind) {
     case "noop":
       return `(no-op: a new leader started term ${entry.term})`;
@@ -80,8 +84,11 @@ function formatEntryBody(entry: LogEntry): string {
     case "done":
     case "offset":
       return `(${entry.change === undefined ? "lease change" : formatLeaseChange(entry.change)})`;
-    case "format":
-      return `(log format: later entries require raft ${formatToVersion(entry.format ?? 0)} or newer)`;
+    case "format": {
+      const startsTerm = entry.index === 1 || entry.term > (previous?.term ?? Infinity);
+      const role = startsTerm ? `; also the no-op that started term ${entry.term}` : "";
+      return `(log format: later entries require raft ${formatToVersion(entry.format ?? 0)} or newer${role})`;
+    }
     case "create":
     case "snapshot":
     case "delete":

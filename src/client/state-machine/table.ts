@@ -60,17 +60,25 @@ export async function findOrCreate(
 /**
  * Deletes a state machine, and returns its last row.
  *
+ * @param expectedId - The ID that the state machine must have, or undefined to accept any.
  * @throws {RaftError} `STATE_MACHINE_NOT_FOUND`, `PERMISSION_DENIED` or `OUTCOME_UNKNOWN`.
  */
 export async function deleteStateMachine(
   access: TableAccess,
   name: string,
+  expectedId?: LogIndex,
 ): Promise<StateMachineStatus> {
   const row = (await listStateMachines(access)).find((each) => each.name === name);
   if (row === undefined)
     throw new RaftError("STATE_MACHINE_NOT_FOUND", `there is no state machine named "${name}"`, {
       advice: RETRY_WILL_FAIL,
     });
+  if (expectedId !== undefined && row.id !== expectedId)
+    throw new RaftError(
+      "STATE_MACHINE_NOT_FOUND",
+      `the name "${name}" now belongs to the state machine with ID ${row.id}, not ID ${expectedId}`,
+      { advice: "Nothing was changed. Check whether you also want to delete that state machine." },
+    );
   // The request names the ID, so a delayed attempt cannot delete a later state machine of that
   // name.
   await request(access, { type: "deleteStateMachine", id: row.id, name });

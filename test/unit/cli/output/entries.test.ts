@@ -24,6 +24,19 @@ describe("formatAppendResult", () => {
   });
 });
 
+describe("formatEntryLine for a format entry", () => {
+  const format = { index: 9, term: 3, timeMs: 0, kind: "format", format: 10_100 } as const;
+  const text = "9  (log format: later entries require raft 1.1.0 or newer";
+
+  it.each([
+    [2, `${text}; also the no-op that started term 3)`],
+    [3, `${text})`],
+  ])("says that it starts a term only if it does (previous term: %d)", (term, line) => {
+    const value = { ...format, bytes: new Uint8Array(0) };
+    expect(formatEntryLine(value, { ...value, index: 8, kind: "entry", term })).toBe(line);
+  });
+});
+
 describe("formatAppendSummary", () => {
   it.each([
     [100_000, 45, 100_044, "Appended 100000 entries at indexes 45 to 100044 in 3 ms."],
