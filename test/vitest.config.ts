@@ -24,7 +24,7 @@ const endToEnd = ["test/e2e/*.test.ts"];
 const mainPaths = [
   "test/e2e/readme.test.ts",
   "test/e2e/{cli-output,election,status}.test.ts",
-  "test/e2e/{send-stdin,follow,library,http,lock,with-lock}.test.ts",
+  "test/e2e/{send-stdin,follow,library,http,lock,with-lock,replicas}.test.ts",
   "test/e2e/{backup,retention,key-change}.test.ts",
 ];
 
