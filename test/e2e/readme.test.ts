@@ -39,7 +39,9 @@ describe("the README", () => {
   it("names npm scripts that exist", () => {
     const code = [...codeBlocks.flatMap(({ lines }) => lines), ...codeSpans].join("\n");
     const names = [...code.matchAll(/npm (?:run )?([\w:]+)/g)].map((match) => match[1]);
-    expect(["ci", ...Object.keys(manifest.scripts)]).toEqual(expect.arrayContaining(names));
+    expect(["ci", "install", "pack", ...Object.keys(manifest.scripts)]).toEqual(
+      expect.arrayContaining(names),
+    );
   });
 
   it("shows the real output of its example commands", async () => {

@@ -12,6 +12,11 @@ declare const lease: import("raft-lan").Lease;
 declare const entry: import("raft-lan").LogEntry;
 declare const node: import("raft-lan/server").RunningNode;
 declare const event: import("raft-lan/server").NodeEvent;
+declare const bank: import("raft-lan").StateMachineReplica<
+  { balances: Map<string, number> },
+  { type: "deposit"; account: string; amount: number },
+  number
+>;
 declare const error: unknown;
 declare const job: { isStopping: boolean; start(): void; requestStop(): void; kill(): void };
 declare let from: number;

@@ -1,6 +1,7 @@
 /**
- * Appends entries until the leader has changed, and checks that a reader got each exactly once. The
- * test kills the leader after the program has printed "appending".
+ * Appends entries until the leader has changed, and checks that a reader got each exactly once. A
+ * state machine counts the entries. The test kills the leader after the program has printed
+ * "appending".
  */
 
 import assert from "node:assert/strict";
@@ -17,10 +18,18 @@ const following = (async () => {
   for await (const { bytes } of client.follow()) followed.push(new TextDecoder().decode(bytes));
 })().catch((error: unknown) => error);
 
+const counter = await client.replicate("counter", {
+  initial: () => ({ value: 0 }),
+  apply: (state, amount: number) => (state.value += amount),
+});
+
 const sent: string[] = [];
 async function send(text: string): Promise<number> {
   sent.push(text);
-  return (await client.send(text)).term;
+  const count = sent.length;
+  const [{ term }, value] = await Promise.all([client.send(text), counter.propose(1)]);
+  assert.equal(value, count);
+  return term;
 }
 
 const firstTerm = await send("first");

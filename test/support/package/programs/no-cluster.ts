@@ -20,6 +20,7 @@ let pending: Promise<unknown>[];
     client.status(),
     client.leader({ wait: true }),
     client.addMember(4),
+    client.replicate("counter", { initial: () => ({}), apply: () => null }),
     client.withLock("report", () => sleep(HOUR_MS)),
   ].map((call) => assert.rejects(call, RaftError));
   await sleep(50);
