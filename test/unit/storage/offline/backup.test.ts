@@ -6,7 +6,7 @@
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../../src/base/random.ts";
 import { type Disk, CorruptionError } from "../../../../src/os/disk.ts";
-import { RECORD_KIND } from "../../../../src/protocol/record.ts";
+import { RECORD_KIND, type RecordKind } from "../../../../src/protocol/record.ts";
 import { listSegmentNames } from "../../../../src/storage/log/file-names.ts";
 import { readSegmentHeader } from "../../../../src/storage/log/segment-file.ts";
 import type { LogStore } from "../../../../src/storage/log/store.ts";
@@ -206,6 +206,10 @@ describe("BackupWriter", () => {
     const trim = nextRecord(log, 9, [Uint8Array.of(1)], { kind: RECORD_KIND.trim });
     expect(openWriter(disk).add({ ...next, bytes: trim })).toMatch(
       /internal entry cannot be decoded/,
+    );
+    const newer = nextRecord(log, 9, [Uint8Array.of(1)], { kind: 200 as RecordKind });
+    expect(String(openWriter(disk).add({ ...next, bytes: newer }))).toContain(
+      "the data requires a newer version of raft (unknown record kind 200)",
     );
   });
 
