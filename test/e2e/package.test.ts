@@ -3,20 +3,27 @@
 import { mkdirSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { createFixture, type RunningProcess, until } from "../support/e2e/cluster-fixture.ts";
+import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { readDocument, root } from "../support/guides.ts";
 import {
   sampleModules,
   samplesInDeclarations,
   samplesInDocument,
 } from "../support/package/code-samples.ts";
-import { ProjectFixture, RUNTIMES } from "../support/package/project-fixture.ts";
+import { outputOf, ProjectFixture, RUNTIMES } from "../support/package/project-fixture.ts";
+import { TutorialFixture } from "../support/package/tutorial-fixture.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
+const TUTORIAL = "src/docs/state-machines.md";
 /** The documents whose TypeScript code blocks must compile. */
-const DOCUMENTS = ["README.md", "src/docs/library.md", "src/docs/locks.md", "src/client/README.md"];
+const DOCUMENTS = [
+  "README.md",
+  TUTORIAL,
+  "src/docs/library.md",
+  "src/docs/locks.md",
+  "src/client/README.md",
+];
 const SETUP_TIMEOUT_MS = 180_000;
-const EXIT_TIMEOUT_MS = 60_000;
 
 const project = new ProjectFixture(temporaryDirectory("package", afterAll));
 const installed = join(project.directory, "node_modules", "raft-lan");
@@ -27,15 +34,6 @@ beforeAll(() => {
   project.copy("test/support/package/programs", "programs");
   project.compile("programs");
 }, SETUP_TIMEOUT_MS);
-
-/** Waits until a program exits by itself, checks that it succeeded, and returns its output. */
-async function outputOf(program: RunningProcess): Promise<string> {
-  const description = () => `the program exits. It printed:\n${program.lines.join("\n")}`;
-  await until(description, () => !program.isRunning, EXIT_TIMEOUT_MS);
-  expect(program.stderrLines.join("\n")).toBe("");
-  expect((await program.exited).code).toBe(0);
-  return program.stdoutLines.join("\n");
-}
 
 describe("the npm package", () => {
   it("contains only compiled code, declarations and notices, and installs no other package", () => {
@@ -110,6 +108,14 @@ describe.each(RUNTIMES)("a program that uses the npm package on %s", (runtime) =
     expect(await outputOf(project.start(runtime, ["guide/hello.js"], env))).toMatch(/^\d+ hello$/);
   });
 
+  it("replicates a counter whose types are all inferred", async () => {
+    const fixture = createFixture({ cluster: "raft" });
+    await fixture.bootstrap(3);
+    const env = { ...fixture.env, RAFT_CLUSTER: "" };
+    const run = () => outputOf(project.start(runtime, ["programs/inferred-types.js"], env));
+    expect([await run(), await run()]).toEqual(["5", "10"]);
+  });
+
   it("exits after a failed connect, and after it closes a client with pending calls", async () => {
     const program = project.start(runtime, ["programs/no-cluster.js"], createFixture().env);
     expect(await outputOf(program)).toBe("done");
@@ -120,5 +126,11 @@ describe.each(RUNTIMES)("a program that uses the npm package on %s", (runtime) =
     expect(await outputOf(program)).toMatch(
       runtime === "bun" ? /^appended at index 2$/ : /^UNSUPPORTED_RUNTIME: .* needs Bun/,
     );
+  });
+});
+
+describe("the state machine tutorial", () => {
+  it("shows the real output of every step, on Node.js and with killed nodes", async () => {
+    await new TutorialFixture(project, readDocument(TUTORIAL)).run();
   });
 });

@@ -99,6 +99,17 @@ describe("the guides", () => {
   });
 });
 
+describe("the state machine tutorial", () => {
+  it("contains each program of src/examples unchanged, after the name to save it under", () => {
+    const guide = readDocument("src/docs/state-machines.md");
+    const listings = [...guide.matchAll(/ as `([\w-]+\.ts)`:\n\n```ts\n(.*?)^```/gms)];
+    const files = readdirSync(join(root, "src/examples")).filter((name) => name.endsWith(".ts"));
+    expect(Object.fromEntries(listings.map(([, name, code]) => [name, code]))).toEqual(
+      Object.fromEntries(files.map((name) => [name, readDocument(`src/examples/${name}`)])),
+    );
+  });
+});
+
 describe("the helpers that check the guides", () => {
   it.each([
     ['./raft send "a b" # raft log', [["send", "a b"]]],

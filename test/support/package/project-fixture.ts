@@ -3,8 +3,9 @@
 import { spawn, spawnSync } from "node:child_process";
 import { cpSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
-import { onTestFinished } from "vitest";
+import { expect, onTestFinished } from "vitest";
 import { RunningProcess } from "../e2e/running-process.ts";
+import { until } from "../e2e/wait.ts";
 import { root } from "../guides.ts";
 
 /** The runtimes on which the package works. */
@@ -14,6 +15,7 @@ export type Runtime = (typeof RUNTIMES)[number];
 
 /** How long npm, tsc or a checker may take. */
 const TOOL_TIMEOUT_MS = 120_000;
+const EXIT_TIMEOUT_MS = 60_000;
 
 /** The search path without the directory in which `bun --bun` disguises itself as `node`. */
 const PATH = (process.env["PATH"] ?? "")
@@ -109,6 +111,15 @@ export class ProjectFixture {
     onTestFinished(() => program.kill());
     return program;
   }
+}
+
+/** Waits until a program exits by itself, checks that it succeeded, and returns its output. */
+export async function outputOf(program: RunningProcess): Promise<string> {
+  const description = () => `the program exits. It printed:\n${program.lines.join("\n")}`;
+  await until(description, () => !program.isRunning, EXIT_TIMEOUT_MS);
+  expect(program.stderrLines.join("\n")).toBe("");
+  expect((await program.exited).code).toBe(0);
+  return program.stdoutLines.join("\n");
 }
 
 function runTool(command: string, args: readonly string[], cwd: string): void {

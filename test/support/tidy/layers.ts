@@ -18,6 +18,8 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   transport: FOUNDATION,
   discovery: ["transport", ...FOUNDATION],
   bench: FOUNDATION,
+  // The examples import the package by its name, as a user's program does.
+  examples: [],
   diagnostics: ["storage", ...NETWORK, ...FOUNDATION],
   node: ["diagnostics", "storage", "state", ...NETWORK, ...FOUNDATION],
   lookup: ["storage", "transport", ...FOUNDATION],

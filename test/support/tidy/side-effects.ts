@@ -61,11 +61,14 @@ const SIDE_EFFECTS: readonly SideEffect[] = [
   },
 ];
 
+/** The files to which the rules apply. The examples are users' programs, and are not simulated. */
+const PRODUCT_CODE = /^src\/(?!examples\/).*\.ts$/;
+
 /** One rule for each kind of side effect. */
 export const SIDE_EFFECT_RULES: readonly Rule[] = SIDE_EFFECTS.map(
   ({ description, pattern, allowedIn, example }): Rule => ({
     title: `only ${allowedIn.join(" and ")} may ${description}`,
-    check: forEachFile(/^src\/.*\.ts$/, (text, path) =>
+    check: forEachFile(PRODUCT_CODE, (text, path) =>
       allowedIn.some((prefix) => path.startsWith(prefix))
         ? []
         : findAll(stripCommentsAndStrings(text), pattern),
@@ -75,6 +78,7 @@ export const SIDE_EFFECT_RULES: readonly Rule[] = SIDE_EFFECTS.map(
       { [allowedIn[0].replace(/\/$/, "/a.ts")]: example },
       { "src/client/a.ts": `// ${example}` },
       { "test/a.test.ts": example },
+      { "src/examples/a.ts": example },
     ],
   }),
 );
