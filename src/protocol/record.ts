@@ -29,6 +29,8 @@ import { readId, writeId, idToBytes } from "../base/ids.ts";
 import { MAX_ENTRIES_PER_RECORD, MAX_PAYLOADS_BYTES } from "../base/limits.ts";
 import type { ClusterId, LogIndex, Term, WallMs } from "../base/types.ts";
 import { crc32, readU16, readU32, readU64, readU8, writeU16, writeU32, writeU64 } from "./bytes.ts";
+import { FIRST_FORMAT } from "./format.ts";
+import { STATE_MACHINES_FORMAT } from "./state-machines.ts";
 
 /**
  * The kinds of record, with the numbers that are stored in the log. A node stops processing the log
@@ -81,6 +83,11 @@ export function isSessionKind(kind: RecordKind): boolean {
     kind === RECORD_KIND.chunk ||
     kind === RECORD_KIND.snapshot
   );
+}
+
+/** Returns the format version that introduced a kind of record. */
+export function minFormatOf(kind: RecordKind): number {
+  return kind >= RECORD_KIND.create ? STATE_MACHINES_FORMAT : FIRST_FORMAT;
 }
 
 /** The decoded fields of a record, without its payloads. */

@@ -140,21 +140,26 @@ export function incompleteReasonOf(row: StateMachineRow, firstIndex: LogIndex): 
 }
 
 /**
- * Returns the table with which a backup of a trimmed log starts. Applying the records from
- * `firstIndex` on then reproduces `laterRows`.
+ * Completes the table of a backup that lacks the start of the log, so that applying the records
+ * from `index` on reproduces `laterRows`. Returns the same object if no row is missing.
  *
- * A state machine that was created from `firstIndex` on is left out, because its own record adds
- * it. The others get no snapshot, because the record of every usable snapshot is still in the log.
- * The table is therefore true wherever the backup ends, even if that is before the latest snapshot.
+ * A state machine that was created from `index` on is left out, because its own record adds it. The
+ * added rows have no snapshot, because the record of every usable snapshot is still to come. The
+ * table is therefore true wherever the backup ends, even if that is before the latest snapshot.
  *
- * @param laterRows - The cluster's table at some time after `firstIndex` was committed.
+ * @param table - The table before `index`, as far as it is known.
+ * @param laterRows - The cluster's table at some time after `index` was committed.
  */
 export function seedTable(
+  table: StateMachineTable,
   laterRows: readonly StateMachineRow[],
-  firstIndex: LogIndex,
+  index: LogIndex,
 ): StateMachineTable {
-  const rows = laterRows.filter(({ id }) => id < firstIndex);
-  return { ...NO_STATE_MACHINES, rows: rows.map(({ name, id }) => ({ name, id, snapshot: null })) };
+  const missing = laterRows
+    .filter(({ id }) => id < index && !table.rows.some((row) => row.id === id))
+    .map(({ name, id }) => ({ name, id, snapshot: null }));
+  if (missing.length === 0) return table;
+  return { ...table, rows: [...table.rows, ...missing].sort((a, b) => a.id - b.id) };
 }
 
 /**

@@ -2,8 +2,19 @@
 
 import type { LogIndex, WallMs } from "../base/types.ts";
 import type { ControlCommand } from "../protocol/control-command.ts";
-import { RECORD_KIND, startsSuccessorCluster, type RecordHeader } from "../protocol/record.ts";
-import { applyStateMachineChange, type StateMachineTable } from "../protocol/state-machines.ts";
+import {
+  minFormatOf,
+  RECORD_KIND,
+  startsSuccessorCluster,
+  type RecordHeader,
+} from "../protocol/record.ts";
+import {
+  applyStateMachineChange,
+  seedTable,
+  STATE_MACHINES_FORMAT,
+  type StateMachineRow,
+  type StateMachineTable,
+} from "../protocol/state-machines.ts";
 import { applyTrim, INITIAL_RETENTION, type RetentionState, type TrimState } from "./retention.ts";
 import type { SessionUndo } from "./session-table.ts";
 
@@ -70,6 +81,20 @@ export function copySummary(summary: LogSummary): LogSummary {
   };
 }
 
+/**
+ * Returns the summary before `index` with the state machines that `seedTable` adds. It also raises
+ * the format if necessary, because only segment headers of the newer format store the table.
+ */
+export function seedSummary(
+  summary: LogSummary,
+  laterRows: readonly StateMachineRow[],
+  index: LogIndex,
+): LogSummary {
+  const stateMachines = seedTable(summary.stateMachines, laterRows, index);
+  if (stateMachines === summary.stateMachines) return summary;
+  return { ...summary, stateMachines, format: Math.max(summary.format, STATE_MACHINES_FORMAT) };
+}
+
 /** Returns the summary after a record, given the summary before that record. */
 export function summarizeRecord(
   before: LogSummary,
@@ -90,7 +115,8 @@ export function summarizeRecord(
     retention: policy === undefined ? inherited.retention : { index, policy: policy },
     recordBytes: before.recordBytes + header.bytes,
     newestTimeMs: Math.max(before.newestTimeMs, header.timeMs),
-    format: format === undefined ? before.format : Math.max(before.format, format),
+    // A log that comes from a backup may lack the format entry, because that entry was trimmed.
+    format: Math.max(before.format, format ?? minFormatOf(header.kind)),
     stateMachines:
       stateMachineChange === undefined
         ? before.stateMachines

@@ -17,6 +17,7 @@ import { randomId, systemEntropy } from "../../os/entropy.ts";
 import { makeDirectory, maybeRemoveDirectory } from "../../os/file-system.ts";
 import { openOfflineDisk } from "../../os/real-disk.ts";
 import { clusterIdOf } from "../../protocol/cluster-id.ts";
+import type { StateMachineRow } from "../../protocol/state-machines.ts";
 import { countEntriesBetween } from "../../protocol/successor.ts";
 import { maybeWriteClusterName } from "../../storage/offline/backup-name.ts";
 import {
@@ -25,11 +26,19 @@ import {
   OTHER_CLUSTER_REASON,
   PREDECESSOR_REASON,
 } from "../../storage/offline/backup.ts";
+import type { StoredStateMachines } from "../../storage/offline/inspect.ts";
 import { FLAGS } from "../args/options.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError } from "../exit-codes.ts";
 import { CORRUPT_BACKUP_ADVICE } from "../host/offline-log.ts";
+import {
+  deleteAdvice,
+  formatComplete,
+  formatIncomplete,
+  INCOMPLETE_BACKUP_ADVICE,
+  incompleteRows,
+} from "../output/stored-state-machines.ts";
 import { formatRange } from "../output/retained-log.ts";
 
 const NEW_DIRECTORY_ADVICE =
@@ -48,6 +57,7 @@ export const backupCommand: RaftCommand = {
   notes: [
     "The first backup to DIR copies the entire log from the running cluster. Each later backup copies only the new entries. If a backup is interrupted, the next one continues where it stopped.",
     "Each backup adds files to DIR and never changes existing files, so you can safely copy DIR with tools such as rsync. If you no longer need the oldest entries, you can delete the oldest files in DIR.",
+    "A backup includes all state machines. Each needs the files from its latest snapshot on, so move old files elsewhere and run `raft verify DIR` before you delete them. If the backup lacks a part of a state machine, this command prints a warning, even with --quiet.",
     "To check a backup, run `raft verify DIR`. To read it without a cluster, run `raft log --offline DIR`. To create a cluster from it, see `raft restore --help`.",
     "DIR may be on a network share (SMB, NFS, sshfs) or an exFAT drive, because a backup needs no file locks, links or permissions. If the file system does not implement fsync, a power failure on the file server can lose or corrupt the newest backup file. `raft verify DIR` detects corruption.",
     "If two backups write to the same directory at the same time, one of them stops with exit code 4.",
@@ -59,13 +69,13 @@ export const backupCommand: RaftCommand = {
   args: {
     quiet: {
       ...FLAGS.quiet,
-      description: "Print nothing if the backup succeeds, except the output of --json",
+      description: "Print nothing if the backup succeeds, except warnings and the output of --json",
     },
     json: FLAGS.json,
     ...CLIENT_FLAGS,
   },
   json: {
-    shape: "{cluster, directory, first, last, addedEntries, addedBytes, tookMs}",
+    shape: "{cluster, directory, first, last, addedEntries, addedBytes, tookMs, stateMachines}",
     fields: [
       ["first, last", "Indexes of the oldest and newest entry in the backup"],
       [
@@ -73,6 +83,10 @@ export const backupCommand: RaftCommand = {
         "Amount that this run copied, including internal entries such as no-ops; 0 if there was nothing new",
       ],
       ["tookMs", "Duration of this run in milliseconds"],
+      [
+        "stateMachines",
+        "List of {name, complete}; complete is false if the backup cannot bring back that state machine",
+      ],
     ],
   },
   examples: [
@@ -91,6 +105,15 @@ export const backupCommand: RaftCommand = {
         );
       else if (!args.isEnabled("quiet"))
         await context.terminal.writeOutput(`${formatResult(result)}\n`);
+      const warnings = formatIncomplete(result.stored, "this backup", (rows) => [
+        INCOMPLETE_BACKUP_ADVICE,
+        deleteAdvice(
+          "If no replica can start in the cluster either, you can give up the state:",
+          rows,
+          commandClient.suggestions,
+        ),
+      ]);
+      for (const warning of warnings) context.terminal.printMessage(warning);
       return 0;
     });
   },
@@ -107,9 +130,14 @@ interface BackupResult {
   readonly addedBytes: number;
   readonly source: BackupSource;
   readonly tookMs: number;
+  readonly stored: StoredStateMachines;
 }
 
 function formatResult(result: BackupResult): string {
+  return [formatEntries(result), ...formatComplete(result.stored)].join("\n");
+}
+
+function formatEntries(result: BackupResult): string {
   const { first, last, firstAdded, addedBytes, source, tookMs } = result;
   const contents = formatRange(first, last);
   if (addedBytes === 0) return `There are no new entries. The backup contains ${contents}.`;
@@ -119,8 +147,22 @@ function formatResult(result: BackupResult): string {
 }
 
 function formatJson(cluster: string, directory: string, result: BackupResult): string {
-  const { first, last, addedEntries, addedBytes, tookMs } = result;
-  return JSON.stringify({ cluster, directory, first, last, addedEntries, addedBytes, tookMs });
+  const { first, last, addedEntries, addedBytes, tookMs, stored } = result;
+  const incomplete = incompleteRows(stored);
+  const stateMachines = stored.stateMachines.map((row) => ({
+    name: row.name,
+    complete: !incomplete.includes(row),
+  }));
+  return JSON.stringify({
+    cluster,
+    directory,
+    first,
+    last,
+    addedEntries,
+    addedBytes,
+    tookMs,
+    stateMachines,
+  });
 }
 
 /** Starts or extends the backup in `directory`. */
@@ -194,13 +236,10 @@ async function copyLog(
     );
   let bytes = 0;
   try {
-    for await (const page of readRecordPages(
-      client,
-      sources,
-      isNew ? undefined : lastIndex + 1,
-      signal,
-    )) {
+    for await (const page of readMissingPages(writer, client, sources, signal)) {
       const isFirstPage = isNew && bytes === 0;
+      if (bytes === 0 && page.firstIndex > 1)
+        writer.seedStateMachines(await listStateMachines(client), page.firstIndex);
       // A new backup also stores the cluster's leases (locks, jobs and consumers). Fetch the leases
       // after the first page, so that they are not older than the backup's first entry.
       const leases = isFirstPage ? await client.leases() : [];
@@ -245,7 +284,37 @@ async function copyLog(
     addedBytes: bytes,
     source: sources[0],
     tookMs: Math.round(clock.monotonicMs() - startedMs),
+    stored: { stateMachines: writer.stateMachines, firstIndex: writer.firstIndex },
   };
+}
+
+/**
+ * Yields the pages that the backup lacks. The caller adds each page before it requests the next.
+ *
+ * A read ends at the index that was committed when it began. If the cluster has trimmed its log
+ * since then, the backup may begin too late for every snapshot up to that index. A second read
+ * includes the snapshot that allowed the trim.
+ */
+export async function* readMissingPages(
+  writer: BackupWriter,
+  client: RaftClient,
+  sources: BackupSource[],
+  signal: AbortSignal,
+): AsyncGenerator<RecordsResponse, void> {
+  const isNew = writer.lastIndex < writer.firstIndex;
+  yield* readRecordPages(client, sources, isNew ? undefined : writer.lastIndex + 1, signal);
+  if (isNew && incompleteRows(writer).length > 0)
+    yield* readRecordPages(client, sources, writer.lastIndex + 1, signal);
+}
+
+/** Returns the cluster's state machines. A cluster that runs release 1.0.0 has none. */
+async function listStateMachines(client: RaftClient): Promise<readonly StateMachineRow[]> {
+  try {
+    return await client.stateMachines();
+  } catch (error) {
+    if (isRaftError(error, "UPGRADE_REQUIRED")) return [];
+    throw error;
+  }
 }
 
 /**

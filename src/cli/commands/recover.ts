@@ -6,15 +6,17 @@
 
 import { join } from "node:path";
 import { type Address, isLoopback, parseAddress } from "../../base/hosts.ts";
-import type { NodeId } from "../../base/types.ts";
+import type { LogIndex, NodeId } from "../../base/types.ts";
 import { RaftError } from "../../client/errors.ts";
 import { diagnoseCluster } from "../../client/status-diagnostics.ts";
 import type { ClusterStatus } from "../../client/types.ts";
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { formatCorruption, isOnAnotherMachine } from "../../diagnostics/directory-errors.ts";
 import {
   advice,
   formatDayAndTime,
   labeled,
+  lines as joinLines,
   onHost,
   shellQuote,
   shortId,
@@ -29,7 +31,11 @@ import { majorityOf } from "../../raft/membership.ts";
 import { clusterIdOf, logIdOf } from "../../protocol/cluster-id.ts";
 import { successorStartIndex } from "../../protocol/successor.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
-import type { Inspection } from "../../storage/offline/inspect.ts";
+import {
+  type Inspection,
+  inspectStateMachines,
+  type StoredStateMachines,
+} from "../../storage/offline/inspect.ts";
 import { recover } from "../../storage/offline/restore.ts";
 import { verifyDirectory } from "../../storage/offline/verify.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
@@ -51,6 +57,14 @@ import {
 } from "../host/local-nodes.ts";
 import { withCorruptionReport } from "../host/offline-log.ts";
 import { formatDiagnosticParagraphs } from "../output/status-table.ts";
+import {
+  deleteAdvice,
+  formatComplete,
+  formatIncomplete,
+  formatStateMachines,
+  incompleteRows,
+  successorAdvice,
+} from "../output/stored-state-machines.ts";
 
 const SPLIT_BRAIN_WARNING =
   "If nodes of the original cluster start again and discover the recovered cluster, they stop voting and report any entries that the recovered cluster lacks. However, if a quorum of the original nodes elects a leader before discovering the recovered cluster, both clusters will accept writes (split brain).";
@@ -149,7 +163,13 @@ export async function recoverCluster(
   checkRecoveryIsNeeded(best, status, commandClient);
   for (const line of formatRemainingNodes(best, survivors, status, commandClient))
     terminal.printMessage(line);
-  checkCorruption(node, discardsCorrupt, commandClient, context);
+  const stored = inspectStateMachines(node.directory);
+  const intactFrom = checkCorruption(node, stored, discardsCorrupt, commandClient, context);
+  const warnings = formatIncomplete(stored, `the log of node ${node.id}`, (rows) => [
+    "To keep the state, restore a backup instead, or recover from another node, even one with an older log. `raft verify` shows the state machines of a backup or a stopped node.",
+    successorAdvice(rows, suggestions),
+  ]);
+  for (const warning of warnings) terminal.printMessage(warning);
   if (!isConfirmed) {
     const answer = await promptUser(`To recover, type the cluster name (${cluster}): `, context);
     if (answer !== cluster) {
@@ -176,7 +196,9 @@ export async function recoverCluster(
           : formatCorruption(node.directory, result, result.reason);
       throw new CommandError(`cannot recover from node ${node.id}: ${problem}`, 7);
     }
-    await terminal.writeOutput(`${formatRecovered(result)}\n${startAdvice}\n`);
+    const usable = stored && { ...stored, firstIndex: Math.max(stored.firstIndex, intactFrom) };
+    const lines = [formatRecovered(result), ...formatComplete(usable), startAdvice];
+    await terminal.writeOutput(`${lines.join("\n")}\n`);
     return 0;
   } finally {
     lock.release();
@@ -361,22 +383,24 @@ function checkRecoveryIsNeeded(
  * nodes of the old cluster. Those nodes also compare only the ends of the logs before they advise a
  * wipe, so the user could delete the last intact copy.
  *
+ * @returns The index after the last corrupt entry, or 0 if the log is intact.
  * @throws {CommandError} If the log is corrupt and the user has not accepted the loss, or if the
  *   corruption prevents a recovery (exit code 7).
  */
 function checkCorruption(
   node: LocalNode,
+  stored: StoredStateMachines | null,
   discardsCorrupt: boolean,
   { suggestions }: CommandClient,
   context: CommandContext,
-): void {
+): LogIndex {
   const { terminal, executable } = context;
   terminal.showProgress(`Checking the log of node ${node.id} for corruption...`);
   const { files } = verifyDirectory(node.directory, node.lock !== null);
   terminal.showProgress("");
   const corruptFiles = files.filter(({ state }) => state === "corrupt");
   const last = corruptFiles.at(-1);
-  if (last === undefined) return;
+  if (last === undefined) return 0;
   // Recovery is impossible if a segment header or the newest segment is corrupt, because the end of
   // the log is then unknown.
   const newest = files.findLast(({ state, entries }) => state === "in use" || entries > 0);
@@ -386,13 +410,13 @@ function checkCorruption(
     ({ file, reason }) => `${join(node.directory, file)}: ${reason}`,
   );
   const corruption = [`the log of node ${node.id} is corrupt`, ...findings].join("\n");
-  const intactFrom = (last.lastIndex ?? 0) + 1;
-  const consequences = advice(
-    `The recovered cluster will not have the corrupt entries. Other old nodes may have the only intact copies, so save their logs before you wipe those nodes.\nNo node can join the recovered cluster while its log has a corrupt part, because a joining node must copy the whole log. After you start node ${node.id}, delete all entries before index ${intactFrom}, including the intact ones:`,
-    suggestions.command(`trim --before ${intactFrom}`),
-  );
-  if (isRecoverable && discardsCorrupt)
-    return terminal.printMessage(labeled("warning", `${corruption}\n${consequences}`));
+  const nextFileFrom = (last.lastIndex ?? 0) + 1;
+  const intactFrom = last.corruptRange === undefined ? nextFileFrom : last.corruptRange.to + 1;
+  const consequences = formatDiscardAdvice(node, stored, intactFrom, nextFileFrom, suggestions);
+  if (isRecoverable && discardsCorrupt) {
+    terminal.printMessage(labeled("warning", `${corruption}\n${consequences}`));
+    return intactFrom;
+  }
   const directory = shellQuote(node.directory);
   const alternatives = isRecoverable
     ? [
@@ -422,6 +446,42 @@ function checkCorruption(
     ...alternatives,
   ];
   throw new CommandError(lines.join("\n"), 7);
+}
+
+/**
+ * Explains what the recovered cluster loses with the corrupt entries, and how to remove them.
+ *
+ * @param intactFrom - The index after the last corrupt entry.
+ * @param nextFileFrom - The first index after the file that contains that entry.
+ */
+function formatDiscardAdvice(
+  { id }: LocalNode,
+  stored: StoredStateMachines | null,
+  intactFrom: LogIndex,
+  nextFileFrom: LogIndex,
+  suggestions: CommandSuggestions,
+): string {
+  const lost = incompleteRows(
+    stored && { ...stored, firstIndex: Math.max(stored.firstIndex, intactFrom) },
+  );
+  const blocking = incompleteRows(stored && { ...stored, firstIndex: nextFileFrom }).filter(
+    (row) => !lost.includes(row),
+  );
+  return joinLines(
+    "The recovered cluster will not have the corrupt entries. Other old nodes may have the only intact copies, so save their logs before you wipe those nodes.",
+    advice(
+      `No node can join the recovered cluster while its log has a corrupt part, because a joining node must copy the whole log. After you start node ${id}, delete all entries before index ${nextFileFrom}, including the intact ones:`,
+      suggestions.command(`trim --before ${nextFileFrom}`),
+    ),
+    lost.length > 0 &&
+      deleteAdvice(
+        `Without the corrupt entries, the log is incomplete for ${formatStateMachines(lost)}, so no replica can start. The trim is refused until you give up that state:`,
+        lost,
+        suggestions,
+      ),
+    blocking.length > 0 &&
+      `The trim is refused until you start a replica of ${formatStateMachines(blocking)} and call snapshot() on it.`,
+  );
 }
 
 /**

@@ -25,6 +25,7 @@ import type { Identity } from "../../storage/directory/identity-file.ts";
 import { finishWipe, hasNoNodeData, wipeDisk } from "../../storage/directory/wipe.ts";
 import { parseSegmentName } from "../../storage/log/file-names.ts";
 import { readClusterName } from "../../storage/offline/backup-name.ts";
+import { inspectStateMachines } from "../../storage/offline/inspect.ts";
 import { restore } from "../../storage/offline/restore.ts";
 import { type FileReport, verifyDirectory } from "../../storage/offline/verify.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
@@ -40,8 +41,13 @@ import {
   readLocalIdentity,
   lockDataDirectory,
 } from "../host/local-nodes.ts";
-import { openOfflineLog, withCorruptionReport } from "../host/offline-log.ts";
+import { type OfflineSource, openOfflineLog, withCorruptionReport } from "../host/offline-log.ts";
 import { isUserDataDirectory } from "../host/paths.ts";
+import {
+  formatComplete,
+  formatIncomplete,
+  successorAdvice,
+} from "../output/stored-state-machines.ts";
 
 /** The declaration of `raft restore`. */
 export const restoreCommand: RaftCommand = {
@@ -126,7 +132,9 @@ async function restoreCluster(
     finishWipe(disk);
     if (!hasNoNodeData(directory) || findUnrelatedFile(disk) !== undefined)
       throw notEmptyError(directory, disk, cluster, node, suggestions);
-    identity = await copyLog(from, disk, { cluster, id }, context);
+    const source = openOfflineLog(from, context);
+    warnOfIncomplete(source, suggestions, context);
+    identity = await copyLog(source, disk, { cluster, id }, context);
   } catch (error) {
     if (!(error instanceof CommandError) || error.exitCode !== EXIT.corrupt) throw error;
     const isBackup = tryInspect(absolutePath(machine, from))?.isBackup === true;
@@ -147,13 +155,30 @@ async function restoreCluster(
     keyPath === null
       ? "It has no authentication."
       : `Nodes and clients authenticate with the key in ${keyPath}.`;
-  const start = advice("To start the node:", suggestions.up(node));
-  await terminal.writeOutput(
-    `Restored the log up to index ${lastIndex}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${name}). ${access}\n${start}\n`,
-  );
+  const lines = [
+    `Restored the log up to index ${lastIndex}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${name}). ${access}`,
+    ...formatComplete(inspectStateMachines(directory)),
+    advice("To start the node:", suggestions.up(node)),
+  ];
+  await terminal.writeOutput(`${lines.join("\n")}\n`);
   if (keyPath === null)
     terminal.printMessage(labeled("warning", formatMissingKey(cluster, suggestions)));
   return 0;
+}
+
+/** Names the state machines that the source cannot bring back. */
+function warnOfIncomplete(
+  { log, directory }: OfflineSource,
+  suggestions: CommandSuggestions,
+  { terminal }: CommandContext,
+): void {
+  // The copy fails for a corrupt log, and reports the corruption.
+  if (log.corruption !== null) return;
+  const warnings = formatIncomplete(inspectStateMachines(directory), directory, (rows) => [
+    "To keep the state, do not start the restored node. Wipe it, and restore from a complete backup or from another node's data. If you deleted the oldest backup files, put them back first.",
+    successorAdvice(rows, suggestions),
+  ]);
+  for (const warning of warnings) terminal.printMessage(warning);
 }
 
 /** Returns the name of the cluster that a backup or data directory belongs to, if it is known. */
@@ -276,17 +301,16 @@ function readableRanges(files: readonly FileReport[]): readonly string[] {
 }
 
 /**
- * Copies the log in the directory `from` to the new node's disk, and returns the node's identity.
+ * Copies the log of `source` to the new node's disk, and returns the node's identity.
  * If the copy fails or is interrupted, the new data directory is left empty.
  */
 async function copyLog(
-  from: string,
+  source: OfflineSource,
   disk: Disk,
   node: { readonly cluster: string; readonly id: NodeId },
   context: CommandContext,
 ): Promise<Identity> {
   const { clock, terminal, signal } = context;
-  const source = openOfflineLog(from, context);
   const creation = { incarnation: randomId(systemEntropy), nowMs: clock.wallMs() };
   const steps = restore(source.log, disk, { ...node, ...creation });
   try {

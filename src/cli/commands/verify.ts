@@ -10,6 +10,7 @@ import { rejoinAdvice } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { HostEnvironment } from "../../lookup/paths.ts";
 import { CORRUPTION_MARKER_FILE } from "../../storage/directory/corruption-marker.ts";
+import { inspectStateMachines } from "../../storage/offline/inspect.ts";
 import {
   type DirectoryReport,
   type FileReport,
@@ -22,6 +23,12 @@ import { findNodesWithData } from "../host/data-search.ts";
 import type { LocalNode } from "../host/local-nodes.ts";
 import { CORRUPT_BACKUP_ADVICE } from "../host/offline-log.ts";
 import { isUserDataDirectory } from "../host/paths.ts";
+import {
+  deleteAdvice,
+  formatComplete,
+  formatIncomplete,
+  INCOMPLETE_BACKUP_ADVICE,
+} from "../output/stored-state-machines.ts";
 import { type Column, left, formatTable } from "../output/table.ts";
 
 /** The declaration of `raft verify`. */
@@ -32,6 +39,7 @@ export const verifyCommand: RaftCommand = {
     "This command reads the files on this machine and verifies their checksums. It changes nothing. It exits with code 7 if it finds corruption.",
     "If a node is running, the command skips the log file that the node is still writing to. It checks the older log files and the file that stores the identity of the node.",
     "A running node also checks its own log and repairs any corruption that it finds. It reads all entries once a day, and checks the headers of its log files continuously. `raft status` reports the repairs.",
+    "For an intact backup or stopped node, the command also lists the state machines. It warns of each one that is incomplete, which means that no replica could start from this log. That is not corruption, so it does not change the exit code.",
     "`raft restore` accepts only a backup or data directory in which `raft verify` finds no corruption.",
   ],
   positionals: { usage: "[DIR]", min: 0, max: 1 },
@@ -75,7 +83,8 @@ export const verifyCommand: RaftCommand = {
         context.executable,
         formatDataDirFlag(node, machine),
       );
-      await terminal.writeOutput(`${text}\n`);
+      const stateMachines = formatStoredStateMachines(node, report, context.executable);
+      await terminal.writeOutput(`${[text, ...stateMachines].join("\n")}\n`);
     }
     return isIntact ? 0 : 7;
   },
@@ -91,6 +100,26 @@ function formatDataDirFlag(
 ): string {
   if (isUserDataDirectory(machine, directory, cluster, id)) return "";
   return ` --data-dir ${shellQuote(directory, machine.platform)}`;
+}
+
+/** Formats the state machines of an intact backup or stopped node. */
+function formatStoredStateMachines(
+  { cluster, directory, lock }: LocalNode,
+  { isBackup, ok }: DirectoryReport,
+  executable: string,
+): readonly string[] {
+  const stored = ok && lock === null ? inspectStateMachines(directory) : null;
+  const warning = isBackup
+    ? formatIncomplete(stored, "this backup", () => [INCOMPLETE_BACKUP_ADVICE])
+    : formatIncomplete(stored, "this node's log", (rows) => [
+        "If the node was still catching up when it stopped, start it, and it receives the rest from the leader. Until then, use another node for a recovery.",
+        deleteAdvice(
+          "If no replica can start in the running cluster either, you can give up the state:",
+          rows,
+          new CommandSuggestions(executable, clusterFlag(cluster)),
+        ),
+      ]);
+  return [...formatComplete(stored), ...warning];
 }
 
 const STATUS_NAMES: Readonly<Record<FileReport["state"], string>> = {

@@ -9,6 +9,7 @@
 export function successorNotes(kind: "restored" | "recovered", source: string): readonly string[] {
   return [
     `Everything that the original cluster did after the last entry in ${source} is lost. Work from that lost period can therefore be repeated: a retried request is appended again, a \`raft once\` job can run again, and a \`raft consume\` consumer resumes from the older offset in ${source}.`,
+    `State machines return to their state at the end of ${source}. Running replicas stop, so their programs must connect again. If ${source} lacks a part of a state machine, the command names it first. That state machine accepts no replicas until you remove it with \`raft state-machine delete\`.`,
     `In the ${kind} cluster, the indexes of new entries jump to just above the next multiple of 1,000,000,000. For example, if ${source} ends at index 5,000, new entries get indexes above 1,000,000,000. The jump avoids reusing the indexes of lost entries.`,
     "If you restore or recover the same cluster twice, both resulting clusters can start numbering new entries from the same point. The same index then refers to a different entry in each.",
     `Programs may still hold locks that the original cluster granted and the ${kind} cluster does not know about. To let those locks expire, the ${kind} cluster does not grant locks immediately. For example, a request with --ttl 30s is granted no earlier than 30 s after you ran this command. The same delay applies to consumers.`,

@@ -22,6 +22,12 @@ import { nodeRunningError } from "./local-nodes.ts";
 /** The part of the log that the flags of `raft log` select. */
 export type LogSelection = LogOptions & { readonly from?: LogIndex };
 
+/** An open log of a stopped node or a backup, and the directory that contains it. */
+export interface OfflineSource {
+  readonly log: OfflineLog;
+  readonly directory: string;
+}
+
 /**
  * The advice for a corrupt file in a backup. It does not suggest backing up the file again, because
  * the cluster may have trimmed those entries.
@@ -44,7 +50,7 @@ export function openOfflineLog(
   path: string,
   { machine, executable }: CommandContext,
   from?: LogIndex,
-): { readonly log: OfflineLog; readonly directory: string } {
+): OfflineSource {
   const nodes = findNodesWithData(path, null, machine);
   const [node] = nodes;
   if (node === undefined || nodes.length > 1) {

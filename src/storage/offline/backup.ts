@@ -25,8 +25,10 @@ import { readControlCommand, raisesToUnsupportedFormat } from "../../protocol/co
 import { unknownFormatReason } from "../../protocol/format.ts";
 import type { Lease } from "../../protocol/leases.ts";
 import { recordHeadersOf, verifyRecords } from "../../protocol/record.ts";
+import type { StateMachineRow } from "../../protocol/state-machines.ts";
 import { ReplicatedState } from "../../state/replicated-state.ts";
 import { sessionsBefore } from "../../state/session-table.ts";
+import { seedSummary } from "../../state/summary.ts";
 import { logIdOf } from "../../protocol/cluster-id.ts";
 import { initialStateOf } from "../directory/initial-state.ts";
 import {
@@ -192,6 +194,28 @@ export class BackupWriter {
   /** The index of the last entry that was added. It is below `firstIndex` if there is none. */
   get lastIndex(): LogIndex {
     return this.#contents.lastIndex;
+  }
+
+  /** The state machines after the last entry that was added. */
+  get stateMachines(): readonly StateMachineRow[] {
+    return this.#contents.replicatedState.summary.stateMachines.rows;
+  }
+
+  /**
+   * Stores the state machines whose create records were trimmed before this backup was started.
+   * Call it before the first `add` of every run, because release 1.0.0 may have started the backup.
+   *
+   * @param rows - The cluster's table, read after the records that will be added first.
+   * @param firstIndex - The index of the first of those records.
+   */
+  seedStateMachines(rows: readonly StateMachineRow[], firstIndex: LogIndex): void {
+    const snapshot = this.#contents.replicatedState.snapshotBefore(firstIndex, 0);
+    const summary = seedSummary(snapshot.summary, rows, firstIndex);
+    if (summary === snapshot.summary) return;
+    this.#contents.replicatedState = new ReplicatedState(
+      { ...snapshot, summary },
+      MAX_SESSIONS_IN_HEADER,
+    );
   }
 
   /**

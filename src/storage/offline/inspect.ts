@@ -3,20 +3,21 @@
  * without locking or changing it.
  */
 
-import type { BootstrapRecord, WallMs } from "../../base/types.ts";
-import { type Disk, DiskFailure, UnsupportedFormatError } from "../../os/disk.ts";
+import type { BootstrapRecord, LogIndex, WallMs } from "../../base/types.ts";
+import { type Disk, DiskFailure, orNull, UnsupportedFormatError } from "../../os/disk.ts";
 import { isDirectory } from "../../os/file-system.ts";
 import { openOfflineDisk } from "../../os/real-disk.ts";
 import { IDENTITY_FILE, isRaftStateFile } from "../directory/files.ts";
 import type { Identity } from "../directory/identity-file.ts";
 import { readIdentity } from "../directory/identity.ts";
+import type { StateMachineRow } from "../../protocol/state-machines.ts";
 import { countEntriesBetween } from "../../protocol/successor.ts";
 import { listSegmentNames, parseSegmentName } from "../log/file-names.ts";
 import { classifyFile } from "../log/find-segments.ts";
 import { SegmentFile } from "../log/segment-file.ts";
 import type { SegmentScan } from "../log/segment-scan.ts";
 import { LOG_LIMITS } from "../types.ts";
-import { isBackupDirectory, type LogOwner, logOwnerOf } from "./offline-log.ts";
+import { isBackupDirectory, type LogOwner, logOwnerOf, OfflineLog } from "./offline-log.ts";
 
 /** The maximum number of scans of a directory in which a running node keeps deleting segments. */
 const MAX_SCAN_ATTEMPTS = 10;
@@ -63,6 +64,24 @@ export function inspectDisk(disk: Disk): Inspection | null {
   };
   const predecessor = identity?.bootstrapRecord?.predecessor ?? null;
   return { ...details, ...(owner === null ? EMPTY_LOG : endOfLog(disk, owner, predecessor)) };
+}
+
+/** The table of state machines at the end of a log, and the index at which that log begins. */
+export interface StoredStateMachines {
+  readonly stateMachines: readonly StateMachineRow[];
+  readonly firstIndex: LogIndex;
+}
+
+/**
+ * Returns the state machines in a data directory or backup. Returns null if the log is empty or its
+ * end cannot be read, which `verifyDirectory` explains.
+ */
+export function inspectStateMachines(directory: string): StoredStateMachines | null {
+  const log = orNull(() => OfflineLog.open(openOfflineDisk(directory)));
+  if (log === null) return null;
+  const stateMachines = orNull(() => log.stateMachines());
+  log.close();
+  return stateMachines === null ? null : { stateMachines, firstIndex: log.firstIndex };
 }
 
 const EMPTY_LOG = { entries: 0, lastIndex: 0, lastTerm: 0 };

@@ -8,7 +8,10 @@
 import { assert } from "../../base/assert.ts";
 import type { ClusterId, LogIndex } from "../../base/types.ts";
 import { type Disk, CorruptionError } from "../../os/disk.ts";
+import type { StateMachineRow } from "../../protocol/state-machines.ts";
 import { ReplicatedState, type StateSnapshot } from "../../state/replicated-state.ts";
+import { MAX_SESSIONS } from "../../state/session-table.ts";
+import { seedSummary } from "../../state/summary.ts";
 import { logIdOf } from "../../protocol/cluster-id.ts";
 import { CORRUPTION_MARKER_FILE, readCorruptionMarker } from "../directory/corruption-marker.ts";
 import { IDENTITY_FILE } from "../directory/files.ts";
@@ -21,7 +24,8 @@ import { findLog } from "../log/find-segments.ts";
 import { ReadBufferPool } from "../log/read-buffers.ts";
 import { readSegmentHeader, type SegmentFile } from "../log/segment-file.ts";
 import { SegmentList } from "../log/segment-list.ts";
-import { formatCorruption } from "../log/segment-scan.ts";
+import { formatCorruption, type SegmentScan } from "../log/segment-scan.ts";
+import { replayState } from "../log/state-replay.ts";
 import { runToCompletion } from "../log/steps.ts";
 import { type LogStoreOptions, LOG_LIMITS, type LogLimits, type LogRead } from "../types.ts";
 
@@ -89,6 +93,8 @@ export class OfflineLog {
   /** The corruption that may hide entries after `lastIndex`, or null if the log is complete. */
   readonly corruption: CorruptionError | null;
   readonly #segments: SegmentList;
+  /** Computes the state at the end of the log. */
+  readonly #replay: () => ReplicatedState;
   /** The read buffers. They are never recycled, so the results of earlier reads remain valid. */
   readonly #buffers = new ReadBufferPool();
   /** The most recent segment whose entire header has been verified. */
@@ -96,18 +102,20 @@ export class OfflineLog {
 
   private constructor(
     logId: ClusterId,
-    segments: SegmentList,
-    lastIndex: LogIndex,
+    files: readonly SegmentFile[],
+    scan: SegmentScan,
     corruption: CorruptionError | null,
   ) {
+    const segments = new SegmentList(files);
     this.logId = logId;
+    this.#replay = () => replayState(files, segments.active, scan, MAX_SESSIONS).state;
     this.corruption = corruption;
     this.#segments = segments;
     this.firstIndex = Math.max(
       segments.first.firstIndex,
       segments.active.header.firstReadableIndex,
     );
-    this.lastIndex = lastIndex;
+    this.lastIndex = scan.lastIndex;
   }
 
   /**
@@ -127,11 +135,11 @@ export class OfflineLog {
     const { segments, scan } = findLog({ disk, ...owner, limits }, from, recordError);
     const missing = findMissingEntries(disk, scan.lastIndex);
     if (missing !== null) recordError(missing);
-    const list = new SegmentList(segments);
+    const last = segments.at(-1)!;
     // Check the header of an empty last segment here, because `read` never opens that segment.
-    if (list.active.firstIndex > scan.lastIndex && !list.active.isHeaderIntact())
-      recordError(new CorruptionError(CORRUPT_HEADER_REASON, list.active.name, 0));
-    const log = new OfflineLog(owner.logId, list, scan.lastIndex, errors[0] ?? null);
+    if (last.firstIndex > scan.lastIndex && !last.isHeaderIntact())
+      recordError(new CorruptionError(CORRUPT_HEADER_REASON, last.name, 0));
+    const log = new OfflineLog(owner.logId, segments, scan, errors[0] ?? null);
     return log.lastIndex < log.firstIndex && log.corruption === null ? null : log;
   }
 
@@ -181,7 +189,18 @@ export class OfflineLog {
     const rows = leases.rows.map((row) =>
       (row.offset ?? 0) > this.lastIndex ? { ...row, offset: this.lastIndex } : row,
     );
-    return { ...snapshot, leases: { ...leases, rows } };
+    // If release 1.0.0 started the backup, only the later headers have the state machines.
+    const summary = seedSummary(snapshot.summary, this.stateMachines(), firstIndex);
+    return { ...snapshot, summary, leases: { ...leases, rows } };
+  }
+
+  /**
+   * Returns the table of state machines at the end of the log.
+   *
+   * @throws {CorruptionError} If a header or record that is needed is corrupt.
+   */
+  stateMachines(): readonly StateMachineRow[] {
+    return this.#replay().summary.stateMachines.rows;
   }
 
   /** Closes all segment files. */

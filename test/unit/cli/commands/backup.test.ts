@@ -1,9 +1,14 @@
 /** Tests how `raft backup` reads the log from a cluster, using fake nodes and a fake clock. */
 
 import { describe, expect, it } from "vitest";
-import { readRecordPages } from "../../../../src/cli/commands/backup.ts";
+import { readMissingPages, readRecordPages } from "../../../../src/cli/commands/backup.ts";
+import type { RaftClient } from "../../../../src/client/client.ts";
+import { BackupWriter } from "../../../../src/storage/offline/backup.ts";
 import { createClientWithEntries } from "../../../support/client/connect-client.ts";
 import { rejectionOf } from "../../../support/client/sample-messages.ts";
+import { FakeDisk } from "../../../support/storage/fake-disk.ts";
+import { BOOTSTRAP_RECORD } from "../../../support/storage/log-fixture.ts";
+import { StateMachineHistory } from "../../../support/storage/state-machine-history.ts";
 
 const { signal } = new AbortController();
 
@@ -60,5 +65,29 @@ describe("readRecordPages (reads the log for a backup)", () => {
     cluster.clearLeader();
     const failedRead = readRecordPages(client, [2, 3, undefined], 1, signal).next();
     await expect(cluster.time.settled(failedRead)).rejects.toMatchObject({ code: "NO_LEADER" });
+  });
+});
+
+describe("readMissingPages", () => {
+  it("reads on to a newer snapshot if the cluster trims its log while a new backup starts", async () => {
+    const history = new StateMachineHistory();
+    const id = history.change({ type: "create", name: "a" });
+    history.propose(id);
+    const firstIndex = history.propose(id);
+    async function* records({ from }: { from: number | "oldest" }) {
+      const { lastIndex } = history;
+      for (let index = from === "oldest" ? firstIndex : from; index <= lastIndex; index++)
+        yield history.read(index);
+    }
+    const writer = BackupWriter.open(new FakeDisk(), BOOTSTRAP_RECORD) as BackupWriter;
+    const client = { records } as unknown as RaftClient;
+    for await (const page of readMissingPages(writer, client, [undefined], signal)) {
+      if (page.firstIndex === firstIndex) {
+        history.snapshot(id);
+        writer.seedStateMachines(history.rowsAt(), firstIndex);
+      }
+      writer.add(page);
+    }
+    expect(writer.stateMachines).toEqual(history.rowsAt());
   });
 });

@@ -8,6 +8,10 @@ import { lockDataDirectory } from "../../../../src/cli/host/local-nodes.ts";
 import { RaftError } from "../../../../src/client/errors.ts";
 import { systemClock } from "../../../../src/os/clock.ts";
 import { openRealDisk } from "../../../../src/os/real-disk.ts";
+import { encode } from "../../../../src/base/schema.ts";
+import { encodeTrim } from "../../../../src/protocol/control-command.ts";
+import { RECORD_KIND } from "../../../../src/protocol/record.ts";
+import { stateMachineChange } from "../../../../src/protocol/state-machines.ts";
 import type { NodeReport } from "../../../../src/protocol/status-report.ts";
 import { clusterIdOf } from "../../../../src/protocol/cluster-id.ts";
 import type { Identity } from "../../../../src/storage/directory/identity-file.ts";
@@ -20,6 +24,10 @@ import { suggestions } from "../../../support/cli/sample-data.ts";
 import { REPORT } from "../../../support/fuzz/sample-frames.ts";
 import {
   appendText,
+  createLogFixture,
+  drainMicrotasks,
+  flushAll,
+  nextRecord,
   createTestStore,
   BOOTSTRAP_RECORD,
   MEMBER_IDENTITY,
@@ -43,6 +51,8 @@ interface Scenario {
   readonly reports?: readonly Partial<NodeReport>[];
   /** True if node 1 is running, and its data directory is not in the default location. */
   readonly hasCustomDataDir?: boolean;
+  /** The segment header that node 1 received from the leader before its two entries. */
+  readonly snapshot?: Uint8Array;
 }
 
 /**
@@ -61,6 +71,7 @@ async function recover(
     successors = [],
     reports = [],
     hasCustomDataDir = false,
+    snapshot,
   }: Scenario = {},
 ) {
   const root = temporaryDirectory("recover");
@@ -68,6 +79,7 @@ async function recover(
   const disk = openRealDisk(directory, true);
   createTestStore(disk, LOG_LIMITS);
   const { log, hardStateStore: hardStates } = openTestStore(disk, LOG_LIMITS);
+  if (snapshot !== undefined) log.installSnapshot(snapshot);
   appendText(log, 1, ["one"]);
   await appendAndFlush(log, 1, ["two"]);
   log.close();
@@ -238,5 +250,26 @@ describe("raft recover", () => {
     const outcome = await recover(answer, leaders, scenario);
     expect(outcome).toMatchObject({ code, isRecovered: code === 0 });
     expect(outcome.messages + outcome.error).toMatch(text);
+  });
+});
+
+describe("raft recover on a follower that was catching up", () => {
+  it("names a state machine whose snapshot record the follower lacks, before the prompt", async () => {
+    const { log: leader } = createLogFixture();
+    const create = encode(stateMachineChange, { type: "create", name: "bank" });
+    leader.append(nextRecord(leader, 1, [create], { kind: RECORD_KIND.create }));
+    for (let i = 0; i < 20; i++) await appendAndFlush(leader, 1, ["x".repeat(3_000)]);
+    leader.append(nextRecord(leader, 1, [encodeTrim(20)], { kind: RECORD_KIND.trim }));
+    await flushAll(leader);
+    leader.markCommitted(leader.lastIndex);
+    for (let tick = 0; tick < 20; tick++) {
+      await drainMicrotasks();
+      leader.tick(tick);
+    }
+    const { messages, isRecovered } = await recover("no", [], { snapshot: leader.readSnapshot()! });
+    expect(messages).toMatch(
+      /state machine "bank" is incomplete in the log of node 1[^]*Nothing was changed/,
+    );
+    expect(isRecovered).toBe(false);
   });
 });

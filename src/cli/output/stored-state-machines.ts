@@ -1,0 +1,76 @@
+/**
+ * Tells the user which state machines a backup or a node's log can bring back, for `raft backup`,
+ * `raft verify`, `raft restore` and `raft recover`.
+ */
+
+import { formatList } from "../../base/lists.ts";
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import { advice, labeled } from "../../diagnostics/format.ts";
+import { incompleteReasonOf, type StateMachineRow } from "../../protocol/state-machines.ts";
+import type { StoredStateMachines } from "../../storage/offline/inspect.ts";
+
+/** Returns the state machines of which no replica could start from the log. */
+export function incompleteRows(stored: StoredStateMachines | null): readonly StateMachineRow[] {
+  const { stateMachines = [], firstIndex = 0 } = stored ?? {};
+  return stateMachines.filter((row) => incompleteReasonOf(row, firstIndex) !== null);
+}
+
+/** Formats the names of one or more state machines, such as `state machines "a" and "b"`. */
+export function formatStateMachines(rows: readonly StateMachineRow[]): string {
+  const noun = rows.length === 1 ? "state machine" : "state machines";
+  return `${noun} ${formatList(rows.map(({ name }) => `"${name}"`))}`;
+}
+
+/** Returns a line that names the complete state machines, or no line if there are none. */
+export function formatComplete(stored: StoredStateMachines | null): readonly string[] {
+  const incomplete = incompleteRows(stored);
+  const rows = stored?.stateMachines.filter((row) => !incomplete.includes(row)) ?? [];
+  return rows.length === 0
+    ? []
+    : [`The log has the complete state of ${formatStateMachines(rows)}.`];
+}
+
+/**
+ * Returns a warning that names the incomplete state machines, or nothing if there are none.
+ *
+ * @param place - Where the log is stored, such as "this backup".
+ * @param nextSteps - Returns the consequences and the advice for the incomplete state machines.
+ */
+export function formatIncomplete(
+  stored: StoredStateMachines | null,
+  place: string,
+  nextSteps: (rows: readonly StateMachineRow[]) => readonly string[],
+): readonly string[] {
+  const rows = incompleteRows(stored);
+  if (stored === null || rows[0] === undefined) return [];
+  const verb = rows.length === 1 ? "is" : "are";
+  const reason = incompleteReasonOf(rows[0], stored.firstIndex);
+  const summary = `${formatStateMachines(rows)} ${verb} incomplete in ${place}: ${reason}`;
+  return [labeled("warning", [summary, ...nextSteps(rows)].join("\n"))];
+}
+
+/** The consequence of an incomplete state machine in a backup, and how to complete the backup. */
+export const INCOMPLETE_BACKUP_ADVICE =
+  "No replica could start in a cluster that is restored from this backup. If the last backup was interrupted, run it again. If you deleted the oldest backup files, put them back. Otherwise, call snapshot() on a replica, and then run the backup again.";
+
+/** Returns `sentence`, followed by the commands that delete the state machines. */
+export function deleteAdvice(
+  sentence: string,
+  rows: readonly StateMachineRow[],
+  suggestions: CommandSuggestions,
+): string {
+  const commands = rows.map(({ name }) => suggestions.command(`state-machine delete ${name}`));
+  return advice(sentence, ...commands);
+}
+
+/** Explains what an incomplete state machine means for a restored or recovered cluster. */
+export function successorAdvice(
+  rows: readonly StateMachineRow[],
+  suggestions: CommandSuggestions,
+): string {
+  return deleteAdvice(
+    "In the new cluster, an incomplete state machine accepts no replicas and prevents trimming. To give up its state, so that replicas start from the initial state, run this after you start the node:",
+    rows,
+    suggestions,
+  );
+}

@@ -1,0 +1,136 @@
+/** Builds the log of a cluster with state machines in memory, and remembers its past tables. */
+
+import { encode } from "../../../src/base/schema.ts";
+import { Applier } from "../../../src/client/state-machine/applier.ts";
+import { encodeValue } from "../../../src/client/state-machine/plain-data.ts";
+import { captureSnapshot } from "../../../src/client/state-machine/snapshot-format.ts";
+import { encodeFormat } from "../../../src/protocol/control-command.ts";
+import {
+  encodePayloads,
+  encodeRecord,
+  isSessionKind,
+  NO_CLIENT,
+  RECORD_KIND,
+  recordHeadersOf,
+  type RecordKind,
+} from "../../../src/protocol/record.ts";
+import {
+  encodePrefixed,
+  STATE_MACHINES_FORMAT,
+  type StateMachineChange,
+  stateMachineChange,
+  type StateMachineRow,
+} from "../../../src/protocol/state-machines.ts";
+import { ReplicatedState } from "../../../src/state/replicated-state.ts";
+import { initialStateOf } from "../../../src/storage/directory/initial-state.ts";
+import type { OfflineLog } from "../../../src/storage/offline/offline-log.ts";
+import type { LogRead } from "../../../src/storage/types.ts";
+import { BOOTSTRAP_RECORD, CLIENT_ID } from "./log-fixture.ts";
+
+/** The state of every state machine in a history, which lists the indexes of its commands. */
+interface State {
+  readonly applied: number[];
+}
+
+const DEFINITION = {
+  initial: (): State => ({ applied: [] }),
+  apply: (state: State, index: number) => state.applied.push(index),
+};
+
+/** A log that has one entry per record, and begins with the format entry. */
+export class StateMachineHistory {
+  readonly #records: LogRead[] = [];
+  readonly #state = new ReplicatedState(initialStateOf(BOOTSTRAP_RECORD));
+  readonly #tables: (readonly StateMachineRow[])[] = [[]];
+  readonly #commands: { readonly id: number; readonly index: number }[] = [];
+  #checksum = 0;
+
+  constructor() {
+    this.#append(RECORD_KIND.format, encodeFormat(STATE_MACHINES_FORMAT));
+  }
+
+  get lastIndex(): number {
+    return this.#records.length;
+  }
+
+  /** Returns the record at `index`. */
+  read(index: number): LogRead {
+    return this.#records[index - 1]!;
+  }
+
+  /** Returns the table after the record at `index`. */
+  rowsAt(index = this.lastIndex): readonly StateMachineRow[] {
+    return this.#tables[index]!;
+  }
+
+  /** Returns the state of the state machine `id` after the record at `index`. */
+  stateAt(id: number, index: number): State {
+    const commands = this.#commands.filter((each) => each.id === id && each.index <= index);
+    return { applied: commands.map((each) => each.index) };
+  }
+
+  /** Appends a user entry, and returns its index. */
+  send(): number {
+    return this.#append(RECORD_KIND.client, Uint8Array.of(1));
+  }
+
+  /** Appends a create, snapshot or delete record, and returns its index. */
+  change(change: StateMachineChange): number {
+    return this.#append(RECORD_KIND[change.type], encode(stateMachineChange, change));
+  }
+
+  /** Appends a command, and returns its index. */
+  propose(id: number): number {
+    const index = this.lastIndex + 1;
+    this.#commands.push({ id, index });
+    const payload = encodePrefixed(
+      { id, senderId: 1, counter: index },
+      encodeValue("command", index),
+    );
+    return this.#append(RECORD_KIND.command, payload);
+  }
+
+  /** Appends the chunks and the record of a snapshot, and returns the index of that record. */
+  snapshot(id: number, lastIncludedIndex = this.lastIndex): number {
+    const attemptId = this.lastIndex;
+    let [counter, bytes] = [0, 0];
+    for (const chunk of captureSnapshot({}, this.stateAt(id, lastIncludedIndex), 16)) {
+      const prefix = { id, senderId: attemptId, counter: counter++ };
+      this.#append(RECORD_KIND.chunk, encodePrefixed(prefix, chunk));
+      bytes += chunk.length;
+    }
+    return this.change({ type: "snapshot", id, attemptId, lastIncludedIndex, bytes });
+  }
+
+  #append(kind: RecordKind, payload: Uint8Array): number {
+    const index = this.lastIndex + 1;
+    const clientId = isSessionKind(kind) ? CLIENT_ID : NO_CLIENT;
+    const fields = {
+      firstIndex: index,
+      term: 1,
+      kind,
+      timeMs: index,
+      clientId,
+      firstSequence: index,
+    };
+    const prevChecksum = this.#checksum;
+    const bytes = encodeRecord(fields, encodePayloads([payload]), prevChecksum);
+    this.#checksum = recordHeadersOf(bytes)[0]!.checksum;
+    this.#records.push({ bytes, firstIndex: index, lastIndex: index, prevChecksum });
+    this.#state.applyRecords(bytes);
+    this.#tables.push(this.#state.summary.stateMachines.rows);
+    return index;
+  }
+}
+
+/** Returns the state that a new replica computes from a log. */
+export function loadState(log: OfflineLog, row: StateMachineRow): State {
+  const ignore = (): void => {};
+  const listener = { onApplied: ignore, onFailed: ignore, onChunk: ignore };
+  const applier = new Applier(row, DEFINITION, DEFINITION.initial(), listener);
+  while (applier.appliedIndex < log.lastIndex) {
+    const { bytes } = log.read(applier.appliedIndex + 1, 0);
+    applier.handleRecord(recordHeadersOf(bytes)[0]!, bytes, 0);
+  }
+  return applier.state;
+}
