@@ -168,7 +168,14 @@ export class LogFeed {
     // Another subscriber at the same index may have read the page while this call was queued.
     if (this.#cache.has(from)) return;
     const to = Math.min(from + CATCH_UP_LIMITS.entries, this.#nextIndex) - 1;
-    this.#cacheBatch(await readBatch(this.#client, { from, to }, CATCH_UP_LIMITS), from);
+    let batch = await readBatch(this.#client, { from, to }, CATCH_UP_LIMITS);
+    if (batch.entries.length === 0 && batch.next < this.#nextIndex) {
+      // State machines can write millions of internal entries, which must not take a read for every
+      // few hundred indexes. Continue up to the next client entry in one read.
+      const rest = { from: batch.next, to: this.#nextIndex - 1 };
+      batch = await readBatch(this.#client, rest, { ...CATCH_UP_LIMITS, entries: 1 });
+    }
+    this.#cacheBatch(batch, from);
   }
 
   /**

@@ -32,6 +32,16 @@ async function collectIndexes(feed: LogFeed, from: number, last: number, pause: 
 }
 
 describe("LogFeed (streams the log to HTTP clients)", () => {
+  it("passes a long run of internal entries in a few reads", async () => {
+    const log = new FakeLogClient();
+    log.append("command", ...Array.from({ length: 10_000 }, () => ""));
+    log.append("entry", "a");
+    log.append("command", ...Array.from({ length: 10_000 }, () => ""));
+    const feed = new LogFeed(log, new Semaphore(4));
+    expect(await collectIndexes(feed, 1, log.entries.length, () => 0)).toEqual([10_001]);
+    expect(log.readCount).toBeLessThan(10);
+  });
+
   it("delivers every entry once and in order, even if subscribers have different start indexes and speeds", async () => {
     const random = seededRandom(5);
     const log = new FakeLogClient();
