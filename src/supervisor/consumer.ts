@@ -188,7 +188,7 @@ class ConsumerLoop {
     const signal = this.#stopping;
     for await (const page of client.pages({ from, all: true, follow: true, signal, onUnavailable }))
       for (const entry of page.entries()) {
-        if (entry.kind !== "entry") this.#tracker.skipTo(entry.index);
+        if (entry.kind !== "entry") this.#tracker.skipTo(entry.index, entry.bytes.length);
         else if (!(await this.#processEntry(entry))) return;
       }
   }

@@ -16,6 +16,11 @@ const MAX_UNSAVED_AGE_MS = 2_000;
  * could not know that it has missed nothing.
  */
 const MAX_UNSAVED_INTERNAL_ENTRIES = 1_000;
+/**
+ * The size of internal entries after which the offset is saved, for the same reason. A few hundred
+ * chunks of a snapshot can exceed a whole retention limit.
+ */
+const MAX_UNSAVED_INTERNAL_BYTES = 1_000_000;
 
 /** A consumer's offset, and the processed entries that would be delivered again after a crash. */
 export class OffsetTracker {
@@ -25,14 +30,22 @@ export class OffsetTracker {
   /** The processed entries that the saved offset does not cover yet, oldest first. */
   #unsavedEntries: { readonly index: LogIndex; readonly processedMs: number }[] = [];
 
+  /** The size of the entries that have been skipped since the offset was last saved. */
+  #skippedBytes = 0;
+
   /** @param savedOffset - The offset that the cluster has stored for the consumer. */
   constructor(savedOffset: LogIndex) {
     this.offset = savedOffset;
     this.#savedOffset = savedOffset;
   }
 
-  /** Advances the offset over entries that need no processing, such as internal entries. */
-  skipTo(index: LogIndex): void {
+  /**
+   * Advances the offset over entries that need no processing, such as internal entries.
+   *
+   * @param bytes - The size of those entries, if it is known.
+   */
+  skipTo(index: LogIndex, bytes = 0): void {
+    this.#skippedBytes += bytes;
     this.offset = Math.max(this.offset, index);
   }
 
@@ -45,6 +58,7 @@ export class OffsetTracker {
   /** Records that the cluster has stored `offset` for this consumer. */
   markSaved(offset: LogIndex): void {
     this.#savedOffset = Math.max(this.#savedOffset, offset);
+    this.#skippedBytes = 0;
     this.#unsavedEntries = this.#unsavedEntries.filter(({ index }) => index > offset);
   }
 
@@ -52,7 +66,8 @@ export class OffsetTracker {
   get offsetToSave(): LogIndex | null {
     const isDue =
       this.#unsavedEntries.length > 0 ||
-      this.offset - this.#savedOffset > MAX_UNSAVED_INTERNAL_ENTRIES;
+      this.offset - this.#savedOffset > MAX_UNSAVED_INTERNAL_ENTRIES ||
+      this.#skippedBytes > MAX_UNSAVED_INTERNAL_BYTES;
     return isDue ? this.offset : null;
   }
 

@@ -34,4 +34,15 @@ describe("OffsetTracker (a consumer's position in the log)", () => {
     tracker.skipTo(1_011);
     expect(tracker.offsetToSave).toBe(1_011);
   });
+
+  it("saves the position after skipping a few large internal entries, such as snapshot chunks", () => {
+    const tracker = new OffsetTracker(10);
+    tracker.skipTo(11, 600_000);
+    expect(tracker.offsetToSave).toBe(null);
+    tracker.skipTo(12, 600_000);
+    expect(tracker.offsetToSave).toBe(12);
+    tracker.markSaved(12);
+    tracker.skipTo(13, 100);
+    expect(tracker.offsetToSave).toBe(null);
+  });
 });
