@@ -66,7 +66,7 @@ export const retentionCommand: RaftCommand = {
           ...before,
           firstIndex,
           policy,
-          bytes: plan === "deletes" ? null : before.bytes,
+          bytes: firstIndex > before.firstIndex ? null : before.bytes,
         };
       }
       const describeLog = async (): Promise<string> =>

@@ -45,7 +45,8 @@ export const trimCommand: RaftCommand = {
       const plan = await confirmTrim(client, before, index, args.isEnabled("yes"), context);
       if (plan === "declined") return 4;
       const firstIndex = await client.trim(index);
-      const after = { ...before, firstIndex, bytes: plan === "deletes" ? null : before.bytes };
+      const bytes = firstIndex > before.firstIndex ? null : before.bytes;
+      const after = { ...before, firstIndex, bytes };
       const text = args.isEnabled("json")
         ? formatRetainedJson(cluster, after)
         : await formatAfterChange(client, after);

@@ -38,12 +38,7 @@ export function formatRetained(
   oldest: DatedEntry | null,
 ): string {
   const trimmed = formatTrimmed(firstIndex);
-  if (oldest === null) return `${trimmed}The log contains no entries.`;
   const size = bytes === null ? "" : ` (${formatSize(bytes)} on each node)`;
-  const age =
-    oldest.timeMs === null
-      ? "The oldest entry is corrupt."
-      : `The oldest entry was written on ${formatDay(oldest.timeMs)}.`;
   const range =
     firstIndex < lastIndex ? `indexes ${firstIndex} to ${lastIndex}` : `index ${firstIndex}`;
   const skipped = gaps
@@ -52,7 +47,15 @@ export function formatRetained(
       ({ from, to }) =>
         `\nA restore or recovery left a gap: there are no entries at indexes ${from} to ${to}.`,
     );
-  return `${trimmed}The log covers ${range}${size}. ${age}${skipped.join("")}`;
+  return `${trimmed}The log covers ${range}${size}. ${formatOldest(oldest)}${skipped.join("")}`;
+}
+
+function formatOldest(oldest: DatedEntry | null): string {
+  if (oldest === null)
+    return "It contains only internal entries, such as no-ops or the commands of state machines.";
+  return oldest.timeMs === null
+    ? "The oldest entry is corrupt."
+    : `The oldest entry was written on ${formatDay(oldest.timeMs)}.`;
 }
 
 /** Returns the `--json` output of `raft trim` and `raft retention`. */

@@ -57,7 +57,7 @@ describe("raft retention output", () => {
     expect(formatRetained(log, entryAt(2))).toBe(
       "The log covers indexes 1 to 9 (41 GB on each node). The oldest entry was written on 16 Nov.",
     );
-    expect(formatRetained(log, null)).toBe("The log contains no entries.");
+    expect(formatRetained(log, null)).toMatch(/^The log covers .*41 GB.* only internal entries/);
     expect(formatRetained({ ...log, firstIndex: 9, bytes: null }, { index: 9, timeMs: null })).toBe(
       "Entries before index 9 have been trimmed.\nThe log covers index 9. The oldest entry is corrupt.",
     );
