@@ -14,7 +14,7 @@ import { AdminClient } from "./admin.ts";
 import { resolveConnectOptions } from "./connect-options.ts";
 import { groupByCluster } from "./discovered-clusters.ts";
 import type { ClientNetwork, ClientEnvironment } from "./environment.ts";
-import { RaftError } from "./errors.ts";
+import { ignoreRaftError, RaftError } from "./errors.ts";
 import { delayReason, rejectionOf } from "./failures.ts";
 import { systemEnvironment } from "./network.ts";
 import {
@@ -32,7 +32,14 @@ import {
 } from "./options.ts";
 import { PointReads } from "./point-reads.ts";
 import type { RecordsResponse } from "./read-cursor.ts";
-import { entriesOf, FOLLOW_POLL_MS, readLog, readRecords } from "./reader.ts";
+import {
+  entriesOf,
+  FOLLOW_POLL_MS,
+  type InternalTail,
+  TAIL_QUERY_TIMEOUT_MS,
+  readLog,
+  readRecords,
+} from "./reader.ts";
 import { RpcClient } from "./rpc.ts";
 import { SessionGroup } from "./session-group.ts";
 import { type Entry, Session } from "./session.ts";
@@ -318,7 +325,8 @@ export class RaftClient extends AdminClient {
   pages(options: PagesOptions = {}): AsyncGenerator<LogPage, void> {
     checkOptions(options, READ_OPTION_RULES);
     if (options.follow === true) return this.#follow(options);
-    return readLog((request) => this.#read(request, options), options);
+    const fetchTail = () => this.#fetchTail(options);
+    return readLog((request) => this.#read(request, options), options, 0, fetchTail);
   }
 
   async *#follow(options: FollowOptions): AsyncGenerator<LogPage, void> {
@@ -346,7 +354,7 @@ export class RaftClient extends AdminClient {
       }
     };
     try {
-      yield* readLog(readPage, options, FOLLOW_POLL_MS);
+      yield* readLog(readPage, options, FOLLOW_POLL_MS, () => this.#fetchTail(options));
     } catch (error) {
       if (options.signal?.aborted !== true) throw error;
     } finally {
@@ -544,6 +552,18 @@ export class RaftClient extends AdminClient {
    */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  /** Asks a node for the internal tail. A failure returns null, because it only costs time. */
+  async #fetchTail({ node, stale, signal }: LogOptions): Promise<InternalTail | null> {
+    const target = node ?? (stale === true ? "any" : "leader");
+    const deadlineMs = this.nowMs + TAIL_QUERY_TIMEOUT_MS;
+    const response = await this.rpc
+      .request({ type: "status", targetId: null }, target, deadlineMs, { signal })
+      .catch(ignoreRaftError);
+    const report = response?.report;
+    if (report?.lastClientIndex === undefined || report.clusterId !== this.clusterId) return null;
+    return { from: report.lastClientIndex + 1, to: report.commitIndex };
   }
 
   #read(request: ReadRequest, options: LogOptions): Promise<RecordsResponse> {

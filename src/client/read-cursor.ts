@@ -42,6 +42,8 @@ export class ReadCursor {
    * instead.
    */
   isFixed: boolean;
+  /** True if the page that was passed to `advance` last had no entries to return. */
+  wasPageEmpty = false;
   /**
    * The checksum of the record that contains the entry before `next`. Null until a record has been
    * read.
@@ -74,7 +76,14 @@ export class ReadCursor {
     includeInternal = false,
   ): LogPage {
     const slices = this.#advance(page, untilIndex, includeInternal);
+    this.wasPageEmpty = slices.length === 0;
     return createPage(page.bytes, slices, this.next);
+  }
+
+  /** Moves the cursor forward to `index`. The caller must know that it skips no client entry. */
+  skipTo(index: LogIndex): void {
+    this.next = index;
+    this.#checksum = null;
   }
 
   /**

@@ -1,6 +1,10 @@
 /**
  * Reads the log page by page. No entry is skipped or repeated, even if different nodes serve the
  * pages or the leader changes.
+ *
+ * A log can end with millions of commands of state machines, which most readers do not want. If a
+ * page has no client entry, the reader therefore asks a node for the log's internal tail, and jumps
+ * to the end of that range. Internal entries between two client entries are still read.
  */
 
 import type { LogIndex } from "../base/types.ts";
@@ -20,9 +24,20 @@ const MAX_PAGE_BYTES = 256 << 10;
 const MAX_COMMITTED_PAGE_BYTES = 512 << 10;
 /** How long a node may hold a request from `follow` while there are no new entries. */
 export const FOLLOW_POLL_MS = 1_000;
+/** How long a reader waits to learn the internal tail, before it reads those entries instead. */
+export const TAIL_QUERY_TIMEOUT_MS = 1_000;
 
 /** Sends a read request and returns the response. Rejects with a `RaftError` if the read fails. */
 type FetchPage = (request: ReadRequest) => Promise<RecordsResponse>;
+
+/** A range of committed entries, none of which is a client entry. Both ends are inclusive. */
+export interface InternalTail {
+  readonly from: LogIndex;
+  readonly to: LogIndex;
+}
+
+/** Returns the committed entries after the last client entry, or null if they are not known. */
+type FetchTail = () => Promise<InternalTail | null>;
 
 /** The options of one read, together with the function that fetches its pages. */
 interface ReadContext extends LogOptions {
@@ -34,22 +49,47 @@ interface ReadContext extends LogOptions {
   readonly waitMs: number;
 }
 
+/** Remembers the internal tail during one read, so that a node is asked as rarely as possible. */
+class TailCache {
+  /** The range that a node reported last. It remains true, because committed entries are final. */
+  known: InternalTail | null = null;
+  /** The function that asks a node. Null once a node has been unable to tell. */
+  #fetchTail: FetchTail | null;
+
+  constructor(fetchTail: FetchTail | null) {
+    this.#fetchTail = fetchTail;
+  }
+
+  /** Returns the last index of the internal tail if it contains `index`, and otherwise `index`. */
+  async endOfTailAt(index: LogIndex): Promise<LogIndex> {
+    if (this.#fetchTail !== null && index > (this.known?.to ?? 0)) {
+      this.known = await this.#fetchTail();
+      if (this.known === null) this.#fetchTail = null;
+    }
+    const { known } = this;
+    return known !== null && index >= known.from ? Math.max(index, known.to) : index;
+  }
+}
+
 /**
  * Yields the pages of the requested range. Implements `RaftClient.log` and `RaftClient.follow`.
  *
  * @param waitMs - If 0, the read ends at the current commit index. Otherwise the read continues
  *   with each new entry, and a node may hold each request for this long.
+ * @param fetchTail - Null to read all internal entries instead of skipping those at the end.
  */
 export async function* readLog(
   fetchPage: FetchPage,
   options: LogOptions,
   waitMs = 0,
+  fetchTail: FetchTail | null = null,
 ): AsyncGenerator<LogPage, void> {
   const { to = Infinity, last } = options;
   const context = { ...options, fetchPage, waitMs };
+  const tailCache = new TailCache(options.all === true ? null : fetchTail);
   let cursor = cursorAt(options.from);
   if (last !== undefined) {
-    const tail = await readLast(context, last);
+    const tail = await readLast(context, last, tailCache);
     yield {
       next: tail.cursor.next,
       entries: () => tail.entries,
@@ -58,8 +98,33 @@ export async function* readLog(
     if (waitMs === 0) return;
     ({ cursor } = tail);
   }
-  for await (const { page, untilIndex } of fetchPages(context, cursor, to))
-    yield cursor.advance(page, untilIndex, context.all);
+  for await (const { page } of readRange(context, cursor, to, tailCache)) yield page;
+}
+
+/**
+ * Yields the pages from the cursor to index `to`, each with the first index of its first record.
+ * Skips the internal tail except for its last entry, so that the last page has the right `next`.
+ */
+async function* readRange(
+  context: ReadContext,
+  cursor: ReadCursor,
+  to: LogIndex,
+  tailCache: TailCache,
+): AsyncGenerator<{ readonly page: LogPage; readonly firstIndex: LogIndex }, void> {
+  for (let endIndex = to, hasSkipped = true; hasSkipped;) {
+    hasSkipped = false;
+    for await (const { page, untilIndex } of fetchPages(context, cursor, endIndex)) {
+      yield { page: cursor.advance(page, untilIndex, context.all), firstIndex: page.firstIndex };
+      if (!cursor.wasPageEmpty || cursor.next >= Math.min(untilIndex, page.commitIndex)) continue;
+      cursor.throwIfBlocked();
+      const resumeIndex = Math.min(await tailCache.endOfTailAt(cursor.next), untilIndex);
+      if (resumeIndex === cursor.next) continue;
+      cursor.skipTo(resumeIndex);
+      endIndex = untilIndex;
+      hasSkipped = true;
+      break;
+    }
+  }
 }
 
 function cursorAt(from: LogOptions["from"] = 1): ReadCursor {
@@ -75,6 +140,7 @@ export async function* entriesOf(pages: AsyncIterable<LogPage>): AsyncGenerator<
 async function readLast(
   context: ReadContext,
   count: number,
+  tailCache: TailCache,
 ): Promise<{ readonly entries: readonly LogEntry[]; readonly cursor: ReadCursor }> {
   const withoutWaiting = { ...context, waitMs: 0 };
   const { commitIndex } = await withoutWaiting.fetchPage(
@@ -93,14 +159,19 @@ async function readLast(
   // Internal entries also use indexes, so a range can contain too few user entries. In that case,
   // read again from twice as far back.
   for (let lookback = count; entries.length < count && start > firstIndex; lookback *= 2) {
+    const tail = tailCache.known;
+    if (tail !== null && tail.from < recordStart && recordStart <= tail.to) {
+      // Continue the search before the internal tail, with a short range again.
+      recordStart = tail.from;
+      lookback = count;
+    }
     start = Math.max(firstIndex, recordStart - lookback);
     recordStart = start;
     cursor = new ReadCursor(start, isFixed);
     entries = [];
-    for await (const { page, untilIndex } of fetchPages(withoutWaiting, cursor, to)) {
-      recordStart = Math.min(recordStart, page.firstIndex);
-      for (const entry of cursor.advance(page, untilIndex, withoutWaiting.all).entries())
-        entries.push(entry);
+    for await (const read of readRange(withoutWaiting, cursor, to, tailCache)) {
+      recordStart = Math.min(recordStart, read.firstIndex);
+      for (const entry of read.page.entries()) entries.push(entry);
     }
   }
   return { entries: entries.slice(Math.max(0, entries.length - count)), cursor };

@@ -3,7 +3,7 @@
  * beacon for discovery, and the status report for clients.
  */
 
-import type { MonotonicMs, NodeIdentity } from "../base/types.ts";
+import type { LogIndex, MonotonicMs, NodeIdentity } from "../base/types.ts";
 import { type Diagnostic, NODE_LOCAL_TYPES, formatDiagnostic } from "../diagnostics/diagnostics.ts";
 import {
   type DiskUsage,
@@ -174,6 +174,7 @@ export class SelfDescription {
       health: replica?.health(nowMs),
       stateMachines:
         replica === null ? undefined : stateMachinesAt(replica.core.commitIndex, replica.log),
+      lastClientIndex: replica === null ? undefined : lastClientIndexOf(replica),
     };
   }
 
@@ -223,4 +224,13 @@ export class SelfDescription {
     if (bootstrapState.phase === "non-member") return { type: "nonMember" };
     return { type: "waiting", for: bootstrapState.waitingFor };
   }
+}
+
+/**
+ * Returns the index of the last committed client entry. Returns undefined if part of the log is
+ * corrupt, because that part may contain a later one, which readers would then skip.
+ */
+function lastClientIndexOf({ core, log }: Replica): LogIndex | undefined {
+  if (!core.isLogStateKnown || log.repair.corruptRanges.length > 0) return undefined;
+  return log.state.summaryAt(core.commitIndex).lastClientIndex;
 }

@@ -224,6 +224,11 @@ export const nodeReport = struct({
     list(stateMachineStatus, MAX_STATE_MACHINES),
     undefined,
   ),
+  /**
+   * The index of the last client entry up to `commitIndex`, or 0 if there is none. Undefined for a
+   * non-member, for an older release, and if corruption hides part of the log.
+   */
+  lastClientIndex: withDefault<number | undefined>(uint, undefined),
 });
 /** One node's view of itself and of its peers. */
 export type NodeReport = ValueOf<typeof nodeReport>;

@@ -176,6 +176,21 @@ describe("the records of state machines", () => {
     }
   });
 
+  it("do not hide an entry from a reader that skips them", async () => {
+    const { fixture, client } = await setUp();
+    const replica = await client.replicate("bank", NOTES);
+    // Each run of commands takes several pages.
+    const proposeLargeNotes = () =>
+      Promise.all(Array.from({ length: 8 }, () => replica.propose(LARGE_NOTE)));
+    await proposeLargeNotes();
+    expect(await fixture.mustRun(["retention"])).toMatch(/MB on each node.* only internal entries/);
+    const { index } = await client.send("between");
+    await proposeLargeNotes();
+    expect((await client.status()).reports).toMatchObject([{ lastClientIndex: index }]);
+    for (const flags of [[], ["--tail", "10"]])
+      expect(await fixture.mustRun(["log", ...flags])).toBe(`${index}  between\n`);
+  });
+
   it("are summarized by raft log --all, without their contents", async () => {
     const { fixture, client } = await setUp();
     await createWithSnapshot(client, "bank");

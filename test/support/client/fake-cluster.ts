@@ -549,6 +549,7 @@ export class FakeCluster {
       role: this.leader === node.id ? "leader" : "follower",
       leader: node.leader?.id ?? null,
       ...{ term, lastIndex, commitIndex },
+      lastClientIndex: this.log.lastClientIndexAt(commitIndex),
       retention: { index: 3, policy: { bytes: null, ageMs: null } },
       configuration: { index: 0, members },
       initialVoters: members.map(({ id }) => id),

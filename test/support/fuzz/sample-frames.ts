@@ -381,6 +381,7 @@ export const REPORT: NodeReport = {
   dataPath: undefined,
   awaitedSuccessor: undefined,
   stateMachines: undefined,
+  lastClientIndex: undefined,
   warnings: ["10.0.0.9 is heard"],
   peers: [
     {

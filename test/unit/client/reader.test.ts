@@ -241,3 +241,73 @@ describe("RaftClient.follow", () => {
     await expect(cluster.time.settled(first)).rejects.toMatchObject({ code: "UNREACHABLE" });
   });
 });
+
+describe("reading a log that ends with the commands of state machines", () => {
+  const COMMAND_COUNT = 500;
+  /** The number of reads that the commands alone need, because a page has five records. */
+  const FULL_SCAN_READS = COMMAND_COUNT / 5;
+
+  /** Creates a log with the entries "a" and "b", followed by many commands. */
+  async function setUpWithCommands() {
+    const context = await setUp(0);
+    const { cluster } = context;
+    const commitCommands = (): void => {
+      for (let sequence = 1; sequence <= COMMAND_COUNT; sequence++)
+        cluster.log.appendRecord("0d".repeat(16), sequence, 1, RECORD_KIND.command);
+      cluster.log.commitIndex = cluster.log.lastIndex;
+    };
+    cluster.commit(["a", "b"]);
+    commitCommands();
+    const countOf = (type: string): number =>
+      cluster.requests.filter(({ request }) => request.type === type).length;
+    return { ...context, commitCommands, countOf };
+  }
+
+  it.each<[LogOptions, string[]]>([
+    [{}, ["2 a", "3 b"]],
+    [{ from: 4 }, []],
+    [{ to: 400 }, ["2 a", "3 b"]],
+    [{ last: 1 }, ["3 b"]],
+    [{ last: 10, stale: true }, ["2 a", "3 b"]],
+  ])("skips the commands instead of reading them (%o)", async (options, expected) => {
+    const { read, countOf } = await setUpWithCommands();
+    expect(await read(options)).toEqual(expected);
+    expect(countOf("read")).toBeLessThan(FULL_SCAN_READS / 3);
+    expect(countOf("status")).toBe(1);
+  });
+
+  it("ends with a page that points past the commands", async () => {
+    const { cluster, client } = await setUpWithCommands();
+    const pages = await cluster.time.settled(Array.fromAsync(client.pages()));
+    expect(pages.at(-1)?.next).toBe(cluster.log.lastIndex + 1);
+  });
+
+  it("returns an entry that lies between commands, and the commands with the option all", async () => {
+    const { cluster, read, commitCommands } = await setUpWithCommands();
+    cluster.commit(["c"]);
+    const expected = ["2 a", "3 b", `${cluster.log.lastIndex} c`];
+    commitCommands();
+    expect(await read()).toEqual(expected);
+    expect(await read({ last: 2 })).toEqual(expected.slice(1));
+    expect(await read({ all: true })).toHaveLength(cluster.log.lastIndex);
+  });
+
+  it("follows the entries that are appended after the skipped commands", async () => {
+    const { cluster, follow, countOf } = await setUpWithCommands();
+    const { end } = follow();
+    await cluster.time.run(500);
+    cluster.commit(["c"]);
+    await cluster.time.run(500);
+    expect(await end()).toEqual(["2 a", "3 b", `${cluster.log.lastIndex} c`]);
+    expect(countOf("read")).toBeLessThan(FULL_SCAN_READS / 3);
+  });
+
+  it("reads the commands, and asks only once, if the node does not report its last client entry", async () => {
+    const { cluster, read, countOf } = await setUpWithCommands();
+    const report = { ...cluster.report(cluster.node(1)), lastClientIndex: undefined };
+    cluster.intercept("status", () => ({ type: "status", report }));
+    expect(await read()).toEqual(["2 a", "3 b"]);
+    expect(countOf("read")).toBeGreaterThanOrEqual(FULL_SCAN_READS);
+    expect(countOf("status")).toBe(1);
+  });
+});

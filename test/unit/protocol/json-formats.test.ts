@@ -163,6 +163,7 @@ const REPORT: NodeReport = {
     format: undefined,
   },
   stateMachines: undefined,
+  lastClientIndex: undefined,
 };
 
 const REPORT_TEXT = [
@@ -202,7 +203,7 @@ describe("the status report", () => {
     expect(decodeResponse(encoded)).toEqual({ type: "status", report: REPORT });
   });
 
-  it("ends with the state machines since release 1.1.0", () => {
+  it("ends with the state machines and the last client entry since release 1.1.0", () => {
     const snapshot = { lastIncludedIndex: 20, recordIndex: 23, attemptId: 7, bytes: 9, timeMs: 8 };
     const stateMachines = [
       { name: "bank", id: 5, snapshot, retainedBytes: 47 },
@@ -212,9 +213,10 @@ describe("the status report", () => {
       REPORT_TEXT.slice(0, -1),
       ',"stateMachines":[{"name":"bank","id":5,"snapshot":{"lastIncludedIndex":20,',
       '"recordIndex":23,"attemptId":7,"bytes":9,"timeMs":8},"retainedBytes":47},',
-      '{"name":"counter","id":6,"snapshot":null,"retainedBytes":48}]}',
+      '{"name":"counter","id":6,"snapshot":null,"retainedBytes":48}],"lastClientIndex":3}',
     ].join("");
-    const response = { type: "status", report: { ...REPORT, stateMachines } } as const;
+    const report = { ...REPORT, stateMachines, lastClientIndex: 3 };
+    const response = { type: "status", report } as const;
     expect(encodeResponse(response)).toEqual(pack([STATUS_CODE, utf8(text)]));
     expect(decodeResponse(pack([STATUS_CODE, utf8(text)]))).toEqual(response);
   });

@@ -46,7 +46,7 @@ describe("request and response codec", () => {
     for (const name of Object.keys(REPORT_JSON)) {
       // These fields are optional, because older nodes do not send them.
       const isOptional =
-        /^(troubles|keep|disk|parent|parentVoters|lastTerm|health|dataPath|awaitedSuccessor|stateMachines)$/.test(
+        /^(troubles|keep|disk|parent|parentVoters|lastTerm|health|dataPath|awaitedSuccessor|lastClientIndex|stateMachines)$/.test(
           name,
         );
       const missing = isOptional ? [] : [undefined];
