@@ -4,11 +4,15 @@
  */
 
 import { describe, expect, it } from "vitest";
+import { RECORD_KIND } from "../../src/protocol/record.ts";
+import type { StateMachineChange } from "../../src/protocol/state-machines.ts";
 import type { Vote } from "../../src/raft/types.ts";
 import { configurationOf, FakeReplica, incarnationOf } from "../support/simulator/fake-replica.ts";
 import { InvariantFixture, recordOf } from "../support/simulator/invariant-fixture.ts";
 import * as implementation from "../support/simulator/invariants/implementation.ts";
 import * as paper from "../support/simulator/invariants/paper.ts";
+import { replicaCanStart } from "../support/simulator/invariants/state-machines.ts";
+import type { DurableRecord } from "../support/simulator/record-tree.ts";
 
 function voteFor(id: number): Vote {
   return { id, incarnation: incarnationOf(id), bootId: "b".repeat(32) };
@@ -247,5 +251,33 @@ describe("the simulator's check that an attacker has no effect", () => {
     expect(violations()).toEqual([null, null]);
     fixture.securityBreach = "accepted a forged datagram";
     expect(violations()).toEqual(["accepted a forged datagram", "accepted a forged datagram"]);
+  });
+});
+
+describe("the simulator's check that a new replica can start", () => {
+  const change = (index: number, stateMachineChange: StateMachineChange) =>
+    recordOf(index, 1, index, { stateMachineChange });
+  const create = change(1, { type: "create", name: "bank" });
+  const snapshot = (lastIncludedIndex: number) =>
+    change(5, { type: "snapshot", id: 1, attemptId: 7, lastIncludedIndex, bytes: 20 });
+  const trim = (firstEntry: number) => recordOf(6, 1, 6, { firstEntry });
+  const chunk = (index: number, counter: number): DurableRecord => {
+    const payload = { id: 1, senderId: 7, counter, index, content: new Uint8Array(10) };
+    const record = recordOf(index, 1, index, { prefixedPayloads: [payload] });
+    return { ...record, header: { ...record.header, kind: RECORD_KIND.chunk } };
+  };
+  const check = (...newRecords: DurableRecord[]) =>
+    new InvariantFixture(replicaCanStart).onCommit({ newRecords: [create, ...newRecords] });
+
+  it("reports a trim that passes the latest snapshot", () => {
+    expect(check(chunk(3, 0), chunk(4, 1), snapshot(2), trim(3))).toBeNull();
+    expect(check(chunk(3, 0), chunk(4, 1), snapshot(2), trim(4))).toContain("needs those from 3");
+    expect(check(trim(3))).toContain("needs those from 2");
+  });
+
+  it("reports a snapshot with a chunk that is missing, out of order, or may be trimmed", () => {
+    expect(check(chunk(3, 0), snapshot(2))).toContain("chunks [0] with 10 bytes");
+    expect(check(chunk(3, 1), chunk(4, 0), snapshot(2))).toContain("chunks [1, 0]");
+    expect(check(chunk(3, 0), chunk(4, 1), snapshot(3))).toContain("chunks [1]");
   });
 });

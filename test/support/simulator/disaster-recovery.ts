@@ -19,7 +19,7 @@ import { tryReadIdentity } from "../../../src/storage/directory/identity.ts";
 import { recover } from "../../../src/storage/offline/restore.ts";
 import type { FaultyCluster } from "./faulty-cluster.ts";
 import type { FaultyMachine } from "./faulty-machine.ts";
-import { appendTrim } from "./nemesis/admin.ts";
+import { appendTrim, trimLimitOf } from "./nemesis/admin.ts";
 import { runAdminCommandOn } from "./nemesis/operator.ts";
 
 /**
@@ -32,6 +32,11 @@ interface DisasterOptions {
   readonly loss: (typeof MAJORITY_LOSS_MODES)[number];
   /** The ID of the surviving member, whose data becomes the new cluster. */
   readonly from: NodeId;
+  /**
+   * Called just before the survivor's data becomes the new cluster. Returns a further check of that
+   * cluster, which receives the address of a machine that can reach only the new cluster.
+   */
+  readonly prepareCheck: (survivor: FaultyMachine) => (host: string) => Promise<void>;
 }
 
 /** How long a starting member listens before it votes (src/node/bootstrap/bootstrapper.ts). */
@@ -44,7 +49,7 @@ const RESTART_ROUNDS = 2;
 
 /**
  * Runs the disaster recovery scenario on a running cluster. Stops at the first violation and adds
- * it to `violations`. Options that are omitted are chosen at random.
+ * it to `violations`. The survivor and the kind of loss are random by default.
  */
 export async function runDisasterRecovery(
   cluster: FaultyCluster,
@@ -86,6 +91,7 @@ class DisasterRecovery {
   async run({
     loss = pick(this.#random, MAJORITY_LOSS_MODES),
     from,
+    prepareCheck,
   }: Partial<DisasterOptions>): Promise<void> {
     const machines = [...this.#cluster.machines.values()];
     const members = machines.filter((machine) => replicaOf(machine) !== null);
@@ -103,11 +109,12 @@ class DisasterRecovery {
     await Promise.all(
       [source, pick(this.#random, this.#oldMachines)].map((machine) => this.#send(machine)),
     );
+    const check = prepareCheck?.(source);
     const newMachine = this.#recover(source);
     await this.#waitUntil(() => hasLeader(this.#newMachines));
     await this.#send(newMachine);
     const replica = replicaOf(newMachine);
-    if (replica !== null && this.#random() < 0.5) appendTrim(replica, replica.core.commitIndex);
+    if (replica !== null && this.#random() < 0.5) appendTrim(replica, trimLimitOf(replica));
     // Add no nodes if the plan has only one initial member, because such a node bootstraps its own
     // cluster without contacting any other node.
     const ids =
@@ -116,6 +123,7 @@ class DisasterRecovery {
     await this.#send(newMachine);
     // Make the links reliable, so that leaders stay in office and connected nodes reach each other.
     this.#cluster.network.quality = HEALTHY_LINK;
+    await check?.(newMachine.host);
     await this.#settle();
     const oldClusterSurvives = hasLeader(this.#oldMachines);
     this.#cluster.network.healAll();

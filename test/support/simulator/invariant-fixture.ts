@@ -35,7 +35,14 @@ export function recordOf(
     bytes: 80,
   };
   const configuration = configurationOf(0, 1, 2, 3);
-  const defaults = { previous: null, firstEntry: null, leaseChange: null, payloads: [] };
+  const defaults = {
+    previous: null,
+    firstEntry: null,
+    leaseChange: null,
+    payloads: [],
+    stateMachineChange: null,
+    prefixedPayloads: [],
+  };
   return { header, configuration, bodyHash: `${checksum}`, ...defaults, ...rest };
 }
 

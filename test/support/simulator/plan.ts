@@ -38,6 +38,8 @@ export interface RunPlan extends ClusterPlan {
   readonly clients: number;
   /** Whether the run includes clients that use locks and run-once jobs. */
   readonly locks: boolean;
+  /** Whether the run includes replicas of state machines (state-machine-workload.ts). */
+  readonly stateMachines: boolean;
   /** The number of requests that each client can have in flight. */
   readonly concurrency: number;
   /** The mean pause before each request of a client. */
@@ -124,6 +126,7 @@ export function swarmPlan(
     healingLoss: pick(random, [0, 0, 0.1, 0.3]),
     clients: between(random, 1, 4),
     locks: seed % 3 !== 0,
+    stateMachines: withProbability(createRandomStream(seed, "state machines?"), 0.4),
     concurrency: pick(random, [1, 4, 16]),
     thinkTimeMs: timings.heartbeatMs * pick(random, [0.5, 4, 20]),
     verbose: false,

@@ -10,7 +10,19 @@ import type { LogIndex, Term } from "../../../src/base/types.ts";
 import { readControlCommand, NO_COMMAND } from "../../../src/protocol/control-command.ts";
 import type { LeaseChange } from "../../../src/protocol/leases.ts";
 import { payloadsOf, RECORD_KIND, type RecordHeader } from "../../../src/protocol/record.ts";
+import {
+  type PayloadPrefix,
+  PREFIX_BYTES,
+  readPrefix,
+  type StateMachineChange,
+} from "../../../src/protocol/state-machines.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
+
+/** A command of a state machine, or a chunk of a snapshot. */
+export interface PrefixedPayload extends PayloadPrefix {
+  readonly index: LogIndex;
+  readonly content: Uint8Array;
+}
 
 /**
  * A log record that has been durable on some disk. Equal records with equal log prefixes are the
@@ -30,7 +42,11 @@ export interface DurableRecord {
   readonly firstEntry: LogIndex | null;
   /** The change that this record makes to a lock or another lease, or null if it makes none. */
   readonly leaseChange: LeaseChange | null;
-  /** The `payloadHash` of each entry in the record, or null for an internal entry. */
+  /** The change that this record requests to the table of state machines, or null. */
+  readonly stateMachineChange: StateMachineChange | null;
+  /** The commands or chunks in this record. Empty for other kinds of record. */
+  readonly prefixedPayloads: readonly PrefixedPayload[];
+  /** The `payloadHash` of each entry in the record, or null unless it is a user entry. */
   readonly payloads: readonly (string | null)[];
   /**
    * A hash of the record's body, so that contents can be compared without relying on the checksum.
@@ -125,7 +141,8 @@ function createRecord(
   baseConfiguration: Configuration | null,
 ): DurableRecord {
   const body = bytes.subarray(offset + 8, offset + header.bytes);
-  const hashes = (payloadsOf(bytes, offset) ?? []).map((payload) => payloadHash(payload));
+  const payloads = payloadsOf(bytes, offset) ?? [];
+  const hashes = payloads.map((payload) => payloadHash(payload));
   const read = readControlCommand(header.kind, bytes, offset);
   const command = typeof read === "string" ? NO_COMMAND : read;
   const { members, firstEntry = null, change: leaseChange = null } = command;
@@ -138,9 +155,24 @@ function createRecord(
         : { index: header.firstIndex, members },
     firstEntry,
     leaseChange,
+    stateMachineChange: command.stateMachineChange ?? null,
+    prefixedPayloads: prefixedPayloadsOf(header, payloads),
     payloads: header.kind === RECORD_KIND.client ? hashes : hashes.map(() => null),
     bodyHash: createHash("sha256").update(body).digest("hex").slice(0, 16),
   };
+}
+
+function prefixedPayloadsOf(
+  { kind, firstIndex }: RecordHeader,
+  payloads: readonly Uint8Array[],
+): readonly PrefixedPayload[] {
+  if (kind !== RECORD_KIND.command && kind !== RECORD_KIND.chunk) return [];
+  return payloads.flatMap((payload, at) => {
+    const prefix = readPrefix(payload, 0, payload.length);
+    // Copy the content, because the simulated disk may later overwrite these bytes.
+    const content = new Uint8Array(payload.subarray(PREFIX_BYTES));
+    return prefix === null ? [] : [{ ...prefix, index: firstIndex + at, content }];
+  });
 }
 
 /** Returns the first 16 hexadecimal digits of the SHA-256 hash of an entry. */

@@ -10,6 +10,7 @@
  *     --elections 40         Inject faults for this many election timeouts
  *     --intensity 6          Multiply the fault rate by this factor
  *     --quiet                Use a light workload
+ *     --state-machines       Run replicas of state machines with every seed
  *     --first                Stop at the first seed that fails
  *     --faults               Print the faults and the liveness result of each seed
  *     --verbose              Print every node event and every major fault
@@ -48,6 +49,7 @@ await runScript(import.meta.url, async () => {
       faults: { type: "boolean", default: false },
       json: { type: "boolean", default: false },
       quiet: { type: "boolean", default: false },
+      "state-machines": { type: "boolean", default: false },
       first: { type: "boolean", default: false },
     },
   });
@@ -68,7 +70,14 @@ await runScript(import.meta.url, async () => {
     countOf("elections"),
     countOf("intensity"),
   ];
-  const options = { nodes, elections, intensity, verbose, quiet };
+  const options = {
+    nodes,
+    elections,
+    intensity,
+    verbose,
+    quiet,
+    stateMachines: values["state-machines"],
+  };
   const startedMs = performance.now();
   const stats = new SwarmStats();
   for (let next = first; next < first + count; next++) {

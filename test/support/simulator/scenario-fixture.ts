@@ -42,6 +42,7 @@ const DEFAULT_PLAN: RunPlan = {
   healingLoss: 0,
   clients: 0,
   locks: false,
+  stateMachines: false,
   concurrency: 1,
   thinkTimeMs: 0,
   verbose: false,

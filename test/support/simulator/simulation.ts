@@ -16,6 +16,7 @@ import { LockWorkload } from "./lock-workload.ts";
 import { faultBudgetOf } from "./nemesis/fault-budget.ts";
 import { startNemeses } from "./nemesis/index.ts";
 import type { RunPlan } from "./plan.ts";
+import { type StateMachineEvent, StateMachineWorkload } from "./state-machine-workload.ts";
 import { Workload } from "./workload.ts";
 
 /** The result and the statistics of one simulated run. */
@@ -38,6 +39,8 @@ export interface RunOutcome {
    * The number of commands that were started under a lock, plus the number of jobs that were run.
    */
   readonly tasksStarted: number;
+  /** The number of times that each interesting event happened to state machines and replicas. */
+  readonly stateMachineEvents: ReadonlyMap<StateMachineEvent, number>;
   /** The number of sends and reads by all clients. */
   readonly operations: number;
   /** The result of healing only a random quorum, or null if that check did not apply. */
@@ -71,16 +74,23 @@ export async function simulate(plan: RunPlan, observer: RunObserver = {}): Promi
   const monitor = new InvariantMonitor(cluster, INVARIANTS, (name, message) => {
     violations.push(`${name} at ${cluster.nowMs.toFixed(3)} ms: ${message}`);
   });
-  const workload = new Workload(cluster, plan.faultPhaseMs);
+  const replicas = plan.stateMachines
+    ? new StateMachineWorkload(monitor.observations, (message) => {
+        violations.push(`State machines at ${cluster.nowMs.toFixed(3)} ms: ${message}`);
+      })
+    : null;
+  const workload = new Workload(cluster, plan.faultPhaseMs, () => replicas?.sessionCount ?? 0);
   const lockWorkload = new LockWorkload(cluster, plan.faultPhaseMs, workload.operations);
   lockWorkload.start();
   const livenessChecker = new LivenessChecker(monitor.observations, workload, hasViolation);
   for (const machine of cluster.machines.values()) machine.start();
   workload.start();
+  replicas?.start();
   startNemeses(cluster, plan.faultPhaseMs);
   await cluster.run(plan.faultPhaseMs, hasViolation);
   const livenessReport = hasViolation() ? null : await livenessChecker.healAndCheck();
   violations.push(...(livenessReport?.violations ?? []));
+  if (!hasViolation()) await replicas?.finish(hasViolation);
   if (!hasViolation()) monitor.handleRunEnd();
   if (!hasViolation()) {
     violations.push(
@@ -92,7 +102,9 @@ export async function simulate(plan: RunPlan, observer: RunObserver = {}): Promi
   // commands could reach the recovered cluster instead of the old one.
   const areAllRestored = faultBudgetOf(cluster).impaired.size === 0;
   if (!hasViolation() && plan.disasterRecovery && areAllRestored)
-    await runDisasterRecovery(cluster, violations);
+    await runDisasterRecovery(cluster, violations, {
+      ...(replicas !== null && { prepareCheck: (survivor) => replicas.expectRecovery(survivor) }),
+    });
   cluster.shutDown();
   return {
     seed: plan.seed,
@@ -104,6 +116,7 @@ export async function simulate(plan: RunPlan, observer: RunObserver = {}): Promi
     minorFaults: cluster.minorFaults,
     acknowledged: workload.acknowledged,
     tasksStarted: lockWorkload.tasksStarted,
+    stateMachineEvents: replicas?.counts ?? new Map(),
     operations: workload.operations.length + workload.staleReads.length,
     liveness: livenessReport?.liveness ?? null,
   };

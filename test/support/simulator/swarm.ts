@@ -6,6 +6,7 @@
 import { NEMESES } from "./nemesis/index.ts";
 import { type RunPlan, swarmPlan } from "./plan.ts";
 import { type RunOutcome, type RunObserver, simulate } from "./simulation.ts";
+import type { StateMachineEvent } from "./state-machine-workload.ts";
 
 /** Overrides for the plan that is derived from a seed. */
 export interface SeedOptions {
@@ -17,6 +18,8 @@ export interface SeedOptions {
   readonly verbose?: boolean;
   /** Whether to use a light workload with a single slow client, for tests that must be quick. */
   readonly quiet?: boolean;
+  /** Whether to run replicas of state machines even if the seed's plan has none. */
+  readonly stateMachines?: boolean;
 }
 
 /** The result of a run, together with the settings that are needed to report and repeat it. */
@@ -44,7 +47,13 @@ export async function runSeed(
   options: SeedOptions = {},
   observer: RunObserver = {},
 ): Promise<SeedOutcome> {
-  const { elections, intensity = 1, verbose = false, quiet = false } = options;
+  const {
+    elections,
+    intensity = 1,
+    verbose = false,
+    quiet = false,
+    stateMachines = false,
+  } = options;
   const nodes = options.nodes ?? clusterSizeOf(seed);
   const drawn = swarmPlan(seed, nodes, NEMESIS_NAMES, { verbose, intensity });
   const { heartbeatMs, electionMaxMs } = drawn.timings;
@@ -52,6 +61,7 @@ export async function runSeed(
     ...drawn,
     ...(elections !== undefined && { faultPhaseMs: electionMaxMs * elections }),
     ...(quiet && { clients: 1, concurrency: 2, thinkTimeMs: heartbeatMs * 2 }),
+    ...(stateMachines && { stateMachines }),
   };
   const flags = Object.entries({
     seed,
@@ -61,8 +71,10 @@ export async function runSeed(
   })
     .filter(([, value]) => value !== undefined)
     .map(([name, value]) => ` --${name} ${value}`);
+  if (quiet) flags.push(" --quiet");
+  if (stateMachines) flags.push(" --state-machines");
   const outcome = await simulate(plan, observer);
-  const command = `bun test/support/simulator/run.ts${flags.join("")}${quiet ? " --quiet" : ""}`;
+  const command = `bun test/support/simulator/run.ts${flags.join("")}`;
   return { ...outcome, nodes, electionMs: electionMaxMs, command };
 }
 
@@ -83,6 +95,8 @@ export class SwarmStats {
   readonly majorFaults = new Map<string, number>();
   /** The number of faults that affected a single datagram, sync, call or client. */
   minorFaults = 0;
+  /** The number of times that each interesting event happened to state machines and replicas. */
+  readonly stateMachineEvents = new Map<StateMachineEvent, number>();
   operations = 0;
   acknowledged = 0;
   /** The number of runs in which nemeses injected faults and a random quorum was then healed. */
@@ -105,6 +119,8 @@ export class SwarmStats {
     this.hours.set(nodes, (this.hours.get(nodes) ?? 0) + simulatedMs / 3_600_000);
     for (const [name, count] of outcome.majorFaults)
       this.majorFaults.set(name, (this.majorFaults.get(name) ?? 0) + count);
+    for (const [name, count] of outcome.stateMachineEvents)
+      this.stateMachineEvents.set(name, (this.stateMachineEvents.get(name) ?? 0) + count);
     this.minorFaults += sum(outcome.minorFaults.values());
     if (liveness !== null && outcome.majorFaults.size > 0) {
       this.healed += 1;
@@ -131,6 +147,7 @@ export class SwarmStats {
       ...{ healed, livenessOk, slowestElection },
       hours: Object.fromEntries(this.hours) as Readonly<Record<string, number>>,
       majorFaults: sum(this.majorFaults.values()),
+      stateMachineEvents: Object.fromEntries(this.stateMachineEvents),
       violations: this.failures.length,
       failures: this.failures.map(
         ({ seed, command, violations }) => `seed ${seed}: ${violations[0]} (${command})`,

@@ -85,14 +85,17 @@ export class Workload {
   readonly #untilMs: number;
   /** An idle client process that is used only to wait before a crashed client is restarted. */
   readonly #timer: SimClient;
-  /** An upper bound on the number of sessions that have been started. */
-  #sessionCount = 0;
+  readonly #otherSessionCount: () => number;
+  /** An upper bound on the number of sessions that this workload has started. */
+  #ownSessionCount = 0;
   #entryCount = 0;
   #appendCount = 0;
   /** The highest log index that any client has seen. */
   #lastKnownIndex: LogIndex = 0;
 
-  constructor(cluster: FaultyCluster, untilMs: number) {
+  /** @param otherSessionCount - Returns the number of sessions that other workloads have used. */
+  constructor(cluster: FaultyCluster, untilMs: number, otherSessionCount: () => number) {
+    this.#otherSessionCount = otherSessionCount;
     this.#cluster = cluster;
     this.#random = cluster.randomStream("workload");
     this.#untilMs = untilMs;
@@ -243,7 +246,7 @@ export class Workload {
     timeoutMs: number,
   ): Promise<{ readonly outcome: Outcome; readonly requestId: string | null }> {
     const { entries, payloads, ifLast, historyId: requestId } = append;
-    this.#sessionCount += 1;
+    this.#ownSessionCount += 1;
     const request = { client: host, requestId, ifLast, payloads };
     const error = await recordSend(this.#cluster, this.operations, request, async () => {
       const appended = await writer.send(entries, {
@@ -339,6 +342,10 @@ export class Workload {
     };
     (stale ? this.staleReads : this.operations).push(read);
     this.#lastKnownIndex = Math.max(this.#lastKnownIndex, last?.index ?? 0);
+  }
+
+  get #sessionCount(): number {
+    return this.#ownSessionCount + this.#otherSessionCount();
   }
 
   #nowNs(): number {

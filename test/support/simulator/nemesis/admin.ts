@@ -8,6 +8,7 @@ import type { Replica } from "../../../../src/node/replica/replica.ts";
 import { encodeTrim } from "../../../../src/protocol/control-command.ts";
 import { RECORD_KIND } from "../../../../src/protocol/record.ts";
 import { between, pick } from "../../../../src/sim/random-streams.ts";
+import { firstNeededIndexOf } from "../state-machine-table.ts";
 import { faultBudgetOf } from "./fault-budget.ts";
 import type { Nemesis } from "./nemesis.ts";
 import { restoreVoter, runAdminCommand, isBootstrapped } from "./operator.ts";
@@ -91,11 +92,18 @@ export const trim: Nemesis = {
     const { commitIndex } = replica.core;
     const { firstReadableIndex: firstEntry } = replica.log;
     if (commitIndex <= firstEntry) return;
-    const to = random() < 0.2 ? commitIndex : between(random, firstEntry, commitIndex);
+    const drawn = random() < 0.2 ? commitIndex : between(random, firstEntry, commitIndex);
+    const to = Math.min(drawn, trimLimitOf(replica));
     if (appendTrim(replica, to))
       cluster.recordFault("trim", `leader ${leader.id} trims all entries before ${to}`);
   },
 };
+
+/** Returns the highest index before which a leader may trim, given its state machines. */
+export function trimLimitOf({ core, log }: Replica): LogIndex {
+  const { rows } = log.state.summary.stateMachines;
+  return Math.min(core.commitIndex, ...rows.map(firstNeededIndexOf));
+}
 
 /**
  * Proposes to trim all entries before `firstEntry`. Returns false if `replica` is not the leader or

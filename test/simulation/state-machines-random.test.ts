@@ -1,0 +1,65 @@
+/** Runs whole simulations in which replicas of state machines meet all kinds of faults. */
+
+import { describe, expect, it } from "vitest";
+import { DEFAULT_TIMINGS } from "../../src/node/types.ts";
+import { NEMESES } from "../support/simulator/nemesis/index.ts";
+import { type RunPlan, swarmPlan } from "../support/simulator/plan.ts";
+import { simulate } from "../support/simulator/simulation.ts";
+import type { StateMachineEvent } from "../support/simulator/state-machine-workload.ts";
+
+const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 6);
+const FAULT_PHASE_ELECTIONS = 50;
+
+const NEMESIS_NAMES = NEMESES.map(({ name }) => name);
+
+/** The events without which these runs would say little about state machines. */
+const REQUIRED_EVENTS: readonly StateMachineEvent[] = [
+  "result",
+  "refused proposal",
+  "unknown outcome",
+  "linearizable read",
+  "explicit snapshot",
+  "snapshot of several chunks",
+  "interleaved attempts",
+  "outdated snapshot record",
+  "start from a snapshot",
+  "command between S and E",
+  "trim after a snapshot",
+  "re-creation",
+  "stop: TRIMMED",
+  "stop: STATE_MACHINE_DELETED",
+  "stop: APPLY_FAILED",
+  "start after a recovery",
+];
+
+/** Yields run plans with the default timings and little other load, because those run fastest. */
+function* quickPlans(): Generator<RunPlan> {
+  for (let seed = 1; ; seed++) {
+    const plan = swarmPlan(seed, 3, NEMESIS_NAMES);
+    const { heartbeatMs, electionMaxMs } = plan.timings;
+    if (heartbeatMs !== DEFAULT_TIMINGS.heartbeatMs) continue;
+    const workload = { clients: 1, concurrency: 1, thinkTimeMs: 500, locks: false };
+    const faultPhaseMs = FAULT_PHASE_ELECTIONS * electionMaxMs;
+    yield { ...plan, ...workload, stateMachines: true, faultPhaseMs };
+  }
+}
+
+describe("replicas of state machines under random faults", () => {
+  it(
+    "always have the state that results from the committed log",
+    { timeout: 300_000 },
+    async () => {
+      const counts = new Map<StateMachineEvent, number>();
+      for (const plan of quickPlans().take(SEEDS)) {
+        const { violations, stateMachineEvents } = await simulate(plan);
+        expect(violations, `seed ${plan.seed}`).toEqual([]);
+        for (const [event, count] of stateMachineEvents)
+          counts.set(event, (counts.get(event) ?? 0) + count);
+      }
+      expect(REQUIRED_EVENTS.filter((event) => !counts.has(event))).toEqual([]);
+      expect(counts.get("snapshot"), "explicit and automatic snapshots").toBeGreaterThan(
+        counts.get("explicit snapshot") ?? 0,
+      );
+    },
+  );
+});
