@@ -36,7 +36,7 @@ function createMachine(environment: Record<string, string> = {}) {
     host,
     write,
     resolve: (options: ConnectOptions = {}) => resolveConnectOptions(options, () => host),
-    writeKey(path: string, cluster: string) {
+    writeKey: (path: string, cluster: string) => {
       const key = generateKey(cluster);
       write(path, formatKeyFile(key));
       return key;
