@@ -98,13 +98,19 @@ function formatArray(values: readonly unknown[], element: Rule): string {
 /** Describes a value briefly. Objects are not printed, because they may contain a secret key. */
 function formatValue(value: unknown): string {
   if (typeof value === "string") return printableJson(value.slice(0, MAX_QUOTED_LENGTH));
-  if (typeof value === "function") return "a function";
+  if (typeof value === "function") return formatFunction(value);
   if (typeof value === "bigint") return `${value}n`;
   if (Array.isArray(value)) return "an array with other contents";
   if (!isObject(value)) return String(value);
   const className = typeof value.constructor === "function" ? value.constructor.name : "";
   const isPlain = className === "" || className === "Object";
   return isPlain ? "an object of another type" : `an instance of ${className}`;
+}
+
+function formatFunction(value: object): string {
+  const tag = Object.prototype.toString.call(value);
+  if (tag.includes("Generator")) return "a generator";
+  return tag.includes("Async") ? "an async function" : "a function";
 }
 
 function isObject(value: unknown): value is Readonly<Record<string, unknown>> {

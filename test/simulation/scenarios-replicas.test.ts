@@ -93,6 +93,8 @@ describe("StateMachineReplica.propose", () => {
     // A request ID would invite a retry with `send`, which would append a user entry.
     expect(error).toMatchObject({ code: "OUTCOME_UNKNOWN", isRetryable: false, requestId: null });
     expect(error.message).not.toContain("request ID");
+    // A read cannot settle the question, because the command may be applied after the read.
+    expect(error.advice).toContain("possibly later");
     setResponses(simClient.host, "heal");
     expect(await fixture.propose(replica, "b")).toEqual([2]);
     expect(await fixture.lines(replica)).toEqual(["a", "b"]);
@@ -368,7 +370,7 @@ describe("RaftClient.replicate", () => {
     ["a name of 33 characters", "x".repeat(33), JOURNAL, "name must be"],
     ["a missing definition", "a", undefined, "definition must be an object"],
     ["a missing apply", "a", { initial: () => ({}) }, "definition.apply must be"],
-    ["an async apply", "a", { ...JOURNAL, apply: async () => 1 }, "neither async nor"],
+    ["an async apply", "a", { ...JOURNAL, apply: async () => 1 }, "but is an async function"],
     ["a misspelled function", "a", { ...JOURNAL, snapshots: () => [] }, 'Did you mean "snapshot"'],
     [
       "snapshot without restore",

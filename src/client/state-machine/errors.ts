@@ -6,7 +6,7 @@ import { RaftError, reworded } from "../errors.ts";
 import { outcomeUnknownError } from "../failures.ts";
 
 const UNKNOWN_OUTCOME_ADVICE =
-  "The command is applied at most once. Read the state to find out whether it was, because proposing it again could apply it a second time.";
+  "The command is applied at most once, possibly later. Propose it again only if it has an ID by which apply() recognizes a duplicate.";
 
 /** Returns the message of a thrown value, which need not be an `Error`. */
 export function messageOf(cause: unknown): string {
