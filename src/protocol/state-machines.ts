@@ -210,7 +210,8 @@ export interface PayloadPrefix {
 
 /** Encodes the payload of a command or chunk in a new buffer. */
 export function encodePrefixed(prefix: PayloadPrefix, content: Uint8Array): Uint8Array {
-  const bytes = new Uint8Array(PREFIX_BYTES + content.length);
+  // On Node.js, a small `Buffer` comes from a pool and costs far less than a `Uint8Array`.
+  const bytes = Buffer.allocUnsafe(PREFIX_BYTES + content.length);
   writeU64(bytes, 0, prefix.id);
   writeU64(bytes, 8, prefix.senderId);
   writeU64(bytes, 16, prefix.counter);

@@ -36,10 +36,12 @@ export interface ApplierListener<Result> {
   readonly onChunk: (attemptId: number) => void;
 }
 
-/** A command that precedes the snapshot record, and so waits for the state to be restored. */
-interface DeferredCommand {
+/** A committed command, whose content lies in `bytes` between the offsets `start` and `end`. */
+interface EncodedCommand {
   readonly prefix: PayloadPrefix;
-  readonly content: Uint8Array;
+  readonly bytes: Uint8Array;
+  readonly start: number;
+  readonly end: number;
   readonly index: LogIndex;
   readonly timeMs: WallMs;
 }
@@ -57,7 +59,8 @@ export class Applier<State extends object, Command, Result> {
   /** The state, or null while the snapshot is being loaded. */
   #state: State | null;
   #chunks: Uint8Array[] = [];
-  #deferred: DeferredCommand[] = [];
+  /** The commands that precede the snapshot record, and so wait for the state to be restored. */
+  #deferred: EncodedCommand[] = [];
 
   /** @param initialState - The result of `definition.initial`. It is unused if there is a
    *  snapshot. */
@@ -99,13 +102,15 @@ export class Applier<State extends object, Command, Result> {
   #handlePayloads(header: RecordHeader, bytes: Uint8Array, offset: number): void {
     const { kind, timeMs } = header;
     let index = header.firstIndex - 1;
-    forEachPayload(bytes, offset, (from, to) => {
-      const prefix = readPrefix(bytes, from, to);
+    forEachPayload(bytes, offset, (from, end) => {
+      const prefix = readPrefix(bytes, from, end);
       if (++index <= this.appliedIndex || prefix?.id !== this.row.id) return;
-      const content = bytes.subarray(from + PREFIX_BYTES, to);
-      if (kind === RECORD_KIND.chunk) this.#handleChunk(prefix.senderId, content);
-      else if (this.#state !== null) this.#apply(prefix, content, index, timeMs);
-      else this.#deferred.push({ prefix, content: new Uint8Array(content), index, timeMs });
+      const start = from + PREFIX_BYTES;
+      if (kind === RECORD_KIND.chunk)
+        return this.#handleChunk(prefix.senderId, bytes.subarray(start, end));
+      const command = { prefix, bytes, start, end, index, timeMs };
+      if (this.#state !== null) this.#apply(command);
+      else this.#deferred.push(withOwnBytes(command));
     });
   }
 
@@ -145,16 +150,15 @@ export class Applier<State extends object, Command, Result> {
       throw restoreFailedError(name, error);
     }
     this.bytesSinceSnapshot = 0;
-    for (const { prefix, content, index, timeMs } of this.#deferred.splice(0))
-      this.#apply(prefix, content, index, timeMs);
+    for (const command of this.#deferred.splice(0)) this.#apply(command);
   }
 
-  #apply(prefix: PayloadPrefix, content: Uint8Array, index: LogIndex, timeMs: WallMs): void {
+  #apply({ prefix, bytes, start, end, index, timeMs }: EncodedCommand): void {
     let result: Result;
     try {
       // The proposing replica also applies the decoded command and not the caller's object, so that
       // all replicas see exactly the same value.
-      const command = decodeValue(content) as Command;
+      const command = decodeValue(bytes, start, end) as Command;
       result = this.#definition.apply(this.state, command, { index, timeMs });
       if (result instanceof Promise) {
         result.catch(() => {});
@@ -167,6 +171,19 @@ export class Applier<State extends object, Command, Result> {
     }
     this.#listener.onApplied(prefix, result);
   }
+}
+
+/** Returns a command that stays valid after the buffer of its page has been reused. */
+function withOwnBytes({
+  prefix,
+  bytes,
+  start,
+  end,
+  index,
+  timeMs,
+}: EncodedCommand): EncodedCommand {
+  const content = new Uint8Array(bytes.subarray(start, end));
+  return { prefix, bytes: content, start: 0, end: content.length, index, timeMs };
 }
 
 /**

@@ -53,10 +53,13 @@ export function encodeValue(name: string, value: unknown): Uint8Array {
 /**
  * Decodes the result of `encodeValue`. A `Buffer` becomes a `Uint8Array`.
  *
+ * @param start - The offset of the value in `bytes`. Passing offsets is faster than passing a new
+ *   view for each command.
+ * @param end - The offset after the value.
  * @throws {Error} If the bytes are malformed.
  */
-export function decodeValue(bytes: Uint8Array): unknown {
-  return unpackr.unpack(bytes);
+export function decodeValue(bytes: Uint8Array, start = 0, end = bytes.length): unknown {
+  return unpackr.unpack(bytes, { start, end });
 }
 
 /**

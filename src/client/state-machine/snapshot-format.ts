@@ -55,7 +55,7 @@ export function restoreSnapshot<State extends object>(
     const start = offset + LENGTH_BYTES;
     offset = start + readU32(bytes, offset);
     if (offset > bytes.length) throw new RangeError("the last value is truncated");
-    values.push(decodeValue(bytes.subarray(start, offset)));
+    values.push(decodeValue(bytes, start, offset));
   }
   if (definition.restore !== undefined) return definition.restore(values);
   if (values.length !== 1)

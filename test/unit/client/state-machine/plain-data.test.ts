@@ -131,3 +131,19 @@ describe("decodeValue", () => {
     expect(decoded).toEqual([Uint8Array.of(1, 2), Uint8Array.of(3, 4), value[2], value[3]]);
   });
 });
+
+describe("decodeValue with offsets", () => {
+  const value = { key: "a", list: [1, 2, new Uint8Array([3])] };
+  const encoded = encodeValue("value", value);
+  const page = new Uint8Array([...encoded, ...encoded, ...encoded]);
+  const start = encoded.length;
+
+  it("decodes a value in the middle of a page", () => {
+    expect(decodeValue(page, start, 2 * start)).toEqual(value);
+  });
+
+  it("does not complete a truncated value with the bytes that follow it", () => {
+    for (let end = start; end < 2 * start; end++)
+      expect(() => decodeValue(page, start, end)).toThrow(Error);
+  });
+});
