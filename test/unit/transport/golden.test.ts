@@ -138,7 +138,9 @@ const stateMachineChanges: readonly StateMachineChange[] = [
   { type: "snapshot", id: 9, attemptId: 2 ** 52 + 1, lastIncludedIndex: 500, bytes: 50e6 },
   { type: "delete", id: 9 },
 ];
-const prefixed = encodePrefixed({ id: 9, senderId: 2 ** 52 + 1, counter: 3 }, bytes);
+const prefixed = new Uint8Array(
+  encodePrefixed({ id: 9, senderId: 2 ** 52 + 1, counter: 3 }, bytes),
+);
 const stateMachineRecords: typeof records = [
   ["command", [prefixed, prefixed], null],
   ["chunk", [prefixed], null],
