@@ -110,10 +110,10 @@ describe("a new replica", () => {
     let isPaused = false;
     const started = loading.client.replicate("journal", {
       initial,
-      apply(state, line: string, context) {
+      apply(state, line: string) {
         if (!isPaused) fixture.isolate(loading);
         isPaused = true;
-        return JOURNAL.apply(state, line, context);
+        return JOURNAL.apply(state, line);
       },
     });
     await fixture.until("the replica applies its first command", () => isPaused);

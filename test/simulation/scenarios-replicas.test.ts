@@ -1,4 +1,5 @@
-/** Tests the proposals, reads and life cycle of a state machine's replicas, on a simulated cluster. */
+/** Tests the proposals, reads and life cycle of a state machine's replicas, on a simulated
+ *  cluster. */
 
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { SNAPSHOT_LIMITS } from "../../src/client/state-machine/snapshot-limits.ts";
@@ -22,7 +23,8 @@ function lastIndex(): number {
   return fixture.scenario.replica(fixture.scenario.leader()!.id).log.lastIndex;
 }
 
-/** Drops or restores the datagrams from the nodes to `host`, but not those in the other direction. */
+/** Drops or restores the datagrams from the nodes to `host`, but not those in the other
+ *  direction. */
 function setResponses(host: string, change: "cut" | "heal"): void {
   const { machines, network } = fixture.scenario.cluster;
   for (const machine of machines.values()) network[change](machine.host, host);
@@ -45,7 +47,7 @@ describe("StateMachineReplica.propose", () => {
 
   it("gives every replica the same index and time for a command", async () => {
     const seen: ApplyContext[][] = [[], []];
-    const [first, second] = seen.map((contexts): typeof JOURNAL => ({
+    const [first, second] = seen.map((contexts): StateMachine<Journal, string, number> => ({
       ...JOURNAL,
       apply: (_state, _line, context) => contexts.push(context),
     }));
@@ -232,7 +234,8 @@ describe("an idle replica", () => {
 
 describe("a replica whose apply function fails", () => {
   const cause = new Error("unknown command");
-  /** An older version of the journal, which fails halfway through a command that it does not know. */
+  /** An older version of the journal, which fails halfway through a command that it does not
+   *  know. */
   const OLD: StateMachine<Journal, string, number> = {
     ...JOURNAL,
     apply({ lines }, line) {

@@ -36,9 +36,9 @@ export interface Journal {
 export type JournalReplica = StateMachineReplica<Journal, string, number>;
 
 /** The state machine that appends each command to a list, and returns the length of the list. */
-export const JOURNAL: StateMachine<Journal, string, number> = {
-  initial: () => ({ lines: [] }),
-  apply: ({ lines }, line) => lines.push(line),
+export const JOURNAL = {
+  initial: (): Journal => ({ lines: [] }),
+  apply: ({ lines }: Journal, line: string): number => lines.push(line),
 };
 
 /** The size of a chunk in these tests. A journal with a few long lines needs several chunks. */
@@ -81,7 +81,7 @@ export class JournalFixture {
 
   /** Starts a client process with a replica of the state machine "journal". */
   async replicate(
-    definition = JOURNAL,
+    definition: StateMachine<Journal, string, number> = JOURNAL,
     settings: Partial<SimClientSettings> = {},
   ): Promise<Program & { readonly replica: JournalReplica }> {
     const program = await this.connect(settings);
@@ -185,7 +185,7 @@ export class JournalFixture {
     lines: string[],
   ): (() => Promise<LogIndex>)[] {
     const { id, attemptId } = attempt;
-    const chunks = Array.from(captureSnapshot(JOURNAL, { lines }, CHUNK_BYTES), (chunk) =>
+    const chunks = Array.from(captureSnapshot({}, { lines }, CHUNK_BYTES), (chunk) =>
       chunk.slice(),
     );
     const bytes = chunks.reduce((sum, { length }) => sum + length, 0);

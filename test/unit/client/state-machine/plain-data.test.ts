@@ -1,6 +1,6 @@
 /** Tests that commands and states either survive their encoding unchanged or are rejected. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   decodeValue,
@@ -41,7 +41,7 @@ const { plainData } = fc.letrec((tie) => ({
 describe("encodeValue", () => {
   it("encodes any plain data so that it decodes to an equal value", () => {
     fc.assert(
-      fc.property(plainData, (value) => void expect(roundTrip(value)).toEqual(value)),
+      fc.property(plainData, (value) => expect(roundTrip(value)).toEqual(value)),
       { numRuns: 500 },
     );
   });

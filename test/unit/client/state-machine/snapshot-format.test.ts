@@ -1,6 +1,6 @@
 /** Tests the conversion between a state and the chunks of its snapshot. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   captureSnapshot,
