@@ -39,8 +39,9 @@ export async function measureRates(context: ScenarioContext): Promise<RunResult>
   const { inFlight, rounds, keys, valueBytes } = RATE_SETTINGS;
   const cluster = await context.startCluster();
   const client = await cluster.client();
-  const nextPut = createPuts(keys, valueBytes);
-  const sends = new LibraryLoad([client], encodeValue("command", nextPut()).length);
+  // Create the commands in advance, because the load for `send` also reuses its entries.
+  const puts = Array.from({ length: keys }, createPuts(keys, valueBytes));
+  const sends = new LibraryLoad([client], encodeValue("command", puts[0]).length);
   const seconds = context.seconds / rounds;
   let proposed = 0;
   const runRound = async (outstanding: number): Promise<Round> => {
@@ -48,10 +49,9 @@ export async function measureRates(context: ScenarioContext): Promise<RunResult>
     // No replica runs during `send`, because it would read those entries and so slow `send` down.
     const send = await sends.run(outstanding, seconds, WARM_UP_SECONDS);
     const replica = await client.replicate("rates", STORE);
-    const propose = await runCalls(outstanding, seconds, (_entry, options) => {
-      proposed++;
-      return replica.propose(nextPut(), options);
-    });
+    const propose = await runCalls(outstanding, seconds, (_entry, options) =>
+      replica.propose(puts[proposed++ % keys]!, options),
+    );
     const read = await runCalls(outstanding, seconds, (_entry, options) =>
       replica.read((state) => ({ index: state.commands }), options),
     );
