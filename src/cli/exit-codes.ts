@@ -89,6 +89,7 @@ const EXIT_BY_ERROR_CODE: Readonly<Record<ErrorCode, ExitCode>> = {
   STATE_MACHINE_INCOMPLETE: EXIT.rejected,
   STATE_MACHINE_NOT_FOUND: EXIT.rejected,
   TOO_MANY_STATE_MACHINES: EXIT.rejected,
+  TRIM_BLOCKED: EXIT.rejected,
   UPGRADE_REQUIRED: EXIT.rejected,
   CLIENT_TOO_OLD: EXIT.rejected,
   PERMISSION_DENIED: EXIT.rejected,

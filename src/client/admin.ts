@@ -17,7 +17,7 @@ import type { NodeReport } from "../protocol/status-report.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { Configuration, MembershipChange } from "../raft/types.ts";
 import { indexGaps } from "../protocol/successor.ts";
-import { isRaftError, RaftError, SAFE_TO_RETRY } from "./errors.ts";
+import { ignoreRaftError, isRaftError, RaftError, SAFE_TO_RETRY } from "./errors.ts";
 import {
   MIN_DISCOVERY_MS,
   unreachableError,
@@ -25,6 +25,7 @@ import {
   progressUnknownError,
   outcomeUnknownError,
   rejectionOf,
+  trimBlockedError,
 } from "./failures.ts";
 import { LeaseClientBase } from "./leases.ts";
 import {
@@ -416,6 +417,8 @@ export class AdminClient extends LeaseClientBase {
     const gaps = indexGaps(report.predecessor);
     return {
       policy: retention.policy,
+      defaultLimitBytes: report.defaultLimitBytes ?? null,
+      oldestStateMachine: disk.stateMachines?.oldest ?? null,
       firstIndex,
       lastIndex: commitIndex,
       gaps,
@@ -426,7 +429,9 @@ export class AdminClient extends LeaseClientBase {
   /**
    * Sets the retention policy. The cluster permanently deletes the oldest entries when the log
    * exceeds `policy.bytes`, or when they are older than `policy.ageMs`. If both are null, all
-   * entries are retained. A size limit deletes whole segments of up to 32 MB.
+   * entries are retained. A size limit deletes whole segments of up to 32 MB. Every policy stops at
+   * the oldest entry that a state machine needs, and continues after that state machine's next
+   * snapshot.
    *
    * @returns The first retained index, once the leader has deleted the entries before it. With
    *   `dryRun`, the call changes nothing and returns the index that the policy would retain.
@@ -456,8 +461,8 @@ export class AdminClient extends LeaseClientBase {
    *
    * @param firstEntry - The index of the first entry to retain. The entry must be committed.
    * @returns The first retained index.
-   * @throws {RaftError} `REJECTED` if the entry is not committed, `PERMISSION_DENIED`, or
-   *   `OUTCOME_UNKNOWN`.
+   * @throws {RaftError} `REJECTED` if the entry is not committed, `TRIM_BLOCKED` if a state machine
+   *   needs an earlier entry, `PERMISSION_DENIED`, or `OUTCOME_UNKNOWN`.
    *
    * @example
    * await client.trim(1_000);
@@ -466,7 +471,14 @@ export class AdminClient extends LeaseClientBase {
     checkArgument("firstEntry", firstEntry, RULES.index);
     checkOptions(options, CALL_OPTION_RULES);
     const deadlineMs = this.deadlineMs(options);
-    return (await this.rpc.request({ type: "trim", firstEntry }, "leader", deadlineMs)).firstEntry;
+    try {
+      return (await this.rpc.request({ type: "trim", firstEntry }, "leader", deadlineMs))
+        .firstEntry;
+    } catch (error) {
+      if (rejectionOf(error)?.code !== "bad request") throw error;
+      const retention = await this.retention(options).catch(ignoreRaftError);
+      throw (retention && trimBlockedError(firstEntry, retention)) ?? error;
+    }
   }
 
   /**

@@ -2,7 +2,7 @@
 
 import type { LogIndex, NodeId } from "../base/types.ts";
 import type { PeerName } from "../diagnostics/format.ts";
-import type { DiskFullDiagnostic } from "../diagnostics/request-failures.ts";
+import type { DiskFullDiagnostic, RetainingStateMachine } from "../diagnostics/request-failures.ts";
 import type { Lease } from "../protocol/leases.ts";
 import type { ClusterStatus, UnreachableDetails } from "./types.ts";
 
@@ -131,6 +131,11 @@ export interface RaftErrorDetails {
   STATE_MACHINE_NOT_FOUND: undefined;
   /** A state machine cannot be created because the cluster already has 16. */
   TOO_MANY_STATE_MACHINES: undefined;
+  /** A trim would delete entries that a state machine needs. */
+  TRIM_BLOCKED: {
+    /** The state machine that needs the oldest entries. */
+    readonly stateMachine: RetainingStateMachine;
+  };
   /** The call needs a newer release of raft on every member of the cluster. */
   UPGRADE_REQUIRED: {
     /** The members that are known to run an older release. */

@@ -10,7 +10,11 @@ import { diagnoseDiscovery } from "../diagnostics/discovery-problems.ts";
 import { formatLatency } from "../diagnostics/durations.ts";
 import { asParagraph, formatCount, PARTITION_CAVEAT } from "../diagnostics/format.ts";
 import { formatUnreachableSince } from "../diagnostics/messages/availability.ts";
-import { formatDiskFull, formatTrimmedRead } from "../diagnostics/request-failures.ts";
+import {
+  formatDiskFull,
+  formatTrimBlocked,
+  formatTrimmedRead,
+} from "../diagnostics/request-failures.ts";
 import { formatHourAndMinute } from "../os/clock.ts";
 import type { Request } from "../protocol/requests.ts";
 import type { RejectionCode } from "../protocol/responses.ts";
@@ -33,7 +37,7 @@ import { diagnoseDisks } from "./status-diagnostics.ts";
 import { lacksDiskQuorum } from "./status-quorum.ts";
 import { peerNameOfRow } from "./status-rows.ts";
 import { mergeStatus } from "./status.ts";
-import type { ClusterStatus, UnreachableDetails } from "./types.ts";
+import type { ClusterStatus, RetentionInfo, UnreachableDetails } from "./types.ts";
 
 /**
  * A node counts as responsive if it sent a datagram within this time, even if the failed call was
@@ -583,6 +587,23 @@ function diagnoseTimeout(rejection: Rejection | null, context: FailureContext): 
  */
 function explainsFailure({ code }: Rejection): boolean {
   return REJECTION_ACTIONS[code] !== "redirect" && code !== "unknown" && code !== "out of order";
+}
+
+/**
+ * Returns the error for a trim before the committed index `firstEntry` if a state machine needs an
+ * entry that the trim would delete. Otherwise returns null.
+ */
+export function trimBlockedError(
+  firstEntry: LogIndex,
+  { oldestStateMachine: stateMachine, firstIndex, lastIndex }: RetentionInfo,
+): RaftError | null {
+  if (stateMachine === null || firstEntry > lastIndex) return null;
+  if (firstEntry <= Math.max(stateMachine.firstIndex, firstIndex)) return null;
+  const summary = formatTrimBlocked(firstEntry, stateMachine);
+  return new RaftError("TRIM_BLOCKED", summary, {
+    details: { stateMachine },
+    advice: RETRY_WILL_FAIL,
+  });
 }
 
 function diskFullError(context: FailureContext): RaftError {

@@ -1,5 +1,6 @@
 /** Builds the status of a single node, which is one row of `raft status`. Performs no I/O. */
 
+import { diskReserveBytes } from "../base/limits.ts";
 import { splitUserHost } from "../base/hosts.ts";
 import type { LogIndex, NodeId } from "../base/types.ts";
 import type { PeerName } from "../diagnostics/format.ts";
@@ -80,9 +81,19 @@ export function reachableRow(
     fsyncMs: report.syncMs,
     longestPauseMs: report.longestPauseMs,
     host: hostOf(report.userHost),
-    diskFull: !report.acceptsEntries,
+    diskFull: !report.acceptsEntries || (isMember && lacksHeadroom(report, leader)),
     ...(isMember && healthOf(report, leader, timeoutMs)),
   };
+}
+
+/**
+ * Reports whether a member lacks the headroom for snapshots that the leader requires. The member's
+ * own figure can be lower, because it depends on the size of its log files.
+ */
+function lacksHeadroom({ disk }: NodeReport, leader: NodeReport | null): boolean {
+  const headroomBytes = leader?.disk.stateMachines?.headroomBytes;
+  if (headroomBytes === undefined || disk.diskBytes === 0) return false;
+  return disk.freeBytes - diskReserveBytes(disk.diskBytes) <= headroomBytes;
 }
 
 /** Combines a member's own account of its health with the leader's view of its progress. */

@@ -2,6 +2,7 @@
 
 import type { Address } from "../base/hosts.ts";
 import type { RetentionPolicy, LogIndex, NodeId, Term, WallMs } from "../base/types.ts";
+import type { RetainingStateMachine } from "../diagnostics/request-failures.ts";
 import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import type { InitialVotersGroup } from "../diagnostics/messages/bootstrap.ts";
 import type { RelativeVersion } from "../discovery/beacon.ts";
@@ -87,6 +88,13 @@ export interface LogPage {
 /** The retention policy of a cluster, and the part of the log that the cluster still stores. */
 export interface RetentionInfo {
   readonly policy: RetentionPolicy;
+  /**
+   * The size limit that applies instead of `policy`, in bytes, or null. It applies if no policy has
+   * ever been set and the log holds only state machines, without user entries or consumers.
+   */
+  readonly defaultLimitBytes: number | null;
+  /** The state machine that needs the oldest entries, where every trim stops. Null if none exists. */
+  readonly oldestStateMachine: RetainingStateMachine | null;
   /** The index of the oldest retained entry. A read of an earlier index fails with `TRIMMED`. */
   readonly firstIndex: LogIndex;
   /** The index of the last committed entry, which may be an internal entry. */

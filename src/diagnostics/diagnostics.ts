@@ -88,4 +88,6 @@ export const NODE_LOCAL_TYPES: ReadonlySet<Diagnostic["type"]> = new Set<Diagnos
   "corrupt entries",
   "headers repaired",
   "retention delayed",
+  "retention blocked",
+  "retention unset",
 ]);

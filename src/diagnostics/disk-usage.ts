@@ -9,6 +9,7 @@ import type { ClosedSegment } from "../storage/types.ts";
 import type { Diagnostic } from "./diagnostics.ts";
 import { DAY_MS, HOUR_MS } from "./durations.ts";
 import type { PeerName } from "./format.ts";
+import type { DiskFullDiagnostic, RetainingStateMachine } from "./request-failures.ts";
 
 /** The recent period over which the growth rate of the log is measured. */
 const GROWTH_WINDOW_MS = 7 * DAY_MS;
@@ -30,6 +31,17 @@ export interface DiskUsage {
    * no estimate is possible.
    */
   readonly fullInMs: number | null;
+  /** The effect of state machines on the disk space. Undefined if there is no state machine. */
+  readonly stateMachines?:
+    | {
+        /** The free space that only snapshots may use. */
+        readonly headroomBytes: number;
+        /** The size limit in effect, which may be the default one. Null if there is none. */
+        readonly limitBytes: number | null;
+        /** The state machine that needs the oldest entries. */
+        readonly oldest: RetainingStateMachine;
+      }
+    | undefined;
 }
 
 type PeerDiskUsage = DiskUsage & { readonly peer: PeerName };
@@ -53,9 +65,29 @@ export function diagnoseFullDisks(full: readonly PeerDiskUsage[]): readonly Diag
       ),
       logBytes: first.logBytes,
       diskBytes: first.diskBytes,
-      suggestedLimitBytes: limits.length === 0 ? null : Math.min(...limits),
+      ...chooseRemedies(first, limits.length === 0 ? null : Math.min(...limits)),
     };
   });
+}
+
+/**
+ * Decides whether the log needs a lower size limit, whether a state machine is in the way, or both.
+ *
+ * @param fittingBytes - A size limit that would free enough space, or null if there is none.
+ */
+function chooseRemedies(
+  { stateMachines }: DiskUsage,
+  fittingBytes: number | null,
+): Pick<DiskFullDiagnostic, "suggestedLimitBytes" | "headroomBytes" | "stateMachine"> {
+  if (stateMachines === undefined) return { suggestedLimitBytes: fittingBytes };
+  const { headroomBytes, limitBytes, oldest } = stateMachines;
+  if (fittingBytes === null) return { suggestedLimitBytes: null, headroomBytes };
+  const targetBytes = Math.min(fittingBytes, limitBytes ?? Infinity);
+  return {
+    suggestedLimitBytes: targetBytes === limitBytes ? null : fittingBytes,
+    headroomBytes,
+    ...(oldest.retainedBytes > targetBytes && { stateMachine: oldest }),
+  };
 }
 
 /**
@@ -72,21 +104,26 @@ export function diagnoseFillingDisk(usages: readonly PeerDiskUsage[]): readonly 
       peer,
       logBytes,
       fullInMs,
-      suggestedLimitBytes: suggestSizeLimit(first),
+      suggestedLimitBytes: chooseRemedies(first, suggestSizeLimit(first)).suggestedLimitBytes,
     },
   ];
 }
 
 /**
  * Suggests a size limit for the log, in bytes, that trims at least a quarter of the log and leaves
- * twice the disk reserve free. Returns null if trimming would not help, because the log is too
+ * twice the disk reserve and the headroom for snapshots free. Returns null if trimming would not help, because the log is too
  * small a part of what fills the disk.
  */
-function suggestSizeLimit({ freeBytes, diskBytes, logBytes }: DiskUsage): number | null {
-  const limitBytes = Math.min(
-    0.75 * logBytes,
-    logBytes + freeBytes - 2 * diskReserveBytes(diskBytes),
-  );
+function suggestSizeLimit({
+  freeBytes,
+  diskBytes,
+  logBytes,
+  stateMachines,
+}: DiskUsage): number | null {
+  const usableBytes = logBytes + freeBytes - 2 * diskReserveBytes(diskBytes);
+  // The headroom shrinks with the log, so a third of the space always leaves enough of it.
+  const fittingBytes = Math.max(usableBytes - (stateMachines?.headroomBytes ?? 0), usableBytes / 3);
+  const limitBytes = Math.min(0.75 * logBytes, fittingBytes);
   if (diskBytes === 0 || limitBytes < 0.25 * logBytes || limitBytes < 1e6) return null;
   // Round down to one significant digit, so that the limit is easy to type.
   return Number(String(Math.floor(limitBytes)).replaceAll(/\B\d/g, "0"));

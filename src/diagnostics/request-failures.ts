@@ -17,7 +17,7 @@ import {
   formatPeer,
   formatSize,
 } from "./format.ts";
-import { formatSpaceNeeded } from "./remedies.ts";
+import { formatSpaceNeeded, retentionAdvice } from "./remedies.ts";
 
 /** Reports nodes that respond and vote, but have too little free disk space for new entries. */
 export interface DiskFullDiagnostic {
@@ -29,26 +29,94 @@ export interface DiskFullDiagnostic {
   readonly logBytes: number;
   /** The capacity of the disk, or 0 if it is not known. */
   readonly diskBytes: number;
-  /** A size limit for the log that would free enough space. Null if trimming would not help. */
+  /** A size limit for the log that would free enough space. Null if a new limit would not help. */
   readonly suggestedLimitBytes: number | null;
+  /** The free space that only the snapshots of state machines may use. Absent without any. */
+  readonly headroomBytes?: number;
+  /** The state machine that keeps the log from being trimmed far enough, if there is one. */
+  readonly stateMachine?: RetainingStateMachine;
+}
+
+/** A state machine, and the part of the log that cannot be trimmed because of it. */
+export interface RetainingStateMachine {
+  readonly name: string;
+  /** The index of the oldest entry that a new replica needs. */
+  readonly firstIndex: LogIndex;
+  /** The size of the log files that cannot be deleted, in bytes. */
+  readonly retainedBytes: number;
+  /** True if the log begins after `firstIndex`, so that no replica can start. */
+  readonly isIncomplete: boolean;
+}
+
+/** Says what ends a state machine's hold on the log. */
+export function formatRetainerRemedy({ isIncomplete }: RetainingStateMachine): string {
+  return isIncomplete
+    ? "The state machine is incomplete, so no replica can start and write a snapshot. The log cannot be trimmed until the state machine is deleted."
+    : "Those entries can be trimmed only after a replica has written a newer snapshot, or after the state machine has been deleted. A running replica writes snapshots automatically, so check that one is running.";
+}
+
+/** Suggests the command that deletes a state machine. */
+export function deleteStateMachineAdvice(
+  { name }: RetainingStateMachine,
+  suggestions: CommandSuggestions,
+): string {
+  return advice(
+    "If the state machine is no longer needed, permanently delete it and its state:",
+    suggestions.command(`state-machine delete ${name}`),
+  );
+}
+
+/** Formats the message for a trim that would delete entries that a state machine needs. */
+export function formatTrimBlocked(
+  firstEntry: LogIndex,
+  stateMachine: RetainingStateMachine,
+): string {
+  const { name, firstIndex } = stateMachine;
+  return lines(
+    `cannot trim before index ${firstEntry} because state machine "${name}" needs the entries from index ${firstIndex} on`,
+    formatRetainerRemedy(stateMachine),
+  );
+}
+
+/** Says in two or three sentences how much log a state machine retains, and what ends that. */
+export function formatRetainer(stateMachine: RetainingStateMachine): string {
+  const { name, firstIndex, retainedBytes } = stateMachine;
+  return `State machine "${name}" needs the entries from index ${firstIndex} on, and so retains ${formatSize(retainedBytes)} of the log. ${formatRetainerRemedy(stateMachine)}`;
 }
 
 /** Formats the message that says which nodes have a full disk, and how much space they need. */
 export function formatDiskFull(diagnostic: DiskFullDiagnostic): string {
   const { peers, freeBytes, logBytes, diskBytes, suggestedLimitBytes } = diagnostic;
+  const { headroomBytes = 0, stateMachine } = diagnostic;
   const nodes = formatNodes(peers.map(({ id }) => id));
   const [has, resumes] =
     peers.length === 1 ? ["has", "The node then resumes"] : ["have", "The nodes then resume"];
   const share = `${formatSize(logBytes)} of the ${formatSize(diskBytes)} disk`;
   const usage =
-    suggestedLimitBytes === null
+    suggestedLimitBytes === null && stateMachine === undefined
       ? `The log uses only ${share}, so trimming it would not free enough space.`
       : `The log uses ${share}, and at most ${formatSize(freeBytes)} is free.`;
   return lines(
     `${nodes} ${has} too little free disk space to store new entries`,
-    diskBytes > 0 && lines(formatSpaceNeeded(diskBytes), usage),
+    diskBytes > 0 && formatSpaceNeeded(diskBytes),
+    headroomBytes > 0 &&
+      `In addition, it keeps ${formatSize(headroomBytes)} free for the snapshots of state machines.`,
+    diskBytes > 0 && usage,
+    stateMachine !== undefined && formatRetainer(stateMachine),
     `Free some disk space on ${formatList([...new Set(peers.map((peer) => formatHost(peer)))])}. ${resumes} automatically.`,
   );
+}
+
+/** Suggests the commands that let the log shrink on a full disk. Returns null if none would help. */
+export function diskFullAdvice(
+  { suggestedLimitBytes, stateMachine }: DiskFullDiagnostic,
+  suggestions: CommandSuggestions,
+): string | null {
+  const text = lines(
+    suggestedLimitBytes !== null && retentionAdvice(suggestedLimitBytes, suggestions),
+    stateMachine !== undefined && deleteStateMachineAdvice(stateMachine, suggestions),
+  );
+  return text === "" ? null : text;
 }
 
 /** Formats the message for a read that failed because the log now starts at `firstIndex`. */

@@ -54,6 +54,9 @@ const VOLATILE_FIELDS: ReadonlySet<string> = new Set<FieldOf<Diagnostic>>([
   "logBytes",
   "diskBytes",
   "suggestedLimitBytes",
+  "headroomBytes",
+  "retainedBytes",
+  "firstIndex",
 ]);
 
 /** A problem that exists now, and the state of its reporting. */

@@ -33,8 +33,14 @@ import type { DiagnosticTracker } from "./diagnostic-tracker.ts";
 import type { PauseMonitor } from "./pause-monitor.ts";
 import { peerReports } from "./peer-reports.ts";
 import type { Peers } from "./peers.ts";
+import { describeRetainer } from "./replica/log-trimmer.ts";
 import type { Replica } from "./replica/replica.ts";
 import { stateMachinesAt } from "./replica/state-machine-manager.ts";
+import {
+  isSnapshotOverdue,
+  oldestStateMachine,
+  snapshotHeadroomBytes,
+} from "./replica/state-machine-space.ts";
 import { commandSuggestionsFor, advertisedDataDir, type NodeOptions } from "./types.ts";
 
 /** The dependencies of `SelfDescription`. */
@@ -150,8 +156,12 @@ export class SelfDescription {
       uptimeMs: nowMs - this.#startedMs,
       executable: options.executable,
       networkDisk: directory.networkDisk,
-      acceptsEntries: directory.availableBytes > 0,
-      disk: { ...this.#diskUsage(), scrubbedMs: replica?.scrubber.lastPassEndedMs ?? null },
+      acceptsEntries: this.#entrySpaceBytes() > 0,
+      disk: {
+        stateMachines: undefined,
+        ...this.#diskUsage(),
+        scrubbedMs: replica?.scrubber.lastPassEndedMs ?? null,
+      },
       dataDir: advertisedDataDir(options),
       dataPath: options.dataDir,
       awaitedSuccessor: awaitedSuccessorOf(directory.identity.successors)?.clusterId,
@@ -167,6 +177,7 @@ export class SelfDescription {
       lastTerm: replica?.core.termAt(status?.lastIndex ?? 0) ?? 0,
       commitIndex: status?.commitIndex ?? 0,
       retention: replica?.log.state.summary.retention ?? NO_RETENTION_POLICY,
+      defaultLimitBytes: replica?.retention.defaultLimitBytes ?? undefined,
       configuration: status?.configuration ?? null,
       votingDisabledReason: status?.votingDisabledReason ?? null,
       lostData: status?.hasLostData ?? false,
@@ -180,22 +191,42 @@ export class SelfDescription {
 
   /** The diagnostic that reports a full disk, or an empty list if this node has free space. */
   get diagnostics(): readonly Diagnostic[] {
-    const { self, directory, peers } = this.#deps;
-    if (directory.availableBytes > 0) return [];
+    const { self, peers } = this.#deps;
+    if (this.#entrySpaceBytes() > 0) return [];
     return diagnoseFullDisks([{ ...this.#diskUsage(), peer: peers.nameOf(self.id) }]);
+  }
+
+  /** Returns the disk space that is left for user entries and commands, in bytes. */
+  #entrySpaceBytes(): number {
+    const log = this.#deps.replica()?.log;
+    const headroomBytes = log === undefined ? 0 : snapshotHeadroomBytes(log);
+    return Math.max(0, this.#deps.directory.availableBytes - headroomBytes);
   }
 
   #diskUsage(): DiskUsage {
     const { directory, clock } = this.#deps;
-    const log = this.#deps.replica()?.log;
-    const logBytes = log?.recordBytes ?? 0;
-    const { availableBytes, space } = directory;
-    const { policy } = log?.state.summary.retention ?? NO_RETENTION_POLICY;
-    const closed = log?.closedSegments ?? [];
+    const replica = this.#deps.replica();
+    if (replica === null) return { ...directory.space, logBytes: 0, fullInMs: null };
+    const { log } = replica;
+    const { policy } = replica.retention;
+    const oldest = oldestStateMachine(log.state.summary.stateMachines);
+    // No policy stops the growth of the log while a state machine writes no snapshots.
+    const isBlocked = oldest !== undefined && isSnapshotOverdue(oldest, log);
     return {
-      ...space,
-      logBytes,
-      fullInMs: estimateTimeUntilFull(availableBytes, logBytes, policy, closed, clock.wallMs()),
+      ...directory.space,
+      logBytes: log.recordBytes,
+      fullInMs: estimateTimeUntilFull(
+        this.#entrySpaceBytes(),
+        log.recordBytes,
+        isBlocked ? NO_RETENTION_POLICY.policy : policy,
+        log.closedSegments,
+        clock.wallMs(),
+      ),
+      stateMachines: oldest && {
+        headroomBytes: snapshotHeadroomBytes(log),
+        limitBytes: policy.bytes,
+        oldest: describeRetainer(oldest, log),
+      },
     };
   }
 

@@ -189,7 +189,15 @@ export const responses = variants({
     { payloads: list(nullable(copiedBytes(MAX_ENTRY_BYTES)), MAX_POINT_READS_PER_REQUEST) },
   ],
   /** The table of state machines as of `commitIndex`. */
-  stateMachines: [11, { rows: list(stateMachineStatus, MAX_STATE_MACHINES), commitIndex: uint }],
+  stateMachines: [
+    11,
+    {
+      rows: list(stateMachineStatus, MAX_STATE_MACHINES),
+      commitIndex: uint,
+      /** The ID of the state machine whose replicas should write a snapshot now, or null. */
+      snapshotNeededId: nullable(uint),
+    },
+  ],
 });
 /** Any response that a node can send. */
 export type Response = ValueOf<typeof responses>;

@@ -29,6 +29,7 @@ import { printable } from "../base/text.ts";
 import { address, configuration, retentionPolicy, predecessor } from "./schemas.ts";
 import {
   MAX_STATE_MACHINES,
+  stateMachineName,
   type StateMachineStatus,
   stateMachineStatus,
 } from "./state-machines.ts";
@@ -81,6 +82,21 @@ const peerReport = struct({
 /** The part of a status report that describes one peer of the reporting node. */
 export type PeerReport = ValueOf<typeof peerReport>;
 
+/** The limits on the size of a log that has a state machine. */
+const stateMachineSpace = struct({
+  /** The free space that only snapshots may use. */
+  headroomBytes: uint,
+  /** The size limit in effect, which may be the default one. Null if there is none. */
+  limitBytes: nullable(uint),
+  /** The state machine that needs the oldest entries. */
+  oldest: struct({
+    name: stateMachineName,
+    firstIndex: uint,
+    retainedBytes: uint,
+    isIncomplete: bool,
+  }),
+});
+
 const diskUsage = struct({
   /** The free space on the disk of the data directory, or 0 if it is unknown. */
   freeBytes: uint,
@@ -92,6 +108,11 @@ const diskUsage = struct({
   fullInMs: nullable(finiteNumber),
   /** The wall-clock end of the last check of the log for corruption. Null if none has ended. */
   scrubbedMs: withDefault(nullable(finiteNumber), null),
+  /** The effect of state machines on the disk space. Undefined if there is no state machine. */
+  stateMachines: withDefault<ValueOf<typeof stateMachineSpace> | undefined>(
+    stateMachineSpace,
+    undefined,
+  ),
 });
 const UNKNOWN_DISK_USAGE = {
   freeBytes: 0,
@@ -99,6 +120,7 @@ const UNKNOWN_DISK_USAGE = {
   logBytes: 0,
   fullInMs: null,
   scrubbedMs: null,
+  stateMachines: undefined,
 };
 /** The value of a report's `retention` field if no retention policy has been set. */
 export const NO_RETENTION_POLICY = { index: 0, policy: { bytes: null, ageMs: null } };
@@ -184,6 +206,8 @@ export const nodeReport = struct({
       NO_RETENTION_POLICY,
     ),
   ),
+  /** The default size limit of a log that holds only state machines. Undefined unless it applies. */
+  defaultLimitBytes: withDefault<number | undefined>(uint, undefined),
   configuration: nullable(configuration),
   /** The IDs of the nodes that bootstrap the cluster. */
   initialVoters: jsonKey("founders", list(nodeId, MAX_MEMBERS)),

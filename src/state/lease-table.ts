@@ -125,7 +125,8 @@ export class LeaseTable {
       }
       case "offset": {
         const advances = offset !== null && change.offset > offset && change.offset < index;
-        return advances && holder !== null ? { ...lease, offset: change.offset } : undefined;
+        // A consumer needs no holder, because the leader advances idle consumers before a trim.
+        return advances ? { ...lease, offset: change.offset } : undefined;
       }
     }
   }

@@ -164,7 +164,19 @@ class ConsumerLoop {
   /** Processes entries until the lease ends or the supervisor is asked to stop. */
   async run(): Promise<void> {
     void this.#savePeriodically();
-    while (!this.#stopping.aborted) await this.#processEntries();
+    while (!this.#stopping.aborted) {
+      try {
+        await this.#processEntries();
+      } catch (error) {
+        // Before the leader trims commands, it moves the saved offset over them if this consumer
+        // misses no user entry.
+        if (firstIndexAfterTrim(error) === null) throw error;
+        const savedOffset = await this.#readSavedOffset();
+        if (savedOffset <= this.offset) throw error;
+        this.#tracker.skipTo(savedOffset);
+        this.#tracker.markSaved(savedOffset);
+      }
+    }
   }
 
   /** Saves the offset in the cluster if a save is due. After a failure, the save remains due. */
@@ -230,14 +242,20 @@ class ConsumerLoop {
    * to `index` or beyond. Returns true in that case.
    */
   async #maybeAdoptMovedOffset(index: LogIndex): Promise<boolean> {
-    const { client, onEvent } = this.#dependencies;
+    const { onEvent } = this.#dependencies;
     const { name } = this.#lease;
-    const savedOffset = (await client.lease(name).catch(ignoreRaftError))?.offset ?? 0;
+    const savedOffset = await this.#readSavedOffset();
     if (savedOffset < index) return false;
     this.#tracker.skipTo(savedOffset);
     this.#tracker.markSaved(savedOffset);
     onEvent({ type: "offset moved", name, nextIndex: savedOffset + 1 });
     return true;
+  }
+
+  /** Returns the offset that the cluster has stored, or 0 if the request fails. */
+  async #readSavedOffset(): Promise<LogIndex> {
+    const { client } = this.#dependencies;
+    return (await client.lease(this.#lease.name).catch(ignoreRaftError))?.offset ?? 0;
   }
 
   async #savePeriodically(): Promise<void> {

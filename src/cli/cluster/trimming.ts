@@ -20,6 +20,9 @@ import {
 /**
  * Determines whether trimming before `firstIndex` deletes any user entries. If it does, shows them
  * and asks for confirmation, unless `isConfirmed` is set.
+ *
+ * @param deletesMoreLater - Whether a policy will delete user entries from `firstIndex` on as soon
+ *   as a state machine releases them. That also needs confirmation.
  */
 export async function confirmTrim(
   client: Pick<RaftClient, "log" | "leases">,
@@ -27,12 +30,29 @@ export async function confirmTrim(
   firstIndex: LogIndex,
   isConfirmed: boolean,
   context: CommandContext,
+  deletesMoreLater = false,
 ): Promise<"deletes" | "deletes nothing" | "declined"> {
   const oldest = await readFirstEntryFrom(client, current.firstIndex);
   // Do not limit the range to `current.lastIndex`, because the log keeps growing and a new leader
   // may report an index that is too low.
-  if (oldest === null || oldest.index >= firstIndex) return "deletes nothing";
-  if (isConfirmed) return "deletes";
+  const deletesNow = oldest !== null && oldest.index < firstIndex;
+  const plan = deletesNow ? "deletes" : "deletes nothing";
+  if (isConfirmed || !(deletesNow || deletesMoreLater)) return plan;
+  if (deletesNow) await announceDeletion(client, oldest, firstIndex, context);
+  if (deletesMoreLater)
+    context.terminal.printMessage(
+      "The entries that exceed the new limits but are needed by a state machine will be permanently deleted as soon as it releases them, which can be within seconds.",
+    );
+  return (await confirmAction("Continue?", "Nothing was changed.", context)) ? plan : "declined";
+}
+
+/** Shows which user entries a trim before `firstIndex` deletes, and which consumers need them. */
+async function announceDeletion(
+  client: Pick<RaftClient, "log" | "leases">,
+  oldest: DatedEntry,
+  firstIndex: LogIndex,
+  context: CommandContext,
+): Promise<void> {
   const to = firstIndex - 1;
   const newest = (await readFirstEntry(client, { to, last: 1 }, to)) ?? oldest;
   context.terminal.printMessage(
@@ -40,9 +60,6 @@ export async function confirmTrim(
   );
   for (const warning of await consumerWarnings(client, newest.index))
     context.terminal.printMessage(labeled("warning", warning));
-  return (await confirmAction("Continue?", "Nothing was changed.", context))
-    ? "deletes"
-    : "declined";
 }
 
 /** Returns a warning for each consumer that has not processed the entries up to `lastDeleted`. */

@@ -4,9 +4,12 @@
  */
 
 import { parseFailure, type Parsed } from "../../base/parse.ts";
-import type { RetentionPolicy } from "../../base/types.ts";
+import type { LogIndex, RetentionPolicy, WallMs } from "../../base/types.ts";
+import type { RaftClient } from "../../client/client.ts";
+import type { RetentionInfo } from "../../client/types.ts";
 import { DAY_MS, HOUR_MS } from "../../diagnostics/durations.ts";
 import { formatRetentionAge, labeled, formatSize } from "../../diagnostics/format.ts";
+import { formatRetainer, type RetainingStateMachine } from "../../diagnostics/request-failures.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { FLAGS } from "../args/options.ts";
 import { confirmTrim, readFirstEntryFrom, formatAfterChange } from "../cluster/trimming.ts";
@@ -29,7 +32,9 @@ export const retentionCommand: RaftCommand = {
   name: "retention",
   summary: "Show or set the retention policy",
   notes: [
-    "The retention policy limits the size of the log, the age of its entries, or both. The leader trims the oldest entries when either limit is exceeded. The default policy is unlimited: entries are never trimmed automatically.",
+    "The retention policy limits the size of the log, the age of its entries, or both. The leader trims the oldest entries when either limit is exceeded. Until you set a policy, user entries are never trimmed automatically.",
+    "A log that holds only state machines, and has never had a user entry, has a default size limit of 256 MB, or a quarter of the disk space if that is less. A user entry, a consumer or any policy, including `unlimited`, turns that default off.",
+    "Every policy stops at the oldest entry that a state machine needs, and continues when a replica of that state machine writes its next snapshot.",
     "You need to set the retention policy only once. It is stored in the log and applies to all current and future members.",
     "Setting a policy replaces both limits. For example, `raft retention 30GB` sets a size limit and removes any earlier age limit. If the new policy would delete entries immediately, the command asks for confirmation.",
     "SIZE is a number with the unit MB, GB or TB. The log can exceed this limit by up to 32 MB, because it is stored in files of up to 32 MB and only whole files are deleted.",
@@ -59,12 +64,35 @@ export const retentionCommand: RaftCommand = {
         const dropped = formatDroppedLimit(before.policy, policy);
         if (dropped !== null) context.terminal.printMessage(labeled("note", dropped));
         const planned = await client.setRetention(policy, { dryRun: true });
-        const plan = await confirmTrim(client, before, planned, args.isEnabled("yes"), context);
+        const postponed = await findPostponed(
+          client,
+          before,
+          policy,
+          planned,
+          context.clock.wallMs(),
+        );
+        if (postponed !== null)
+          context.terminal.printMessage(
+            labeled(
+              "note",
+              `the log cannot be trimmed to the new limits yet\n${formatRetainer(postponed.stateMachine)}`,
+            ),
+          );
+        const deletesMoreLater = postponed?.hasUserEntries ?? false;
+        const plan = await confirmTrim(
+          client,
+          before,
+          planned,
+          args.isEnabled("yes"),
+          context,
+          deletesMoreLater,
+        );
         if (plan === "declined") return 4;
         const firstIndex = await client.setRetention(policy);
         after = {
           ...before,
           firstIndex,
+          defaultLimitBytes: null,
           policy,
           bytes: firstIndex > before.firstIndex ? null : before.bytes,
         };
@@ -75,12 +103,33 @@ export const retentionCommand: RaftCommand = {
           : formatAfterChange(client, after);
       const text = args.isEnabled("json")
         ? formatRetainedJson(cluster, after)
-        : `${formatPolicy(after.policy)}\n${await describeLog()}`;
+        : `${formatPolicy(after.policy, after.defaultLimitBytes)}\n${await describeLog()}`;
       await context.terminal.writeOutput(`${text}\n`);
       return 0;
     });
   },
 };
+
+/**
+ * Returns the state machine that keeps a new policy from trimming beyond `firstIndex` for now, and
+ * whether the entries that it retains include user entries. Returns null if there is none.
+ */
+async function findPostponed(
+  client: Pick<RaftClient, "log">,
+  { oldestStateMachine: stateMachine }: RetentionInfo,
+  { bytes, ageMs }: RetentionPolicy,
+  firstIndex: LogIndex,
+  wallMs: WallMs,
+): Promise<{
+  readonly stateMachine: RetainingStateMachine;
+  readonly hasUserEntries: boolean;
+} | null> {
+  if (stateMachine === null) return null;
+  const oldest = await readFirstEntryFrom(client, firstIndex);
+  const isTooOld = oldest !== null && ageMs !== null && (oldest.timeMs ?? 0) + ageMs < wallMs;
+  const isTooLarge = bytes !== null && stateMachine.retainedBytes > bytes;
+  return isTooOld || isTooLarge ? { stateMachine, hasUserEntries: oldest !== null } : null;
+}
 
 /**
  * Returns a note if the new policy sets only a size limit and thereby removes the age limit, or the
@@ -124,8 +173,13 @@ export function parseRetentionLimit(text: string): Parsed<Partial<RetentionPolic
   );
 }
 
-/** Describes a retention policy in one sentence. */
-export function formatPolicy({ bytes, ageMs }: RetentionPolicy): string {
+/** Describes a retention policy, or the default size limit if that applies instead. */
+export function formatPolicy(
+  { bytes, ageMs }: RetentionPolicy,
+  defaultLimitBytes: number | null = null,
+): string {
+  if (defaultLimitBytes !== null)
+    return `Retention policy: keep up to ${formatSize(defaultLimitBytes)} (the default while the log holds only state machines).`;
   const limits = [
     ...(bytes === null ? [] : [formatSize(bytes)]),
     ...(ageMs === null ? [] : [formatRetentionAge(ageMs)]),

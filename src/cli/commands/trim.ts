@@ -1,5 +1,6 @@
 /** `raft trim`: deletes the oldest entries once. */
 
+import { trimBlockedError } from "../../client/failures.ts";
 import { FLAGS } from "../args/options.ts";
 import { parseIndex } from "../args/values.ts";
 import { confirmTrim, formatAfterChange } from "../cluster/trimming.ts";
@@ -17,6 +18,7 @@ export const trimCommand: RaftCommand = {
   summary: "Delete all entries before a given index",
   notes: [
     "The entry at the --before index is kept, and must already be committed. The command shows which entries it will delete and asks for confirmation. It warns you if a consumer (see `raft consume`) has not processed them yet.",
+    "Entries that a state machine needs cannot be trimmed. Those are the entries after its latest snapshot.",
     TRIMMED_ENTRIES_NOTE,
     "`raft trim` deletes entries only once. To keep trimming old entries automatically, set a policy with `raft retention`.",
   ],
@@ -42,6 +44,9 @@ export const trimCommand: RaftCommand = {
       );
     return withClient(args, context, async ({ client, cluster }) => {
       const before = await client.retention();
+      // Refuse before the prompt, which would announce a deletion that cannot happen.
+      const blocked = trimBlockedError(index, before);
+      if (blocked !== null) throw blocked;
       const plan = await confirmTrim(client, before, index, args.isEnabled("yes"), context);
       if (plan === "declined") return 4;
       const firstIndex = await client.trim(index);

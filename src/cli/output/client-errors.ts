@@ -4,8 +4,9 @@
 import { diskFullOf, RaftError, type RaftErrorCode } from "../../client/errors.ts";
 import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice, lines } from "../../diagnostics/format.ts";
-import { retentionAdvice } from "../../diagnostics/remedies.ts";
 import {
+  deleteStateMachineAdvice,
+  diskFullAdvice,
   memberExistsAdvice,
   trimmedReadAdvice,
   twoClustersAdvice,
@@ -45,10 +46,12 @@ function suggestedCommands(error: RaftError, suggestions: CommandSuggestions): s
       `${suggestions.executable} help operations`,
     );
   if (error.code === "AMBIGUOUS_CLUSTER") return twoClustersAdvice(suggestions);
-  const limitBytes = diskFullOf(error)?.suggestedLimitBytes ?? null;
-  if (limitBytes === null) return null;
+  if (error.code === "TRIM_BLOCKED")
+    return deleteStateMachineAdvice(error.details.stateMachine, suggestions);
+  const diskFull = diskFullOf(error);
+  if (diskFull === null) return null;
   // Indent the advice to match the message's paragraph about full disks. An `OUTCOME_UNKNOWN`
   // message indents that paragraph more deeply.
   const indent = " ".repeat(error.code === "OUTCOME_UNKNOWN" ? 4 : 2);
-  return retentionAdvice(limitBytes, suggestions).replace(/^/gm, indent);
+  return diskFullAdvice(diskFull, suggestions)?.replace(/^/gm, indent) ?? null;
 }

@@ -11,7 +11,7 @@ export const TRIMMED_ENTRIES_NOTE =
 
 /** The help text for the output of {@link formatRetainedJson}. */
 export const RETAINED_JSON_HELP: JsonHelp = {
-  shape: "{cluster, bytes, ageMs, first, last, logBytes}",
+  shape: "{cluster, bytes, ageMs, first, last, logBytes, defaultBytes}",
   fields: [
     [
       "bytes, ageMs",
@@ -19,6 +19,10 @@ export const RETAINED_JSON_HELP: JsonHelp = {
     ],
     ["first, last", "Indexes of the oldest and newest entry in the log"],
     ["logBytes", "Size of the log on each node; null if this command has just trimmed the log"],
+    [
+      "defaultBytes",
+      "Default size limit of a log with only state machines; null unless it applies",
+    ],
   ],
 };
 
@@ -34,7 +38,7 @@ export type DatedEntry = Pick<LogEntry, "index"> & { readonly timeMs: number | n
  * @param oldest - The first client entry in the log, or null if there is none.
  */
 export function formatRetained(
-  { firstIndex, lastIndex, gaps, bytes }: RetainedLog,
+  { firstIndex, lastIndex, gaps, bytes, oldestStateMachine }: RetainedLog,
   oldest: DatedEntry | null,
 ): string {
   const trimmed = formatTrimmed(firstIndex);
@@ -47,7 +51,11 @@ export function formatRetained(
       ({ from, to }) =>
         `\nA restore or recovery left a gap: there are no entries at indexes ${from} to ${to}.`,
     );
-  return `${trimmed}The log covers ${range}${size}. ${formatOldest(oldest)}${skipped.join("")}`;
+  const needed =
+    oldestStateMachine === null
+      ? ""
+      : `\nState machine "${oldestStateMachine.name}" needs the entries from index ${oldestStateMachine.firstIndex} on.`;
+  return `${trimmed}The log covers ${range}${size}. ${formatOldest(oldest)}${skipped.join("")}${needed}`;
 }
 
 function formatOldest(oldest: DatedEntry | null): string {
@@ -61,7 +69,12 @@ function formatOldest(oldest: DatedEntry | null): string {
 /** Returns the `--json` output of `raft trim` and `raft retention`. */
 export function formatRetainedJson(cluster: string, log: RetainedLog): string {
   const entries = { first: log.firstIndex, last: log.lastIndex, logBytes: log.bytes };
-  return JSON.stringify({ cluster, ...log.policy, ...entries });
+  return JSON.stringify({
+    cluster,
+    ...log.policy,
+    ...entries,
+    defaultBytes: log.defaultLimitBytes,
+  });
 }
 
 /** Returns a line that says which entries have been trimmed, or "" if the log is complete. */

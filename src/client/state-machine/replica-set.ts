@@ -86,7 +86,7 @@ export class ReplicaSet {
     for (;;) {
       // Call `initial` first, so that a faulty definition does not create a state machine.
       const initialState = createInitialState(definition);
-      const { row, commitIndex } = await findOrCreate(access, name);
+      const { row, commitIndex, isSnapshotNeeded } = await findOrCreate(access, name);
       // Entries that were missing stay missing, unless a newer snapshot has replaced them.
       if (failed?.row.id === row.id && loadedIndexOf(failed.row) === loadedIndexOf(row))
         throw failed.error;
@@ -98,6 +98,7 @@ export class ReplicaSet {
       const limits = this.#limits;
       const replica = new StateMachineReplica({
         row,
+        isSnapshotNeeded,
         definition,
         initialState,
         group,

@@ -35,6 +35,8 @@ import {
  */
 export interface ReplicaSetup<State extends object, Command, Result> {
   readonly row: StateMachineRow;
+  /** Whether the leader asked for a snapshot when it reported `row`. */
+  readonly isSnapshotNeeded: boolean;
   readonly definition: StateMachine<State, Command, Result>;
   readonly initialState: State;
   readonly group: SessionGroup;
@@ -119,6 +121,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
       stopSignal: this.#stopped.signal,
       onError: options.onSnapshotError ?? warnOfProgramError,
     });
+    if (setup.isSnapshotNeeded) this.#snapshots.handleDemand(row);
   }
 
   /** The index of the last log entry that the replica has processed, whatever its kind. */
@@ -230,6 +233,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
       signal.addEventListener("abort", abort);
       const onReady = (): void => {
         signal.removeEventListener("abort", abort);
+        void this.#snapshots.pollLeader();
         resolve();
       };
       this.#follow(readyIndex, timeoutMs, onReady).catch((error: unknown) => {

@@ -4,6 +4,9 @@
  * Any replica may write a snapshot. Replicas do not coordinate: a random delay usually lets one of
  * them go first, and the others back off when they read its chunks. Concurrent attempts waste space
  * but are safe, because each has its own ID and only its snapshot record gives it any effect.
+ *
+ * A snapshot is due when the log has grown enough, or when the leader asks for one. Only the leader
+ * knows that the disks are nearly full, or that entries have expired (node/replica/log-trimmer.ts).
  */
 
 import { encode } from "../../base/schema.ts";
@@ -13,8 +16,9 @@ import {
   encodePrefixed,
   lastIncludedIndexOf,
   stateMachineChange,
+  type StateMachineRow,
 } from "../../protocol/state-machines.ts";
-import { RaftError, reworded } from "../errors.ts";
+import { ignoreRaftError, RaftError, reworded } from "../errors.ts";
 import type { SessionGroup } from "../session-group.ts";
 import { Session } from "../session.ts";
 import type { Applier } from "./applier.ts";
@@ -23,6 +27,9 @@ import { randomSenderId } from "./sender-id.ts";
 import { captureSnapshot } from "./snapshot-format.ts";
 import type { SnapshotLimits } from "./snapshot-limits.ts";
 import type { StateMachine } from "./types.ts";
+
+/** The interval at which a replica checks whether the leader needs a snapshot. */
+const POLL_INTERVAL_MS = 5_000;
 
 /** The dependencies of `SnapshotWriter`. */
 export interface SnapshotWriterDependencies<State extends object> {
@@ -57,19 +64,48 @@ export class SnapshotWriter<State extends object> {
   /** Settles when the writes that have been requested so far have ended. */
   #queue: Promise<unknown> = Promise.resolve();
   #isScheduled = false;
+  /** The S of the snapshot that the leader wants to have replaced, or null. */
+  #demandedIndex: LogIndex | null = null;
 
   constructor(deps: SnapshotWriterDependencies<State>) {
     this.#deps = deps;
   }
 
   /**
-   * Whether the log has grown enough to justify a snapshot. Chunks do not count, because the
+   * Whether the leader needs a snapshot, or the log has grown enough to justify one. Chunks do not count, because the
    * snapshots of several idle state machines would otherwise trigger each other forever.
    */
   get #isDue(): boolean {
     const { applier, limits } = this.#deps;
+    if (this.#demandedIndex === lastIncludedIndexOf(applier.row)) return true;
     const thresholdBytes = limits.growthFactor * (applier.row.snapshot?.bytes ?? 0);
     return applier.bytesSinceSnapshot > Math.max(limits.minLogBytes, thresholdBytes);
+  }
+
+  /** Notes that the leader needs a newer snapshot than the one in `row`, or none if undefined. */
+  handleDemand(row: StateMachineRow | undefined): void {
+    this.#demandedIndex = row === undefined ? null : lastIncludedIndexOf(row);
+  }
+
+  /**
+   * Asks the leader at intervals whether it needs a snapshot, until the replica stops. The log cannot
+   * carry that request, because it matters most when the disks are too full for new entries.
+   */
+  async pollLeader(): Promise<void> {
+    const { group, applier, stopSignal: signal } = this.#deps;
+    const { rpc } = group;
+    for (;;) {
+      await sleep(rpc.clock, POLL_INTERVAL_MS, signal);
+      if (signal.aborted) return;
+      const deadlineMs = rpc.clock.monotonicMs() + POLL_INTERVAL_MS;
+      const table = await rpc
+        .request({ type: "listStateMachines" }, "leader", deadlineMs, { signal })
+        .catch(ignoreRaftError);
+      if (table === undefined) continue;
+      const { rows, snapshotNeededId } = table;
+      this.handleDemand(rows.find(({ id }) => id === applier.row.id && id === snapshotNeededId));
+      this.maybeSchedule();
+    }
   }
 
   /** Notes that the replica has read a chunk of the given attempt. */

@@ -37,20 +37,27 @@ export async function listStateMachines(
   return (await request(access, { type: "listStateMachines" })).rows;
 }
 
+/** The row of a state machine, and the state of the leader when it read that row. */
+export interface FoundRow {
+  readonly row: StateMachineStatus;
+  readonly commitIndex: LogIndex;
+  /** Whether the leader asks the replicas of this state machine for a snapshot. */
+  readonly isSnapshotNeeded: boolean;
+}
+
 /**
- * Returns the row of a state machine, which it creates if necessary, and an index that was
- * committed when the row was read.
+ * Returns the row of a state machine, which it creates if necessary.
  *
  * @throws {RaftError} `TOO_MANY_STATE_MACHINES` or `UPGRADE_REQUIRED`.
  */
-export async function findOrCreate(
-  access: TableAccess,
-  name: string,
-): Promise<{ readonly row: StateMachineStatus; readonly commitIndex: LogIndex }> {
+export async function findOrCreate(access: TableAccess, name: string): Promise<FoundRow> {
   for (;;) {
-    const { rows, commitIndex } = await request(access, { type: "listStateMachines" });
+    const { rows, commitIndex, snapshotNeededId } = await request(access, {
+      type: "listStateMachines",
+    });
     const row = rows.find((each) => each.name === name);
-    if (row !== undefined) return { row, commitIndex };
+    if (row !== undefined)
+      return { row, commitIndex, isSnapshotNeeded: snapshotNeededId === row.id };
     const names = rows.map((each) => each.name);
     if (rows.length >= MAX_STATE_MACHINES) throw tooManyError(name, names);
     await request(access, { type: "createStateMachine", name });

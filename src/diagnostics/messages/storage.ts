@@ -14,8 +14,12 @@ import {
 import type { MessageTable } from "../message-context.ts";
 import { rebuildAdvice, retentionAdvice, trimCorruptionAdvice } from "../remedies.ts";
 import {
+  deleteStateMachineAdvice,
+  diskFullAdvice,
   type DiskFullDiagnostic,
   formatDiskFull,
+  formatRetainer,
+  type RetainingStateMachine,
   formatTrimmedRead,
   trimmedReadAdvice,
 } from "../request-failures.ts";
@@ -24,6 +28,8 @@ import {
 export type StorageDiagnostic =
   | ClockSkewDiagnostic
   | RetentionDelayedDiagnostic
+  | RetentionBlockedDiagnostic
+  | RetentionUnsetDiagnostic
   | CorruptEntriesDiagnostic
   | TrimmedDiagnostic
   | DiskFullDiagnostic
@@ -45,6 +51,21 @@ export interface ClockSkewDiagnostic {
 export interface RetentionDelayedDiagnostic {
   readonly type: "retention delayed";
   readonly policy: RetentionPolicy;
+}
+
+/** Reports a state machine that keeps the log above its limits because it gets no new snapshot. */
+export interface RetentionBlockedDiagnostic {
+  readonly type: "retention blocked";
+  readonly stateMachine: RetainingStateMachine;
+}
+
+/** Reports a large log with a state machine that has neither a policy nor the default limit. */
+export interface RetentionUnsetDiagnostic {
+  readonly type: "retention unset";
+  /** What has turned the default size limit off. */
+  readonly cause: "user entry" | "consumer";
+  /** The size of the log on disk. */
+  readonly logBytes: number;
 }
 
 /** Reports the corrupt or unreadable entries that the local node has found since it started. */
@@ -132,6 +153,27 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
     );
   },
 
+  "retention blocked": ({ stateMachine }, { suggestions }) =>
+    lines(
+      `state machine "${stateMachine.name}" keeps the log from being trimmed to its limits`,
+      formatRetainer(stateMachine),
+      deleteStateMachineAdvice(stateMachine, suggestions),
+    ),
+
+  "retention unset": ({ cause, logBytes }, { suggestions }) =>
+    lines(
+      `the log has grown to ${formatSize(logBytes)} and is never trimmed, because no retention policy is set`,
+      `The default size limit for state machines does not apply, because ${cause === "consumer" ? "a consumer has a saved offset" : "the log has had user entries"}.`,
+      advice(
+        "To limit the log, which permanently deletes its oldest entries, including user entries, choose a size:",
+        suggestions.command("retention 1GB"),
+      ),
+      advice(
+        "To end this warning and never delete any entries:",
+        suggestions.command("retention unlimited"),
+      ),
+    ),
+
   "corrupt entries": ({ repaired, remaining, intactFrom }, { suggestions, machine }) => {
     if (remaining === 0)
       return lines(
@@ -153,11 +195,7 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
     ),
 
   "disk full": (diagnostic, { suggestions }) =>
-    lines(
-      formatDiskFull(diagnostic),
-      diagnostic.suggestedLimitBytes !== null &&
-        retentionAdvice(diagnostic.suggestedLimitBytes, suggestions),
-    ),
+    lines(formatDiskFull(diagnostic), diskFullAdvice(diagnostic, suggestions) ?? false),
 
   "disk filling": ({ peer, logBytes, fullInMs, suggestedLimitBytes }, { suggestions }) =>
     lines(

@@ -29,11 +29,19 @@ const READS_PER_STEP = 4;
 
 type Log = Pick<LogStore, "read" | "isReadPending" | "commitIndex">;
 
+/** The ends of the expired entries that a search has found. */
+export interface ExpiredEntries {
+  /** The index after the last expired user entry, or the start of the search if there is none. */
+  readonly afterUserEntries: LogIndex;
+  /** The same for the commands of state machines. */
+  readonly afterCommands: LogIndex;
+}
+
 interface Search {
   readonly startedMs: WallMs;
-  readonly steps: Steps<LogIndex>;
-  /** The first index to retain, or null while the search is in progress. */
-  result: LogIndex | null;
+  readonly steps: Steps<ExpiredEntries>;
+  /** The result, or null while the search is in progress. */
+  result: ExpiredEntries | null;
   /** Whether a caller has received the result. */
   isCollected: boolean;
 }
@@ -58,13 +66,13 @@ export class AgeLimitSearches {
   }
 
   /**
-   * Returns the first index to retain under an age limit. Returns null while the search is in
+   * Returns the entries that have expired under an age limit. Returns null while the search is in
    * progress; call again later.
    *
    * @param from - The index at which a new search starts. It does not affect a reused result,
    *   because trims between two searches would add segments, whose expiry causes further trims.
    */
-  firstUnexpired(from: LogIndex, ageMs: number, wallMs: WallMs): LogIndex | null {
+  findExpired(from: LogIndex, ageMs: number, wallMs: WallMs): ExpiredEntries | null {
     let search = this.#searches.get(ageMs);
     const elapsedMs = wallMs - (search?.startedMs ?? 0);
     const minLifetimeMs = search?.isCollected === true ? MIN_REUSE_MS : COLLECT_TIMEOUT_MS;
@@ -98,25 +106,26 @@ function advance(search: Search): void {
 }
 
 /**
- * Returns the index after the last client entry among the leading committed records that were
- * written before `cutoffMs`, or `from` if there is none. Stops at a record that cannot be read.
+ * Finds the last user entry and the last command among the leading committed records that were
+ * written before `cutoffMs`. Stops at a record that cannot be read.
  *
  * Expired internal entries alone cause no trim. The trim entry would itself expire and cause
  * another trim, and a reader that has seen every client entry would be told that it had missed
  * some.
  */
-function* skipExpired(log: Log, from: LogIndex, cutoffMs: WallMs): Steps<LogIndex> {
+function* skipExpired(log: Log, from: LogIndex, cutoffMs: WallMs): Steps<ExpiredEntries> {
   const { commitIndex } = log;
-  let first = from;
+  const found = { afterUserEntries: from, afterCommands: from };
   for (let next = from; next <= commitIndex;) {
     const page = log.read(next, STEP_BYTES);
     if (page === null && !log.isReadPending(next)) break;
     for (const { kind, lastIndex, timeMs } of page === null ? [] : recordHeadersOf(page.bytes)) {
-      if (lastIndex > commitIndex || timeMs >= cutoffMs) return first;
-      if (kind === RECORD_KIND.client) first = lastIndex + 1;
+      if (lastIndex > commitIndex || timeMs >= cutoffMs) return found;
+      if (kind === RECORD_KIND.client) found.afterUserEntries = lastIndex + 1;
+      if (kind === RECORD_KIND.command) found.afterCommands = lastIndex + 1;
       next = lastIndex + 1;
     }
     yield;
   }
-  return first;
+  return found;
 }

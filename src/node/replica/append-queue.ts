@@ -300,7 +300,8 @@ export class AppendQueue {
       );
     }
     if (sequence === "early") return "hold";
-    if (!log.acceptsEntries || diskQuorum.isFull()) return rejection("disk full");
+    const isSnapshot = request.type === "stateMachineAppend" && request.kind !== "command";
+    if (!log.acceptsEntries || diskQuorum.isFull(isSnapshot)) return rejection("disk full");
     // Limit the unwritten records, because the followers can keep committing faster than the
     // leader's own disk writes.
     const isBusy =

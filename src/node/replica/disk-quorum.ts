@@ -5,7 +5,8 @@
  * (see `diskReserveBytes`), when it connects and once a second after that. Unlike a count of free
  * bytes, this limit remains valid as the log grows, and it accounts for entries that a lagging
  * member has yet to receive. The leader rejects client appends when fewer than a quorum of voters
- * are below their limits.
+ * are below their limits. While a state machine exists, it rejects everything but snapshots earlier
+ * (state-machine-space.ts).
  */
 
 import type { Incarnation, MonotonicMs, NodeId, NodeIdentity } from "../../base/types.ts";
@@ -13,6 +14,7 @@ import type { Core } from "../../raft/core.ts";
 import { majorityValue, votersOf } from "../../raft/membership.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { DataDirectory } from "../data-directory.ts";
+import { snapshotHeadroomBytes } from "./state-machine-space.ts";
 
 /** The time without a disk space report after which a member is considered unresponsive. */
 export const REPORT_TIMEOUT_MS = 3_000;
@@ -23,7 +25,7 @@ const UNKNOWN_LIMIT = -1;
 export interface DiskQuorumDependencies {
   readonly self: Pick<NodeIdentity, "id" | "incarnation">;
   readonly core: Pick<Core, "configuration">;
-  readonly log: Pick<LogStore, "state">;
+  readonly log: Pick<LogStore, "state" | "recordBytes">;
   readonly directory: Pick<DataDirectory, "availableBytes">;
 }
 
@@ -74,9 +76,18 @@ export class DiskQuorum {
     this.#quorumLimitBytes = limitBytes === UNKNOWN_LIMIT ? Infinity : limitBytes;
   }
 
-  /** Reports whether fewer than a quorum of the voters have free space for another entry. */
-  isFull(): boolean {
-    return this.#deps.log.state.summary.recordBytes >= this.#quorumLimitBytes;
+  /** Returns the number of bytes that a quorum can still store, or Infinity if that is unknown. */
+  availableBytes(): number {
+    return Math.max(0, this.#quorumLimitBytes - this.#deps.log.state.summary.recordBytes);
+  }
+
+  /**
+   * Reports whether fewer than a quorum of the voters have free space for another entry.
+   *
+   * @param isSnapshot - Whether the entry is a part of a snapshot, which may use the headroom.
+   */
+  isFull(isSnapshot = false): boolean {
+    return this.availableBytes() <= (isSnapshot ? 0 : snapshotHeadroomBytes(this.#deps.log));
   }
 
   /** Returns the IDs of the other voters that respond and have free space. */

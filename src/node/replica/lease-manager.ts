@@ -239,6 +239,8 @@ export class LeaseManager {
       const text = `the consumer cannot continue at index ${change.offset + 1}, because the log ends at index ${log.lastIndex}; choose an index of at most ${log.lastIndex + 1}`;
       return immediateRejection("bad request", text);
     }
+    // A client that has released a consumer can no longer save its offset.
+    if (change.type === "offset" && lease?.holder === null) return null;
     const isNewJob = change.type === "acquire" && change.kind === "once" && lease === undefined;
     if (isNewJob && log.state.leases.isFull("once")) {
       this.#endLeastRecentlyRenewedJob(nowMs);

@@ -7,31 +7,71 @@
  * The retention policy is itself an entry, so new members and later leaders follow it too. To trim,
  * `LogTrimmer` appends a trim entry with the first index to retain. Each member deletes its own
  * segments once that entry is committed and durable (storage/log/writer.ts).
+ *
+ * No trim deletes an entry that a new replica of a state machine needs, that is, an entry after the
+ * lowest S in the table at the end of the log. If that keeps the log above its policy for too long,
+ * the leader asks the replicas for a snapshot, and then warns the operator.
  */
 
-import type { RetentionPolicy, LogIndex, MonotonicMs, WallMs } from "../../base/types.ts";
+import { encode } from "../../base/schema.ts";
+import type { RetentionPolicy, LogIndex, MonotonicMs, Term, WallMs } from "../../base/types.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
+import {
+  formatTrimBlocked,
+  type RetainingStateMachine,
+} from "../../diagnostics/request-failures.ts";
 import { encodeRetention, encodeTrim } from "../../protocol/control-command.ts";
+import { leaseChange } from "../../protocol/leases.ts";
 import { RECORD_KIND, type RecordKind } from "../../protocol/record.ts";
 import type { RetentionRequest } from "../../protocol/requests.ts";
 import type { Response } from "../../protocol/responses.ts";
-import { lastIncludedIndexOf } from "../../protocol/state-machines.ts";
+import {
+  incompleteReasonOf,
+  lastIncludedIndexOf,
+  type StateMachineRow,
+} from "../../protocol/state-machines.ts";
 import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { ClusterClock } from "./cluster-clock.ts";
 import { AgeLimitSearches } from "./age-limit-search.ts";
+import type { DiskQuorum } from "./disk-quorum.ts";
+import { hasConsumerBacklog, offsetsToAdvance, retainForConsumers } from "./idle-consumers.ts";
 import {
   type PendingResponse,
   immediateRejection,
   type AppendInternal,
 } from "./internal-entries.ts";
+import { retainedBytesOf } from "./state-machine-manager.ts";
+import {
+  DEFAULT_LIMIT_BYTES,
+  defaultLimitBytes,
+  defaultLimitObstacle,
+  hasHadStateMachine,
+  isSnapshotOverdue,
+  oldestStateMachine,
+  snapshotHeadroomBytes,
+  wouldSnapshotsShrinkLog,
+} from "./state-machine-space.ts";
 
 /** The dependencies of `LogTrimmer`. */
 export interface LogTrimmerDependencies {
   readonly core: Pick<Core, "term" | "commitIndex" | "termAt">;
   readonly log: LogStore;
   readonly clusterClock: Pick<ClusterClock, "agreedTimeMs" | "steadyTimeMs">;
+  readonly diskQuorum: Pick<DiskQuorum, "availableBytes">;
   readonly append: AppendInternal;
+}
+
+/** The leader's request for a new snapshot of one state machine. */
+interface SnapshotDemand {
+  readonly id: LogIndex;
+  /** The state machine's S. A snapshot with a higher S satisfies the request. */
+  readonly lastIncludedIndex: LogIndex;
+  /** The term in which this leader made the request. */
+  readonly term: Term;
+  readonly sinceMs: MonotonicMs;
+  /** Whether the request has been open for `SNAPSHOT_GRACE_MS`. */
+  readonly isIgnored: boolean;
 }
 
 /** Appends trim entries on request or as the retention policy requires. Only the leader uses it. */
@@ -41,6 +81,7 @@ export class LogTrimmer {
   #nextStepMs: MonotonicMs = 0;
   /** Whether the trimming of expired entries is delayed because the clock was set recently. */
   #isDelayed = false;
+  #demand: SnapshotDemand | null = null;
 
   constructor(deps: LogTrimmerDependencies) {
     this.#deps = deps;
@@ -58,16 +99,18 @@ export class LogTrimmer {
     if (!this.#hasCommittedInTerm()) return immediateRejection("busy", NO_COMMIT_IN_TERM_TEXT);
     if (request.type === "trim") return this.#handleTrimRequest(request.firstEntry);
     const { replacesIndex, policy } = request;
-    const firstEntry = this.#firstRetained(policy, clusterClock.agreedTimeMs());
-    if (firstEntry === null)
+    const firstByPolicy = this.#firstRetained(policy, clusterClock.agreedTimeMs());
+    if (firstByPolicy === null)
       return immediateRejection(
         "busy",
         "the leader is still searching the log for expired entries",
       );
+    const firstEntry = this.#stopAtStateMachines(firstByPolicy);
     const response = { type: "retained", firstEntry } as const;
     const current = log.state.summary.retention;
     if (replacesIndex === null) return { index: 0, response };
-    const isRepeated = isSamePolicy(current.policy, policy);
+    // A first policy without limits is a change too, because it turns the default size limit off.
+    const isRepeated = current.index > 0 && isSamePolicy(current.policy, policy);
     if (!isRepeated && current.index !== replacesIndex)
       return immediateRejection(
         "outdated",
@@ -85,15 +128,88 @@ export class LogTrimmer {
   /** Trims the entries that the retention policy no longer retains. Call once a second. */
   applyRetentionPolicy(nowMs: MonotonicMs): void {
     const { core, log, clusterClock } = this.#deps;
-    const { index, policy } = log.state.summary.retention;
+    const { index } = log.state.summary.retention;
+    const { policy } = this;
     this.#isDelayed = false;
     if (!this.#hasCommittedInTerm() || index > core.commitIndex) return;
     const steadyMs = clusterClock.steadyTimeMs(nowMs, policy.ageMs ?? 0);
     const firstByPolicy = this.#firstRetained(policy, clusterClock.agreedTimeMs());
     const firstEntry = steadyMs === null ? this.#firstRetained(policy, null) : firstByPolicy;
     if (firstEntry === null) return;
-    this.#isDelayed = firstByPolicy !== null && firstByPolicy > firstEntry;
-    this.#trimBefore(firstEntry);
+    const firstAllowed = this.#stopAtStateMachines(firstEntry);
+    this.#isDelayed =
+      firstByPolicy !== null && this.#stopAtStateMachines(firstByPolicy) > firstAllowed;
+    this.#updateDemand(firstEntry, steadyMs, nowMs);
+    this.#trimBefore(firstAllowed);
+  }
+
+  /** The policy that the leader applies: the operator's, or else the default size limit, if any. */
+  get policy(): RetentionPolicy {
+    const bytes = this.defaultLimitBytes;
+    return bytes === null ? this.#deps.log.state.summary.retention.policy : { bytes, ageMs: null };
+  }
+
+  /**
+   * The default size limit in bytes, or null if it does not apply. Commands are of no use once a
+   * snapshot includes them, so a log that holds nothing else needs no operator to limit it.
+   */
+  get defaultLimitBytes(): number | null {
+    const { log, diskQuorum } = this.#deps;
+    if (!this.#lacksPolicyForCommands() || defaultLimitObstacle(log) !== null) return null;
+    return defaultLimitBytes(log, diskQuorum.availableBytes());
+  }
+
+  /** The ID of the state machine from whose replicas the leader needs a snapshot now, or null. */
+  get snapshotNeededId(): LogIndex | null {
+    return this.#demandedRow()?.id ?? null;
+  }
+
+  #lacksPolicyForCommands(): boolean {
+    const { retention, stateMachines } = this.#deps.log.state.summary;
+    return retention.index === 0 && hasHadStateMachine(stateMachines);
+  }
+
+  /**
+   * Decides whether to ask for a snapshot. Only the oldest state machine is asked, because no other
+   * snapshot lets the log be trimmed, and each one uses up headroom.
+   *
+   * @param firstByPolicy - The first index that the policy would retain without state machines.
+   * @param wallMs - The current time, or null if the leader does not trust its clock.
+   */
+  #updateDemand(firstByPolicy: LogIndex, wallMs: WallMs | null, nowMs: MonotonicMs): void {
+    const { core, log } = this.#deps;
+    const row = oldestStateMachine(log.state.summary.stateMachines);
+    const sinceMs = (this.#demandedRow() === row ? this.#demand?.sinceMs : null) ?? nowMs;
+    this.#demand = null;
+    if (row === undefined || firstByPolicy <= this.#firstNeededBy(row)) return;
+    if (!this.#isSnapshotUrgent(row, wallMs)) return;
+    const isIgnored = nowMs - sinceMs >= SNAPSHOT_GRACE_MS;
+    const lastIncludedIndex = lastIncludedIndexOf(row);
+    this.#demand = { id: row.id, lastIncludedIndex, term: core.term, sinceMs, isIgnored };
+  }
+
+  /**
+   * Reports whether a state machine that keeps the log above its policy should not wait for its
+   * next regular snapshot. Between two snapshots, it is normal for the log to exceed a size limit.
+   */
+  #isSnapshotUrgent(row: StateMachineRow, wallMs: WallMs | null): boolean {
+    const { log, diskQuorum } = this.#deps;
+    const { ageMs } = this.policy;
+    if (ageMs !== null && wallMs !== null && (row.snapshot?.timeMs ?? 0) + ageMs < wallMs)
+      return true;
+    if (isSnapshotOverdue(row, log) || describeRetainer(row, log).isIncomplete) return true;
+    const isSpaceLow = diskQuorum.availableBytes() <= 2 * snapshotHeadroomBytes(log);
+    return isSpaceLow && wouldSnapshotsShrinkLog(row, log);
+  }
+
+  /** Returns the row of the state machine that has not yet satisfied this leader's request. */
+  #demandedRow(): StateMachineRow | undefined {
+    const { core, log } = this.#deps;
+    const demand = this.#demand;
+    if (demand?.term !== core.term) return undefined;
+    return log.state.summary.stateMachines.rows.find(
+      (row) => row.id === demand.id && lastIncludedIndexOf(row) === demand.lastIncludedIndex,
+    );
   }
 
   /** Returns the time at which `tick` is next due, or Infinity if no search is in progress. */
@@ -107,8 +223,26 @@ export class LogTrimmer {
     this.#searches.step();
   }
 
-  /** The diagnostics that explain why this leader is not trimming entries by age. */
+  /** The diagnostics that explain why this leader is not trimming the log. */
   get diagnostics(): readonly Diagnostic[] {
+    return [...this.#diagnoseClocks(), ...this.#diagnoseStateMachines()];
+  }
+
+  #diagnoseStateMachines(): readonly Diagnostic[] {
+    const { log } = this.#deps;
+    const row = this.#demandedRow();
+    if (row !== undefined) {
+      const stateMachine = describeRetainer(row, log);
+      const isStuck = stateMachine.isIncomplete || this.#demand?.isIgnored === true;
+      return isStuck ? [{ type: "retention blocked", stateMachine }] : [];
+    }
+    if (!this.#lacksPolicyForCommands() || log.recordBytes <= DEFAULT_LIMIT_BYTES) return [];
+    const cause = defaultLimitObstacle(log);
+    const isGrowing = cause !== null && log.state.summary.stateMachines.rows.length > 0;
+    return isGrowing ? [{ type: "retention unset", cause, logBytes: log.recordBytes }] : [];
+  }
+
+  #diagnoseClocks(): readonly Diagnostic[] {
     if (this.lacksAgreedTime) return [{ type: "clock skew" }];
     const { policy } = this.#deps.log.state.summary.retention;
     return this.#isDelayed ? [{ type: "retention delayed", policy }] : [];
@@ -127,17 +261,10 @@ export class LogTrimmer {
 
   /**
    * Returns the first index that a retention policy retains, or null while the search for expired
-   * entries is in progress. If `wallMs` is null, only the size limit applies.
+   * entries is in progress. If `wallMs` is null, only the size limit applies. The result does not
+   * take into account what state machines need.
    */
   #firstRetained(policy: RetentionPolicy, wallMs: WallMs | null): LogIndex | null {
-    const firstEntry = this.#firstRetainedByPolicy(policy, wallMs);
-    if (firstEntry === null) return null;
-    const { log } = this.#deps;
-    const needed = log.state.summary.stateMachines.rows.map((row) => lastIncludedIndexOf(row) + 1);
-    return Math.max(Math.min(firstEntry, ...needed), log.firstReadableIndex);
-  }
-
-  #firstRetainedByPolicy(policy: RetentionPolicy, wallMs: WallMs | null): LogIndex | null {
     const { core, log } = this.#deps;
     const bySize = Math.max(
       firstRetainedBySegment(policy, log, core, null),
@@ -145,9 +272,31 @@ export class LogTrimmer {
     );
     if (policy.ageMs === null || wallMs === null) return bySize;
     const boundary = firstRetainedBySegment(policy, log, core, wallMs);
-    const bySegments = this.#isWorthTrimming(boundary) ? this.#retainForConsumers(boundary) : 0;
-    const byAge = this.#searches.firstUnexpired(Math.max(bySize, bySegments), policy.ageMs, wallMs);
-    return byAge === null ? null : Math.max(bySize, byAge);
+    const mayHaveCommands = hasHadStateMachine(log.state.summary.stateMachines);
+    const deletable = mayHaveCommands ? boundary : retainForConsumers(boundary, log);
+    const bySegments = this.#isWorthTrimming(boundary) ? deletable : 0;
+    const expired = this.#searches.findExpired(Math.max(bySize, bySegments), policy.ageMs, wallMs);
+    if (expired === null) return null;
+    const byCommands = hasConsumerBacklog(log) ? 0 : expired.afterCommands;
+    return Math.max(bySize, expired.afterUserEntries, byCommands);
+  }
+
+  /** Moves a trim point back so that no state machine loses an entry that it needs. */
+  #stopAtStateMachines(firstEntry: LogIndex): LogIndex {
+    const { log } = this.#deps;
+    const row = oldestStateMachine(log.state.summary.stateMachines);
+    if (row === undefined || firstEntry <= this.#firstNeededBy(row)) return firstEntry;
+    const firstNeeded = this.#firstNeededBy(row);
+    if (!hasConsumerBacklog(log)) return firstNeeded;
+    // Stop at the end of a segment, where the log knows whether a consumer misses anything. This
+    // costs no disk space, because only whole segments are deleted.
+    const last = log.closedSegments.findLast(({ lastIndex }) => lastIndex < firstNeeded);
+    return Math.max((last?.lastIndex ?? 0) + 1, log.firstReadableIndex);
+  }
+
+  /** Returns S + 1, or the start of the log if the state machine is incomplete. */
+  #firstNeededBy(row: StateMachineRow): LogIndex {
+    return Math.max(lastIncludedIndexOf(row) + 1, this.#deps.log.firstReadableIndex);
   }
 
   /**
@@ -165,27 +314,6 @@ export class LogTrimmer {
     );
   }
 
-  /**
-   * Moves a trim point back so that it does not pass the saved offset of a consumer that has
-   * already processed every client entry before that point. The consumer would otherwise fail at
-   * its next start, although it has missed nothing.
-   */
-  #retainForConsumers(firstEntry: LogIndex): LogIndex {
-    const { closedSegments } = this.#deps.log;
-    const leases = this.#deps.log.state.leases;
-    const last = closedSegments.find(({ lastIndex }) => lastIndex === firstEntry - 1);
-    if (last === undefined) return firstEntry;
-    const minOffset = Math.max(
-      last.lastClientIndex,
-      firstEntry - MAX_RECORDS_RETAINED_FOR_CONSUMER,
-    );
-    const offsets = [...leases.active].flatMap(({ offset }) => offset ?? []);
-    return Math.min(
-      firstEntry,
-      ...offsets.filter((offset) => offset >= minOffset).map((offset) => offset + 1),
-    );
-  }
-
   #handleTrimRequest(firstEntry: LogIndex): PendingResponse {
     const { core, log } = this.#deps;
     if (firstEntry > core.commitIndex) {
@@ -194,13 +322,12 @@ export class LogTrimmer {
       const text = `cannot trim before index ${firstEntry} because the last committed index is ${core.commitIndex}`;
       return immediateRejection("bad request", text);
     }
-    const needing = log.state.summary.stateMachines.rows.find(
-      (row) => firstEntry > Math.max(lastIncludedIndexOf(row) + 1, log.firstReadableIndex),
-    );
-    if (needing !== undefined) {
-      const text = `cannot trim before index ${firstEntry} because state machine "${needing.name}" needs the entries from index ${lastIncludedIndexOf(needing) + 1} on; write a snapshot of the state machine, or delete it`;
-      return immediateRejection("bad request", text);
-    }
+    const row = oldestStateMachine(log.state.summary.stateMachines);
+    if (row !== undefined && firstEntry > this.#firstNeededBy(row))
+      return immediateRejection(
+        "bad request",
+        formatTrimBlocked(firstEntry, describeRetainer(row, log)).replaceAll("\n", ". "),
+      );
     return this.#trimBefore(firstEntry);
   }
 
@@ -209,12 +336,16 @@ export class LogTrimmer {
    * trimmed.
    */
   #trimBefore(firstEntry: LogIndex): PendingResponse {
-    const { log } = this.#deps;
+    const { log, append } = this.#deps;
     const { trim } = log.state.summary;
     // A log that was restored from a backup may start later than its last trim entry specifies.
     const trimmedTo = Math.max(trim.firstEntry, log.firstReadableIndex);
     const response = { type: "retained", firstEntry: Math.max(firstEntry, trimmedTo) } as const;
     if (firstEntry <= trimmedTo) return { index: trim.index, response };
+    if (hasHadStateMachine(log.state.summary.stateMachines))
+      for (const change of offsetsToAdvance(firstEntry, log))
+        if (append(RECORD_KIND.offset, encode(leaseChange, change)) === null)
+          return immediateRejection("busy");
     return this.#append(RECORD_KIND.trim, encodeTrim(firstEntry), response);
   }
 
@@ -235,8 +366,11 @@ export class LogTrimmer {
 
 /** The interval between two steps of a search for expired entries. */
 const STEP_INTERVAL_MS = 2;
-/** The maximum number of expired internal records that are retained for an idle consumer. */
-const MAX_RECORDS_RETAINED_FOR_CONSUMER = 10_000;
+/**
+ * The time for which the leader waits for a snapshot before it warns the operator. A running replica
+ * begins to write one within about 20 s.
+ */
+const SNAPSHOT_GRACE_MS = 60_000;
 /** The minimum size of expired internal records that justifies a trim by itself. */
 const MIN_INTERNAL_TRIM_BYTES = 65_536;
 const NO_COMMIT_IN_TERM_TEXT = "the new leader has not yet committed an entry in its term";
@@ -276,6 +410,16 @@ export function firstRetainedBySegment(
     firstEntry = lastIndex + 1;
   }
   return firstEntry;
+}
+
+/** Describes the part of the log that a state machine keeps from being trimmed. */
+export function describeRetainer(row: StateMachineRow, log: LogStore): RetainingStateMachine {
+  return {
+    name: row.name,
+    firstIndex: lastIncludedIndexOf(row) + 1,
+    retainedBytes: retainedBytesOf(row, log),
+    isIncomplete: incompleteReasonOf(row, log.firstReadableIndex) !== null,
+  };
 }
 
 function isSamePolicy(a: RetentionPolicy, b: RetentionPolicy): boolean {

@@ -180,11 +180,19 @@ export class Replica {
       clock,
       scheduler,
     });
-    this.#trimmer = new LogTrimmer({ core, log, clusterClock, append });
+    const trimmer = new LogTrimmer({ core, log, clusterClock, diskQuorum, append });
+    this.#trimmer = trimmer;
     this.#leases = new LeaseManager({ timings, core, log, reads, directory, clock, append });
     const formatUpgrade = new FormatUpgrade({ self, core, log, peers, append });
     this.#formatUpgrade = formatUpgrade;
-    this.#stateMachines = new StateMachineManager({ core, log, reads, formatUpgrade, append });
+    this.#stateMachines = new StateMachineManager({
+      core,
+      log,
+      reads,
+      formatUpgrade,
+      trimmer,
+      append,
+    });
     this.#corruptionTracker = new CorruptionTracker({
       timings,
       core,
@@ -463,6 +471,11 @@ export class Replica {
         ? [...this.#trimmer.diagnostics, ...this.#formatUpgrade.diagnostics]
         : [];
     return [...diagnostics, ...this.#corruptionTracker.diagnostics];
+  }
+
+  /** The retention policy in effect, and the default size limit if that is what applies. */
+  get retention(): Pick<LogTrimmer, "policy" | "defaultLimitBytes"> {
+    return this.#trimmer;
   }
 
   /** The corruption that this member has found and repaired since it started. */

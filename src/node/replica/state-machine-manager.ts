@@ -42,6 +42,7 @@ export interface StateMachineManagerDependencies {
   >;
   readonly reads: Pick<ReadQueue, "handleRequest">;
   readonly formatUpgrade: Pick<FormatUpgrade, "require">;
+  readonly trimmer: { readonly snapshotNeededId: LogIndex | null };
   readonly append: AppendInternal;
 }
 
@@ -90,9 +91,10 @@ export class StateMachineManager {
   }
 
   #listCommitted(): Response {
-    const { core, log } = this.#deps;
+    const { core, log, trimmer } = this.#deps;
     const { commitIndex } = core;
-    return { type: "stateMachines", rows: stateMachinesAt(commitIndex, log), commitIndex };
+    const rows = stateMachinesAt(commitIndex, log);
+    return { type: "stateMachines", rows, commitIndex, snapshotNeededId: trimmer.snapshotNeededId };
   }
 }
 

@@ -197,6 +197,7 @@ export const stateMachineResponse: Response = {
   type: "stateMachines",
   rows: stateMachineRows.map((row) => ({ ...row, retainedBytes: 5e9 })),
   commitIndex: index,
+  snapshotNeededId: 7,
 };
 
 /** At least one sample of every request type. The first sample is an append. */
@@ -374,9 +375,17 @@ export const REPORT: NodeReport = {
   executable: "./raft",
   votingDisabledReason: null,
   lostData: false,
+  defaultLimitBytes: undefined,
   networkDisk: false,
   acceptsEntries: true,
-  disk: { freeBytes: 200e9, diskBytes: 250e9, logBytes: 4_711, fullInMs: null, scrubbedMs: 5 },
+  disk: {
+    freeBytes: 200e9,
+    diskBytes: 250e9,
+    logBytes: 4_711,
+    fullInMs: null,
+    scrubbedMs: 5,
+    stateMachines: undefined,
+  },
   dataDir: "/home/ana/.local/state/raft/test/1",
   dataPath: undefined,
   awaitedSuccessor: undefined,

@@ -110,6 +110,16 @@ const EXAMPLES: readonly Diagnostic[] = [
   { type: "member too old", id: 3, version: "1.0.0", requiredVersion: "1.1.0" },
   { type: "clock skew" },
   { type: "retention delayed", policy: { bytes: 30e9, ageMs: 30 * 86_400_000 } },
+  {
+    type: "retention blocked",
+    stateMachine: { name: "bank", firstIndex: 5_001, retainedBytes: 9e8, isIncomplete: false },
+  },
+  {
+    type: "retention blocked",
+    stateMachine: { name: "bank", firstIndex: 8, retainedBytes: 9e8, isIncomplete: true },
+  },
+  { type: "retention unset", cause: "user entry", logBytes: 3e8 },
+  { type: "retention unset", cause: "consumer", logBytes: 3e8 },
   { type: "corrupt entries", repaired: 3, remaining: 0, intactFrom: null },
   { type: "corrupt entries", repaired: 3, remaining: 1, intactFrom: 5_000 },
   { type: "trimmed", requestedIndex: 17, firstIndex: 5_000 },

@@ -100,9 +100,9 @@ describe("LeaseTable.apply", () => {
     ],
     ["limits a saved offset to the end of the log", "ana consumer, offset 99", { offset: 11 }],
     [
-      "ignores an offset that a client saves after it has released the log consumer",
+      "advances the offset of an idle consumer, as the leader does before a trim",
       "ana consumer from 2, release, offset 7",
-      { offset: 2 },
+      { offset: 7, holder: null },
     ],
     ["does not delete a consumer that is running", "ana consumer, forget", { offset: 11 }],
     [

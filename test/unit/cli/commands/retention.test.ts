@@ -12,6 +12,7 @@ import { localTime } from "../../../support/cli/sample-data.ts";
 
 const DAY_MS = 86_400_000;
 const UNLIMITED = { bytes: null, ageMs: null };
+const NO_LIMITS = { policy: UNLIMITED, defaultLimitBytes: null, oldestStateMachine: null };
 
 describe("parseRetentionLimit", () => {
   it.each([
@@ -53,7 +54,7 @@ describe("raft retention output", () => {
   });
 
   it("shows which indexes the log contains and whether older entries were trimmed", () => {
-    const log = { policy: UNLIMITED, firstIndex: 1, lastIndex: 9, gaps: [], bytes: 41e9 };
+    const log = { ...NO_LIMITS, firstIndex: 1, lastIndex: 9, gaps: [], bytes: 41e9 };
     expect(formatRetained(log, entryAt(2))).toBe(
       "The log covers indexes 1 to 9 (41 GB on each node). The oldest entry was written on 16 Nov.",
     );
@@ -67,7 +68,7 @@ describe("raft retention output", () => {
     const log = (): never => {
       throw new RaftError("NO_RESPONSE", "the cluster has no leader", { advice: SAFE_TO_RETRY });
     };
-    const after = { policy: UNLIMITED, firstIndex: 5, lastIndex: 9, gaps: [], bytes: null };
+    const after = { ...NO_LIMITS, firstIndex: 5, lastIndex: 9, gaps: [], bytes: null };
     expect(await formatAfterChange({ log }, after)).toBe(
       "Entries before index 5 have been trimmed.\nThe command succeeded, but the oldest entry could not be read afterward: the cluster has no leader",
     );
@@ -78,7 +79,7 @@ describe("raft retention output", () => {
       { from: 13, to: 1e9 },
       { from: 1e9 + 6, to: 2e9 },
     ];
-    const log = { policy: UNLIMITED, firstIndex: 1e9 + 1, lastIndex: 2e9 + 3, gaps, bytes: null };
+    const log = { ...NO_LIMITS, firstIndex: 1e9 + 1, lastIndex: 2e9 + 3, gaps, bytes: null };
     expect(formatRetained(log, entryAt(2)).match(/.*gap.*/g)).toEqual([
       "A restore or recovery left a gap: there are no entries at indexes 1000000006 to 2000000000.",
     ]);
