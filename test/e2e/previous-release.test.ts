@@ -227,3 +227,74 @@ function snapshotFiles(directory: string): () => void {
     for (const [name, bytes] of contents) writeFileSync(join(directory, name), bytes);
   };
 }
+
+describe.skipIf(noPreviousReleaseReason !== null)("a backup of a trimmed log", () => {
+  /** Trims all entries before `index`, and waits until the node has done so. */
+  async function trim(client: RaftClient, index: number): Promise<void> {
+    await client.trim(index);
+    await until("the log is trimmed", async () => (await client.retention()).firstIndex === index);
+  }
+
+  /** Restores a backup as node 2 with the current release, and returns the counter's value. */
+  async function restoreCounter(current: ProcessFixture, backup: string): Promise<number> {
+    await current.mustRun(["restore", backup, "--id", "2"]);
+    await current.up(2).ready();
+    const counter = await (await current.client()).replicate("counter", COUNTER);
+    return counter.read(({ value }) => value);
+  }
+
+  it("continues across the upgrade, after which release 1.0.0 refuses it as too new", async () => {
+    const { old, current } = createReleases();
+    await old.bootstrap(1);
+    const backup = join(current.directory, "backup");
+    const client = await current.client({ timeoutMs: 20_000 });
+    await trim(client, (await client.send("one")).index);
+    await current.mustRun(["backup", backup]);
+    await client.send("two");
+    await old.mustRun(["backup", backup]);
+    expect(await old.mustRun(["log", "--raw", "--offline", backup])).toBe("one\ntwo\n");
+
+    await old.node(1).stop();
+    await current.up(1).ready();
+    await (await client.replicate("counter", COUNTER)).propose(5);
+    await current.mustRun(["backup", backup]);
+    await current.node(1).stop();
+    await expectFailure(old, ["restore", backup, "--id", "2"], 8, "requires raft 1.1.0 or later");
+    expect(await restoreCounter(current, backup)).toBe(5);
+  });
+
+  it("gains the state machines that release 1.0.0 left out when it started the backup", async () => {
+    const { old, current } = createReleases();
+    await current.bootstrap(1);
+    const backup = join(current.directory, "backup");
+    const client = await current.client({ timeoutMs: 20_000 });
+    const counter = await client.replicate("counter", COUNTER);
+    await counter.propose(5);
+    const { index } = await client.send("one");
+    await counter.snapshot();
+    await trim(client, index);
+    await expectFailure(old, ["backup", backup], 8, "too old");
+    expect(await old.mustRun(["log", "--raw", "--offline", backup])).toBe("one\n");
+
+    await current.mustRun(["backup", backup]);
+    await current.node(1).stop();
+    expect(await restoreCounter(current, backup)).toBe(5);
+    expect(await current.node(2).stop()).toBe(0);
+    await expectFailure(old, ["up", "--id", "2"], 8, "requires raft 1.1.0 or later");
+  });
+
+  it("is refused as too new by release 1.0.0 even if it lacks the format entry", async () => {
+    const { old, current } = createReleases();
+    await current.bootstrap(1);
+    const backup = join(current.directory, "backup");
+    const client = await current.client({ timeoutMs: 20_000 });
+    await trim(client, (await client.send("one")).index);
+    await (await client.replicate("counter", COUNTER)).propose(5);
+    await current.mustRun(["backup", backup]);
+    await current.node(1).stop();
+    await expectFailure(old, ["restore", backup, "--id", "2"], 8, "the data requires");
+    expect(await restoreCounter(current, backup)).toBe(5);
+    expect(await current.node(2).stop()).toBe(0);
+    await expectFailure(old, ["up", "--id", "2"], 8, "the data requires");
+  });
+});
