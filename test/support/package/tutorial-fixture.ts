@@ -150,6 +150,7 @@ function normalize(line: string): string {
   return line
     .trim()
     .replaceAll(/ +/g, " ")
-    .replaceAll(/\d+ (ms|bytes)\b/g, "N $1")
+    .replaceAll(/\b\d+ ?(ms|s|m)\b/g, "TIME")
+    .replaceAll(/[\d.]+ (bytes|kB)\b/g, "SIZE")
     .replaceAll(/\bnode \d\b/g, "node N");
 }
