@@ -8,7 +8,6 @@ const SAMPLE_CONTEXT = `
 declare const client: import("raft-lan").RaftClient;
 declare const session: import("raft-lan").Session;
 declare const counter: import("raft-lan").StateMachineReplica<{ value: number }, number, number>;
-declare const bank: import("raft-lan").StateMachineReplica<{ balances: Map<string, number> }, object, number>;
 declare const key: import("raft-lan").ClusterKey;
 declare const lease: import("raft-lan").Lease;
 declare const entry: import("raft-lan").LogEntry;
