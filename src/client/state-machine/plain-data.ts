@@ -3,8 +3,8 @@
  *
  * A replica that starts from a snapshot must have the same state as one that applied every command.
  * msgpackr silently changes some values, for example by turning a class instance into a plain
- * object, so this module rejects those values instead. The only change that it permits is from -0
- * to 0.
+ * object, so this module rejects those values instead. The TSDoc of `StateMachine` lists the few
+ * changes that it does not detect.
  */
 
 import { Packr } from "msgpackr/pack";
@@ -19,13 +19,15 @@ const unpackr = new Unpackr({ ...OPTIONS, copyBuffers: true });
 
 /** The deepest nesting of objects that is allowed. It keeps decoders within their stack limits. */
 const MAX_DEPTH = 256;
+/** The longest array that is checked for named properties. Listing the keys of an array is slow. */
+const MAX_LISTED_ARRAY_LENGTH = 8;
 const MAX_RETAINED_BUFFER_BYTES = 1 << 20;
 const BYTE_ORDER_MARK = 0xfeff;
 
 /** The prototypes of the classes, other than containers, whose instances survive the encoding. */
 const LEAF_PROTOTYPES: ReadonlySet<unknown> = new Set(
   [
-    ...[Date, Uint8Array, Buffer, Uint16Array, Uint32Array, BigUint64Array],
+    ...[Date, Uint8Array, Uint8ClampedArray, Buffer, Uint16Array, Uint32Array, BigUint64Array],
     ...[Int8Array, Int16Array, Int32Array, BigInt64Array, Float32Array, Float64Array],
   ].map(({ prototype }) => prototype),
 );
@@ -42,7 +44,7 @@ export class NotPlainDataError extends Error {
  * @throws {NotPlainDataError} If decoding the result would not produce an equal value.
  */
 export function encodeValue(name: string, value: unknown): Uint8Array {
-  const defect = findDefect(value, []);
+  const defect = findDefect(value, [], new Set());
   if (defect !== null) throw new NotPlainDataError(`${name}${defect}`);
   const bytes = packr.pack(value);
   // Replace a buffer that has grown for a large state, because the encoder would keep it forever.
@@ -51,7 +53,8 @@ export function encodeValue(name: string, value: unknown): Uint8Array {
 }
 
 /**
- * Decodes the result of `encodeValue`. A `Buffer` becomes a `Uint8Array`.
+ * Decodes the result of `encodeValue`. A `Buffer` becomes a `Uint8Array`, unless `bytes` is itself
+ * a `Buffer`.
  *
  * @param start - The offset of the value in `bytes`. Passing offsets is faster than passing a new
  *   view for each command.
@@ -67,16 +70,18 @@ export function decodeValue(bytes: Uint8Array, start = 0, end = bytes.length): u
  * ".owner is a function", or null if there is no such part.
  *
  * @param ancestors - The containers that enclose `value`, outermost first.
+ * @param checked - The objects that have no defect. Many paths may lead to the same object.
  */
-function findDefect(value: unknown, ancestors: object[]): string | null {
+function findDefect(value: unknown, ancestors: object[], checked: Set<object>): string | null {
   if (typeof value === "string") return findStringDefect(value);
   if (typeof value === "function" || typeof value === "symbol") return ` is a ${typeof value}`;
-  if (typeof value !== "object" || value === null) return null;
+  if (typeof value !== "object" || value === null || checked.has(value)) return null;
   if (ancestors.includes(value)) return " contains itself";
   if (ancestors.length === MAX_DEPTH) return ` is nested more than ${MAX_DEPTH} levels deep`;
   ancestors.push(value);
-  const defect = findObjectDefect(value, ancestors);
+  const defect = findObjectDefect(value, ancestors, checked);
   ancestors.pop();
+  checked.add(value);
   return defect;
 }
 
@@ -87,36 +92,55 @@ function findStringDefect(text: string): string | null {
     : null;
 }
 
-function findObjectDefect(value: object, ancestors: object[]): string | null {
+function findObjectDefect(value: object, ancestors: object[], checked: Set<object>): string | null {
   const prototype: unknown = Object.getPrototypeOf(value);
   if (prototype === Object.prototype) {
     for (const key of Object.keys(value)) {
-      if (key === "__proto__") return ' has a property named "__proto__"';
-      const item = (value as Readonly<Record<string, unknown>>)[key];
-      const defect = findStringDefect(key) ?? findDefect(item, ancestors);
+      // The decoder renames "__proto__". The encoder stores "__keys__" in its cache of object
+      // shapes, so an object with that key would corrupt the encoding of later, valid objects.
+      if (key === "__proto__" || key === "__keys__") return ` has a property named "${key}"`;
+      const property = Object.getOwnPropertyDescriptor(value, key)!;
+      if (!("value" in property)) return `${formatKey(key)} is a getter or setter`;
+      const defect = findStringDefect(key) ?? findDefect(property.value, ancestors, checked);
       if (defect !== null) return formatKey(key) + defect;
     }
     return null;
   }
   if (prototype === Map.prototype) {
     for (const [key, item] of value as ReadonlyMap<unknown, unknown>) {
-      const defect = findDefect(key, ancestors) ?? findDefect(item, ancestors);
+      const defect = findDefect(key, ancestors, checked) ?? findDefect(item, ancestors, checked);
       if (defect !== null) return formatKey(key) + defect;
     }
-    return null;
+    return findExtraProperty(value, "a Map");
   }
   if (prototype === Array.prototype || prototype === Set.prototype) {
+    const isArray = prototype === Array.prototype;
     let position = 0;
     for (const item of value as Iterable<unknown>) {
-      const defect = findDefect(item, ancestors);
+      if (item === undefined && isArray && !(position in value))
+        return `[${position}] is a hole in an array`;
+      const defect = findDefect(item, ancestors, checked);
       if (defect !== null) return `[${position}]${defect}`;
       position++;
     }
-    return null;
+    if (!isArray) return findExtraProperty(value, "a Set");
+    return position > MAX_LISTED_ARRAY_LENGTH
+      ? null
+      : findExtraProperty(value, "an array", position);
   }
   if (LEAF_PROTOTYPES.has(prototype)) return null;
   if (prototype === null) return " is an object without a prototype";
   return ` is an instance of ${value.constructor.name}`;
+}
+
+/**
+ * Describes a property that the encoding of a collection would drop, as after `map[key] = 1`.
+ *
+ * @param indexCount - The number of properties that are the elements of an array.
+ */
+function findExtraProperty(collection: object, kind: string, indexCount = 0): string | null {
+  const key = Object.keys(collection)[indexCount];
+  return key === undefined ? null : `${formatKey(key)} is a property of ${kind}`;
 }
 
 function formatKey(key: unknown): string {

@@ -47,9 +47,8 @@ export function restoreSnapshot<State extends object>(
   definition: SnapshotFunctions<State>,
   chunks: readonly Uint8Array[],
 ): State {
-  const joined = Buffer.concat(chunks);
-  // Use a plain `Uint8Array`, so that byte strings are decoded as they are in commands.
-  const bytes = new Uint8Array(joined.buffer, joined.byteOffset, joined.length);
+  // Decode from a `Buffer`, so that each `Buffer` in the state is restored as a `Buffer`.
+  const bytes = Buffer.concat(chunks);
   const values: unknown[] = [];
   for (let offset = 0; offset < bytes.length;) {
     const start = offset + LENGTH_BYTES;

@@ -1,7 +1,7 @@
 /** Tests that commands and states either survive their encoding unchanged or are rejected. */
 
 import * as fc from "fast-check";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import {
   decodeValue,
   encodeValue,
@@ -27,6 +27,7 @@ const { plainData } = fc.letrec((tie) => ({
       text,
       fc.date({ noInvalidDate: true }),
       fc.uint8Array(),
+      fc.uint8ClampedArray(),
       fc.int32Array(),
       fc.bigUint64Array(),
     ),
@@ -41,7 +42,9 @@ const { plainData } = fc.letrec((tie) => ({
 describe("encodeValue", () => {
   it("encodes any plain data so that it decodes to an equal value", () => {
     fc.assert(
-      fc.property(plainData, (value) => expect(roundTrip(value)).toEqual(value)),
+      fc.property(plainData, (value) => {
+        expect(roundTrip(value)).toEqual(value);
+      }),
       { numRuns: 500 },
     );
   });
@@ -57,6 +60,18 @@ describe("encodeValue", () => {
       copy.accounts.every((account, id) => account.id === id && copy.byId.get(id) === account),
     ).toBe(true);
     expect(copy.accounts.at(-1)).toEqual(accounts.at(-1));
+  });
+
+  it("visits a shared object once, and not once for each path that leads to it", () => {
+    const shared = new Set([1]);
+    const iterate = vi.spyOn(Set.prototype, Symbol.iterator);
+    let block: object = { shared };
+    for (let height = 0; height < 10; height++) block = { left: block, right: block };
+    encodeValue("value", block);
+    const visits = iterate.mock.contexts.filter((each) => each === shared).length;
+    iterate.mockRestore();
+    // The check and the encoder each iterate once.
+    expect(visits).toBe(2);
   });
 
   it("leaves an earlier result unchanged when it encodes further values", () => {
@@ -103,6 +118,33 @@ describe("encodeValue", () => {
       "a property named __proto__",
       JSON.parse('{"__proto__": 1}'),
       'value has a property named "__proto__"',
+    ],
+    [
+      "a property named __keys__, which would corrupt later values",
+      { a: 1, __keys__: 2 },
+      'value has a property named "__keys__"',
+    ],
+    [
+      "a getter",
+      {
+        cart: {
+          get total() {
+            return 1;
+          },
+        },
+      },
+      "value.cart.total is a getter or setter",
+    ],
+    ["a hole in an array", { slots: new Array(3) }, "value.slots[0] is a hole in an array"],
+    [
+      "a Map that is used like an object",
+      Object.assign(new Map(), { ana: 5 }),
+      "value.ana is a property of a Map",
+    ],
+    [
+      "an array that is used like an object",
+      Object.assign([1], { ana: 5 }),
+      "value.ana is a property of an array",
     ],
     [
       "half of a surrogate pair",

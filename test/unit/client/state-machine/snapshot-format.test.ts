@@ -25,6 +25,12 @@ describe("captureSnapshot", () => {
     );
   });
 
+  it("keeps a Buffer apart from a Uint8Array, because their methods differ", () => {
+    const state = [Buffer.from("hi"), Uint8Array.of(1, 2)];
+    const restored = restoreSnapshot<unknown[]>({}, copies(captureSnapshot({}, state, 100)));
+    expect(restored.map(String)).toEqual(["hi", "1,2"]);
+  });
+
   it("captures the state at the time of the call, although the chunks are read later", () => {
     for (const definition of [{}, LIST]) {
       const state: unknown[] = ["a"];
