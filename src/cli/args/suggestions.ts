@@ -57,6 +57,7 @@ export const COMMAND_GUESSES: Guesses = {
   "http PORT": "gateway, proxy, api, serve",
   bench: "benchmark, perf, check perf",
   "help operations": "running",
+  "help state-machines": "state-machines, statemachine, statemachines, fsm, replicate",
   "help metrics": "prometheus",
   help: "man, manual, docs, usage",
 };

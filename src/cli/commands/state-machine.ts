@@ -38,7 +38,7 @@ export const stateMachineCommand: RaftCommand = {
       ["retainedBytes", "Size of the log that cannot be trimmed until there is a newer snapshot"],
       [
         "deleted",
-        'For `state-machine delete`: replaces "stateMachines", and has the fields of one state machine',
+        'The state machine that `state-machine delete` has deleted; replaces "stateMachines"',
       ],
     ],
   },

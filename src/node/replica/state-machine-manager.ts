@@ -98,7 +98,7 @@ export class StateMachineManager {
   }
 }
 
-/** Returns the state machines as of `commitIndex`, each with the size of the log that it retains. */
+/** Returns the state machines as of `commitIndex`, with the size of the log that each retains. */
 export function stateMachinesAt(
   commitIndex: LogIndex,
   log: Pick<LogStore, "state" | "closedSegments" | "recordBytes">,

@@ -43,13 +43,22 @@ describe("request and response codec", () => {
   });
 
   it("rejects a status report that lacks a required field or has a field of the wrong type", () => {
+    // These fields are optional, because older nodes do not send them.
+    const optionalKeys = [
+      "troubles",
+      "keep",
+      "disk",
+      "parent",
+      "parentVoters",
+      "lastTerm",
+      "health",
+      "dataPath",
+      "awaitedSuccessor",
+      "lastClientIndex",
+      "stateMachines",
+    ];
     for (const name of Object.keys(REPORT_JSON)) {
-      // These fields are optional, because older nodes do not send them.
-      const isOptional =
-        /^(troubles|keep|disk|parent|parentVoters|lastTerm|health|dataPath|awaitedSuccessor|lastClientIndex|stateMachines)$/.test(
-          name,
-        );
-      const missing = isOptional ? [] : [undefined];
+      const missing = optionalKeys.includes(name) ? [] : [undefined];
       for (const wrong of [...missing, {}, "x".repeat(5_000)]) {
         const read = readReport({ ...REPORT_JSON, [name]: wrong });
         expect(typeof read, `${name} ${typeof wrong}`).toBe("string");
