@@ -29,6 +29,41 @@ async function createWithSnapshot(client: RaftClient, name: string) {
   return replica;
 }
 
+describe("trimming a log with a state machine", () => {
+  it("announces no deletion that the state machine prevents, and names the state machine", async () => {
+    const { fixture, client } = await setUp();
+    const bank = await client.replicate("bank", NOTES);
+    const { index } = await client.send("x".repeat(1_000_000));
+    await client.send("x".repeat(1_000_000));
+    await bank.close();
+    const refusal = await expectFailure(
+      fixture,
+      ["trim", "--before", `${index + 1}`],
+      8,
+      /state machine "bank" needs the entries/,
+    );
+    expect(refusal).toMatch(/^error: [^]*newer snapshot[^]* state-machine delete bank/);
+    // The policy deletes nothing now, but must be confirmed because it will do so later.
+    const unconfirmed = await fixture.run(["retention", "1MB"]);
+    expect(unconfirmed.stderr).toMatch(
+      /^note: the log cannot be trimmed to the new limits yet\n.*"bank"[^]*as soon as it releases them[^]*confirmation is required/,
+    );
+    expect(unconfirmed.stderr).not.toContain("all log entries before");
+  });
+
+  it("lets a stopped consumer continue after the commands that followed its offset", async () => {
+    const { fixture, client } = await setUp();
+    const holder = { holderId: "1".repeat(32), userHost: "ana@lab", ttlMs: 30_000 };
+    await client.acquire("mailer", "consumer", holder);
+    await client.release("mailer", (await client.lease("mailer"))!.token);
+    await createWithSnapshot(client, "bank");
+    const { oldestStateMachine } = await client.retention();
+    await fixture.mustRun(["trim", "--before", `${oldestStateMachine!.firstIndex}`]);
+    await client.send("new entry\n");
+    await fixture.start(["consume", "mailer", "--", "cat"]).waitForLine(/new entry/);
+  });
+});
+
 describe("raft state-machine list", () => {
   it("shows each state machine with its snapshot, as does raft status --json", async () => {
     const { fixture, client } = await setUp();

@@ -23,6 +23,7 @@ import {
  *
  * @param deletesMoreLater - Whether a policy will delete user entries from `firstIndex` on as soon
  *   as a state machine releases them. That also needs confirmation.
+ * @returns False if the user has declined.
  */
 export async function confirmTrim(
   client: Pick<RaftClient, "log" | "leases">,
@@ -31,19 +32,18 @@ export async function confirmTrim(
   isConfirmed: boolean,
   context: CommandContext,
   deletesMoreLater = false,
-): Promise<"deletes" | "deletes nothing" | "declined"> {
+): Promise<boolean> {
   const oldest = await readFirstEntryFrom(client, current.firstIndex);
   // Do not limit the range to `current.lastIndex`, because the log keeps growing and a new leader
   // may report an index that is too low.
   const deletesNow = oldest !== null && oldest.index < firstIndex;
-  const plan = deletesNow ? "deletes" : "deletes nothing";
-  if (isConfirmed || !(deletesNow || deletesMoreLater)) return plan;
+  if (isConfirmed || !(deletesNow || deletesMoreLater)) return true;
   if (deletesNow) await announceDeletion(client, oldest, firstIndex, context);
   if (deletesMoreLater)
     context.terminal.printMessage(
       "The entries that exceed the new limits but are needed by a state machine will be permanently deleted as soon as it releases them, which can be within seconds.",
     );
-  return (await confirmAction("Continue?", "Nothing was changed.", context)) ? plan : "declined";
+  return confirmAction("Continue?", "Nothing was changed.", context);
 }
 
 /** Shows which user entries a trim before `firstIndex` deletes, and which consumers need them. */

@@ -79,7 +79,7 @@ export const retentionCommand: RaftCommand = {
             ),
           );
         const deletesMoreLater = postponed?.hasUserEntries ?? false;
-        const plan = await confirmTrim(
+        const mayProceed = await confirmTrim(
           client,
           before,
           planned,
@@ -87,7 +87,7 @@ export const retentionCommand: RaftCommand = {
           context,
           deletesMoreLater,
         );
-        if (plan === "declined") return 4;
+        if (!mayProceed) return 4;
         const firstIndex = await client.setRetention(policy);
         after = {
           ...before,

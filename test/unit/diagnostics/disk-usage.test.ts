@@ -13,6 +13,19 @@ const RETAIN_ALL = { bytes: null, ageMs: null };
 
 describe("diagnoseFullDisks", () => {
   it.each([
+    ["suggests a limit that leaves room for snapshots", null, 5e6, 20e6, false],
+    ["also names a state machine that would keep the log above that limit", null, 45e6, 20e6, true],
+    ["names only the state machine if the current limit is low enough", 10e6, 45e6, null, true],
+  ])("%s", (_, limitBytes, retainedBytes, suggestedLimitBytes, isNamed) => {
+    const oldest = { name: "bank", firstIndex: 7, retainedBytes, isIncomplete: false };
+    const stateMachines = { headroomBytes: 45e6, limitBytes, oldest };
+    const sizes = { logBytes: 45e6, freeBytes: 37e6, diskBytes: 100e6, fullInMs: null };
+    const [diagnostic] = diagnoseFullDisks([{ peer: LAB_NODES[3], ...sizes, stateMachines }]);
+    expect(diagnostic).toMatchObject({ suggestedLimitBytes, headroomBytes: 45e6 });
+    expect("stateMachine" in diagnostic!).toBe(isNamed);
+  });
+
+  it.each([
     [
       "suggests limiting a large log to three quarters of its current size",
       41e9,

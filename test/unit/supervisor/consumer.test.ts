@@ -1,6 +1,7 @@
 /** Tests how `raft consume` runs a command for each entry and saves its offset. */
 
 import { describe, expect, it } from "vitest";
+import { RaftError } from "../../../src/client/errors.ts";
 import type { LogEntry } from "../../../src/client/types.ts";
 import { moveConsumer, runConsumer } from "../../../src/supervisor/consumer.ts";
 import type { LeaseClient, Supervisor } from "../../../src/supervisor/supervisor.ts";
@@ -54,6 +55,31 @@ describe("runConsumer (runs a command for each log entry)", () => {
     void consume(supervisor);
     await time.run(150);
     expect(count("acquire")).toBe(2);
+  });
+
+  it.each([
+    ["continues after a trim if the leader has moved its offset", 8_999, [4_801, 9_000]],
+    ["stops after a trim if the leader has not moved its offset", 4_800, [4_801]],
+  ])("%s", async (_, offset, expectedStarts) => {
+    const starts: number[] = [];
+    const { time, supervisor } = createConsumerFixture({
+      lease: async () => ({ ...consumer, offset }),
+      async *pages(options) {
+        const from = Number(options?.from);
+        starts.push(from);
+        yield pageOf([]);
+        const details = { requestedIndex: from, firstIndex: 9_000 };
+        if (from < details.firstIndex) throw new RaftError("TRIMMED", "trimmed", { details });
+        await new Promise(() => {});
+      },
+    });
+    const outcomes: string[] = [];
+    void runConsumer(supervisor, "mailer", { ttlMs: TTL_MS, from: null }).then(({ type }) =>
+      outcomes.push(type),
+    );
+    await time.run(100);
+    expect(starts).toEqual(expectedStarts);
+    expect(outcomes).toEqual(expectedStarts.length > 1 ? [] : ["unprocessed entries trimmed"]);
   });
 
   it("processes the entries in order, and retries an entry whose command failed", async () => {
