@@ -75,7 +75,8 @@ export const backupCommand: RaftCommand = {
     ...CLIENT_FLAGS,
   },
   json: {
-    shape: "{cluster, directory, first, last, addedEntries, addedBytes, tookMs, stateMachines}",
+    shape:
+      "{cluster, directory, first, last, addedEntries, addedBytes, tookMs, stateMachines: [{name, complete}]}",
     fields: [
       ["first, last", "Indexes of the oldest and newest entry in the backup"],
       [
