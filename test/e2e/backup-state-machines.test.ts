@@ -1,9 +1,9 @@
-/** What becomes of state machines in `raft backup`, `raft verify`, `raft restore` and `raft recover`. */
+/** Tests state machines with `raft backup`, `raft verify`, `raft restore` and `raft recover`. */
 import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
-import { parseLog } from "../support/e2e/assertions.ts";
+import { expectFailure, parseLog } from "../support/e2e/assertions.ts";
 import { type ProcessFixture, startCluster, until } from "../support/e2e/cluster-fixture.ts";
 
 /** A snapshot of this size does not fit into one backup file. */
@@ -160,6 +160,29 @@ describe("a backup with state machines", () => {
     await counter.snapshot();
     expect(await fixture.run(["backup", "-q", backup])).toMatchObject({ code: 0, stderr: "" });
     expect(await readCounter((await restore(fixture, backup)).client)).toBe(7);
+  });
+
+  it("keeps up with the default retention limit in steps of 100 MB, but not once a trim has passed it", async () => {
+    const { fixture, client, backup } = await startSingleNode();
+    const abandoned = join(fixture.directory, "abandoned");
+    const counter = await startCounter(client);
+    await fixture.mustRun(["backup", abandoned]);
+    const megabyte = new Uint8Array(1e6);
+    for (let step = 0; step < 3; step++) {
+      for (let i = 0; i < 10; i++)
+        await Promise.all(Array.from({ length: 10 }, () => counter.propose(megabyte)));
+      await counter.snapshot();
+      if (step === 2)
+        await until("the log is trimmed", async () => (await client.retention()).firstIndex > 1);
+      expect(await fixture.mustRun(["backup", backup])).toContain(COMPLETE);
+    }
+    await expectFailure(
+      fixture,
+      ["backup", abandoned],
+      8,
+      /trimmed entries that were not backed up/,
+    );
+    expect(await readCounter((await restore(fixture, backup)).client)).toBe(300);
   });
 });
 

@@ -98,7 +98,7 @@ describe("a backup of a trimmed log", () => {
         const between = (min: number, max: number) => min + (stream.next().value % (max - min + 1));
         const history = createHistory(initialRows, script);
         const disk = new FakeDisk();
-        // The log is trimmed as far as the leader allows at some time, or less. The table is read later.
+        // The log is trimmed at most as far as the leader allows. The table is read after that.
         const trimmedAt = between(1, history.lastIndex);
         const limit = Math.min(
           trimmedAt,
