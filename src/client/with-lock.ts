@@ -26,6 +26,7 @@ const RETRY_DELAY_MS = 1_000;
 /** The interval between attempts once too little time remains for the leader to hold a request. */
 const FINAL_POLL_INTERVAL_MS = 100;
 
+const RETRY_ADVICE = "The callback was not called. It is safe to retry.";
 const LOST_ADVICE =
   "The callback was started, but may not have completed its work while it held the lock. Check the state of that work before you repeat it.";
 
@@ -163,7 +164,10 @@ class LockCall {
         continue;
       }
       waitForToken = null;
-      if (result === null) continue;
+      if (result === null) {
+        if (remainingMs() <= 0) throw notConfirmedError(this.#name);
+        continue;
+      }
       if ("deadlines" in result) return result;
       if (remainingMs() <= 0) throw lockBusyError(result);
       if (remainingMs() >= MAX_RELEASE_WAIT_MS) waitForToken = result.token;
@@ -322,15 +326,21 @@ function lockBusyError(lease: Lease): RaftError {
   return new RaftError("LOCK_BUSY", summary, { details: { lease }, advice });
 }
 
+/** Returns the error for a call that gives up because the cluster did not respond in time. */
+function notConfirmedError(name: string, cause?: RaftError): RaftError {
+  const summary = `cannot acquire lock "${name}": the cluster did not confirm the request in time`;
+  const hint = "If the cluster has granted the lock nevertheless, the lock expires after its TTL.";
+  return new RaftError("NO_RESPONSE", summary, { hint, advice: RETRY_ADVICE, cause });
+}
+
 /**
  * Returns the error for a call that gives up because a request failed with `cause`. The code is
  * never `OUTCOME_UNKNOWN`, because the callback has certainly not run.
  */
 function notAcquiredError(name: string, cause: RaftError): RaftError {
   const heading = `cannot acquire lock "${name}"`;
-  const safeToRetry = "The callback was not called. It is safe to retry.";
   if (cause.code !== "OUTCOME_UNKNOWN") {
-    const advice = cause.isRetryable ? safeToRetry : cause.advice;
+    const advice = cause.isRetryable ? RETRY_ADVICE : cause.advice;
     return reworded(cause, `${heading}: ${cause.summary}`, { advice, cause });
   }
   if (isClusterReplaced(cause)) {
@@ -338,13 +348,5 @@ function notAcquiredError(name: string, cause: RaftError): RaftError {
     const advice = "The callback was not called. Connect a new client to use the new cluster.";
     return new RaftError("CLUSTER_REPLACED", summary, { advice, cause });
   }
-  return new RaftError(
-    "NO_RESPONSE",
-    `${heading}: the cluster did not confirm the request in time`,
-    {
-      hint: "If the cluster has granted the lock nevertheless, the lock expires after its TTL.",
-      advice: safeToRetry,
-      cause,
-    },
-  );
+  return notConfirmedError(name, cause);
 }

@@ -295,6 +295,18 @@ describe("withLock when the first renewal is confirmed late", () => {
     await runFor(2 * TTL_MS);
     expect(first.started).toBeNull();
   });
+
+  it("gives up once waitMs has passed, and releases the lock", async () => {
+    const renew = ana.client.renew.bind(ana.client);
+    vi.spyOn(ana.client, "renew").mockImplementation(async (...args) => {
+      const isHeld = await renew(...args);
+      await ana.simClient.sleep(0.6 * TTL_MS);
+      return isHeld;
+    });
+    const call = lock(ana, { waitMs: 0 });
+    expect((await ended(call)).error).toMatchObject({ code: "NO_RESPONSE", isRetryable: true });
+    expect([call.started, currentLease()]).toEqual([null, undefined]);
+  });
 });
 
 describe("withLock when the holder is in trouble", () => {
