@@ -319,6 +319,22 @@ describe("RaftClient.deleteStateMachine", () => {
     expect(await fixture.linesOfNewReplica()).toEqual(["new"]);
   });
 
+  it("is not confirmed by a deposed leader that has never heard of the state machine", async () => {
+    const { scenario } = fixture;
+    const { client } = await fixture.connect();
+    await fixture.wait(client.stateMachines());
+    const machine = scenario.leader()!;
+    const deposed = scenario.replica(machine.id);
+    machine.process!.pause();
+    const { id, name } = await fixture.wait(client.replicate("journal", JOURNAL));
+    // A client that cannot reach the new leader asks other nodes to forward its request.
+    const respond = vi.fn();
+    const request = { type: "deleteStateMachine", id, name } as const;
+    expect(deposed.core.role).toBe("leader");
+    deposed.handleStateMachineRequest(request, respond, scenario.cluster.nowMs);
+    expect(respond.mock.calls).toMatchObject([[{ type: "rejected", code: "busy" }]]);
+  });
+
   it("fails with STATE_MACHINE_NOT_FOUND for an unknown name", async () => {
     const error = await fixture.failure(fixture.admin.deleteStateMachine("journal"));
     expect(error.code).toBe("STATE_MACHINE_NOT_FOUND");

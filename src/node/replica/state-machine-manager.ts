@@ -76,6 +76,9 @@ export class StateMachineManager {
    * on a full disk, because the state machine may be what keeps the log from being trimmed.
    */
   handleDeleteRequest(id: number): PendingResponse {
+    // The client has seen this ID committed. If the log ends before it, this node has been deposed
+    // without noticing, and must not conclude that the state machine is already deleted.
+    if (id > this.#deps.log.lastIndex) return immediateRejection("busy");
     return this.#append({ type: "delete", id });
   }
 
