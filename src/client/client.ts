@@ -520,8 +520,9 @@ export class RaftClient extends AdminClient {
   }
 
   /**
-   * Closes the client's replicas, sessions and socket. Later calls fail with `CLOSED`. Closing a
-   * client again has no effect.
+   * Closes the client's replicas, and then its sessions and socket. Later calls fail with `CLOSED`,
+   * except that the client stays usable while a replica writes its last snapshot. Closing a client
+   * again has no effect.
    *
    * A pending call fails with `OUTCOME_UNKNOWN` if its request may have been applied, and with
    * `CLOSED` otherwise. A running callback of `withLock` is told to stop, and its lock is left to

@@ -344,6 +344,44 @@ describe("a running replica", () => {
   });
 });
 
+describe("StateMachineReplica.snapshot", () => {
+  it("writes one snapshot for all calls that wait for the same write to begin", async () => {
+    const { replica } = await fixture.replicate();
+    await fixture.propose(replica, "a");
+    const calls = Array.from({ length: 20 }, () => replica.snapshot());
+    await fixture.until("the first chunk", () => countRecords("chunk") > 0);
+    const index = await fixture.appendCommand(replica.id, "b");
+    await fixture.wait(Promise.all([...calls, replica.snapshot()]));
+    expect(countRecords("snapshot")).toBe(2);
+    expect(lastIncludedIndexOf(fixture.row)).toBeGreaterThanOrEqual(index);
+  });
+});
+
+describe("a replica that is closed while a snapshot is due", () => {
+  it("gives up during an outage, even if the client has no timeout", async () => {
+    const program = await fixture.replicate(JOURNAL, { ...EAGER, timeoutMs: Infinity });
+    await fixture.propose(program.replica, "x".repeat(3_000));
+    fixture.isolate(program);
+    await fixture.wait(program.client.close());
+    await expect(program.replica.closed).resolves.toBeUndefined();
+  });
+
+  it("reports an error from onSnapshotError as a warning, and still closes", async () => {
+    const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+    const program = await fixture.connect(EAGER);
+    const onSnapshotError = (): never => {
+      throw new Error("the logger is closed");
+    };
+    const started = program.client.replicate("journal", JOURNAL, { onSnapshotError });
+    const replica = await fixture.wait(started);
+    await fixture.propose(replica, "x".repeat(3_000));
+    fixture.isolate(program);
+    await fixture.wait(replica.close());
+    expect(warn.mock.lastCall?.[0]).toContain("the logger is closed");
+    warn.mockRestore();
+  });
+});
+
 describe("short-lived replicas", () => {
   const counts = {
     initial: () => ({ byWord: new Map<string, number>() }),

@@ -4,6 +4,7 @@
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { SNAPSHOT_LIMITS } from "../../src/client/state-machine/snapshot-limits.ts";
 import type { ApplyContext, StateMachine } from "../../src/client/state-machine/types.ts";
+import { encodePrefixed } from "../../src/protocol/state-machines.ts";
 import { HEALTHY_LINK } from "../../src/sim/network.ts";
 import {
   JOURNAL,
@@ -200,6 +201,24 @@ describe("StateMachineReplica.read", () => {
     expect(await fixture.wait(Promise.all([first, second]))).toEqual([0, 1]);
   });
 
+  it("stops asking for a read index once every read that needs it has been aborted", async () => {
+    const program = await fixture.replicate();
+    const request = vi.spyOn(program.client["rpc"], "request");
+    fixture.isolate(program);
+    const controllers = [new AbortController(), new AbortController()];
+    for (const { signal } of controllers)
+      program.replica.read(() => 0, { signal, timeoutMs: Infinity }).catch(() => {});
+    await fixture.runFor(100);
+    const position = request.mock.calls.findIndex(([{ type }]) => type === "readIndex");
+    const outcomes: unknown[] = [];
+    for (const controller of controllers) {
+      controller.abort();
+      await fixture.runFor(100);
+      outcomes.push(request.mock.settledResults[position]?.type);
+    }
+    expect(outcomes).toEqual(["incomplete", "rejected"]);
+  });
+
   it("appends nothing, and passes on an error from the selector without stopping", async () => {
     const { replica } = await fixture.replicate();
     const error = new Error("no such account");
@@ -280,6 +299,27 @@ describe("a replica whose apply function fails", () => {
     expect((await fixture.failure(client.replicate("journal", OLD))).code).toBe("APPLY_FAILED");
     const fixed = await fixture.wait(client.replicate("journal", JOURNAL));
     expect(await fixture.lines(fixed)).toEqual(["a", "new", "b"]);
+  });
+
+  it("stops even if the thrown value cannot be converted to a string", async () => {
+    const cause: unknown = Object.create(null);
+    const apply = (): never => {
+      throw cause;
+    };
+    const { replica } = await fixture.replicate({ ...JOURNAL, apply });
+    const error = await fixture.failure(replica.propose("a"));
+    expect(error).toMatchObject({ code: "APPLY_FAILED", cause });
+    expect(await fixture.failure(replica.read(() => 0, { stale: true }))).toBe(error);
+  });
+
+  it("does not blame apply for a command that cannot be decoded", async () => {
+    const { replica } = await fixture.replicate();
+    const prefix = { id: replica.id, senderId: 1, counter: 0 };
+    await fixture.append("command", encodePrefixed(prefix, Uint8Array.of(0x92, 1)));
+    const error = await fixture.failure(replica.closed);
+    expect(error.code).toBe("APPLY_FAILED");
+    expect(error.summary).toContain("cannot decode the command");
+    expect(error.advice).not.toContain("Change apply()");
   });
 
   it("stops if apply returns a promise", async () => {
@@ -435,7 +475,7 @@ describe("RaftClient.replicate", () => {
     const aborted = program.client.replicate("a", JOURNAL, { signal: controller.signal });
     const closed = program.client.replicate("b", JOURNAL);
     await fixture.runFor(100);
-    const reason = new Error("shutting down");
+    const reason = "a reason need not be an Error";
     controller.abort(reason);
     await expect(fixture.wait(aborted)).rejects.toBe(reason);
     void program.client.close();

@@ -20,7 +20,13 @@ import {
   readPrefix,
   type StateMachineRow,
 } from "../../protocol/state-machines.ts";
-import { applyFailedError, deletedError, incompleteError, restoreFailedError } from "./errors.ts";
+import {
+  applyFailedError,
+  decodeFailedError,
+  deletedError,
+  incompleteError,
+  restoreFailedError,
+} from "./errors.ts";
 import { decodeValue } from "./plain-data.ts";
 import { restoreSnapshot } from "./snapshot-format.ts";
 import type { StateMachine } from "./types.ts";
@@ -155,17 +161,19 @@ export class Applier<State extends object, Command, Result> {
 
   #apply({ prefix, bytes, start, end, index, timeMs }: EncodedCommand): void {
     let result: Result;
+    let toError = decodeFailedError;
     try {
       // The proposing replica also applies the decoded command and not the caller's object, so that
       // all replicas see exactly the same value.
       const command = decodeValue(bytes, start, end) as Command;
+      toError = applyFailedError;
       result = this.#definition.apply(this.state, command, { index, timeMs });
       if (result instanceof Promise) {
         result.catch(() => {});
         throw new TypeError("apply() returned a promise, but it must be synchronous");
       }
     } catch (cause) {
-      const error = applyFailedError(this.row.name, index, cause);
+      const error = toError(this.row.name, index, cause);
       this.#listener.onFailed(prefix, error);
       throw error;
     }

@@ -8,9 +8,13 @@ import { outcomeUnknownError } from "../failures.ts";
 const UNKNOWN_OUTCOME_ADVICE =
   "The command is applied at most once, possibly later. Propose it again only if it has an ID by which apply() recognizes a duplicate.";
 
-/** Returns the message of a thrown value, which need not be an `Error`. */
+/** Returns the message of a thrown value, which need not be an `Error`. Never throws. */
 export function messageOf(cause: unknown): string {
-  return cause instanceof Error ? cause.message : String(cause);
+  try {
+    return String(cause instanceof Error ? cause.message : cause);
+  } catch {
+    return "the thrown value cannot be converted to a string";
+  }
 }
 
 /** Returns the error of a replica that could not apply the command at `index`. */
@@ -18,6 +22,14 @@ export function applyFailedError(name: string, index: LogIndex, cause: unknown):
   const summary = `the replica of state machine "${name}" has stopped, because it cannot apply the command at index ${index}: ${messageOf(cause)}`;
   const advice =
     "The command is committed and stays in the log, so every replica must apply it. Change apply() to handle the command, then start a new replica.";
+  return new RaftError("APPLY_FAILED", summary, { details: { index }, advice, cause });
+}
+
+/** Returns the error of a replica that has read a command which no `propose` could have written. */
+export function decodeFailedError(name: string, index: LogIndex, cause: unknown): RaftError {
+  const summary = `the replica of state machine "${name}" has stopped, because it cannot decode the command at index ${index}: ${messageOf(cause)}`;
+  const advice =
+    "No replica can pass this command. Find the program that appended it, then delete the state machine or restore the cluster from an earlier backup.";
   return new RaftError("APPLY_FAILED", summary, { details: { index }, advice, cause });
 }
 

@@ -25,6 +25,14 @@ interface PendingRead extends BarrierWaiter {
   /** The commit index that the leader confirmed after the read began, or null until then. */
   readIndex: LogIndex | null;
   readonly abort: () => void;
+  /** The request that the read shares with others, or null until that request has been sent. */
+  request: SharedRequest | null;
+}
+
+/** A request for a read index. It is canceled if all of its reads fail first. */
+interface SharedRequest {
+  pendingReads: number;
+  readonly controller: AbortController;
 }
 
 /** Holds the linearizable reads of one replica. Reads that begin together share one request. */
@@ -35,8 +43,6 @@ export class ReadBarrier {
   readonly #pending = new Set<PendingRead>();
   /** The reads for which no request has been sent yet. */
   #nextBatch: PendingRead[] = [];
-  /** Cancels the requests in flight. There is one controller for each request. */
-  readonly #requests = new Set<AbortController>();
 
   constructor(rpc: RpcClient, appliedIndex: () => LogIndex) {
     this.#rpc = rpc;
@@ -48,7 +54,13 @@ export class ReadBarrier {
   add(waiter: BarrierWaiter): void {
     const { clock } = this.#rpc;
     const abort = (): void => this.#fail(read, waiter.signal?.reason);
-    const read: PendingRead = { ...waiter, startedMs: clock.monotonicMs(), readIndex: null, abort };
+    const read: PendingRead = {
+      ...waiter,
+      startedMs: clock.monotonicMs(),
+      readIndex: null,
+      abort,
+      request: null,
+    };
     this.#pending.add(read);
     waiter.signal?.addEventListener("abort", abort);
     this.#timer.fireBy(read.startedMs + read.timeoutMs);
@@ -65,7 +77,6 @@ export class ReadBarrier {
   /** Fails all pending reads, and cancels their requests. */
   stop(reason: RaftError): void {
     for (const read of this.#pending) this.#fail(read, reason);
-    for (const request of this.#requests) request.abort(reason);
     this.#timer.cancel();
   }
 
@@ -73,19 +84,17 @@ export class ReadBarrier {
     const batch = this.#nextBatch.splice(0).filter((read) => this.#pending.has(read));
     if (batch.length === 0) return;
     const deadlineMs = batch.reduce((ms, read) => Math.max(ms, read.startedMs + read.timeoutMs), 0);
-    const controller = new AbortController();
-    this.#requests.add(controller);
-    const { signal } = controller;
+    const request = { pendingReads: batch.length, controller: new AbortController() };
+    for (const read of batch) read.request = request;
+    const { signal } = request.controller;
     this.#rpc.request({ type: "readIndex" }, "leader", deadlineMs, { signal }).then(
       ({ index }) => {
-        this.#requests.delete(controller);
         for (const read of batch) {
           read.readIndex = index;
           this.#maybeComplete(read);
         }
       },
       (error: unknown) => {
-        this.#requests.delete(controller);
         for (const read of batch) this.#fail(read, error);
       },
     );
@@ -112,7 +121,9 @@ export class ReadBarrier {
   }
 
   #fail(read: PendingRead, error: unknown): void {
-    if (this.#remove(read)) read.onFailed(error);
+    if (!this.#remove(read)) return;
+    if (read.request !== null && --read.request.pendingReads === 0) read.request.controller.abort();
+    read.onFailed(error);
   }
 
   /** Returns false if the read has already ended. */

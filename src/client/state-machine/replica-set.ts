@@ -60,6 +60,9 @@ export class ReplicaSet {
       const forget = (): void => void this.#open.delete(replica);
       replica.closed.then(forget, forget);
       return replica;
+    } catch (error) {
+      controller.signal.throwIfAborted();
+      throw error;
     } finally {
       options.signal?.removeEventListener("abort", abort);
       this.#open.delete(call);

@@ -12,6 +12,7 @@
 import { encode } from "../../base/schema.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import { sleep } from "../../os/clock.ts";
+import { emitWarning } from "../../os/warning.ts";
 import {
   encodePrefixed,
   lastIncludedIndexOf,
@@ -22,7 +23,7 @@ import { ignoreRaftError, RaftError, reworded } from "../errors.ts";
 import type { SessionGroup } from "../session-group.ts";
 import { Session } from "../session.ts";
 import type { Applier } from "./applier.ts";
-import { captureFailedError } from "./errors.ts";
+import { captureFailedError, messageOf } from "./errors.ts";
 import { randomSenderId } from "./sender-id.ts";
 import { captureSnapshot } from "./snapshot-format.ts";
 import type { SnapshotLimits } from "./snapshot-limits.ts";
@@ -30,6 +31,11 @@ import type { StateMachine } from "./types.ts";
 
 /** The interval at which a replica checks whether the leader needs a snapshot. */
 const POLL_INTERVAL_MS = 5_000;
+/**
+ * The longest timeout of a request for a snapshot, whatever the client's timeout is. It keeps
+ * `close`, which waits for the snapshot, from waiting for the end of an outage.
+ */
+const MAX_REQUEST_TIMEOUT_MS = 15_000;
 
 /** The dependencies of `SnapshotWriter`. */
 export interface SnapshotWriterDependencies<State extends object> {
@@ -41,7 +47,7 @@ export interface SnapshotWriterDependencies<State extends object> {
   readonly group: SessionGroup;
   readonly limits: SnapshotLimits;
   /** Resolves once the replica has applied every command that was committed before the call. */
-  readonly catchUp: () => Promise<void>;
+  readonly catchUp: (timeoutMs: number) => Promise<void>;
   /** Aborted, with a `RaftError` as the reason, when the replica stops. */
   readonly stopSignal: AbortSignal;
   /** Receives the errors of the snapshots that no caller has asked for. */
@@ -63,12 +69,16 @@ export class SnapshotWriter<State extends object> {
   #attempt: SnapshotAttempt | null = null;
   /** Settles when the writes that have been requested so far have ended. */
   #queue: Promise<unknown> = Promise.resolve();
+  /** The write that callers have requested and that has not begun yet, or null. */
+  #nextWrite: Promise<void> | null = null;
   #isScheduled = false;
+  readonly #timeoutMs: number;
   /** The S of the snapshot that the leader wants to have replaced, or null. */
   #demandedIndex: LogIndex | null = null;
 
   constructor(deps: SnapshotWriterDependencies<State>) {
     this.#deps = deps;
+    this.#timeoutMs = Math.min(deps.group.timeoutMs, MAX_REQUEST_TIMEOUT_MS);
   }
 
   /**
@@ -132,12 +142,14 @@ export class SnapshotWriter<State extends object> {
 
   /**
    * Writes a snapshot that includes every command that was committed before the call, and waits
-   * until the replica has read it back.
+   * until the replica has read it back. All calls that are made before a write begins share it.
    *
    * @throws {RaftError} If the state cannot be encoded, or if a request fails.
    */
   write(): Promise<void> {
-    return this.#enqueue(() => true, false);
+    if (this.#nextWrite !== null) return this.#nextWrite;
+    void this.#queue.then(() => (this.#nextWrite = null));
+    return (this.#nextWrite = this.#enqueue(() => true, false));
   }
 
   async #writeAfterQuietPeriod(): Promise<void> {
@@ -154,7 +166,11 @@ export class SnapshotWriter<State extends object> {
     const { stopSignal, onError } = this.#deps;
     if (stopSignal.aborted || !isWanted()) return;
     await this.#enqueue(isWanted, true).catch((error: RaftError) => {
-      if (!stopSignal.aborted) onError(error);
+      try {
+        if (!stopSignal.aborted) onError(error);
+      } catch (cause) {
+        emitWarning(new Error(`onSnapshotError threw an error: ${messageOf(cause)}`));
+      }
     });
   }
 
@@ -163,10 +179,10 @@ export class SnapshotWriter<State extends object> {
     const { group, catchUp, applier } = this.#deps;
     const run = async (): Promise<void> => {
       try {
-        await catchUp();
+        await catchUp(this.#timeoutMs);
         // A new state machine without any later entry has nothing to put in a snapshot.
         if (!isWanted() || applier.appliedIndex <= lastIncludedIndexOf(applier.row)) return;
-        if (await this.#append(yields)) await catchUp();
+        if (await this.#append(yields)) await catchUp(this.#timeoutMs);
       } finally {
         this.#attempt = null;
         this.#lastActivityMs = group.rpc.clock.monotonicMs();
@@ -191,6 +207,7 @@ export class SnapshotWriter<State extends object> {
     // Use separate sessions, so that commands do not queue behind chunks or fail with them.
     const chunkSession = new Session(group, "chunk");
     const recordSession = new Session(group, "snapshot");
+    const options = { signal: stopSignal, timeoutMs: this.#timeoutMs };
     try {
       // A replica that has stopped may have a half-updated state.
       stopSignal.throwIfAborted();
@@ -199,7 +216,7 @@ export class SnapshotWriter<State extends object> {
       let counter = 0;
       for (const chunk of captureSnapshot(definition, applier.state, limits.chunkBytes)) {
         const payload = encodePrefixed({ id, senderId: attempt.id, counter: counter++ }, chunk);
-        await chunkSession.send(payload, { signal: stopSignal });
+        await chunkSession.send(payload, options);
         stopSignal.throwIfAborted();
         if (yields && (attempt.firstSeenId ?? attempt.id) !== attempt.id) return false;
         bytes += chunk.length;
@@ -211,7 +228,7 @@ export class SnapshotWriter<State extends object> {
         lastIncludedIndex,
         bytes,
       } as const;
-      await recordSession.send(encode(stateMachineChange, change), { signal: stopSignal });
+      await recordSession.send(encode(stateMachineChange, change), options);
       return true;
     } catch (error) {
       stopSignal.throwIfAborted();

@@ -72,7 +72,8 @@ export interface ReplicateOptions {
   /**
    * Called if the replica fails to write a snapshot that is due. The replica continues, and tries
    * again later. By default, the code `SNAPSHOT_FAILED`, which indicates a bug in the program, is
-   * reported as a process warning, and other errors are ignored.
+   * reported as a process warning, and other errors are ignored. An error that this function throws
+   * is also reported as a process warning.
    */
   readonly onSnapshotError?: (error: RaftError) => void;
 }
