@@ -93,7 +93,7 @@ export interface RetentionInfo {
    * ever been set and the log holds only state machines, without user entries or consumers.
    */
   readonly defaultLimitBytes: number | null;
-  /** The state machine that needs the oldest entries, where every trim stops. Null if none exists. */
+  /** The state machine that needs the oldest entries, where every trim stops. Null if none. */
   readonly oldestStateMachine: RetainingStateMachine | null;
   /** The index of the oldest retained entry. A read of an earlier index fails with `TRIMMED`. */
   readonly firstIndex: LogIndex;

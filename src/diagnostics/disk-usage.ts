@@ -111,8 +111,8 @@ export function diagnoseFillingDisk(usages: readonly PeerDiskUsage[]): readonly 
 
 /**
  * Suggests a size limit for the log, in bytes, that trims at least a quarter of the log and leaves
- * twice the disk reserve and the headroom for snapshots free. Returns null if trimming would not help, because the log is too
- * small a part of what fills the disk.
+ * twice the disk reserve and the headroom for snapshots free. Returns null if trimming would not
+ * help, because the log is too small a part of what fills the disk.
  */
 function suggestSizeLimit({
   freeBytes,

@@ -107,7 +107,7 @@ export function formatDiskFull(diagnostic: DiskFullDiagnostic): string {
   );
 }
 
-/** Suggests the commands that let the log shrink on a full disk. Returns null if none would help. */
+/** Suggests the commands that let the log shrink on a full disk. Returns null if none helps. */
 export function diskFullAdvice(
   { suggestedLimitBytes, stateMachine }: DiskFullDiagnostic,
   suggestions: CommandSuggestions,

@@ -206,7 +206,7 @@ export const nodeReport = struct({
       NO_RETENTION_POLICY,
     ),
   ),
-  /** The default size limit of a log that holds only state machines. Undefined unless it applies. */
+  /** The default size limit of a log with only state machines. Undefined unless it applies. */
   defaultLimitBytes: withDefault<number | undefined>(uint, undefined),
   configuration: nullable(configuration),
   /** The IDs of the nodes that bootstrap the cluster. */

@@ -82,8 +82,8 @@ export class SnapshotWriter<State extends object> {
   }
 
   /**
-   * Whether the leader needs a snapshot, or the log has grown enough to justify one. Chunks do not count, because the
-   * snapshots of several idle state machines would otherwise trigger each other forever.
+   * Whether the leader needs a snapshot, or the log has grown enough to justify one. Chunks do not
+   * count, because the snapshots of idle state machines would otherwise trigger each other forever.
    */
   get #isDue(): boolean {
     const { applier, limits } = this.#deps;
@@ -98,8 +98,8 @@ export class SnapshotWriter<State extends object> {
   }
 
   /**
-   * Asks the leader at intervals whether it needs a snapshot, until the replica stops. The log cannot
-   * carry that request, because it matters most when the disks are too full for new entries.
+   * Asks the leader at intervals whether it needs a snapshot, until the replica stops. The log
+   * cannot carry that request, because it matters most when the disks are too full for new entries.
    */
   async pollLeader(): Promise<void> {
     const { group, applier, stopSignal: signal } = this.#deps;

@@ -367,8 +367,8 @@ export class LogTrimmer {
 /** The interval between two steps of a search for expired entries. */
 const STEP_INTERVAL_MS = 2;
 /**
- * The time for which the leader waits for a snapshot before it warns the operator. A running replica
- * begins to write one within about 20 s.
+ * The time for which the leader waits for a snapshot before it warns the operator. A running
+ * replica begins to write one within about 20 s.
  */
 const SNAPSHOT_GRACE_MS = 60_000;
 /** The minimum size of expired internal records that justifies a trim by itself. */

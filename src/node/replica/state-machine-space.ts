@@ -106,7 +106,7 @@ function snapshotBytesOf({ rows }: StateMachineTable): number {
   return rows.reduce((sum, { snapshot }) => sum + (snapshot?.bytes ?? 0), 0);
 }
 
-/** Returns the size of the segments that begin after S, which is at most that of the log after S. */
+/** Returns the size of the segments that begin after S, a lower bound for the log after S. */
 function bytesAfter(row: StateMachineRow, { closedSegments, recordBytes }: Log): number {
   const index = lastIncludedIndexOf(row);
   if (index > (closedSegments.at(-1)?.lastIndex ?? 0)) return 0;

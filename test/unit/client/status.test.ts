@@ -36,6 +36,18 @@ const leader = report(1, {
 });
 
 describe("mergeStatus", () => {
+  it("counts a member's disk as full if it lacks the headroom that the leader requires", () => {
+    const oldest = { name: "bank", firstIndex: 7, retainedBytes: 50e6, isIncomplete: false };
+    const stateMachines = { headroomBytes: 50e6, limitBytes: null, oldest };
+    const diskWith = (freeBytes: number) => ({ ...leader.disk, freeBytes, diskBytes: 200e6 });
+    const { nodes } = merge(
+      { ...leader, disk: { ...diskWith(150e6), stateMachines } },
+      report(2, { disk: diskWith(59e6) }),
+      report(3, { disk: diskWith(61e6) }),
+    );
+    expect(nodes.map(({ diskFull }) => diskFull)).toEqual([false, true, false]);
+  });
+
   it("ignores a deposed leader that still reports itself as the leader", () => {
     const deposed = report(2, { role: "leader", term: 1, leader: 2 });
     expect(merge(deposed, leader).leader).toBe(1);
